@@ -22,7 +22,10 @@ pub(super) async fn handle(request: Request) -> Handled {
         check_destination(&request.shard, &message)
     };
     let image = request.shard.image.current();
-    let supported = features::SUPPORTED.iter().map(|feature| SupportedFeatureKey {
+    // KAFKA-17492: clients that send a version below 4 throw on a range that starts at 0.
+    let supported =
+        features::SUPPORTED.iter().filter(|feature| request.version >= 4 || feature.first > 0);
+    let supported = supported.map(|feature| SupportedFeatureKey {
         name: feature.name,
         min_version: feature.first,
         max_version: feature.last,
@@ -37,7 +40,8 @@ pub(super) async fn handle(request: Request) -> Handled {
         api_keys: served(),
         supported_features: supported.collect(),
         finalized_features_epoch: i64::try_from(image.version()).unwrap_or(i64::MAX),
-        finalized_features: finalized.collect(),
+        // Level 0 means disabled. Kafka omits such a feature, and older clients throw on it.
+        finalized_features: finalized.filter(|feature| feature.max_version_level > 0).collect(),
         ..Default::default()
     })
 }

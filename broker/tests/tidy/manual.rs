@@ -3,8 +3,8 @@
 use crate::{assert_none, tree};
 
 const LINE_CHARS_MAX: usize = 100;
-/// Words in docs/, without the tables that tests write from the code.
-const WORDS_MAX: usize = 16_000;
+/// Words of a page in docs/, without the tables that tests write from the code. Aim at 2,000.
+const PAGE_WORDS_MAX: usize = 2_200;
 const GENERATED: &str = "docs/benchmarks/";
 
 /// Lines outside tables that are too long, by number.
@@ -30,22 +30,19 @@ fn written_words(text: &str) -> usize {
 #[test]
 fn the_manual_stays_short() {
     let mut problems = Vec::new();
-    let mut words = 0;
     for (path, text) in tree::texts().iter().filter(|(path, _)| path.ends_with(".md")) {
         if path.starts_with(GENERATED) {
             continue;
         }
-        if path.starts_with("docs/") {
-            words += written_words(text);
+        let words = written_words(text);
+        if path.starts_with("docs/") && words > PAGE_WORDS_MAX {
+            problems.push(format!("{path} has {words} words: split it by topic"));
         }
         problems.extend(
             long_lines(text)
                 .iter()
                 .map(|line| format!("{path}:{line}: longer than {LINE_CHARS_MAX} characters")),
         );
-    }
-    if words > WORDS_MAX {
-        problems.push(format!("docs/ has {words} words: shorten it to {WORDS_MAX}"));
     }
     assert_none(problems);
 }

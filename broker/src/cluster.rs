@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlane_controller::{ClusterImage, Command, Controller, Outcome};
+use ringlane_controller::{ClusterImage, Command, Controller, ControllerError, Extension, Outcome};
 use ringlane_reactor::{Instant, Queue};
 use tracing::error;
 
@@ -128,12 +128,7 @@ pub(crate) async fn decide(
             if mode == Mode::Validate {
                 return Ok(controller.validate(&command));
             }
-            let outcome = controller.submit(command).await.map_err(|error| {
-                error!("the controller cannot decide: {error}");
-                ControllerUnavailable
-            })?;
-            shard.image.wait_for_logs(controller.image().version()).await;
-            Ok(outcome)
+            published(&shard, controller.submit(command).await).await
         }
     };
     shard.router.call(shard, CONTROLLER_SHARD, job).await
@@ -148,4 +143,32 @@ pub(crate) async fn submit(
     command: Command,
 ) -> Result<Outcome, ControllerUnavailable> {
     decide(shard, Mode::Carry, move |_| command).await
+}
+
+/// Like [`submit`], for an [`Extension`].
+///
+/// # Errors
+/// As [`decide`].
+pub(crate) async fn submit_extension(
+    shard: &Rc<Shard>,
+    extension: Extension,
+) -> Result<Outcome, ControllerUnavailable> {
+    let job = move |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move { published(&shard, shard.controller().submit_extension(extension).await).await }
+    };
+    shard.router.call(shard, CONTROLLER_SHARD, job).await
+}
+
+/// Waits until every shard has applied the command that had this result.
+async fn published(
+    shard: &Shard,
+    result: Result<Outcome, ControllerError>,
+) -> Result<Outcome, ControllerUnavailable> {
+    let outcome = result.map_err(|error| {
+        error!("the controller cannot decide: {error}");
+        ControllerUnavailable
+    })?;
+    shard.image.wait_for_logs(shard.controller().image().version()).await;
+    Ok(outcome)
 }

@@ -11,6 +11,7 @@ mod connection;
 mod controller_place;
 mod coordinator;
 pub mod descriptors;
+mod features;
 mod full_disk;
 pub mod group;
 mod high_watermarks;

@@ -27,6 +27,7 @@ use crate::compaction;
 use crate::config::BrokerConfig;
 use crate::controller_place::refuse_a_new_place;
 use crate::descriptors::Descriptors;
+use crate::features;
 use crate::full_disk;
 use crate::high_watermarks;
 use crate::listener;
@@ -195,12 +196,15 @@ impl Broker {
     /// crash does.
     async fn prepare(&self, shard: &Rc<Shard>) -> Result<Started, StartError> {
         let (mut directories, controller, is_cluster) = self.join(shard).await?;
+        features::upgrade_at_startup(shard).await;
+        let upgrade =
+            shard.reactor.spawn(Queue::Controller, features::finish_upgrade(shard.clone()));
         let publish = || shard.reactor.spawn(Queue::Controller, cluster::publish(shard.clone()));
         if !shard.config.is_broker() {
             if !is_cluster {
                 self.open_doors(shard).await?;
             }
-            let mut tasks = vec![publish()];
+            let mut tasks = vec![upgrade, publish()];
             shard.image.wait_for_logs(controller.image().version()).await;
             open_gates(shard).await;
             tasks.push(shard.reactor.spawn(Queue::Background, figures::serve(shard.clone())));
@@ -213,7 +217,7 @@ impl Broker {
         directories.recover(shard, &controller.image()).await?;
         high_watermarks::restore(shard, &directories.paths()).await;
         directories.tell(shard).await;
-        let mut tasks = vec![publish()];
+        let mut tasks = vec![upgrade, publish()];
         shard.image.wait_for_logs(controller.image().version()).await;
         // First: the journals say to the next start that all losses of before are known.
         report_lost(shard, &controller).await?;
@@ -257,7 +261,7 @@ impl Broker {
         let open = async || {
             let links = Rc::new(Links::new(&shard.reactor));
             let opened = Controller::open(&shard.reactor, &path, &options, links).await;
-            opened.map_err(failed)
+            opened.inspect(|opened| opened.advertise(features::advertised(config))).map_err(failed)
         };
         if quorum == Quorum::Alone {
             let directories = LogDirectories::open(shard, claimed, &own_id).await?;

@@ -7,6 +7,7 @@ mod elections;
 mod isr;
 mod partitions;
 mod reassignment;
+mod records;
 mod topics;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,8 @@ use std::collections::BTreeMap;
 pub use elections::{AFTER_CRASH, AFTER_STOP, BEGAN};
 
 use crate::command::Command;
+use crate::extension::{Extension, Proposal};
+use crate::features::MetadataLevel;
 use crate::image::ClusterImage;
 use crate::outcome::{CommandError, Outcome};
 
@@ -79,6 +82,52 @@ pub fn apply(mut image: ClusterImage, version: u64, command: &Command) -> (Clust
     (image, outcome)
 }
 
+/// Like [`apply`], for an [`Extension`].
+///
+/// # Panics
+/// When `version` is not greater than the image's.
+pub fn apply_extension(
+    mut image: ClusterImage,
+    version: u64,
+    extension: &Extension,
+) -> (ClusterImage, Outcome) {
+    assert!(version > image.version, "version {version} follows version {}", image.version);
+    image.version = version;
+    if let Err(error) = check_level(&image, extension) {
+        return (image, Outcome::Refused(error));
+    }
+    let outcome = match extension {
+        Extension::FinalizeFeatures(levels) => update_features(&mut image, levels),
+        Extension::AlterRecords(changes) => records::alter(&mut image, changes),
+    };
+    (image, outcome)
+}
+
+/// Applies an entry of the Raft log.
+pub(crate) fn apply_proposal(
+    image: ClusterImage,
+    version: u64,
+    proposal: &Proposal,
+) -> (ClusterImage, Outcome) {
+    match proposal {
+        Proposal::Command(command) => apply(image, version, command),
+        Proposal::Extension(extension) => apply_extension(image, version, extension),
+    }
+}
+
+/// Refuses a command that some node of the cluster may be unable to read.
+pub(crate) fn check_level(image: &ClusterImage, extension: &Extension) -> Result<(), CommandError> {
+    let level = extension.finalized_level().unwrap_or_else(|| image.metadata_level());
+    let message = if level > MetadataLevel::LATEST {
+        format!("This release does not support {level}.")
+    } else if level < extension.since() {
+        format!("{extension} needs {}; finish the upgrade first.", extension.since())
+    } else {
+        return Ok(());
+    };
+    Err(CommandError::FeatureUpdateFailed(message))
+}
+
 fn set_cluster_id(image: &mut ClusterImage, cluster_id: &str) -> Outcome {
     if cluster_id.is_empty() {
         let message = "The cluster id must not be empty".to_owned();
@@ -94,13 +143,17 @@ fn set_cluster_id(image: &mut ClusterImage, cluster_id: &str) -> Outcome {
     }
 }
 
-/// Takes over levels that the proposer has checked. Level 0 takes a feature away.
+/// Finalizes levels that the proposer has checked against every node.
 fn update_features(image: &mut ClusterImage, levels: &BTreeMap<String, i16>) -> Outcome {
-    for (feature, &level) in levels {
-        match level {
-            0 => image.features.remove(feature),
-            level => image.features.insert(feature.clone(), level),
-        };
+    let current = image.metadata_level();
+    if levels.get(MetadataLevel::FEATURE).is_some_and(|&level| level < current.0) {
+        let message = format!("{current} is finalized and cannot be downgraded.");
+        return Outcome::Refused(CommandError::FeatureUpdateFailed(message));
+    }
+    image.features.extend(levels.clone());
+    if image.metadata_level() < MetadataLevel::V2 {
+        // Older nodes drop level 0, and all images must be equal.
+        image.features.retain(|_, level| *level != 0);
     }
     Outcome::Done
 }

@@ -12,6 +12,8 @@ use crate::image::{BrokerId, CoreEndpoint, CoreIndex, Endpoint};
 use crate::metadata::{PartitionIndexRecord, TopicIdRecord};
 
 /// A change of the cluster's state. Lists are answered item by item, in order: one refused item does not stop the others.
+///
+/// Frozen, with the types in it: their archives are on disk. Add to [`crate::Extension`].
 #[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     /// Names the cluster, once. Answered by `Done`; refused when it has another name already.

@@ -11,10 +11,12 @@ pub use ringlane_reactor::Notified;
 use ringlane_reactor::Reactor;
 
 use crate::command::Command;
+use crate::extension::Extension;
+use crate::features::{Advertisement, NodeFeatures, UpgradeBlocker};
 use crate::image::{BrokerId, ClusterImage};
 use crate::member::Member;
 use crate::outcome::Outcome;
-use crate::raft::{Heartbeat, HeartbeatReply, Node, Published, Quorum};
+use crate::raft::{Heartbeat, HeartbeatReply, Node, Published, Quorum, features};
 use crate::transport::{NoTransport, Transport};
 
 /// How to run a controller.
@@ -254,6 +256,41 @@ impl Controller {
     /// unknown.
     pub async fn submit(&self, command: Command) -> Result<Outcome, ControllerError> {
         self.0.node.submit(command).await
+    }
+
+    /// Like [`Controller::submit`]. Below the command's metadata level nothing is written, and the
+    /// outcome is `Refused`.
+    ///
+    /// # Errors
+    /// As [`Controller::submit`].
+    pub async fn submit_extension(&self, extension: Extension) -> Result<Outcome, ControllerError> {
+        self.0.node.submit(extension).await
+    }
+
+    /// Sets the features that this node advertises. Call it before other nodes can connect.
+    pub fn advertise(&self, features: NodeFeatures) {
+        features::advertise(&self.0.node, features);
+    }
+
+    /// Stores the advertised features in the image, so that they are known while this node is down.
+    ///
+    /// # Errors
+    /// As [`Controller::submit_extension`].
+    pub async fn store_features(&self) -> Result<Outcome, ControllerError> {
+        features::store(&self.0.node).await
+    }
+
+    /// Asks every broker and controller for its features.
+    pub async fn node_features(&self) -> Vec<Advertisement> {
+        features::collect(&self.0.node).await
+    }
+
+    /// Finalizes [`crate::MetadataLevel::LATEST`], unless the cluster has it already.
+    ///
+    /// # Errors
+    /// When a node is down, runs an older release or holds the level, or the commit fails.
+    pub async fn upgrade_metadata(&self) -> Result<(), UpgradeBlocker> {
+        features::upgrade(&self.0.node).await
     }
 
     /// What would become of `command` now; nothing is changed (`validate_only`).

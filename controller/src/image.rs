@@ -8,7 +8,9 @@ use std::sync::Arc;
 use ringlane_batch::{LeaderEpoch, PartitionIndex, TopicId};
 use rkyv::{Archive, Deserialize, Serialize};
 
+use crate::features::MetadataLevel;
 use crate::metadata::{LeaderEpochRecord, TopicIdRecord};
+use crate::record::{RecordKind, RecordValue, Records};
 use crate::topic_name;
 
 /// A broker's number (`node.id`), not negative.
@@ -187,6 +189,7 @@ pub struct ClusterImage {
     pub(crate) next_producer_id: i64,
     /// The finalized level of each feature (KIP-584).
     pub(crate) features: BTreeMap<String, i16>,
+    pub(crate) records: Records,
 }
 
 static NO_CONFIGS: BTreeMap<String, String> = BTreeMap::new();
@@ -252,6 +255,21 @@ impl ClusterImage {
         &self.features
     }
 
+    /// The finalized metadata level. Every node of the cluster supports it, and it never falls.
+    pub fn metadata_level(&self) -> MetadataLevel {
+        self.features.get(MetadataLevel::FEATURE).copied().map_or(MetadataLevel::V1, MetadataLevel)
+    }
+
+    /// The metadata record of that kind and key.
+    pub fn record(&self, kind: RecordKind, key: &[u8]) -> Option<&RecordValue> {
+        self.records.get(kind, key)
+    }
+
+    /// The metadata records of one kind, in order of key.
+    pub fn records(&self, kind: RecordKind) -> impl Iterator<Item = (&[u8], &RecordValue)> {
+        self.records.of_kind(kind)
+    }
+
     /// The value that was set for a topic, or else for the cluster.
     fn set_for<'a>(&'a self, topic: &'a Topic, key: &str) -> Option<&'a str> {
         let own = topic.configs.get(key).or_else(|| self.broker_configs(None).get(key));
@@ -299,6 +317,7 @@ impl ClusterImage {
             broker_configs: self.broker_configs.clone(),
             next_producer_id: self.next_producer_id,
             features: self.features.clone(),
+            records: self.records.clone(),
         }
     }
 

@@ -7,6 +7,8 @@
 mod apply;
 mod command;
 mod controller;
+mod extension;
+mod features;
 mod image;
 mod leader_election;
 mod member;
@@ -14,6 +16,7 @@ mod metadata;
 mod outcome;
 mod placement;
 mod raft;
+mod record;
 mod sessions;
 pub mod topic_name;
 mod transport;
@@ -23,17 +26,21 @@ pub const DIRECTORY_NAME: &str = "__cluster_metadata-0";
 
 pub use apply::{
     AFTER_CRASH, AFTER_STOP, BEGAN, PARTITIONS_PER_COMMAND_MAX, PRODUCER_ID_BLOCK_SIZE, apply,
+    apply_extension,
 };
 pub use command::{
     BrokerRegistration, Command, ConfigAlteration, ConfigChange, ConfigResource, CoreMove,
     IsrChange, ManualAssignment, NewPartitions, NewTopic, PartitionId, Reassignment,
 };
 pub use controller::{Controller, ControllerError, Notified, Options, QuorumState, Voter};
+pub use extension::Extension;
+pub use features::{Advertisement, MetadataLevel, NodeFeatures, UpgradeBlocker};
 pub use image::{
     Broker, BrokerId, ClusterImage, CoreEndpoint, CoreIndex, Endpoint, Partition, Replica, Topic,
 };
 pub use member::Member;
 pub use outcome::{CommandError, CreatedTopic, IsrState, Outcome};
 pub use raft::{Heartbeat, HeartbeatReply, Quorum, image_on_disk};
+pub use record::{RecordChange, RecordKind, RecordValue};
 pub use topic_name::validate as validate_topic_name;
 pub use transport::{Answer, CallError, Lane, Transport};

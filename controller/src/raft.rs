@@ -4,6 +4,7 @@
 //! `<dir>/identity` whose directory it is; `frame.rs` draws them.
 
 mod answering;
+pub(crate) mod features;
 mod format1;
 mod frame;
 mod identity;

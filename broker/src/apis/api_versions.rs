@@ -7,7 +7,8 @@ use ringlane_wire::messages::api_versions::{
 use ringlane_wire::{ApiKey, EncodeError, ErrorCode, frame};
 
 use super::peer::Software;
-use super::{Handled, Request, TABLE, features};
+use super::{Handled, Request, TABLE};
+use crate::features;
 use crate::nodes;
 use crate::shard::Shard;
 

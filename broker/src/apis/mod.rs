@@ -32,7 +32,6 @@ mod describe_transactions;
 mod elect_leaders;
 mod end_txn;
 mod errors;
-mod features;
 mod fetch;
 mod find_coordinator;
 mod get_telemetry_subscriptions;

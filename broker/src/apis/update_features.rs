@@ -1,15 +1,20 @@
 //! UpdateFeatures (KIP-584, KIP-778): finalizes levels of features, all that are named or none.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::rc::Rc;
 
-use ringlane_controller::{ClusterImage, Command, Outcome};
+use ringlane_controller::{
+    Advertisement, ClusterImage, Command, Extension, MetadataLevel, Outcome,
+};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::update_features::{FeatureUpdateKey, UpdatableFeatureResult};
 use ringlane_wire::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use super::errors::{self, Fate};
-use super::{Handled, Request, features};
-use crate::cluster;
+use super::{Handled, Request};
+use crate::shard::{CONTROLLER_SHARD, Shard};
+use crate::{cluster, features};
 
 /// Types of updates: only upwards, or downwards with or without loss.
 const UPGRADE: i8 = 1;
@@ -36,10 +41,18 @@ pub(super) async fn handle(request: Request) -> Handled {
 }
 
 async fn update(request: &Request, message: &UpdateFeaturesRequest<'_>) -> Fate {
-    let image = request.shard.image.current();
-    let node = request.shard.broker().0;
+    let shard = &request.shard;
+    let updates = message.feature_updates.iter();
+    let levels: BTreeMap<String, i16> =
+        updates.map(|update| (update.feature.to_owned(), update.max_version_level)).collect();
+    let nodes = node_features(shard).await;
+    let image = shard.image.current();
+    let requested = levels.get(MetadataLevel::FEATURE).copied().map(MetadataLevel);
+    let metadata = requested.unwrap_or_else(|| image.metadata_level());
     for update in &message.feature_updates {
-        if let Err(why) = check(&image, node, update) {
+        let checked = check(&image, shard.broker().0, update)
+            .and_then(|()| check_cluster(&image, &nodes, metadata, update));
+        if let Err(why) = checked {
             let (level, feature) = (update.max_version_level, update.feature);
             let text = format!(
                 "The update failed for all features since the following feature had an error: \
@@ -48,13 +61,15 @@ async fn update(request: &Request, message: &UpdateFeaturesRequest<'_>) -> Fate 
             return (ErrorCode::INVALID_UPDATE_VERSION, Some(text));
         }
     }
-    let updates = message.feature_updates.iter();
-    let levels: BTreeMap<String, i16> =
-        updates.map(|update| (update.feature.to_owned(), update.max_version_level)).collect();
     if message.validate_only || levels.is_empty() {
         return (ErrorCode::NONE, None);
     }
-    match cluster::submit(&request.shard, Command::UpdateFeatures(levels)).await {
+    let outcome = if metadata >= MetadataLevel::V2 {
+        cluster::submit_extension(shard, Extension::FinalizeFeatures(levels)).await
+    } else {
+        cluster::submit(shard, Command::UpdateFeatures(levels)).await
+    };
+    match outcome {
         Ok(Outcome::Done) => (ErrorCode::NONE, None),
         Ok(Outcome::Refused(error)) => (errors::of_command(&error), Some(error.to_string())),
         _ => (ErrorCode::COORDINATOR_NOT_AVAILABLE, None),
@@ -75,15 +90,13 @@ fn check(image: &ClusterImage, node: i32, update: &FeatureUpdateKey) -> Result<(
         return Err(format!("Local controller {node} does not support this feature."));
     };
     if !(feature.first..=feature.last).contains(&level) {
-        let range = match feature.first == feature.last {
-            true => feature.last.to_string(),
-            false => format!("{}-{}", feature.first, feature.last),
-        };
+        let range = show(&(feature.first..=feature.last));
         return Err(format!("Local controller {node} only supports versions {range}"));
     }
     let current = features::level(image, feature);
     let is_downgrade = [SAFE_DOWNGRADE, UNSAFE_DOWNGRADE].contains(&update.upgrade_type);
-    if level < current && !is_downgrade {
+    // Version 0 has `allow_downgrade` in place of the type.
+    if level < current && !is_downgrade && !update.allow_downgrade {
         return Err(
             "Can't downgrade the version of this feature without setting the upgrade type \
                     to either safe or unsafe downgrade."
@@ -94,4 +107,49 @@ fn check(image: &ClusterImage, node: i32, update: &FeatureUpdateKey) -> Result<(
         return Err("Can't downgrade to a newer version.".to_owned());
     }
     Ok(())
+}
+
+async fn node_features(shard: &Rc<Shard>) -> Vec<Advertisement> {
+    let collect = |shard: &Rc<Shard>| {
+        let controller = shard.controller().clone();
+        async move { controller.node_features().await }
+    };
+    shard.router.call(shard, CONTROLLER_SHARD, collect).await
+}
+
+/// Checks an update against every node. `metadata` is the metadata level after the request.
+fn check_cluster(
+    image: &ClusterImage,
+    nodes: &[Advertisement],
+    metadata: MetadataLevel,
+    update: &FeatureUpdateKey,
+) -> Result<(), String> {
+    let level = update.max_version_level;
+    if update.feature == MetadataLevel::FEATURE {
+        let current = image.metadata_level().0;
+        if level < current {
+            return Err("Refusing to downgrade: the metadata log has the newer format.".to_owned());
+        }
+        if level == current {
+            return Ok(());
+        }
+        if let Some(Advertisement { node, .. }) = nodes.iter().find(|node| !node.is_reachable) {
+            return Err(format!("Node {node} does not respond; start it, or remove it."));
+        }
+    }
+    if level == 0 && metadata < MetadataLevel::V2 {
+        return Err(format!("Level 0 needs {}; finish the upgrade first.", MetadataLevel::V2));
+    }
+    for Advertisement { node, features, .. } in nodes {
+        let levels = features.levels(update.feature);
+        if !levels.contains(&level) {
+            return Err(format!("Node {node} only supports versions {}", show(&levels)));
+        }
+    }
+    Ok(())
+}
+
+fn show(levels: &RangeInclusive<i16>) -> String {
+    let (first, last) = (levels.start(), levels.end());
+    if first == last { last.to_string() } else { format!("{first}-{last}") }
 }

@@ -41,6 +41,9 @@ settings! {
     fixed controlled_shutdown_enable: bool = true, "controlled.shutdown.enable", any, "Give the leading of partitions to other brokers before a stop.";
     fixed replica_lag_time_max_ms: i64 = 30_000, "replica.lag.time.max.ms", within(1, i64::MAX), "A replica that has not caught up for this long is no longer in sync.";
     dynamic unclean_leader_election_enable: bool = false, "unclean.leader.election.enable", any, "Let a replica that is not in sync lead where no other is left. Acknowledged records may be lost.";
+    fixed metadata_auto_upgrade: bool = true, "ringlane.metadata.auto.upgrade", any,
+        "Raise ringlane.metadata.version once every node supports the new level. With false on \
+         any node, the level stays and a rollback remains possible.";
     fixed auto_leader_rebalance_enable: bool = true, "auto.leader.rebalance.enable", any, "Give partitions back to their preferred leaders.";
     fixed leader_imbalance_check_interval_seconds: i64 = 300, "leader.imbalance.check.interval.seconds", within(1, i64::MAX), "How often it is checked whether preferred leaders lead.";
     fixed leader_imbalance_per_broker_percentage: i32 = 10, "leader.imbalance.per.broker.percentage", within(0, i32::MAX), "Partitions go back to a preferred leader that does not lead more than this part of its own, in percent.";

@@ -6,6 +6,7 @@ use openraft::raft::{
 };
 use openraft::storage::Snapshot;
 
+use super::features;
 use super::frame::FrameError;
 use super::identity::node_of;
 use super::leaving;
@@ -15,6 +16,7 @@ use super::records::{Ballot, EntryRecord, LogIdRecord};
 use super::snapshot;
 use super::types::{Entry, TypeConfig, Vote};
 use crate::command::Command;
+use crate::extension::Proposal;
 use crate::outcome::{CommandError, Outcome};
 
 impl Node {
@@ -44,7 +46,7 @@ impl Node {
             }
             Question::Snapshot { leader, bytes } => self.install(leader, bytes).await,
             Question::TakeOver { leader, to, last } => self.take_over(leader, to, last).await,
-            Question::Submit(command) => match Command::try_from(command) {
+            Question::Submit(command) => match Proposal::try_from(command) {
                 Ok(command) => self.apply_for(command).await,
                 Err(error) => Err(format!("{error:?}")),
             },
@@ -52,7 +54,11 @@ impl Node {
                 Some(reply) => Reply::Heartbeat(reply),
                 None => Reply::NotActive(self.active()),
             }),
-            Question::Join(joiner) => self.admit(joiner).await,
+            Question::Features => Ok(Reply::Features(self.0.features.borrow().clone())),
+            Question::Join(joiner) => match features::check_joiner(self, &joiner).await {
+                Ok(()) => self.admit(joiner).await,
+                Err(why) => Err(why),
+            },
             Question::RemoveVoter { node, directory } => {
                 leaving::dismiss(self, node, directory).await
             }
@@ -137,7 +143,7 @@ impl Node {
     }
 
     /// Replicates and applies a command that another broker was asked for.
-    async fn apply_for(&self, command: Command) -> Result<Reply, String> {
+    async fn apply_for(&self, command: Proposal) -> Result<Reply, String> {
         match self.0.raft.client_write(command.clone()).await {
             Ok(written) => {
                 self.note_applied(&command, &written.data);
@@ -176,7 +182,7 @@ impl Node {
             None
         };
         if let Some(command) = command {
-            let outcome = self.0.raft.client_write(command).await.ok()?.data;
+            let outcome = self.0.raft.client_write(command.into()).await.ok()?.data;
             if matches!(outcome, Outcome::Refused(CommandError::StaleBrokerEpoch(_))) {
                 return Some(HeartbeatReply::Unknown);
             }

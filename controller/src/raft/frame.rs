@@ -17,8 +17,12 @@ use rkyv::ser::allocator::ArenaHandle;
 use rkyv::util::AlignedVec;
 use rkyv::{Archive, Deserialize, Serialize};
 
-/// The version of the archives written here. `format1.rs` has what version 1 looked like.
-pub(super) const FORMAT_VERSION: u8 = 2;
+/// The newest version. Its archives are those of version 2. It marks the log groups and snapshots
+/// that need metadata level 2, so that older releases refuse the file as newer, not as corrupt.
+pub(super) const FORMAT_VERSION: u8 = 3;
+
+/// The version of all other frames. `format1.rs` has what version 1 looked like.
+pub(super) const BASE_VERSION: u8 = 2;
 
 /// Bytes before the archive; also what frames are aligned to.
 pub(super) const HEADER_LEN: usize = 16;
@@ -34,6 +38,8 @@ pub(super) enum Kind {
     Identity = 4,
     /// A question of one controller to another, or its answer; never on disk.
     Message = 5,
+    /// The metadata records, in a second frame of the snapshot.
+    Records = 16,
 }
 
 /// Why bytes are no frame of ours.
@@ -55,11 +61,19 @@ pub(super) fn encode<T>(kind: Kind, record: &T) -> Vec<u8>
 where
     T: for<'a> Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, rancor::Error>>,
 {
+    encode_as(BASE_VERSION, kind, record)
+}
+
+/// Like [`encode`], with the given format version.
+pub(super) fn encode_as<T>(version: u8, kind: Kind, record: &T) -> Vec<u8>
+where
+    T: for<'a> Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, rancor::Error>>,
+{
     let archive = rkyv::to_bytes::<rancor::Error>(record).expect("an archive fits the memory");
     let length = u32::try_from(archive.len()).expect("an archive is shorter than 2 GiB");
     let mut frame = vec![0; HEADER_LEN + archive.len().next_multiple_of(HEADER_LEN)];
     frame[..4].copy_from_slice(&length.to_le_bytes());
-    frame[8] = FORMAT_VERSION;
+    frame[8] = version;
     frame[9] = kind as u8;
     frame[HEADER_LEN..][..archive.len()].copy_from_slice(&archive);
     let checksum = checksum(&frame);
@@ -103,7 +117,7 @@ where
     let length = u32::from_le_bytes(bytes[..4].try_into().expect("4 bytes")) as usize;
     let archive = &bytes[HEADER_LEN..][..length];
     let record = match version {
-        FORMAT_VERSION => open::<T>(archive)?,
+        BASE_VERSION | FORMAT_VERSION => open::<T>(archive)?,
         1 => open::<Old>(archive)?.into(),
         unknown => return Err(FrameError::Foreign(format!("format version {unknown}"))),
     };

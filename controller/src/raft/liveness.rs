@@ -140,7 +140,7 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
         for (broker, epoch) in expired {
             tracing::warn!(broker = broker.0, "a broker is silent: others take over what it led");
             let command = Command::FenceBroker { broker, epoch, fenced: true };
-            if inner.raft.client_write(command).await.is_err() {
+            if inner.raft.client_write(command.into()).await.is_err() {
                 break;
             }
         }

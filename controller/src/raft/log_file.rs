@@ -89,7 +89,7 @@ impl LogFile {
     }
 
     async fn try_append(&self, group: &LogGroup) -> io::Result<()> {
-        let frame = frame::encode(Kind::Log, group);
+        let frame = frame::encode_as(group.format_version(), Kind::Log, group);
         let file = self.file.borrow().clone();
         assert_eq!(self.end.get() % frame::HEADER_LEN as u64, 0, "frames are aligned");
         let (end, write) = (self.end.get(), file.clone());
@@ -105,7 +105,7 @@ impl LogFile {
     }
 
     async fn try_rewrite(&self, group: &LogGroup) -> io::Result<()> {
-        let frame = frame::encode(Kind::Log, group);
+        let frame = frame::encode_as(group.format_version(), Kind::Log, group);
         self.space.replace(&self.path, &frame).await?;
         let file = self.space.disk().open(&self.path, OpenOptions::WRITE).await?;
         self.file.replace(file);

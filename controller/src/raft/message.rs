@@ -4,6 +4,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use super::frame::{self, FrameError, Kind};
 use super::records::{Ballot, CommandRecord, EntryRecord, LogIdRecord};
+use crate::features::NodeFeatures;
 use crate::image::BrokerId;
 use crate::member::Member;
 use crate::outcome::Outcome;
@@ -47,6 +48,8 @@ pub(super) enum Question {
     Heartbeat(Heartbeat),
     /// To the active controller: a voter shall go.
     RemoveVoter { node: i32, directory: [u8; 16] },
+    /// Which feature levels do you support?
+    Features,
 }
 
 /// A controller that asks to be taken in.
@@ -109,6 +112,7 @@ pub(super) enum Reply {
     NotActive(Option<(u64, Member)>),
     /// It cannot be done, or may or may not have been done.
     Failed(String),
+    Features(NodeFeatures),
 }
 
 /// Who a controller is and what it knows.

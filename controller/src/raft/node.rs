@@ -23,8 +23,11 @@ use super::records::CommandRecord;
 use super::space::Space;
 use super::state_machine::{Published, StateMachine};
 use super::types::{StoredMembership, TypeConfig};
+use crate::apply::check_level;
 use crate::command::Command;
 use crate::controller::{ControllerError, Options, QuorumState, Voter};
+use crate::extension::Proposal;
+use crate::features::NodeFeatures;
 use crate::image::BrokerId;
 use crate::member::Member;
 use crate::outcome::Outcome;
@@ -57,6 +60,8 @@ pub(super) struct Inner {
     pub(super) sessions: RefCell<Sessions>,
     /// The `node.id`s whose processes are known to have ended.
     pub(super) ended: RefCell<BTreeSet<i32>>,
+    /// What this node advertises.
+    pub(super) features: RefCell<NodeFeatures>,
     log: LogStore,
     space: Space,
 }
@@ -92,6 +97,7 @@ impl Node {
             session_timeout: options.session_timeout,
             sessions: RefCell::default(),
             ended: RefCell::default(),
+            features: RefCell::default(),
             log,
             space,
         }));
@@ -148,7 +154,16 @@ impl Node {
     }
 
     /// Replicates `command` and applies it. The image here shows it when the answer comes.
-    pub(crate) async fn submit(&self, command: Command) -> Result<Outcome, ControllerError> {
+    pub(crate) async fn submit(
+        &self,
+        command: impl Into<Proposal>,
+    ) -> Result<Outcome, ControllerError> {
+        let command = command.into();
+        if let Proposal::Extension(extension) = &command
+            && let Err(error) = check_level(&self.0.published.image(), extension)
+        {
+            return Ok(Outcome::Refused(error));
+        }
         let deadline = self.0.reactor.now() + SUBMIT_TIMEOUT;
         loop {
             let forward = match self.0.raft.client_write(command.clone()).await {
@@ -171,7 +186,8 @@ impl Node {
     }
 
     /// Does what is left to do outside of the image, as the active controller.
-    pub(super) fn note_applied(&self, command: &Command, outcome: &Outcome) {
+    pub(super) fn note_applied(&self, command: &Proposal, outcome: &Outcome) {
+        let Proposal::Command(command) = command else { return };
         if let (Command::UnregisterBroker { broker }, Outcome::Done) = (command, outcome) {
             leaving::forget_later(self, broker.0);
         }
@@ -181,7 +197,7 @@ impl Node {
     async fn submit_to(
         &self,
         forward: ForwardToLeader<TypeConfig>,
-        command: &Command,
+        command: &Proposal,
     ) -> Result<Option<Outcome>, ControllerError> {
         let (Some(id), Some(member)) = (forward.leader_id, forward.leader_node) else {
             return Ok(None);

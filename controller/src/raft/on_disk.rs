@@ -7,6 +7,7 @@ use ringlane_reactor::Disk;
 
 use super::log::State;
 use super::{log_file, snapshot};
+use crate::apply::apply_proposal;
 use crate::controller::ControllerError;
 use crate::image::ClusterImage;
 
@@ -34,7 +35,7 @@ pub async fn image_on_disk(
     let entries = state.into_entries().filter(|entry| Some(entry.log_id) > meta.last_log_id);
     for entry in entries.take_while(|entry| entry.log_id.index < end) {
         if let EntryPayload::Normal(command) = entry.payload {
-            image = crate::apply(image, entry.log_id.index, &command).0;
+            image = apply_proposal(image, entry.log_id.index, &command).0;
         }
     }
     Ok(Some(image))

@@ -9,6 +9,8 @@ use rkyv::{Archive, Deserialize, Serialize};
 use super::frame::{self, FrameError};
 use super::types::{Entry, LeaderId, LogId, Membership, SnapshotMeta, StoredMembership, Vote};
 use crate::command::Command;
+use crate::extension::{Extension, Proposal};
+use crate::features::MetadataLevel;
 use crate::image::{Broker, BrokerId, ClusterImage, Topic};
 use crate::member::Member;
 
@@ -91,8 +93,7 @@ impl TryFrom<MembershipRecord> for Membership {
     }
 }
 
-/// The version of the archived commands. A new one is written only once the level of the cluster
-/// says that all of its controllers read it.
+/// The number of an archived [`Command`]. Higher numbers are those of [`Extension`]s.
 const COMMAND_VERSION: u16 = 1;
 
 /// A command with its version, so that two releases can share a log.
@@ -120,6 +121,35 @@ impl TryFrom<CommandRecord> for Command {
                 "a command of version {newer}, which a newer Ringlane wrote"
             ))),
         }
+    }
+}
+
+impl From<&Proposal> for CommandRecord {
+    fn from(proposal: &Proposal) -> Self {
+        match proposal {
+            Proposal::Command(command) => command.into(),
+            Proposal::Extension(extension) => {
+                let (version, archive) = extension.encode();
+                Self { version, archive }
+            }
+        }
+    }
+}
+
+impl TryFrom<CommandRecord> for Proposal {
+    type Error = FrameError;
+
+    fn try_from(record: CommandRecord) -> Result<Self, FrameError> {
+        let Some(decoded) = Extension::decode(record.version, &record.archive) else {
+            return Command::try_from(record).map(Self::Command);
+        };
+        let extension =
+            decoded.map_err(|error| FrameError::Foreign(format!("no valid archive: {error}")))?;
+        // This node would apply the following entries by outdated rules.
+        if extension.finalized_level() > Some(MetadataLevel::LATEST) {
+            return Err(FrameError::Newer(frame::FORMAT_VERSION + 1));
+        }
+        Ok(Self::Extension(extension))
     }
 }
 
@@ -171,6 +201,21 @@ pub(super) struct LogGroup {
     pub(super) keep_through: Option<u64>,
     /// The entries, in order and without a gap.
     pub(super) entries: Vec<EntryRecord>,
+}
+
+impl LogGroup {
+    /// Returns the oldest format version whose readers understand all entries.
+    pub(super) fn format_version(&self) -> u8 {
+        let is_extension = |entry: &EntryRecord| match &entry.payload {
+            PayloadRecord::Command(command) => command.version != COMMAND_VERSION,
+            PayloadRecord::Blank | PayloadRecord::Membership(_) => false,
+        };
+        if self.entries.iter().any(is_extension) {
+            frame::FORMAT_VERSION
+        } else {
+            frame::BASE_VERSION
+        }
+    }
 }
 
 /// The state of the cluster at a position of the Raft log.

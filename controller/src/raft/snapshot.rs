@@ -16,7 +16,12 @@ use super::space::Space;
 use super::types::{SnapshotMeta, TypeConfig};
 use super::{frame_error, io_error};
 use crate::controller::ControllerError;
+use crate::features::MetadataLevel;
 use crate::image::ClusterImage;
+use crate::record::{RecordKind, RecordValue};
+
+/// The metadata records in a snapshot: kind, key, value.
+type RecordList = Vec<(RecordKind, Vec<u8>, RecordValue)>;
 
 /// More than an image can take.
 const MAX_BYTES: u64 = 1 << 30;
@@ -38,10 +43,36 @@ pub(super) async fn load(
 /// What the bytes of a snapshot say.
 pub(super) fn decode(bytes: &[u8]) -> Result<(SnapshotMeta, ClusterImage), FrameError> {
     let (record, len) = frame::decode::<SnapshotRecord, Snapshot1>(Kind::Snapshot, bytes)?;
-    if len != bytes.len() {
-        return Err(FrameError::Foreign("bytes behind its end".to_owned()));
+    let (meta, mut image) = record.into_parts()?;
+    if image.metadata_level() > MetadataLevel::LATEST {
+        return Err(FrameError::Newer(frame::FORMAT_VERSION + 1));
     }
-    record.into_parts()
+    let mut rest = &bytes[len..];
+    if image.metadata_level() >= MetadataLevel::V2 {
+        let (records, len) = frame::decode::<RecordList, RecordList>(Kind::Records, rest)?;
+        for (kind, key, value) in records {
+            image.records.put(kind, key, value);
+        }
+        rest = &rest[len..];
+    }
+    if !rest.is_empty() {
+        return Err(FrameError::Foreign("bytes after its end".to_owned()));
+    }
+    Ok((meta, image))
+}
+
+/// Returns the bytes of a snapshot, readable by every release that supports the image's level.
+pub(super) fn encode(meta: &SnapshotMeta, image: &ClusterImage) -> Vec<u8> {
+    let record = SnapshotRecord::new(meta, image);
+    if image.metadata_level() < MetadataLevel::V2 {
+        return frame::encode(Kind::Snapshot, &record);
+    }
+    let of_kind =
+        |kind| image.records(kind).map(move |(key, value)| (kind, key.to_vec(), value.clone()));
+    let records: RecordList = image.records.kinds().flat_map(of_kind).collect();
+    let mut bytes = frame::encode_as(frame::FORMAT_VERSION, Kind::Snapshot, &record);
+    bytes.extend(frame::encode_as(frame::FORMAT_VERSION, Kind::Records, &records));
+    bytes
 }
 
 /// Takes the snapshot of one image.
@@ -56,8 +87,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = Vec<u8>;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, Vec<u8>>, io::Error> {
-        let record = SnapshotRecord::new(&self.meta, &self.image);
-        let bytes = frame::encode(Kind::Snapshot, &record);
+        let bytes = encode(&self.meta, &self.image);
         self.space.replace(&self.path, &bytes).await?;
         Ok(Snapshot { meta: self.meta.clone(), snapshot: bytes })
     }

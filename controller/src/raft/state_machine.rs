@@ -15,6 +15,7 @@ use ringlane_reactor::Notify;
 use super::snapshot::{self, Builder};
 use super::space::Space;
 use super::types::{Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::apply::apply_proposal;
 use crate::controller::ControllerError;
 use crate::image::ClusterImage;
 use crate::outcome::Outcome;
@@ -101,7 +102,7 @@ impl StateMachine {
         assert!(self.last_applied < Some(log_id), "entries are applied once, in order");
         self.last_applied = Some(log_id);
         match entry.payload {
-            EntryPayload::Normal(command) => crate::apply(image, log_id.index, &command),
+            EntryPayload::Normal(command) => apply_proposal(image, log_id.index, &command),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(log_id), membership);
                 (image, Outcome::Done)

@@ -3,14 +3,14 @@
 use openraft::type_config::alias;
 
 use super::runtime::Runtime;
-use crate::command::Command;
+use crate::extension::Proposal;
 use crate::member::Member;
 use crate::outcome::Outcome;
 
 openraft::declare_raft_types!(
     /// What openraft is instantiated with. `identity.rs` says how controllers are numbered.
     pub(crate) TypeConfig:
-        D = Command,
+        D = Proposal,
         R = Outcome,
         NodeId = u64,
         Node = Member,

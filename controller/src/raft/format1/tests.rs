@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 use openraft::EntryPayload;
-use ringlane_batch::PartitionIndex;
 
+use super::parts::{ConfigChange1, ConfigResource1, ManualAssignment1};
 use super::*;
-use crate::command::{ConfigChange, ConfigResource, ManualAssignment};
-use crate::image::{ClusterImage, CoreIndex};
+use crate::extension::Proposal;
+use crate::image::ClusterImage;
 use crate::raft::frame::{self, Kind};
 use crate::raft::types::Entry;
 
-fn endpoint() -> Endpoint {
-    Endpoint { listener: "PLAINTEXT".to_owned(), host: "localhost".to_owned(), port: 9092 }
+fn endpoint() -> Endpoint1 {
+    Endpoint1 { listener: "PLAINTEXT".to_owned(), host: "localhost".to_owned(), port: 9092 }
 }
 
-fn log_id(index: u64) -> LogIdRecord {
-    LogIdRecord { term: 4, node: 1, index }
+fn log_id(index: u64) -> LogId1 {
+    LogId1 { term: 4, node: 1, index }
 }
 
 fn membership() -> Membership1 {
@@ -25,44 +25,44 @@ fn membership() -> Membership1 {
 
 /// Every command that there was.
 fn commands() -> Vec<Command1> {
-    let (id, broker) = (TopicId([5; 16]), BrokerId(1));
-    let (partition, core) = (PartitionIndex(0), CoreIndex(1));
+    let (id, broker) = ([5; 16], 1);
+    let (partition, core) = (0, 1);
     let configs: BTreeMap<_, _> = [("k".to_owned(), "v".to_owned())].into();
     let changes = vec![
-        ConfigChange::Set { key: "k".to_owned(), value: "v".to_owned() },
-        ConfigChange::Delete { key: "l".to_owned() },
+        ConfigChange1::Set { key: "k".to_owned(), value: "v".to_owned() },
+        ConfigChange1::Delete { key: "l".to_owned() },
     ];
-    let alteration = |resource| ConfigAlteration { resource, changes: changes.clone() };
+    let alteration = |resource| ConfigAlteration1 { resource, changes: changes.clone() };
     vec![
         Command1::SetClusterId { cluster_id: "c".to_owned() },
         Command1::RegisterBroker(Registration1 {
             broker,
             core_count: 2,
             endpoints: vec![endpoint()],
-            core_endpoints: vec![CoreEndpoint { core, endpoint: endpoint() }],
+            core_endpoints: vec![CoreEndpoint1 { core, endpoint: endpoint() }],
             rack: Some("r".to_owned()),
         }),
         Command1::FenceBroker { broker, epoch: 3, fenced: true },
-        Command1::CreateTopics(vec![NewTopic {
+        Command1::CreateTopics(vec![NewTopic1 {
             name: "t".to_owned(),
             id,
             partition_count: 1,
             replication_factor: 1,
-            assignments: vec![ManualAssignment { partition, brokers: vec![broker] }],
+            assignments: vec![ManualAssignment1 { partition, brokers: vec![broker] }],
             configs,
         }]),
         Command1::DeleteTopics(vec![id]),
-        Command1::CreatePartitions(vec![NewPartitions {
+        Command1::CreatePartitions(vec![NewPartitions1 {
             topic: "t".to_owned(),
             total_count: 2,
             assignments: Some(vec![vec![broker]]),
         }]),
         Command1::AlterConfigs(vec![
-            alteration(ConfigResource::Topic("t".to_owned())),
-            alteration(ConfigResource::Broker(Some(broker))),
+            alteration(ConfigResource1::Topic("t".to_owned())),
+            alteration(ConfigResource1::Broker(Some(broker))),
         ]),
         Command1::AllocateProducerIds { broker },
-        Command1::SetPlacement(vec![CoreMove { topic: id, partition, broker, core }]),
+        Command1::SetPlacement(vec![CoreMove1 { topic: id, partition, broker, core }]),
     ]
 }
 
@@ -81,15 +81,15 @@ fn group() -> LogGroup1 {
 fn snapshot() -> Snapshot1 {
     let configs: BTreeMap<_, _> = [("k".to_owned(), "v".to_owned())].into();
     let partition = Partition1 {
-        leader: Some(BrokerId(1)),
-        leader_epoch: LeaderEpoch(2),
+        leader: Some(1),
+        leader_epoch: 2,
         partition_epoch: 3,
-        replicas: vec![Replica { broker: BrokerId(1), core: CoreIndex(1) }],
-        isr: vec![BrokerId(1)],
-        elr: vec![BrokerId(2)],
+        replicas: vec![Replica1 { broker: 1, core: 1 }],
+        isr: vec![1],
+        elr: vec![2],
     };
     let broker = Broker1 {
-        id: BrokerId(1),
+        id: 1,
         epoch: 3,
         fenced: false,
         core_count: 2,
@@ -98,7 +98,7 @@ fn snapshot() -> Snapshot1 {
         rack: None,
     };
     let topic = Topic1 {
-        id: TopicId([5; 16]),
+        id: [5; 16],
         name: "t.u".to_owned(),
         partitions: vec![partition],
         configs: configs.clone(),
@@ -150,7 +150,7 @@ fn a_log_of_version_1_means_the_same_today() {
     let read: Vec<Command> = entries
         .into_iter()
         .filter_map(|entry| match entry.payload {
-            EntryPayload::Normal(command) => Some(command),
+            EntryPayload::Normal(Proposal::Command(command)) => Some(command),
             _ => None,
         })
         .collect();
@@ -165,7 +165,7 @@ fn a_snapshot_of_version_1_means_the_same_today() {
         id: BrokerId(1),
         epoch: 3,
         core_count: 2,
-        endpoints: vec![endpoint()],
+        endpoints: vec![endpoint().into()],
         ..Broker::default()
     };
     let topic = Topic::from(snapshot().image.topics.remove(0));

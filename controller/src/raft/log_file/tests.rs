@@ -9,7 +9,8 @@ use openraft::EntryPayload;
 /// A group of one entry whose archive is `len` bytes and more.
 fn group(index: u64, len: usize) -> LogGroup {
     let log_id = LogId { leader_id: LeaderId { term: 1, node_id: 1 }, index };
-    let payload = EntryPayload::Normal(Command::SetClusterId { cluster_id: "x".repeat(len) });
+    let payload =
+        EntryPayload::Normal(Command::SetClusterId { cluster_id: "x".repeat(len) }.into());
     let entries = vec![EntryRecord::from(&Entry { log_id, payload })];
     LogGroup { purged: None, committed: None, keep_through: None, entries }
 }

@@ -25,7 +25,7 @@ fn group() -> LogGroup {
     let payloads = [
         EntryPayload::Blank,
         EntryPayload::Membership(membership()),
-        EntryPayload::Normal(Command::DeleteTopics(vec![TopicId([5; 16])])),
+        EntryPayload::Normal(Command::DeleteTopics(vec![TopicId([5; 16])]).into()),
     ];
     let entry = |(at, payload)| EntryRecord::from(&Entry { log_id: log_id(at as u64), payload });
     LogGroup {

@@ -1,0 +1,81 @@
+//! Features of the cluster (KIP-584): the levels that this program has, and the one in force.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_controller::{ClusterImage, MetadataLevel, NodeFeatures, UpgradeBlocker};
+use tracing::info;
+
+use crate::config::BrokerConfig;
+use crate::coordinator::TRANSACTION_VERSION;
+use crate::shard::Shard;
+
+/// How often the active controller asks the nodes for their levels during an upgrade.
+const UPGRADE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A feature, and its levels from `first` to `last`.
+pub(crate) struct Feature {
+    pub(crate) name: &'static str,
+    pub(crate) first: i16,
+    pub(crate) last: i16,
+    /// The level of a cluster that never finalized one.
+    pub(crate) unset: i16,
+}
+
+/// The features that have an effect here, by name.
+pub(crate) const SUPPORTED: &[Feature] = &[
+    // KIP-853: controllers get and lose votes while they run.
+    Feature { name: "kraft.version", first: 1, last: 1, unset: 1 },
+    // What Kafka calls 4.4-IV2.
+    Feature { name: "metadata.version", first: 33, last: 33, unset: 33 },
+    Feature {
+        name: MetadataLevel::FEATURE,
+        first: MetadataLevel::V1.0,
+        last: MetadataLevel::LATEST.0,
+        unset: MetadataLevel::V1.0,
+    },
+    // KIP-890: 2 gives each transaction an epoch of its own.
+    Feature { name: TRANSACTION_VERSION, first: 0, last: 2, unset: 2 },
+];
+
+/// Returns the level in force.
+pub(crate) fn level(image: &ClusterImage, feature: &Feature) -> i16 {
+    image.features().get(feature.name).copied().unwrap_or(feature.unset)
+}
+
+/// Returns what this node advertises to the others.
+pub(crate) fn advertised(config: &BrokerConfig) -> NodeFeatures {
+    let base = NodeFeatures::default().with_auto_upgrade(config.metadata_auto_upgrade);
+    SUPPORTED.iter().fold(base, |all, feature| all.with(feature.name, feature.first..=feature.last))
+}
+
+/// Raises the metadata level before this node serves, if it can: a new cluster starts at the latest
+/// level. Otherwise [`finish_upgrade`] retries and logs the cause.
+pub(crate) async fn upgrade_at_startup(shard: &Shard) {
+    let controller = shard.controller();
+    if controller.upgrade_metadata().await.is_ok() {
+        _ = controller.store_features().await;
+    }
+}
+
+/// Runs on the controller's shard until the latest metadata level is finalized and this node's
+/// features are in the image.
+pub(crate) async fn finish_upgrade(shard: Rc<Shard>) {
+    let controller = shard.controller();
+    let mut logged: Option<UpgradeBlocker> = None;
+    loop {
+        let level = controller.image().metadata_level();
+        if level >= MetadataLevel::LATEST {
+            if controller.store_features().await.is_ok() {
+                return info!("{level} is finalized");
+            }
+        } else if controller.quorum().active == Some(shard.broker())
+            && let Err(blocker) = controller.upgrade_metadata().await
+            && logged.as_ref() != Some(&blocker)
+        {
+            info!("the cluster stays at {level}: {blocker}");
+            logged = Some(blocker);
+        }
+        shard.reactor.sleep(UPGRADE_INTERVAL).await;
+    }
+}

@@ -1,0 +1,108 @@
+//! The commands beyond the frozen [`Command`]. Each is archived by itself under its own number, so
+//! adding one changes the bytes of no other. A released payload never changes: add a new command.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use rkyv::rancor;
+use rkyv::util::AlignedVec;
+
+use crate::command::Command;
+use crate::features::MetadataLevel;
+use crate::record::RecordChange;
+
+macro_rules! extensions {
+    ($($(#[$doc:meta])* $number:literal => $name:ident($payload:ty) since $level:ident;)*) => {
+        /// A change of the cluster's state that only nodes of some [`MetadataLevel`] can read.
+        #[derive(Clone, PartialEq, Eq, Debug)]
+        #[non_exhaustive]
+        pub enum Extension {
+            $($(#[$doc])* $name($payload),)*
+        }
+
+        impl Extension {
+            /// Returns the level that introduced the command.
+            pub fn since(&self) -> MetadataLevel {
+                match self {
+                    $(Self::$name(_) => MetadataLevel::$level,)*
+                }
+            }
+
+            /// Returns the command's number and the archive of its payload.
+            pub(crate) fn encode(&self) -> (u16, Vec<u8>) {
+                let (number, archive) = match self {
+                    $(Self::$name(payload) => ($number, rkyv::to_bytes::<rancor::Error>(payload)),)*
+                };
+                (number, archive.expect("an archive fits the memory").to_vec())
+            }
+
+            /// Returns `None` for a number that only a newer release knows.
+            pub(crate) fn decode(number: u16, bytes: &[u8]) -> Option<Result<Self, rancor::Error>> {
+                let mut archive = AlignedVec::<16>::with_capacity(bytes.len());
+                archive.extend_from_slice(bytes);
+                match number {
+                    $($number => Some(rkyv::from_bytes::<$payload, _>(&archive).map(Self::$name)),)*
+                    _ => None,
+                }
+            }
+        }
+
+        impl fmt::Display for Extension {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(match self {
+                    $(Self::$name(_) => stringify!($name),)*
+                })
+            }
+        }
+    };
+}
+
+// Number 1 is `Command`.
+extensions! {
+    /// Finalizes feature levels, the metadata level among them. The proposer has checked that
+    /// every node supports them. Answered by `Done`.
+    2 => FinalizeFeatures(BTreeMap<String, i16>) since V2;
+    /// Changes metadata records, all or none. Answered by `Done`.
+    3 => AlterRecords(Vec<RecordChange>) since V2;
+}
+
+impl Extension {
+    /// Returns the command that raises the metadata level to `level`.
+    pub fn finalize(level: MetadataLevel) -> Self {
+        Self::FinalizeFeatures([(MetadataLevel::FEATURE.to_owned(), level.0)].into())
+    }
+
+    /// Returns the metadata level that the command finalizes, if any.
+    pub(crate) fn finalized_level(&self) -> Option<MetadataLevel> {
+        let Self::FinalizeFeatures(levels) = self else { return None };
+        levels.get(MetadataLevel::FEATURE).copied().map(MetadataLevel)
+    }
+}
+
+/// What an entry of the Raft log carries.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Proposal {
+    Command(Command),
+    Extension(Extension),
+}
+
+impl From<Command> for Proposal {
+    fn from(command: Command) -> Self {
+        Self::Command(command)
+    }
+}
+
+impl From<Extension> for Proposal {
+    fn from(extension: Extension) -> Self {
+        Self::Extension(extension)
+    }
+}
+
+impl fmt::Display for Proposal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Command(command) => command.fmt(f),
+            Self::Extension(extension) => extension.fmt(f),
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Metadata records: state that the image carries without knowing its layout. A new feature stores
+//! its state here, so the format of snapshots stays the same.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+/// What a record counts for beside its key and value, so that tiny records are bounded too.
+const OVERHEAD_BYTES: usize = 128;
+
+/// A table of records. A number is never used for another table.
+#[derive(Archive, Serialize, Deserialize, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct RecordKind(pub u16);
+
+impl RecordKind {
+    /// The [`crate::NodeFeatures`] of each node, by big-endian `node.id`.
+    pub const NODE_FEATURES: Self = Self(2);
+}
+
+/// The value of a record.
+#[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq)]
+pub struct RecordValue {
+    /// The layout of `bytes`, numbered within the record's kind.
+    pub version: u16,
+    /// The encoded value.
+    pub bytes: Vec<u8>,
+}
+
+impl fmt::Debug for RecordValue {
+    /// Omits the bytes, which may be a credential.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes of version {}", self.bytes.len(), self.version)
+    }
+}
+
+/// What a record must be for a change to be made.
+#[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Precondition {
+    Any,
+    Is(Option<RecordValue>),
+}
+
+/// Writes or deletes one record.
+#[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
+pub struct RecordChange {
+    pub(crate) kind: RecordKind,
+    pub(crate) key: Vec<u8>,
+    pub(crate) value: Option<RecordValue>,
+    pub(crate) precondition: Precondition,
+}
+
+impl RecordChange {
+    /// Creates or replaces a record.
+    pub fn put(kind: RecordKind, key: Vec<u8>, value: RecordValue) -> Self {
+        Self { kind, key, value: Some(value), precondition: Precondition::Any }
+    }
+
+    /// Deletes a record, if it exists.
+    pub fn delete(kind: RecordKind, key: Vec<u8>) -> Self {
+        Self { kind, key, value: None, precondition: Precondition::Any }
+    }
+
+    /// Makes the command fail unless the record is still `current`, for a read-modify-write.
+    #[must_use]
+    pub fn expecting(self, current: Option<RecordValue>) -> Self {
+        Self { precondition: Precondition::Is(current), ..self }
+    }
+}
+
+type Table = BTreeMap<Arc<[u8]>, Arc<RecordValue>>;
+
+/// All records of an image. Images share the tables that did not change.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Records {
+    tables: BTreeMap<RecordKind, Arc<Table>>,
+    bytes: usize,
+}
+
+impl Records {
+    pub(crate) fn get(&self, kind: RecordKind, key: &[u8]) -> Option<&RecordValue> {
+        self.tables.get(&kind)?.get(key).map(Arc::as_ref)
+    }
+
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = RecordKind> {
+        self.tables.keys().copied()
+    }
+
+    pub(crate) fn of_kind(&self, kind: RecordKind) -> impl Iterator<Item = (&[u8], &RecordValue)> {
+        let table = self.tables.get(&kind).into_iter().flat_map(|table| table.iter());
+        table.map(|(key, value)| (&**key, &**value))
+    }
+
+    /// Returns roughly the memory that the records take.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn put(&mut self, kind: RecordKind, key: Vec<u8>, value: RecordValue) {
+        self.remove(kind, &key);
+        self.bytes += size(&key, &value);
+        Arc::make_mut(self.tables.entry(kind).or_default()).insert(key.into(), Arc::new(value));
+    }
+
+    pub(crate) fn remove(&mut self, kind: RecordKind, key: &[u8]) {
+        let Some(table) = self.tables.get_mut(&kind) else { return };
+        let Some(value) = table.get(key) else { return };
+        self.bytes -= size(key, value);
+        Arc::make_mut(table).remove(key);
+        // An image that was read from a snapshot has no empty tables, and must compare equal.
+        if table.is_empty() {
+            self.tables.remove(&kind);
+        }
+    }
+}
+
+fn size(key: &[u8], value: &RecordValue) -> usize {
+    OVERHEAD_BYTES + key.len() + value.bytes.len()
+}

@@ -18,6 +18,11 @@ impl Sessions {
         self.0.insert(broker, (epoch, now));
     }
 
+    /// Extends all sessions by the time that this controller was stalled and read no heartbeats.
+    pub(crate) fn extend(&mut self, stall: Duration, now: Instant) {
+        self.0.values_mut().for_each(|(_, heard)| *heard = (*heard + stall).min(now));
+    }
+
     /// Returns the live brokers of `image`, with their registrations, that were not heard of for
     /// `timeout`.
     pub(crate) fn expired(
@@ -26,7 +31,10 @@ impl Sessions {
         now: Instant,
         timeout: Duration,
     ) -> Vec<(BrokerId, i64)> {
-        self.0.retain(|&id, (epoch, _)| image.broker(id).is_some_and(|b| b.epoch == *epoch));
+        // A broker sends no heartbeat while it waits to be unfenced, so its session starts then.
+        self.0.retain(|&id, (epoch, _)| {
+            image.broker(id).is_some_and(|b| b.epoch == *epoch && !b.fenced)
+        });
         let mut expired = Vec::new();
         for broker in image.brokers().filter(|broker| !broker.fenced) {
             let (_, heard) = *self.0.entry(broker.id).or_insert((broker.epoch, now));

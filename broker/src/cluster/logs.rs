@@ -32,17 +32,20 @@ pub(super) async fn settle(shard: &Rc<Shard>, image: &Arc<ClusterImage>, places:
     if settings_changed {
         shard.cleaner.set_config(cleaner_config(&settings, shards));
     }
-    remove_gone(shard, &before, image).await;
+    let has_removed = remove_gone(shard, &before, image).await;
     let mut missing = Vec::new();
     for topic in image.topics() {
-        let same = before.topic(&topic.name).is_some_and(|old| Arc::ptr_eq(old, topic));
-        if same && !settings_changed {
+        let old = before.topic_by_id(topic.id).filter(|_| !settings_changed);
+        if old.is_some_and(|old| Arc::ptr_eq(old, topic)) {
             continue;
         }
+        // New settings flush a log and wake its fetches: not for a change of another's ISR.
+        let is_reconfigured = old.is_none_or(|old| old.configs != topic.configs);
         let part = TopicPart::new(shard, topic, &settings);
         for index in owned_indexes(shard, topic) {
             match shard.partitions.find((topic.id, index)) {
-                Some(partition) => part.update(&partition),
+                Some(partition) if is_reconfigured => part.update(&partition),
+                Some(_) => {}
                 None => {
                     let place = place(shard, (topic.id, index), places);
                     missing.push(Missing { part: part.clone(), index, place });
@@ -50,15 +53,16 @@ pub(super) async fn settle(shard: &Rc<Shard>, image: &Arc<ClusterImage>, places:
             }
         }
     }
+    let has_changed = has_removed || !missing.is_empty();
     open_all(shard, missing).await;
-    if image.brokers().len() > 1 {
+    if has_changed && image.brokers().len() > 1 {
         replication::follow(shard);
     }
 }
 
 /// Tries again to create the logs that wait for space.
 pub(super) async fn create_again(shard: &Rc<Shard>) {
-    let image = shard.image.current();
+    let image = shard.image.settled();
     let settings = shard.settings(&image);
     let waiting = shard.partitions.waiting_for_space().into_iter();
     let missing = waiting.filter_map(|((id, index), place)| {
@@ -66,6 +70,7 @@ pub(super) async fn create_again(shard: &Rc<Shard>) {
         Some(Missing { part, index, place })
     });
     open_all(shard, missing.collect()).await;
+    replication::follow(shard);
 }
 
 /// Where a log belongs that is not open: as the image's places say, or where it was found to be
@@ -148,8 +153,8 @@ fn owned_indexes(shard: &Shard, topic: &Topic) -> Vec<PartitionIndex> {
 }
 
 /// Removes what this broker no longer has: partitions of deleted topics, and those that were moved
-/// to other brokers.
-async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterImage) {
+/// to other brokers. Returns whether an open partition was among them.
+async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterImage) -> bool {
     let deleted = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
     let deleted: Vec<&Arc<Topic>> = deleted.collect();
     if !deleted.is_empty() {
@@ -172,13 +177,15 @@ async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterIm
         shard.relocations.cancel(partition.key);
         partition.end();
     }
+    let has_removed = !removed.is_empty();
     shard.reactor.for_each(Queue::Client, AT_ONCE_MAX, removed, delete).await;
+    has_removed
 }
 
 /// Removes the partitions of a topic that are offline and gone, and their files, which would be in
 /// the way of a new topic of the name.
 async fn remove_offline(shard: &Shard, topic: &Topic, is_gone: &impl Fn(PartitionKey) -> bool) {
-    let of_topic = shard.partitions.remove_offline(|key| key.0 == topic.id && is_gone(key));
+    let of_topic = shard.partitions.remove_offline(topic.id, is_gone);
     for (key, place) in of_topic {
         let Place::In(index) = place else { continue };
         let Some(logs) = shard.partitions.directory(index) else { continue };

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlane_batch::PartitionIndex;
 use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::Queue;
 
@@ -12,19 +13,32 @@ use crate::replication;
 use crate::shard::Shard;
 
 /// Takes the roles that `image` gives to the partitions that are open here, and makes it the newest
-/// image of the shard.
+/// image of the shard. It skips the partitions that the image does not change.
 pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     let before = shard.image.current();
     shard.image.set(image.clone());
     let is_cluster = image.brokers().len() > 1 || before.brokers().len() > 1;
-    for partition in shard.partitions.all() {
-        let Some(topic) = image.topic_by_id(partition.key.0) else { continue };
-        let is_same = before.topic(&topic.name).is_some_and(|old| Arc::ptr_eq(old, topic));
-        if !is_same || is_cluster {
-            take_role(shard, image, topic, &partition);
+    // Both decide `min.insync.replicas`, and the brokers also whom a partition can follow.
+    let affects_all = !image.brokers().eq(before.brokers())
+        || image.broker_configs(None) != before.broker_configs(None);
+    let mut has_changed = affects_all || before.topics().len() != image.topics().len();
+    for topic in image.topics() {
+        let old = before.topic_by_id(topic.id).filter(|_| !affects_all);
+        if old.is_some_and(|old| Arc::ptr_eq(old, topic)) {
+            continue;
+        }
+        has_changed |= old.is_none();
+        let old = old.filter(|old| old.configs == topic.configs);
+        for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+            if old.and_then(|old| old.partition(index)) != Some(state)
+                && let Some(partition) = shard.partitions.find((topic.id, index))
+            {
+                take_role(shard, image, topic, &partition);
+                has_changed = true;
+            }
         }
     }
-    if is_cluster {
+    if is_cluster && has_changed {
         replication::follow(shard);
         shard.may_join.notify_all();
     }

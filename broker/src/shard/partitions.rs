@@ -4,6 +4,7 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_storage::LogManager;
 
 use crate::log_dirs::Place;
@@ -158,13 +159,16 @@ impl Partitions {
         keys.iter().filter_map(|key| by_key.remove(key)).collect()
     }
 
-    /// Takes out those that are offline and gone, and returns where they belong.
+    /// Takes out those of a topic that are offline and gone, and returns where they belong.
     pub(crate) fn remove_offline(
         &self,
+        topic: TopicId,
         is_gone: impl Fn(PartitionKey) -> bool,
     ) -> Vec<(PartitionKey, Place)> {
         let mut offline = self.offline.borrow_mut();
-        let keys: Vec<_> = offline.keys().filter(|key| is_gone(**key)).copied().collect();
+        let of_topic =
+            offline.range((topic, PartitionIndex(0))..=(topic, PartitionIndex(i32::MAX)));
+        let keys: Vec<_> = of_topic.map(|(key, _)| *key).filter(|key| is_gone(*key)).collect();
         keys.into_iter().filter_map(|key| Some((key, offline.remove(&key)?.place))).collect()
     }
 }

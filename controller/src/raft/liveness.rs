@@ -144,8 +144,12 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
                 break;
             }
         }
+        let due = inner.reactor.now() + inner.session_timeout / 10;
         let pause = inner.reactor.sleep(inner.session_timeout / 10);
         drop(inner);
         pause.await;
+        let Some(inner) = node.upgrade() else { return };
+        let now = inner.reactor.now();
+        inner.sessions.borrow_mut().extend(now.saturating_since(due), now);
     }
 }

@@ -32,3 +32,15 @@ fn a_new_registration_begins_a_new_session() {
     sessions.heard_of(BrokerId(1), 3, start);
     assert_eq!(sessions.expired(&image(4, false), start + TIMEOUT, TIMEOUT), []);
 }
+
+#[test]
+fn a_slow_unfencing_or_a_stalled_controller_expires_no_session() {
+    let mut sessions = Sessions::default();
+    let at = |sessions: u32| Instant::from_nanos(5) + TIMEOUT * sessions;
+    sessions.heard_of(BrokerId(1), 3, at(0));
+    assert_eq!(sessions.expired(&image(3, true), at(1), TIMEOUT), []);
+    assert_eq!(sessions.expired(&image(3, false), at(2), TIMEOUT), []);
+    sessions.extend(TIMEOUT * 2, at(4));
+    assert_eq!(sessions.expired(&image(3, false), at(4), TIMEOUT), []);
+    assert_eq!(sessions.expired(&image(3, false), at(5), TIMEOUT), [(BrokerId(1), 3)]);
+}

@@ -5,6 +5,8 @@
 //! no disk: an election never waits for one (`roles.rs`). Then logs are opened, created and removed
 //! (`logs.rs`).
 
+mod internal_topics;
+mod log_ends;
 mod logs;
 mod opening;
 mod roles;
@@ -18,6 +20,9 @@ use ringlane_reactor::{Instant, Queue};
 use tracing::error;
 
 use crate::shard::{CONTROLLER_SHARD, Shard};
+
+pub(crate) use internal_topics::grow_internal_topics;
+pub(crate) use log_ends::report_log_ends;
 
 /// How often to look whether there is space for logs that found none.
 const SPACE_INTERVAL: Duration = Duration::from_secs(1);

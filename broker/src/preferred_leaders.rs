@@ -11,8 +11,9 @@ use tracing::{info, warn};
 
 use crate::shard::Shard;
 
-/// How many partitions one command moves.
+/// How many partitions one command moves, and the pause in which brokers take their new roles.
 const AT_ONCE_MAX: usize = 1000;
+const COMMAND_PAUSE: Duration = Duration::from_millis(100);
 
 /// Returns the partitions that should be led by another broker and can be, of each broker that leads too
 /// few of those it should: more than `percentage` of a hundred are elsewhere.
@@ -49,15 +50,18 @@ pub(crate) async fn keep(shard: Rc<Shard>) {
         if image.brokers().len() == 1 || controller.quorum().active != Some(shard.broker()) {
             continue;
         }
-        let mut partitions = misplaced(&image, config.leader_imbalance_per_broker_percentage);
-        partitions.truncate(AT_ONCE_MAX);
+        let partitions = misplaced(&image, config.leader_imbalance_per_broker_percentage);
         if partitions.is_empty() {
             continue;
         }
         info!(partitions = partitions.len(), "partitions go back to their preferred leaders");
-        let command = Command::ElectLeaders { unclean: false, partitions };
-        if let Err(error) = controller.submit(command).await {
-            warn!("preferred leaders cannot be elected: {error}");
+        for chunk in partitions.chunks(AT_ONCE_MAX) {
+            let command = Command::ElectLeaders { unclean: false, partitions: chunk.to_vec() };
+            if let Err(error) = controller.submit(command).await {
+                warn!("preferred leaders cannot be elected: {error}");
+                break;
+            }
+            shard.reactor.sleep(COMMAND_PAUSE).await;
         }
     }
 }

@@ -199,12 +199,14 @@ impl Broker {
         features::upgrade_at_startup(shard).await;
         let upgrade =
             shard.reactor.spawn(Queue::Controller, features::finish_upgrade(shard.clone()));
+        let rebalance =
+            shard.reactor.spawn(Queue::Background, preferred_leaders::keep(shard.clone()));
         let publish = || shard.reactor.spawn(Queue::Controller, cluster::publish(shard.clone()));
         if !shard.config.is_broker() {
             if !is_cluster {
                 self.open_doors(shard).await?;
             }
-            let mut tasks = vec![upgrade, publish()];
+            let mut tasks = vec![upgrade, rebalance, publish()];
             shard.image.wait_for_logs(controller.image().version()).await;
             open_gates(shard).await;
             tasks.push(shard.reactor.spawn(Queue::Background, figures::serve(shard.clone())));
@@ -217,7 +219,7 @@ impl Broker {
         directories.recover(shard, &controller.image()).await?;
         high_watermarks::restore(shard, &directories.paths()).await;
         directories.tell(shard).await;
-        let mut tasks = vec![upgrade, publish()];
+        let mut tasks = vec![upgrade, rebalance, publish()];
         shard.image.wait_for_logs(controller.image().version()).await;
         // First: the journals say to the next start that all losses of before are known.
         report_lost(shard, &controller).await?;
@@ -231,7 +233,9 @@ impl Broker {
         tasks.push(shard.reactor.spawn(Queue::Controller, liveness::beat(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Controller, peers::watch(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Background, high_watermarks::keep(shard.clone())));
-        tasks.push(shard.reactor.spawn(Queue::Background, preferred_leaders::keep(shard.clone())));
+        tasks.push(
+            shard.reactor.spawn(Queue::Background, cluster::grow_internal_topics(shard.clone())),
+        );
         if is_cluster {
             liveness::ready(shard).await;
         }
@@ -438,6 +442,7 @@ async fn begin_work(shard: &Rc<Shard>) {
         let errands = transaction_errands::run(shard.clone());
         shard.reactor.spawn(Queue::Client, errands).detach();
         spawn(Box::pin(retention::run(shard.clone())));
+        spawn(Box::pin(cluster::report_log_ends(shard.clone())));
         spawn(Box::pin(scrub::run(shard.clone())));
         spawn(Box::pin(relocation::run(shard.clone())));
         let keep_in_sync = replication::keep_in_sync(shard.clone());

@@ -4,11 +4,13 @@
 mod brokers;
 mod configs;
 mod elections;
+mod growth;
 mod isr;
 mod partitions;
 mod reassignment;
 mod records;
 mod topics;
+mod unclean;
 
 use std::collections::BTreeMap;
 
@@ -51,9 +53,9 @@ pub fn apply(mut image: ClusterImage, version: u64, command: &Command) -> (Clust
         Command::CreatePartitions(topics) => {
             Outcome::PartitionsCreated(partitions::create_all(&mut image, topics))
         }
-        Command::AlterConfigs(alterations) => Outcome::ConfigsAltered(
-            alterations.iter().map(|alteration| configs::alter(&mut image, alteration)).collect(),
-        ),
+        Command::AlterConfigs(alterations) => {
+            Outcome::ConfigsAltered(configs::alter_all(&mut image, alterations))
+        }
         Command::AllocateProducerIds { broker } => {
             brokers::allocate_producer_ids(&mut image, *broker)
         }
@@ -72,13 +74,11 @@ pub fn apply(mut image: ClusterImage, version: u64, command: &Command) -> (Clust
             partitions.iter().map(|&id| elections::elect(&mut image, *unclean, id)).collect(),
         ),
         Command::Reassign { may_change_replication, reassignments } => Outcome::Reassigned(
-            reassignments
-                .iter()
-                .map(|asked| reassignment::reassign(&mut image, *may_change_replication, asked))
-                .collect(),
+            reassignment::reassign_all(&mut image, *may_change_replication, reassignments),
         ),
         Command::UpdateFeatures(levels) => update_features(&mut image, levels),
     };
+    unclean::elect_where_due(&mut image);
     (image, outcome)
 }
 
@@ -99,7 +99,11 @@ pub fn apply_extension(
     let outcome = match extension {
         Extension::FinalizeFeatures(levels) => update_features(&mut image, levels),
         Extension::AlterRecords(changes) => records::alter(&mut image, changes),
+        Extension::ReportLogEnds(reports) => unclean::report_log_ends(&mut image, reports),
+        Extension::ReportStaleReplicas(stale) => unclean::report_stale(&mut image, stale),
+        Extension::GrowTopic(growth) => growth::grow(&mut image, growth),
     };
+    unclean::elect_where_due(&mut image);
     (image, outcome)
 }
 

@@ -9,6 +9,8 @@ use rkyv::util::AlignedVec;
 
 use crate::command::Command;
 use crate::features::MetadataLevel;
+use crate::growth::Growth;
+use crate::log_ends::{LogReports, StaleReplicas};
 use crate::record::RecordChange;
 
 macro_rules! extensions {
@@ -64,6 +66,13 @@ extensions! {
     2 => FinalizeFeatures(BTreeMap<String, i16>) since V2;
     /// Changes metadata records, all or none. Answered by `Done`.
     3 => AlterRecords(Vec<RecordChange>) since V2;
+    /// A broker reports its logs of leaderless partitions. Answered by `Done`.
+    4 => ReportLogEnds(LogReports) since V2;
+    /// Like [`Command::ReportLostReplicas`], but if no replica is left in ISR and ELR, the best log
+    /// leads without an operator once all have reported. Answered by `Done`.
+    5 => ReportStaleReplicas(StaleReplicas) since V2;
+    /// Adds replicas to a topic. Answered by `Reassigned`, for the partitions that grow.
+    6 => GrowTopic(Growth) since V2;
 }
 
 impl Extension {

@@ -345,6 +345,13 @@ impl ClusterImage {
         assert_eq!(topics.by_name.len(), topics.name_by_id.len(), "one id for each name");
     }
 
+    /// Returns a topic for a change in place, which must leave its name and id alone. Only the
+    /// first call copies what an earlier image shares, so n changes cost O(n).
+    pub(crate) fn topic_mut(&mut self, id: TopicId) -> Option<&mut Topic> {
+        let topics = Arc::make_mut(&mut self.topics);
+        topics.by_name.get_mut(topics.name_by_id.get(&id)?).map(Arc::make_mut)
+    }
+
     /// Removes the topic of that id.
     pub(crate) fn remove_topic(&mut self, id: TopicId) -> Option<Arc<Topic>> {
         let topics = Arc::make_mut(&mut self.topics);

@@ -9,8 +9,10 @@ mod command;
 mod controller;
 mod extension;
 mod features;
+mod growth;
 mod image;
 mod leader_election;
+mod log_ends;
 mod member;
 mod metadata;
 mod outcome;
@@ -35,9 +37,11 @@ pub use command::{
 pub use controller::{Controller, ControllerError, Notified, Options, QuorumState, Voter};
 pub use extension::Extension;
 pub use features::{Advertisement, MetadataLevel, NodeFeatures, UpgradeBlocker};
+pub use growth::Growth;
 pub use image::{
     Broker, BrokerId, ClusterImage, CoreEndpoint, CoreIndex, Endpoint, Partition, Replica, Topic,
 };
+pub use log_ends::{LogEnd, LogReport, LogReports, StaleReplicas, awaits_log_ends};
 pub use member::Member;
 pub use outcome::{CommandError, CreatedTopic, IsrState, Outcome};
 pub use raft::{Heartbeat, HeartbeatReply, Quorum, image_on_disk};

@@ -26,12 +26,28 @@ impl CoreLoads {
         Self(loads)
     }
 
-    /// Places one more replica on `broker`: on its least loaded core, the lowest of equals.
+    /// Returns the place of a new replica on `broker`: the first of its least loaded cores.
+    pub(crate) fn next_on(&self, broker: BrokerId) -> Replica {
+        let loads = self.0.get(&broker).expect("replicas go to registered brokers");
+        Replica { broker, core: CoreIndex(least_loaded(loads) as u16) }
+    }
+
+    /// Places one more replica on `broker`.
     pub(crate) fn place(&mut self, broker: BrokerId) -> Replica {
-        let loads = self.0.get_mut(&broker).expect("replicas go to registered brokers");
-        let core = least_loaded(loads);
-        loads[core] += 1;
-        Replica { broker, core: CoreIndex(core as u16) }
+        let replica = self.next_on(broker);
+        *self.load_of(replica) += 1;
+        replica
+    }
+
+    /// Accounts for a partition whose replicas have changed.
+    pub(crate) fn replace(&mut self, before: &[Replica], after: &[Replica]) {
+        before.iter().for_each(|&replica| *self.load_of(replica) -= 1);
+        after.iter().for_each(|&replica| *self.load_of(replica) += 1);
+    }
+
+    fn load_of(&mut self, replica: Replica) -> &mut u32 {
+        let loads = self.0.get_mut(&replica.broker).expect("replicas are on registered brokers");
+        &mut loads[usize::from(replica.core.0)]
     }
 }
 

@@ -17,6 +17,10 @@ pub struct RecordKind(pub u16);
 impl RecordKind {
     /// The [`crate::NodeFeatures`] of each node, by big-endian `node.id`.
     pub const NODE_FEATURES: Self = Self(2);
+    /// The reported log ends of each leaderless partition, by topic id and big-endian index.
+    pub const ELECTIONS: Self = Self(3);
+    /// The highest replication factor that a [`crate::Growth`] has reached, by topic id.
+    pub const GROWN_TOPICS: Self = Self(4);
 }
 
 /// The value of a record.

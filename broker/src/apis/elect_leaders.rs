@@ -1,7 +1,11 @@
-//! ElectLeaders (KIP-183, KIP-460): makes preferred replicas leaders, or any replica where none leads.
+//! ElectLeaders (KIP-183, KIP-460): elects the preferred replica, or the best log where none leads.
+
+use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
-use ringlane_controller::{ClusterImage, Command, Outcome, Partition, PartitionId, Topic};
+use ringlane_controller::{
+    ClusterImage, Command, MetadataLevel, Outcome, Partition, PartitionId, Topic, awaits_log_ends,
+};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::elect_leaders::{
     PartitionResult, ReplicaElectionResult, TopicPartitions,
@@ -11,10 +15,14 @@ use ringlane_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use super::errors::{self, Fate};
 use super::{Handled, Request};
 use crate::cluster;
+use crate::shard::Shard;
 
 /// Types of elections.
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
+
+/// How long an unclean election waits for the log ends of live replicas.
+const REPORTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The partitions of a topic whose leaders are to be elected.
 struct Ballot<'a> {
@@ -107,6 +115,11 @@ fn in_need(topic: &Topic, unclean: bool) -> Ballot<'_> {
 async fn elect(request: &Request, unclean: bool, ballots: &[Ballot<'_>]) -> Vec<Fate> {
     let asked = ballots.iter().flat_map(|ballot| &ballot.partitions).map(|(_, identity)| identity);
     let partitions: Vec<PartitionId> = asked.clone().flatten().copied().collect();
+    if unclean {
+        // After a timeout, the controller refuses the partitions that still lack a report.
+        let reported = wait_for_log_ends(&request.shard, &partitions);
+        _ = request.shard.reactor.timeout(REPORTS_TIMEOUT, reported).await;
+    }
     let results = if partitions.is_empty() {
         Vec::new()
     } else {
@@ -121,4 +134,15 @@ async fn elect(request: &Request, unclean: bool, ballots: &[Ballot<'_>]) -> Vec<
         Err(text) => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(text.clone())),
     };
     asked.map(fate).collect()
+}
+
+async fn wait_for_log_ends(shard: &Shard, partitions: &[PartitionId]) {
+    loop {
+        let (changed, image) = (shard.image.changed(), shard.image.current());
+        let is_missing = partitions.iter().any(|&id| awaits_log_ends(&image, id));
+        if !is_missing || image.metadata_level() < MetadataLevel::V2 {
+            return;
+        }
+        changed.await;
+    }
 }

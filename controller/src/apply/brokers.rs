@@ -166,7 +166,7 @@ pub(super) fn place(image: &mut ClusterImage, core_move: &CoreMove) -> Result<()
         );
         return Err(CommandError::InvalidReplicaAssignment(message));
     }
-    let mut topic = topic.as_ref().clone();
+    let topic = image.topic_mut(topic.id).expect("the topic was found before");
     let replica = usize::try_from(core_move.partition.0)
         .ok()
         .and_then(|index| topic.partitions.get_mut(index))
@@ -174,10 +174,7 @@ pub(super) fn place(image: &mut ClusterImage, core_move: &CoreMove) -> Result<()
             partition.replicas.iter_mut().find(|replica| replica.broker == core_move.broker)
         })
         .ok_or_else(CommandError::unknown_topic)?;
-    if replica.core != core_move.core {
-        replica.core = core_move.core;
-        image.put_topic(topic);
-    }
+    replica.core = core_move.core;
     Ok(())
 }
 

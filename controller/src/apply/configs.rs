@@ -4,23 +4,42 @@ use std::collections::BTreeMap;
 
 use crate::apply::elections;
 use crate::command::{ConfigAlteration, ConfigChange, ConfigResource};
+use crate::features::MetadataLevel;
 use crate::image::ClusterImage;
 use crate::outcome::CommandError;
 
-/// Makes the changes of one resource, all of them or none.
-pub(super) fn alter(
+/// Alters each resource by itself, and holds the elections that the new settings call for.
+pub(super) fn alter_all(
     image: &mut ClusterImage,
-    alteration: &ConfigAlteration,
-) -> Result<(), CommandError> {
+    alterations: &[ConfigAlteration],
+) -> Vec<Result<(), CommandError>> {
+    let mut results = Vec::with_capacity(alterations.len());
+    let mut needs_elections = false;
+    for alteration in alterations {
+        let result = alter(image, alteration);
+        let keys = alteration.changes.iter().map(ConfigChange::key);
+        needs_elections |= result.is_ok() && elections::depend_on(keys);
+        results.push(result);
+        // Older nodes scan all partitions after each resource, which can give other epochs.
+        let is_due =
+            results.len() == alterations.len() || image.metadata_level() < MetadataLevel::V2;
+        if is_due && std::mem::take(&mut needs_elections) {
+            elections::reconsider_all(image, None);
+        }
+    }
+    results
+}
+
+/// Makes the changes of one resource, all of them or none.
+fn alter(image: &mut ClusterImage, alteration: &ConfigAlteration) -> Result<(), CommandError> {
     match &alteration.resource {
         ConfigResource::Topic(name) => {
             let topic = image.topic(name).ok_or_else(|| {
                 let message = format!("The topic '{name}' does not exist.");
                 CommandError::UnknownTopicOrPartition(message)
             })?;
-            let mut topic = topic.as_ref().clone();
+            let topic = image.topic_mut(topic.id).expect("the topic was found before");
             change(&mut topic.configs, &alteration.changes);
-            image.put_topic(topic);
         }
         ConfigResource::Broker(broker) => {
             if let Some(id) = broker.filter(|&id| image.broker(id).is_none()) {
@@ -33,9 +52,6 @@ pub(super) fn alter(
                 image.broker_configs.remove(broker);
             }
         }
-    }
-    if elections::depend_on(alteration.changes.iter().map(ConfigChange::key)) {
-        elections::reconsider_all(image, None);
     }
     Ok(())
 }

@@ -1,7 +1,9 @@
 //! Elections as commands bring them about: wherever brokers or settings have changed, and where an
 //! operator asks.
 
+use crate::apply::{reassignment, unclean};
 use crate::command::PartitionId;
+use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition, Topic};
 use crate::leader_election::{self, Brokers, Rules};
 use crate::outcome::CommandError;
@@ -62,7 +64,9 @@ pub(super) fn rules(image: &ClusterImage, topic: &Topic, replica_count: usize) -
     let all_know_it = || image.brokers().all(|broker| broker.settings.contains_key(BEGAN));
     Rules {
         min_in_sync: image.min_in_sync(topic, replica_count),
-        allow_unclean: image.allows_unclean_leader(topic),
+        // From level 2 on, `unclean.rs` compares the logs first.
+        allow_unclean: image.metadata_level() < MetadataLevel::V2
+            && image.allows_unclean_leader(topic),
         survives_crash,
         waits_for_eligible: !survives_crash && all_know_it(),
     }
@@ -75,7 +79,7 @@ pub(super) fn is_in_doubt(image: &ClusterImage, broker: BrokerId) -> bool {
         return false;
     }
     image.topics().any(|topic| {
-        topic.partitions.iter().any(|partition| {
+        topic.partitions.iter().filter(|partition| partition.leader.is_none()).any(|partition| {
             let rules = rules(image, topic, partition.replicas.len());
             leader_election::is_in_doubt(partition, &electorate, rules, broker)
         })
@@ -90,6 +94,7 @@ pub(super) fn reconsider_all(image: &mut ClusterImage, restart: Option<Restart>)
         let reconsider = |partition: &Partition| {
             let rules = rules(&deciding, topic, partition.replicas.len());
             leader_election::reconsider(partition, &electorate, rules)
+                .map(|elected| reassignment::after_election(&deciding, elected))
         };
         let changes: Vec<_> = topic.partitions.iter().map(reconsider).collect();
         changes.iter().any(Option::is_some).then(|| {
@@ -118,19 +123,20 @@ pub(super) fn find(image: &ClusterImage, id: PartitionId) -> Result<(&Topic, usi
 
 /// Puts one changed partition into the image.
 pub(super) fn put(image: &mut ClusterImage, id: PartitionId, partition: Partition) {
-    let topic = image.topic_by_id(id.topic).expect("the topic was found before");
-    let mut topic = topic.as_ref().clone();
+    let topic = image.topic_mut(id.topic).expect("the topic was found before");
     topic.partitions[id.partition.0 as usize] = partition;
-    image.put_topic(topic);
 }
 
-/// Makes the preferred replica the leader, or any replica that is alive where `unclean` allows it.
+/// Makes the preferred replica the leader, or with `unclean` a live replica where none leads.
 pub(super) fn elect(
     image: &mut ClusterImage,
     unclean: bool,
     id: PartitionId,
 ) -> Result<(), CommandError> {
     let (topic, index) = find(image, id)?;
+    if unclean && image.metadata_level() >= MetadataLevel::V2 {
+        return unclean::elect(image, id);
+    }
     let partition = &topic.partitions[index];
     let electorate = Electorate { image, restart: None };
     let rules = rules(image, topic, partition.replicas.len());

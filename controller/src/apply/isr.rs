@@ -5,6 +5,7 @@ use ringlane_batch::LeaderEpoch;
 use crate::apply::elections::{self, Electorate};
 use crate::apply::{brokers, reassignment};
 use crate::command::{IsrChange, PartitionId};
+use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition};
 use crate::leader_election;
 use crate::outcome::{CommandError, IsrState, Outcome};
@@ -33,7 +34,7 @@ fn alter(
     let partition = &topic.partitions[index];
     check(image, partition, leader, change)?;
     let isr = change.isr.iter().map(|&(broker, _)| broker).collect();
-    let after = reassignment::advance(Partition { isr, ..partition.clone() });
+    let after = reassignment::advance(image, Partition { isr, ..partition.clone() });
     let electorate = Electorate { image, restart: None };
     let rules = elections::rules(image, topic, after.replicas.len());
     // The end of a reassignment may remove the leader.
@@ -44,7 +45,10 @@ fn alter(
     };
     let leader = if keeps_leading { Some(leader) } else { next() };
     let settled = leader_election::settle(partition, after, leader, &electorate, rules);
-    let state = settled.unwrap_or_else(|| partition.clone());
+    // A leader sends an unchanged ISR to fence an earlier request whose result it does not know.
+    let bump = i32::from(image.metadata_level() >= MetadataLevel::V2);
+    let partition_epoch = partition.partition_epoch + bump;
+    let state = settled.unwrap_or_else(|| Partition { partition_epoch, ..partition.clone() });
     let answer = IsrState {
         leader: state.leader,
         leader_epoch: state.leader_epoch,

@@ -132,9 +132,8 @@ fn create(
     new: &NewPartitions,
 ) -> Result<(), CommandError> {
     let topic = image.topic(&new.topic).ok_or_else(CommandError::unknown_topic)?;
-    let topic = topic.as_ref().clone();
     let present = topic.partitions.len();
-    let additional = additional_count(&topic, new)?;
+    let additional = additional_count(topic, new)?;
     placer.check_room(additional)?;
     let replicas = topic.replication_factor();
     let assignments = match &new.assignments {
@@ -147,9 +146,8 @@ fn create(
     };
     let added = placer.partitions(image, present, assignments, new.assignments.is_none())?;
     assert_eq!(added.len(), additional, "as many partitions as asked for");
-    let mut topic = topic;
+    let topic = image.topic_mut(topic.id).expect("the topic was found before");
     topic.partitions.extend(added);
-    image.put_topic(topic);
     Ok(())
 }
 

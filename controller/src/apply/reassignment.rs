@@ -1,46 +1,40 @@
-//! Moving partitions to other brokers (KIP-455): the new replicas are added, and the old ones go once
-//! the new ones are in sync.
+//! Moves partitions to other brokers (KIP-455): the new replicas are added, and the old ones are
+//! removed once every target replica is in sync.
 
 use crate::apply::elections::{self, Electorate};
 use crate::apply::partitions::check_assignment;
 use crate::command::{PartitionId, Reassignment};
-use crate::image::{BrokerId, ClusterImage, Partition, Replica};
+use crate::features::MetadataLevel;
+use crate::image::{BrokerId, ClusterImage, Partition, Replica, Topic};
 use crate::leader_election;
 use crate::outcome::CommandError;
 use crate::placement::CoreLoads;
 
-/// Begins, changes or stops the reassignment of one partition.
-pub(super) fn reassign(
+/// Starts, changes or cancels reassignments; each partition has its own result.
+pub(super) fn reassign_all(
     image: &mut ClusterImage,
+    may_change_replication: bool,
+    reassignments: &[Reassignment],
+) -> Vec<Result<(), CommandError>> {
+    let mut loads = CoreLoads::of(image);
+    let one = |asked| reassign(image, &mut loads, may_change_replication, asked);
+    reassignments.iter().map(one).collect()
+}
+
+fn reassign(
+    image: &mut ClusterImage,
+    loads: &mut CoreLoads,
     may_change_replication: bool,
     asked: &Reassignment,
 ) -> Result<(), CommandError> {
     let topic = image.topic(&asked.topic).ok_or_else(CommandError::unknown_topic)?;
     let partition = topic.partition(asked.partition).ok_or_else(CommandError::unknown_topic)?;
     let id = PartitionId { topic: topic.id, partition: asked.partition };
-    let target = match &asked.brokers {
-        Some(brokers) => {
-            check_assignment(image, brokers, None)?;
-            let before = original(partition).len();
-            if !may_change_replication && brokers.len() != before {
-                return Err(CommandError::InvalidReplicationFactor(format!(
-                    "The replication factor is changed from {before} to {}",
-                    brokers.len()
-                )));
-            }
-            brokers.clone()
-        }
-        None if partition.is_being_reassigned() => original(partition),
-        None => return Err(CommandError::NoReassignmentInProgress),
-    };
-    let aimed = aimed_at(image, partition, &target);
-    if aimed.isr.is_empty() && !partition.isr.is_empty() {
-        return Err(CommandError::InvalidReplicaAssignment(format!(
-            "Unable to move partition {} of {}: none of the replicas that would stay is in sync",
-            asked.partition, asked.topic
-        )));
-    }
-    let after = advance(aimed);
+    let is_v2 = image.metadata_level() >= MetadataLevel::V2;
+    let target = target(image, partition, may_change_replication, asked)?;
+    let aimed = aimed_at(loads, partition, &target, is_v2 && asked.brokers.is_some());
+    check_clean(image, topic, partition, &aimed, asked)?;
+    let after = advance(image, aimed);
     let electorate = Electorate { image, restart: None };
     let rules = elections::rules(image, topic, after.replicas.len());
     let stays = partition.leader.filter(|leader| after.isr.contains(leader));
@@ -50,8 +44,59 @@ pub(super) fn reassign(
     };
     let leader = stays.or_else(next);
     let settled = leader_election::settle(partition, after, leader, &electorate, rules);
-    if let Some(settled) = settled {
-        elections::put(image, id, settled);
+    let Some(mut settled) = settled else { return Ok(()) };
+    if is_v2 && leader.is_none() {
+        settled = leader_election::reconsider(&settled, &electorate, rules).unwrap_or(settled);
+    }
+    loads.replace(&partition.replicas, &settled.replicas);
+    elections::put(image, id, settled);
+    Ok(())
+}
+
+/// Returns the replicas that the partition shall end up with.
+fn target(
+    image: &ClusterImage,
+    partition: &Partition,
+    may_change_replication: bool,
+    asked: &Reassignment,
+) -> Result<Vec<BrokerId>, CommandError> {
+    let Some(brokers) = &asked.brokers else {
+        let reverted = partition.is_being_reassigned().then(|| original(partition));
+        return reverted.ok_or(CommandError::NoReassignmentInProgress);
+    };
+    check_assignment(image, brokers, None)?;
+    let before = original(partition).len();
+    if !may_change_replication && brokers.len() != before {
+        return Err(CommandError::InvalidReplicationFactor(format!(
+            "The replication factor is changed from {before} to {}",
+            brokers.len()
+        )));
+    }
+    Ok(brokers.clone())
+}
+
+/// Refuses to remove the last replicas that have every committed record. As in Kafka, a topic that
+/// allows unclean elections also allows such a cancellation.
+fn check_clean(
+    image: &ClusterImage,
+    topic: &Topic,
+    before: &Partition,
+    after: &Partition,
+    asked: &Reassignment,
+) -> Result<(), CommandError> {
+    let loses_isr = after.isr.is_empty() && !before.isr.is_empty();
+    let loses_elr = after.isr.is_empty() && after.elr.is_empty() && !before.elr.is_empty();
+    let is_refused = if image.metadata_level() >= MetadataLevel::V2 {
+        (loses_isr || loses_elr) && !image.allows_unclean_leader(topic)
+    } else {
+        loses_isr
+    };
+    if is_refused {
+        return Err(CommandError::InvalidReplicaAssignment(format!(
+            "Unable to revert partition assignment for {}:{} because it would require an unclean \
+             leader election.",
+            asked.topic, asked.partition
+        )));
     }
     Ok(())
 }
@@ -62,33 +107,51 @@ fn original(partition: &Partition) -> Vec<BrokerId> {
     brokers.filter(|broker| !partition.adding.contains(broker)).collect()
 }
 
-/// Returns `partition` on its way to `target`: the new replicas first, then those that will go.
-/// Replicas that only an earlier reassignment had added, and that are not in sync, go at once.
-fn aimed_at(image: &ClusterImage, partition: &Partition, target: &[BrokerId]) -> Partition {
+/// Returns `partition` on its way to `target`: the target replicas first, then those that will go.
+///
+/// Replicas that only an earlier reassignment wanted go at once. With `retains_copies`, those that
+/// may have the committed records stay until the end, listed as both adding and removing.
+fn aimed_at(
+    loads: &CoreLoads,
+    partition: &Partition,
+    target: &[BrokerId],
+    retains_copies: bool,
+) -> Partition {
     let before = original(partition);
-    let mut loads = CoreLoads::of(image);
-    let mut replica = |broker| {
+    let Partition { isr, elr, .. } = partition;
+    let has_copy = |b: &BrokerId| isr.contains(b) || elr.contains(b) || partition.leader.is_none();
+    let retained = partition.adding.iter().filter(|b| retains_copies && has_copy(b));
+    let removing: Vec<_> =
+        before.iter().chain(retained).copied().filter(|b| !target.contains(b)).collect();
+    let brokers = target.iter().chain(&removing).copied();
+    let adding = brokers.clone().filter(|b| !before.contains(b)).collect();
+    let replica = |broker| {
         let present = partition.replicas.iter().copied().find(|replica| replica.broker == broker);
-        present.unwrap_or_else(|| loads.place(broker))
+        present.unwrap_or_else(|| loads.next_on(broker))
     };
-    let adding: Vec<_> = target.iter().copied().filter(|b| !before.contains(b)).collect();
-    let removing: Vec<_> = before.iter().copied().filter(|b| !target.contains(b)).collect();
-    let replicas: Vec<Replica> =
-        target.iter().chain(&removing).map(|&broker| replica(broker)).collect();
+    let replicas: Vec<Replica> = brokers.map(replica).collect();
     let stays = |broker: &BrokerId| replicas.iter().any(|replica| replica.broker == *broker);
-    let isr = partition.isr.iter().copied().filter(stays).collect();
-    let elr = partition.elr.iter().copied().filter(stays).collect();
+    let isr = isr.iter().copied().filter(stays).collect();
+    let elr = elr.iter().copied().filter(stays).collect();
     Partition { replicas, adding, removing, isr, elr, ..partition.clone() }
 }
 
-/// Ends the reassignment of `partition` where the added replicas are in sync, and enough others.
-pub(super) fn advance(mut partition: Partition) -> Partition {
+/// Completes the reassignment of `partition` if every target replica is in sync. At metadata level
+/// 1 the added replicas suffice, with at least one target replica in sync.
+pub(super) fn advance(image: &ClusterImage, mut partition: Partition) -> Partition {
     if !partition.is_being_reassigned() {
         return partition;
     }
     let stays = |broker: &BrokerId| !partition.removing.contains(broker);
-    let all_in_sync = partition.adding.iter().all(|broker| partition.isr.contains(broker));
-    if !all_in_sync || !partition.isr.iter().any(stays) {
+    let is_complete = if image.metadata_level() >= MetadataLevel::V2 {
+        let mut target = partition.replicas.iter().map(|replica| replica.broker).filter(stays);
+        // The ISR of a leaderless partition names dead brokers, whose disks may be gone.
+        partition.leader.is_some() && target.all(|broker| partition.isr.contains(&broker))
+    } else {
+        partition.adding.iter().all(|broker| partition.isr.contains(broker))
+            && partition.isr.iter().any(stays)
+    };
+    if !is_complete {
         return partition;
     }
     let removing = std::mem::take(&mut partition.removing);
@@ -97,4 +160,14 @@ pub(super) fn advance(mut partition: Partition) -> Partition {
     partition.isr.retain(|broker| !removing.contains(broker));
     partition.elr.retain(|broker| !removing.contains(broker));
     partition
+}
+
+/// Completes a reassignment whose only missing replica was just elected: no ISR change follows.
+pub(super) fn after_election(image: &ClusterImage, partition: Partition) -> Partition {
+    let leader_stays = partition.leader.is_some_and(|leader| !partition.removing.contains(&leader));
+    if leader_stays && image.metadata_level() >= MetadataLevel::V2 {
+        advance(image, partition)
+    } else {
+        partition
+    }
 }

@@ -7,6 +7,7 @@ use crate::apply::partitions::{Placer, check_assignment, too_many};
 use crate::command::{ManualAssignment, NewTopic};
 use crate::image::{BrokerId, ClusterImage, Topic};
 use crate::outcome::{CommandError, CreatedTopic};
+use crate::record::RecordKind;
 use crate::{placement, topic_name};
 
 /// Creates what can be created; each topic is answered by itself.
@@ -122,5 +123,6 @@ fn manual_brokers(
 pub(super) fn delete(image: &mut ClusterImage, id: TopicId) -> Result<String, CommandError> {
     let topic = image.remove_topic(id).ok_or(CommandError::UnknownTopicId)?;
     assert!(image.topic(&topic.name).is_none(), "the name is free again");
+    image.records.remove(RecordKind::GROWN_TOPICS, &id.0);
     Ok(topic.name.clone())
 }

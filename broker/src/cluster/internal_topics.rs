@@ -1,0 +1,50 @@
+//! Grows the internal topics to their configured replication factor as brokers arrive.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_controller::{ClusterImage, Extension, Growth, Outcome};
+use tracing::{debug, info};
+
+use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::shard::Shard;
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The lowest live broker decides: a controller-only node does not have the brokers' settings.
+fn due(shard: &Shard, image: &ClusterImage) -> Option<(&'static str, Growth)> {
+    let lowest = image.brokers().find(|broker| image.is_eligible(broker.id))?;
+    if lowest.id != shard.broker() {
+        return None;
+    }
+    let topics = [
+        (OFFSETS_TOPIC, shard.config.offsets_topic_replication_factor),
+        (TRANSACTIONS_TOPIC, shard.config.transaction_state_log_replication_factor),
+    ];
+    topics.into_iter().find_map(|(name, replication_factor)| {
+        let growth = Growth { topic: image.topic(name)?.id, replication_factor };
+        growth.due(image).map(|_| (name, growth))
+    })
+}
+
+/// Runs on the controller's shard of every broker.
+pub(crate) async fn grow_internal_topics(shard: Rc<Shard>) {
+    let controller = shard.controller();
+    loop {
+        let changed = controller.changed();
+        let Some((topic, growth)) = due(&shard, &controller.image()) else {
+            changed.await;
+            continue;
+        };
+        match controller.submit_extension(Extension::GrowTopic(growth)).await {
+            Ok(Outcome::Reassigned(grown)) if grown.is_empty() => {}
+            Ok(Outcome::Reassigned(grown)) => {
+                info!(topic, partitions = grown.len(), "adding replicas on the new brokers");
+            }
+            failed => {
+                debug!(topic, "adding replicas failed, retrying: {failed:?}");
+                shard.reactor.sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Reports the log ends of this shard's leaderless partitions, so that an unclean election can pick
+//! the best log.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex};
+use ringlane_controller::{
+    ClusterImage, CoreIndex, Extension, LogEnd, LogReport, LogReports, MetadataLevel, Outcome,
+    PartitionId,
+};
+use ringlane_reactor::Instant;
+use ringlane_storage::Log;
+
+use crate::shard::{CONTROLLER_SHARD, Shard};
+
+/// How often leaderless partitions are checked. Most get a leader sooner, without a report.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long an automatic unclean election waits for replicas that are down. Without it, the first
+/// broker back after an outage would lead, and an empty broker starts fastest.
+const GRACE: Duration = Duration::from_secs(3);
+
+/// How long the controller may take before the reports are sent again.
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A leaderless partition that this shard has a replica of.
+struct Leaderless {
+    /// The partition's epoch and this broker's. Any change may have voided the last report.
+    epochs: (i32, i64),
+    leader_epoch: LeaderEpoch,
+    since: Instant,
+    reported: Option<LogReport>,
+}
+
+/// Runs on every shard once its logs are open.
+pub(crate) async fn report_log_ends(shard: Rc<Shard>) {
+    let mut known = BTreeMap::new();
+    loop {
+        let changed = shard.image.changed();
+        let image = shard.image.current();
+        let own = image.broker(shard.broker()).filter(|own| !own.fenced);
+        match own.filter(|_| image.metadata_level() >= MetadataLevel::V2) {
+            Some(own) => {
+                known = leaderless(&shard, &image, own.epoch, known);
+                send_changes(&shard, own.epoch, &mut known).await;
+            }
+            None => known.clear(),
+        }
+        drop(image);
+        if known.is_empty() {
+            changed.await;
+        }
+        shard.reactor.sleep(CHECK_INTERVAL).await;
+    }
+}
+
+fn leaderless(
+    shard: &Shard,
+    image: &ClusterImage,
+    broker_epoch: i64,
+    mut known: BTreeMap<PartitionId, Leaderless>,
+) -> BTreeMap<PartitionId, Leaderless> {
+    let (core, since) = (CoreIndex(shard.reactor.shard().0), shard.reactor.now());
+    let mut found = BTreeMap::new();
+    for topic in image.topics() {
+        for (index, state) in (0..).zip(&topic.partitions) {
+            if state.leader.is_some() || state.core_on(shard.broker()) != Some(core) {
+                continue;
+            }
+            let id = PartitionId { topic: topic.id, partition: PartitionIndex(index) };
+            let epochs = (state.partition_epoch, broker_epoch);
+            let new =
+                Leaderless { epochs, leader_epoch: state.leader_epoch, since, reported: None };
+            found.insert(id, known.remove(&id).filter(|old| old.epochs == epochs).unwrap_or(new));
+        }
+    }
+    found
+}
+
+/// Returns `None` while the log is being opened or truncated.
+fn report(shard: &Shard, id: PartitionId, state: &Leaderless) -> Option<LogReport> {
+    let has_waited = shard.reactor.now().saturating_since(state.since) >= GRACE;
+    let key = (id.topic, id.partition);
+    let end = match shard.partitions.find(key) {
+        Some(partition) if partition.leader_epoch() == state.leader_epoch => end_of(&partition.log),
+        // A hanging disk must not block the election for ever.
+        _ if has_waited || shard.partitions.is_offline(key) => None,
+        _ => return None,
+    };
+    Some(LogReport { id, leader_epoch: state.leader_epoch.0, end, has_waited })
+}
+
+fn end_of(log: &Log) -> Option<LogEnd> {
+    let (start, end) = (log.log_start().offset(), log.log_end().offset());
+    // Not the latest epoch of the log: its leader may have written nothing.
+    let last_epoch = (start < end).then(|| log.epoch_at(Offset(end.0 - 1)).0);
+    log.is_offline().is_none().then_some(LogEnd { last_epoch, offset: end.0 })
+}
+
+async fn send_changes(
+    shard: &Rc<Shard>,
+    epoch: i64,
+    known: &mut BTreeMap<PartitionId, Leaderless>,
+) {
+    let changed = known.iter().filter_map(|(&id, state)| {
+        report(shard, id, state).filter(|report| state.reported != Some(*report))
+    });
+    let reports: Vec<LogReport> = changed.collect();
+    if reports.is_empty() {
+        return;
+    }
+    let all = LogReports { broker: shard.broker(), epoch, reports: reports.clone() };
+    let submit = move |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move {
+            let submitted = shard.controller().submit_extension(Extension::ReportLogEnds(all));
+            matches!(shard.reactor.timeout(SUBMIT_TIMEOUT, submitted).await, Ok(Ok(Outcome::Done)))
+        }
+    };
+    let is_stored = shard.router.call(shard, CONTROLLER_SHARD, submit).await;
+    for report in reports {
+        known.entry(report.id).and_modify(|state| state.reported = is_stored.then_some(report));
+    }
+}

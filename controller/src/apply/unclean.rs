@@ -1,0 +1,99 @@
+//! Unclean elections from metadata level 2 on: the live replicas of a leaderless partition report
+//! their log ends, and the best log leads.
+
+use crate::apply::elections::{self, Electorate};
+use crate::apply::{brokers, isr, reassignment};
+use crate::command::PartitionId;
+use crate::image::{ClusterImage, Partition, Topic};
+use crate::leader_election;
+use crate::log_ends::{self, Election, LogReports, StaleReplicas};
+use crate::outcome::{CommandError, Outcome};
+use crate::record::RecordKind;
+
+fn leaderless(image: &ClusterImage, id: PartitionId) -> Option<(&Topic, &Partition)> {
+    let (topic, index) = elections::find(image, id).ok()?;
+    let partition = &topic.partitions[index];
+    partition.leader.is_none().then_some((topic, partition))
+}
+
+/// Stores the reports that are still current.
+pub(super) fn report_log_ends(image: &mut ClusterImage, all: &LogReports) -> Outcome {
+    if let Err(error) = brokers::check_epoch(image, all.broker, all.epoch) {
+        return Outcome::Refused(error);
+    }
+    for report in &all.reports {
+        let Some((_, partition)) = leaderless(image, report.id) else { continue };
+        if partition.leader_epoch.0 != report.leader_epoch || !partition.is_on(all.broker) {
+            continue;
+        }
+        let mut election = Election::of(image, report.id);
+        election.reports.retain(|&(broker, ..)| broker != all.broker);
+        election.reports.push((all.broker, all.epoch, *report));
+        election.store(image);
+    }
+    Outcome::Done
+}
+
+/// Takes stale replicas out of ISR and ELR. If both are empty then, the best log leads once every
+/// replica has reported: no better one can turn up.
+pub(super) fn report_stale(image: &mut ClusterImage, stale: &StaleReplicas) -> Outcome {
+    let counts = |id: &PartitionId| {
+        elections::find(image, *id).is_ok_and(|(topic, index)| {
+            let Partition { isr, elr, .. } = &topic.partitions[index];
+            isr.contains(&stale.broker) || elr.contains(&stale.broker)
+        })
+    };
+    let counted: Vec<PartitionId> = stale.partitions.iter().copied().filter(counts).collect();
+    let outcome = isr::report_lost(image, stale.broker, stale.epoch, &stale.partitions);
+    for id in counted {
+        if outcome == Outcome::Done && leaderless(image, id).is_some() {
+            Election { has_stale_replica: true, ..Election::of(image, id) }.store(image);
+        }
+    }
+    outcome
+}
+
+/// Runs after every command: holds the elections that are due, and deletes the reports of
+/// partitions that have a leader or are gone.
+pub(super) fn elect_where_due(image: &mut ClusterImage) {
+    let records = image.records(RecordKind::ELECTIONS);
+    let open: Vec<Election> = records.filter_map(|(_, value)| Election::decode(value)).collect();
+    for mut election in open {
+        let id = election.id;
+        let is_elected = is_due(image, &election) && elect(image, id).is_ok();
+        let Some((_, partition)) = leaderless(image, id).filter(|_| !is_elected) else {
+            image.records.remove(RecordKind::ELECTIONS, &Election::key(id));
+            continue;
+        };
+        // A replica that was moved away has deleted the log that it reported.
+        if election.reports.iter().any(|&(broker, ..)| !partition.is_on(broker)) {
+            election.reports.retain(|&(broker, ..)| partition.is_on(broker));
+            election.store(image);
+        }
+    }
+}
+
+fn is_due(image: &ClusterImage, election: &Election) -> bool {
+    let Some((topic, partition)) = leaderless(image, election.id) else { return false };
+    let Some(candidates) = election.candidates(image, partition) else { return false };
+    let online = candidates.iter().filter(|(_, report)| report.end.is_some());
+    let has_all = online.clone().count() == partition.replicas.len();
+    if image.allows_unclean_leader(topic) {
+        return has_all || online.clone().any(|(_, report)| report.has_waited);
+    }
+    has_all && election.has_stale_replica && partition.isr.is_empty() && partition.elr.is_empty()
+}
+
+/// Makes the live replica with the best log the leader, and the only replica in sync.
+pub(super) fn elect(image: &mut ClusterImage, id: PartitionId) -> Result<(), CommandError> {
+    let (topic, partition) = leaderless(image, id).ok_or(CommandError::ElectionNotNeeded)?;
+    let candidates = Election::of(image, id).candidates(image, partition).unwrap_or_default();
+    let leader = log_ends::best(&candidates).ok_or(CommandError::EligibleLeadersNotAvailable)?;
+    let electorate = Electorate { image, restart: None };
+    let rules = elections::rules(image, topic, partition.replicas.len());
+    let after = Partition { isr: Vec::new(), elr: Vec::new(), ..partition.clone() };
+    let elected = leader_election::settle(partition, after, Some(leader), &electorate, rules);
+    let elected = reassignment::after_election(image, elected.expect("a leader is a change"));
+    elections::put(image, id, elected);
+    Ok(())
+}

@@ -1,9 +1,8 @@
 //! `ringlane start`: from settings to a running broker.
 
-use std::io::{self, IsTerminal};
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -12,17 +11,16 @@ use ringlane::descriptors::Descriptors;
 use ringlane::loggers::LogFilter;
 use ringlane::server::Broker;
 use ringlane_reactor::{
-    Driver, LogEnd, LogOutput, Severity, ShardConfig, allowed_cpus, choose_driver,
-    container_limits, open_files_max, read_small, read_to_string, run_shards, shards_fitting,
-    termination_requested,
+    Driver, Severity, ShardConfig, allowed_cpus, choose_driver, container_limits, open_files_max,
+    read_small, read_to_string, run_shards, shards_fitting, termination_requested,
 };
 use tracing::{info, warn};
-use tracing_subscriber::EnvFilter;
 
 use super::failure::Failure;
 use super::output;
 
 mod listening;
+mod logging;
 
 /// A file of settings is smaller.
 const CONFIG_BYTES_MAX: u64 = 16 << 20;
@@ -56,7 +54,7 @@ impl Start {
         }
         // From here on a request to end is kept until the broker can follow it.
         let _ = termination_requested();
-        let (_last_lines, log_filter) = log_to_stderr()?;
+        let (_last_lines, log_filter) = logging::log_to_stderr()?;
         self.serve(log_filter).map_err(Failure::from)
     }
 
@@ -159,27 +157,6 @@ fn tell_ready(address: SocketAddr) {
             "the broker is ready on {address}, but standard output does not take that: {failure}"
         );
     }
-}
-
-/// Logs go to standard error; `RINGLANE_LOG` says how much, as in `RINGLANE_LOG=debug`.
-fn log_to_stderr() -> Result<(LogEnd, LogFilter), String> {
-    let filter = EnvFilter::try_from_env("RINGLANE_LOG")
-        .unwrap_or_else(|_| EnvFilter::new("info,openraft=error,glommio=warn"));
-    let (output, last_lines) =
-        LogOutput::to_stderr().map_err(|error| format!("cannot start a thread: {error}"))?;
-    let log = tracing_subscriber::fmt()
-        .with_writer(move || output.clone())
-        .with_ansi(io::stderr().is_terminal())
-        .with_env_filter(filter)
-        .with_filter_reloading();
-    let (reading, writing) = (log.reload_handle(), log.reload_handle());
-    log.init();
-    let read = move || reading.with_current(EnvFilter::to_string).unwrap_or_default();
-    let write = move |directives: &str| {
-        let filter = EnvFilter::try_new(directives).map_err(|error| error.to_string())?;
-        writing.reload(filter).map_err(|error| error.to_string())
-    };
-    Ok((last_lines, LogFilter { read: Arc::new(read), write: Arc::new(write) }))
 }
 
 /// The driver of the shards, if the host has what it needs.

@@ -20,6 +20,7 @@ mod file;
 mod host;
 mod linux;
 mod listener;
+mod log_limit;
 mod log_output;
 mod mailbox;
 mod metadata;

@@ -3,9 +3,11 @@
 
 use std::io::{self, Stderr, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use crate::log_limit::{self, LogLimit};
 
 /// Bytes of lines that wait for a reader that stalls. Further lines are lost, and counted.
 const WAITING_BYTES_MAX: usize = 1 << 20;
@@ -25,6 +27,8 @@ pub struct LogEnd(LogOutput);
 
 enum Message {
     Line(Vec<u8>),
+    /// A line was suppressed, so a summary will be due.
+    Suppressed,
     /// Answered once every line before it is written.
     End(Sender<()>),
 }
@@ -35,6 +39,19 @@ struct Shared {
     output: Mutex<Box<dyn Output>>,
     waiting_bytes: AtomicUsize,
     lost_lines: AtomicUsize,
+    limit: Mutex<LogLimit>,
+}
+
+impl Shared {
+    fn limit(&self) -> MutexGuard<'_, LogLimit> {
+        self.limit.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Logs the counts of suppressed lines that are due, or `all`.
+    fn report_suppressed(&self, all: bool) {
+        let summaries = self.limit().take_summaries(Instant::now(), all);
+        summaries.into_iter().for_each(log_limit::report);
+    }
 }
 
 trait Output: Write + Send {
@@ -61,12 +78,24 @@ impl LogOutput {
         Self::to(io::stderr())
     }
 
+    /// Returns whether `event` is within the rate limit of its log statement. If not, a later line
+    /// counts it. Debug and trace events have no limit.
+    pub fn admits(&self, event: &tracing::Event<'_>) -> bool {
+        let Some((statement, text)) = log_limit::describe(event) else { return true };
+        let suppressed = self.shared.limit().count(statement, text, Instant::now());
+        if suppressed == 1 {
+            let _ = self.messages.send(Message::Suppressed);
+        }
+        suppressed == 0
+    }
+
     fn to(output: impl Output + 'static) -> io::Result<(Self, LogEnd)> {
         let (messages, received) = mpsc::channel();
         let shared = Arc::new(Shared {
             output: Mutex::new(Box::new(output)),
             waiting_bytes: AtomicUsize::new(0),
             lost_lines: AtomicUsize::new(0),
+            limit: Mutex::default(),
         });
         let of_thread = shared.clone();
         let thread = std::thread::Builder::new().name("log".into());
@@ -78,10 +107,15 @@ impl LogOutput {
 
 /// Writes the lines that had to wait, until nobody can send any more. One that fails is gone; the next is tried again.
 fn write_lines(received: &Receiver<Message>, shared: &Shared) {
-    for message in received {
-        let line = match message {
-            Message::Line(line) => line,
-            Message::End(written) => {
+    loop {
+        shared.report_suppressed(false);
+        let due = shared.limit().next_summary();
+        let wait = due.map_or(Duration::MAX, |due| due.saturating_duration_since(Instant::now()));
+        let line = match received.recv_timeout(wait) {
+            Ok(Message::Line(line)) => line,
+            Ok(Message::Suppressed) | Err(RecvTimeoutError::Timeout) => continue,
+            Err(RecvTimeoutError::Disconnected) => return,
+            Ok(Message::End(written)) => {
                 let _ = written.send(());
                 continue;
             }
@@ -126,6 +160,7 @@ impl Write for LogOutput {
 
 impl Drop for LogEnd {
     fn drop(&mut self) {
+        self.0.shared.report_suppressed(true);
         let (written, wait) = mpsc::channel();
         if self.0.messages.send(Message::End(written)).is_ok() {
             let _ = wait.recv_timeout(LAST_LINES_WAIT);

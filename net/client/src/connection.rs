@@ -14,9 +14,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{
-    Instant, Notify, OneshotSender, Queue, Reactor, Stream, Task, oneshot, resolve_all,
-};
+use ringlane_reactor::{Instant, Notify, OneshotSender, Queue, Reactor, Stream, Task, oneshot};
 use ringlane_wire::frame::encode_request;
 use ringlane_wire::{ApiKey, Request};
 
@@ -94,8 +92,14 @@ impl Connection {
         let name: Rc<str> = address.into();
         let (host, port) = split_address(address)?;
         let failed = |reason: String| Error::Connect { address: name.clone(), reason };
-        let socket_addresses = resolve_all(host, port)
-            .map_err(|error| Error::Resolve { address: name.clone(), reason: error.to_string() })?;
+        // A resolver takes seconds to fall back to its second name server.
+        let timeout = config.connect_timeout.max(config.request_timeout);
+        let unresolved = |reason: String| Error::Resolve { address: name.clone(), reason };
+        let socket_addresses = reactor
+            .timeout(timeout, reactor.resolve(host, port))
+            .await
+            .map_err(|_| unresolved(format!("no answer from the name server within {timeout:?}")))?
+            .map_err(|error| unresolved(error.to_string()))?;
         // `localhost` may have one for IPv6, where a broker listens on that for IPv4 alone.
         let mut connected = Err(failed("the name has no address".into()));
         for socket_address in socket_addresses {

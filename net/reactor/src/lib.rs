@@ -28,6 +28,7 @@ mod part;
 mod preflight;
 mod reactor;
 pub mod requirements;
+mod resolver;
 mod rng;
 mod run;
 mod shard;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::buffer::DirectBuffer;
@@ -173,6 +173,21 @@ impl Reactor {
     /// As listen(2).
     pub fn listen(&self, address: &AddressReservation, backlog: u32) -> io::Result<Listener> {
         Listener::open(&self.0, address, backlog)
+    }
+
+    /// Returns the addresses of `host`, at least one, in the order in which to try them. The shard
+    /// keeps running during the lookup. An IP address needs none.
+    ///
+    /// # Errors
+    /// As getaddrinfo(3), and `NotFound` for a name without an address.
+    pub async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        if let Ok(ip) = host.parse::<IpAddr>() {
+            return Ok(vec![SocketAddr::new(ip, port)]);
+        }
+        match &self.0 {
+            Side::Uring(_) | Side::Epoll(_) => crate::resolver::resolve(host, port).await,
+            Side::Sim(shard) => Ok(vec![SocketAddr::new(shard.resolve(host).await?, port)]),
+        }
     }
 
     /// Connects to `address`.

@@ -6,6 +6,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::ops::Deref;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -84,6 +85,19 @@ impl Stream {
             StreamSide::Uring(stream) => stream.write_parts(parts).await,
             StreamSide::Epoll(stream) => stream.write_parts(parts).await,
             StreamSide::Sim(stream) => stream.write_parts(parts).await,
+        }
+    }
+
+    /// Makes the kernel fail the connection once the peer's host has acknowledged neither data nor
+    /// keepalive probes for `timeout`. The simulated network has its own fixed timeouts.
+    ///
+    /// # Errors
+    /// As setsockopt(2).
+    pub fn set_keepalive(&self, timeout: Duration) -> io::Result<()> {
+        match &self.0 {
+            StreamSide::Uring(stream) => stream.set_keepalive(timeout),
+            StreamSide::Epoll(stream) => stream.set_keepalive(timeout),
+            StreamSide::Sim(_) => Ok(()),
         }
     }
 

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::io::unix::AsyncFd;
@@ -53,13 +54,18 @@ impl Stream {
     }
 
     pub(crate) async fn connect(shard: &Rc<Shard>, address: SocketAddr) -> io::Result<Self> {
-        let socket = socket::stream_socket(address)?;
+        let socket = socket::outgoing_socket(address)?;
         socket::never_block(&socket)?;
         socket::begin_to_connect(&socket, address)?;
         let socket = watch(socket)?;
         drop(socket.writable().await?);
         socket::outcome(socket.get_ref())?;
+        socket::reject_self_connection(socket.get_ref())?;
         Self::new(shard, socket, address)
+    }
+
+    pub(crate) fn set_keepalive(&self, timeout: Duration) -> io::Result<()> {
+        socket::set_keepalive(self.0.socket.get_ref(), timeout)
     }
 
     pub(crate) fn peer(&self) -> SocketAddr {

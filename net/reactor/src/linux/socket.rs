@@ -5,6 +5,7 @@ use std::mem::{size_of, size_of_val, zeroed};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::ptr::null_mut;
+use std::time::Duration;
 
 use libc::{c_int, sockaddr, socklen_t};
 
@@ -135,11 +136,39 @@ pub(crate) fn stream_socket(address: SocketAddr) -> io::Result<OwnedFd> {
     // SAFETY: the descriptor is new and nobody else's.
     let fd = unsafe { OwnedFd::from_raw_fd(fd) };
     set(&fd, libc::IPPROTO_TCP, libc::TCP_NODELAY)?;
+    set(&fd, libc::SOL_SOCKET, libc::SO_KEEPALIVE)?;
     if address.is_ipv6() {
         // Whatever the host's default is: `::` takes IPv4 connections, too.
         set_to(&fd, libc::IPPROTO_IPV6, libc::IPV6_V6ONLY, 0)?;
     }
     Ok(fd)
+}
+
+/// A socket for connecting to `address`. Its ephemeral port may be that of a stopped broker on this
+/// host: the options let that broker bind it all the same, also during TIME_WAIT.
+pub(crate) fn outgoing_socket(address: SocketAddr) -> io::Result<OwnedFd> {
+    let fd = stream_socket(address)?;
+    set(&fd, libc::SOL_SOCKET, libc::SO_REUSEADDR)?;
+    set(&fd, libc::SOL_SOCKET, libc::SO_REUSEPORT)?;
+    Ok(fd)
+}
+
+/// Fails with ECONNREFUSED if the socket is connected to itself. That happens when nobody listens
+/// on a local port and the kernel picks the same port as the source (TCP simultaneous open).
+pub(crate) fn reject_self_connection(fd: &OwnedFd) -> io::Result<()> {
+    if Address::asked(fd, libc::getpeername).ok() == Some(local(fd)?) {
+        return Err(io::Error::from_raw_os_error(libc::ECONNREFUSED));
+    }
+    Ok(())
+}
+
+/// See [`crate::Stream::set_keepalive`].
+pub(crate) fn set_keepalive(fd: &OwnedFd, timeout: Duration) -> io::Result<()> {
+    let timeout_ms = c_int::try_from(timeout.as_millis()).unwrap_or(c_int::MAX);
+    let interval_s = (timeout_ms / 4000).clamp(1, i16::MAX.into());
+    set_to(fd, libc::IPPROTO_TCP, libc::TCP_KEEPIDLE, interval_s)?;
+    set_to(fd, libc::IPPROTO_TCP, libc::TCP_KEEPINTVL, interval_s)?;
+    set_to(fd, libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT, timeout_ms)
 }
 
 /// Switches an option on.
@@ -226,7 +255,11 @@ impl ReservedSocket {
         }
         let fd = stream_socket(address)?;
         set(&fd, libc::SOL_SOCKET, libc::SO_REUSEPORT)?;
-        bind(&fd, address)?;
+        if bind(&fd, address).is_err() {
+            // The probe passed, so only a connection of another user has the port.
+            set(&fd, libc::SOL_SOCKET, libc::SO_REUSEADDR)?;
+            bind(&fd, address)?;
+        }
         Ok((local(&fd)?, Self(fd)))
     }
 }
@@ -245,6 +278,30 @@ mod tests {
             let address: SocketAddr = address.parse().unwrap();
             assert_eq!(SocketAddr::try_from(Address::from(address)).unwrap(), address);
         }
+    }
+
+    #[test]
+    fn a_connection_to_itself_is_refused() {
+        let any = loopback(Ipv4Addr::LOCALHOST.into());
+        let fd = stream_socket(any).unwrap();
+        bind(&fd, any).unwrap();
+        begin_to_connect(&fd, local(&fd).unwrap()).unwrap();
+        let error = reject_self_connection(&fd).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
+    }
+
+    #[test]
+    fn the_port_of_an_outgoing_connection_can_be_listened_on() {
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = server.local_addr().unwrap();
+        let fd = outgoing_socket(address).unwrap();
+        // A source address of its own, where no other process shares the port.
+        bind(&fd, loopback([127, 24, 0, 1].into())).unwrap();
+        begin_to_connect(&fd, address).unwrap();
+        reject_self_connection(&fd).unwrap();
+        set_keepalive(&fd, Duration::from_secs(20)).unwrap();
+        let (source, _reserved) = ReservedSocket::bind(local(&fd).unwrap()).unwrap();
+        listening_socket(source, 8).unwrap();
     }
 
     #[test]

@@ -21,6 +21,7 @@ mod world;
 pub use disk::{CrashKind, DiskFaults};
 pub use host::HostId;
 pub use network::NetworkFaults;
+pub use shard::current_host;
 pub use simulation::{Options, Simulation, Stopped};
 pub use time::ClockFaults;
 

@@ -12,9 +12,11 @@
 //!   of it) the bytes arrive; else the connection is reset on both sides.
 //! - Faults (`NetworkFaults`): a piece is late by up to `slow_max`, and with it all behind it; it is lost for good, which
 //!   stalls its direction until the reset; a connection is reset in the middle; an accept fails as when out of descriptors.
+//! - A silenced connection delivers nothing ever again, not even a reset.
 
 mod connecting;
 mod connection;
+mod names;
 mod transfer;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -24,6 +26,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use connection::{Connection, Content, End, Hold};
+use names::Names;
 
 use super::disk::CrashKind;
 use super::host::HostId;
@@ -121,6 +124,9 @@ pub(super) struct Network {
     listeners: BTreeMap<ListenerId, ListenerState>,
     /// From, to.
     partitions: BTreeSet<(HostId, HostId)>,
+    /// The least delay from one host to another.
+    latencies: BTreeMap<(HostId, HostId), Duration>,
+    pub(super) names: Names,
     next_id: u64,
 }
 
@@ -133,6 +139,8 @@ impl Network {
             connections: BTreeMap::new(),
             listeners: BTreeMap::new(),
             partitions: BTreeSet::new(),
+            latencies: BTreeMap::new(),
+            names: Names::new(),
             next_id: 0,
         }
     }
@@ -151,7 +159,25 @@ impl Network {
             let slow_max = u64::try_from(self.faults.slow_max.as_nanos()).unwrap_or(u64::MAX);
             nanos = nanos.saturating_add(self.rng.below(slow_max));
         }
-        Duration::from_nanos(nanos)
+        Duration::from_nanos(nanos) + self.latencies.get(&(from, to)).copied().unwrap_or_default()
+    }
+
+    pub(super) fn set_round_trip(&mut self, a: HostId, b: HostId, round_trip: Duration) {
+        self.latencies.extend([((a, b), round_trip / 2), ((b, a), round_trip / 2)]);
+    }
+
+    /// Silences the connections whose two hosts `affects` accepts. Returns how many there are.
+    pub(super) fn silence(&mut self, affects: impl Fn(HostId, HostId) -> bool) -> usize {
+        // No `GiveUp` is scheduled with this number, so the hold never ends.
+        let hold = Some(Hold::Lost(self.new_id()));
+        let mut count = 0;
+        for Connection { ends: [a, b] } in self.connections.values_mut() {
+            if affects(a.host, b.host) || affects(b.host, a.host) {
+                (a.inbound.hold, b.inbound.hold) = (hold, hold);
+                count += 1;
+            }
+        }
+        count
     }
 
     fn new_id(&mut self) -> u64 {

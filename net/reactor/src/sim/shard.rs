@@ -2,6 +2,8 @@
 
 use std::cell::RefCell;
 use std::future::{Future, pending, poll_fn};
+use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::Poll;
@@ -30,6 +32,14 @@ thread_local! {
 /// Makes `shard` the one whose task this thread polls, and returns the one before it.
 pub(super) fn set_current(shard: Option<Rc<Shard>>) -> Option<Rc<Shard>> {
     CURRENT.with(|current| current.replace(shard))
+}
+
+/// Returns the name of the host whose task is being polled and the virtual time, for log lines.
+pub fn current_host() -> Option<(String, Instant)> {
+    let shard = Shard::current()?;
+    let name = shard.world.hosts.try_borrow().ok()?.get(shard.host.index())?.name.clone();
+    let now = shard.world.timeline.try_borrow().ok()?.now();
+    Some((name, now))
 }
 
 impl Shard {
@@ -99,6 +109,13 @@ impl Shard {
     ) -> TaskHandle {
         let task = self.world.scheduler.add(self.clone(), body);
         TaskHandle::new(self.world.clone(), task)
+    }
+
+    /// Returns the address that `name` had when the lookup began, so a slow result may be stale.
+    pub(crate) async fn resolve(self: &Rc<Self>, name: &str) -> io::Result<IpAddr> {
+        let found = self.world.network.borrow().names.get(name);
+        self.pause(found.delay).await;
+        found.ip.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the name has no address"))
     }
 
     pub(crate) async fn terminated(&self) {

@@ -7,6 +7,7 @@ use std::mem;
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use io_uring::opcode;
@@ -44,15 +45,20 @@ impl Stream {
     }
 
     pub(crate) async fn connect(shard: &Rc<Shard>, address: SocketAddr) -> io::Result<Self> {
-        let fd = Rc::new(socket::stream_socket(address)?);
+        let fd = Rc::new(socket::outgoing_socket(address)?);
         let target = Box::new(Address::from(address));
         let connect = opcode::Connect::new(Fd(fd.as_raw_fd()), target.as_ptr(), target.len());
         let resources = (target, fd);
         // SAFETY: the boxed address and the descriptor belong to the operation.
         let (connected, (_, fd)) = unsafe { shard.start(connect.build(), resources) }.await;
         connected?;
+        socket::reject_self_connection(&fd)?;
         let fd = Rc::into_inner(fd).expect("the operation gave back the only owner");
         Self::new(shard, fd, address)
+    }
+
+    pub(crate) fn set_keepalive(&self, timeout: Duration) -> io::Result<()> {
+        socket::set_keepalive(&self.0.fd, timeout)
     }
 
     pub(crate) fn peer(&self) -> SocketAddr {

@@ -1,7 +1,9 @@
 //! What a story does to a world from outside: faults, partitions, clocks, and the disks as an oracle sees them.
 
 use std::io;
+use std::net::IpAddr;
 use std::path::Path;
+use std::time::Duration;
 
 use super::{ClockFaults, DiskFaults, HostId, NetworkFaults, Simulation};
 
@@ -28,6 +30,37 @@ impl Simulation {
     /// From now on the network fails like this.
     pub fn set_network_faults(&mut self, faults: NetworkFaults) {
         self.world.network.borrow_mut().set_faults(faults);
+    }
+
+    /// Adds half of `round_trip` to every delay between two hosts, in each direction.
+    pub fn set_round_trip(&mut self, a: HostId, b: HostId, round_trip: Duration) {
+        self.world.network.borrow_mut().set_round_trip(a, b, round_trip);
+    }
+
+    /// Makes the open connections between two hosts drop everything without a reset, as when a
+    /// firewall forgets them. New connections work. Returns how many were open.
+    pub fn silence(&mut self, a: HostId, b: HostId) -> usize {
+        self.world.network.borrow_mut().silence(|from, to| (from, to) == (a, b))
+    }
+
+    /// Moves `host` to another address. Its connections to other hosts go silent.
+    ///
+    /// # Panics
+    /// When another host has the address.
+    pub fn set_ip(&mut self, host: HostId, ip: IpAddr) {
+        assert!(self.world.host_at(ip).is_none_or(|owner| owner == host), "{ip} is taken");
+        self.world.with_host(host, |host| host.ip = ip);
+        self.world.network.borrow_mut().silence(|from, to| from == host && to != host);
+    }
+
+    /// Sets or removes the address that `name` resolves to.
+    pub fn set_name(&mut self, name: &str, ip: Option<IpAddr>) {
+        self.world.network.borrow_mut().names.entry(name).ip = ip;
+    }
+
+    /// Sets how long a lookup of `name` takes, whether it succeeds or fails.
+    pub fn set_lookup_delay(&mut self, name: &str, delay: Duration) {
+        self.world.network.borrow_mut().names.entry(name).delay = delay;
     }
 
     /// From now on the disk of `host` fails like this.

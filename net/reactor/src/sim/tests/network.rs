@@ -264,3 +264,33 @@ fn a_side_that_leaves_bytes_unread_resets() {
     });
     assert_eq!(seen, Err(ErrorKind::ConnectionReset));
 }
+
+#[test]
+fn a_name_resolves_to_its_current_address_after_its_delay() {
+    let (mut simulation, _, client) = server_and_client(0, NetworkFaults::default());
+    let look_up = |reactor: Reactor| async move { reactor.resolve("server", 9092).await.ok() };
+    assert_eq!(simulation.block_on(client, look_up), None);
+    simulation.set_lookup_delay("server", Duration::from_secs(3));
+    for last in [1, 7] {
+        simulation.set_name("server", Some(ip(last)));
+        let due = simulation.now() + Duration::from_secs(3);
+        assert_eq!(simulation.block_on(client, look_up), Some(vec![address(last)]));
+        assert!(simulation.now() >= due);
+    }
+}
+
+#[test]
+fn a_silenced_connection_is_never_reset_and_new_ones_work() {
+    let (mut simulation, server, client) = server_and_client(0, NetworkFaults::default());
+    let connect = |reactor: Reactor| async move { reactor.connect(address(1)).await.unwrap() };
+    let stream = simulation.block_on(client, connect);
+    assert_eq!(simulation.silence(server, client), 1);
+    simulation.block_on(client, |reactor| async move {
+        stream.write_all(vec![Bytes::from_static(b"x")]).await.unwrap();
+        assert!(reactor.timeout(Duration::from_secs(600), stream.read()).await.is_err());
+    });
+    simulation.set_round_trip(server, client, Duration::from_millis(200));
+    let due = simulation.now() + Duration::from_millis(400);
+    simulation.block_on(client, |reactor| round_trip(reactor, 1)).unwrap();
+    assert!(simulation.now() >= due, "one round trip to connect, one for the echo");
+}

@@ -20,7 +20,7 @@ use tracing::{debug, info};
 use crate::apis::{self, Answer, Peer, Started};
 use crate::memory::{Account, Held};
 use crate::metrics::Measured;
-use crate::peers::{Incoming, Purpose};
+use crate::peers::{Link, is_preamble};
 use crate::race::{Either, race};
 use crate::shard::Shard;
 
@@ -38,8 +38,8 @@ enum End {
     Refused(String),
     /// It was idle for too long, or in the way at the memory bound.
     Closed,
-    /// The peer is a broker, and this was its greeting.
-    Peer(Result<Purpose, String>, Incoming),
+    /// The peer is a broker, and this was its first frame.
+    Peer(Bytes, Box<Link>),
 }
 
 /// What the two tasks of a connection share.
@@ -94,10 +94,10 @@ pub(crate) async fn run(shard: Rc<Shard>, stream: Stream, listener: Rc<str>) {
     connection.account.leave();
     let end = match end {
         // Brokers are not bounded as clients are: an overload must not shrink the replicas in sync.
-        End::Peer(purpose, incoming) => {
+        End::Peer(preamble, link) => {
             drop(counted);
             // Boxed, because a client's connection needs a fifth of its memory.
-            let serving = peer::serve(&shard, purpose, connection.stream.clone(), incoming);
+            let serving = peer::serve(shard, peer, &preamble, *link);
             return Box::pin(serving).await;
         }
         end => end,
@@ -139,9 +139,9 @@ async fn read_requests(connection: &Rc<Connection>) -> End {
         connection.account.set_receiving(!assembler.is_at_boundary());
         while let Some(frame) = frames.pop_front() {
             if std::mem::take(&mut is_first) {
-                if let Some(purpose) = Purpose::of(&frame) {
+                if is_preamble(&frame) {
                     let stream = connection.stream.clone();
-                    return End::Peer(purpose, Incoming::new(stream, assembler, frames));
+                    return End::Peer(frame, Box::new(Link::resume(stream, assembler, frames)));
                 }
                 shard.gate.pass().await;
             }

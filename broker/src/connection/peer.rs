@@ -1,31 +1,26 @@
-//! Where connections of other brokers go once their greeting is read.
+//! Completes the handshake of another broker's connection and hands it to its service.
 
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::rc::Rc;
 
-use ringlane_reactor::Stream;
-use tracing::info;
+use tracing::{debug, info, warn};
 
-use crate::peers::{Incoming, Purpose, answer_witness, serve_controller};
+use crate::peers::{Link, Purpose, accept, answer_witness, serve_controller};
 use crate::replication;
 use crate::shard::Shard;
 
-/// Serves a connection that began with a broker's greeting, until it ends.
-pub(super) async fn serve(
-    shard: &Rc<Shard>,
-    purpose: Result<Purpose, String>,
-    stream: Stream,
-    mut incoming: Incoming,
-) {
-    let peer = stream.peer();
-    let (task_shard, task_stream) = (shard.clone(), stream.clone());
-    match purpose {
-        Ok(Purpose::Controller(_)) => serve_controller(task_shard, task_stream, incoming).await,
-        Ok(Purpose::Replication(core)) => {
-            replication::serve(task_shard, core, task_stream, incoming).await;
-        }
-        Ok(Purpose::Probe) => while incoming.next().await.is_ok() {},
-        Ok(Purpose::Witness) => answer_witness(task_shard, task_stream, incoming).await,
-        Err(reason) => info!(%peer, "connection closed: {reason}"),
+/// Serves a connection from `peer` that began with `preamble`, until it ends.
+pub(super) async fn serve(shard: Rc<Shard>, peer: SocketAddr, preamble: &[u8], mut link: Link) {
+    match accept(&shard, preamble, &mut link).await {
+        Ok(Purpose::Controller(_)) => serve_controller(shard, link).await,
+        Ok(Purpose::Replication(core)) => replication::serve(shard, core, link).await,
+        Ok(Purpose::Probe) => while link.next().await.is_ok() {},
+        Ok(Purpose::Witness) => answer_witness(shard, link).await,
+        Err(error) => match error.kind() {
+            ErrorKind::PermissionDenied => warn!(peer = %peer.ip(), "handshake failed: {error}"),
+            ErrorKind::InvalidData => info!(%peer, "connection closed: {error}"),
+            _ => debug!(%peer, "connection ended during the handshake: {error}"),
+        },
     }
-    stream.shutdown();
 }

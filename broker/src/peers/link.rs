@@ -1,117 +1,194 @@
-//! Frames on a connection between brokers, as both sides send and receive them.
+//! A connection between two brokers: length-prefixed messages, pings and a timeout.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io;
+use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
-use ringlane_controller::Endpoint;
-use ringlane_reactor::{Notify, Reactor, Stream, resolve_all};
+use bytes::Bytes;
+use ringlane_reactor::{Notify, Queue, Reactor, Stream, Task};
 use ringlane_wire::FrameAssembler;
 
-use super::{MESSAGE_BYTES_MAX, Purpose};
+use crate::race::race;
 
-/// How long a connection may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The largest message: a snapshot of the cluster's state.
+const MESSAGE_BYTES_MAX: usize = 1 << 30;
 
-/// Returns `message` as a frame.
-pub(crate) fn frame(message: &[Bytes]) -> Vec<Bytes> {
-    let len: usize = message.iter().map(Bytes::len).sum();
-    let mut length = BytesMut::with_capacity(4);
-    length.put_u32(u32::try_from(len).expect("a message is below 4 GiB"));
-    std::iter::once(length.freeze()).chain(message.iter().cloned()).collect()
+/// Each side sends a ping, an empty frame, this often.
+const PING_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A link fails when its reader has received nothing for this many ping intervals. Counting
+/// intervals instead of time keeps a pause of this process from being blamed on the peer.
+const SILENT_INTERVALS_MAX: u32 = 5;
+
+/// The kernel's timeout, for peers of version 1 and for links whose reader is busy.
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A connection to another broker. One task at a time may call [`Link::next`]. Dropping the link
+/// closes it.
+pub(crate) struct Link {
+    shared: Rc<Shared>,
+    version: u16,
+    assembler: RefCell<FrameAssembler>,
+    /// Complete messages of the last chunk read.
+    received: RefCell<VecDeque<Bytes>>,
+    pings: Option<Task<()>>,
 }
 
-/// Frames that wait to be sent by one task, which is the only one that writes to its stream.
-#[derive(Default)]
-pub(crate) struct Outgoing {
-    parts: RefCell<Vec<Bytes>>,
-    queued: Notify,
-}
-
-impl Outgoing {
-    /// Sends `message` as soon as the frames before it have left.
-    pub(crate) fn push(&self, message: &[Bytes]) {
-        self.parts.borrow_mut().extend(frame(message));
-        self.queued.notify_all();
-    }
-
-    /// Sends to `stream` until that fails.
-    pub(crate) async fn write_to(&self, stream: &Stream) -> io::Error {
-        loop {
-            let queued = self.queued.notified();
-            let parts = self.parts.take();
-            if parts.is_empty() {
-                queued.await;
-            } else if let Err(error) = stream.write_all(parts).await {
-                return error;
-            }
-        }
-    }
-}
-
-/// Cuts what a peer sends into messages.
-pub(crate) struct Incoming {
+/// What a link shares with its ping task.
+struct Shared {
     stream: Stream,
-    assembler: FrameAssembler,
-    messages: VecDeque<Bytes>,
+    is_writing: Cell<bool>,
+    written: Notify,
+    /// For how many ping intervals the reader has waited. `None` while it does other work.
+    silent_intervals: Cell<Option<u32>>,
+    has_timed_out: Cell<bool>,
 }
 
-impl Incoming {
-    /// Goes on with a connection of which `messages` and a part of the next one were received.
-    pub(crate) fn new(
+impl Link {
+    /// Wraps a new connection, before its handshake.
+    pub(super) fn new(stream: Stream) -> Self {
+        Self::resume(stream, FrameAssembler::new(MESSAGE_BYTES_MAX), VecDeque::new())
+    }
+
+    /// Wraps a connection from which `received` and a part of the next frame were already read.
+    pub(crate) fn resume(
         stream: Stream,
         mut assembler: FrameAssembler,
-        messages: VecDeque<Bytes>,
+        received: VecDeque<Bytes>,
     ) -> Self {
         assembler.set_max_bytes(MESSAGE_BYTES_MAX);
-        Self { stream, assembler, messages }
+        // Where a sandbox lacks the socket options, pings still detect a dead peer.
+        let _ = stream.set_keepalive(KEEPALIVE_TIMEOUT);
+        let shared = Rc::new(Shared {
+            stream,
+            is_writing: Cell::new(false),
+            written: Notify::new(),
+            silent_intervals: Cell::new(None),
+            has_timed_out: Cell::new(false),
+        });
+        let (assembler, received) = (RefCell::new(assembler), RefCell::new(received));
+        Self { shared, version: 1, assembler, received, pings: None }
+    }
+
+    /// Switches to the negotiated `version`, 2 or later, and starts the pings.
+    pub(super) fn upgrade(&mut self, reactor: &Reactor, version: u16) {
+        self.version = version;
+        let (shared, timers) = (self.shared.clone(), reactor.clone());
+        let pings = async move {
+            race(shared.ping(&timers), shared.time_out(&timers)).await;
+            shared.stream.shutdown();
+        };
+        self.pings = Some(reactor.spawn(Queue::Controller, pings));
+    }
+
+    /// Returns the highest protocol version that both brokers support.
+    pub(crate) fn version(&self) -> u16 {
+        self.version
+    }
+
+    /// Sends `parts` as one message, which must not be empty. Waits while the peer does not read.
+    /// Cancelling this in the middle of the write closes the link.
+    ///
+    /// # Errors
+    /// As send(2), and `TimedOut`. The link is closed then.
+    pub(crate) async fn send(&self, parts: &[Bytes]) -> io::Result<()> {
+        self.shared.send(parts).await
     }
 
     /// Waits for the next message.
     ///
     /// # Errors
-    /// As recv(2); `UnexpectedEof` when the peer has closed the connection.
-    pub(crate) async fn next(&mut self) -> io::Result<Bytes> {
+    /// As recv(2); `UnexpectedEof` if the peer closed the connection; `TimedOut` if it is silent.
+    pub(crate) async fn next(&self) -> io::Result<Bytes> {
         loop {
-            if let Some(message) = self.messages.pop_front() {
+            if let Some(message) = self.received.borrow_mut().pop_front() {
                 return Ok(message);
             }
-            let chunk = self.stream.read().await?;
+            self.shared.silent_intervals.set(Some(0));
+            let chunk = self.shared.stream.read().await;
+            self.shared.silent_intervals.set(None);
+            let chunk = chunk.map_err(|error| self.shared.cause(error))?;
             if chunk.is_empty() {
-                return Err(io::ErrorKind::UnexpectedEof.into());
+                let closed = "the peer closed the connection";
+                return Err(self
+                    .shared
+                    .cause(io::Error::new(io::ErrorKind::UnexpectedEof, closed)));
             }
-            let messages = &mut self.messages;
-            let pushed = self.assembler.push(&chunk, &mut |frame| messages.push_back(frame));
-            pushed
-                .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
+            let mut keep = |frame: Bytes| {
+                if !frame.is_empty() {
+                    self.received.borrow_mut().push_back(frame);
+                }
+            };
+            let pushed = self.assembler.borrow_mut().push(&chunk, &mut keep);
+            pushed.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         }
     }
 }
 
-/// Connects to a broker and says what for.
-///
-/// # Errors
-/// As connect(2), of the last address of the name, and `TimedOut`.
-pub(crate) async fn connect(
-    reactor: &Reactor,
-    endpoint: &Endpoint,
-    purpose: Purpose,
-) -> io::Result<(Stream, Incoming)> {
-    let mut connected = Err(io::Error::other("the name has no address"));
-    for address in resolve_all(&endpoint.host, endpoint.port)? {
-        connected = match reactor.timeout(CONNECT_TIMEOUT, reactor.connect(address)).await {
-            Ok(connected) => connected,
-            Err(_) => Err(io::ErrorKind::TimedOut.into()),
-        };
-        if connected.is_ok() {
-            break;
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.shared.stream.shutdown();
+    }
+}
+
+impl Shared {
+    async fn send(&self, parts: &[Bytes]) -> io::Result<()> {
+        let len: usize = parts.iter().map(Bytes::len).sum();
+        let len = u32::try_from(len).map_err(|_| io::ErrorKind::InvalidInput)?;
+        let len = Bytes::copy_from_slice(&len.to_be_bytes());
+        let frame = std::iter::once(len).chain(parts.iter().cloned()).collect();
+        while self.is_writing.replace(true) {
+            self.written.notified().await;
+        }
+        let mut write = Write { shared: self, is_complete: false };
+        self.stream.write_all(frame).await.map_err(|error| self.cause(error))?;
+        write.is_complete = true;
+        Ok(())
+    }
+
+    /// Sends pings until that fails.
+    async fn ping(&self, reactor: &Reactor) {
+        loop {
+            reactor.sleep(PING_INTERVAL).await;
+            if !self.is_writing.get() && self.send(&[]).await.is_err() {
+                return;
+            }
         }
     }
-    let stream = connected?;
-    stream.write_all(vec![purpose.greeting()]).await?;
-    let assembler = FrameAssembler::new(MESSAGE_BYTES_MAX);
-    let incoming = Incoming::new(stream.clone(), assembler, VecDeque::new());
-    Ok((stream, incoming))
+
+    /// Returns once the peer has been silent for too long.
+    async fn time_out(&self, reactor: &Reactor) {
+        while self.silent_intervals.get().is_none_or(|count| count <= SILENT_INTERVALS_MAX) {
+            reactor.sleep(PING_INTERVAL).await;
+            self.silent_intervals.set(self.silent_intervals.get().map(|count| count + 1));
+        }
+        self.has_timed_out.set(true);
+    }
+
+    /// Returns the timeout in place of the `error` that closing the socket caused.
+    fn cause(&self, error: io::Error) -> io::Error {
+        if !self.has_timed_out.get() {
+            return error;
+        }
+        let silence = PING_INTERVAL * SILENT_INTERVALS_MAX;
+        io::Error::new(io::ErrorKind::TimedOut, format!("the peer sent nothing for {silence:?}"))
+    }
+}
+
+/// A write in progress. After a partial frame the stream is unusable, so that closes it.
+struct Write<'a> {
+    shared: &'a Shared,
+    is_complete: bool,
+}
+
+impl Drop for Write<'_> {
+    fn drop(&mut self) {
+        if !self.is_complete {
+            self.shared.stream.shutdown();
+        }
+        self.shared.is_writing.set(false);
+        self.shared.written.notify_all();
+    }
 }

@@ -1,5 +1,5 @@
-//! The controllers' way to each other: one connection for each address and lane, made when it is
-//! needed. An answer has the number of its question, so that questions need not wait for each other.
+//! The controllers' transport: one connection for each address and lane, opened on demand. A
+//! response carries the number of its request, so requests do not wait for each other.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -7,34 +7,49 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::Buf;
 use ringlane_controller::{Answer, CallError, Endpoint, Lane, Transport};
-use ringlane_reactor::{OneshotSender, Queue, Reactor, Stream, oneshot};
+use ringlane_reactor::{OneshotSender, Queue, Reactor, oneshot};
 
-use super::{Incoming, Outgoing, Purpose, connect};
+use super::handshake::dial;
+use super::hello::{Hello, Purpose};
+use super::link::Link;
+use super::outbox::{MESSAGES_MAX, Outbox};
 use crate::race::{Either, race};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 type Key = (String, u16, Lane);
 
-/// The caller of a question, which has its number.
-type Waiting = OneshotSender<Result<Vec<u8>, CallError>>;
+/// Receives a response, or why the connection ended.
+type Caller = OneshotSender<Result<Vec<u8>, String>>;
 
 /// The connections of the controller's shard to other controllers.
 pub(crate) struct Links(Rc<Inner>);
 
 struct Inner {
     reactor: Reactor,
-    open: RefCell<BTreeMap<Key, Rc<Link>>>,
+    open: RefCell<BTreeMap<Key, Rc<Channel>>>,
 }
 
-/// A connection that is open or on its way.
+/// The requests of one connection, which is open or being opened.
 #[derive(Default)]
-struct Link {
+pub(super) struct Channel {
     next_number: Cell<u64>,
-    outgoing: Outgoing,
-    is_connected: Cell<bool>,
-    waiting: RefCell<BTreeMap<u64, Waiting>>,
+    outbox: Outbox,
+    callers: RefCell<BTreeMap<u64, Caller>>,
+}
+
+/// Frees a request when its caller stops waiting, so that retries do not pile up.
+struct Call {
+    channel: Rc<Channel>,
+    number: u64,
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        self.channel.outbox.remove(self.number);
+        self.channel.callers.borrow_mut().remove(&self.number);
+    }
 }
 
 impl Links {
@@ -42,114 +57,145 @@ impl Links {
         Self(Rc::new(Inner { reactor: reactor.clone(), open: RefCell::default() }))
     }
 
-    /// Returns the connection for `lane` to `endpoint`, begun where there is none.
-    fn link(&self, endpoint: &Endpoint, lane: Lane) -> Rc<Link> {
+    /// Returns the channel for `lane` to `endpoint`, and starts to connect if there is none.
+    fn channel(&self, endpoint: &Endpoint, lane: Lane) -> Rc<Channel> {
         let key = (endpoint.host.clone(), endpoint.port, lane);
-        if let Some(link) = self.0.open.borrow().get(&key) {
-            return link.clone();
+        if let Some(channel) = self.0.open.borrow().get(&key) {
+            return channel.clone();
         }
-        let link = Rc::new(Link::default());
-        self.0.open.borrow_mut().insert(key.clone(), link.clone());
-        let (inner, running, endpoint) = (self.0.clone(), link.clone(), endpoint.clone());
+        let channel = Rc::new(Channel::default());
+        self.0.open.borrow_mut().insert(key.clone(), channel.clone());
+        let (inner, running, endpoint) = (self.0.clone(), channel.clone(), endpoint.clone());
         let run = async move {
-            let error = running.run(&inner.reactor, &endpoint, lane).await;
+            let error = match inner.connect(&endpoint, lane).await {
+                Ok(link) => running.run(&link).await,
+                Err(error) => error,
+            };
             inner.open.borrow_mut().remove(&key);
-            running.fail(&format!("{endpoint}: {error}"));
+            for caller in running.callers.take().into_values() {
+                let _ = caller.send(Err(format!("{endpoint}: {error}")));
+            }
         };
         self.0.reactor.spawn(Queue::Controller, run).detach();
-        link
+        channel
+    }
+}
+
+impl Inner {
+    async fn connect(&self, endpoint: &Endpoint, lane: Lane) -> io::Result<Link> {
+        // A task may run as it is spawned. The caller must be registered before this can fail.
+        self.reactor.yield_now().await;
+        // Controllers check the cluster id in every message instead: after a mismatch they need
+        // the response to decide which of the two nodes exits.
+        let own = Hello::anonymous(Purpose::Controller(lane));
+        dial(&self.reactor, endpoint, &own, None).await
     }
 }
 
 impl Transport for Links {
     fn call(&self, endpoint: &Endpoint, lane: Lane, message: Vec<u8>, timeout: Duration) -> Answer {
-        let link = self.link(endpoint, lane);
-        let number = link.next_number.replace(link.next_number.get() + 1);
-        let (answer, answered) = oneshot();
-        link.waiting.borrow_mut().insert(number, answer);
-        link.outgoing.push(&numbered(number, message));
-        let reactor = self.0.reactor.clone();
-        Box::pin(async move {
-            match reactor.timeout(timeout, answered).await {
-                Ok(Some(answer)) => answer,
-                Ok(None) => Err(CallError::Unanswered("the broker is ending".to_owned())),
-                Err(_) => {
-                    link.waiting.borrow_mut().remove(&number);
-                    Err(CallError::Unanswered(format!("no answer within {timeout:?}")))
-                }
-            }
-        })
+        self.channel(endpoint, lane).call(self.0.reactor.clone(), message, timeout)
     }
 }
 
-impl Link {
-    /// Connects, then carries questions and answers. Returns why it ended.
-    async fn run(&self, reactor: &Reactor, endpoint: &Endpoint, lane: Lane) -> io::Error {
-        let (stream, incoming) = match connect(reactor, endpoint, Purpose::Controller(lane)).await {
-            Ok(connected) => connected,
-            Err(error) => return error,
-        };
-        self.is_connected.set(true);
-        let ended = match race(self.outgoing.write_to(&stream), self.read(incoming)).await {
-            Either::First(error) | Either::Second(error) => error,
-        };
-        stream.shutdown();
-        ended
+impl Channel {
+    pub(super) fn call(
+        self: Rc<Self>,
+        reactor: Reactor,
+        message: Vec<u8>,
+        timeout: Duration,
+    ) -> Answer {
+        if self.outbox.is_full() {
+            let full = CallError::Unreachable("the send queue is full".to_owned());
+            return Box::pin(std::future::ready(Err(full)));
+        }
+        let number = self.next_number.replace(self.next_number.get() + 1);
+        let (caller, response) = oneshot();
+        self.callers.borrow_mut().insert(number, caller);
+        self.outbox.push(number, message);
+        let call = Call { channel: self, number };
+        Box::pin(async move {
+            let call = call;
+            let reason = match reactor.timeout(timeout, response).await {
+                Ok(Some(Ok(response))) => return Ok(response),
+                Ok(Some(Err(reason))) => reason,
+                Ok(None) => "the broker is shutting down".to_owned(),
+                Err(_) => format!("no response within {timeout:?}"),
+            };
+            Err(match call.channel.outbox.remove(number) {
+                Some(_) => CallError::Unreachable(reason),
+                None => CallError::Unanswered(reason),
+            })
+        })
     }
 
-    async fn read(&self, mut incoming: Incoming) -> io::Error {
+    /// Carries requests and responses. Returns why the connection ended.
+    async fn run(&self, link: &Link) -> io::Error {
+        match race(self.outbox.write_to(link), self.read(link)).await {
+            Either::First(error) | Either::Second(error) => error,
+        }
+    }
+
+    async fn read(&self, link: &Link) -> io::Error {
         loop {
-            let mut message = match incoming.next().await {
+            let mut message = match link.next().await {
                 Ok(message) => message,
                 Err(error) => return error,
             };
             let Ok(number) = message.try_get_u64() else {
-                return io::Error::new(io::ErrorKind::InvalidData, "an answer without a number");
+                return io::Error::new(io::ErrorKind::InvalidData, "a response without a number");
             };
-            let waiting = self.waiting.borrow_mut().remove(&number);
-            if let Some(answer) = waiting {
-                // Nobody waits any more when the caller is gone.
-                let _ = answer.send(Ok(message.to_vec()));
+            let caller = self.callers.borrow_mut().remove(&number);
+            if let Some(caller) = caller {
+                let _ = caller.send(Ok(message.to_vec()));
             }
         }
     }
+}
 
-    /// Tells all that wait that no answer comes.
-    fn fail(&self, reason: &str) {
-        for answer in self.waiting.take().into_values() {
-            let error = match self.is_connected.get() {
-                true => CallError::Unanswered(reason.to_owned()),
-                false => CallError::Unreachable(reason.to_owned()),
-            };
-            let _ = answer.send(Err(error));
-        }
+/// The requests of an accepted connection that are being handled, and their responses.
+#[derive(Default)]
+struct Served {
+    requests: Cell<usize>,
+    request_bytes: Cell<usize>,
+    responses: Outbox,
+}
+
+impl Served {
+    const REQUEST_BYTES_MAX: usize = 64 << 20;
+
+    fn is_full(&self) -> bool {
+        self.requests.get() >= MESSAGES_MAX
+            || self.request_bytes.get() >= Self::REQUEST_BYTES_MAX
+            || self.responses.is_full()
     }
 }
 
-fn numbered(number: u64, message: Vec<u8>) -> [Bytes; 2] {
-    let mut head = BytesMut::with_capacity(8);
-    head.put_u64(number);
-    [head.freeze(), Bytes::from(message)]
+/// Responds to the requests of another controller until its connection ends.
+pub(crate) async fn serve_controller(shard: Rc<Shard>, link: Link) {
+    let served = Rc::new(Served::default());
+    race(served.responses.write_to(&link), handle_requests(&shard, &link, &served)).await;
 }
 
-/// Answers the questions of another controller until its connection ends.
-pub(crate) async fn serve_controller(shard: Rc<Shard>, stream: Stream, incoming: Incoming) {
-    let outgoing = Rc::new(Outgoing::default());
-    race(outgoing.write_to(&stream), answer_all(&shard, incoming, &outgoing)).await;
-}
-
-async fn answer_all(shard: &Rc<Shard>, mut incoming: Incoming, outgoing: &Rc<Outgoing>) {
-    while let Ok(mut message) = incoming.next().await {
+async fn handle_requests(shard: &Rc<Shard>, link: &Link, served: &Rc<Served>) {
+    while let Ok(mut message) = link.next().await {
         let Ok(number) = message.try_get_u64() else { return };
-        let (task_shard, outgoing) = (shard.clone(), outgoing.clone());
-        let answer = async move {
+        while served.is_full() {
+            served.responses.changed().await;
+        }
+        let (task_shard, served, len) = (shard.clone(), served.clone(), message.len());
+        served.requests.set(served.requests.get() + 1);
+        served.request_bytes.set(served.request_bytes.get() + len);
+        let handle = async move {
             let ask = move |shard: &Rc<Shard>| {
                 let shard = shard.clone();
                 async move { shard.controller().answer(&message).await }
             };
-            let answer = task_shard.router.call(&task_shard, CONTROLLER_SHARD, ask).await;
-            outgoing.push(&numbered(number, answer));
+            let response = task_shard.router.call(&task_shard, CONTROLLER_SHARD, ask).await;
+            served.requests.set(served.requests.get() - 1);
+            served.request_bytes.set(served.request_bytes.get() - len);
+            served.responses.push(number, response);
         };
-        shard.reactor.spawn(Queue::Controller, answer).detach();
+        shard.reactor.spawn(Queue::Controller, handle).detach();
     }
 }

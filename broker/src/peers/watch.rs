@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use ringlane_controller::{BrokerId, Command, Endpoint};
-use ringlane_reactor::{Queue, Stream, Task};
+use ringlane_reactor::{Queue, Task};
 use tracing::{info, warn};
 
-use super::{Incoming, Purpose, connect, endpoint};
+use super::{Link, Purpose, connect, endpoint};
 use crate::shard::Shard;
 
 /// How long the watcher waits between two attempts to reach a broker whose connection broke.
@@ -28,8 +28,8 @@ const SLOW_PAUSE: Duration = Duration::from_millis(250);
 /// For how long it is tried at the fast pace.
 const FAST_ATTEMPTS: u32 = 100;
 
-/// How long a witness may think.
-const WITNESS_TIMEOUT: Duration = Duration::from_millis(500);
+/// Asking a witness takes four round trips.
+const WITNESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Watches every other broker of the cluster, on the controller's shard, as long as that lives.
 pub(crate) async fn watch(shard: Rc<Shard>) {
@@ -54,16 +54,16 @@ pub(crate) async fn watch(shard: Rc<Shard>) {
 
 /// What an attempt to reach a broker showed.
 enum Reached {
-    Yes(Stream, Incoming),
+    Yes(Link),
     /// Its host answered that nobody listens.
     Refused,
     /// Nothing is known.
     No,
 }
 
-async fn reach(shard: &Shard, at: &Endpoint) -> Reached {
-    match connect(&shard.reactor, at, Purpose::Probe).await {
-        Ok((stream, incoming)) => Reached::Yes(stream, incoming),
+async fn reach(shard: &Rc<Shard>, broker: BrokerId, at: &Endpoint) -> Reached {
+    match connect(shard, at, Purpose::Probe, Some(broker)).await {
+        Ok(link) => Reached::Yes(link),
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Reached::Refused,
         Err(_) => Reached::No,
     }
@@ -72,14 +72,13 @@ async fn reach(shard: &Shard, at: &Endpoint) -> Reached {
 async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint) {
     let mut attempts = 0;
     loop {
-        match reach(&shard, &at).await {
-            Reached::Yes(stream, mut incoming) => {
+        match reach(&shard, broker, &at).await {
+            Reached::Yes(link) => {
                 shard.controller().note_end(broker, false);
                 attempts = 0;
                 doubt(&shard, broker, false).await;
                 // It sends nothing: this ends with the connection.
-                while incoming.next().await.is_ok() {}
-                stream.shutdown();
+                while link.next().await.is_ok() {}
                 doubt(&shard, broker, true).await;
                 continue;
             }
@@ -133,30 +132,28 @@ async fn is_refused_elsewhere(shard: &Rc<Shard>, broker: BrokerId) -> bool {
     crate::race::join_all(asked).await.contains(&true)
 }
 
-async fn ask_witness(shard: &Shard, at: Endpoint, broker: BrokerId) -> bool {
+async fn ask_witness(shard: &Rc<Shard>, at: Endpoint, broker: BrokerId) -> bool {
     let ask = async {
-        let (stream, mut incoming) = connect(&shard.reactor, &at, Purpose::Witness).await?;
-        let question = super::frame(&[Bytes::copy_from_slice(&broker.0.to_be_bytes())]);
-        stream.write_all(question).await?;
-        let answer = incoming.next().await?;
-        stream.shutdown();
+        let link = connect(shard, &at, Purpose::Witness, None).await?;
+        link.send(&[Bytes::copy_from_slice(&broker.0.to_be_bytes())]).await?;
+        let answer = link.next().await?;
         Ok::<bool, io::Error>(*answer == [1])
     };
     matches!(shard.reactor.timeout(WITNESS_TIMEOUT, ask).await, Ok(Ok(true)))
 }
 
 /// Answers another broker whether this one is refused by a third.
-pub(crate) async fn answer_witness(shard: Rc<Shard>, stream: Stream, mut incoming: Incoming) {
-    while let Ok(mut question) = incoming.next().await {
+pub(crate) async fn answer_witness(shard: Rc<Shard>, link: Link) {
+    while let Ok(mut question) = link.next().await {
         let Ok(broker) = question.try_get_i32() else { return };
         let image = shard.image.current();
         let at = endpoint(&image, &shard.config, BrokerId(broker), None);
         let is_refused = match at {
-            Some(at) => matches!(reach(&shard, at).await, Reached::Refused),
+            Some(at) => matches!(reach(&shard, BrokerId(broker), at).await, Reached::Refused),
             None => false,
         };
         let answer = Bytes::from_static(if is_refused { &[1] } else { &[0] });
-        if stream.write_all(super::frame(&[answer])).await.is_err() {
+        if link.send(&[answer]).await.is_err() {
             return;
         }
     }

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ringlane_batch::{LeaderEpoch, Offset, batches};
-use ringlane_reactor::{Queue, Stream};
+use ringlane_reactor::Queue;
 use ringlane_storage::{AppendError, Origin};
 use tracing::{debug, error, warn};
 
 use super::message::{Ask, Tell};
 use crate::partition::{Observer, Partition, PartitionKey};
-use crate::peers::{Incoming, Purpose, connect, endpoint, frame};
+use crate::peers::{Link, Purpose, connect, endpoint};
 use crate::race::{Either, race};
 use crate::shard::Shard;
 use crate::shard::streams::followings::{Copied, Following, Source, State};
@@ -77,12 +77,11 @@ async fn copy(shard: &Rc<Shard>, source: Source, following: &Rc<Following>) -> i
     let missing = || io::Error::other("the leader has no address");
     let at = endpoint(&image, &shard.config, source.0, Some(source.1)).ok_or_else(missing)?;
     let broker_epoch = image.broker(shard.broker()).ok_or_else(missing)?.epoch;
-    let (stream, incoming) = connect(&shard.reactor, at, Purpose::Replication(source.1)).await?;
+    let link = connect(shard, at, Purpose::Replication(source.1), Some(source.0)).await?;
     let introduction = Introduction { broker: shard.broker(), broker_epoch };
-    stream.write_all(frame(&[introduction.encode()])).await?;
+    link.send(&[introduction.encode()]).await?;
     let ended =
-        race(ask(shard, following, &stream, broker_epoch), hear(shard, following, incoming)).await;
-    stream.shutdown();
+        race(ask(shard, following, &link, broker_epoch), hear(shard, following, &link)).await;
     match ended {
         Either::First(ended) => ended,
         Either::Second(error) => Err(error),
@@ -94,7 +93,7 @@ async fn copy(shard: &Rc<Shard>, source: Source, following: &Rc<Following>) -> i
 async fn ask(
     shard: &Rc<Shard>,
     following: &Following,
-    stream: &Stream,
+    link: &Link,
     broker_epoch: i64,
 ) -> io::Result<()> {
     loop {
@@ -109,7 +108,7 @@ async fn ask(
             following.ask(shard, key, &mut asked);
         }
         if !asked.is_empty() {
-            stream.write_all(frame(&[asked.freeze()])).await?;
+            link.send(&[asked.freeze()]).await?;
         } else if following.copied.borrow().is_empty() {
             return Ok(());
         } else {
@@ -118,9 +117,9 @@ async fn ask(
     }
 }
 
-async fn hear(shard: &Rc<Shard>, following: &Rc<Following>, mut incoming: Incoming) -> io::Error {
+async fn hear(shard: &Rc<Shard>, following: &Rc<Following>, link: &Link) -> io::Error {
     loop {
-        let message = match incoming.next().await {
+        let message = match link.next().await {
             Ok(message) => message,
             Err(error) => return error,
         };

@@ -6,12 +6,12 @@ use std::rc::{Rc, Weak};
 use bytes::Bytes;
 use ringlane_batch::Offset;
 use ringlane_controller::CoreIndex;
-use ringlane_reactor::{ShardId, Stream};
+use ringlane_reactor::ShardId;
 
 use super::aligning::common_end;
 use super::message::{Ask, Tell, TellFrame};
 use crate::partition::{Observer, Partition, PartitionKey};
-use crate::peers::{Incoming, frame};
+use crate::peers::Link;
 use crate::race::race;
 use crate::shard::Shard;
 use crate::shard::streams::feeds::{Copied, Feed, State};
@@ -24,13 +24,8 @@ const FRAME_BYTES: usize = 1 << 20;
 const PARTITION_BYTES: usize = 256 << 10;
 
 /// Serves a follower's connection until it ends.
-pub(crate) async fn serve(
-    shard: Rc<Shard>,
-    core: CoreIndex,
-    stream: Stream,
-    mut incoming: Incoming,
-) {
-    let Ok(first) = incoming.next().await else { return };
+pub(crate) async fn serve(shard: Rc<Shard>, core: CoreIndex, link: Link) {
+    let Ok(first) = link.next().await else { return };
     let Some(follower) = Introduction::decode(first) else { return };
     if core.0 >= shard.reactor.shard_count() {
         return;
@@ -38,7 +33,7 @@ pub(crate) async fn serve(
     let owner = ShardId(core.0);
     let open = move |shard: &Rc<Shard>| std::future::ready(shard.feeds.open(follower));
     let number = shard.router.call(&shard, owner, open).await;
-    race(hear(&shard, owner, number, incoming), send(&shard, owner, number, &stream)).await;
+    race(hear(&shard, owner, number, &link), send(&shard, owner, number, &link)).await;
     let close = move |shard: &Rc<Shard>| {
         shard.feeds.close(number);
         std::future::ready(())
@@ -46,8 +41,8 @@ pub(crate) async fn serve(
     shard.router.call(&shard, owner, close).await;
 }
 
-async fn hear(shard: &Rc<Shard>, owner: ShardId, number: u64, mut incoming: Incoming) {
-    while let Ok(message) = incoming.next().await {
+async fn hear(shard: &Rc<Shard>, owner: ShardId, number: u64, link: &Link) {
+    while let Ok(message) = link.next().await {
         let Some(asks) = Ask::decode_all(message) else { return };
         let take = move |shard: &Rc<Shard>| {
             if let Some(feed) = shard.feeds.find(number) {
@@ -59,7 +54,7 @@ async fn hear(shard: &Rc<Shard>, owner: ShardId, number: u64, mut incoming: Inco
     }
 }
 
-async fn send(shard: &Rc<Shard>, owner: ShardId, number: u64, stream: &Stream) {
+async fn send(shard: &Rc<Shard>, owner: ShardId, number: u64, link: &Link) {
     loop {
         let next = move |shard: &Rc<Shard>| {
             let shard = shard.clone();
@@ -69,7 +64,7 @@ async fn send(shard: &Rc<Shard>, owner: ShardId, number: u64, stream: &Stream) {
             }
         };
         let Some(parts) = shard.router.call(shard, owner, next).await else { return };
-        if stream.write_all(frame(&parts)).await.is_err() {
+        if link.send(&parts).await.is_err() {
             return;
         }
     }

@@ -1,0 +1,147 @@
+//! Opens and accepts inter-broker connections: name lookup, TCP connect and the handshake.
+
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_controller::{BrokerId, Endpoint};
+use ringlane_reactor::{Reactor, Stream};
+
+use super::hello::{Hello, Preamble, Purpose, VERSION_1_RESPONSE, VERSIONS, negotiate};
+use super::link::Link;
+use crate::shard::{CONTROLLER_SHARD, Shard};
+
+/// Long enough for a resolver to fall back to its third name server.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// For each address of a name.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Connects to the node at `endpoint`, which must be `expected` if that is given: another broker
+/// may have taken over the address.
+///
+/// # Errors
+/// As getaddrinfo(3) and connect(2); `TimedOut`; `PermissionDenied` if the wrong node is there.
+pub(crate) async fn connect(
+    shard: &Rc<Shard>,
+    endpoint: &Endpoint,
+    purpose: Purpose,
+    expected: Option<BrokerId>,
+) -> io::Result<Link> {
+    let own = own_hello(shard, purpose).await;
+    dial(&shard.reactor, endpoint, &own, expected).await
+}
+
+/// Completes the handshake of a connection whose first frame was `preamble`.
+///
+/// # Errors
+/// `PermissionDenied` if the peer must not talk to this node; `InvalidData`; those of the link.
+pub(crate) async fn accept(
+    shard: &Rc<Shard>,
+    preamble: &[u8],
+    link: &mut Link,
+) -> io::Result<Purpose> {
+    respond(&shard.reactor, preamble, link, async |purpose| own_hello(shard, purpose).await).await
+}
+
+/// Returns this node's identity. The controller's shard learns it before the others do.
+async fn own_hello(shard: &Rc<Shard>, purpose: Purpose) -> Hello {
+    let describe = move |shard: &Rc<Shard>| {
+        let image = shard.controller_if_running().map(|controller| controller.image());
+        let cluster_id = image.map(|image| image.cluster_id().to_owned());
+        std::future::ready(Hello {
+            versions: VERSIONS,
+            purpose,
+            node: shard.broker(),
+            cluster_id: cluster_id.unwrap_or_default(),
+        })
+    };
+    shard.router.call(shard, CONTROLLER_SHARD, describe).await
+}
+
+/// Like [`connect`], for a caller that introduces itself as `own`.
+pub(super) async fn dial(
+    reactor: &Reactor,
+    endpoint: &Endpoint,
+    own: &Hello,
+    expected: Option<BrokerId>,
+) -> io::Result<Link> {
+    let stream = open(reactor, endpoint).await?;
+    let address = stream.peer();
+    let mut link = Link::new(stream);
+    let handshake = async move {
+        link.send(&[Preamble::HelloFollows.encode()]).await?;
+        link.send(&[own.encode()]).await?;
+        let response = link.next().await?;
+        if response == VERSION_1_RESPONSE {
+            let old = Link::new(reactor.connect(address).await?);
+            // A second response proves that the old process was not replaced in between.
+            link.send(&[own.encode()]).await?;
+            link.next().await?;
+            old.send(&[Preamble::Version1(own.purpose).encode()]).await?;
+            return Ok(old);
+        }
+        let peer = Hello::decode(&response).ok_or_else(malformed)?;
+        let version = negotiate(own, &peer).map_err(rejected)?;
+        if let Some(BrokerId(expected)) = expected.filter(|expected| *expected != peer.node) {
+            let found = peer.node.0;
+            return Err(rejected(format!("node {found} listens there, not node {expected}")));
+        }
+        link.upgrade(reactor, version);
+        Ok(link)
+    };
+    within(reactor, HANDSHAKE_TIMEOUT, "the handshake", handshake).await
+}
+
+/// The accepting side of [`dial`].
+pub(super) async fn respond(
+    reactor: &Reactor,
+    preamble: &[u8],
+    link: &mut Link,
+    own: impl AsyncFnOnce(Purpose) -> Hello,
+) -> io::Result<Purpose> {
+    if let Preamble::Version1(purpose) = Preamble::decode(preamble).ok_or_else(malformed)? {
+        return Ok(purpose);
+    }
+    let request = within(reactor, HANDSHAKE_TIMEOUT, "the handshake", link.next()).await?;
+    let peer = Hello::decode(&request).ok_or_else(malformed)?;
+    let own = own(peer.purpose).await;
+    // A peer that is rejected gets the response, too, so that it can report the cause.
+    link.send(&[own.encode()]).await?;
+    link.upgrade(reactor, negotiate(&own, &peer).map_err(rejected)?);
+    Ok(peer.purpose)
+}
+
+/// Looks the name up and tries its addresses in order. Fails with the error of the last one.
+async fn open(reactor: &Reactor, endpoint: &Endpoint) -> io::Result<Stream> {
+    let lookup = reactor.resolve(&endpoint.host, endpoint.port);
+    let mut connected = Err(io::Error::other("the name has no address"));
+    for address in within(reactor, LOOKUP_TIMEOUT, "the name lookup", lookup).await? {
+        connected = within(reactor, CONNECT_TIMEOUT, "connecting", reactor.connect(address)).await;
+        if connected.is_ok() {
+            break;
+        }
+    }
+    connected
+}
+
+async fn within<T>(
+    reactor: &Reactor,
+    timeout: Duration,
+    step: &str,
+    future: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    reactor.timeout(timeout, future).await.unwrap_or_else(|_| {
+        Err(io::Error::new(io::ErrorKind::TimedOut, format!("{step} timed out after {timeout:?}")))
+    })
+}
+
+fn rejected(reason: String) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, reason)
+}
+
+fn malformed() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "the peer sent no valid inter-broker handshake")
+}

@@ -1,0 +1,190 @@
+//! Handshakes, pings and queues, between two simulated hosts.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use ringlane_controller::{BrokerId, CallError, CoreIndex, Endpoint, Lane};
+use ringlane_reactor::sim::{HostId, Options, Simulation};
+use ringlane_reactor::{AddressReservation, Queue, Reactor};
+
+use super::handshake::{dial, respond};
+use super::hello::{Hello, Preamble, Purpose, VERSIONS, is_preamble, negotiate};
+use super::link::Link;
+use super::transport::Channel;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+const PURPOSES: [Purpose; 6] = [
+    Purpose::Controller(Lane::Log),
+    Purpose::Controller(Lane::Control),
+    Purpose::Controller(Lane::Snapshot),
+    Purpose::Replication(CoreIndex(300)),
+    Purpose::Probe,
+    Purpose::Witness,
+];
+
+fn hello(cluster_id: &str, purpose: Purpose) -> Hello {
+    let cluster_id = cluster_id.to_owned();
+    Hello { versions: VERSIONS, purpose, node: BrokerId(1), cluster_id }
+}
+
+fn address() -> SocketAddr {
+    ([10, 0, 0, 1], 9092).into()
+}
+
+/// Returns a world whose first host hands each connection to `serve`, and a second host.
+fn world<F>(serve: fn(Reactor, Link) -> F) -> (Simulation, HostId, HostId)
+where
+    F: Future<Output = io::Result<()>> + 'static,
+{
+    let mut simulation = Simulation::new(Options::seed(1));
+    let server = simulation.host("server", address().ip(), 1);
+    let client = simulation.host("client", [10, 0, 0, 2].into(), 1);
+    simulation.set_name("server", Some(address().ip()));
+    simulation.start(server, move |reactor: Reactor| async move {
+        let listener = reactor.listen(&AddressReservation::simulated(address()), 16)?;
+        loop {
+            let link = Link::new(listener.accept().await?);
+            reactor.spawn(Queue::Client, serve(reactor.clone(), link)).detach();
+        }
+    });
+    simulation.run_for(Duration::from_millis(1));
+    (simulation, server, client)
+}
+
+/// A node of cluster "a" that echoes messages.
+async fn current_node(reactor: Reactor, mut link: Link) -> io::Result<()> {
+    let preamble = link.next().await?;
+    respond(&reactor, &preamble, &mut link, async |purpose| hello("a", purpose)).await?;
+    loop {
+        link.send(&[link.next().await?]).await?;
+    }
+}
+
+/// A node of version 1 that serves witness requests and echoes other messages.
+async fn old_node(_: Reactor, link: Link) -> io::Result<()> {
+    let [0x7f, b'R', 1, purpose, _, _] = link.next().await?[..] else { return Ok(()) };
+    loop {
+        let mut message = link.next().await?;
+        if purpose == 5 {
+            assert_eq!(message.get_i32(), -1);
+            message = Bytes::from_static(&[0]);
+        }
+        link.send(&[message]).await?;
+    }
+}
+
+async fn connect(reactor: Reactor, own: Hello) -> io::Result<Link> {
+    let endpoint = Endpoint { listener: "PLAINTEXT".into(), host: "server".into(), port: 9092 };
+    dial(&reactor, &endpoint, &own, Some(BrokerId(1))).await
+}
+
+async fn echo(link: &Link) -> io::Result<()> {
+    link.send(&[Bytes::from_static(b"x")]).await?;
+    assert_eq!(link.next().await?, "x");
+    Ok(())
+}
+
+#[test]
+fn handshake_messages_round_trip_and_may_grow() {
+    for purpose in PURPOSES {
+        let preamble = Preamble::Version1(purpose).encode();
+        assert!(is_preamble(&preamble));
+        assert_eq!(Preamble::decode(&preamble), Some(Preamble::Version1(purpose)));
+        assert_eq!(Preamble::decode(&preamble[..3]), None);
+        let bytes = hello("a", purpose).encode();
+        assert_eq!(Hello::decode(&[&bytes[..], b"more"].concat()), Some(hello("a", purpose)));
+        assert!((0..bytes.len()).all(|len| Hello::decode(&bytes[..len]).is_none()));
+    }
+    assert_eq!(Preamble::decode(b"\x7fR\x02\0\0\0"), None);
+    assert!(ringlane_wire::ApiKey::ALL.iter().all(|key| !is_preamble(&key.code().to_be_bytes())));
+}
+
+#[test]
+fn the_highest_common_version_is_negotiated() {
+    let node = |versions| Hello { versions, ..hello("a", Purpose::Probe) };
+    for (a, b, common) in [(2..=4, 3..=9, Some(4)), (2..=2, 2..=3, Some(2)), (2..=2, 3..=4, None)] {
+        let (a, b) = (node(a), node(b));
+        assert_eq!([negotiate(&a, &b).ok(), negotiate(&b, &a).ok()], [common; 2]);
+    }
+}
+
+#[test]
+fn both_sides_reject_another_cluster_for_every_purpose() {
+    let (mut simulation, _, client) = world(current_node);
+    simulation.block_on(client, |reactor| async move {
+        for purpose in PURPOSES {
+            for id in ["a", ""] {
+                echo(&connect(reactor.clone(), hello(id, purpose)).await.unwrap()).await.unwrap();
+            }
+            let error = connect(reactor.clone(), hello("b", purpose)).await.err().unwrap();
+            assert!(error.to_string().contains("belongs to cluster a"), "{error}");
+            let link = Link::new(reactor.connect(address()).await.unwrap());
+            link.send(&[Preamble::HelloFollows.encode()]).await.unwrap();
+            link.send(&[hello("b", purpose).encode()]).await.unwrap();
+            link.next().await.unwrap();
+            assert!(echo(&link).await.is_err());
+        }
+    });
+}
+
+#[test]
+fn version_1_works_in_both_directions_without_pings() {
+    let (mut simulation, _, client) = world(old_node);
+    simulation.block_on(client, |reactor| async move {
+        let link = connect(reactor.clone(), hello("a", Purpose::Probe)).await.unwrap();
+        assert_eq!(link.version(), 1);
+        assert!(reactor.timeout(MINUTE, link.next()).await.is_err());
+        echo(&link).await.unwrap();
+    });
+    let (mut simulation, _, client) = world(current_node);
+    simulation.block_on(client, |reactor| async move {
+        let stream = reactor.connect(address()).await.unwrap();
+        stream.write_all(vec![Bytes::from_static(b"\0\0\0\x06\x7fR\x01\0\0\0")]).await.unwrap();
+        assert!(reactor.timeout(MINUTE, stream.read()).await.is_err());
+        echo(&Link::new(stream)).await.unwrap();
+    });
+}
+
+#[test]
+fn a_closed_connection_causes_no_downgrade() {
+    let (mut simulation, _, client) = world(|_, link| async move { link.next().await.map(drop) });
+    let own = hello("a", Purpose::Probe);
+    assert!(simulation.block_on(client, |reactor| connect(reactor, own)).is_err());
+}
+
+#[test]
+fn an_idle_link_stays_open_and_a_silent_one_times_out() {
+    let (mut simulation, server, client) = world(current_node);
+    let link = simulation.block_on(client, |reactor| async move {
+        let link = connect(reactor.clone(), hello("a", Purpose::Probe)).await.unwrap();
+        // Neither a busy reader nor a waiting one is a reason to close.
+        reactor.sleep(MINUTE).await;
+        assert!(reactor.timeout(MINUTE, link.next()).await.is_err());
+        echo(&link).await.unwrap();
+        link
+    });
+    simulation.silence(server, client);
+    let deadline = simulation.now() + Duration::from_secs(7);
+    let error = simulation.block_on(client, |_| async move { echo(&link).await.unwrap_err() });
+    assert_eq!(error.kind(), ErrorKind::TimedOut);
+    assert!(simulation.now() < deadline);
+}
+
+#[test]
+fn requests_for_a_hung_controller_are_bounded_and_freed() {
+    let (mut simulation, _, client) = world(current_node);
+    simulation.block_on(client, |reactor| async move {
+        let channel = Rc::new(Channel::default());
+        let call = || channel.clone().call(reactor.clone(), vec![0; 8 << 20], MINUTE);
+        let unsent = |reason: &str| Err(CallError::Unreachable(reason.to_owned()));
+        for _ in 0..3 {
+            let (timed_out, _cancelled) = (call(), call());
+            assert_eq!(call().await, unsent("the send queue is full"));
+            assert_eq!(timed_out.await, unsent("no response within 60s"));
+        }
+    });
+}

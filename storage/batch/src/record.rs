@@ -111,6 +111,11 @@ impl<'a> BatchView<'a> {
     pub fn records_in<'p>(&self, payload: &'p [u8]) -> Records<'p> {
         Records::new(payload, RecordFrame::of(self))
     }
+
+    /// Like [`Self::records_in`], but with the producer's timestamps whatever the batch's type.
+    pub(crate) fn records_as_created<'p>(&self, payload: &'p [u8]) -> Records<'p> {
+        Records::new(payload, RecordFrame { append_time: None, ..RecordFrame::of(self) })
+    }
 }
 
 /// What the batch header contributes to its records.

@@ -147,13 +147,14 @@ impl ValidBatch<'_> {
 
     /// Returns what must be put right in the batch before it is stamped and appended.
     pub fn correction(&self) -> Correction {
-        let is_right = self.view.max_timestamp() == self.max_timestamp;
+        let is_right = self.view.max_timestamp() == self.max_timestamp
+            && self.view.timestamp_type() == TimestampType::CreateTime;
         Correction { max_timestamp: (!is_right).then_some(self.max_timestamp) }
     }
 }
 
-/// What a producer may set wrong in a batch that is accepted, as in Kafka: the largest timestamp.
-/// The time index and the search by time rely on it.
+/// What a producer may set wrong in a batch that is accepted, as in Kafka: the timestamp type, and
+/// the largest timestamp, on which the time index and the search by time rely.
 #[derive(Clone, Copy, Debug)]
 #[must_use]
 pub struct Correction {
@@ -305,7 +306,11 @@ fn check_records(
     payload: &[u8],
     limits: &Limits,
 ) -> Result<TimestampMs, Rejected> {
-    if batch.timestamp_type() == TimestampType::LogAppendTime {
+    // Kafka clears the flag on a CreateTime topic, if the batch has a timestamp.
+    if batch.timestamp_type() == TimestampType::LogAppendTime
+        && (limits.timestamp_type == TimestampType::LogAppendTime
+            || batch.max_timestamp() == TimestampMs::NONE)
+    {
         return Err(Rejected::InvalidTimestamp {
             message: "Producer should not set timestamp type to LogAppendTime.".into(),
             record_errors: Vec::new(),
@@ -313,7 +318,7 @@ fn check_records(
     }
     let mut faults = Faults::default();
     let mut max_timestamp = TimestampMs::NONE;
-    for (index, record) in (0..).zip(batch.records_in(payload)) {
+    for (index, record) in (0..).zip(batch.records_as_created(payload)) {
         let record = record.map_err(undecodable)?;
         if record.offset != Offset(i64::from(index)) {
             return Err(Rejected::invalid(format!(

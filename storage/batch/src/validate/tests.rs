@@ -217,8 +217,12 @@ fn timestamps_out_of_range_name_their_records_and_decide_the_error() {
 fn only_the_broker_sets_the_append_time() {
     let mut bytes = batch(Codec::None);
     stamp_log_append_time(&mut bytes, NOW);
-    let refused = checked(&bytes);
+    let stamping = Limits { timestamp_type: TimestampType::LogAppendTime, ..limits() };
+    let refused = validate(&bytes, &stamping);
     assert!(matches!(refused, Err(Rejected::InvalidTimestamp { .. })), "{refused:?}");
+    let correction = validate(&bytes, &limits()).expect("a CreateTime topic").correction();
+    correction.apply(&mut bytes);
+    assert_eq!(bytes, batch(Codec::None), "the flag is cleared");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ringlane_controller::ClusterImage;
 
-use crate::config::{BrokerConfig, Setting, TopicConfig, broker_synonym};
+use crate::config::{BrokerConfig, LEGACY_TOPIC_KEYS, Setting, TopicConfig, broker_synonym};
 use crate::nodes;
 use crate::shard::Shard;
 
@@ -62,10 +62,17 @@ pub(super) fn topic_entries(
         }
         let broker_key = broker_synonym(setting.name);
         let broker_value = defaults.show(setting.name).expect("a setting of the table");
-        synonyms.extend(broker_synonyms(broker_key, broker_value, started, &[]));
+        if started.show(broker_key).is_some() {
+            synonyms.extend(broker_synonyms(broker_key, broker_value, started, &[]));
+        } else {
+            synonyms.push((setting.name, broker_value, Source::Default));
+        }
         entry_of(*setting, synonyms)
     };
-    TopicConfig::SETTINGS.iter().map(entry).collect()
+    let is_described = |setting: &&Setting| {
+        !LEGACY_TOPIC_KEYS.contains(&setting.name) || overrides.contains_key(setting.name)
+    };
+    TopicConfig::SETTINGS.iter().filter(is_described).map(entry).collect()
 }
 
 /// What was altered while the broker ran, from the strongest.

@@ -23,5 +23,6 @@ pub use listeners::Served;
 pub use load::{ConfigError, Loaded, load};
 pub use policy::{CleanupPolicy, CompressionType, RACK_AWARE_SELECTOR, ThrottledReplicas};
 pub use table::Setting;
+pub(crate) use topic::LEGACY_TOPIC_KEYS;
 pub use topic::{TopicConfig, broker_synonym};
 pub use value::{Endpoint, Type};

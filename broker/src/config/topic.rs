@@ -1,6 +1,7 @@
 //! A topic's settings: each defaults to the broker's setting of the same meaning.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use ringlane_batch::{Codec, Compression, TimestampType};
 
@@ -40,6 +41,77 @@ settings! {
     dynamic compression_lz4_level: i32 = broker.compression_lz4_level, "compression.lz4.level", within(1, 17), "How hard lz4 tries where compression.type is lz4; 9: the fast compressor.";
     dynamic compression_zstd_level: i32 = broker.compression_zstd_level, "compression.zstd.level", within(-131_072, 22), "How hard zstd tries where compression.type is zstd.";
     dynamic durable: bool = broker.durable, "ringlane.durable", any, "Acknowledge a record only when it is on disk. False: when it is in the page cache, as Kafka does.";
+    dynamic preallocate: bool = false,
+        "preallocate", only(false, "Ringlane does not preallocate segment files"),
+        "Whether segment files are created at their full size. Only the default is accepted.";
+    dynamic remote_storage_enable: bool = false,
+        "remote.storage.enable", only(false, NO_TIERING),
+        "Belongs to tiered storage. Only the default is accepted.";
+    dynamic remote_log_copy_disable: bool = false,
+        "remote.log.copy.disable", only(false, NO_TIERING),
+        "Belongs to tiered storage. Only the default is accepted.";
+    dynamic remote_log_delete_on_disable: bool = false,
+        "remote.log.delete.on.disable", only(false, NO_TIERING),
+        "Belongs to tiered storage. Only the default is accepted.";
+    dynamic remote_copy_lag_ms: i64 = 0,
+        "remote.copy.lag.ms", only(0, NO_TIERING),
+        "Belongs to tiered storage. Only the default is accepted.";
+    dynamic remote_copy_lag_bytes: i64 = -1,
+        "remote.copy.lag.bytes", only(-1, NO_TIERING),
+        "Belongs to tiered storage. Only the default is accepted.";
+    dynamic local_retention_ms: i64 = -2,
+        "local.retention.ms", only(-2, NO_TIERING),
+        "Belongs to tiered storage. Only the default is accepted.";
+    dynamic local_retention_bytes: i64 = -2,
+        "local.retention.bytes", only(-2, NO_TIERING),
+        "Belongs to tiered storage. Only the default is accepted.";
+    dynamic errors_deadletterqueue_group_enable: bool = false,
+        "errors.deadletterqueue.group.enable", only(false, "Ringlane has no share groups"),
+        "Belongs to share groups. Only the default is accepted.";
+    dynamic max_decompressed_message_bytes: i32 = RECORD_BYTES_MAX,
+        "max.decompressed.message.bytes", only(RECORD_BYTES_MAX, LIMIT_PER_BATCH),
+        "The largest record after decompression. Only the default is accepted.";
+    dynamic message_format_version: String = "3.0-IV1".into(),
+        "message.format.version", format_v2,
+        "From Kafka before 4.0. Any version from 0.11.0 on: they all mean record format 2.";
+    dynamic message_downconversion_enable: bool = true,
+        "message.downconversion.enable", any,
+        "From Kafka before 4.0. Either value holds: no supported Fetch version needs conversion.";
+    dynamic message_timestamp_difference_max_ms: i64 = i64::MAX,
+        "message.timestamp.difference.max.ms", within(0, i64::MAX),
+        "From Kafka before 4.0. Caps message.timestamp.before.max.ms and its after counterpart.";
+}
+
+/// Kafka's default of `max.decompressed.message.bytes`: the largest array of a JVM.
+const RECORD_BYTES_MAX: i32 = i32::MAX - 8;
+const NO_TIERING: &str = "Ringlane has no tiered storage";
+const LIMIT_PER_BATCH: &str = "Ringlane limits the decompressed size of batches, not of records";
+
+/// Settings that Kafka 4.0 removed. They are described only where a topic sets them, so that a tool
+/// that copies all settings to Kafka does not fail.
+pub(crate) const LEGACY_TOPIC_KEYS: [&str; 3] = [
+    "message.format.version",
+    "message.downconversion.enable",
+    "message.timestamp.difference.max.ms",
+];
+
+/// Accepts a setting of a missing feature at the one value that matches Ringlane's behaviour.
+fn only<T: PartialEq + Display>(
+    allowed: T,
+    reason: &'static str,
+) -> impl Fn(&T) -> Result<(), String> {
+    move |value| {
+        if *value == allowed { Ok(()) } else { Err(format!("must be {allowed}: {reason}")) }
+    }
+}
+
+/// Accepts the Kafka versions that write record format 2, such as `2.8-IV1`.
+fn format_v2(version: &str) -> Result<(), String> {
+    let mut numbers = version.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
+    if numbers.next().zip(numbers.next()).is_some_and(|release| release >= (0, 11)) {
+        return Ok(());
+    }
+    Err("must be a Kafka version from 0.11.0 on: Ringlane stores only record format 2".into())
 }
 
 /// The broker setting that a topic setting falls back to.
@@ -82,6 +154,9 @@ impl TopicConfig {
                 );
             }
         }
+        let cap = config.message_timestamp_difference_max_ms;
+        config.message_timestamp_before_max_ms = config.message_timestamp_before_max_ms.min(cap);
+        config.message_timestamp_after_max_ms = config.message_timestamp_after_max_ms.min(cap);
         config
     }
 
@@ -134,6 +209,36 @@ impl TopicConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn kafkas_defaults_are_accepted_and_unsupported_values_refused_with_a_reason() {
+        let broker = BrokerConfig::defaults();
+        for (key, default, other) in [
+            ("preallocate", "false", "true"),
+            ("remote.storage.enable", "false", "true"),
+            ("remote.log.copy.disable", "false", "true"),
+            ("remote.log.delete.on.disable", "false", "true"),
+            ("remote.copy.lag.ms", "0", "1"),
+            ("remote.copy.lag.bytes", "-1", "1"),
+            ("local.retention.ms", "-2", "1"),
+            ("local.retention.bytes", "-2", "1"),
+            ("errors.deadletterqueue.group.enable", "false", "true"),
+            ("max.decompressed.message.bytes", "2147483639", "1"),
+            ("message.format.version", "2.8-IV1", "0.10.2"),
+        ] {
+            assert_eq!(TopicConfig::check(key, default, &broker), Ok(()));
+            let reason = TopicConfig::check(key, other, &broker).expect_err(key);
+            assert!(reason.contains(": Ringlane "), "{reason}");
+        }
+    }
+
+    #[test]
+    fn the_legacy_timestamp_limit_applies_in_both_directions() {
+        let own = BTreeMap::from([("message.timestamp.difference.max.ms".into(), "5".into())]);
+        let config = TopicConfig::resolve(&BrokerConfig::defaults(), &own);
+        assert_eq!(config.message_timestamp_before_max_ms, 5);
+        assert_eq!(config.message_timestamp_after_max_ms, 5);
+    }
 
     #[test]
     fn the_least_lag_is_not_above_the_most_wherever_they_are_set() {

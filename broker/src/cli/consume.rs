@@ -10,8 +10,8 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
-use ringlane_client::{Client, Either, Fetched, Position, race};
+use clap::{Args, ValueEnum};
+use ringlane_client::{Client, Either, Fetched, Isolation, Position, race};
 
 use super::connect::Connect;
 use super::failure::Failure;
@@ -39,6 +39,7 @@ Examples:
   ringlane consume orders --from 2026-05-01T00:00:00Z --max-messages 10 --json
   ringlane consume orders --partition 3 --from 1200           from offset 1200 of partition 3
   ringlane consume orders --group billing                     goes on where the group is
+  ringlane consume orders --isolation-level read_committed    no open or aborted transactions
   ringlane consume tree --until-end --output copy/            each record's value becomes a file")]
 pub(crate) struct Consume {
     #[command(flatten)]
@@ -62,6 +63,9 @@ pub(crate) struct Consume {
     /// Read as a member of this group: share the partitions with its other members, and commit what was read.
     #[arg(long, short)]
     group: Option<String>,
+    /// Which records of transactions to read.
+    #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", ignore_case = true)]
+    isolation_level: IsolationLevel,
     /// End after this many records.
     #[arg(long, short = 'n', value_name = "COUNT")]
     max_messages: Option<u64>,
@@ -83,6 +87,27 @@ pub(crate) struct Consume {
     quiet: bool,
     #[command(flatten)]
     connect: Connect,
+}
+
+/// The values of Kafka's `isolation.level`.
+#[derive(ValueEnum, Clone, Copy)]
+#[value(rename_all = "snake_case")]
+enum IsolationLevel {
+    /// All records, including those of open and aborted transactions.
+    #[value(alias = "read-uncommitted")]
+    ReadUncommitted,
+    /// Skip aborted transactions. A partition ends where its first open transaction begins.
+    #[value(alias = "read-committed")]
+    ReadCommitted,
+}
+
+impl From<IsolationLevel> for Isolation {
+    fn from(level: IsolationLevel) -> Self {
+        match level {
+            IsolationLevel::ReadUncommitted => Self::ReadUncommitted,
+            IsolationLevel::ReadCommitted => Self::ReadCommitted,
+        }
+    }
 }
 
 impl Consume {

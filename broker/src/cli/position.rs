@@ -1,6 +1,6 @@
 //! A place in a topic's partitions, as it is written on the command line, and the offsets that it means.
 
-use ringlane_client::{Client, Error, OffsetAt, Position};
+use ringlane_client::{Client, Error, Isolation, OffsetAt, Position};
 
 /// A place in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,13 +43,26 @@ impl Place {
         topic: &str,
         partitions: &[i32],
     ) -> Result<Vec<OffsetAt>, Error> {
+        self.find_as(Isolation::ReadUncommitted, client, topic, partitions).await
+    }
+
+    /// Like [`Self::find`]. With `ReadCommitted`, a partition ends at its last stable offset.
+    pub(crate) async fn find_as(
+        self,
+        isolation: Isolation,
+        client: &Client,
+        topic: &str,
+        partitions: &[i32],
+    ) -> Result<Vec<OffsetAt>, Error> {
         let at = |position| partitions.iter().map(move |&p| (p, position)).collect::<Vec<_>>();
         let count = match self {
-            Self::At(position) => return client.list_offsets(topic, &at(position)).await,
+            Self::At(position) => {
+                return client.list_offsets_as(isolation, topic, &at(position)).await;
+            }
             Self::Last(count) => count,
         };
-        let starts = client.list_offsets(topic, &at(Position::Earliest)).await?;
-        let mut found = client.list_offsets(topic, &at(Position::Latest)).await?;
+        let starts = client.list_offsets_as(isolation, topic, &at(Position::Earliest)).await?;
+        let mut found = client.list_offsets_as(isolation, topic, &at(Position::Latest)).await?;
         for (end, start) in found.iter_mut().zip(starts) {
             end.offset = (end.offset - count).max(start.offset);
         }

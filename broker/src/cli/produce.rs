@@ -8,12 +8,14 @@ mod unwritten;
 use std::cell::{Cell, RefCell};
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use ringlane_batch::{Codec, Header};
 use ringlane_client::{
-    Acks, Client, Either, Ledger, Producer, ProducerConfig, ProducerRecord, race,
+    Acks, Client, Either, Error, Ledger, Producer, ProducerConfig, ProducerRecord, race,
 };
+use ringlane_reactor::Reactor;
 
 use super::connect::Connect;
 use super::consume::format::unescape;
@@ -24,6 +26,9 @@ use super::topic::key_value;
 use super::topic_name::TopicName;
 use lines::Form;
 use unwritten::Sent;
+
+/// How long records in flight may take to be acknowledged after SIGTERM or SIGINT.
+const SIGNAL_GRACE: Duration = Duration::from_secs(1);
 
 /// Write records to a topic: each line of standard input, or each file whole.
 #[derive(Args, Clone)]
@@ -147,6 +152,21 @@ impl Sink<'_> {
 }
 
 impl Sink<'_> {
+    /// Waits for all acknowledgements, but only briefly once the process is asked to end.
+    async fn flush(&self, reactor: &Reactor) -> Result<(), Error> {
+        let deadline = async {
+            reactor.terminated().await;
+            reactor.sleep(SIGNAL_GRACE).await;
+        };
+        if let Either::Left(flushed) = race(self.producer.flush(), deadline).await {
+            return flushed;
+        }
+        tell("ringlane: interrupted before all records were acknowledged");
+        let error = Error::NotDelivered { within: SIGNAL_GRACE, last: None };
+        self.ledger.borrow_mut().abandon(&error);
+        Err(error)
+    }
+
     /// What to tell when not every record was written. `source` is how the reading of them ended.
     fn unwritten(&self, source: Result<(), Failure>) -> Failure {
         let mut ledger = self.ledger.borrow_mut();
@@ -229,7 +249,7 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
         }
     };
     // What was taken before something went wrong is still written.
-    let flushed = sink.producer.flush().await;
+    let flushed = sink.flush(&reactor).await;
     if outcome.is_err() || flushed.is_err() {
         return Err(sink.unwritten(outcome));
     }

@@ -1,6 +1,6 @@
 //! How commands end that do not do what they are asked: the exit code, and a sentence with what to do.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
@@ -122,4 +122,25 @@ fn nobody_reading_is_a_quiet_end() {
     let mut stderr = String::new();
     consume.stderr.take().expect("a pipe").read_to_string(&mut stderr).expect("text");
     assert_eq!(stderr, "");
+}
+
+#[test]
+fn produce_does_not_wait_out_its_timeout_after_sigterm() {
+    let broker = Broker::start(&[]);
+    run(&broker, &["topic", "create", "t", "--partitions", "1"]);
+    let arguments = ["produce", "t", "--timeout", "600"];
+    let mut produce = command(&broker, &arguments).spawn().expect("a process");
+    let mut stdin = produce.stdin.take().expect("a pipe");
+    stdin.write_all(b"stored\n").expect("it reads");
+    assert_eq!(run(&broker, &["consume", "t", "-n", "1"]), "stored\n");
+    let _directory = broker.kill();
+    // More than a pipe holds, so the command has read some of it when this returns.
+    let lines = format!("{}\n", "x".repeat(1023)).repeat(2048);
+    stdin.write_all(lines.as_bytes()).expect("it reads");
+    assert!(Command::new("kill").arg(produce.id().to_string()).status().expect("kill").success());
+    let status = wait_until("it ends", || produce.try_wait().expect("a child"));
+    let mut stderr = String::new();
+    produce.stderr.take().expect("a pipe").read_to_string(&mut stderr).expect("text");
+    assert_eq!(status.code(), Some(1), "{stderr}");
+    assert!(stderr.contains("interrupted before all records were acknowledged"), "{stderr}");
 }

@@ -52,7 +52,10 @@ impl Client {
 
     /// [`Self::list_offsets`] for a reader with this isolation: the latest of one of committed records is the last stable
     /// offset.
-    pub(crate) async fn list_offsets_as(
+    ///
+    /// # Errors
+    /// As [`Self::list_offsets`].
+    pub async fn list_offsets_as(
         &self,
         isolation: Isolation,
         topic: &str,

@@ -42,10 +42,12 @@ impl Source {
         let all = 0..topic.partitions.len() as i32;
         let partitions: Vec<i32> =
             if args.partitions.is_empty() { all.collect() } else { args.partitions.clone() };
+        let isolation = args.isolation_level.into();
+        let consumer = ConsumerConfig { isolation, ..Default::default() };
         let mut ends = None;
         if args.until_end {
             let latest = Place::At(Position::Latest);
-            let found = latest.find(client, &args.topic, &partitions).await?;
+            let found = latest.find_as(isolation, client, &args.topic, &partitions).await?;
             ends = Some(found.into_iter().map(|end| (end.partition, end.offset)).collect());
         }
         if let Some(group) = &args.group {
@@ -53,19 +55,19 @@ impl Source {
                 let sentence = "a group has a place of its own: give --from -COUNT without --group, or move the group with `ringlane group reset`";
                 return Err(Failure::Usage(sentence.into()));
             };
-            let config = GroupConfig { start, ..GroupConfig::new(group, [&*args.topic]) };
+            let config = GroupConfig { start, consumer, ..GroupConfig::new(group, [&*args.topic]) };
             let member = GroupConsumer::new(client, config);
             return Ok(Self { reader: Reader::Member(Box::new(member)), ends, growing: None });
         }
         // Looked up first: whoever starts at the end of a partition is done with it at once.
-        let starts = args.from.find(client, &args.topic, &partitions).await?;
+        let starts = args.from.find_as(isolation, client, &args.topic, &partitions).await?;
         let reset = match args.from {
             Place::At(Position::Latest) => OffsetReset::Latest,
             Place::At(Position::Offset(_)) => OffsetReset::Fail,
             // Retention may delete what is about to be read: then it goes on with what is left.
             _ => OffsetReset::Earliest,
         };
-        let mut consumer = Consumer::new(client, ConsumerConfig { reset, ..Default::default() });
+        let mut consumer = Consumer::new(client, ConsumerConfig { reset, ..consumer });
         let start = |start: &ringlane_client::OffsetAt| {
             (&*args.topic, start.partition, Position::Offset(start.offset))
         };

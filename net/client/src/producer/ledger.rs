@@ -61,6 +61,16 @@ impl Ledger {
         &self.failed
     }
 
+    /// Counts every record that is still unacknowledged as failed with `error`, for a program that
+    /// exits without waiting. A broker may still store them.
+    pub fn abandon(&mut self, error: &Error) {
+        self.take_ended();
+        while let Some(run) = self.open.pop_front() {
+            self.fail(run.records, error.clone());
+            self.take_ended();
+        }
+    }
+
     /// Forgets the records that were stored, up to the first one that has not ended.
     fn take_ended(&mut self) {
         while let Some(end) = self.open.front().and_then(|first| first.batch.ended()) {

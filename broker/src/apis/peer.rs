@@ -10,6 +10,8 @@ pub(crate) struct Peer {
     pub(crate) address: SocketAddr,
     /// When its next request may be taken up, if it has used more than its quota.
     pub(crate) paused_until: Cell<Option<Instant>>,
+    /// The end of the pause that its last request earned under `request_percentage`.
+    pub(super) over_quota_until: Cell<Instant>,
     /// What its ApiVersions said.
     pub(super) software: RefCell<Software>,
 }
@@ -24,6 +26,11 @@ pub(super) struct Software {
 impl Peer {
     /// Returns a client that has said nothing yet.
     pub(crate) fn new(address: SocketAddr) -> Self {
-        Self { address, paused_until: Cell::default(), software: RefCell::default() }
+        Self {
+            address,
+            paused_until: Cell::default(),
+            over_quota_until: Cell::default(),
+            software: RefCell::default(),
+        }
     }
 }

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Reactor};
+use ringlane_reactor::{Instant, Queue, Reactor};
 use ringlane_wire::{ApiKey, ErrorCode};
 
 use super::Request;
@@ -151,14 +151,35 @@ impl Request {
         })
     }
 
+    /// Adds request time to the account, which all shards share. The response does not wait for
+    /// another shard: a pause that is computed there applies to the connection's next response.
+    fn charge_time(&self, allowance: Allowance, spent: f64) {
+        let reactor = &self.shard.reactor;
+        let home = home_of(&allowance.account, reactor.shard_count());
+        let record = move |shard: &Rc<Shard>| {
+            let (kind, now) = (QuotaKind::RequestPercentage, shard.reactor.now());
+            shard.client_quotas.usage.record(kind, &allowance, spent, now)
+        };
+        if home == reactor.shard() {
+            return self.pause(record(&self.shard));
+        }
+        self.pause(self.peer.over_quota_until.get().saturating_since(reactor.now()));
+        let (shard, peer) = (self.shard.clone(), self.peer.clone());
+        let task = async move {
+            let job = move |shard: &Rc<Shard>| std::future::ready(record(shard));
+            let pause = shard.router.call(&shard, home, job).await;
+            peer.over_quota_until.set(shard.reactor.now() + pause);
+        };
+        reactor.spawn(Queue::Client, task).detach();
+    }
+
     /// Returns what the answer tells the client, which includes the time that was spent on it.
     pub(super) fn throttle_time_ms(&self) -> i32 {
         let kind = QuotaKind::RequestPercentage;
         if let Some((stopwatch, allowance)) =
             self.throttle.stopwatch.as_ref().zip(self.allowance(kind))
         {
-            let (spent, now) = (percentage(stopwatch.elapsed()), self.shard.reactor.now());
-            self.pause(self.shard.client_quotas.usage.record(kind, &allowance, spent, now));
+            self.charge_time(allowance, percentage(stopwatch.elapsed()));
         }
         i32::try_from(self.throttle.pause.get().as_millis()).unwrap_or(i32::MAX)
     }

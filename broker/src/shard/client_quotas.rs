@@ -1,7 +1,6 @@
 //! Whose requests are limited, as this shard's image of the cluster says, and what clients used.
 //!
-//! The bytes and topics of an account are counted on one shard, because its clients are connected
-//! to all. Request time is counted where it is spent.
+//! An account's usage is counted on one shard, because its clients are connected to all.
 
 use std::cell::RefCell;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -11,7 +10,7 @@ use ringlane_controller::ClusterImage;
 use ringlane_reactor::ShardId;
 
 use crate::config::BrokerConfig;
-use crate::quota::{Account, Allowance, QuotaKind, Quotas, Usage, Windows, quotas_in};
+use crate::quota::{Allowance, QuotaKind, Quotas, Usage, Windows, quotas_in};
 
 /// Every client: none logs in.
 const USER: &str = "ANONYMOUS";
@@ -58,9 +57,9 @@ impl ClientQuotas {
     }
 }
 
-/// Returns which of `shards` counts what an account used.
-pub(crate) fn home_of(account: &Account, shards: u16) -> ShardId {
+/// Returns which of `shards` holds the state of `key`, such as an account or a client instance.
+pub(crate) fn home_of(key: &impl Hash, shards: u16) -> ShardId {
     let mut hasher = DefaultHasher::new();
-    account.hash(&mut hasher);
+    key.hash(&mut hasher);
     ShardId((hasher.finish() % u64::from(shards)) as u16)
 }

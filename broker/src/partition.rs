@@ -36,7 +36,7 @@ mod visible;
 mod waiting;
 
 pub(crate) use full_disks::FullDisks;
-pub(crate) use reading::{Allowed, Batches};
+pub(crate) use reading::{Allowed, Batches, Read, ReadPoint};
 use replicas::Replicas;
 pub(crate) use replicas::WantedIsr;
 use visible::VisibleBytes;

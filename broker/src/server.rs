@@ -43,10 +43,11 @@ use crate::retention;
 use crate::scrub;
 use crate::shard::{self, CONTROLLER_SHARD, Job, MAILBOX_JOBS_MAX, Shard};
 use crate::start_error::{StartError, failed};
-use crate::transaction_errands;
+use crate::transaction_effects;
 
 mod closing;
 mod figures;
+mod transaction_metrics;
 
 use closing::close_logs;
 
@@ -439,8 +440,8 @@ async fn begin_work(shard: &Rc<Shard>) {
             spawn(Box::pin(compaction::run(shard.clone())));
         }
         spawn(Box::pin(full_disk::report(shard.clone())));
-        let errands = transaction_errands::run(shard.clone());
-        shard.reactor.spawn(Queue::Client, errands).detach();
+        let effects = transaction_effects::run(shard.clone());
+        shard.reactor.spawn(Queue::Client, effects).detach();
         spawn(Box::pin(retention::run(shard.clone())));
         spawn(Box::pin(cluster::report_log_ends(shard.clone())));
         spawn(Box::pin(scrub::run(shard.clone())));

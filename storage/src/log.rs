@@ -173,6 +173,11 @@ impl Log {
         self.0.state.borrow().producers.inspect().collect()
     }
 
+    /// Returns whether the log has state for a producer, and so checks its sequences.
+    pub fn knows_producer(&self, producer_id: ProducerId) -> bool {
+        self.0.state.borrow().producers.contains(producer_id)
+    }
+
     /// Returns the open transaction of a producer.
     pub fn transaction_of(&self, producer_id: ProducerId) -> Option<OpenTransaction> {
         self.0.state.borrow().producers.transaction_of(producer_id)

@@ -287,6 +287,11 @@ impl ProducerState {
         Some(OpenTransaction { producer_epoch: producer.epoch, first_offset })
     }
 
+    /// Returns whether there is state for a producer.
+    pub(crate) fn contains(&self, id: ProducerId) -> bool {
+        self.producers.contains_key(&id)
+    }
+
     /// Begins the verification of `wanted`, unless the log has records of that transaction.
     pub(crate) fn begin_verification(&mut self, id: ProducerId, wanted: Pending) -> Verification {
         let open = self.transaction_of(id);

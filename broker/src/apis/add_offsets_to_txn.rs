@@ -5,25 +5,24 @@ use ringlane_wire::messages::add_offsets_to_txn::{
     AddOffsetsToTxnRequest, AddOffsetsToTxnResponse,
 };
 
-use super::{Handled, Request, transactions};
+use super::{Handled, Request, coordinators, error_versions, transactions};
 use crate::coordinator::{OFFSETS_TOPIC, partition_of};
 use crate::group::RequestToken;
 use crate::transaction::{AddRequest, TransactionVersion};
-
-/// The first version whose clients know PRODUCER_FENCED.
-const FENCED_FROM: i16 = 2;
 
 pub(super) async fn handle(request: Request) -> Handled {
     let message: AddOffsetsToTxnRequest = request.decode()?;
     let error_code = match add(&request, &message).await {
         Ok(()) => ErrorCode::NONE,
-        Err(error_code) => transactions::known(error_code, request.version >= FENCED_FROM),
+        Err(error_code) => error_versions::known(&request, error_code),
     };
     request.answer(&AddOffsetsToTxnResponse { error_code, ..Default::default() })
 }
 
 async fn add(request: &Request, message: &AddOffsetsToTxnRequest<'_>) -> Result<(), ErrorCode> {
     let shard = &request.shard;
+    // Clients look for the group coordinator only after this request.
+    coordinators::ensure_topic(shard, OFFSETS_TOPIC).await;
     let index = partition_of(&shard.image.current(), OFFSETS_TOPIC, message.group_id)?;
     let wanted = AddRequest {
         token: RequestToken(0),

@@ -4,32 +4,39 @@
 use std::rc::Rc;
 
 use ringlane_batch::PartitionIndex;
+use ringlane_reactor::Queue;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
 };
 
-use super::{Handled, Request, Started, transactions};
+use super::{Handled, Request, Started, error_versions, transactions};
 use crate::group::{Producer, RequestToken};
 use crate::shard::Shard;
 use crate::transaction::{AddRequest, Partitions, TransactionVersion};
 
 /// The first version for brokers, with several transactions.
 const BROKERS_FROM: i16 = 4;
-/// The first version whose clients know PRODUCER_FENCED.
-const FENCED_FROM: i16 = 2;
 
 pub(super) async fn handle(request: Request) -> Handled {
     // Refuses what does not decode before the answer is promised.
     request.decode::<AddPartitionsToTxnRequest<'_>>()?;
-    Ok(Started::Waiting(Box::pin(async move {
+    let (reactor, is_from_broker) =
+        (request.shard.reactor.clone(), request.version >= BROKERS_FROM);
+    let work = async move {
         let Ok(message) = request.decode::<AddPartitionsToTxnRequest<'_>>() else {
             return super::Answer::Close("a request decodes once and not again".into());
         };
         let response = respond(&request, &message).await;
         request.answer_later(&response)
-    })))
+    };
+    if is_from_broker {
+        // A broker sends the requests of many producers over one connection, which polls only its
+        // oldest response. As tasks, their writes to the transaction log overlap.
+        return Ok(Started::Waiting(Box::pin(reactor.spawn(Queue::Client, work))));
+    }
+    Ok(Started::Waiting(Box::pin(work)))
 }
 
 async fn respond<'a>(
@@ -43,7 +50,7 @@ async fn respond<'a>(
             (message.v3_and_below_producer_id, message.v3_and_below_producer_epoch);
         let producer = transactions::producer(producer_id, epoch);
         let added = add(shard, id, producer, topics, TransactionVersion::V0).await;
-        let known = |code| transactions::known(code, request.version >= FENCED_FROM);
+        let known = |code| error_versions::known(request, code);
         return AddPartitionsToTxnResponse {
             results_by_topic_v3_and_below: results(topics, |topic, index| {
                 known(added(topic, index))

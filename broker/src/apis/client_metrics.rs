@@ -1,7 +1,10 @@
 //! What the APIs share that have to do with clients' metrics: subscriptions as a resource with
 //! settings, and what is wanted of the client that asks.
 
+use std::rc::Rc;
+
 use ringlane_controller::{ClusterImage, ConfigAlteration, ConfigChange, ConfigResource};
+use ringlane_reactor::Instant;
 use ringlane_wire::messages::incremental_alter_configs::AlterConfigsResource;
 use ringlane_wire::{ErrorCode, Uuid};
 
@@ -9,9 +12,10 @@ use super::Request;
 use super::configs::{Entry, Source};
 use super::incremental_alter_configs::{DELETE, Refused, SET};
 use crate::client_metrics::{
-    self, ClientFacts, KEYS, Subscription, Wanted, stored_key, subscriptions_in,
+    self, ClientFacts, Instances, KEYS, Subscription, Wanted, stored_key, subscriptions_in,
 };
 use crate::config::{Setting, Type};
+use crate::shard::{Shard, home_of};
 
 /// Kafka's code for a refusal.
 pub(super) fn code(refused: client_metrics::Refused) -> ErrorCode {
@@ -20,6 +24,21 @@ pub(super) fn code(refused: client_metrics::Refused) -> ErrorCode {
         client_metrics::Refused::Ended => ErrorCode::INVALID_REQUEST,
         client_metrics::Refused::UnknownSubscription => ErrorCode::UNKNOWN_SUBSCRIPTION_ID,
     }
+}
+
+/// Runs `act` with the client id on the instance's home shard. A client's connections end on any
+/// shard, and state on several of them would yield duplicate series.
+pub(super) async fn at_home<T: Send + 'static>(
+    request: &Request,
+    instance: Uuid,
+    act: impl FnOnce(&mut Instances, &str, Instant) -> T + Send + 'static,
+) -> T {
+    let (shard, client_id) = (&request.shard, request.client_id.clone());
+    let job = move |shard: &Rc<Shard>| {
+        let now = shard.reactor.now();
+        std::future::ready(act(&mut shard.client_metrics.borrow_mut(), &client_id, now))
+    };
+    shard.router.call(shard, home_of(&instance.0, shard.reactor.shard_count()), job).await
 }
 
 /// Returns what is wanted of the client that sent `request`.

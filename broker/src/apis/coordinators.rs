@@ -10,9 +10,18 @@ use ringlane_wire::ErrorCode;
 use crate::coordinator::{Coordinator, Coordinators, Core, partition_of};
 use crate::group::{Now, RequestToken};
 use crate::shard::Shard;
+use crate::topic_creation;
 
 /// Returns a shard's coordinators of one kind.
 pub(super) type Of<C> = fn(&Shard) -> &Coordinators<C>;
+
+/// Creates an internal topic on first use. The caller finds the result in the cluster image.
+pub(super) async fn ensure_topic(shard: &Rc<Shard>, topic: &str) {
+    if shard.image.current().topic(topic).is_none() {
+        // An error may only mean that another request created the topic first.
+        let _ = topic_creation::create_with_defaults(shard, &[topic.to_owned()]).await;
+    }
+}
 
 /// Asks the coordinator of `key` something that it may answer later; `kept` stays on this shard
 /// until there is an answer, whether anyone waits for it or not.

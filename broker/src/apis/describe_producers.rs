@@ -1,4 +1,5 @@
-//! DescribeProducers (KIP-664): the producers that partitions remember, and their open transactions.
+//! DescribeProducers (KIP-664): the producers that a replica remembers, and their open
+//! transactions. Followers respond too.
 
 use std::rc::Rc;
 
@@ -41,11 +42,11 @@ async fn producers(
 ) -> Result<Vec<ProducerEntry>, ErrorCode> {
     let image = shard.image.current();
     let topic = image.topic(topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-    let owner = topics::owner(shard, topic, index)?;
+    let owner = topics::holder(shard, topic, index)?;
     let key = (topic.id, PartitionIndex(index));
     let look = move |shard: &Rc<Shard>| {
-        let led = topics::led(shard, key, -1);
-        std::future::ready(led.map(|partition| partition.log.producers()))
+        let replica = topics::held(shard, key, -1);
+        std::future::ready(replica.map(|partition| partition.log.producers()))
     };
     shard.router.call(shard, owner, look).await
 }

@@ -4,14 +4,12 @@
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
-use super::{Handled, Request, transactions};
+use super::{Handled, Request, error_versions, transactions};
 use crate::group::{Producer, RequestToken};
 use crate::transaction::{Answer, EndRequest, TransactionResult, TransactionVersion, Transactions};
 
 /// The first version whose clients take another epoch for the next transaction.
 const NEW_EPOCH_FROM: i16 = 5;
-/// The first version whose clients know PRODUCER_FENCED.
-const FENCED_FROM: i16 = 2;
 
 pub(super) async fn handle(request: Request) -> Handled {
     let message: EndTxnRequest = request.decode()?;
@@ -22,7 +20,7 @@ pub(super) async fn handle(request: Request) -> Handled {
             ..Default::default()
         }),
         Err(error_code) => {
-            let error_code = transactions::known(error_code, request.version >= FENCED_FROM);
+            let error_code = error_versions::known(&request, error_code);
             request.answer(&EndTxnResponse { error_code, ..Default::default() })
         }
     }

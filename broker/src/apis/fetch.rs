@@ -17,11 +17,11 @@ use ringlane_wire::messages::fetch::{
 use ringlane_wire::{ErrorCode, Records};
 
 use super::topics::{self, ByOwner};
-use super::{Answer, Handled, Request, Started, errors};
+use super::{Answer, Handled, Request, Started, error_versions, errors};
 use crate::config::RACK_AWARE_SELECTOR;
 use crate::memory::Held;
 use crate::nodes::{self, Hint, Hints};
-use crate::partition::{Allowed, Batches, Partition, PartitionKey};
+use crate::partition::{Allowed, Batches, Partition, PartitionKey, Read, ReadPoint};
 use crate::race::{Either, first_of, join_all, race};
 use crate::shard::{AskedPartition, FoundPartition, SessionUse, Shard};
 
@@ -60,34 +60,11 @@ struct Wanted {
     read_committed: bool,
 }
 
-/// What a partition was when it was read.
-#[derive(Clone, Copy)]
-struct Seen {
-    key: PartitionKey,
-    offset: Offset,
-    leader_epoch: LeaderEpoch,
-    /// At least so many bytes were visible, as [`Partition::visible_bytes`] counts.
-    visible_bytes: u64,
-}
-
-impl Seen {
-    /// How many bytes more are visible at most; `None` where only reading tells what became of the
-    /// partition.
-    fn growth(&self, partition: &Partition) -> Option<u64> {
-        let is_same = partition.leader_epoch() == self.leader_epoch
-            && !partition.is_gone()
-            && partition.log.is_offline().is_none()
-            && partition.log.log_start().offset() <= self.offset;
-        let (_, visible_bytes) = partition.visible_bytes();
-        is_same.then(|| visible_bytes.checked_sub(self.visible_bytes)).flatten()
-    }
-}
-
 /// What one partition answers.
 #[derive(Clone)]
 struct Found {
     /// Where there is no error.
-    seen: Option<Seen>,
+    seen: Option<ReadPoint>,
     error_code: ErrorCode,
     high_watermark: i64,
     last_stable_offset: i64,
@@ -328,7 +305,7 @@ async fn first_growth(
     let mut listening = Vec::with_capacity(fetch.wanted.len());
     for (at, (owner, wanted)) in fetch.wanted.iter().enumerate() {
         let seen = wanted.iter().filter_map(|wanted| fetch.slots[wanted.slot].as_ref()?.seen);
-        let seen: Vec<Seen> = seen.collect();
+        let seen: Vec<ReadPoint> = seen.collect();
         let enough = growths[at] + part;
         let (sender, stopped) = oneshot::<()>();
         listening.push(sender);
@@ -350,7 +327,7 @@ async fn first_growth(
 /// answers how many. `None` when one of them is no longer what it was, or at the deadline.
 async fn growth_here(
     shard: Rc<Shard>,
-    seen: Vec<Seen>,
+    seen: Vec<ReadPoint>,
     enough: u64,
     deadline: Instant,
 ) -> Option<u64> {
@@ -448,14 +425,12 @@ async fn read_partition(
     allowed: Allowed,
 ) -> Found {
     let high_watermark = partition.high_watermark().offset();
-    let (visible_bytes, _) = partition.visible_bytes();
-    let (key, offset, leader_epoch) = (wanted.key, wanted.offset, partition.leader_epoch());
     let mut found = Found {
-        seen: Some(Seen { key, offset, leader_epoch, visible_bytes }),
+        seen: Some(ReadPoint::new(partition, wanted.offset, wanted.read_committed)),
         high_watermark: high_watermark.0,
         last_stable_offset: partition.last_stable_offset().0,
         log_start_offset: partition.log.log_start().0,
-        nearest: partition.nearest(near, offset),
+        nearest: partition.nearest(near, wanted.offset),
         ..Found::from(ErrorCode::NONE)
     };
     if found.nearest.is_some() {
@@ -501,13 +476,14 @@ async fn read_until(
     until: Offset,
     allowed: Allowed,
 ) -> Result<(Batches, bool, Option<Vec<AbortedTransaction>>), ReadError> {
-    let (batches, has_more) = partition.read(wanted.offset, until, allowed).await?;
+    let Read { batches, next_offset, has_more } =
+        partition.read(wanted.offset, until, allowed).await?;
     if !wanted.read_committed {
         return Ok((batches, has_more, None));
     }
     let aborted = match batches.len() {
         0 => Vec::new(),
-        _ => partition.log.aborted_transactions(wanted.offset, until).await?,
+        _ => partition.log.aborted_transactions(wanted.offset, next_offset).await?,
     };
     let aborted = aborted.into_iter().map(|aborted| AbortedTransaction {
         producer_id: aborted.producer_id.0,
@@ -562,7 +538,7 @@ fn tell<'a>(
     for (asked, found) in partitions {
         let (topic, topic_id) = (&*asked.topic, asked.topic_id);
         let (index, nearest) = (asked.partition.partition, found.nearest);
-        let error_code = known_error(request.version, found.error_code);
+        let error_code = error_versions::known(request, found.error_code);
         let is_no_read = found.is_no_read();
         let mut data = partition_data(index, error_code, found, &mut ranges);
         if is_no_read {
@@ -615,15 +591,6 @@ fn preferred_read_replica(
     }
 }
 
-/// Clients of version 5 and before give up on an error that they do not know, and look for another
-/// leader on this one (`KafkaApis.maybeDownConvertStorageError`).
-fn known_error(version: i16, error_code: ErrorCode) -> ErrorCode {
-    match error_code {
-        ErrorCode::KAFKA_STORAGE_ERROR if version <= 5 => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        _ => error_code,
-    }
-}
-
 fn partition_data(
     partition_index: i32,
     error_code: ErrorCode,
@@ -649,18 +616,5 @@ fn partition_data(
         aborted_transactions: found.aborted,
         records: Some(records),
         ..Default::default()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn old_clients_are_not_told_what_they_do_not_know() {
-        let storage = ErrorCode::KAFKA_STORAGE_ERROR;
-        assert_eq!(known_error(5, storage), ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        assert_eq!(known_error(6, storage), storage);
-        assert_eq!(known_error(4, ErrorCode::NONE), ErrorCode::NONE);
     }
 }

@@ -6,9 +6,9 @@ use ringlane_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
 
-use super::{Handled, Request};
+use super::{Handled, Request, coordinators};
 use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use crate::{coordinator, nodes, topic_creation};
+use crate::{coordinator, nodes};
 
 /// Key types; share groups (2) are not built yet.
 const GROUP: i8 = 0;
@@ -51,11 +51,7 @@ async fn find(request: &Request, key_type: i8, key: &str) -> Result<Place, Error
         TRANSACTION => TRANSACTIONS_TOPIC,
         _ => return Err(ErrorCode::INVALID_REQUEST),
     };
-    if shard.image.current().topic(topic).is_none() {
-        let wanted = [topic.to_owned()];
-        // Someone else may have made it in the meantime: look again either way.
-        let _ = topic_creation::create_with_defaults(shard, &wanted).await;
-    }
+    coordinators::ensure_topic(shard, topic).await;
     let image = shard.image.current();
     let index = coordinator::partition_of(&image, topic, key)?;
     let partition = image.partition(topic, index).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;

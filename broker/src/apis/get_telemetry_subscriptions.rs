@@ -22,9 +22,12 @@ pub(super) async fn handle(request: Request) -> Handled {
         false => message.client_instance_id,
     };
     let wanted = client_metrics::wanted(&request, client_instance_id);
-    let mut instances = request.shard.client_metrics.borrow_mut();
-    let asked = instances.ask(client_instance_id, &request.client_id, &wanted, reactor.now());
-    drop(instances);
+    let subscribed = wanted.clone();
+    let asked =
+        client_metrics::at_home(&request, client_instance_id, move |all, client_id, now| {
+            all.ask(client_instance_id, client_id, &subscribed, now)
+        })
+        .await;
     if let Err(refused) = asked {
         let error_code = client_metrics::code(refused);
         return request

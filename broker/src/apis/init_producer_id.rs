@@ -4,13 +4,10 @@
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
-use super::{Handled, Request, transactions};
+use super::{Handled, Request, error_versions, transactions};
 use crate::group::{Producer, RequestToken};
 use crate::producer_ids;
 use crate::transaction::{Answer, InitRequest, Transactions};
-
-/// The first version whose clients know PRODUCER_FENCED.
-const FENCED_FROM: i16 = 4;
 
 pub(super) async fn handle(request: Request) -> Handled {
     let message: InitProducerIdRequest = request.decode()?;
@@ -32,9 +29,7 @@ pub(super) async fn handle(request: Request) -> Handled {
             producer_epoch: producer.epoch.0,
             ..Default::default()
         }),
-        Err(error_code) => {
-            refuse(&request, transactions::known(error_code, request.version >= FENCED_FROM))
-        }
+        Err(error_code) => refuse(&request, error_versions::known(&request, error_code)),
     }
 }
 

@@ -18,6 +18,7 @@ use super::transactions::{add, verify};
 use crate::coordinator::{TRANSACTIONS_TOPIC, partition_of};
 use crate::group::{Producer, RequestToken};
 use crate::peers;
+use crate::race::{Either, race};
 use crate::shard::{Shard, WaitingJoin};
 use crate::transaction::{AddRequest, Partitions, TransactionVersion};
 
@@ -39,35 +40,19 @@ pub(super) struct Joining<'a> {
     pub(super) index: PartitionIndex,
     /// The broker adds the partition. Older clients have done that, and it is only checked.
     pub(super) adds: bool,
-    /// The client knows TRANSACTION_ABORTABLE.
-    pub(super) knows_abortable: bool,
 }
 
 /// Returns when the partition is in the transaction.
 ///
 /// # Errors
-/// What the client that writes is told.
+/// The coordinator's error, or the reason why it was not reached.
 pub(super) async fn join(shard: &Rc<Shard>, joining: &Joining<'_>) -> Result<(), ErrorCode> {
-    let joined = match joining.adds {
-        true => join_with_others(shard, joining).await,
-        false => {
-            let partitions = [(joining.topic, joining.index)].into_iter().collect();
-            let request = Request { is_addition: false, producer: joining.producer, partitions };
-            ask_at_last(shard, joining.transactional_id, &request).await
-        }
-    };
-    joined.map_err(|error_code| for_writer(error_code, joining))
-}
-
-/// Returns the code for the client that writes: it does not ask for its transaction.
-fn for_writer(error_code: ErrorCode, joining: &Joining<'_>) -> ErrorCode {
-    match error_code {
-        ErrorCode::PRODUCER_FENCED => ErrorCode::INVALID_PRODUCER_EPOCH,
-        ErrorCode::TRANSACTION_ABORTABLE if !joining.knows_abortable => {
-            ErrorCode::INVALID_TXN_STATE
-        }
-        _ => error_code,
+    if joining.adds {
+        return join_with_others(shard, joining).await;
     }
+    let partitions = [(joining.topic, joining.index)].into_iter().collect();
+    let request = Request { is_addition: false, producer: joining.producer, partitions };
+    ask_at_last(shard, joining.transactional_id, &request).await
 }
 
 async fn join_with_others(shard: &Rc<Shard>, joining: &Joining<'_>) -> Result<(), ErrorCode> {
@@ -122,13 +107,24 @@ async fn ask_at_last(shard: &Rc<Shard>, id: &str, request: &Request) -> Result<(
     }
 }
 
-async fn ask(shard: &Rc<Shard>, id: &str, request: &Request) -> Result<(), ErrorCode> {
+fn coordinator_of(shard: &Shard, id: &str) -> Result<BrokerId, ErrorCode> {
     let image = shard.image.current();
     let at = partition_of(&image, TRANSACTIONS_TOPIC, id)?;
-    let leader = image.partition(TRANSACTIONS_TOPIC, at).and_then(|found| found.leader_core());
-    let leader = leader.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-    if leader.broker != shard.broker() {
-        return ask_elsewhere(shard, leader.broker, id, request).await;
+    let leader = image.partition(TRANSACTIONS_TOPIC, at).and_then(|found| found.leader);
+    leader.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
+}
+
+/// Returns when `broker` no longer coordinates `id`. A request to it may never get a response.
+async fn coordinator_moved(shard: &Shard, id: &str, broker: BrokerId) {
+    while coordinator_of(shard, id) == Ok(broker) {
+        shard.image.changed().await;
+    }
+}
+
+async fn ask(shard: &Rc<Shard>, id: &str, request: &Request) -> Result<(), ErrorCode> {
+    let coordinator = coordinator_of(shard, id)?;
+    if coordinator != shard.broker() {
+        return ask_elsewhere(shard, coordinator, id, request).await;
     }
     let (producer, partitions) = (request.producer, request.partitions.clone());
     if !request.is_addition {
@@ -173,8 +169,11 @@ async fn ask_elsewhere(
     };
     let request =
         AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
-    let answer = shard.colleagues.call(&shard.reactor, endpoint, ADD_VERSION, &request).await;
-    let answer = answer.map_err(|_| ErrorCode::NETWORK_EXCEPTION)?;
+    let call = shard.colleagues.call(&shard.reactor, endpoint, ADD_VERSION, &request);
+    let answer = match race(call, coordinator_moved(shard, id, broker)).await {
+        Either::First(answer) => answer.map_err(|_| ErrorCode::NETWORK_EXCEPTION)?,
+        Either::Second(()) => return Err(ErrorCode::NOT_COORDINATOR),
+    };
     let response = answer.decode::<AddPartitionsToTxnRequest<'_>>();
     let response = response.map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
     let transactions = response.results_by_transaction.iter();

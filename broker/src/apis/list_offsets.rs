@@ -15,7 +15,7 @@ use ringlane_wire::messages::list_offsets::{
 use ringlane_wire::{ErrorCode, Uuid};
 
 use super::topics::{self, ByOwner};
-use super::{Handled, Request, errors};
+use super::{Handled, Request, error_versions, errors};
 use crate::partition::{Partition, PartitionKey};
 use crate::race::join_all;
 use crate::shard::Shard;
@@ -51,6 +51,7 @@ pub(super) async fn handle(request: Request) -> Handled {
         if request.version < 4 {
             response.leader_epoch = -1;
         }
+        response.error_code = error_versions::known(&request, response.error_code);
         slots[slot] = response;
     }
     let mut slots = slots.into_iter();

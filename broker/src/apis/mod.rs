@@ -31,6 +31,7 @@ mod describe_topic_partitions;
 mod describe_transactions;
 mod elect_leaders;
 mod end_txn;
+mod error_versions;
 mod errors;
 mod fetch;
 mod find_coordinator;
@@ -84,7 +85,6 @@ use crate::shard::Shard;
 
 pub(crate) use peer::Peer;
 use throttle::Throttle;
-pub(crate) use write_txn_markers::{Marker, write as write_marker};
 
 type LocalFuture<T> = Pin<Box<dyn Future<Output = T>>>;
 

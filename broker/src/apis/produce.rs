@@ -26,7 +26,7 @@ use ringlane_wire::{ErrorCode, Records, Uuid};
 
 use super::join_transaction::{Joining, join};
 use super::topics::{self, ByOwner};
-use super::{Answer, Handled, Request, Started, errors};
+use super::{Answer, Handled, Request, Started, error_versions, errors};
 use crate::group::Producer;
 use crate::nodes::Hints;
 use crate::partition::{Acks, Partition, PartitionKey, Unacknowledged};
@@ -92,6 +92,8 @@ struct Work {
     slot: usize,
     key: PartitionKey,
     records: BytesMut,
+    /// The producer's first batch was refused a moment ago.
+    follows_refusal: bool,
 }
 
 /// How the request asked for its records to be treated.
@@ -102,8 +104,6 @@ struct Terms {
     transactional_id: Option<Arc<str>>,
     /// The broker adds partitions to the transaction (KIP-890).
     joins_transactions: bool,
-    /// The client knows TRANSACTION_ABORTABLE.
-    knows_abortable: bool,
     /// How long it may take until other replicas have the records.
     timeout: Duration,
     /// KIP-110.
@@ -118,7 +118,6 @@ pub(super) async fn handle(mut request: Request) -> Handled {
             acks: message.acks,
             transactional_id: message.transactional_id.map(Arc::from),
             joins_transactions: request.version >= JOINS_TRANSACTIONS_FROM,
-            knows_abortable: request.version >= 11,
             timeout,
             allows_zstd: request.version >= 7,
         };
@@ -128,7 +127,8 @@ pub(super) async fn handle(mut request: Request) -> Handled {
     };
     let request_bytes = request.frame.len();
     let mut replies = Vec::new();
-    for (owner, works) in cut(request.take_frame(), placed).into_iter() {
+    let frame = request.take_frame();
+    for (owner, works) in cut(&request.shard, frame, placed).into_iter() {
         replies.push(append_on(&request, owner, works, terms.clone()).await);
     }
     Ok(Started::Waiting(Box::pin(async move {
@@ -170,7 +170,15 @@ fn place_all(
                     all.push(Placed { slot, owner, key, records });
                     slots.push(None);
                 }
-                Err(error_code) => slots.push(Some(error_code.into())),
+                Err(error_code) => {
+                    if let Some(Records::Borrowed(bytes)) = &partition.records
+                        && error_code.is_retriable()
+                    {
+                        let (shard, index) = (&request.shard, PartitionIndex(partition.index));
+                        shard.refused_producers.insert(&shard.reactor, index, bytes);
+                    }
+                    slots.push(Some(error_code.into()));
+                }
             }
         }
     }
@@ -178,7 +186,7 @@ fn place_all(
 }
 
 /// Cuts the records out of their frame. Each piece can be changed on its own, and none is copied.
-fn cut(mut frame: BytesMut, placed: Vec<Placed>) -> ByOwner<Work> {
+fn cut(shard: &Shard, mut frame: BytesMut, placed: Vec<Placed>) -> ByOwner<Work> {
     let mut works = ByOwner::default();
     let mut before = 0;
     for Placed { slot, owner, key, records } in placed {
@@ -190,7 +198,8 @@ fn cut(mut frame: BytesMut, placed: Vec<Placed>) -> ByOwner<Work> {
                 frame.split_to(records.len())
             }
         };
-        works.push(owner, Work { slot, key, records });
+        let follows_refusal = shard.refused_producers.precede(&shard.reactor, key.1, &records);
+        works.push(owner, Work { slot, key, records, follows_refusal });
     }
     works
 }
@@ -241,23 +250,28 @@ async fn append_on(
 async fn produce(
     shard: &Rc<Shard>,
     led: Result<Rc<Partition>, ErrorCode>,
-    work: Work,
+    mut work: Work,
     terms: &Terms,
 ) -> Produced {
     let outcome = match led {
-        Ok(partition) => append(shard, partition, work, terms).await,
+        Ok(partition) => append(shard, partition, &mut work, terms).await,
         Err(error_code) => Err(error_code.into()),
     };
     match outcome {
         Ok((partition, epoch, appended)) => settle(shard, &partition, epoch, appended, terms).await,
-        Err(refused) => refused,
+        Err(refused) => {
+            if refused.error_code.is_retriable() {
+                shard.refused_producers.insert(&shard.reactor, work.key.1, &work.records);
+            }
+            refused
+        }
     }
 }
 
 async fn append(
     shard: &Rc<Shard>,
     partition: Rc<Partition>,
-    mut work: Work,
+    work: &mut Work,
     terms: &Terms,
 ) -> Result<(Rc<Partition>, LeaderEpoch, Appended), Produced> {
     let config = partition.config();
@@ -278,6 +292,7 @@ async fn append(
         true => join_transaction(shard, &partition, &batch, terms).await?,
         false => (Origin::Client, None),
     };
+    check_order(shard, &partition, work, &batch)?;
     // Levels do not matter where the codec is the topic's.
     let wanted = config.compression().filter(|wanted| batch.codec() != Ok(wanted.codec));
     batch.correction().apply(&mut work.records);
@@ -305,6 +320,24 @@ async fn append(
     };
     shard.metrics.batches_appended.increment();
     Ok((partition, epoch, appended))
+}
+
+/// Refuses a batch that would overtake its producer's first one. Either the connection's shard or
+/// this one may have refused that. Once the log knows the producer, it checks sequences itself.
+fn check_order(
+    shard: &Shard,
+    partition: &Partition,
+    work: &Work,
+    batch: &BatchView<'_>,
+) -> Result<(), Produced> {
+    let follows_refusal = work.follows_refusal
+        || shard.refused_producers.precede(&shard.reactor, work.key.1, &work.records);
+    if !follows_refusal || partition.log.knows_producer(batch.producer_id()) {
+        return Ok(());
+    }
+    // Every client retries this code with the same sequence, and at the same leader.
+    let message = "The producer's first batch was refused and must be retried before this one.";
+    Err(Produced::refused(ErrorCode::NOT_ENOUGH_REPLICAS, Some(message.into())))
 }
 
 /// Has the coordinator confirm a transaction before its first record is appended, so that no late one
@@ -336,7 +369,6 @@ async fn join_transaction<'a>(
         topic: &partition.topic,
         index: partition.key.1,
         adds: terms.joins_transactions,
-        knows_abortable: terms.knows_abortable,
     };
     // Boxed, because it is several times as large as what every other batch needs.
     match Box::pin(join(shard, &joining)).await {
@@ -473,6 +505,7 @@ fn answer(request: &Request, acks: i16, asked: &[Asked], slots: Vec<Option<Produ
         let mut partition_responses = Vec::with_capacity(topic.partitions.len());
         for (&index, produced) in topic.partitions.iter().zip(&mut produced) {
             let mut response = partition_response(index, produced);
+            response.error_code = error_versions::known(request, response.error_code);
             if let Some(hint) = hints.of(produced.error_code, found.as_deref(), index) {
                 response.current_leader =
                     LeaderIdAndEpoch { leader_id: hint.leader_id, leader_epoch: hint.leader_epoch };

@@ -34,14 +34,6 @@ pub(super) fn code(error: TransactionError) -> ErrorCode {
     }
 }
 
-/// Returns the code for a client that knows PRODUCER_FENCED, or for an older one.
-pub(super) fn known(error_code: ErrorCode, knows_fenced: bool) -> ErrorCode {
-    match error_code {
-        ErrorCode::PRODUCER_FENCED if !knows_fenced => ErrorCode::INVALID_PRODUCER_EPOCH,
-        _ => error_code,
-    }
-}
-
 /// Returns who a request says that it is of.
 pub(super) fn producer(id: i64, epoch: i16) -> Producer {
     Producer { id: ProducerId(id), epoch: ProducerEpoch(epoch) }

@@ -13,7 +13,7 @@ use ringlane_wire::messages::txn_offset_commit::{
 
 use super::join_transaction::{Joining, join};
 use super::transactions;
-use super::{Handled, Request, coordinators, groups};
+use super::{Handled, Request, coordinators, error_versions, groups};
 use crate::coordinator::{Coordinator, OFFSETS_TOPIC};
 use crate::group::{
     Answer, CommitPartition, CommitRequest, Generation, Groups, Producer, RequestToken,
@@ -22,8 +22,6 @@ use crate::shard::Shard;
 
 /// The first version whose clients leave it to the broker to add the group to the transaction.
 const ADDS_FROM: i16 = 5;
-/// The first version whose clients know TRANSACTION_ABORTABLE.
-const ABORTABLE_FROM: i16 = 4;
 /// The first version that names topics by id (KIP-1319).
 const TOPIC_IDS_FROM: i16 = 6;
 
@@ -53,7 +51,7 @@ pub(super) async fn handle(request: Request) -> Handled {
             .zip(&mut codes)
             .map(|(partition, error_code)| TxnOffsetCommitResponsePartition {
                 partition_index: partition.partition_index,
-                error_code,
+                error_code: error_versions::known(&request, error_code),
             })
             .collect(),
     });
@@ -140,7 +138,6 @@ async fn commit_here(
             topic: OFFSETS_TOPIC,
             index: coordinator.log.index(),
             adds,
-            knows_abortable: version >= ABORTABLE_FROM,
         };
         join(&shard, &joining).await.map_err(for_commit)?;
         coordinator.log.confirm(producer, guard);

@@ -11,10 +11,10 @@ use super::{Value, Wanted};
 /// A client that is silent for three intervals is forgotten, but not before this time.
 const SILENCE_MIN: Duration = Duration::from_secs(60);
 
-/// A shard knows at most so many clients, and so many of their values. Beyond that, those that were
-/// silent for longest are forgotten.
+/// A shard keeps at most this many clients, and this many bytes of their ids and values. Beyond
+/// that, the clients that were silent for longest are forgotten.
 const INSTANCES_MAX: usize = 10_000;
-const VALUES_MAX: usize = 200_000;
+pub(super) const BYTES_MAX: usize = 32 << 20;
 
 /// Why a client is refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,11 +38,18 @@ struct Instance {
     values: Vec<Value>,
 }
 
-/// See the module.
+impl Instance {
+    fn bytes(&self) -> usize {
+        let prefixes = self.wanted.metrics.iter().map(|name| size_of::<String>() + name.len());
+        self.client_id.len() + prefixes.chain(self.values.iter().map(Value::bytes)).sum::<usize>()
+    }
+}
+
+/// The client instances of one shard.
 #[derive(Debug, Default)]
 pub struct Instances {
     all: BTreeMap<Uuid, Instance>,
-    value_count: usize,
+    bytes: usize,
 }
 
 fn is_due(since: Option<Instant>, interval: Duration, now: Instant) -> bool {
@@ -61,9 +68,6 @@ impl Instances {
         self.forget_silent(now);
         if self.all.get(&id).is_none_or(|known| known.wanted != *wanted) {
             self.remove(id);
-            if self.all.len() >= INSTANCES_MAX {
-                self.remove_most_silent();
-            }
             let instance = Instance {
                 wanted: wanted.clone(),
                 client_id: client_id.to_owned(),
@@ -73,7 +77,7 @@ impl Instances {
                 has_ended: false,
                 values: Vec::new(),
             };
-            self.all.insert(id, instance);
+            self.insert(id, instance);
         }
         let instance = self.all.get_mut(&id).expect("it was just put there");
         instance.used = now;
@@ -125,27 +129,31 @@ impl Instances {
             return Err(Refused::TooEarly);
         }
         if subscription != wanted.id {
+            // The client asks for its new subscription at once, and must not be throttled.
+            (instance.asked, instance.pushed) = (None, None);
             return Err(Refused::UnknownSubscription);
         }
         Ok(())
     }
 
-    /// Takes in what a client has pushed. Values that it does not mention stay as they are.
+    /// Replaces a client's values with those of its latest push, so that series that it no longer
+    /// reports disappear. Of duplicate series the last one counts.
     pub fn push(&mut self, id: Uuid, values: Vec<Value>) {
-        let Some(instance) = self.all.get_mut(&id) else { return };
-        let before = instance.values.len();
-        let mut known: BTreeMap<(String, String), f64> = BTreeMap::new();
-        for Value { metric, attributes, number } in instance.values.drain(..).chain(values) {
-            known.insert((metric, attributes), number);
-        }
-        let known = known.into_iter();
-        let known =
-            known.map(|((metric, attributes), number)| Value { metric, attributes, number });
-        instance.values.extend(known.take(VALUES_MAX));
-        self.value_count = self.value_count - before + instance.values.len();
-        while self.value_count > VALUES_MAX {
+        let Some(mut instance) = self.all.remove(&id) else { return };
+        self.bytes -= instance.bytes();
+        let series = values.into_iter().map(|one| ((one.metric, one.attributes), one.number));
+        let unique = series.collect::<BTreeMap<_, _>>().into_iter();
+        let value = |((metric, attributes), number)| Value { metric, attributes, number };
+        instance.values = unique.map(value).collect();
+        self.insert(id, instance);
+    }
+
+    fn insert(&mut self, id: Uuid, instance: Instance) {
+        self.bytes += instance.bytes();
+        while !self.all.is_empty() && (self.bytes > BYTES_MAX || self.all.len() >= INSTANCES_MAX) {
             self.remove_most_silent();
         }
+        self.all.insert(id, instance);
     }
 
     /// Returns each client's name and instance id, with its values.
@@ -172,7 +180,7 @@ impl Instances {
 
     fn remove(&mut self, id: Uuid) {
         if let Some(removed) = self.all.remove(&id) {
-            self.value_count -= removed.values.len();
+            self.bytes -= removed.bytes();
         }
     }
 }

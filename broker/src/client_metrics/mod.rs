@@ -13,6 +13,7 @@ mod subscription;
 mod tests;
 
 pub use instances::{Instances, Refused};
+pub(crate) use otlp::{PushError, read_matching};
 pub use otlp::{Unreadable, Value, read};
 pub use subscription::{
     ClientFacts, KEYS, Subscription, Wanted, check, stored_key, subscriptions_in, wanted,

@@ -1,50 +1,34 @@
 //! Reads what clients push: OpenTelemetry's `MetricsData`, in its format for protocol buffers.
 //! Only numbers are taken: Kafka's clients send no others. Fields have the names and tags of
 //! `opentelemetry/proto/metrics/v1/metrics.proto`.
+//!
+//! Repeated fields are visited in place. Decoded as a whole, a push of empty messages would take
+//! dozens of times its size.
 
 use std::fmt;
 
-use prost::{Message, Oneof};
+use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
+use prost::{DecodeError, Message, Oneof};
 use ringlane_batch::{BatchError, Codec, Decompressor};
 
-#[derive(Message)]
-struct MetricsData {
-    #[prost(message, repeated, tag = "1")]
-    resource_metrics: Vec<ResourceMetrics>,
-}
+/// The most memory that the values of one push may take.
+const VALUES_BYTES_MAX: usize = 8 << 20;
 
-#[derive(Message)]
-struct ResourceMetrics {
-    #[prost(message, repeated, tag = "2")]
-    scope_metrics: Vec<ScopeMetrics>,
-}
-
-#[derive(Message)]
-struct ScopeMetrics {
-    #[prost(message, repeated, tag = "2")]
-    metrics: Vec<Metric>,
-}
+/// The tags of `resource_metrics.scope_metrics.metrics` in `MetricsData`.
+const METRICS: &[u32] = &[1, 2, 2];
+/// The tags of `gauge.data_points` and `sum.data_points` in `Metric`.
+const DATA_POINTS: [&[u32]; 2] = [&[5, 1], &[7, 1]];
+/// The tag of `attributes` in `NumberDataPoint`.
+const ATTRIBUTES: &[u32] = &[7];
 
 #[derive(Message)]
 struct Metric {
     #[prost(string, tag = "1")]
     name: String,
-    #[prost(message, optional, tag = "5")]
-    gauge: Option<Points>,
-    #[prost(message, optional, tag = "7")]
-    sum: Option<Points>,
-}
-
-#[derive(Message)]
-struct Points {
-    #[prost(message, repeated, tag = "1")]
-    data_points: Vec<NumberDataPoint>,
 }
 
 #[derive(Message)]
 struct NumberDataPoint {
-    #[prost(message, repeated, tag = "7")]
-    attributes: Vec<KeyValue>,
     #[prost(oneof = "Number", tags = "4, 6")]
     value: Option<Number>,
 }
@@ -105,12 +89,34 @@ pub struct Value {
     pub number: f64,
 }
 
+impl Value {
+    /// Returns the memory that the value takes.
+    pub(super) fn bytes(&self) -> usize {
+        size_of::<Self>() + self.metric.capacity() + self.attributes.capacity()
+    }
+}
+
+/// Why [`read_matching`] fails.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum PushError {
+    UnknownCodec,
+    Malformed,
+    /// The values exceed [`VALUES_BYTES_MAX`].
+    TooLarge,
+}
+
+impl From<DecodeError> for PushError {
+    fn from(_: DecodeError) -> Self {
+        Self::Malformed
+    }
+}
+
 /// Why a push cannot be taken.
 #[derive(Debug)]
 pub enum Unreadable {
     /// No codec has that number.
     UnknownCodec,
-    /// It does not decompress within the limit, or is not `MetricsData`.
+    /// It exceeds a limit when decompressed or decoded, or is not `MetricsData`.
     Malformed,
 }
 
@@ -119,33 +125,79 @@ pub enum Unreadable {
 /// # Errors
 /// [`Unreadable`].
 pub fn read(codec: i8, pushed: &[u8], bytes_max: usize) -> Result<Vec<Value>, Unreadable> {
+    read_matching(codec, pushed, bytes_max, |_| true).map_err(|error| match error {
+        PushError::UnknownCodec => Unreadable::UnknownCodec,
+        PushError::Malformed | PushError::TooLarge => Unreadable::Malformed,
+    })
+}
+
+/// Like [`read`], but skips the metrics whose names `matches` rejects.
+pub(crate) fn read_matching(
+    codec: i8,
+    pushed: &[u8],
+    bytes_max: usize,
+    matches: impl Fn(&str) -> bool,
+) -> Result<Vec<Value>, PushError> {
     let codec = u8::try_from(codec).ok().and_then(|id| Codec::from_id(id).ok());
-    let codec = codec.ok_or(Unreadable::UnknownCodec)?;
-    let malformed = |_: BatchError| Unreadable::Malformed;
+    let codec = codec.ok_or(PushError::UnknownCodec)?;
+    let malformed = |_: BatchError| PushError::Malformed;
     let mut decompressor = Decompressor::new();
-    let bytes = decompressor.decompress(codec, pushed, bytes_max).map_err(malformed)?;
-    let data = MetricsData::decode(bytes).map_err(|_| Unreadable::Malformed)?;
-    let scopes = data.resource_metrics.into_iter().flat_map(|resource| resource.scope_metrics);
-    let mut values = Vec::new();
-    for metric in scopes.flat_map(|scope| scope.metrics) {
-        let points = metric.gauge.into_iter().chain(metric.sum);
-        for point in points.flat_map(|points| points.data_points) {
-            let number = match point.value {
-                Some(Number::Double(number)) => number,
-                Some(Number::Int(number)) => number as f64,
-                None => continue,
-            };
-            let attributes = attributes(point.attributes);
-            values.push(Value { metric: metric.name.clone(), attributes, number });
+    let data = decompressor.decompress(codec, pushed, bytes_max).map_err(malformed)?;
+    let (mut values, mut room) = (Vec::new(), VALUES_BYTES_MAX);
+    visit(data, METRICS, &mut |metric| {
+        let Metric { name } = Metric::decode(metric)?;
+        if !matches(&name) {
+            return Ok(());
         }
-    }
+        DATA_POINTS.iter().try_for_each(|path| {
+            visit(metric, path, &mut |point| {
+                let Some(value) = value(&name, point)? else { return Ok(()) };
+                room = room.checked_sub(value.bytes()).ok_or(PushError::TooLarge)?;
+                values.push(value);
+                Ok(())
+            })
+        })
+    })?;
     Ok(values)
 }
 
-fn attributes(all: Vec<KeyValue>) -> String {
-    let shown = all.into_iter().map(|KeyValue { key, value }| {
-        let value = value.and_then(|value| value.value);
-        format!("{key}={}", value.map(|value| value.to_string()).unwrap_or_default())
-    });
-    shown.collect::<Vec<_>>().join(",")
+/// Calls `each` with every nested message that the tags in `path` lead to.
+fn visit(
+    mut message: &[u8],
+    path: &[u32],
+    each: &mut impl FnMut(&[u8]) -> Result<(), PushError>,
+) -> Result<(), PushError> {
+    let Some((wanted, below)) = path.split_first() else { return each(message) };
+    while !message.is_empty() {
+        let (tag, wire_type) = decode_key(&mut message)?;
+        if tag != *wanted {
+            skip_field(wire_type, tag, &mut message, DecodeContext::default())?;
+            continue;
+        }
+        if wire_type != WireType::LengthDelimited {
+            return Err(PushError::Malformed);
+        }
+        let len = prost::decode_length_delimiter(&mut message)?;
+        let (nested, rest) = message.split_at_checked(len).ok_or(PushError::Malformed)?;
+        visit(nested, below, each)?;
+        message = rest;
+    }
+    Ok(())
+}
+
+fn value(metric: &str, point: &[u8]) -> Result<Option<Value>, PushError> {
+    let number = match NumberDataPoint::decode(point)?.value {
+        Some(Number::Double(number)) => number,
+        Some(Number::Int(number)) => number as f64,
+        None => return Ok(None),
+    };
+    let mut attributes = String::new();
+    visit(point, ATTRIBUTES, &mut |attribute| {
+        let KeyValue { key, value } = KeyValue::decode(attribute)?;
+        let value = value.and_then(|value| value.value).map(|value| value.to_string());
+        let separator = if attributes.is_empty() { "" } else { "," };
+        attributes.extend([separator, &key, "=", &value.unwrap_or_default()]);
+        if attributes.len() > VALUES_BYTES_MAX { Err(PushError::TooLarge) } else { Ok(()) }
+    })?;
+    Ok(Some(Value { metric: metric.to_owned(), attributes, number }))
 }

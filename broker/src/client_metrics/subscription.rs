@@ -53,7 +53,7 @@ fn pattern(text: &str) -> Result<(usize, Regex), String> {
     let illegal = || format!("Illegal client matching pattern: {text}");
     let (name, pattern) = text.split_once('=').ok_or_else(illegal)?;
     let place = FACTS.iter().position(|fact| *fact == name.trim()).ok_or_else(illegal)?;
-    let pattern = Regex::new(&format!("^(?:{})$", pattern.trim())).map_err(|_| illegal())?;
+    let pattern = crate::pattern::compile(pattern.trim()).ok_or_else(illegal)?;
     Ok((place, pattern))
 }
 
@@ -119,6 +119,13 @@ pub struct Wanted {
     pub metrics: Vec<String>,
     /// How often.
     pub interval: Duration,
+}
+
+impl Wanted {
+    /// Returns whether a subscription asks for the metric.
+    pub(crate) fn includes(&self, metric: &str) -> bool {
+        self.metrics.iter().any(|prefix| prefix == ALL || metric.starts_with(prefix))
+    }
 }
 
 /// Returns what is wanted of a client: of all subscriptions that are for it.

@@ -94,11 +94,11 @@ fn a_client_pushes_at_the_pace_that_it_was_told() {
     instances.push(ID, vec![value("a", 1.0), value("b", 2.0)]);
     assert_eq!(push(&mut instances, false, 14), Err(Refused::TooEarly));
     assert_eq!(push(&mut instances, false, 15), Ok(()));
-    instances.push(ID, vec![value("b", 3.0)]);
-    assert_eq!(numbers(&mut instances, at(15)), [1.0, 3.0]);
+    instances.push(ID, vec![value("b", 9.0), value("b", 3.0)]);
+    assert_eq!(numbers(&mut instances, at(15)), [3.0], "the latest push, each series once");
     assert_eq!(push(&mut instances, true, 16), Ok(()), "the last push comes when the client ends");
     assert_eq!(push(&mut instances, false, 30), Err(Refused::Ended));
-    assert_eq!(numbers(&mut instances, at(90)), [1.0, 3.0]);
+    assert_eq!(numbers(&mut instances, at(90)), [3.0]);
     assert!(numbers(&mut instances, at(91)).is_empty(), "a minute after its last word");
 }
 
@@ -110,14 +110,12 @@ fn a_client_that_pushes_for_an_old_subscription_has_to_ask_again() {
     assert_eq!(instances.ask(ID, "c", &old, at(0)), Ok(()));
     let pushed = instances.begin_push(ID, "c", &new, (old.id, false), at(1));
     assert_eq!(pushed, Err(Refused::UnknownSubscription));
+    assert_eq!(instances.ask(ID, "c", &new, at(1)), Ok(()));
 }
 
 /// Two metrics in OpenTelemetry's format, byte by byte: a sum with an attribute, and a gauge.
 #[test]
 fn numbers_are_read_from_what_clients_push() {
-    fn field(tag: u8, content: &[u8]) -> Vec<u8> {
-        [&[tag << 3 | 2, content.len() as u8], content].concat()
-    }
     let attribute = field(7, &[field(1, b"node"), field(2, &field(1, b"3"))].concat());
     let double = [&[4 << 3 | 1][..], &1.5f64.to_le_bytes()].concat();
     let int = [&[6 << 3 | 1][..], &(-2i64).to_le_bytes()].concat();
@@ -134,4 +132,38 @@ fn numbers_are_read_from_what_clients_push() {
     assert!(matches!(read(9, &data, 1000), Err(Unreadable::UnknownCodec)));
     assert!(matches!(read(0, &data, 10), Err(Unreadable::Malformed)), "too large");
     assert!(matches!(read(0, &data[..data.len() - 1], 1000), Err(Unreadable::Malformed)));
+}
+
+/// Encodes a length-delimited protobuf field.
+fn field(tag: u8, content: &[u8]) -> Vec<u8> {
+    let mut bytes = vec![tag << 3 | 2];
+    prost::encode_length_delimiter(content.len(), &mut bytes).expect("a vector grows");
+    bytes.extend(content);
+    bytes
+}
+
+#[test]
+fn a_small_push_cannot_expand_into_large_values() {
+    let point = field(1, &[&[6 << 3 | 1][..], &[0; 8]].concat());
+    let metric = [field(1, &[b'n'; 10_000]), field(5, &point.repeat(1000))].concat();
+    let data = field(1, &field(2, &field(2, &metric)));
+    let read = |prefix| {
+        let wanted = wanted(&[subscription(&[("metrics", prefix)])], &CLIENT, ID);
+        read_matching(0, &data, 1 << 20, |name| wanted.includes(name)).map(|values| values.len())
+    };
+    assert_eq!(read("nn"), Err(PushError::TooLarge));
+    assert_eq!(read("other"), Ok(0));
+}
+
+#[test]
+fn the_longest_silent_clients_are_evicted_at_the_byte_limit() {
+    let wanted = wanted(&[], &CLIENT, ID);
+    let name = "n".repeat(instances::BYTES_MAX / 3);
+    let mut instances = Instances::default();
+    for client in 1..=4 {
+        let id = Uuid([client; 16]);
+        assert_eq!(instances.ask(id, "c", &wanted, at(client.into())), Ok(()));
+        instances.push(id, vec![value(&name, client.into())]);
+    }
+    assert_eq!(numbers(&mut instances, at(5)), [3.0, 4.0]);
 }

@@ -52,7 +52,7 @@ impl Core for Groups {
     type Effects = Effects;
     type AppendId = AppendId;
     type Answer = Answer;
-    type Errand = Infallible;
+    type External = Infallible;
 
     fn replay(replay: &mut Replay, batch: &BatchView<'_>) -> Result<(), String> {
         if batch.is_control() {
@@ -117,6 +117,6 @@ impl Core for Groups {
             records: append.records,
             producer: append.producer,
         });
-        Work { answers: effects.answers, appends: appends.collect(), errands: Vec::new() }
+        Work { answers: effects.answers, appends: appends.collect(), external: Vec::new() }
     }
 }

@@ -1,7 +1,7 @@
 //! Runs the pure core of a coordinator, one [`Coordinator`] for each led partition of its internal
 //! topic. It loads the partition's records first. Then it appends the core's records in order,
-//! reports the results, wakes the core at its deadlines, and sends its answers. What a core wants of
-//! the rest of the broker waits as an errand until a task takes it up.
+//! reports the results, wakes the core at its deadlines, and sends its responses. Effects that need
+//! the rest of the broker are queued for another task.
 
 mod groups;
 mod state_log;
@@ -28,13 +28,16 @@ use crate::race::race;
 pub(crate) use groups::{OFFSETS_TOPIC, group_config};
 use state_log::StateLog;
 pub(crate) use transactions::{
-    Errand, TRANSACTION_VERSION, TRANSACTIONS_TOPIC, transaction_config,
+    TRANSACTION_VERSION, TRANSACTIONS_TOPIC, TransactionEffect, transaction_config,
 };
 
 /// The first pause before a partition that could not be read is read again, which doubles, and the
 /// longest.
 const LOAD_AGAIN_MIN: Duration = Duration::from_secs(1);
 const LOAD_AGAIN_MAX: Duration = Duration::from_secs(60);
+
+/// How often a stalled append checks whether the ISR has recovered.
+const STALL_CHECK: Duration = Duration::from_millis(100);
 
 /// The pure core of a coordinator: the state that one partition of an internal topic holds.
 pub(crate) trait Core: Sized + 'static {
@@ -47,7 +50,8 @@ pub(crate) trait Core: Sized + 'static {
     type Effects;
     type AppendId: Copy + 'static;
     type Answer: Send + 'static;
-    type Errand: 'static;
+    /// An effect that another part of the broker carries out.
+    type External: 'static;
 
     /// Takes in a batch of the partition, in the order of the log.
     fn replay(replay: &mut Self::Replay, batch: &BatchView<'_>) -> Result<(), String>;
@@ -81,10 +85,10 @@ pub(crate) trait Core: Sized + 'static {
 pub(crate) struct Work<C: Core> {
     answers: Vec<C::Answer>,
     appends: Vec<Append<C>>,
-    errands: Vec<C::Errand>,
+    external: Vec<C::External>,
 }
 
-/// Records to write as one batch, durable and replicated as the topic demands.
+/// Records to write, durable and replicated as the topic demands.
 struct Append<C: Core> {
     id: C::AppendId,
     records: Vec<Record>,
@@ -92,25 +96,25 @@ struct Append<C: Core> {
     producer: Option<Producer>,
 }
 
-/// An errand, and the coordinator that hears how it ends.
-type Wanted<C> = (Rc<Coordinator<C>>, <C as Core>::Errand);
+/// An external effect, and the coordinator that receives its result.
+type Queued<C> = (Rc<Coordinator<C>>, <C as Core>::External);
 
-/// The errands of a shard's coordinators, in order.
-struct Errands<C: Core> {
-    waiting: RefCell<VecDeque<Wanted<C>>>,
+/// The external effects of a shard's coordinators, in order.
+struct EffectQueue<C: Core> {
+    waiting: RefCell<VecDeque<Queued<C>>>,
     added: Notify,
 }
 
 /// The coordinators of a shard, by partition of their topic.
 pub(crate) struct Coordinators<C: Core> {
     running: RefCell<BTreeMap<PartitionIndex, Running<C>>>,
-    errands: Rc<Errands<C>>,
+    external: Rc<EffectQueue<C>>,
 }
 
 impl<C: Core> Default for Coordinators<C> {
     fn default() -> Self {
-        let errands = Errands { waiting: RefCell::default(), added: Notify::new() };
-        Self { running: RefCell::default(), errands: Rc::new(errands) }
+        let external = EffectQueue { waiting: RefCell::default(), added: Notify::new() };
+        Self { running: RefCell::default(), external: Rc::new(external) }
     }
 }
 
@@ -130,8 +134,9 @@ impl<C: Core> Coordinators<C> {
         partition: &Rc<Partition>,
     ) {
         assert_eq!(&*partition.topic, C::TOPIC, "a core has its topic");
-        let coordinator = Coordinator::new(reactor, partition.clone(), self.errands.clone());
-        let task = reactor.spawn(Queue::Client, run(coordinator.clone(), settings));
+        let coordinator =
+            Coordinator::new(reactor, settings, partition.clone(), self.external.clone());
+        let task = reactor.spawn(Queue::Client, run(coordinator.clone()));
         let running = Running { key: partition.key, coordinator, _task: task };
         self.running.borrow_mut().insert(partition.key.1, running);
     }
@@ -157,13 +162,13 @@ impl<C: Core> Coordinators<C> {
         self.running.borrow().values().map(|running| running.coordinator.clone()).collect()
     }
 
-    /// Waits for the next errand, and returns it with its coordinator.
-    pub(crate) async fn next_errand(&self) -> Wanted<C> {
+    /// Waits for the next external effect, and returns it with its coordinator.
+    pub(crate) async fn next_effect(&self) -> Queued<C> {
         loop {
-            let added = self.errands.added.notified();
-            let next = self.errands.waiting.borrow_mut().pop_front();
+            let added = self.external.added.notified();
+            let next = self.external.waiting.borrow_mut().pop_front();
             match next {
-                Some(errand) => return errand,
+                Some(effect) => return effect,
                 None => added.await,
             }
         }
@@ -177,6 +182,9 @@ impl<C: Core> Coordinators<C> {
 pub(crate) struct Coordinator<C: Core> {
     own: Weak<Self>,
     reactor: Reactor,
+    settings: RefCell<C::Settings>,
+    /// Appends that are in the log and cannot commit, because the ISR is below its minimum.
+    stalled: Cell<usize>,
     /// Its records.
     pub(crate) log: StateLog,
     /// `None` until the partition's records are read, and after the end in office.
@@ -186,24 +194,36 @@ pub(crate) struct Coordinator<C: Core> {
     waiting: RefCell<BTreeMap<RequestToken, OneshotSender<C::Answer>>>,
     next_token: Cell<u64>,
     appends: RefCell<VecDeque<Append<C>>>,
-    errands: Rc<Errands<C>>,
+    external: Rc<EffectQueue<C>>,
     changed: Notify,
 }
 
 impl<C: Core> Coordinator<C> {
-    fn new(reactor: &Reactor, partition: Rc<Partition>, errands: Rc<Errands<C>>) -> Rc<Self> {
+    fn new(
+        reactor: &Reactor,
+        settings: C::Settings,
+        partition: Rc<Partition>,
+        external: Rc<EffectQueue<C>>,
+    ) -> Rc<Self> {
         Rc::new_cyclic(|own| Self {
             own: own.clone(),
             reactor: reactor.clone(),
+            settings: RefCell::new(settings),
+            stalled: Cell::new(0),
             log: StateLog::new(reactor, partition),
             core: RefCell::new(None),
             absent: Cell::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
             waiting: RefCell::default(),
             next_token: Cell::new(0),
             appends: RefCell::default(),
-            errands,
+            external,
             changed: Notify::new(),
         })
+    }
+
+    /// Returns whether the coordinator has loaded its state and has not resigned.
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.core.borrow().is_some()
     }
 
     /// Both clocks.
@@ -235,6 +255,9 @@ impl<C: Core> Coordinator<C> {
         &self,
         act: impl FnOnce(&mut C, RequestToken, Now) -> C::Effects,
     ) -> Result<OneshotReceiver<C::Answer>, ErrorCode> {
+        if self.stalled.get() > 0 {
+            return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
+        }
         let token = RequestToken(self.next_token.replace(self.next_token.get() + 1));
         let (sender, receiver) = oneshot();
         self.waiting.borrow_mut().insert(token, sender);
@@ -247,24 +270,25 @@ impl<C: Core> Coordinator<C> {
     }
 
     fn carry_out(&self, effects: C::Effects) {
-        let Work { answers, appends, errands } = C::work(effects);
+        let Work { answers, appends, external } = C::work(effects);
         self.answer(answers);
         self.appends.borrow_mut().extend(appends);
         // A deadline may have moved, too.
         self.changed.notify_all();
-        if !errands.is_empty()
+        if !external.is_empty()
             && let Some(own) = self.own.upgrade()
         {
-            let errands = errands.into_iter().map(|errand| (own.clone(), errand));
-            self.errands.waiting.borrow_mut().extend(errands);
-            self.errands.added.notify_all();
+            let external = external.into_iter().map(|effect| (own.clone(), effect));
+            self.external.waiting.borrow_mut().extend(external);
+            self.external.added.notify_all();
         }
     }
 
     fn answer(&self, answers: Vec<C::Answer>) {
         for answer in answers {
             let waiter = self.waiting.borrow_mut().remove(&C::token(&answer));
-            let waiter = waiter.expect("an answer is for someone who waits");
+            // Requests that waited when an append stalled were failed then.
+            let Some(waiter) = waiter else { continue };
             // The client may have gone; its member is then removed when its session ends.
             let _ = waiter.send(answer);
         }
@@ -280,9 +304,9 @@ impl<C: Core> Coordinator<C> {
 
     /// Loads the partition's records. After a failure it waits, and tries again: a transaction may
     /// be left there that nobody but its coordinator ends.
-    async fn load_at_last(&self, settings: C::Settings) {
+    async fn load_at_last(&self) {
         let (mut reported, mut pause) = (None, LOAD_AGAIN_MIN);
-        while let Err(problem) = self.load(settings.clone()).await {
+        while let Err(problem) = self.load().await {
             self.absent.set(ErrorCode::NOT_COORDINATOR);
             if reported.as_ref() != Some(&problem) {
                 error!(
@@ -298,13 +322,32 @@ impl<C: Core> Coordinator<C> {
         }
     }
 
-    async fn load(&self, settings: C::Settings) -> Result<(), String> {
+    async fn load(&self) -> Result<(), String> {
         let mut replay = C::Replay::default();
         self.log.read(|batch| C::replay(&mut replay, batch)).await?;
+        let settings = self.settings.borrow().clone();
         let (core, effects) = C::load(replay, settings, self.log.epoch(), self.now());
         *self.core.borrow_mut() = Some(core);
         self.carry_out(effects);
         Ok(())
+    }
+
+    /// Waits until the record at `last` is committed, or leadership is lost.
+    ///
+    /// If the ISR falls below its minimum, the record stays in the log and commits later. Reporting
+    /// a failure would leave the state in memory different from what a successor loads. So the
+    /// append stays pending, and clients get a retriable error in the meantime.
+    async fn committed(&self, last: Offset, epoch: LeaderEpoch) -> Result<Offset, AppendError> {
+        loop {
+            let result = self.log.stored(last, epoch).await;
+            if result != Err(AppendError::Unavailable) {
+                return result;
+            }
+            self.waiting.borrow_mut().clear();
+            self.stalled.set(self.stalled.get() + 1);
+            race(self.log.partition().changed(), self.reactor.sleep(STALL_CHECK)).await;
+            self.stalled.set(self.stalled.get() - 1);
+        }
     }
 
     /// Appends what the core wants stored; the core hears later how it ended.
@@ -314,7 +357,7 @@ impl<C: Core> Coordinator<C> {
         let coordinator = self.clone();
         let settle = async move {
             let result = match result {
-                Ok(last) => coordinator.log.stored(last, epoch).await,
+                Ok(last) => coordinator.committed(last, epoch).await,
                 Err(error) => Err(error),
             };
             // Without a core this coordinator has resigned, and everyone was answered then.
@@ -325,8 +368,8 @@ impl<C: Core> Coordinator<C> {
 }
 
 /// Loads the core, then serves appends and deadlines for as long as the coordinator is in office.
-async fn run<C: Core>(coordinator: Rc<Coordinator<C>>, settings: C::Settings) {
-    coordinator.load_at_last(settings).await;
+async fn run<C: Core>(coordinator: Rc<Coordinator<C>>) {
+    coordinator.load_at_last().await;
     if !coordinator.log.is_empty() {
         let partition = coordinator.log.index().0;
         info!(partition, "loaded the {} of this partition", C::HOLDS);

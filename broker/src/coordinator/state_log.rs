@@ -15,7 +15,7 @@ use tracing::warn;
 
 use crate::group::records::Record;
 use crate::group::{AppendError, Producer};
-use crate::partition::{Acks, Partition, PartitionKey};
+use crate::partition::{Acks, Partition, PartitionKey, Unacknowledged};
 
 /// How much of the partition one read brings while the state is loaded.
 const LOAD_BYTES: usize = 1 << 20;
@@ -113,26 +113,40 @@ impl StateLog {
         self.guards.borrow_mut().remove(&(producer.id, producer.epoch));
     }
 
-    /// Appends a batch and returns the offset of its last record.
+    /// Appends `records` and returns the offset of the last one. Below min ISR nothing is appended.
     pub(super) async fn append(
         &self,
         records: &[Record],
         producer: Option<Producer>,
     ) -> Result<Offset, AppendError> {
-        let now_ms = self.reactor.wall_clock_ms();
-        let mut builder = BatchBuilder::new(Codec::None);
-        for record in records {
-            builder.append(TimestampMs(now_ms), Some(&record.key), record.value.as_deref(), &[]);
+        if self.partition.leads() && !self.partition.has_enough_in_sync() {
+            return Err(AppendError::Unavailable);
         }
-        let fields = BatchFields {
-            producer: producer.map(|producer| (producer.id, producer.epoch, Sequence::NONE)),
-            is_transactional: producer.is_some(),
-            ..BatchFields::default()
-        };
-        let mut batch = builder.finish(&fields).to_vec();
-        if batch.len() > self.partition.config().max_message_bytes as usize {
-            return Err(AppendError::TooLarge);
+        let config = self.partition.config();
+        let bytes_max = config.max_message_bytes.min(config.segment_bytes) as usize;
+        let now = TimestampMs(self.reactor.wall_clock_ms());
+        let batches = encode(records, producer, now, bytes_max).map_err(|bytes| {
+            warn!(
+                topic = %self.partition.topic,
+                partition = self.index().0,
+                "a coordinator's batch of {bytes} bytes exceeds the limit of {bytes_max}: \
+                 raise the topic's max.message.bytes or segment.bytes"
+            );
+            AppendError::TooLarge
+        })?;
+        let mut last = Offset::ZERO;
+        for batch in batches {
+            last = self.append_batch(batch, producer, now.0).await?;
         }
+        Ok(last)
+    }
+
+    async fn append_batch(
+        &self,
+        mut batch: Vec<u8>,
+        producer: Option<Producer>,
+        now_ms: i64,
+    ) -> Result<Offset, AppendError> {
         let guard = producer
             .and_then(|producer| self.guards.borrow_mut().remove(&(producer.id, producer.epoch)));
         let origin = guard.map_or(Origin::Client, Origin::Verified);
@@ -161,6 +175,65 @@ impl StateLog {
         epoch: LeaderEpoch,
     ) -> Result<Offset, AppendError> {
         let stored = self.partition.acknowledged(last.plus(1), epoch, Acks::All).await;
-        stored.map(|()| last).map_err(|_| AppendError::NotLeader)
+        stored.map(|()| last).map_err(|reason| match reason {
+            Unacknowledged::NotEnoughReplicas => AppendError::Unavailable,
+            _ => AppendError::NotLeader,
+        })
+    }
+}
+
+/// Encodes the records of one append. Values must take effect together and share one batch.
+/// Tombstones are independent and are split into batches of `bytes_max`. A single one may exceed
+/// that, or its key could never be deleted after the limit was lowered.
+///
+/// # Errors
+/// The size of a batch of values that exceeds `bytes_max`.
+fn encode(
+    records: &[Record],
+    producer: Option<Producer>,
+    now: TimestampMs,
+    bytes_max: usize,
+) -> Result<Vec<Vec<u8>>, usize> {
+    let fields = BatchFields {
+        producer: producer.map(|producer| (producer.id, producer.epoch, Sequence::NONE)),
+        is_transactional: producer.is_some(),
+        ..BatchFields::default()
+    };
+    let are_tombstones = records.iter().all(|record| record.value.is_none());
+    let mut batches = Vec::new();
+    let mut builder = BatchBuilder::new(Codec::None);
+    for record in records {
+        let (key, value) = (Some(&record.key[..]), record.value.as_deref());
+        let may_split = are_tombstones && builder.record_count() > 0;
+        if may_split && builder.len_with(key, value, &[]) > bytes_max {
+            batches.push(builder.finish(&fields).to_vec());
+            builder = BatchBuilder::new(Codec::None);
+        }
+        builder.append(now, key, value, &[]);
+    }
+    if !are_tombstones && builder.len_bytes() > bytes_max {
+        return Err(builder.len_bytes());
+    }
+    batches.push(builder.finish(&fields).to_vec());
+    Ok(batches)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record_counts(value: Option<Vec<u8>>, bytes_max: usize) -> Result<Vec<i32>, usize> {
+        let record = Record { key: vec![0u8; 1000].into(), value: value.map(Into::into) };
+        let batches = encode(&vec![record; 5], None, TimestampMs(0), bytes_max)?;
+        let count = |bytes: &Vec<u8>| BatchView::parse(bytes).expect("a batch").record_count();
+        Ok(batches.iter().map(count).collect())
+    }
+
+    #[test]
+    fn tombstones_are_split_to_fit_and_values_stay_atomic() {
+        assert_eq!(record_counts(None, 2500), Ok(vec![2, 2, 1]));
+        assert_eq!(record_counts(None, 100), Ok(vec![1; 5]));
+        assert_eq!(record_counts(Some(vec![1]), 6000), Ok(vec![5]));
+        assert!(record_counts(Some(vec![1]), 2500).is_err());
     }
 }

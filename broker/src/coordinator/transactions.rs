@@ -6,7 +6,7 @@ use ringlane_reactor::Instant;
 use tracing::warn;
 
 use super::groups::BATCH_BYTES_MAX;
-use super::{Append, Core, Work};
+use super::{Append, Coordinators, Core, Work};
 use crate::config::BrokerConfig;
 use crate::transaction::{
     Answer, AppendError, AppendId, Effects, Markers, Now, ProducerIdRequest, Replay, RequestToken,
@@ -20,7 +20,7 @@ pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 pub(crate) const TRANSACTION_VERSION: &str = "transaction.version";
 
 /// What a transaction coordinator wants of the rest of the broker.
-pub(crate) enum Errand {
+pub(crate) enum TransactionEffect {
     /// A producer id that nobody had.
     ProducerId(ProducerIdRequest),
     /// The ends of a transaction, in the logs of its partitions.
@@ -43,6 +43,19 @@ pub(crate) fn transaction_config(config: &BrokerConfig, image: &ClusterImage) ->
     }
 }
 
+impl Coordinators<Transactions> {
+    /// Applies new settings to all coordinators, including those that are still loading.
+    pub(crate) fn configure(&self, config: &TransactionConfig) {
+        for coordinator in self.all() {
+            if coordinator.settings.replace(config.clone()) != *config
+                && let Some(state) = coordinator.core.borrow_mut().as_mut()
+            {
+                state.configure(config.clone());
+            }
+        }
+    }
+}
+
 impl Core for Transactions {
     const TOPIC: &'static str = TRANSACTIONS_TOPIC;
     const HOLDS: &'static str = "transactional ids";
@@ -51,7 +64,7 @@ impl Core for Transactions {
     type Effects = Effects;
     type AppendId = AppendId;
     type Answer = Answer;
-    type Errand = Errand;
+    type External = TransactionEffect;
 
     fn replay(replay: &mut Replay, batch: &BatchView<'_>) -> Result<(), String> {
         if batch.is_control() {
@@ -107,8 +120,8 @@ impl Core for Transactions {
         let appends = effects.appends.into_iter();
         let appends =
             appends.map(|append| Append { id: append.id, records: append.records, producer: None });
-        let ids = effects.producer_ids.into_iter().map(Errand::ProducerId);
-        let errands = ids.chain(effects.markers.into_iter().map(Errand::Markers));
-        Work { answers: effects.answers, appends: appends.collect(), errands: errands.collect() }
+        let ids = effects.producer_ids.into_iter().map(TransactionEffect::ProducerId);
+        let external = ids.chain(effects.markers.into_iter().map(TransactionEffect::Markers));
+        Work { answers: effects.answers, appends: appends.collect(), external: external.collect() }
     }
 }

@@ -12,7 +12,7 @@ use super::records::{GroupRecord, Record};
 use super::request::{Now, RequestToken};
 use super::state::GroupState;
 
-/// Tombstones in one batch, far below the smallest sensible `max.message.bytes`.
+/// Tombstones in one append. The coordinator splits it into batches that fit the topic.
 const TOMBSTONES_PER_APPEND: usize = 1_000;
 /// Groups looked at in one go when searching for expired offsets, so that a shard with many groups
 /// is not held up.

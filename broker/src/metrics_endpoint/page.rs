@@ -85,6 +85,14 @@ families! {
     CheckpointSeconds: Counter, "checkpoint_sync_seconds_total", ["directory"], "What their syncs took.";
     CheckpointSecondsMax: Gauge, "checkpoint_sync_seconds_max", ["directory"], "The longest of them since the start.";
     Groups: Gauge, "groups", ["state"], "Consumer groups that this broker coordinates.";
+    OpenTransactions: Gauge, "transactions_open", [],
+        "Transactions coordinated here that are ongoing or wait for their markers.";
+    TransactionAge: Gauge, "transaction_age_seconds_max", [],
+        "Age of the oldest open transaction coordinated here.";
+    LateTransactions: Gauge, "partitions_with_late_transactions", [],
+        "Partitions led here with a transaction idle 5 minutes beyond transaction.max.timeout.ms.";
+    StableOffsetLag: Gauge, "last_stable_offset_lag_records", ["topic", "partition"],
+        "High watermark minus last stable offset of a partition led here.";
     FollowerLag: Gauge, "follower_lag_records", ["topic", "partition"], "Records that the slowest replica of a partition led here lacks.";
     EndOffset: Gauge, "partition_end_offset", ["topic", "partition"], "End of the visible records of a partition that this broker has a replica of.";
     PartitionBytes: Gauge, "partition_bytes", ["topic", "partition"], "Size of its log here.";

@@ -2,11 +2,11 @@
 //! it; and else a copy, whose checksums the log looks at.
 
 use bytes::Bytes;
-use ringlane_batch::Offset;
+use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_reactor::FileRange;
 use ringlane_storage::ReadError;
 
-use super::Partition;
+use super::{Partition, PartitionKey};
 
 /// Whole batches, and where they are.
 #[derive(Clone)]
@@ -52,8 +52,66 @@ pub(crate) struct Allowed {
     pub(crate) span_bytes_min: usize,
 }
 
+/// The result of a consumer's read.
+pub(crate) struct Read {
+    pub(crate) batches: Batches,
+    /// The offset after the last batch.
+    pub(crate) next_offset: Offset,
+    /// Whether more is readable that only another read returns.
+    pub(crate) has_more: bool,
+}
+
+/// The state of a partition at a read. A waiting fetch uses it to decide when to read again.
+#[derive(Clone, Copy)]
+pub(crate) struct ReadPoint {
+    pub(crate) key: PartitionKey,
+    offset: Offset,
+    leader_epoch: LeaderEpoch,
+    high_watermark: Offset,
+    /// Only for a `read_committed` fetch.
+    last_stable: Option<Offset>,
+    /// The lower bound of [`Partition::visible_bytes`].
+    visible_bytes: u64,
+}
+
+impl ReadPoint {
+    /// Returns the current state, for a read from `offset`.
+    pub(crate) fn new(partition: &Partition, offset: Offset, read_committed: bool) -> Self {
+        Self {
+            key: partition.key,
+            offset,
+            leader_epoch: partition.leader_epoch(),
+            high_watermark: partition.high_watermark().offset(),
+            last_stable: read_committed.then(|| partition.last_stable_offset().offset()),
+            visible_bytes: partition.visible_bytes().0,
+        }
+    }
+
+    /// Returns an upper bound of the bytes that have become readable since, or `None` if only
+    /// another read can tell.
+    pub(crate) fn growth(&self, partition: &Partition) -> Option<u64> {
+        let is_same = partition.leader_epoch() == self.leader_epoch
+            && !partition.is_gone()
+            && partition.log.is_offline().is_none()
+            && partition.log.log_start().offset() <= self.offset;
+        if !is_same {
+            return None;
+        }
+        if let Some(last_stable) = self.last_stable {
+            if partition.last_stable_offset().offset() <= last_stable.max(self.offset) {
+                return Some(0);
+            }
+            // A marker has released records that `visible_bytes` already included.
+            if last_stable < self.high_watermark {
+                return None;
+            }
+        }
+        partition.visible_bytes().1.checked_sub(self.visible_bytes)
+    }
+}
+
 impl Partition {
-    /// What consumers see from `from` on, below the high watermark `until`, and whether there is more that only another read gives.
+    /// Reads for a consumer, up to `until`: the high watermark or the last stable offset.
     ///
     /// # Errors
     /// As `Log::read`.
@@ -62,21 +120,22 @@ impl Partition {
         from: Offset,
         until: Offset,
         allowed: Allowed,
-    ) -> Result<(Batches, bool), ReadError> {
+    ) -> Result<Read, ReadError> {
         let Allowed { bytes_max, at_least_one, span_bytes_min } = allowed;
+        let read = |batches, next_offset, has_more| Ok(Read { batches, next_offset, has_more });
         if from >= until {
             self.log.enable_batch_cache();
-            return Ok(Default::default());
+            return read(Batches::default(), from, false);
         }
         if bytes_max == 0 && !at_least_one {
-            return Ok(Default::default());
+            return read(Batches::default(), from, false);
         }
         if let Some(fetched) = self.log.read_cached(from, bytes_max, until, at_least_one) {
-            return Ok((Batches::Memory(fetched.batches), false));
+            return read(Batches::Memory(fetched.batches), fetched.next_offset, false);
         }
         if let Some(span) = self.log.span(from, span_bytes_min..=bytes_max, until).await {
             // It ends where it can, and what is behind that may be there for no longer wait.
-            return Ok((Batches::File(span.range), span.next_offset < until));
+            return read(Batches::File(span.range), span.next_offset, span.next_offset < until);
         }
         let fetched = self.log.read(from, bytes_max, until, at_least_one).await?;
         if fetched.next_offset >= until {
@@ -84,7 +143,7 @@ impl Partition {
         }
         let read_to = fetched.next_offset.max(self.log.segment_end(from));
         let has_more = !fetched.batches.is_empty() && read_to < until;
-        Ok((Batches::Memory(fetched.batches), has_more))
+        read(Batches::Memory(fetched.batches), fetched.next_offset, has_more)
     }
 
     /// Returns batches from `from` on for a follower, which also gets what is not committed yet, and

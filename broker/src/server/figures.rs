@@ -11,6 +11,7 @@ use ringlane_storage::RoundStats;
 use ringlane_storage::journal::JournalStats;
 use ringlane_wire::ApiKey;
 
+use super::transaction_metrics;
 use crate::client_metrics::Value;
 use crate::group::Effects;
 use crate::metrics::Requests;
@@ -146,7 +147,9 @@ async fn page(shard: Rc<Shard>) -> String {
     for (state, count) in states {
         page.add(Family::Groups, &[state], count);
     }
+    let transactions = transaction_metrics::add_totals(&mut page, &shard).await;
     add_partitions(&mut page, &shard, &all).await;
+    transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;
     add_clients(&mut page, &shard, &all).await;
     page.finish()
 }

@@ -13,6 +13,7 @@ mod liveness;
 mod partitions;
 mod producer_ids;
 mod published;
+mod refused_producers;
 mod relocations;
 mod router;
 mod shares;
@@ -56,6 +57,7 @@ pub(crate) use liveness::Liveness;
 use partitions::Partitions;
 use producer_ids::ProducerIds;
 use published::Published;
+use refused_producers::RefusedProducers;
 pub(crate) use relocations::Move;
 use relocations::Relocations;
 use router::Router;
@@ -124,6 +126,8 @@ pub(crate) struct Shard {
     pub(crate) transactions: Coordinators<Transactions>,
     /// What waits for the coordinators of transactions.
     pub(crate) joins: Joins,
+    /// Producers that have to retry their first batch.
+    pub(crate) refused_producers: RefusedProducers,
     /// The order of transactional batches.
     pub(crate) turns: Turns,
     /// Connections for requests to other brokers.
@@ -138,7 +142,7 @@ pub(crate) struct Shard {
     pub(crate) connections: Connections,
     /// How much clients may use.
     pub(crate) client_quotas: ClientQuotas,
-    /// What clients on its connections report of themselves.
+    /// The metrics of the client instances whose home is this shard.
     pub(crate) client_metrics: RefCell<Instances>,
     /// What was counted.
     pub(crate) metrics: Metrics,
@@ -186,6 +190,7 @@ impl Shard {
             coordinators: Coordinators::default(),
             transactions: Coordinators::default(),
             joins: Joins::default(),
+            refused_producers: RefusedProducers::default(),
             turns: Turns::default(),
             colleagues: Colleagues::default(),
             producer_ids: ProducerIds::default(),

@@ -86,6 +86,15 @@ impl Transactions {
         listed.collect()
     }
 
+    /// Returns the start time of each transaction that is ongoing or waits for its markers.
+    pub(crate) fn open_since_ms(&self) -> impl Iterator<Item = i64> {
+        let is_open = |state: TransactionState| {
+            state == TransactionState::Ongoing || state.prepared().is_some()
+        };
+        let all = self.entries.values().map(|entry| &entry.transaction);
+        all.filter(move |one| is_open(one.state)).map(|one| one.started_ms)
+    }
+
     /// DescribeTransactions, for one transactional id.
     ///
     /// # Errors

@@ -12,8 +12,7 @@ use super::records;
 use super::request::{AppendError, Now};
 use super::state::TransactionState;
 
-/// Deadlines handled in one go, so that a shard with many transactional ids is not held up. Their
-/// tombstones fit one batch.
+/// Deadlines handled in one go, so that a shard with many transactional ids is not held up.
 const DUE_PER_TICK: usize = 100;
 
 impl Transactions {

@@ -14,6 +14,7 @@ mod input;
 mod logs;
 mod records;
 mod topics;
+mod transactions;
 mod tune;
 mod unreadable;
 mod unwritten;

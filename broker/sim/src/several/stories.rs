@@ -3,8 +3,10 @@
 
 mod broker_is_removed;
 mod cluster_forms;
+mod coordinator_below_min_isr;
 mod coordinator_is_cut_off;
 mod elected_while_it_cuts;
+mod first_batch_is_refused;
 mod follower_catches_up;
 mod groups_go_on;
 mod killed_while_it_founds;
@@ -16,6 +18,7 @@ mod new_disk_and_killed;
 mod power_cut_everywhere;
 mod quorum_is_described;
 mod rolling_restart;
+mod transaction_markers;
 
 use ringlane_batch::Codec;
 use ringlane_wire::messages::DescribeQuorumRequest;

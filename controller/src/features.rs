@@ -138,3 +138,22 @@ pub(crate) fn check_upgrade(
     let held = nodes.iter().find(|node| !node.features.auto_upgrade);
     held.map_or(Ok(()), |held| Err(UpgradeBlocker::Held(held.node)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_old_absent_or_holding_node_blocks_an_upgrade() {
+        let new = NodeFeatures::default;
+        let check = |features, is_reachable| {
+            let first = Advertisement { node: 1, features: new(), is_reachable: true };
+            let second = Advertisement { node: 2, features, is_reachable };
+            check_upgrade(&[first, second], MetadataLevel::V2)
+        };
+        assert_eq!(check(new(), true), Ok(()));
+        assert_eq!(check(new(), false), Err(UpgradeBlocker::Unreachable(2)));
+        assert_eq!(check(NodeFeatures::legacy(), true), Err(UpgradeBlocker::OlderRelease(2)));
+        assert_eq!(check(new().with_auto_upgrade(false), true), Err(UpgradeBlocker::Held(2)));
+    }
+}

@@ -1,6 +1,7 @@
 //! What each command does to the image, and the words with which it is refused.
 
 mod invariants;
+mod level2;
 
 use std::collections::BTreeMap;
 

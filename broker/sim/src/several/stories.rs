@@ -1,6 +1,7 @@
 //! Single scenarios with three brokers, one a file: how a cluster meets one misfortune, told in a
 //! few lines. Clients follow leaders, and repeat what was refused for now, as applications do.
 
+mod best_log_leads;
 mod broker_is_removed;
 mod cluster_forms;
 mod coordinator_below_min_isr;
@@ -9,10 +10,12 @@ mod elected_while_it_cuts;
 mod first_batch_is_refused;
 mod follower_catches_up;
 mod groups_go_on;
+mod internal_topics_grow;
 mod killed_while_it_founds;
 mod leader_is_cut_off;
 mod leader_is_killed;
 mod lost_disk;
+mod metadata_level;
 mod min_insync_replicas;
 mod new_disk_and_killed;
 mod power_cut_everywhere;

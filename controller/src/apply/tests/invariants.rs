@@ -146,9 +146,16 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
-    fn every_image_is_sound_and_every_epoch_rises(commands in vec(command(), 1..40)) {
+    fn every_image_is_sound_and_every_epoch_rises(
+        commands in vec(command(), 1..40),
+        upgrade_at in 0usize..30,
+    ) {
         let mut image = ClusterImage::default();
-        for command in &commands {
+        for (at, command) in commands.iter().enumerate() {
+            if at == upgrade_at {
+                let version = image.version() + 1;
+                image = apply_extension(image, version, &Extension::finalize(MetadataLevel::V2)).0;
+            }
             let command = &made_to_fit(&image, command);
             let version = image.version() + 1;
             let (after, outcome) = apply(image.clone(), version, command);

@@ -115,3 +115,30 @@ fn a_command_of_a_newer_version_is_refused() {
     record.version = COMMAND_VERSION + 1;
     assert!(matches!(Command::try_from(record), Err(FrameError::Foreign(_))));
 }
+
+#[test]
+fn only_files_of_metadata_level_2_have_the_newer_format() {
+    use crate::raft::snapshot::{decode, encode};
+    use crate::record::{RecordKind, RecordValue};
+
+    let (meta, image) = snapshot();
+    let mut group = group();
+    assert_eq!((encode(&meta, &image)[8], group.format_version()), (2, 2));
+    let finalize = Extension::finalize(MetadataLevel::V2);
+    let mut image = crate::apply_extension(image, 10, &finalize).0;
+    image.records.put(RecordKind(999), vec![1], RecordValue { version: 5, bytes: vec![2] });
+    group.entries[0].payload = PayloadRecord::Command((&Proposal::from(finalize)).into());
+    let bytes = encode(&meta, &image);
+    assert_eq!((bytes[8], group.format_version()), (3, 3));
+    assert_eq!(decode(&bytes), Ok((meta, image)));
+    let first_frame = frame::whole(&bytes).expect("it is whole");
+    assert_eq!(decode(&bytes[..first_frame]), Err(FrameError::Broken));
+}
+
+#[test]
+fn an_unknown_metadata_level_is_refused() {
+    let finalize = |level| Proposal::from(Extension::finalize(level));
+    let read = |level| Proposal::try_from(CommandRecord::from(&finalize(level)));
+    assert_eq!(read(MetadataLevel::LATEST), Ok(finalize(MetadataLevel::LATEST)));
+    assert!(matches!(read(MetadataLevel(MetadataLevel::LATEST.0 + 1)), Err(FrameError::Newer(_))));
+}

@@ -7,6 +7,7 @@ pub(crate) mod batch_cache;
 pub(crate) mod cleaning;
 pub(crate) mod durability;
 mod lifecycle;
+pub(crate) mod purged;
 pub(crate) mod read;
 pub(crate) mod relocation;
 pub(crate) mod replace;
@@ -368,7 +369,48 @@ impl Log {
         until: Offset,
         at_least_one: bool,
     ) -> Result<Fetched, ReadError> {
-        read::read(self, from, max_bytes, until, at_least_one).await
+        read::read(self, from, max_bytes, until, at_least_one, read::Reader::Consumer).await
+    }
+
+    /// Reads as [`Log::read`] does, up to the log end, and skips no batch that compaction emptied.
+    ///
+    /// # Errors
+    /// As [`Log::read`].
+    pub async fn read_for_follower(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+    ) -> Result<Fetched, ReadError> {
+        read::read(self, from, max_bytes, Offset(i64::MAX), true, read::Reader::Follower).await
+    }
+
+    /// Returns the offset after the last tombstone or transaction marker that compaction purged,
+    /// here or in the log that this one was copied from. A replica that ends before it cannot catch
+    /// up by appending.
+    pub fn purged_end(&self) -> Offset {
+        self.0.state.borrow().cleaning.purged_end.min(self.log_end().offset())
+    }
+
+    /// Records, durably, the [`Log::purged_end`] of the leader's log that this one is about to copy.
+    ///
+    /// # Errors
+    /// The disk's, or `Offline`.
+    pub async fn inherit_purged_end(&self, end: Offset) -> Result<(), StorageError> {
+        let _files_guard = self.0.files_mutex.lock().await;
+        self.0.state.borrow().takes_entries()?;
+        purged::raise(self, end).await
+    }
+
+    /// Makes compaction retain the tombstones and transaction markers from `limit` on, however old
+    /// they are. `None` lifts the limit.
+    pub fn set_purge_limit(&self, limit: Option<Offset>) {
+        self.0.state.borrow_mut().cleaning.purge_limit = limit.unwrap_or(Offset(i64::MAX));
+    }
+
+    /// Returns how often compaction has replaced segments since the log was opened. Records and a
+    /// list of aborted transactions match if this count is the same before and after both reads.
+    pub fn compaction_count(&self) -> u64 {
+        self.0.state.borrow().cleaning.replacements
     }
 
     /// Returns the range of a file with the batches from the one that holds `from`. It ends before
@@ -410,14 +452,12 @@ impl Log {
     }
 
     /// Drops every batch that ends at `offset` or later, durably. Returns the new end: `offset`, or
-    /// the base of the batch that straddled it. Does nothing when the log ends before.
+    /// the base of the batch that straddled it. Does nothing when the log ends before. An offset
+    /// before the log start counts as the log start.
     ///
     /// # Errors
     /// The disk's. The log is offline then, except when space or a descriptor was missing before
     /// anything was done.
-    ///
-    /// # Panics
-    /// When `offset` lies before the log's start.
     pub async fn truncate_to(&self, offset: Offset) -> Result<LogEndOffset, StorageError> {
         truncate::truncate_to(self, offset).await
     }
@@ -433,6 +473,15 @@ impl Log {
     /// When the log ends at `offset` or behind it.
     pub async fn restart_at(&self, offset: Offset) -> Result<(), StorageError> {
         restart::restart_at(self, offset).await
+    }
+
+    /// Empties the log as [`Log::restart_at`] does, at any `offset`. After a crash or an error the
+    /// log is as before, or empty at another offset and without epochs.
+    ///
+    /// # Errors
+    /// As [`Log::truncate_to`].
+    pub async fn reset_to(&self, offset: Offset) -> Result<(), StorageError> {
+        restart::reset_to(self, offset).await
     }
 
     /// Removes the segments that the log's settings no longer want: too old, beyond the size, or

@@ -69,6 +69,10 @@ pub(crate) struct Filter<'a> {
     /// Those that the new segment's index gets. Readers of the old segments may still ask for them,
     /// so they go a round later than their records.
     pub(crate) indexed: Vec<AbortedTransaction>,
+    /// Tombstones and markers from here on stay, because a follower does not have them yet.
+    pub(crate) purge_limit: Offset,
+    /// The offset after the last tombstone or marker that was purged.
+    pub(crate) purged_end: Offset,
 }
 
 /// Which records of a batch stay.
@@ -77,6 +81,8 @@ struct Survey {
     records: Vec<bool>,
     /// Whether a tombstone is among those.
     tombstones: bool,
+    /// Whether a tombstone is among the others.
+    drops_tombstone: bool,
 }
 
 impl Filter<'_> {
@@ -95,17 +101,24 @@ impl Filter<'_> {
         let must_stay = self.must_stay(batch);
         // KIP-534: a marker goes once its transaction's records are gone and its horizon has
         // passed.
-        let gone = marks_nothing && horizon.is_some_and(|horizon| horizon.0 <= self.now_ms);
+        let may_purge = batch.next_offset() <= self.purge_limit;
+        let is_expired = may_purge && horizon.is_some_and(|horizon| horizon.0 <= self.now_ms);
         if batch.record_count() == 0 {
             return Ok(if must_stay { Retained::Whole } else { Retained::Nothing });
         }
-        let is_aborted = !batch.is_control() && self.aborted.transaction_of(batch).is_some();
-        if gone || is_aborted {
+        if marks_nothing && is_expired {
+            self.purged_end = batch.next_offset();
+            return Ok(header_only(batch, must_stay));
+        }
+        if !batch.is_control() && self.aborted.transaction_of(batch).is_some() {
             return Ok(header_only(batch, must_stay));
         }
         let payload =
             decompressor.decompress(batch.codec()?, batch.payload(), DECOMPRESSED_BYTES_MAX)?;
-        let stays = self.survey(batch, payload, horizon)?;
+        let stays = self.survey(batch, payload, is_expired)?;
+        if is_expired && stays.drops_tombstone {
+            self.purged_end = batch.next_offset();
+        }
         if !stays.records.contains(&true) {
             return Ok(header_only(batch, must_stay));
         }
@@ -164,27 +177,27 @@ impl Filter<'_> {
         &self,
         batch: &BatchView<'_>,
         payload: &[u8],
-        horizon: Option<TimestampMs>,
+        is_expired: bool,
     ) -> Result<Survey, BatchError> {
-        let mut survey = Survey { records: Vec::new(), tombstones: false };
+        let mut survey = Survey { records: Vec::new(), tombstones: false, drops_tombstone: false };
         for record in batch.records_in(payload) {
             let record = record?;
-            let stays = batch.is_control() || self.stays(&record, horizon);
+            let stays = batch.is_control() || self.stays(&record, is_expired);
+            survey.drops_tombstone |= !stays && record.value.is_none();
             survey.tombstones |= stays && record.value.is_none();
             survey.records.push(stays);
         }
         Ok(survey)
     }
 
-    fn stays(&self, record: &Record<'_>, horizon: Option<TimestampMs>) -> bool {
+    fn stays(&self, record: &Record<'_>, is_expired: bool) -> bool {
         if self.map.latest().is_none_or(|latest| record.offset > latest) {
             return true;
         }
         // Without a key it was appended before the topic was compacted.
         let Some(key) = record.key else { return false };
         let is_last = self.map.get(key).is_none_or(|last| record.offset >= last);
-        let waits = horizon.is_none_or(|horizon| self.now_ms < horizon.0);
-        is_last && (record.value.is_some() || waits)
+        is_last && (record.value.is_some() || !is_expired)
     }
 }
 

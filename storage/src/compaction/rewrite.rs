@@ -20,7 +20,7 @@ use crate::error::{StorageError, is_shortage};
 use crate::kafka_files::names::FileKind;
 use crate::log::Log;
 use crate::log::aborted::find_aborted_between;
-use crate::log::replace::{Replacement, last_batches, replace_segments, still_has};
+use crate::log::replace::{Replacement, last_batches, purge_limit, replace_segments, still_has};
 use crate::segment::swap::{self, CLEANED};
 use crate::segment::{Files, Located, Segment, SegmentView, Source, locate};
 use crate::write_buffer::WriteBuffer;
@@ -99,6 +99,8 @@ impl Round<'_> {
             in_transaction: BTreeSet::new(),
             aborted: Aborted::default(),
             indexed: Vec::new(),
+            purge_limit: Offset::ZERO,
+            purged_end: Offset::ZERO,
         };
         let until = job.segments.partition_point(|segment| segment.base < end);
         let limits = GroupLimits {
@@ -215,6 +217,7 @@ impl Round<'_> {
         filter.producers = last_batches(&self.job.log);
         filter.aborted = self.aborted_in(group).await?;
         filter.indexed.clear();
+        (filter.purge_limit, filter.purged_end) = (purge_limit(&self.job.log), Offset::ZERO);
         let before: u64 = group.iter().map(|segment| segment.len).sum();
         let written = self.rewrite(group, filter).await;
         let written = written.map_err(|error| self.failure(group, base, &error));
@@ -284,7 +287,7 @@ impl Round<'_> {
                 Some((file, count))
             }
         };
-        Ok((Replacement { segment: output.segment, index }, changed))
+        Ok((Replacement { segment: output.segment, index, purged_end: filter.purged_end }, changed))
     }
 
     /// Adds the remaining records of the batch `bytes` to `output`. Returns whether it was changed.

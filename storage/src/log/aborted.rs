@@ -99,6 +99,9 @@ impl AbortedTransactions {
     ) -> Vec<Offset> {
         let old = self.files.range(range.clone()).map(|(base, _)| *base).collect();
         self.files.retain(|base, _| !range.contains(base));
+        // An entry that outlived its marker would hide the producer's later transactions.
+        self.recent.retain(|entry| entry.last_offset >= range.end);
+        self.recent_from = self.recent_from.max(range.end);
         if let Some((file, count)) = index {
             self.files.insert(range.start, Indexed { count, is_checked: true });
             self.renaming = Some((range.start, file));

@@ -155,6 +155,13 @@ pub(crate) fn read_cached(
     Some(Fetched { batches, next_offset, log_end })
 }
 
+/// Evicts the batches before `end`, which compaction has rewritten.
+pub(crate) fn evict_before(log: &Log, end: Offset) {
+    if let Some(cache) = log.0.batch_cache.borrow_mut().as_mut() {
+        cache.batches.retain(|cached| cached.base >= end);
+    }
+}
+
 /// Evicts the batch at `base`, if it is the oldest one cached. Drops the whole cache if that batch
 /// was never read: the reader has gone or falls behind.
 fn evict_oldest(log: &Log, base: Offset) {

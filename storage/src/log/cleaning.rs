@@ -24,6 +24,10 @@ pub(crate) struct Cleaning {
     cleaned_to: Option<Offset>,
     /// The lowest end of the log since it was opened. No claim reaches beyond it.
     end_min: Offset,
+    /// The offset after the last tombstone or marker that was purged (`purged.rs`).
+    pub(crate) purged_end: Offset,
+    /// Tombstones and markers from here on stay, because a follower does not have them yet.
+    pub(crate) purge_limit: Offset,
     /// The cleaning failed (KIP-346). The log is left alone until the next start.
     pub(crate) is_uncleanable: bool,
     /// The log is being copied to another directory.
@@ -38,6 +42,8 @@ impl Default for Cleaning {
             renaming: None,
             cleaned_to: None,
             end_min,
+            purged_end: Offset::ZERO,
+            purge_limit: Offset(i64::MAX),
             is_uncleanable: false,
             is_paused: false,
         }

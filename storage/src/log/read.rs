@@ -93,6 +93,15 @@ fn is_empty(bytes: &[u8]) -> bool {
     batches(bytes).all(|batch| batch.is_ok_and(|batch| batch.record_count() == 0))
 }
 
+/// Who reads. This decides what happens to segments that compaction left without records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reader {
+    /// Skips them.
+    Consumer,
+    /// Gets their empty batches, which carry producers' sequences and leader epochs.
+    Follower,
+}
+
 /// See [`Log::read`].
 pub(crate) async fn read(
     log: &Log,
@@ -100,6 +109,7 @@ pub(crate) async fn read(
     max_bytes: usize,
     until: Offset,
     at_least_one: bool,
+    reader: Reader,
 ) -> Result<Fetched, ReadError> {
     let max_bytes = max_bytes as u64;
     let mut at = from;
@@ -122,7 +132,10 @@ pub(crate) async fn read(
             // The segment has no records, and more follows. librdkafka would take an answer without
             // records for one that is too small.
             Some((Trusted::Batches(bytes, next_offset), segment_end))
-                if next_offset == segment_end && next_offset < until && is_empty(&bytes) =>
+                if reader == Reader::Consumer
+                    && next_offset == segment_end
+                    && next_offset < until
+                    && is_empty(&bytes) =>
             {
                 at = next_offset;
             }

@@ -9,10 +9,10 @@ use std::path::Path;
 use ringlane_batch::{Offset, ProducerId};
 use ringlane_reactor::File;
 
-use super::Log;
 use super::cleaning::Cleaning;
 use super::durability::DESCRIPTORS_INTERVAL;
 use super::state::LogState;
+use super::{Log, batch_cache, purged};
 use crate::checkpoint::log_part::mark_dirty;
 use crate::error::{StorageError, is_not_begun};
 use crate::kafka_files::names::FileKind;
@@ -25,6 +25,8 @@ pub(crate) struct Replacement {
     pub(crate) segment: Segment,
     /// Its transaction index, with the number of entries; `None` without any.
     pub(crate) index: Option<(File, u32)>,
+    /// The offset after the last tombstone or marker that it purges; zero without any.
+    pub(crate) purged_end: Offset,
 }
 
 /// The old files that a new segment leaves behind.
@@ -102,6 +104,11 @@ pub(crate) fn advance_cleaned(log: &Log, end: Offset, truncations: u64) -> bool 
     same
 }
 
+/// Returns the offset from which tombstones and markers must stay.
+pub(crate) fn purge_limit(log: &Log) -> Offset {
+    log.0.state.borrow().cleaning.purge_limit
+}
+
 /// Returns the last batch of each remembered producer. It must stay in the log.
 pub(crate) fn last_batches(log: &Log) -> BTreeMap<ProducerId, LastBatch> {
     let state = log.0.state.borrow();
@@ -121,9 +128,11 @@ pub(crate) async fn replace_segments(
     truncations: u64,
 ) -> Result<bool, StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
-    if !still_has(log, old, truncations) {
+    // A follower may have subscribed while the segment was rewritten.
+    if !still_has(log, old, truncations) || new.purged_end > purge_limit(log) {
         return Ok(false);
     }
+    purged::raise(log, new.purged_end).await?;
     let (dir, base) = (log.directory(), new.segment.base);
     if let Err(error) = decide(log, &dir, base).await {
         undecide(log, &dir, base).await?;
@@ -131,6 +140,7 @@ pub(crate) async fn replace_segments(
     }
     let has_index = new.index.is_some();
     let leftovers = install_cleaned(&mut log.0.state.borrow_mut(), old, new);
+    batch_cache::evict_before(log, old[old.len() - 1].end);
     if has_index || !leftovers.indexes.is_empty() {
         // The log's record counts the entries.
         mark_dirty(log);
@@ -250,7 +260,7 @@ fn position_of(state: &LogState, old: &[SegmentView]) -> Option<usize> {
 
 /// Readers use `new` from here on, by its open files. Returns the old files that it leaves behind.
 fn install_cleaned(state: &mut LogState, old: &[SegmentView], new: Replacement) -> Leftovers {
-    let Replacement { segment: new, index } = new;
+    let Replacement { segment: new, index, .. } = new;
     let first = position_of(state, old).expect("the file turn keeps the segments as they are");
     let (base, end) = (new.base, state.segment_end(first + old.len() - 1));
     assert_eq!(base, old[0].base, "a new segment begins where the old ones do");

@@ -1,28 +1,73 @@
-//! Begins a log anew at a later offset. A follower needs this when its log ends before its leader's
-//! starts. The shard's checkpoint decides: its record of the new, empty log covers every journal
-//! entry of the old one. Until that is on disk the old files stay, and a start finds the log as it
-//! was.
+//! Empties a log and restarts it at another offset, for a follower that must copy its leader's log
+//! from the start. The shard's checkpoint decides: its record of the new, empty log covers every
+//! journal entry of the old one. Until that is on disk the old files stay, and recovery finds the
+//! log as it was.
 
 use ringlane_batch::Offset;
 use ringlane_reactor::OpenOptions;
 
 use super::Log;
-use super::durability::wait_until_journaled;
+use super::cleaning::lower_checkpoint;
+use super::durability::{DESCRIPTORS_INTERVAL, wait_until_journaled};
+use super::replace::sync_names;
 use super::retention::{Removed, remove_files};
 use super::state::Loaded;
 use super::truncate::checkpoint_when_there_is_room;
-use crate::error::StorageError;
+use crate::error::{StorageError, is_shortage};
+use crate::kafka_files::names::FileKind;
+use crate::recovery::load::remove;
 use crate::segment::Files;
 
 /// See [`Log::restart_at`].
 pub(crate) async fn restart_at(log: &Log, offset: Offset) -> Result<(), StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
     let _append_guard = log.0.append_mutex.lock().await;
-    if let Some(reason) = log.is_offline() {
-        return Err(StorageError::Offline(reason));
-    }
+    log.0.state.borrow().takes_entries()?;
     let end = log.log_end();
-    assert!(offset > end.offset(), "a log that ends at {end} cannot begin anew at {offset}");
+    assert!(offset > end.offset(), "a log that ends at {end} cannot restart at {offset}");
+    restart(log, offset).await
+}
+
+/// See [`Log::reset_to`].
+pub(crate) async fn reset_to(log: &Log, offset: Offset) -> Result<(), StorageError> {
+    let _files_guard = log.0.files_mutex.lock().await;
+    let _append_guard = log.0.append_mutex.lock().await;
+    log.0.state.borrow().takes_entries()?;
+    let end = log.log_end().offset();
+    if offset > end {
+        return restart(log, offset).await;
+    }
+    lower_checkpoint(&log.0.disk, &log.directory(), offset).await?;
+    // Recovery would take old segments from `offset` on for a part of the new log, so they are
+    // removed in a step of their own.
+    restart(log, end.plus(1)).await?;
+    remove_other_segments(log).await?;
+    restart(log, offset).await?;
+    let removed = remove_other_segments(log).await;
+    removed.inspect_err(|error| log.go_offline(&error.to_string()))
+}
+
+/// Makes sure that an empty log has no files but those of its active segment, durably.
+async fn remove_other_segments(log: &Log) -> Result<(), StorageError> {
+    let (disk, dir, base) = (&log.0.disk, log.directory(), log.log_end().offset());
+    let listed = loop {
+        match disk.list(&dir).await {
+            Err(error) if is_shortage(&error) && log.is_offline().is_none() => {
+                log.0.reactor.sleep(DESCRIPTORS_INTERVAL).await;
+            }
+            listed => break listed,
+        }
+    };
+    for entry in listed.map_err(StorageError::io("list", &dir))? {
+        if FileKind::parse(&entry.name).is_some_and(|(_, offset)| offset != base) {
+            remove(disk, &dir.join(&entry.name)).await?;
+        }
+    }
+    sync_names(log, &dir).await.map_err(StorageError::io("sync", &dir))
+}
+
+/// Replaces the log by an empty one at `offset`. The caller holds both mutexes.
+async fn restart(log: &Log, offset: Offset) -> Result<(), StorageError> {
     if let Err(error) = prepare(log, offset).await {
         if !error.is_shortage() {
             log.go_offline(&error.to_string());
@@ -57,7 +102,10 @@ fn begin_anew(log: &Log, offset: Offset) -> Removed {
     let mut state = log.0.state.borrow_mut();
     let segments = state.segments.iter().map(|segment| segment.base).collect();
     let snapshots = state.snapshots.iter().copied().collect();
-    let empty = Loaded::empty(offset, state.durability.last_entry(), now_ms);
+    // Of two checkpoint records with the same sequence, recovery takes that of the longer log.
+    let is_shorter = offset < state.offsets().end.offset();
+    let sequence = state.durability.last_entry() + u64::from(is_shorter);
+    let empty = Loaded::empty(offset, sequence, now_ms);
     state.truncation.count_restart();
     state.replace_with(empty);
     state.active_mut().roll_jitter_seed = jitter;

@@ -63,6 +63,8 @@ pub(crate) struct Loaded {
     pub(crate) snapshots_waiting: Vec<(Offset, Vec<u8>)>,
     /// The number of the log's last journal entry.
     pub(crate) log_sequence: u64,
+    /// The offset after the last tombstone or marker that was purged.
+    pub(crate) purged_end: Offset,
 }
 
 impl Loaded {
@@ -83,6 +85,7 @@ impl Loaded {
             snapshots: BTreeSet::new(),
             snapshots_waiting: Vec::new(),
             log_sequence,
+            purged_end: Offset::ZERO,
         }
     }
 }
@@ -164,6 +167,7 @@ impl LogState {
         self.truncation.end();
         self.durability.restart(loaded.log_sequence, loaded.offsets.end.offset());
         self.cleaning.log_ends(loaded.offsets.end.offset());
+        self.cleaning.purged_end = loaded.purged_end;
         self.checkpoint.restart(self.segments[0].base, loaded.snapshots_waiting);
         self.move_offsets(|offsets| *offsets = loaded.offsets);
     }

@@ -90,7 +90,8 @@ struct Cut {
 pub(crate) async fn truncate_to(log: &Log, offset: Offset) -> Result<LogEndOffset, StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
     let _append_guard = log.0.append_mutex.lock().await;
-    assert!(offset >= log.log_start().offset(), "truncation to {offset}, before the log's start");
+    // Retention may have moved the start while this call waited for its turn.
+    let offset = offset.max(log.log_start().offset());
     if let Some(reason) = log.is_offline() {
         return Err(StorageError::Offline(reason));
     }

@@ -24,6 +24,7 @@ use crate::error::StorageError;
 use crate::kafka_files::leader_epochs::LeaderEpochs;
 use crate::kafka_files::names::{DELETED_FILE_SUFFIX, FileKind};
 use crate::kafka_files::producer_snapshot;
+use crate::log::purged;
 use crate::log::state::{Loaded, Offsets};
 use crate::producer_state::ProducerState;
 use crate::segment::batch::Batch;
@@ -74,6 +75,7 @@ pub(crate) struct Listing {
     pub(super) snapshots: BTreeSet<Offset>,
     /// How long each file was.
     lens: BTreeMap<(FileKind, Offset), u64>,
+    has_purged_offset: bool,
 }
 
 /// Loads the log in `dir`, and brings its files into the same state.
@@ -178,7 +180,7 @@ async fn list(disk: &Disk, dir: &Path) -> Result<Listing, StorageError> {
             None if name.ends_with(".tmp") || name.ends_with(DELETED_FILE_SUFFIX) => {
                 remove(disk, &dir.join(name)).await?
             }
-            None => {}
+            None => listing.has_purged_offset |= name == purged::FILE_NAME,
         }
     }
     for (kind, offset) in indexes {
@@ -212,7 +214,7 @@ async fn remove_segment(disk: &Disk, dir: &Path, base: Offset) -> Result<(), Sto
     Ok(())
 }
 
-pub(super) async fn remove(disk: &Disk, path: &Path) -> Result<(), StorageError> {
+pub(crate) async fn remove(disk: &Disk, path: &Path) -> Result<(), StorageError> {
     match disk.remove_file(path).await {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(StorageError::io("remove", path)(error))
@@ -432,6 +434,10 @@ impl Recovery<'_> {
         self.producers.forget_ended_transactions();
         // Data before the start need not be synced.
         let recovery_point = self.report.recovery_point.max(RecoveryPoint::at(log_start));
+        let mut purged_end = Offset::ZERO;
+        if listing.has_purged_offset {
+            purged_end = purged::read(self.disk, self.dir, self.end).await;
+        }
         let loaded = Loaded {
             segments: self.segments,
             offsets: Offsets {
@@ -446,6 +452,7 @@ impl Recovery<'_> {
             snapshots: kept,
             snapshots_waiting: self.snapshots_waiting,
             log_sequence: 0,
+            purged_end,
         };
         Ok((loaded, self.report))
     }

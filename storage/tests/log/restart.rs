@@ -139,3 +139,39 @@ fn a_crash_leaves_the_log_as_it_was_or_anew() {
         assert!(operations > 10, "it takes more to begin a log anew");
     }
 }
+
+/// Resets the log to an offset that it had, up to a crash at one of its disk operations. Returns
+/// whether the reset completed.
+fn crash_during_reset(target: i64, operation: u64, kind: CrashKind) -> bool {
+    let (mut simulation, host) = world(Options::seed(operation));
+    let log = simulation.block_on(host, |reactor| async move { filled(&reactor).await });
+    simulation.crash_at(host, operation, kind);
+    let ended = simulation.try_block_on(host, move |reactor| async move {
+        log.reset_to(Offset(target)).await.expect("a good disk");
+        follow(&log, target).await;
+        durable(&log).await;
+        reactor.yield_now().await;
+    });
+    let is_complete = ended.is_ok();
+    simulation.crash(host, kind);
+    simulation.crash_at(host, u64::MAX / 2, kind);
+    simulation.block_on(host, move |reactor| async move {
+        let log = open(&reactor, small()).await;
+        let range = log.log_start().0..log.log_end().0;
+        let is_partial = !is_complete && (range == (0..OLD) || range.is_empty());
+        assert!(is_partial || range == (target..target + 1), "{range:?} at {operation}");
+        assert_eq!(log.epochs().is_empty(), range.is_empty());
+        assert_eq!(read_all(&log).await, range.flat_map(replicated).collect::<Vec<u8>>());
+    });
+    is_complete
+}
+
+#[test]
+fn a_crash_during_a_reset_to_a_lower_offset_never_mixes_old_and_new_records() {
+    for kind in [CrashKind::Process, CrashKind::Power] {
+        for target in [0, 7, OLD] {
+            let crashes = (0..).take_while(|at| !crash_during_reset(target, *at, kind)).count();
+            assert!(crashes > 10, "a reset takes more disk operations");
+        }
+    }
+}

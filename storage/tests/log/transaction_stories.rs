@@ -10,7 +10,8 @@ use ringlane_batch::{
 };
 use ringlane_reactor::{OpenOptions, Reactor};
 use ringlane_storage::{
-    AppendError, Log, LogConfig, Origin, TransactionVersion, Verification, VerificationGuard,
+    AppendError, Cleanable, Cleaner, CleanerConfig, CompactionConfig, Log, LogConfig, Origin,
+    TransactionVersion, Verification, VerificationGuard,
 };
 
 const V1: TransactionVersion = TransactionVersion::V1;
@@ -204,5 +205,71 @@ fn a_replica_knows_the_transactions_of_its_leader() {
         assert_eq!(aborted(&replica).await, expected);
         let end = HighWatermark::at(replica.log_end().offset());
         assert_eq!(replica.last_stable_offset(end).0, open);
+    });
+}
+
+fn compacted() -> LogConfig {
+    let compaction = CompactionConfig {
+        min_cleanable_dirty_ratio: 0.0,
+        min_compaction_lag_ms: 0,
+        max_compaction_lag_ms: i64::MAX,
+        delete_retention_ms: 0,
+    };
+    LogConfig { compaction: Some(compaction), segment_bytes: 500, ..small() }
+}
+
+/// Compacts often enough to remove aborted records, then their index entry, then their marker.
+async fn compact_fully(reactor: &Reactor, log: &Log) {
+    for _ in 0..4 {
+        for _ in 0..8 {
+            let appended = log.append_and_cache(&mut batch(1), EPOCH, Origin::Client, 0).await;
+            appended.expect("the log takes it");
+        }
+        log.checkpoint().await.expect("a good disk");
+        let cleanable = Cleanable { log: log.clone(), last_stable: log.log_end().offset() };
+        let cleaner = Cleaner::new(reactor, CleanerConfig::default());
+        cleaner.clean_dirtiest(vec![cleanable]).await.expect("it is due");
+    }
+}
+
+/// Aborts a transaction at offsets 0 and 1, and commits another of the same producer.
+async fn abort_then_commit(log: &Log) {
+    for (sequence, committed) in [(0, false), (1, true)] {
+        begin_transaction(log, 5, sequence).await;
+        end_transaction(log, 5, committed).await;
+    }
+}
+
+#[test]
+fn compaction_invalidates_the_aborted_list_and_the_batch_cache() {
+    run(|reactor| async move {
+        let log = create(&reactor, compacted()).await;
+        abort_then_commit(&log).await;
+        log.enable_batch_cache();
+        let appended = log.append_and_cache(&mut batch(1), EPOCH, Origin::Client, 0).await;
+        let offset = appended.expect("the log takes it").base_offset;
+        let is_cached = || log.read_cached(offset, 1 << 20, offset.plus(1), true).is_some();
+        assert_eq!((aborted(&log).await.len(), is_cached()), (1, true));
+        compact_fully(&reactor, &log).await;
+        assert_eq!((aborted(&log).await.len(), is_cached()), (0, false));
+    });
+}
+
+#[test]
+fn a_marker_stays_for_a_follower_and_its_purge_is_remembered() {
+    run(|reactor| async move {
+        let log = create(&reactor, compacted()).await;
+        let has_marker = async |log: &Log| {
+            batches(&read_all(log).await).flatten().any(|batch| batch.base_offset() == Offset(1))
+        };
+        abort_then_commit(&log).await;
+        log.set_purge_limit(Some(Offset(1)));
+        compact_fully(&reactor, &log).await;
+        assert_eq!((has_marker(&log).await, log.purged_end()), (true, Offset(0)));
+        log.set_purge_limit(Some(Offset(2)));
+        compact_fully(&reactor, &log).await;
+        log.close().await.expect("a good disk");
+        let log = open(&reactor, compacted()).await;
+        assert_eq!((has_marker(&log).await, log.purged_end()), (false, Offset(2)));
     });
 }

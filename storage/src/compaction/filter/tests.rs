@@ -42,6 +42,8 @@ fn filter(map: &OffsetMap) -> Filter<'_> {
         in_transaction: BTreeSet::new(),
         aborted: Aborted::default(),
         indexed: Vec::new(),
+        purge_limit: Offset(i64::MAX),
+        purged_end: Offset::ZERO,
     }
 }
 

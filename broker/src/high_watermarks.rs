@@ -49,12 +49,14 @@ pub(crate) async fn write(
     for (directory, name, end) in shard.router.call_all(shard, marks).await.into_iter().flatten() {
         all.entry(directory).or_default().insert(name, end);
     }
-    for (directory, marks) in &all {
-        if written.get(directory) == Some(marks) {
+    for (directory, marks) in &mut all {
+        if written.get(directory) == Some(&*marks) {
             continue;
         }
         if let Err(error) = write_high_watermarks(&shard.reactor.disk(), directory, marks).await {
             warn!("the high watermarks in {} cannot be written: {error}", directory.display());
+            // So that the next call tries again.
+            marks.clear();
         }
     }
     all

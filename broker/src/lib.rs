@@ -45,3 +45,5 @@ mod start_error;
 mod topic_creation;
 pub mod transaction;
 mod transaction_effects;
+
+pub use replication::REPLICATION_ERROR_CAUSES;

@@ -16,29 +16,31 @@ use std::pin::Pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use ringlane_batch::{
     HighWatermark, LastStableOffset, LeaderEpoch, Offset, PartitionIndex, TopicId,
 };
-use ringlane_controller::{BrokerId, ClusterImage};
-use ringlane_reactor::{Instant, Notified, Notify};
-use ringlane_storage::{
-    AcknowledgeableListener, AppendError, Appended, Log, LogConfig, Origin, StorageError,
-};
+use ringlane_controller::BrokerId;
+use ringlane_reactor::{Notified, Notify};
+use ringlane_storage::{AcknowledgeableListener, AppendError, Appended, Log, LogConfig, Origin};
 
 use crate::config::TopicConfig;
 
+mod divergence;
+mod follower_progress;
 mod full_disks;
 mod reading;
 mod replicas;
+mod replication;
 mod visible;
 mod waiting;
 
+pub(crate) use divergence::{Divergence, LogSummary};
+pub(crate) use follower_progress::{Ack, Subscriber};
 pub(crate) use full_disks::FullDisks;
 pub(crate) use reading::{Allowed, Batches, Read, ReadPoint};
 use replicas::Replicas;
-pub(crate) use replicas::WantedIsr;
+pub(crate) use replication::Alignment;
 use visible::VisibleBytes;
 pub(crate) use waiting::Acks;
 use waiting::{Acknowledged, Waiting};
@@ -48,8 +50,8 @@ pub(crate) type PartitionKey = (TopicId, PartitionIndex);
 
 /// What this replica does.
 enum Role {
-    /// It decides; the book of the others.
-    Leader(Replicas),
+    /// Leads the partition and tracks each follower's progress.
+    Leader(Box<Replicas>),
     /// It follows that broker, or waits for an election.
     Follower(Option<BrokerId>),
 }
@@ -95,6 +97,8 @@ pub(crate) struct Partition {
     changed: Notify,
     /// Its log is being cut to what another leader has. It takes no other role until that ends.
     is_being_cut: Cell<bool>,
+    /// Its disk is full or failing, so it must stay out of the ISR.
+    is_unfit: Cell<bool>,
     is_gone: Cell<bool>,
     is_stopping: Cell<bool>,
     full_disks: Rc<FullDisks>,
@@ -172,6 +176,7 @@ impl Partition {
             appended: Notify::new(),
             changed: Notify::new(),
             is_being_cut: Cell::new(false),
+            is_unfit: Cell::new(false),
             is_gone: Cell::new(false),
             is_stopping: Cell::new(false),
             full_disks,
@@ -274,19 +279,20 @@ impl Partition {
         if leads && !led {
             self.elected.set((state.leader_epoch, self.log.log_end().offset()));
         }
-        if led && leads {
-            self.with_replicas(|replicas| replicas.update(state, min_in_sync));
+        let mut has_changed = is_new_epoch || led != leads;
+        if !leads {
+            *self.role.borrow_mut() = Role::Follower(state.leader);
+        } else if has_changed {
+            // Also for a leader that stays: followers may have truncated in an epoch between.
+            let mut replicas = Replicas::new(own, state, min_in_sync);
+            replicas.require_deleted_before(self.log.log_start().offset());
+            *self.role.borrow_mut() = Role::Leader(Box::new(replicas));
         } else {
-            *self.role.borrow_mut() = match leads {
-                true => Role::Leader(Replicas::new(own, state, min_in_sync)),
-                false => Role::Follower(state.leader),
-            };
-        }
-        if is_new_epoch || led != leads {
-            self.changed.notify_all();
+            has_changed = self.with_replicas(|all| all.update(state, min_in_sync)) == Some(true);
         }
         self.tell_waiting();
-        if is_new_epoch {
+        if has_changed {
+            self.changed.notify_all();
             self.tell_observers();
         }
         led != leads
@@ -397,8 +403,8 @@ impl Partition {
     /// The one place that moves the high watermark.
     fn show(&self, end: Offset) -> HighWatermark {
         let log_end = self.log.log_end().offset();
-        assert!(end <= log_end, "visible is appended");
-        let moved = HighWatermark::at(end.max(self.log.log_start().offset()));
+        assert!(end <= log_end || self.is_being_cut.get(), "visible is appended");
+        let moved = HighWatermark::at(end.clamp(self.log.log_start().offset(), log_end));
         self.high_watermark.set(moved);
         let mut visible_bytes = self.visible_bytes.get();
         visible_bytes.show(moved.offset(), log_end);
@@ -474,138 +480,6 @@ impl Partition {
             let end = if is_over { Offset(i64::MAX) } else { self.acknowledged_end(acks) };
             let woken = self.waiting[acks as usize].borrow_mut().take_to(end);
             woken.into_iter().for_each(std::task::Waker::wake);
-        }
-    }
-}
-
-/// What the leader hears of its followers.
-impl Partition {
-    /// Notes that a follower keeps everything before `end`. Returns whether it may join those in
-    /// sync.
-    pub(crate) fn follower_keeps(
-        &self,
-        broker: BrokerId,
-        broker_epoch: i64,
-        end: Offset,
-        now: Instant,
-    ) -> bool {
-        let log_end = self.log.log_end().offset();
-        let before = self.high_watermark.get();
-        let is_in_sync = self.with_replicas(|replicas| {
-            replicas.acknowledge(broker, broker_epoch, end, log_end, now);
-            replicas.is_in_sync(broker)
-        });
-        if self.high_watermark() > before {
-            self.changed.notify_all();
-            self.tell_waiting();
-            self.tell_observers();
-        }
-        is_in_sync == Some(false) && end >= self.joins_at()
-    }
-
-    /// Returns how far a follower must be to count as in sync.
-    fn joins_at(&self) -> Offset {
-        // What it lacks of before the election may have been acknowledged.
-        self.high_watermark.get().offset().max(self.elected.get().1)
-    }
-
-    /// Returns the in-sync replicas that should be, if they differ from those that are. To be
-    /// answered with [`Partition::isr_answered`].
-    pub(crate) fn wanted_isr(
-        &self,
-        image: &ClusterImage,
-        now: Instant,
-        lag_max: Duration,
-    ) -> Option<WantedIsr> {
-        self.high_watermark();
-        let (log_end, joins_at) = (self.log.log_end().offset(), self.joins_at());
-        let wanted =
-            |replicas: &mut Replicas| replicas.wanted_isr(image, log_end, joins_at, now, lag_max);
-        self.with_replicas(wanted).flatten()
-    }
-
-    /// Notes how a wish for other in-sync replicas ended.
-    pub(crate) fn isr_answered(&self, is_decided: bool) {
-        self.with_replicas(|replicas| replicas.answered(is_decided));
-        self.acknowledgeable_end_moved();
-    }
-}
-
-/// What a follower hears of its leader.
-impl Partition {
-    /// Cuts the log where it parts from that of the leader of `epoch`, or begins it anew where the
-    /// leader's begins.
-    ///
-    /// # Errors
-    /// The disk's.
-    pub(crate) async fn align(
-        &self,
-        epoch: LeaderEpoch,
-        cut: Offset,
-        leader_start: Offset,
-    ) -> Result<(), StorageError> {
-        if epoch != self.leader_epoch.get() {
-            return Ok(());
-        }
-        self.is_being_cut.set(true);
-        let aligned = self.cut(cut, leader_start).await;
-        self.is_being_cut.set(false);
-        self.changed.notify_all();
-        aligned
-    }
-
-    /// Returns whether its log is being cut. It must not take another role then: a leader would
-    /// show what goes.
-    pub(crate) fn is_being_cut(&self) -> bool {
-        self.is_being_cut.get()
-    }
-
-    /// Waits until its log is no longer being cut.
-    pub(crate) async fn cut_ended(&self) {
-        loop {
-            let changed = self.changed.notified();
-            if !self.is_being_cut() {
-                return;
-            }
-            changed.await;
-        }
-    }
-
-    async fn cut(&self, cut: Offset, leader_start: Offset) -> Result<(), StorageError> {
-        let cut = cut.max(self.log.log_start().offset());
-        if cut < self.log.log_end().offset() {
-            if cut < self.high_watermark.get().offset() {
-                tracing::warn!(
-                    topic = %self.topic,
-                    partition = self.key.1.0,
-                    "records that were visible are cut: the leader does not have them after an unclean election"
-                );
-            }
-            // First, because what is visible is appended.
-            self.high_watermark.set(self.high_watermark.get().min(HighWatermark::at(cut)));
-            self.log.truncate_to(cut).await?;
-        } else {
-            self.log.forget_unwritten_epochs();
-            if leader_start <= self.log.log_end().offset() {
-                return Ok(());
-            }
-        }
-        if leader_start > self.log.log_end().offset() {
-            self.log.restart_at(leader_start).await?;
-        }
-        let (start, end) = (self.log.log_start().offset(), self.log.log_end().offset());
-        let shown = self.high_watermark.get().offset().clamp(start, end);
-        self.high_watermark.set(HighWatermark::at(shown));
-        self.visible_bytes.set(VisibleBytes::new(self.log.size_bytes(), shown >= end));
-        Ok(())
-    }
-
-    /// Takes over the leader's high watermark, as far as this log has come.
-    pub(crate) fn follow_high_watermark(&self, told: Offset) {
-        let before = self.high_watermark.get();
-        let shown = told.min(self.log.log_end().offset()).max(before.offset());
-        if !self.leads() && self.show(shown) > before {
-            self.changed.notify_all();
         }
     }
 }

@@ -17,6 +17,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
             match partition.log.enforce_retention(partition.high_watermark()).await {
                 Ok(0) => {}
                 Ok(count) => {
+                    partition.log_start_moved();
                     let (topic, index) = (&partition.topic, partition.key.1);
                     let start = partition.log.log_start();
                     tracing::info!(

@@ -1,12 +1,13 @@
-//! DeleteRecords (KIP-107, KIP-204): moves the start of partitions; what lies before it can never be read again, also after a
-//! crash that follows the answer.
+//! DeleteRecords (KIP-107, KIP-204): moves the log start of partitions. The response waits until
+//! the ISR has persisted it, so the records stay deleted after a crash or a failover.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_batch::{Offset, PartitionIndex};
 use ringlane_controller::ClusterImage;
-use ringlane_reactor::ShardId;
+use ringlane_reactor::{Queue, ShardId};
 use ringlane_wire::messages::delete_records::{
     DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse,
     DeleteRecordsTopicResult,
@@ -15,7 +16,7 @@ use ringlane_wire::{ErrorCode, Uuid};
 
 use super::topics::{self, ByOwner};
 use super::{Handled, Request, Started};
-use crate::partition::PartitionKey;
+use crate::partition::{Partition, PartitionKey};
 use crate::race::join_all;
 use crate::shard::Shard;
 
@@ -23,6 +24,8 @@ use crate::shard::Shard;
 const HIGH_WATERMARK: i64 = -1;
 /// Where a partition starts whose start could not be moved.
 const UNKNOWN: i64 = -1;
+/// How many partitions of a request are trimmed together, and so share a checkpoint.
+const AT_ONCE_MAX: usize = 1024;
 
 /// A partition's new start, on its way to the shard that owns it.
 struct Work {
@@ -37,9 +40,10 @@ pub(super) async fn handle(request: Request) -> Handled {
     let shard = request.shard.clone();
     let message: DeleteRecordsRequest = request.decode()?;
     let (mut slots, works) = sort_by_owner(&shard, &message, &shard.image.current());
+    let timeout = Duration::from_millis(u64::try_from(message.timeout_ms).unwrap_or(0));
     let mut replies = Vec::new();
     for (owner, works) in works.into_iter() {
-        let job = move |shard: &Rc<Shard>| delete_here(shard.clone(), works);
+        let job = move |shard: &Rc<Shard>| delete_here(shard.clone(), works, timeout);
         replies.push(shard.router.submit(&shard, owner, job).await);
     }
     drop(message);
@@ -87,23 +91,41 @@ fn place(
     Ok((owner, (topic.id, PartitionIndex(index))))
 }
 
-/// The request's timeout bounds the wait for replicas elsewhere, of which there are none.
-async fn delete_here(shard: Rc<Shard>, works: Vec<Work>) -> Vec<(usize, Deleted)> {
-    // One after the other: each may wait for the disk, and nobody is in a hurry to lose records.
-    let mut deleted = Vec::with_capacity(works.len());
-    for work in works {
-        deleted.push((work.slot, delete(&shard, &work).await));
-    }
-    deleted
+/// `timeout` bounds the wait for the followers.
+async fn delete_here(
+    shard: Rc<Shard>,
+    works: Vec<Work>,
+    timeout: Duration,
+) -> Vec<(usize, Deleted)> {
+    let (reactor, began) = (shard.reactor.clone(), shard.reactor.now());
+    let delete = async move |work: Work| {
+        let timeout = timeout.saturating_sub(shard.reactor.now() - began);
+        (work.slot, delete(&shard, &work, timeout).await)
+    };
+    reactor.for_each(Queue::Client, AT_ONCE_MAX, works, delete).await
 }
 
-/// `Partition.deleteRecordsOnLeader`.
-async fn delete(shard: &Shard, work: &Work) -> Deleted {
+async fn delete(shard: &Shard, work: &Work, timeout: Duration) -> Deleted {
     let partition = topics::led(shard, work.key, -1)?;
+    let start = delete_on_leader(&partition, work).await?;
+    match shard.reactor.timeout(timeout, partition.deleted_on_followers(Offset(start))).await {
+        Ok(Ok(())) => Ok(start),
+        Ok(Err(_)) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        Err(_) => Err(ErrorCode::REQUEST_TIMED_OUT),
+    }
+}
+
+/// Kafka's `Partition.deleteRecordsOnLeader`.
+async fn delete_on_leader(partition: &Partition, work: &Work) -> Deleted {
     if !partition.config().cleanup_policy.lets_clients_delete() {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
     let high_watermark = partition.high_watermark();
+    let needs_high_watermark = work.offset == HIGH_WATERMARK || work.offset > high_watermark.0;
+    if needs_high_watermark && partition.is_undecided() {
+        // The previous leader may have had a higher one. Clients retry on this error.
+        return Err(ErrorCode::LEADER_NOT_AVAILABLE);
+    }
     let offset = match work.offset {
         HIGH_WATERMARK => high_watermark.offset(),
         offset => Offset(offset),

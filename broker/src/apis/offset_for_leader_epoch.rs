@@ -43,13 +43,9 @@ async fn look_up(
     let key: PartitionKey = (topic.id, PartitionIndex(asked.partition));
     let (known, wanted) = (asked.current_leader_epoch, LeaderEpoch(asked.leader_epoch));
     let job = move |shard: &Rc<Shard>| {
-        let end = topics::led(shard, key, known).map(|partition| {
-            // In the current epoch, clients may only learn the visible end, not the appended one.
-            partition
-                .log
-                .end_offset_for_epoch(wanted)
-                .map(|(epoch, end)| (epoch, end.min(partition.high_watermark().offset())))
-        });
+        // From the log, as in Kafka: a new leader's high watermark may be below what consumers have
+        // read, and they would take it for a truncation.
+        let end = topics::led(shard, key, known).map(|led| led.log.end_offset_for_epoch(wanted));
         async move { end }
     };
     let end = shard.router.call(shard, owner, job).await?;

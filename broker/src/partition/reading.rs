@@ -163,7 +163,7 @@ impl Partition {
         }
         let fetched = match self.log.read_cached(from, bytes_max, log_end, true) {
             Some(fetched) => fetched,
-            None => self.log.read(from, bytes_max, log_end, true).await?,
+            None => self.log.read_for_follower(from, bytes_max).await?,
         };
         if fetched.next_offset >= log_end {
             self.log.enable_batch_cache();

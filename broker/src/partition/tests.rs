@@ -110,6 +110,12 @@ fn state(replicas: i32, in_sync: i32) -> ringlane_controller::Partition {
     }
 }
 
+fn follower_acknowledges(partition: &Partition, end: Offset, reactor: &Reactor) {
+    let follower = Subscriber { broker: BrokerId(1), broker_epoch: 5, stream: 0 };
+    assert_eq!(partition.subscribe(follower, &partition.summary()), Some(Divergence::At(end)));
+    partition.follower_acknowledged(follower, Ack { end, start: None }, reactor.now());
+}
+
 fn assignment(state: &ringlane_controller::Partition, min_in_sync: usize) -> Assignment<'_> {
     Assignment { own: BrokerId(0), state, min_in_sync }
 }
@@ -122,7 +128,7 @@ fn a_record_is_acknowledged_when_all_replicas_in_sync_keep_it() {
         let by = |acks| partition.acknowledged(end, LeaderEpoch(0), acks);
         assert_eq!(by(Acks::Leader).await, Ok(()));
         assert!(partition.high_watermark().offset() < end, "the other one has said nothing");
-        partition.follower_keeps(BrokerId(1), 5, end, reactor.now());
+        follower_acknowledges(&partition, end, &reactor);
         assert_eq!(by(Acks::All).await, Ok(()));
     });
 }
@@ -146,7 +152,7 @@ fn a_leader_that_was_replaced_acknowledges_nothing() {
         // It leads again, and may have cut the record in between.
         let again = ringlane_controller::Partition { leader_epoch: LeaderEpoch(2), ..state(2, 2) };
         partition.update(assignment(&again, 1));
-        partition.follower_keeps(BrokerId(1), 5, end, reactor.now());
+        follower_acknowledges(&partition, end, &reactor);
         let acknowledged = partition.acknowledged(end, LeaderEpoch(0), Acks::All).await;
         assert_eq!(acknowledged, Err(Unacknowledged::NotLeader));
     });
@@ -183,7 +189,7 @@ fn a_follower_takes_records_that_are_older_than_its_own_lead() {
         };
         partition.update(assignment(&led_by(0, 1), 1));
         partition.update(assignment(&led_by(1, 2), 1));
-        partition.align(LeaderEpoch(2), end, Offset::ZERO).await.expect("a good disk");
+        partition.align(Alignment::Truncate(end)).await.expect("a good disk");
         let mut batch = record();
         ringlane_batch::stamp(&mut batch, end, LeaderEpoch(0));
         let appended = partition.append(&mut batch, Origin::Replication, 1).await;

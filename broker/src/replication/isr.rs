@@ -1,68 +1,113 @@
-//! Keeps the in-sync replicas true on the shard of their leader: a follower that stays behind for
-//! `replica.lag.time.max.ms` leaves, one that has caught up joins. The controller decides (KIP-497).
+//! Proposes ISR changes for the partitions that a shard leads. The controller decides (KIP-497).
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::{Command, IsrChange, Outcome, PartitionId};
 
-use crate::partition::Partition;
+use super::errors::Cause;
+use crate::partition::{Partition, PartitionKey};
 use crate::race::race;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
-/// How long to wait after a wish that was not granted, or not heard.
-const REFUSED_PAUSE: Duration = Duration::from_millis(100);
+/// The wait after a proposal that was not accepted.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// How long the controller may take. An active one that hangs is replaced within this time.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The least wait between two scans, for each partition. It bounds the scans' share of the core,
+/// and collects the followers that catch up meanwhile into one proposal.
+const SCAN_INTERVAL_PER_PARTITION: Duration = Duration::from_micros(10);
 
 /// Runs on every shard as long as it lives.
 pub(crate) async fn keep_in_sync(shard: Rc<Shard>) {
     let lag_ms = u64::try_from(shard.config.replica_lag_time_max_ms).unwrap_or(0);
     let lag_max = Duration::from_millis(lag_ms);
     loop {
-        let may_join = shard.may_join.notified();
-        let pause = match ask(&shard, lag_max).await {
-            true => lag_max / 2,
-            false => REFUSED_PAUSE,
-        };
-        race(may_join, shard.reactor.sleep(pause.max(Duration::from_millis(1)))).await;
+        let may_change = shard.may_join.notified();
+        let is_cluster = shard.image.current().brokers().len() > 1;
+        let partitions = if is_cluster { shard.partitions.all() } else { Vec::new() };
+        let interval = SCAN_INTERVAL_PER_PARTITION * partitions.len() as u32;
+        // A leader that has lost records must not shrink the ISR to itself before that is known.
+        if report_lost(&shard).await && propose(&shard, partitions, lag_max).await {
+            shard.reactor.sleep(interval).await;
+            let period = (lag_max / 4).max(Duration::from_millis(1));
+            race(may_change, shard.reactor.sleep(period)).await;
+        } else {
+            shard.reactor.sleep(interval.max(RETRY_BACKOFF)).await;
+        }
     }
 }
 
-/// Asks for all changes that are due. Returns whether nothing is left to ask for.
-async fn ask(shard: &Rc<Shard>, lag_max: Duration) -> bool {
-    let image = shard.image.current();
-    let Some(own) = image.broker(shard.broker()).filter(|_| image.brokers().len() > 1) else {
-        return true;
-    };
-    let now = shard.reactor.now();
-    let (mut changes, mut partitions): (Vec<IsrChange>, Vec<Rc<Partition>>) = Default::default();
-    for partition in shard.partitions.all() {
-        let Some(wanted) = partition.wanted_isr(&image, now, lag_max) else { continue };
+/// Reports the electable replicas that lack committed records. Returns whether the controller
+/// responded. If it did not, their next subscriptions find them again.
+async fn report_lost(shard: &Rc<Shard>) -> bool {
+    for ((broker, epoch), keys) in shard.feeds.lost.take() {
+        let partitions = keys.iter().copied().map(partition_id).collect();
+        let command = Command::ReportLostReplicas { broker, epoch, partitions };
+        if submit(shard, command).await.is_none() {
+            return false;
+        }
+        // Subscriptions that were rejected in the meantime must not cause a second report.
+        let mut lost = shard.feeds.lost.borrow_mut();
+        lost.entry((broker, epoch)).or_default().retain(|key| !keys.contains(key));
+        lost.retain(|_, keys| !keys.is_empty());
+    }
+    true
+}
+
+/// Proposes all changes that are due. Returns whether all were accepted.
+async fn propose(shard: &Rc<Shard>, mut partitions: Vec<Rc<Partition>>, lag_max: Duration) -> bool {
+    let (image, now) = (shard.image.current(), shard.reactor.now());
+    let Some(own) = image.broker(shard.broker()) else { return true };
+    let mut changes = Vec::new();
+    partitions.retain(|partition| {
+        let Some(wanted) = partition.wanted_isr(&image, now, lag_max) else { return false };
         changes.push(IsrChange {
-            id: PartitionId { topic: partition.key.0, partition: partition.key.1 },
+            id: partition_id(partition.key),
             leader_epoch: partition.leader_epoch().0,
             partition_epoch: wanted.partition_epoch,
             isr: wanted.isr,
         });
-        partitions.push(partition);
-    }
+        true
+    });
     if changes.is_empty() {
         return true;
     }
     let command = Command::AlterIsrs { broker: own.id, epoch: own.epoch, changes };
-    let ask = move |shard: &Rc<Shard>| {
+    let outcome = submit(shard, command).await;
+    let results = if let Some(Outcome::IsrsAltered(all)) = &outcome { &all[..] } else { &[] };
+    let mut are_accepted = true;
+    for (index, partition) in partitions.iter().enumerate() {
+        let is_accepted = results.get(index).is_some_and(Result::is_ok);
+        if !is_accepted && outcome.is_some() {
+            Cause::IsrChangeRejected.emit_for(partition.key);
+        }
+        partition.isr_answered(is_accepted);
+        are_accepted &= is_accepted;
+    }
+    are_accepted
+}
+
+/// Returns the outcome of a command once every shard has applied it; `None` if it is unknown.
+async fn submit(shard: &Rc<Shard>, command: Command) -> Option<Outcome> {
+    let job = move |shard: &Rc<Shard>| {
         let shard = shard.clone();
         async move {
-            let outcome = shard.controller().submit(command).await.ok()?;
-            // Then every shard has what came of it.
+            let submitted = shard.controller().submit(command);
+            let outcome = shard.reactor.timeout(RESPONSE_TIMEOUT, submitted).await.ok()?.ok()?;
             shard.image.wait_for_roles(shard.controller().image().version()).await;
-            Some(matches!(outcome, Outcome::IsrsAltered(all) if all.iter().all(Result::is_ok)))
+            Some(outcome)
         }
     };
-    let asked = shard.router.call(shard, CONTROLLER_SHARD, ask);
-    let granted = shard.reactor.timeout(ANSWER_TIMEOUT, asked).await.ok().flatten();
-    partitions.iter().for_each(|partition| partition.isr_answered(granted.is_some()));
-    granted == Some(true)
+    let outcome = shard.router.call(shard, CONTROLLER_SHARD, job).await;
+    if outcome.is_none() {
+        Cause::ControllerUnavailable.emit();
+    }
+    outcome
+}
+
+fn partition_id((topic, partition): PartitionKey) -> PartitionId {
+    PartitionId { topic, partition }
 }

@@ -1,63 +1,160 @@
-//! What a follower's shard and a leader's core say to each other. A frame holds any number of
-//! messages, each of which names its partition and the leader epoch that it is about.
-//!
-//! ```text
-//! message: kind u8 · topic id 16 bytes · partition i32 · leader epoch i32 · round u32 · the kind's fields,
-//!          integers big-endian
-//! ```
+//! The messages between a follower's shard and a leader's core. A frame holds any number of them.
+//! Version 2 appends fields to those of version 1. `docs/internals/replication.md` has the layout.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use ringlane_controller::BrokerId;
 
-use crate::shard::streams::{About, Introduction};
+use crate::partition::{Ack, LogSummary};
+use crate::shard::streams::Header;
 
-/// No log has more epochs: each needs an election.
-const EPOCHS_MAX: u32 = 1 << 24;
+/// The first version in which messages name log starts and the offset that batches follow.
+pub(super) const V2: u16 = 2;
+
+/// Stands for an offset that is absent.
+const NO_OFFSET: i64 = -1;
+
+/// The first frame of a follower.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Introduction {
+    pub(super) broker: BrokerId,
+    pub(super) broker_epoch: i64,
+}
 
 /// From the follower to the leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Ask {
-    /// The follower wants the partition. Its log ends at `end` and has these epochs.
-    Subscribe { end: Offset, epochs: Vec<(LeaderEpoch, Offset)> },
-    /// Its log is cut: batches may come, from there on.
+pub(super) enum FollowerMessage {
+    /// The follower wants the partition, and has this log.
+    Subscribe(LogSummary),
+    /// Its log is aligned, and takes the batches from this offset on.
     Start(Offset),
-    /// It keeps everything before that offset.
-    Keeps(Offset),
-    /// No more batches are to come until it says so: it copies too fast.
-    Pause,
-    /// They may come again.
-    Resume,
-    /// It wants no more.
+    Ack(Ack),
+    /// Its log cannot take records. It ends its subscription and leaves the ISR.
     Leave,
+    /// It is throttled, and wants no batches until it resumes.
+    Pause,
+    Resume,
+}
+
+/// The leader's response to a subscription.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Align {
+    /// Where the logs diverge. `None` if the follower must empty its log.
+    pub(super) truncate_to: Option<Offset>,
+    pub(super) log_start: Offset,
+    pub(super) purged_end: Offset,
+}
+
+/// What the leader sends with its batches.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Position {
+    pub(super) high_watermark: Offset,
+    pub(super) log_start: Offset,
+    /// The offset from which the leader read them. Compaction may have left a gap after it.
+    pub(super) follows: Option<Offset>,
 }
 
 /// From the leader to the follower.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Tell {
-    /// The logs part at `cut`, and the leader's begins at `start`.
-    Align { cut: Offset, start: Offset },
-    /// Whole batches that follow what was sent before, perhaps none, and what consumers may see.
-    Batches { high_watermark: Offset, start: Offset, batches: Bytes },
-    /// This broker does not lead the partition in that epoch, or not yet, or cannot read it.
-    Refuse,
+pub(super) enum LeaderMessage {
+    Align(Align),
+    /// Whole batches, perhaps none.
+    Batches(Position, Bytes),
+    /// The subscription has ended. The follower may subscribe again.
+    Reject,
 }
 
-fn put_about(about: About, kind: u8, bytes: &mut BytesMut) {
+fn put_header(header: Header, kind: u8, bytes: &mut BytesMut) {
     bytes.put_u8(kind);
-    bytes.put_slice(&about.key.0.0);
-    bytes.put_i32(about.key.1.0);
-    bytes.put_i32(about.leader_epoch.0);
-    bytes.put_u32(about.round);
+    bytes.put_slice(&header.key.0.0);
+    bytes.put_i32(header.key.1.0);
+    bytes.put_i32(header.leader_epoch.0);
+    bytes.put_u32(header.round);
 }
 
-fn take_about(bytes: &mut Bytes) -> Result<(u8, About), TryGetError> {
-    let kind = bytes.try_get_u8()?;
-    let mut topic = TopicId::ZERO;
-    bytes.try_copy_to_slice(&mut topic.0)?;
-    let key = (topic, PartitionIndex(bytes.try_get_i32()?));
-    let leader_epoch = LeaderEpoch(bytes.try_get_i32()?);
-    Ok((kind, About { key, leader_epoch, round: bytes.try_get_u32()? }))
+/// Appends a field that version 1 lacks.
+fn put_since_v2(offset: Option<Offset>, version: u16, bytes: &mut BytesMut) {
+    if version >= V2 {
+        bytes.put_i64(offset.map_or(NO_OFFSET, |offset| offset.0));
+    }
+}
+
+/// Reads the fields of a frame. Each method returns `None` when the frame is malformed.
+struct Reader {
+    frame: Bytes,
+    version: u16,
+}
+
+impl Reader {
+    fn messages<T>(mut self, read: fn(&mut Self, u8) -> Option<T>) -> Option<Vec<(Header, T)>> {
+        let mut all = Vec::new();
+        while let Ok(kind) = self.frame.try_get_u8() {
+            let mut topic = TopicId::ZERO;
+            self.frame.try_copy_to_slice(&mut topic.0).ok()?;
+            let key = (topic, PartitionIndex(self.frame.try_get_i32().ok()?));
+            let leader_epoch = LeaderEpoch(self.frame.try_get_i32().ok()?);
+            let header = Header { key, leader_epoch, round: self.frame.try_get_u32().ok()? };
+            all.push((header, read(&mut self, kind)?));
+        }
+        Some(all)
+    }
+
+    fn optional_offset(&mut self) -> Option<Option<Offset>> {
+        self.frame.try_get_i64().ok().map(|offset| (offset >= 0).then_some(Offset(offset)))
+    }
+
+    fn offset(&mut self) -> Option<Offset> {
+        self.optional_offset()?
+    }
+
+    fn offset_since_v2(&mut self) -> Option<Option<Offset>> {
+        if self.version >= V2 { self.optional_offset() } else { Some(None) }
+    }
+
+    fn follower_message(&mut self, kind: u8) -> Option<FollowerMessage> {
+        Some(match kind {
+            0 => FollowerMessage::Subscribe(self.log_summary()?),
+            1 => FollowerMessage::Start(self.offset()?),
+            2 => FollowerMessage::Ack(Ack { end: self.offset()?, start: self.offset_since_v2()? }),
+            3 => FollowerMessage::Leave,
+            4 => FollowerMessage::Pause,
+            5 => FollowerMessage::Resume,
+            _ => return None,
+        })
+    }
+
+    fn log_summary(&mut self) -> Option<LogSummary> {
+        let end = self.offset()?;
+        let mut epochs = Vec::new();
+        for _ in 0..self.frame.try_get_u32().ok()? {
+            epochs.push((LeaderEpoch(self.frame.try_get_i32().ok()?), self.offset()?));
+        }
+        let first = epochs.first().map_or(end, |(_, start)| *start);
+        let start = self.offset_since_v2()?.unwrap_or(first);
+        Some(LogSummary { start, high_watermark: self.offset_since_v2()?, end, epochs })
+    }
+
+    fn leader_message(&mut self, kind: u8) -> Option<LeaderMessage> {
+        Some(match kind {
+            0 => LeaderMessage::Align(Align {
+                truncate_to: self.optional_offset()?,
+                log_start: self.offset()?,
+                purged_end: self.offset_since_v2()?.unwrap_or(Offset::ZERO),
+            }),
+            1 => {
+                let position = Position {
+                    high_watermark: self.offset()?,
+                    log_start: self.offset()?,
+                    follows: self.offset_since_v2()?,
+                };
+                let len = self.frame.try_get_u32().ok()? as usize;
+                let batches = (len <= self.frame.len()).then(|| self.frame.split_to(len))?;
+                LeaderMessage::Batches(position, batches)
+            }
+            2 => LeaderMessage::Reject,
+            _ => return None,
+        })
+    }
 }
 
 impl Introduction {
@@ -74,102 +171,111 @@ impl Introduction {
     }
 }
 
-impl Ask {
-    /// Adds the message to a frame.
-    pub(super) fn encode(&self, about: About, frame: &mut BytesMut) {
-        match self {
-            Self::Subscribe { end, epochs } => {
-                put_about(about, 0, frame);
-                frame.put_i64(end.0);
-                frame.put_u32(epochs.len() as u32);
-                for (epoch, begins) in epochs {
-                    frame.put_i32(epoch.0);
-                    frame.put_i64(begins.0);
+impl FollowerMessage {
+    /// Returns all messages of a frame; `None` when it is malformed.
+    pub(super) fn decode_all(frame: Bytes, version: u16) -> Option<Vec<(Header, Self)>> {
+        Reader { frame, version }.messages(Reader::follower_message)
+    }
+}
+
+impl LeaderMessage {
+    /// Returns all messages of a frame; `None` when it is malformed.
+    pub(super) fn decode_all(frame: Bytes, version: u16) -> Option<Vec<(Header, Self)>> {
+        Reader { frame, version }.messages(Reader::leader_message)
+    }
+}
+
+/// A frame for a leader.
+pub(super) struct FollowerFrame {
+    version: u16,
+    bytes: BytesMut,
+}
+
+impl FollowerFrame {
+    pub(super) fn new(version: u16) -> Self {
+        Self { version, bytes: BytesMut::new() }
+    }
+
+    pub(super) fn push(&mut self, header: Header, message: &FollowerMessage) {
+        let (version, bytes) = (self.version, &mut self.bytes);
+        match message {
+            FollowerMessage::Subscribe(log) => {
+                put_header(header, 0, bytes);
+                bytes.put_i64(log.end.0);
+                bytes.put_u32(log.epochs.len() as u32);
+                for (epoch, start) in &log.epochs {
+                    bytes.put_i32(epoch.0);
+                    bytes.put_i64(start.0);
                 }
+                put_since_v2(Some(log.start), version, bytes);
+                put_since_v2(log.high_watermark, version, bytes);
             }
-            Self::Start(from) => {
-                put_about(about, 1, frame);
-                frame.put_i64(from.0);
+            FollowerMessage::Start(from) => {
+                put_header(header, 1, bytes);
+                bytes.put_i64(from.0);
             }
-            Self::Keeps(end) => {
-                put_about(about, 2, frame);
-                frame.put_i64(end.0);
+            FollowerMessage::Ack(ack) => {
+                put_header(header, 2, bytes);
+                bytes.put_i64(ack.end.0);
+                put_since_v2(ack.start, version, bytes);
             }
-            Self::Leave => put_about(about, 3, frame),
-            Self::Pause => put_about(about, 4, frame),
-            Self::Resume => put_about(about, 5, frame),
+            FollowerMessage::Leave => put_header(header, 3, bytes),
+            FollowerMessage::Pause => put_header(header, 4, bytes),
+            FollowerMessage::Resume => put_header(header, 5, bytes),
         }
     }
 
-    /// Returns all messages of a frame; `None` when it is not one.
-    pub(super) fn decode_all(mut frame: Bytes) -> Option<Vec<(About, Self)>> {
-        let mut all = Vec::new();
-        while frame.has_remaining() {
-            let (kind, about) = take_about(&mut frame).ok()?;
-            let ask = match kind {
-                0 => Self::subscription(&mut frame).ok().flatten()?,
-                1 => Self::Start(Offset(frame.try_get_i64().ok()?)),
-                2 => Self::Keeps(Offset(frame.try_get_i64().ok()?)),
-                3 => Self::Leave,
-                4 => Self::Pause,
-                5 => Self::Resume,
-                _ => return None,
-            };
-            all.push((about, ask));
-        }
-        Some(all)
+    pub(super) fn len(&self) -> usize {
+        self.bytes.len()
     }
 
-    fn subscription(frame: &mut Bytes) -> Result<Option<Self>, TryGetError> {
-        let (end, count) = (Offset(frame.try_get_i64()?), frame.try_get_u32()?);
-        if count > EPOCHS_MAX {
-            return Ok(None);
-        }
-        let mut epochs = Vec::new();
-        for _ in 0..count {
-            epochs.push((LeaderEpoch(frame.try_get_i32()?), Offset(frame.try_get_i64()?)));
-        }
-        Ok(Some(Self::Subscribe { end, epochs }))
+    pub(super) fn finish(self) -> Bytes {
+        self.bytes.freeze()
     }
 }
 
 /// A frame for a follower, whose batches are not copied.
-#[derive(Default)]
-pub(super) struct TellFrame {
+pub(super) struct LeaderFrame {
+    version: u16,
     parts: Vec<Bytes>,
+    parts_len: usize,
     open: BytesMut,
-    len: usize,
 }
 
-impl TellFrame {
-    /// Adds a message; `batches` are the slices of [`Tell::Batches`].
-    pub(super) fn push(&mut self, about: About, tell: &Tell, batches: Vec<Bytes>) {
-        let before = self.open.len();
-        match tell {
-            Tell::Align { cut, start } => {
-                put_about(about, 0, &mut self.open);
-                self.open.put_i64(cut.0);
-                self.open.put_i64(start.0);
-            }
-            Tell::Batches { high_watermark, start, .. } => {
-                put_about(about, 1, &mut self.open);
-                self.open.put_i64(high_watermark.0);
-                self.open.put_i64(start.0);
-                self.open.put_u32(batches.iter().map(Bytes::len).sum::<usize>() as u32);
-            }
-            Tell::Refuse => put_about(about, 2, &mut self.open),
-        }
-        self.len += self.open.len() - before;
-        if !batches.is_empty() {
+impl LeaderFrame {
+    pub(super) fn new(version: u16) -> Self {
+        Self { version, parts: Vec::new(), parts_len: 0, open: BytesMut::new() }
+    }
+
+    pub(super) fn push_align(&mut self, header: Header, align: Align) {
+        // A follower of version 1 drops all its records when it is told to truncate to 0.
+        let all = if self.version >= V2 { NO_OFFSET } else { 0 };
+        put_header(header, 0, &mut self.open);
+        self.open.put_i64(align.truncate_to.map_or(all, |offset| offset.0));
+        self.open.put_i64(align.log_start.0);
+        put_since_v2(Some(align.purged_end), self.version, &mut self.open);
+    }
+
+    pub(super) fn push_batches(&mut self, header: Header, position: Position, batches: Vec<Bytes>) {
+        let len: usize = batches.iter().map(Bytes::len).sum();
+        put_header(header, 1, &mut self.open);
+        self.open.put_i64(position.high_watermark.0);
+        self.open.put_i64(position.log_start.0);
+        put_since_v2(position.follows, self.version, &mut self.open);
+        self.open.put_u32(len as u32);
+        if len > 0 {
+            self.parts_len += self.open.len() + len;
             self.parts.push(self.open.split().freeze());
-            self.len += batches.iter().map(Bytes::len).sum::<usize>();
             self.parts.extend(batches);
         }
     }
 
-    /// Returns how many bytes it has.
+    pub(super) fn push_reject(&mut self, header: Header) {
+        put_header(header, 2, &mut self.open);
+    }
+
     pub(super) fn len(&self) -> usize {
-        self.len
+        self.parts_len + self.open.len()
     }
 
     /// Returns its parts, in order.
@@ -181,87 +287,64 @@ impl TellFrame {
     }
 }
 
-impl Tell {
-    /// Returns all messages of a frame; `None` when it is not one.
-    pub(super) fn decode_all(mut frame: Bytes) -> Option<Vec<(About, Self)>> {
-        let mut all = Vec::new();
-        while frame.has_remaining() {
-            let (kind, about) = take_about(&mut frame).ok()?;
-            let mut offset = || frame.try_get_i64().ok().map(Offset);
-            let tell = match kind {
-                0 => Self::Align { cut: offset()?, start: offset()? },
-                1 => {
-                    let (high_watermark, start) = (offset()?, offset()?);
-                    let len = frame.try_get_u32().ok()? as usize;
-                    if len > frame.len() {
-                        return None;
-                    }
-                    Self::Batches { high_watermark, start, batches: frame.split_to(len) }
-                }
-                2 => Self::Refuse,
-                _ => return None,
-            };
-            all.push((about, tell));
-        }
-        Some(all)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn about(n: u8) -> About {
+    const HEADER_BYTES: usize = 29;
+
+    fn header(n: u8) -> Header {
         let key = (TopicId([n; 16]), PartitionIndex(i32::from(n)));
-        About { key, leader_epoch: LeaderEpoch(7), round: 300 }
+        Header { key, leader_epoch: LeaderEpoch(7), round: 300 }
     }
 
     #[test]
-    fn what_a_follower_asks_reads_back_and_a_cut_frame_is_refused() {
-        let epochs = vec![(LeaderEpoch(0), Offset(0)), (LeaderEpoch(3), Offset(12))];
-        let all = vec![
-            (about(1), Ask::Subscribe { end: Offset(40), epochs }),
-            (about(2), Ask::Start(Offset(12))),
-            (about(1), Ask::Keeps(Offset(41))),
-            (about(3), Ask::Leave),
-            (about(2), Ask::Pause),
-            (about(2), Ask::Resume),
-        ];
-        let mut frame = BytesMut::new();
-        all.iter().for_each(|(about, ask)| ask.encode(*about, &mut frame));
-        let frame = frame.freeze();
-        assert_eq!(Ask::decode_all(frame.clone()), Some(all));
-        assert_eq!(Ask::decode_all(frame.slice(..frame.len() - 1)), None);
-    }
-
-    #[test]
-    fn what_a_leader_tells_reads_back_and_a_cut_frame_is_refused() {
-        let batches = |text: &'static [u8]| Tell::Batches {
-            high_watermark: Offset(5),
-            start: Offset(1),
-            batches: Bytes::from_static(text),
-        };
-        let all = vec![
-            (about(1), Tell::Align { cut: Offset(3), start: Offset(0) }),
-            (about(1), batches(b"onetwo")),
-            (about(2), batches(b"")),
-            (about(3), Tell::Refuse),
-        ];
-        let mut frame = TellFrame::default();
-        for (about, tell) in &all {
-            let slices = match tell {
-                Tell::Batches { batches, .. } if !batches.is_empty() => {
-                    vec![batches.slice(..3), batches.slice(3..)]
-                }
-                _ => Vec::new(),
-            };
-            frame.push(*about, tell, slices);
+    fn follower_messages_read_back_and_a_truncated_frame_is_rejected() {
+        for (version, field_bytes) in [(1, 52), (2, 76)] {
+            let new = (version >= V2).then_some(Offset(9));
+            let epochs = vec![(LeaderEpoch(0), Offset(2)), (LeaderEpoch(3), Offset(12))];
+            let log = LogSummary { start: Offset(2), high_watermark: new, end: Offset(40), epochs };
+            let all = vec![
+                (header(1), FollowerMessage::Subscribe(log)),
+                (header(2), FollowerMessage::Start(Offset(12))),
+                (header(1), FollowerMessage::Ack(Ack { end: Offset(41), start: new })),
+                (header(3), FollowerMessage::Leave),
+                (header(2), FollowerMessage::Pause),
+                (header(2), FollowerMessage::Resume),
+            ];
+            let mut frame = FollowerFrame::new(version);
+            all.iter().for_each(|(header, message)| frame.push(*header, message));
+            let frame = frame.finish();
+            assert_eq!(frame.len(), all.len() * HEADER_BYTES + field_bytes);
+            assert_eq!(FollowerMessage::decode_all(frame.clone(), version), Some(all));
+            assert_eq!(FollowerMessage::decode_all(frame.slice(..frame.len() - 1), version), None);
         }
-        let len = frame.len();
-        let bytes = Bytes::from(frame.finish().concat());
-        assert_eq!(bytes.len(), len);
-        assert_eq!(Tell::decode_all(bytes.clone()), Some(all));
-        assert_eq!(Tell::decode_all(bytes.slice(..len - 1)), None);
+    }
+
+    #[test]
+    fn leader_messages_read_back_and_a_truncated_frame_is_rejected() {
+        for (version, field_bytes) in [(1, 62), (2, 86)] {
+            let follows = (version >= V2).then_some(Offset(9));
+            let (log_start, purged_end) = (Offset(1), follows.unwrap_or(Offset::ZERO));
+            let position = Position { high_watermark: Offset(5), log_start, follows };
+            let mut frame = LeaderFrame::new(version);
+            frame.push_align(header(1), Align { truncate_to: None, log_start, purged_end });
+            frame.push_batches(header(1), position, vec!["one".into(), "two".into()]);
+            frame.push_batches(header(2), position, Vec::new());
+            frame.push_reject(header(3));
+            let truncate_to = (version < V2).then_some(Offset::ZERO);
+            let all = vec![
+                (header(1), LeaderMessage::Align(Align { truncate_to, log_start, purged_end })),
+                (header(1), LeaderMessage::Batches(position, "onetwo".into())),
+                (header(2), LeaderMessage::Batches(position, Bytes::new())),
+                (header(3), LeaderMessage::Reject),
+            ];
+            let len = frame.len();
+            let bytes = Bytes::from(frame.finish().concat());
+            assert_eq!([bytes.len(), len], [all.len() * HEADER_BYTES + field_bytes; 2]);
+            assert_eq!(LeaderMessage::decode_all(bytes.clone(), version), Some(all));
+            assert_eq!(LeaderMessage::decode_all(bytes.slice(..len - 1), version), None);
+        }
     }
 
     #[test]

@@ -1,25 +1,27 @@
 //! Copies partitions from their leaders to their followers: a stream, not a poll.
 //!
 //! ```text
-//! follower's shard (following.rs)                       leader's core (serving.rs)
-//!   Subscribe: my log's end and epochs      ──────►
-//!                                           ◄──────     Align: our logs part here, mine begins there
-//!   cuts its log (aligning.rs) · Start      ──────►
-//!                                           ◄──────     Batches, as they are appended · high watermark
-//!   appends, its journal writes · Keeps     ──────►     high watermark moves (partition/replicas.rs)
+//! follower's shard (follower.rs)              leader's core (leader.rs)
+//!   Subscribe: my offsets and epochs  ──────►   compares the logs (partition/divergence.rs)
+//!                                     ◄──────   Align: truncate here, or empty your log
+//!   truncates, then Start             ──────►
+//!                                     ◄──────   Batches, high watermark and log start
+//!   appends, persists, then Ack       ──────►   high watermark moves (partition/replicas.rs)
 //! ```
 //!
 //! A follower's shard has one connection to each core that leads some of its partitions. An idle
-//! partition costs nothing. What a follower does not take yet stays in the leader's log: a stream is
-//! bounded by one frame and by the connection's buffers. Throttled replicas pause, each for itself.
-//! How far each partition has come is the shard's to know (`crate::shard::streams`).
+//! partition costs nothing. What a follower does not take yet stays in the leader's log: a stream
+//! is bounded by one frame and by the connection's buffers. Throttled replicas pause one by one.
+//! Any error ends the partition's subscription, and the next one compares the logs again. The
+//! subscriptions are state of the shard (`crate::shard::streams`).
 
-mod aligning;
-mod following;
+mod errors;
+mod follower;
 mod isr;
+mod leader;
 mod message;
-mod serving;
 
-pub(crate) use following::follow;
+pub use errors::REPLICATION_ERROR_CAUSES;
+pub(crate) use follower::follow;
 pub(crate) use isr::keep_in_sync;
-pub(crate) use serving::serve;
+pub(crate) use leader::serve;

@@ -1,79 +1,98 @@
 //! What followers copy from the partitions that a shard leads.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use ringlane_batch::{LeaderEpoch, Offset};
+use ringlane_batch::Offset;
+use ringlane_controller::BrokerId;
 
+use super::Header;
 use super::news::News;
-use super::{About, Introduction};
-use crate::partition::{Observer, PartitionKey};
+use crate::partition::{Observer, PartitionKey, Subscriber};
+
+/// Partitions by the broker, and its epoch, whose replica lacks committed records.
+pub(crate) type LostReplicas = BTreeMap<(BrokerId, i64), BTreeSet<PartitionKey>>;
 
 /// The streams of a shard to its followers.
 #[derive(Default)]
 pub(crate) struct Feeds {
     next: Cell<u64>,
     open: RefCell<BTreeMap<u64, Rc<Feed>>>,
+    /// To be reported to the controller.
+    pub(crate) lost: RefCell<LostReplicas>,
 }
 
 /// What one shard of a follower copies from this one.
 pub(crate) struct Feed {
-    pub(crate) follower: Introduction,
-    pub(crate) copied: RefCell<BTreeMap<PartitionKey, Copied>>,
+    pub(crate) follower: Subscriber,
+    /// The negotiated version of the inter-broker protocol.
+    pub(crate) version: u16,
+    pub(crate) subscriptions: RefCell<BTreeMap<PartitionKey, Subscription>>,
     pub(crate) news: Rc<News>,
 }
 
-/// How far a partition has come.
-#[derive(Clone)]
-pub(crate) struct Copied {
-    pub(crate) about: About,
+/// A follower's subscription to one partition.
+#[derive(Clone, Copy)]
+pub(crate) struct Subscription {
+    pub(crate) header: Header,
     pub(crate) state: State,
-    /// The follower wants no more batches for now.
+    /// The follower is throttled, and wants no batches for now.
     pub(crate) is_paused: bool,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Copy)]
 pub(crate) enum State {
-    /// The follower's log ends there and has these epochs.
-    Subscribed(Offset, Vec<(LeaderEpoch, Offset)>),
-    /// It cuts its log.
+    /// The follower is to be sent a rejection.
+    Rejected,
+    /// The follower is to be told to truncate to this offset, or to empty its log.
+    Accepted(Option<Offset>),
+    /// The follower truncates its log.
     Aligning,
-    /// It has been sent everything before `next`, and told that high watermark.
-    Sending { next: Offset, told: Offset },
+    /// It has been sent the batches before `next`, and this high watermark and log start.
+    Sending { next: Offset, sent: Option<(Offset, Offset)> },
 }
 
 impl Feeds {
-    /// Begins a stream, and returns its number.
-    pub(crate) fn open(&self, follower: Introduction) -> u64 {
-        let number = self.next.replace(self.next.get() + 1);
-        let feed = Feed { follower, copied: RefCell::default(), news: Rc::default() };
-        self.open.borrow_mut().insert(number, Rc::new(feed));
-        number
+    /// Opens a stream, and returns its number.
+    pub(crate) fn open(&self, broker: BrokerId, broker_epoch: i64, version: u16) -> u64 {
+        let stream = self.next.replace(self.next.get() + 1);
+        let follower = Subscriber { broker, broker_epoch, stream };
+        let feed =
+            Feed { follower, version, subscriptions: RefCell::default(), news: Rc::default() };
+        self.open.borrow_mut().insert(stream, Rc::new(feed));
+        stream
     }
 
     /// Returns the stream of that number, while it is open.
-    pub(crate) fn find(&self, number: u64) -> Option<Rc<Feed>> {
-        self.open.borrow().get(&number).cloned()
+    pub(crate) fn find(&self, stream: u64) -> Option<Rc<Feed>> {
+        self.open.borrow().get(&stream).cloned()
     }
 
-    /// Ends a stream.
-    pub(crate) fn close(&self, number: u64) {
-        self.open.borrow_mut().remove(&number);
+    /// Closes a stream, and returns it.
+    pub(crate) fn close(&self, stream: u64) -> Option<Rc<Feed>> {
+        self.open.borrow_mut().remove(&stream).inspect(|feed| feed.news.ring())
     }
 }
 
 impl Feed {
-    /// Notes whether the follower wants no more of a partition for now.
-    pub(crate) fn pause(&self, key: PartitionKey, is_paused: bool) {
-        if let Some(copied) = self.copied.borrow_mut().get_mut(&key) {
-            copied.is_paused = is_paused;
-        }
-        self.news.news_of(key);
+    /// Replaces the subscription to a partition.
+    pub(crate) fn insert(&self, header: Header, state: State) {
+        let subscription = Subscription { header, state, is_paused: false };
+        self.subscriptions.borrow_mut().insert(header.key, subscription);
+        self.news.news_of(header.key);
     }
 
-    /// Returns whether the follower has not subscribed anew since.
-    pub(crate) fn is_current(&self, about: About) -> bool {
-        self.copied.borrow().get(&about.key).is_some_and(|copied| copied.about == about)
+    /// Changes a subscription, unless a newer one has replaced it.
+    pub(crate) fn change(&self, header: Header, change: impl FnOnce(&mut Subscription)) {
+        let mut all = self.subscriptions.borrow_mut();
+        if let Some(current) = all.get_mut(&header.key).filter(|known| known.header == header) {
+            change(current);
+        }
+    }
+
+    /// Returns whether no newer subscription has replaced that one.
+    pub(crate) fn is_current(&self, header: Header) -> bool {
+        self.subscriptions.borrow().get(&header.key).is_some_and(|known| known.header == header)
     }
 }

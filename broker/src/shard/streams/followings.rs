@@ -1,15 +1,24 @@
 //! What a shard copies from the partitions that other brokers lead.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_controller::{BrokerId, CoreIndex};
+use ringlane_reactor::Instant;
 
-use super::About;
+use super::Header;
 use super::news::News;
-use crate::partition::{Observer, PartitionKey};
+use crate::partition::{Ack, Observer, PartitionKey};
+
+/// The first wait after a rejection: the leader may not know of its election yet.
+const REJECTED_BACKOFF: Duration = Duration::from_millis(20);
+/// How often that wait doubles.
+const DOUBLINGS_MAX: u8 = 4;
+/// The wait after the follower's own log has failed.
+const FAILED_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The core of a broker that leads partitions.
 pub(crate) type Source = (BrokerId, CoreIndex);
@@ -21,65 +30,81 @@ pub(crate) struct Followings(pub(crate) RefCell<BTreeMap<Source, Rc<Following>>>
 /// What this shard copies from one core.
 #[derive(Default)]
 pub(crate) struct Following {
-    pub(crate) copied: RefCell<BTreeMap<PartitionKey, Copied>>,
+    subscriptions: RefCell<BTreeMap<PartitionKey, Subscription>>,
     pub(crate) news: Rc<News>,
-    /// What the next subscription gets. None has that of an earlier one, also of a partition that
-    /// was not wanted meanwhile: the leader may still be sending for that.
+    /// When each backoff ends.
+    retries: RefCell<BTreeSet<(Instant, PartitionKey)>>,
+    /// Rounds never repeat, also for a partition that was not wanted in between: the leader may
+    /// still be sending for an earlier one.
     next_round: Cell<u32>,
 }
 
-/// How far a partition has come.
+/// This shard's subscription to one partition.
 #[derive(Clone, Copy)]
-pub(crate) struct Copied {
-    pub(crate) leader_epoch: LeaderEpoch,
-    pub(crate) round: u32,
+pub(crate) struct Subscription {
+    pub(crate) header: Header,
     pub(crate) state: State,
-    /// What the leader was told that this replica keeps.
-    pub(crate) told: Offset,
-    pub(crate) is_moving_start: bool,
-    /// The leader was told to send no more for now.
+    /// The last acknowledgement that was sent.
+    pub(crate) ack: Option<Ack>,
+    /// The leader was asked to pause.
     pub(crate) is_paused: bool,
+    /// The leader's log start, as last received.
+    pub(crate) leader_start: Offset,
+    /// The durable log start, while a later one is being persisted.
+    pub(crate) trimming_from: Option<Offset>,
+    /// Base and next offset of a batch of the leader inside which this log ends. The log must be
+    /// emptied to take it.
+    pub(crate) overlap: Option<(Offset, Offset)>,
+    /// Rejections in a row.
+    pub(crate) rejections: u8,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum State {
-    /// The leader is to be asked.
+    /// The subscription is to be sent.
     New,
-    /// It was asked, or the log is being cut.
-    Waiting,
-    /// The log is cut.
-    Aligned,
-    /// Batches come.
-    Running,
+    /// The leader's response is awaited.
+    Subscribed,
+    /// The log is being truncated.
+    Aligning,
+    /// The leader is to be asked for the batches from this offset on.
+    Aligned(Offset),
+    /// The leader sends batches, and began at this offset.
+    Running(Offset),
+    /// The log has failed, and the leader is to be told.
+    Failed,
+    /// A new subscription follows at this time.
+    Backoff(Instant),
+    /// The leader knows that this replica is unfit.
+    Unfit,
 }
 
-impl Copied {
-    /// Returns what is known of a partition that is to be subscribed to.
-    pub(crate) fn new(leader_epoch: LeaderEpoch, round: u32) -> Self {
-        let (state, told) = (State::New, Offset(-1));
-        Self { leader_epoch, round, state, told, is_moving_start: false, is_paused: false }
-    }
-
-    /// Returns what messages are about now.
-    pub(crate) fn about(&self, key: PartitionKey) -> About {
-        About { key, leader_epoch: self.leader_epoch, round: self.round }
+impl Subscription {
+    fn new(header: Header) -> Self {
+        Self {
+            header,
+            state: State::New,
+            ack: None,
+            is_paused: false,
+            leader_start: Offset::ZERO,
+            trimming_from: None,
+            overlap: None,
+            rejections: 0,
+        }
     }
 }
 
 impl Following {
-    /// Takes over which partitions are wanted, each in the epoch of its leader.
+    /// Sets the partitions to copy, each in the epoch of its leader.
     pub(crate) fn want(&self, wanted: BTreeMap<PartitionKey, LeaderEpoch>) {
-        let mut copied = self.copied.borrow_mut();
-        copied.retain(|key, _| wanted.contains_key(key));
-        let mut news = Vec::new();
-        for (key, epoch) in wanted {
-            if copied.get(&key).is_none_or(|copied| copied.leader_epoch != epoch) {
-                copied.insert(key, Copied::new(epoch, self.next_round()));
-                news.push(key);
-            }
+        let mut all = self.subscriptions.borrow_mut();
+        all.retain(|key, known| wanted.get(key) == Some(&known.header.leader_epoch));
+        for (key, leader_epoch) in wanted {
+            all.entry(key).or_insert_with(|| {
+                self.news.news_of(key);
+                Subscription::new(Header { key, leader_epoch, round: self.next_round() })
+            });
         }
-        drop(copied);
-        news.into_iter().for_each(|key| self.news.news_of(key));
         self.news.ring();
     }
 
@@ -87,32 +112,73 @@ impl Following {
         self.next_round.replace(self.next_round.get().wrapping_add(1))
     }
 
-    /// Subscribes anew to everything, on the next connection.
-    pub(crate) fn begin_again(&self) {
-        let keys: Vec<_> = self.copied.borrow().keys().copied().collect();
-        keys.into_iter().for_each(|key| self.subscribe_again(key));
+    /// Returns whether no partition is wanted from this source.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.subscriptions.borrow().is_empty()
     }
 
-    /// Subscribes anew to a partition.
-    pub(crate) fn subscribe_again(&self, key: PartitionKey) {
-        if let Some(copied) = self.copied.borrow_mut().get_mut(&key) {
-            *copied = Copied::new(copied.leader_epoch, self.next_round());
+    /// Returns the current subscription to a partition.
+    pub(crate) fn find(&self, key: PartitionKey) -> Option<Subscription> {
+        self.subscriptions.borrow().get(&key).copied()
+    }
+
+    /// Returns the subscription of that header, unless it has ended.
+    pub(crate) fn current(&self, header: Header) -> Option<Subscription> {
+        self.find(header.key).filter(|known| known.header == header)
+    }
+
+    /// Changes a subscription, unless it has ended.
+    pub(crate) fn change(&self, header: Header, change: impl FnOnce(&mut Subscription)) {
+        let mut all = self.subscriptions.borrow_mut();
+        if let Some(current) = all.get_mut(&header.key).filter(|known| known.header == header) {
+            change(current);
         }
-        self.news.news_of(key);
     }
 
-    /// Returns whether the partition was not subscribed to anew since.
-    pub(crate) fn is_current(&self, about: About) -> bool {
-        self.copied.borrow().get(&about.key).is_some_and(|copied| copied.about(about.key) == about)
-    }
-
-    /// Notes how far a partition has come, unless it was subscribed to anew.
-    pub(crate) fn set_state(&self, about: About, state: State) {
-        if self.is_current(about) {
-            if let Some(copied) = self.copied.borrow_mut().get_mut(&about.key) {
-                copied.state = state;
+    /// Ends a subscription at once: whatever the leader has sent for it is ignored from here on.
+    /// Its successor starts in `state`.
+    pub(crate) fn end(&self, header: Header, state: State) {
+        self.change(header, |current| {
+            let Subscription { trimming_from, overlap, rejections, .. } = *current;
+            let new = Subscription::new(Header { round: self.next_round(), ..header });
+            *current = Subscription { state, trimming_from, overlap, rejections, ..new };
+            if let State::Backoff(until) = state {
+                self.retries.borrow_mut().insert((until, header.key));
             }
-            self.news.news_of(about.key);
+            self.news.news_of(header.key);
+        });
+    }
+
+    /// Ends all subscriptions, because their connection has ended.
+    pub(crate) fn end_all(&self) {
+        let all: Vec<_> = self.subscriptions.borrow().values().map(|one| one.header).collect();
+        all.into_iter().for_each(|header| self.end(header, State::New));
+    }
+
+    /// Ends a subscription that the leader has rejected.
+    pub(crate) fn back_off_rejected(&self, header: Header, now: Instant) {
+        let Some(Subscription { rejections, .. }) = self.current(header) else { return };
+        self.change(header, |current| current.rejections = DOUBLINGS_MAX.min(rejections + 1));
+        self.end(header, State::Backoff(now + REJECTED_BACKOFF * (1 << rejections)));
+    }
+
+    /// Ends a subscription after the leader was told that the log has failed.
+    pub(crate) fn back_off_failed(&self, header: Header, now: Instant) {
+        self.end(header, State::Backoff(now + FAILED_BACKOFF));
+    }
+
+    /// Returns when the next backoff ends.
+    pub(crate) fn next_retry(&self) -> Option<Instant> {
+        self.retries.borrow().first().map(|(until, _)| *until)
+    }
+
+    /// Renews the subscriptions whose backoff has ended.
+    pub(crate) fn retry_due(&self, now: Instant) {
+        while self.next_retry().is_some_and(|until| until <= now) {
+            let (until, key) = self.retries.borrow_mut().pop_first().expect("one is due");
+            if let Some(due) = self.find(key).filter(|due| due.state == State::Backoff(until)) {
+                self.end(due.header, State::New);
+            }
         }
     }
 }
@@ -123,20 +189,34 @@ mod tests {
 
     use super::*;
 
+    const KEY: PartitionKey = (TopicId([7; 16]), PartitionIndex(0));
+
+    fn want(following: &Following, is_wanted: bool) -> Option<Header> {
+        following.want(is_wanted.then_some((KEY, LeaderEpoch(3))).into_iter().collect());
+        following.find(KEY).map(|subscription| subscription.header)
+    }
+
     #[test]
-    fn a_partition_that_is_wanted_again_is_subscribed_to_anew() {
-        let key = (TopicId([7; 16]), PartitionIndex(0));
+    fn a_partition_that_is_wanted_again_gets_a_new_subscription() {
         let following = Following::default();
-        let want = |is_wanted: bool| {
-            following.want(is_wanted.then_some((key, LeaderEpoch(3))).into_iter().collect());
-            following.copied.borrow().get(&key).map(|copied| copied.about(key))
-        };
-        let first = want(true).expect("it is wanted");
-        assert_eq!(want(true), Some(first), "nothing has changed");
-        assert_eq!(want(false), None);
-        let again = want(true).expect("it is wanted again");
+        let first = want(&following, true).expect("it is wanted");
+        assert_eq!(want(&following, true), Some(first), "nothing has changed");
+        assert_eq!(want(&following, false), None);
+        let again = want(&following, true).expect("it is wanted again");
         assert_ne!(again, first, "the leader may still send for the first subscription");
-        following.subscribe_again(key);
-        assert!(!following.is_current(first) && !following.is_current(again));
+        following.end_all();
+        assert!(following.current(first).is_none() && following.current(again).is_none());
+    }
+
+    #[test]
+    fn a_subscription_ends_when_its_backoff_begins() {
+        let (following, now) = (Following::default(), Instant::from_nanos(1));
+        let header = want(&following, true).expect("it is wanted");
+        following.back_off_failed(header, now);
+        assert!(following.current(header).is_none(), "batches on their way are ignored");
+        for (waited, is_new) in [(FAILED_BACKOFF / 2, false), (FAILED_BACKOFF, true)] {
+            following.retry_due(now + waited);
+            assert_eq!(following.find(KEY).map(|next| next.state == State::New), Some(is_new));
+        }
     }
 }

@@ -1,0 +1,185 @@
+//! Decides what a follower must do to its log before it can append the leader's batches. Logs are
+//! compared by their leader epochs (KIP-101, KIP-279), never by offsets alone.
+
+use ringlane_batch::{LeaderEpoch, Offset};
+
+/// What two replicas compare of their logs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct LogSummary {
+    pub(crate) start: Offset,
+    /// Version 1 of the protocol does not report it.
+    pub(crate) high_watermark: Option<Offset>,
+    pub(crate) end: Offset,
+    /// Where each epoch begins, the oldest first.
+    pub(crate) epochs: Vec<(LeaderEpoch, Offset)>,
+}
+
+impl LogSummary {
+    /// A log that has never had a record.
+    pub(crate) const EMPTY: Self = Self {
+        start: Offset::ZERO,
+        high_watermark: Some(Offset::ZERO),
+        end: Offset::ZERO,
+        epochs: Vec::new(),
+    };
+
+    fn epoch_end(&self, index: usize) -> Offset {
+        self.epochs.get(index + 1).map_or(self.end, |(_, next)| *next)
+    }
+}
+
+/// The leader's side of a comparison.
+pub(super) struct LeaderLog {
+    pub(super) summary: LogSummary,
+    pub(super) is_compacted: bool,
+    /// The offset after the last tombstone or marker that compaction purged.
+    pub(super) purged_end: Offset,
+}
+
+/// What the leader knows of a follower before it sees its log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Standing {
+    /// It is in the ISR or the ELR, so it must have every committed record at every moment.
+    Electable,
+    /// It has copied up to this offset from this leader, which has purged nothing after it since.
+    Copying(Offset),
+    /// Its records may come from any earlier leader.
+    Unknown,
+}
+
+/// The result of a comparison.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Divergence {
+    /// The logs are equal before this offset, and the follower truncates to it.
+    At(Offset),
+    /// The follower has nothing that the leader's log continues. It empties its log.
+    Disjoint,
+    /// The follower has missed tombstones or markers that were purged. It empties its log.
+    Purged,
+    /// An electable follower lacks committed records.
+    FollowerLostRecords,
+    /// The leader lacks committed records that an electable follower has.
+    LeaderLostRecords,
+}
+
+/// Compares the log of a subscribing follower with its leader's.
+pub(super) fn compare(follower: &LogSummary, standing: Standing, leader: &LeaderLog) -> Divergence {
+    let own = &leader.summary;
+    let mut common = common_end(follower, own);
+    let is_resuming = match standing {
+        Standing::Electable => return compare_electable(follower, own, common),
+        Standing::Copying(copied) => common >= copied,
+        Standing::Unknown => false,
+    };
+    if leader.is_compacted && !is_resuming {
+        // A leader that copied a compacted log takes an epoch to begin at its first surviving
+        // batch. The follower's uncommitted records may lie in the gap before that.
+        common = common.min(follower.high_watermark.unwrap_or(common));
+    }
+    if follower.start == own.start {
+        common = common.max(own.start);
+    } else if common <= follower.start || common < own.start {
+        return Divergence::Disjoint;
+    }
+    if common < leader.purged_end && !is_resuming {
+        return Divergence::Purged;
+    }
+    Divergence::At(common)
+}
+
+/// An electable follower never empties its log: it could be elected before it has copied it again.
+fn compare_electable(follower: &LogSummary, leader: &LogSummary, common: Offset) -> Divergence {
+    // Deleted records have no epochs to compare, but only committed records are deleted.
+    let deleted = follower.start.max(leader.start).min(follower.end).min(leader.end);
+    let common = common.max(deleted);
+    if Some(common) < leader.high_watermark {
+        Divergence::FollowerLostRecords
+    } else if Some(common) < follower.high_watermark {
+        Divergence::LeaderLostRecords
+    } else {
+        Divergence::At(common)
+    }
+}
+
+/// Returns the end of what both logs have. The newest epoch that both know decides: they are equal
+/// up to where it ends in the shorter one. Logs that share no epoch share nothing.
+fn common_end(follower: &LogSummary, leader: &LogSummary) -> Offset {
+    for (index, (epoch, _)) in follower.epochs.iter().enumerate().rev() {
+        if let Ok(known) = leader.epochs.binary_search_by_key(epoch, |(epoch, _)| *epoch) {
+            return follower.epoch_end(index).min(leader.epoch_end(known));
+        }
+    }
+    Offset::ZERO
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Divergence::*;
+    use super::Standing::*;
+    use super::*;
+
+    /// Takes log start, high watermark and log end.
+    fn log(offsets: [i64; 3], epochs: &[(i32, i64)]) -> LogSummary {
+        let [start, high_watermark, end] = offsets.map(Offset);
+        let epochs = epochs.iter().map(|(epoch, at)| (LeaderEpoch(*epoch), Offset(*at))).collect();
+        LogSummary { start, high_watermark: Some(high_watermark), end, epochs }
+    }
+
+    fn leader(offsets: [i64; 3], epochs: &[(i32, i64)]) -> LeaderLog {
+        LeaderLog { summary: log(offsets, epochs), is_compacted: false, purged_end: Offset::ZERO }
+    }
+
+    fn end(follower: &[(i32, i64)], follower_end: i64, leader: &[(i32, i64)], end: i64) -> i64 {
+        common_end(&log([0, 0, follower_end], follower), &log([0, 0, end], leader)).0
+    }
+
+    #[test]
+    fn a_follower_that_only_lacks_records_truncates_nothing() {
+        assert_eq!(end(&[(0, 0)], 5, &[(0, 0)], 9), 5);
+        assert_eq!(end(&[(0, 0)], 5, &[(0, 0), (1, 7)], 9), 5);
+    }
+
+    #[test]
+    fn what_an_old_leader_never_replicated_is_truncated() {
+        assert_eq!(end(&[(0, 0)], 9, &[(0, 0), (1, 5)], 8), 5);
+        // It led once more before it learned of the next leader.
+        assert_eq!(end(&[(0, 0), (1, 6)], 9, &[(0, 0), (2, 7)], 8), 6);
+    }
+
+    #[test]
+    fn logs_without_a_common_epoch_share_nothing() {
+        assert_eq!(end(&[(1, 0)], 4, &[(2, 0)], 9), 0);
+        assert_eq!(end(&[], 0, &[(2, 0)], 9), 0);
+    }
+
+    #[test]
+    fn only_a_follower_that_cannot_be_elected_empties_its_log() {
+        let (follower, leader) = (log([0, 90, 103], &[(4, 0)]), leader([100; 3], &[(5, 100)]));
+        assert_eq!(compare(&follower, Electable, &leader), At(Offset(100)));
+        assert_eq!(compare(&follower, Unknown, &leader), Disjoint);
+    }
+
+    #[test]
+    fn a_log_that_starts_after_the_end_of_an_unclean_leader_is_emptied() {
+        let leader = leader([0, 20, 20], &[(0, 0), (1, 10)]);
+        assert_eq!(compare(&log([50, 60, 60], &[(0, 50)]), Unknown, &leader), Disjoint);
+    }
+
+    #[test]
+    fn an_electable_replica_without_committed_records_is_found() {
+        let stale = leader([0, 10, 10], &[(0, 0), (1, 10)]);
+        let good = leader([0, 30, 30], &[(0, 0)]);
+        assert_eq!(compare(&good.summary, Electable, &stale), LeaderLostRecords);
+        assert_eq!(compare(&stale.summary, Electable, &good), FollowerLostRecords);
+    }
+
+    #[test]
+    fn a_follower_that_missed_a_purged_tombstone_copies_the_log_once() {
+        let plain = leader([0, 90, 90], &[(0, 0)]);
+        let leader = LeaderLog { is_compacted: true, purged_end: Offset(50), ..plain };
+        let late = log([0, 40, 40], &[(0, 0)]);
+        assert_eq!(compare(&late, Unknown, &leader), Purged);
+        assert_eq!(compare(&late, Copying(Offset(35)), &leader), At(Offset(40)));
+        assert_eq!(compare(&log([0, 50, 55], &[(0, 0)]), Unknown, &leader), At(Offset(50)));
+    }
+}

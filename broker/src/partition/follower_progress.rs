@@ -1,0 +1,148 @@
+//! What a leader knows of one follower: its subscription, how far it has acknowledged, and whether
+//! it belongs in the ISR.
+
+use std::time::Duration;
+
+use ringlane_batch::Offset;
+use ringlane_controller::BrokerId;
+use ringlane_reactor::Instant;
+
+/// One replication stream of one process of a follower.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Subscriber {
+    pub(crate) broker: BrokerId,
+    pub(crate) broker_epoch: i64,
+    /// Unique among the streams of the leader's shard.
+    pub(crate) stream: u64,
+}
+
+/// What a follower has persisted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Ack {
+    /// It has every record before this offset.
+    pub(crate) end: Offset,
+    /// Its log start. Version 1 of the protocol does not report it.
+    pub(crate) start: Option<Offset>,
+}
+
+/// A follower's progress in one leader epoch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct FollowerProgress {
+    /// The registration of the process that subscribed last; 0 before any has.
+    broker_epoch: i64,
+    /// The only stream whose acknowledgements count.
+    stream: Option<u64>,
+    ack: Ack,
+    /// `ack` belongs to the current subscription.
+    is_fresh: bool,
+    /// Its log is known to continue this leader's, whatever was purged before.
+    is_verified: bool,
+    /// Tombstones and markers from here on are retained for it.
+    purge_limit: Option<Offset>,
+    /// An earlier log end of the leader that it has not reached, and when the log ended there.
+    behind: Option<(Offset, Instant)>,
+    silent_since: Option<Instant>,
+    /// Its log failed. It stays out of the ISR until it acknowledges this offset.
+    must_reach: Option<Offset>,
+}
+
+impl FollowerProgress {
+    pub(super) const UNKNOWN: Self = Self {
+        broker_epoch: 0,
+        stream: None,
+        ack: Ack { end: Offset::ZERO, start: Some(Offset::ZERO) },
+        is_fresh: false,
+        is_verified: false,
+        purge_limit: None,
+        behind: None,
+        silent_since: None,
+        must_reach: None,
+    };
+
+    pub(super) fn acknowledged(&self) -> Offset {
+        self.ack.end
+    }
+
+    pub(super) fn broker_epoch(&self) -> i64 {
+        self.broker_epoch
+    }
+
+    pub(super) fn stream(&self) -> Option<u64> {
+        self.stream
+    }
+
+    pub(super) fn purge_limit(&self) -> Option<Offset> {
+        self.purge_limit
+    }
+
+    /// Returns how far the process of `broker_epoch` is known to have copied from this leader.
+    pub(super) fn verified_end(&self, broker_epoch: i64) -> Option<Offset> {
+        self.purge_limit.filter(|_| self.is_verified && self.broker_epoch == broker_epoch)
+    }
+
+    /// Returns whether it has deleted the records before `offset`, or cannot report that.
+    pub(super) fn has_deleted_before(&self, offset: Offset) -> bool {
+        self.ack.start.is_none_or(|start| start >= offset)
+    }
+
+    /// Starts a subscription of a follower that truncates to `retained`, or empties its log.
+    pub(super) fn subscribe(&mut self, subscriber: Subscriber, retained: Option<Offset>) {
+        if subscriber.broker_epoch != self.broker_epoch {
+            *self = Self { broker_epoch: subscriber.broker_epoch, ..Self::UNKNOWN };
+        }
+        let end = retained.unwrap_or(Offset::ZERO);
+        self.stream = Some(subscriber.stream);
+        self.ack.end = self.ack.end.min(end);
+        self.is_fresh = false;
+        self.is_verified &= retained.is_some();
+        self.purge_limit = Some(end);
+    }
+
+    /// Ends its subscription. It cannot join the ISR before it has acknowledged in a new one.
+    pub(super) fn unsubscribe(&mut self) {
+        (self.stream, self.is_fresh) = (None, false);
+    }
+
+    /// Notes that its log cannot take records while the leader's ends at `log_end`.
+    pub(super) fn fail(&mut self, log_end: Offset) {
+        self.unsubscribe();
+        self.must_reach = Some(log_end);
+    }
+
+    /// Stops retaining tombstones for it, unless it is subscribed. It copies the log again if it
+    /// misses one.
+    pub(super) fn release_purge_limit(&mut self) {
+        if self.stream.is_none() {
+            (self.purge_limit, self.is_verified) = (None, false);
+        }
+    }
+
+    pub(super) fn acknowledge(&mut self, ack: Ack, log_end: Offset, now: Instant) {
+        self.ack = Ack { end: ack.end.min(log_end), ..ack };
+        (self.is_fresh, self.is_verified) = (true, true);
+        self.purge_limit = Some(self.ack.end);
+        self.must_reach.take_if(|offset| ack.end >= *offset);
+        self.measure(log_end, now);
+    }
+
+    /// Starts or stops the clocks of its lag.
+    pub(super) fn measure(&mut self, log_end: Offset, now: Instant) {
+        self.silent_since = self.silent_since.or(Some(now)).filter(|_| !self.is_fresh);
+        if self.ack.end >= log_end {
+            self.behind = None;
+        } else if self.behind.is_none_or(|(end, _)| self.ack.end >= end) {
+            self.behind = Some((log_end, now));
+        }
+    }
+
+    /// Returns whether it may stay in the ISR.
+    pub(super) fn is_keeping_up(&self, now: Instant, lag_max: Duration) -> bool {
+        let mut clocks = self.behind.map(|(_, since)| since).into_iter().chain(self.silent_since);
+        self.must_reach.is_none() && clocks.all(|since| now.saturating_since(since) < lag_max)
+    }
+
+    /// Returns whether it has acknowledged `end` in its current subscription.
+    pub(super) fn has_reached(&self, end: Offset) -> bool {
+        self.is_fresh && self.ack.end >= end
+    }
+}

@@ -1,0 +1,236 @@
+//! What replication does to a partition: on the leader it tracks the followers, and on a follower
+//! it brings the log in line with the leader's.
+
+use std::time::Duration;
+
+use ringlane_batch::{HighWatermark, Offset};
+use ringlane_controller::{BrokerId, ClusterImage};
+use ringlane_reactor::Instant;
+use ringlane_storage::{AcknowledgeableListener, StorageError};
+
+use super::divergence::{Divergence, LeaderLog, LogSummary};
+use super::follower_progress::{Ack, FollowerProgress, Subscriber};
+use super::replicas::{Replicas, WantedIsr};
+use super::visible::VisibleBytes;
+use super::{Partition, Unacknowledged};
+
+/// What a follower does to its log before it appends the leader's batches.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Alignment {
+    /// Truncates it to this offset.
+    Truncate(Offset),
+    /// Empties it at `start`, and inherits the leader's purged end.
+    Reset { start: Offset, purged_end: Offset },
+}
+
+/// The leader's side.
+impl Partition {
+    /// Returns what replicas compare of their logs.
+    pub(crate) fn summary(&self) -> LogSummary {
+        LogSummary {
+            start: self.log.log_start().offset(),
+            high_watermark: Some(self.high_watermark().offset()),
+            end: self.log.log_end().offset(),
+            epochs: self.log.epochs(),
+        }
+    }
+
+    /// Compares a follower's log with this one, and starts its subscription unless one of them has
+    /// lost records. `None` when the subscription is rejected without a result.
+    pub(crate) fn subscribe(&self, subscriber: Subscriber, log: &LogSummary) -> Option<Divergence> {
+        let leader = LeaderLog {
+            summary: self.summary(),
+            is_compacted: self.config.borrow().cleanup_policy.compact,
+            purged_end: self.log.purged_end(),
+        };
+        let divergence =
+            self.with_replicas(|replicas| replicas.subscribe(subscriber, log, &leader));
+        self.update_purge_limit();
+        // Another stream of the follower may have lost its subscription.
+        self.tell_observers();
+        divergence.flatten()
+    }
+
+    /// Returns whether the subscription on that stream is still the follower's current one.
+    pub(crate) fn is_subscribed(&self, subscriber: Subscriber) -> bool {
+        self.with_replicas(|replicas| replicas.subscribed(subscriber).is_some()).unwrap_or(false)
+    }
+
+    /// Ends the subscription on that stream.
+    pub(crate) fn unsubscribe(&self, subscriber: Subscriber) {
+        self.with_replicas(|all| all.subscribed(subscriber).map(FollowerProgress::unsubscribe));
+        self.changed.notify_all();
+    }
+
+    /// Notes that a follower's log cannot take records, so that it must leave the ISR.
+    pub(crate) fn follower_failed(&self, broker: BrokerId) {
+        let log_end = self.log.log_end().offset();
+        self.with_replicas(|replicas| replicas.fail(broker, log_end));
+        self.tell_observers();
+    }
+
+    /// Notes a follower's acknowledgement. Returns whether it is outside the ISR and has caught up.
+    pub(crate) fn follower_acknowledged(&self, from: Subscriber, ack: Ack, now: Instant) -> bool {
+        let log_end = self.log.log_end().offset();
+        let before = self.high_watermark.get();
+        let Some((is_in_sync, was_deleting)) = self.with_replicas(|replicas| {
+            let was_deleting = replicas.is_deleting(from.broker);
+            replicas.acknowledge(from, ack, log_end, now);
+            (replicas.is_in_sync(from.broker), was_deleting)
+        }) else {
+            return false;
+        };
+        if self.high_watermark() > before || was_deleting {
+            self.changed.notify_all();
+            self.tell_waiting();
+            self.tell_observers();
+        }
+        !is_in_sync && ack.end >= self.joins_at()
+    }
+
+    /// Returns how far a follower must be to join the ISR.
+    fn joins_at(&self) -> Offset {
+        // An earlier leader may have acknowledged anything from before the election.
+        self.high_watermark.get().offset().max(self.elected.get().1)
+    }
+
+    /// Returns the ISR to propose, if any. To be followed by [`Partition::isr_answered`].
+    pub(crate) fn wanted_isr(
+        &self,
+        image: &ClusterImage,
+        now: Instant,
+        lag_max: Duration,
+    ) -> Option<WantedIsr> {
+        if !self.has_others() {
+            return None;
+        }
+        self.high_watermark();
+        let (log_end, joins_at) = (self.log.log_end().offset(), self.joins_at());
+        let wanted =
+            |replicas: &mut Replicas| replicas.wanted_isr(image, log_end, joins_at, now, lag_max);
+        self.with_replicas(wanted).flatten()
+    }
+
+    /// Notes whether the controller has accepted the proposed ISR.
+    pub(crate) fn isr_answered(&self, is_accepted: bool) {
+        self.with_replicas(|replicas| replicas.answered(is_accepted));
+        self.acknowledgeable_end_moved();
+        self.changed.notify_all();
+    }
+
+    /// Makes compaction retain the tombstones and markers that a live follower still needs.
+    pub(crate) fn update_purge_limit(&self) {
+        self.log.set_purge_limit(self.with_replicas(|replicas| replicas.purge_limit()).flatten());
+    }
+
+    /// Sends the log start to the followers after it has moved.
+    pub(crate) fn log_start_moved(&self) {
+        self.tell_observers();
+    }
+
+    /// Waits until no replica that could be elected now serves records before `offset`, which this
+    /// leader has deleted (KIP-107).
+    ///
+    /// # Errors
+    /// When the partition was deleted or another broker was elected first.
+    pub(crate) async fn deleted_on_followers(&self, offset: Offset) -> Result<(), Unacknowledged> {
+        self.with_replicas(|replicas| replicas.require_deleted_before(offset));
+        self.log_start_moved();
+        loop {
+            let changed = self.changed.notified();
+            match self.with_replicas(|replicas| replicas.have_deleted_before(offset)) {
+                _ if self.is_gone() => return Err(Unacknowledged::Gone),
+                None => return Err(Unacknowledged::NotLeader),
+                Some(true) => return Ok(()),
+                Some(false) => changed.await,
+            }
+        }
+    }
+}
+
+/// The follower's side.
+impl Partition {
+    /// Marks this replica as unable to serve, or clears the mark. An unfit follower neither copies
+    /// nor acknowledges, and its leader removes it from the ISR.
+    pub(crate) fn set_unfit(&self, is_unfit: bool) {
+        if self.is_unfit.replace(is_unfit) != is_unfit {
+            self.tell_observers();
+        }
+    }
+
+    /// Returns whether this replica is marked as unfit, or its log is offline.
+    pub(crate) fn is_unfit(&self) -> bool {
+        self.is_unfit.get() || self.log.is_offline().is_some()
+    }
+
+    /// Truncates or empties the log. Calls must not overlap, and must be awaited to their end.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub(crate) async fn align(&self, alignment: Alignment) -> Result<(), StorageError> {
+        assert!(!self.is_being_cut.replace(true), "one truncation at a time");
+        let before = self.log.log_end();
+        let aligned = match alignment {
+            Alignment::Truncate(end) => self.truncate(end).await,
+            Alignment::Reset { start, purged_end } => self.reset(start, purged_end).await,
+        };
+        self.log.forget_unwritten_epochs();
+        let is_all_visible = self.high_watermark().offset() >= self.log.log_end().offset();
+        if self.log.log_end() != before {
+            self.visible_bytes.set(VisibleBytes::new(self.log.size_bytes(), is_all_visible));
+        }
+        self.is_being_cut.set(false);
+        self.changed.notify_all();
+        self.tell_observers();
+        aligned
+    }
+
+    async fn truncate(&self, end: Offset) -> Result<(), StorageError> {
+        if end >= self.log.log_end().offset() {
+            return Ok(());
+        }
+        if end < self.high_watermark.get().offset() {
+            let (topic, partition) = (&self.topic, self.key.1.0);
+            tracing::warn!(
+                %topic, partition, offset = end.0,
+                "truncating below the high watermark: the leader does not have these records"
+            );
+            self.high_watermark.set(HighWatermark::at(end));
+        }
+        self.log.truncate_to(end).await.map(drop)
+    }
+
+    async fn reset(&self, start: Offset, purged_end: Offset) -> Result<(), StorageError> {
+        let log = &self.log;
+        if log.log_end().offset() != start || log.size_bytes() > 0 || log.producer_count() > 0 {
+            log.reset_to(start).await?;
+        }
+        log.inherit_purged_end(purged_end).await
+    }
+
+    /// Returns whether its log is being truncated. It must not take another role then: a leader
+    /// would serve records that are about to go.
+    pub(crate) fn is_being_cut(&self) -> bool {
+        self.is_being_cut.get()
+    }
+
+    /// Waits until its log is no longer being truncated.
+    pub(crate) async fn cut_ended(&self) {
+        loop {
+            let changed = self.changed.notified();
+            if !self.is_being_cut() {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// Adopts the leader's high watermark, as far as this log has come.
+    pub(crate) fn follow_high_watermark(&self, leaders: Offset) {
+        let before = self.high_watermark.get();
+        let shown = leaders.min(self.log.log_end().offset()).max(before.offset());
+        if !self.leads() && self.show(shown) > before {
+            self.changed.notify_all();
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! The follower's side: keeps one connection from this shard to each core that leads some of its
+//! partitions.
+
+mod incoming;
+mod outgoing;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_batch::LeaderEpoch;
+use ringlane_reactor::Queue;
+use tracing::{debug, warn};
+
+use super::errors::Cause;
+use super::message::{FollowerFrame, Introduction, LeaderMessage};
+use crate::partition::{Partition, PartitionKey};
+use crate::peers::{Link, Purpose, connect, endpoint};
+use crate::race::{Either, race};
+use crate::shard::Shard;
+use crate::shard::streams::Header;
+use crate::shard::streams::followings::{Following, Source};
+
+/// The first and the longest wait before a follower connects again.
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(10);
+const RECONNECT_BACKOFF_MAX: Duration = Duration::from_millis(200);
+
+/// How long a leader is unreachable before each warning. A dead one is fenced sooner.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A frame is sent once it has this many bytes. The leader handles a frame without yielding.
+const FRAME_BYTES: usize = 64 << 10;
+
+/// Copies what this shard's partitions follow now, and nothing else.
+pub(crate) fn follow(shard: &Rc<Shard>) {
+    let image = shard.image.current();
+    let mut wanted: BTreeMap<Source, BTreeMap<PartitionKey, LeaderEpoch>> = BTreeMap::new();
+    for partition in shard.partitions.all() {
+        let Some(leader) = partition.followed() else { continue };
+        let state = image.partition(&partition.topic, partition.key.1);
+        // One that was moved away waits for its removal.
+        let state = state.filter(|state| state.is_on(shard.broker()));
+        let core = state.and_then(|state| state.core_on(leader));
+        if let Some(core) = core.filter(|_| image.is_live(leader)) {
+            let of_source = wanted.entry((leader, core)).or_default();
+            of_source.insert(partition.key, partition.leader_epoch());
+        }
+    }
+    let mut all = shard.followings.0.borrow_mut();
+    for (source, following) in all.iter() {
+        following.want(wanted.remove(source).unwrap_or_default());
+    }
+    for (source, partitions) in wanted {
+        let following = Rc::new(Following::default());
+        following.want(partitions);
+        all.insert(source, following.clone());
+        let follower = Follower { shard: shard.clone(), source, following };
+        shard.reactor.spawn(Queue::Replication, follower.run()).detach();
+    }
+}
+
+/// Copies partitions from one core of another broker.
+#[derive(Clone)]
+struct Follower {
+    shard: Rc<Shard>,
+    source: Source,
+    following: Rc<Following>,
+}
+
+impl Follower {
+    /// Connects again and again, until no partition is wanted from the source.
+    async fn run(self) {
+        let (reactor, leader) = (&self.shard.reactor, self.source.0.0);
+        self.shard.journal_gate.pass().await;
+        let (mut backoff, mut warn_at) = (RECONNECT_BACKOFF, reactor.now() + WARNING_INTERVAL);
+        while !self.following.is_empty() {
+            let broker_epochs = self.broker_epochs();
+            let ended = match self.connect().await {
+                Ok(link) => {
+                    let ended = self.copy(&link, broker_epochs).await;
+                    self.following.end_all();
+                    (backoff, warn_at) = (RECONNECT_BACKOFF, reactor.now() + WARNING_INTERVAL);
+                    ended
+                }
+                Err(error) => Err(error),
+            };
+            let Err(error) = ended else { continue };
+            Cause::ConnectionLost.emit();
+            if reactor.now() >= warn_at {
+                warn_at = reactor.now() + WARNING_INTERVAL;
+                warn!(leader, "{error}; check the network and its advertised.listeners");
+            } else {
+                debug!(leader, "replication is interrupted: {error}");
+            }
+            reactor.sleep(backoff).await;
+            backoff = (backoff * 2).min(RECONNECT_BACKOFF_MAX);
+        }
+        self.shard.followings.0.borrow_mut().remove(&self.source);
+    }
+
+    /// Returns the broker epochs of this broker and of the leader.
+    fn broker_epochs(&self) -> [Option<i64>; 2] {
+        let image = self.shard.image.current();
+        [self.shard.broker(), self.source.0].map(|id| image.broker(id).map(|broker| broker.epoch))
+    }
+
+    async fn connect(&self) -> io::Result<Link> {
+        let (image, (leader, core)) = (self.shard.image.current(), self.source);
+        let at = endpoint(&image, &self.shard.config, leader, Some(core));
+        let at = at.ok_or_else(|| io::Error::other("the leader has no address"))?;
+        let link = connect(&self.shard, at, Purpose::Replication(core), Some(leader)).await;
+        link.map_err(|error| io::Error::other(format!("cannot reach the leader at {at}: {error}")))
+    }
+
+    /// Copies over one connection. Returns when no partition is wanted any more.
+    async fn copy(&self, link: &Link, broker_epochs: [Option<i64>; 2]) -> io::Result<()> {
+        let unregistered = || io::Error::other("this broker is not registered");
+        let broker_epoch = broker_epochs[0].ok_or_else(unregistered)?;
+        link.send(&[Introduction { broker: self.shard.broker(), broker_epoch }.encode()]).await?;
+        match race(self.send(link, broker_epochs), self.receive(link)).await {
+            Either::First(ended) | Either::Second(ended) => ended,
+        }
+    }
+
+    async fn send(&self, link: &Link, broker_epochs: [Option<i64>; 2]) -> io::Result<()> {
+        let (reactor, news) = (&self.shard.reactor, &self.following.news);
+        loop {
+            // Every new image notifies, too.
+            let notified = news.rings();
+            if self.broker_epochs() != broker_epochs {
+                return Err(io::Error::other("one of the two brokers has registered again"));
+            }
+            if self.following.next_retry().is_some() {
+                self.following.retry_due(reactor.now());
+            }
+            let mut frame = FollowerFrame::new(link.version());
+            while let Some(key) = (frame.len() < FRAME_BYTES).then(|| news.pop()).flatten() {
+                self.advance(key, &mut frame);
+            }
+            if frame.len() > 0 {
+                link.send(&[frame.finish()]).await?;
+            } else if self.following.is_empty() {
+                return Ok(());
+            } else if let Some(retry) = self.following.next_retry() {
+                race(notified, reactor.sleep_until(retry)).await;
+            } else {
+                notified.await;
+            }
+        }
+    }
+
+    async fn receive(&self, link: &Link) -> io::Result<()> {
+        let malformed = || io::Error::other("the leader sent a malformed frame");
+        loop {
+            let messages = LeaderMessage::decode_all(link.next().await?, link.version());
+            for (header, message) in messages.ok_or_else(malformed)? {
+                self.handle(header, message, link.version()).await;
+            }
+        }
+    }
+
+    /// Returns the partition, while it follows in the header's epoch.
+    fn partition(&self, header: Header) -> Option<Rc<Partition>> {
+        let partition = self.shard.partitions.find(header.key)?;
+        follows(&partition, header).then_some(partition)
+    }
+
+    /// Returns whether `follower.replication.throttled.replicas` names this replica.
+    fn is_throttled(&self, partition: &Partition) -> bool {
+        let (index, broker) = (partition.key.1.0, self.shard.broker().0);
+        partition.config().follower_replication_throttled_replicas.contains(index, broker)
+    }
+}
+
+fn follows(partition: &Partition, header: Header) -> bool {
+    !partition.leads() && partition.leader_epoch() == header.leader_epoch && !partition.is_gone()
+}

@@ -1,0 +1,234 @@
+//! Applies a leader's messages to a follower's log. Any failure ends the subscription at once, so
+//! that no later batch is appended after a hole.
+
+use std::fmt::Display;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use ringlane_batch::{LogEndOffset, Offset, batches};
+use ringlane_reactor::Queue;
+use ringlane_storage::{AppendError, Origin};
+use tracing::{info, warn};
+
+use super::{Follower, follows};
+use crate::partition::{Alignment, LogSummary, Observer, Partition};
+use crate::replication::errors::Cause;
+use crate::replication::message::{Align, LeaderMessage, Position, V2};
+use crate::shard::streams::Header;
+use crate::shard::streams::followings::{State, Subscription};
+
+impl Follower {
+    /// Handles a message, unless its subscription has ended.
+    pub(super) async fn handle(&self, header: Header, message: LeaderMessage, version: u16) {
+        let Some(current) = self.following.current(header) else { return };
+        let Some(partition) = self.partition(header) else { return };
+        match (message, current.state) {
+            (LeaderMessage::Align(align), State::Subscribed) => {
+                self.following.change(header, |current| current.state = State::Aligning);
+                // Other partitions go on while this one waits for the disk.
+                let align = self.clone().align(header, partition, align, version);
+                self.shard.reactor.spawn(Queue::Replication, align).detach();
+            }
+            (LeaderMessage::Batches(position, records), State::Running(from)) => {
+                let appended = match check_position(position, from, partition.log.log_end()) {
+                    Ok(()) => self.append(header, &partition, &records).await,
+                    Err(error) => Err(error),
+                };
+                match appended {
+                    _ if !follows(&partition, header) => {}
+                    Ok(()) => self.follow_offsets(header, &partition, position),
+                    Err(error) => self.fail(header, &partition, Cause::AppendFailed, &error),
+                }
+            }
+            (LeaderMessage::Reject, _) => {
+                self.following.back_off_rejected(header, self.shard.reactor.now());
+            }
+            // What was on its way when the replica became unfit.
+            _ => {}
+        }
+    }
+
+    async fn align(self, header: Header, partition: Rc<Partition>, align: Align, version: u16) {
+        let current = self.following.current(header).filter(|_| follows(&partition, header));
+        let Some(Subscription { overlap, .. }) = current else { return };
+        let log = partition.summary();
+        let Some(alignment) = plan(align, version, &log, overlap) else {
+            return self.following.back_off_rejected(header, self.shard.reactor.now());
+        };
+        if matches!(alignment, Alignment::Reset { .. }) && log.start < log.end {
+            let (topic, partition) = (&partition.topic, header.key.1.0);
+            info!(%topic, partition, "this replica cannot catch up, and copies the whole log again");
+        }
+        if let Err(error) = partition.align(alignment).await {
+            return self.fail(header, &partition, Cause::TruncateFailed, &error);
+        }
+        let end = partition.log.log_end().offset();
+        let from = match alignment {
+            // Retention moved the log start past that offset before the truncation began.
+            Alignment::Truncate(to) if end > to => return self.following.end(header, State::New),
+            Alignment::Truncate(_) => end,
+            Alignment::Reset { .. } => align.log_start,
+        };
+        self.following.change(header, |current| {
+            current.overlap = None;
+            if current.state == State::Aligning {
+                current.state = State::Aligned(from);
+            }
+        });
+        self.following.news.news_of(header.key);
+    }
+
+    /// Appends the leader's batches as they are, until the subscription ends.
+    async fn append(
+        &self,
+        header: Header,
+        partition: &Partition,
+        records: &Bytes,
+    ) -> Result<(), AppendError> {
+        let reactor = &self.shard.reactor;
+        // Counted first: the append wakes the task that looks at the throttle.
+        if self.is_throttled(partition) {
+            self.shard.throttles.received.take(records.len(), reactor.now());
+        }
+        for batch in batches(records).take_while(|_| follows(partition, header)) {
+            let batch = batch.map_err(|error| AppendError::Malformed(error.to_string()))?;
+            if !batch.crc_is_valid() {
+                return Err(AppendError::Malformed("its checksum does not match".to_owned()));
+            }
+            let (base, next) = (batch.base_offset(), batch.next_offset());
+            if (base.plus(1)..next).contains(&partition.log.log_end().offset()) {
+                Cause::OverlappingBatch.emit_for(header.key);
+                self.following.change(header, |current| current.overlap = Some((base, next)));
+                self.following.end(header, State::New);
+                break;
+            }
+            let mut bytes = batch.as_bytes().to_vec();
+            partition.append(&mut bytes, Origin::Replication, reactor.wall_clock_ms()).await?;
+        }
+        Ok(())
+    }
+
+    /// Adopts the leader's high watermark and log start.
+    fn follow_offsets(&self, header: Header, partition: &Rc<Partition>, position: Position) {
+        let mut is_current = false;
+        self.following.change(header, |current| {
+            (current.leader_start, current.rejections) = (position.log_start, 0);
+            is_current = true;
+        });
+        if is_current {
+            partition.follow_high_watermark(position.high_watermark);
+            if position.log_start > partition.log.log_start().offset() {
+                self.start_trim(header, partition);
+            }
+        }
+    }
+
+    /// Moves the log start to the leader's in a task of its own, because it waits for the disk.
+    fn start_trim(&self, header: Header, partition: &Rc<Partition>) {
+        self.following.change(header, |current| {
+            if current.trimming_from.is_none() {
+                current.trimming_from = Some(partition.log.log_start().offset());
+                let trim = self.clone().trim(header, partition.clone());
+                self.shard.reactor.spawn(Queue::Replication, trim).detach();
+            }
+        });
+    }
+
+    /// Runs until the log start has reached the leader's, across the subscriptions of one epoch.
+    async fn trim(self, Header { key, leader_epoch, .. }: Header, partition: Rc<Partition>) {
+        let in_epoch = |current: &Subscription| current.header.leader_epoch == leader_epoch;
+        while let Some(current) = self.following.find(key).filter(in_epoch) {
+            let Subscription { header, leader_start, .. } = current;
+            let (start, high_watermark) = (partition.log.log_start(), partition.high_watermark());
+            let is_due = start.offset() < leader_start && leader_start <= high_watermark.offset();
+            let trimming_from = is_due.then_some(start.offset());
+            self.following.change(header, |current| current.trimming_from = trimming_from);
+            self.following.news.news_of(key);
+            if !is_due {
+                return;
+            }
+            let trimmed = partition.log.delete_records_before(leader_start, high_watermark).await;
+            if let Err(error) = trimmed {
+                self.fail(header, &partition, Cause::TruncateFailed, &error);
+            }
+        }
+    }
+
+    fn fail(&self, header: Header, partition: &Partition, cause: Cause, error: &dyn Display) {
+        cause.emit_for(header.key);
+        self.following.end(header, State::Failed);
+        // A log that went offline has logged why.
+        if partition.log.is_offline().is_none() {
+            let (topic, partition) = (&partition.topic, header.key.1.0);
+            warn!(%topic, partition, "this replica cannot follow its leader, and retries: {error}");
+        }
+    }
+}
+
+/// Checks that a message continues the log. A subscription starts at `from`, which is after the log
+/// end only where the leader's log starts inside a batch.
+fn check_position(
+    position: Position,
+    from: Offset,
+    log_end: LogEndOffset,
+) -> Result<(), AppendError> {
+    match position.follows {
+        Some(found) if found != log_end.offset().max(from) => {
+            Err(AppendError::UnexpectedOffset { found, log_end })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns what the leader's response means for `log`. `None` when retention has outdated it.
+/// `overlap` is the batch inside which the log ends.
+fn plan(
+    align: Align,
+    version: u16,
+    log: &LogSummary,
+    overlap: Option<(Offset, Offset)>,
+) -> Option<Alignment> {
+    let Align { truncate_to, log_start, purged_end } = align;
+    // Batches are copied whole, so the log must begin with the one that holds the leader's start.
+    let first_batch = overlap.filter(|(base, next)| (*base..*next).contains(&log_start));
+    let start = first_batch.map_or(log_start, |(base, _)| base);
+    let reset = Alignment::Reset { start, purged_end };
+    let Some(end) = truncate_to.filter(|_| overlap.is_none()) else { return Some(reset) };
+    if version >= V2 {
+        return (end >= log.start).then_some(Alignment::Truncate(end));
+    }
+    // A leader of version 1 compares only epochs, which deleted records no longer have.
+    let committed = log.high_watermark.unwrap_or(log.start);
+    let end = end.max(log.start).max(log_start.min(committed));
+    Some(if end < log_start { reset } else { Alignment::Truncate(end) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_that_does_not_continue_the_log_is_an_error() {
+        let is_taken = |follows, from, log_end| {
+            let follows = Some(Offset(follows));
+            let position = Position { high_watermark: Offset(0), log_start: Offset(0), follows };
+            check_position(position, Offset(from), LogEndOffset(log_end)).is_ok()
+        };
+        assert!(is_taken(20, 0, 20) && is_taken(15, 15, 10));
+        assert!(!is_taken(30, 0, 20) && !is_taken(10, 0, 20) && !is_taken(20, 15, 10));
+    }
+
+    #[test]
+    fn a_log_restarts_at_the_batch_that_holds_the_log_start_of_the_leader() {
+        let (purged_end, overlap) = (Offset(0), Some((Offset(10), Offset(20))));
+        for (version, truncate_to) in [(1, Some(Offset(0))), (2, None)] {
+            for (log_start, overlap, start) in
+                [(15, None, 15), (15, overlap, 10), (20, overlap, 20)]
+            {
+                let align = Align { truncate_to, log_start: Offset(log_start), purged_end };
+                let reset = Alignment::Reset { start: Offset(start), purged_end };
+                assert_eq!(plan(align, version, &LogSummary::EMPTY, overlap), Some(reset));
+            }
+        }
+    }
+}

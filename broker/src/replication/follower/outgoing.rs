@@ -1,0 +1,90 @@
+//! Decides what a follower sends for a partition: its subscription, acknowledgements and throttle.
+
+use std::rc::Rc;
+
+use super::Follower;
+use crate::partition::{Ack, LogSummary, Partition, PartitionKey};
+use crate::replication::errors::Cause;
+use crate::replication::message::{FollowerFrame, FollowerMessage};
+use crate::shard::streams::followings::{State, Subscription};
+
+impl Follower {
+    /// Adds to `frame` what is due for a partition.
+    pub(super) fn advance(&self, key: PartitionKey, frame: &mut FollowerFrame) {
+        let Some(mut current) = self.following.find(key) else { return };
+        let header = current.header;
+        let Some(partition) = self.partition(header) else { return };
+        if current.state == State::New {
+            partition.observe(Rc::downgrade(&self.following.news) as _);
+        }
+        match current.state {
+            State::Backoff(_) => return,
+            State::Unfit if partition.is_unfit() => return,
+            State::Unfit => return self.following.end(header, State::New),
+            _ if partition.is_unfit() => {
+                Cause::ReplicaUnfit.emit_for(key);
+                frame.push(header, &FollowerMessage::Leave);
+                current.state = State::Unfit;
+            }
+            State::Failed => {
+                frame.push(header, &FollowerMessage::Leave);
+                return self.following.back_off_failed(header, self.shard.reactor.now());
+            }
+            // A truncation for an earlier subscription queues the partition when it ends.
+            State::New if partition.is_being_cut() => return,
+            State::New => {
+                let is_usable = current.overlap.is_none();
+                let log = if is_usable { partition.summary() } else { LogSummary::EMPTY };
+                frame.push(header, &FollowerMessage::Subscribe(log));
+                current.state = State::Subscribed;
+            }
+            State::Subscribed | State::Aligning => return,
+            State::Aligned(from) => {
+                frame.push(header, &FollowerMessage::Start(from));
+                current.state = State::Running(from);
+            }
+            State::Running(_) => {}
+        }
+        if let State::Running(_) = current.state {
+            self.throttle(&partition, &mut current, frame);
+            acknowledge(&partition, &mut current, frame);
+        }
+        self.following.change(header, |stored| *stored = current);
+    }
+
+    /// Asks the leader to pause while a throttled partition exceeds its rate.
+    fn throttle(
+        &self,
+        partition: &Partition,
+        current: &mut Subscription,
+        frame: &mut FollowerFrame,
+    ) {
+        let (reactor, throttle) = (&self.shard.reactor, &self.shard.throttles.received);
+        // Producers wait for the ISR, so its members are never paused.
+        let may_pause = self.is_throttled(partition) && !self.is_in_sync(partition);
+        let pause = may_pause.then(|| throttle.pause(reactor.now())).flatten();
+        if pause.is_some() != current.is_paused {
+            current.is_paused = pause.is_some();
+            let message = pause.map_or(FollowerMessage::Resume, |_| FollowerMessage::Pause);
+            frame.push(current.header, &message);
+        }
+        if let Some(pause) = pause {
+            self.following.news.news_later(reactor, partition.key, pause);
+        }
+    }
+
+    fn is_in_sync(&self, partition: &Partition) -> bool {
+        let image = self.shard.image.current();
+        let state = image.partition(&partition.topic, partition.key.1);
+        state.is_some_and(|state| state.isr.contains(&self.shard.broker()))
+    }
+}
+
+fn acknowledge(partition: &Partition, current: &mut Subscription, frame: &mut FollowerFrame) {
+    let start = partition.log.log_start().offset();
+    let start = current.trimming_from.map_or(start, |durable| durable.min(start));
+    let ack = Ack { end: partition.log.acknowledgeable_end(), start: Some(start) };
+    if current.ack.replace(ack) != Some(ack) {
+        frame.push(current.header, &FollowerMessage::Ack(ack));
+    }
+}

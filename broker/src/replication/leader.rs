@@ -1,0 +1,284 @@
+//! The leader's side: accepts a follower's subscriptions and builds the frames that it is sent. The
+//! connection may be on another shard than the core that leads; that core builds the frames.
+
+use std::future::ready;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use ringlane_batch::Offset;
+use ringlane_controller::{BrokerId, CoreIndex};
+use ringlane_reactor::ShardId;
+use ringlane_storage::ReadError;
+use tracing::warn;
+
+use super::errors::Cause;
+use super::message::{Align, FollowerMessage, Introduction, LeaderFrame, Position};
+use crate::partition::{Ack, Divergence, LogSummary, Observer, Partition, PartitionKey};
+use crate::peers::Link;
+use crate::race::race;
+use crate::shard::Shard;
+use crate::shard::streams::Header;
+use crate::shard::streams::feeds::{Feed, State, Subscription};
+
+/// A frame is sent once it has this many bytes.
+const FRAME_BYTES: usize = 1 << 20;
+
+/// The most that one partition has in a frame, so that others have their turn.
+const PARTITION_BYTES: usize = 256 << 10;
+
+/// Serves a follower's connection until it ends.
+pub(crate) async fn serve(shard: Rc<Shard>, core: CoreIndex, link: Link) {
+    let Ok(first) = link.next().await else { return };
+    let Some(Introduction { broker, broker_epoch }) = Introduction::decode(first) else { return };
+    if core.0 >= shard.reactor.shard_count() {
+        return;
+    }
+    let (owner, version) = (ShardId(core.0), link.version());
+    let open = move |shard: &Rc<Shard>| ready(shard.feeds.open(broker, broker_epoch, version));
+    let stream = shard.router.call(&shard, owner, open).await;
+    race(receive(&shard, owner, stream, &link), send(&shard, owner, stream, &link)).await;
+    let close = move |shard: &Rc<Shard>| {
+        if let Some(feed) = shard.feeds.close(stream) {
+            feed.subscriptions.take().into_keys().for_each(|key| feed.unsubscribe(shard, key));
+        }
+        ready(())
+    };
+    shard.router.call(&shard, owner, close).await;
+}
+
+async fn receive(shard: &Rc<Shard>, owner: ShardId, stream: u64, link: &Link) {
+    while let Ok(frame) = link.next().await {
+        let Some(messages) = FollowerMessage::decode_all(frame, link.version()) else { return };
+        let handle = move |shard: &Rc<Shard>| {
+            if let Some(feed) = shard.feeds.find(stream) {
+                messages.iter().for_each(|(header, message)| feed.handle(shard, *header, message));
+            }
+            ready(())
+        };
+        shard.router.call(shard, owner, handle).await;
+    }
+}
+
+async fn send(shard: &Rc<Shard>, owner: ShardId, stream: u64, link: &Link) {
+    loop {
+        let next = move |shard: &Rc<Shard>| next_frame(shard.clone(), stream);
+        let Some(parts) = shard.router.call(shard, owner, next).await else { return };
+        if link.send(&parts).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Waits until there is something to send. Returns the parts of a frame, or `None` once the stream
+/// is closed.
+async fn next_frame(shard: Rc<Shard>, stream: u64) -> Option<Vec<Bytes>> {
+    loop {
+        let feed = shard.feeds.find(stream)?;
+        let (notified, mut frame) = (feed.news.rings(), LeaderFrame::new(feed.version));
+        while let Some(key) = (frame.len() < FRAME_BYTES).then(|| feed.news.pop()).flatten() {
+            let Some(current) = feed.subscriptions.borrow().get(&key).copied() else { continue };
+            if let Err(cause) = feed.advance(&shard, current, &mut frame).await {
+                cause.emit_for(key);
+                feed.reject(&shard, current.header, &mut frame);
+            }
+        }
+        if frame.len() > 0 {
+            return Some(frame.finish());
+        }
+        notified.await;
+    }
+}
+
+/// What the follower sends.
+impl Feed {
+    fn handle(&self, shard: &Shard, header: Header, message: &FollowerMessage) {
+        match message {
+            FollowerMessage::Subscribe(log) => {
+                let accepted = self.subscribe(shard, header, log);
+                let accepted = accepted.inspect_err(|cause| cause.emit_for(header.key));
+                self.insert(header, accepted.map_or(State::Rejected, State::Accepted));
+            }
+            FollowerMessage::Leave => self.leave(shard, header),
+            _ if !self.is_current(header) => {}
+            FollowerMessage::Start(next) => {
+                self.insert(header, State::Sending { next: *next, sent: None });
+            }
+            FollowerMessage::Ack(ack) => self.acknowledge(shard, header, *ack),
+            FollowerMessage::Pause => self.change(header, |current| current.is_paused = true),
+            FollowerMessage::Resume => {
+                self.change(header, |current| current.is_paused = false);
+                self.news.news_of(header.key);
+            }
+        }
+    }
+
+    /// Returns where the follower must truncate its log, or `None` if it must empty it.
+    fn subscribe(
+        &self,
+        shard: &Shard,
+        header: Header,
+        log: &LogSummary,
+    ) -> Result<Option<Offset>, Cause> {
+        let partition = self.led(shard, header)?;
+        partition.observe(Rc::downgrade(&self.news) as _);
+        let (truncate_to, cause) = match partition.subscribe(self.follower, log) {
+            None => return Err(Cause::SubscriptionEnded),
+            Some(Divergence::At(end)) if end == log.end => return Ok(Some(end)),
+            Some(Divergence::At(end)) => (Some(end), Cause::LogsDiverged),
+            Some(Divergence::Disjoint) => (None, Cause::LogsDisjoint),
+            Some(Divergence::Purged) => (None, Cause::MissedPurge),
+            Some(Divergence::FollowerLostRecords) => {
+                report_lost(shard, &partition, self.follower.broker);
+                return Err(Cause::FollowerLostRecords);
+            }
+            Some(Divergence::LeaderLostRecords) => {
+                report_lost(shard, &partition, shard.broker());
+                return Err(Cause::LeaderLostRecords);
+            }
+        };
+        cause.emit_for(header.key);
+        Ok(truncate_to)
+    }
+
+    fn leave(&self, shard: &Shard, header: Header) {
+        // The rejection makes the follower repeat itself until this broker knows that it leads.
+        let Ok(partition) = self.led(shard, header) else {
+            return self.insert(header, State::Rejected);
+        };
+        self.subscriptions.borrow_mut().remove(&header.key);
+        partition.follower_failed(self.follower.broker);
+        shard.may_join.notify_all();
+    }
+
+    fn acknowledge(&self, shard: &Shard, header: Header, ack: Ack) {
+        let Ok(partition) = self.led(shard, header) else { return };
+        if partition.follower_acknowledged(self.follower, ack, shard.reactor.now()) {
+            shard.may_join.notify_all();
+        }
+    }
+
+    fn unsubscribe(&self, shard: &Shard, key: PartitionKey) {
+        if let Some(partition) = shard.partitions.find(key) {
+            partition.unsubscribe(self.follower);
+        }
+    }
+
+    /// Returns the partition if this shard leads it in that epoch, and the follower's process is
+    /// the registered one.
+    fn led(&self, shard: &Shard, header: Header) -> Result<Rc<Partition>, Cause> {
+        let registered = shard.image.current().broker(self.follower.broker).map(|b| b.epoch);
+        let partition = shard.partitions.find(header.key).ok_or(Cause::NotLeader)?;
+        let leads = partition.leads() && partition.leader_epoch() == header.leader_epoch;
+        if !leads || partition.is_stopping() {
+            return Err(Cause::NotLeader);
+        }
+        let is_registered = registered == Some(self.follower.broker_epoch);
+        is_registered.then_some(partition).ok_or(Cause::SubscriptionEnded)
+    }
+}
+
+/// What the leader sends.
+impl Feed {
+    /// Adds to `frame` what is due for a subscription.
+    async fn advance(
+        &self,
+        shard: &Shard,
+        Subscription { header, state, is_paused }: Subscription,
+        frame: &mut LeaderFrame,
+    ) -> Result<(), Cause> {
+        if let State::Rejected = state {
+            self.reject(shard, header, frame);
+            return Ok(());
+        }
+        let partition = self.led(shard, header)?;
+        if !partition.is_subscribed(self.follower) {
+            return Err(Cause::SubscriptionEnded);
+        }
+        let log = &partition.log;
+        let state = match state {
+            State::Accepted(truncate_to) => {
+                let (log_start, purged_end) = (log.log_start().offset(), log.purged_end());
+                frame.push_align(header, Align { truncate_to, log_start, purged_end });
+                State::Aligning
+            }
+            State::Sending { next: from, sent } if !is_paused => {
+                let (batches, next) = self.read(shard, &partition, from).await?;
+                let offsets = (partition.high_watermark().offset(), log.log_start().offset());
+                // A broker that was deposed during the read may have its successor's records.
+                if partition.leader_epoch() != header.leader_epoch {
+                    return Err(Cause::NotLeader);
+                }
+                if !batches.is_empty() || sent != Some(offsets) {
+                    let (high_watermark, log_start) = offsets;
+                    let position = Position { high_watermark, log_start, follows: Some(from) };
+                    frame.push_batches(header, position, batches);
+                }
+                State::Sending { next, sent: Some(offsets) }
+            }
+            _ => return Ok(()),
+        };
+        self.change(header, |current| current.state = state);
+        Ok(())
+    }
+
+    /// Returns the batches from `from` on that the throttle allows, and the offset after them.
+    async fn read(
+        &self,
+        shard: &Shard,
+        partition: &Partition,
+        from: Offset,
+    ) -> Result<(Vec<Bytes>, Offset), Cause> {
+        let (key, throttle) = (partition.key, &shard.throttles.sent);
+        let is_throttled = is_throttled(shard, partition);
+        // Producers wait for the ISR, so its members are counted but never paused.
+        if is_throttled
+            && !partition.is_in_sync(self.follower.broker)
+            && let Some(pause) = throttle.pause(shard.reactor.now())
+        {
+            self.news.news_later(&shard.reactor, key, pause);
+            return Ok((Vec::new(), from));
+        }
+        let (batches, next) = match partition.read_for_follower(from, PARTITION_BYTES).await {
+            Ok(read) => read,
+            Err(ReadError::OffsetOutOfRange { .. }) => return Err(Cause::OffsetOutOfRange),
+            Err(error) => {
+                let (topic, partition) = (&partition.topic, key.1.0);
+                warn!(%topic, partition, "a follower cannot be served: {error}");
+                return Err(Cause::ReadFailed);
+            }
+        };
+        if is_throttled {
+            throttle.take(batches.iter().map(Bytes::len).sum(), shard.reactor.now());
+        }
+        if from < next && next < partition.log.log_end().offset() {
+            self.news.news_of(key);
+        }
+        Ok((batches, next))
+    }
+
+    fn reject(&self, shard: &Shard, header: Header, frame: &mut LeaderFrame) {
+        if self.is_current(header) {
+            self.subscriptions.borrow_mut().remove(&header.key);
+            self.unsubscribe(shard, header.key);
+        }
+        frame.push_reject(header);
+    }
+}
+
+/// Has the controller remove the replica on `broker` from the ISR and the ELR.
+fn report_lost(shard: &Shard, partition: &Partition, broker: BrokerId) {
+    let Some(epoch) = shard.image.current().broker(broker).map(|known| known.epoch) else { return };
+    if shard.feeds.lost.borrow_mut().entry((broker, epoch)).or_default().insert(partition.key) {
+        warn!(
+            topic = %partition.topic, partition = partition.key.1.0, broker = broker.0,
+            "a replica lacks committed records: it leaves the ISR and will copy them again"
+        );
+    }
+    shard.may_join.notify_all();
+}
+
+/// Returns whether `leader.replication.throttled.replicas` names this replica.
+fn is_throttled(shard: &Shard, partition: &Partition) -> bool {
+    let config = partition.config();
+    config.leader_replication_throttled_replicas.contains(partition.key.1.0, shard.broker().0)
+}

@@ -2,7 +2,9 @@
 //! and requests may be pipelined, sent again or abandoned. Where there are several brokers, it
 //! follows their leaders.
 
+pub mod admin;
 mod connection;
+mod epochs;
 mod groups;
 mod leaders;
 mod records;
@@ -20,9 +22,11 @@ use ringlane_reactor::Reactor;
 use ringlane_wire::messages::{FindCoordinatorRequest, MetadataRequest};
 use ringlane_wire::{ErrorCode, Request};
 
+use crate::coverage::{self, Event};
 pub use connection::Connection;
 pub(crate) use connection::decode;
 use connection::version;
+pub(crate) use epochs::validate_position;
 pub use groups::{Joined, Member};
 use leaders::Leaders;
 pub use leaders::{Bootstrap, Elections, Leader};
@@ -85,6 +89,9 @@ pub struct Client {
     bootstrap: Bootstrap,
     connections: BTreeMap<SocketAddr, Connection>,
     leaders: Leaders,
+    /// Whether it goes to the leader that an error names, without a backoff (KIP-951).
+    pub(crate) follows_hints: bool,
+    positions: BTreeMap<(String, i32), epochs::Position>,
 }
 
 impl Client {
@@ -100,12 +107,14 @@ impl Client {
             bootstrap: bootstrap.clone(),
             connections: BTreeMap::new(),
             leaders: Leaders::default(),
+            follows_hints: false,
+            positions: BTreeMap::new(),
         }
     }
 
     /// The same client after its process was started again: nothing is left of the one before.
     pub fn restarted(&self) -> Self {
-        Self::of(&self.reactor, &self.bootstrap)
+        Self { follows_hints: self.follows_hints, ..Self::of(&self.reactor, &self.bootstrap) }
     }
 
     /// Where it runs.
@@ -148,8 +157,12 @@ impl Client {
         }
     }
 
-    /// Waits a little, as clients do before they try again. Then it asks anew who leads.
+    /// Waits a little, as clients do before they try again. Then it asks anew who leads. If an
+    /// error has named a new leader, it goes there at once.
     pub async fn back_off(&mut self) {
+        if self.follows_hints && self.leaders.follow_hints() {
+            return coverage::count(Event::HintFollowed);
+        }
         let jitter = Duration::from_micros(self.reactor.random_u64() % 100_000);
         self.reactor.sleep(BACKOFF + jitter).await;
         self.leaders.forget();

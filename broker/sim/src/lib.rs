@@ -7,8 +7,11 @@
 //! brokers, [`transactions`] what is only about those.
 
 pub mod audit;
+mod cleanup;
 pub mod client;
 pub mod cluster;
+pub mod coverage;
+pub mod faults;
 pub mod invariants;
 pub mod oracle;
 pub mod seeds;

@@ -4,6 +4,8 @@
 use std::process::ExitCode;
 
 use clap::Parser;
+use ringlane_sim::coverage::Coverage;
+use ringlane_sim::faults::Fault;
 use ringlane_sim::seeds::{self, Total};
 use ringlane_sim::several;
 use tracing_subscriber::EnvFilter;
@@ -20,6 +22,21 @@ struct Arguments {
     /// With a cluster of that many brokers.
     #[arg(long, value_parser = clap::value_parser!(i32).range(1..=5))]
     brokers: Option<i32>,
+    /// Switch on exactly these kinds of faults, instead of those that each seed draws.
+    #[arg(long, value_delimiter = ',', num_args = 0.., requires = "brokers")]
+    faults: Option<Vec<Fault>>,
+    /// Switch off these kinds of faults.
+    #[arg(long, value_delimiter = ',', requires = "brokers", value_name = "FAULTS")]
+    #[arg(hide_possible_values = true)]
+    without: Vec<Fault>,
+}
+
+impl Arguments {
+    fn faults_of(&self, seed: u64) -> Vec<Fault> {
+        let mut faults = self.faults.clone().unwrap_or_else(|| Fault::of_seed(seed));
+        faults.retain(|fault| !self.without.contains(fault));
+        faults
+    }
 }
 
 fn range(text: &str) -> Result<(u64, u64), String> {
@@ -38,19 +55,23 @@ fn main() -> ExitCode {
         let log = tracing_subscriber::fmt().with_env_filter(filter).without_time();
         log.with_writer(std::io::stderr).init();
         let outcome = match arguments.brokers {
-            Some(count) => several::seeds::run(seed, count),
+            Some(count) => several::seeds::run_with(seed, count, &arguments.faults_of(seed)),
             None => seeds::run(seed),
         };
         println!("{outcome}");
         return ExitCode::SUCCESS;
     }
+    Coverage::install();
     let mut total = Total::default();
     for seed in arguments.seeds.0..arguments.seeds.1 {
         let outcome = match arguments.brokers {
-            Some(count) => several::seeds::try_run(seed, count),
+            Some(count) => several::seeds::try_run_with(seed, count, &arguments.faults_of(seed)),
             None => seeds::try_run(seed),
         };
         total.add(seed, outcome);
+    }
+    if arguments.brokers.is_some() {
+        print!("{}", Coverage::take());
     }
     println!("{total}");
     if total.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -175,7 +175,7 @@ pub fn run(seed: u64) -> Outcome {
 }
 
 /// How the broker reads: from memory, from files by itself, or by sending parts of them.
-fn draw_reading(seed: u64) -> Vec<&'static str> {
+pub(crate) fn draw_reading(seed: u64) -> Vec<&'static str> {
     // Of its own: what the seed means for the rest stays what it was.
     let mut rng = Rng::new(seed ^ 0x0066_6574_6368);
     let tail = ["ringlane.tail.bytes=0", "ringlane.tail.bytes=2000"];

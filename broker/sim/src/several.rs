@@ -10,6 +10,7 @@ mod contradictions;
 mod disks;
 mod images_are_equal;
 mod one_leader_in_an_epoch;
+mod operator;
 mod replicas_are_equal;
 pub mod seeds;
 #[cfg(test)]
@@ -70,6 +71,8 @@ struct Member {
     has_second: bool,
     /// Whether the process that ran last has said that it serves.
     ready: Arc<AtomicBool>,
+    /// Whether a fault entitles its process to exit with an error.
+    may_fail: bool,
 }
 
 impl Member {
@@ -78,7 +81,15 @@ impl Member {
         let host = simulation.host(&format!("broker-{node}"), address.ip(), shards);
         let data = "/data".to_owned();
         simulation.create_dir(host, &data).expect("an empty disk");
-        Self { host, address, shards, data, has_second: false, ready: Arc::default() }
+        Self {
+            host,
+            address,
+            shards,
+            data,
+            has_second: false,
+            ready: Arc::default(),
+            may_fail: false,
+        }
     }
 
     fn second(&self) -> String {
@@ -250,7 +261,8 @@ impl Brokers {
     /// Panics when a broker has ended by itself with an error.
     fn assert_well(&self, node: i32) {
         if let Some(Err(why)) = self.simulation.exit(self.member(node).host) {
-            panic!("bounded: broker {node} has ended by itself: {why}");
+            let may_fail = self.member(node).may_fail;
+            assert!(may_fail, "bounded: broker {node} has ended by itself: {why}");
         }
     }
 

@@ -17,10 +17,10 @@ use ringlane_reactor::sim::HostId;
 use ringlane_reactor::{Reactor, Rng};
 use ringlane_wire::ErrorCode;
 
-use crate::client::{Client, TopicSpec};
+use crate::client::{Client, Failure, TopicSpec};
 use crate::cluster::{World, run_process};
 use crate::oracle::Oracle;
-pub(crate) use admin::{create as create_topic, move_logs};
+pub(crate) use admin::{create as create_topic, create_with as create_topic_with, move_logs};
 
 /// What one run's clients do.
 #[derive(Clone, Debug)]
@@ -41,6 +41,18 @@ pub struct Plan {
     pub seed: u64,
 }
 
+/// How the clients of one run behave.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Habits {
+    /// A producer's longest pause. Its batches are limited, so a fast one is done before most
+    /// faults.
+    pub(crate) producer_pause_ms: u64,
+    /// Whether they go to the leader that an error names (KIP-951).
+    pub(crate) follows_hints: bool,
+    /// Whether even a partition with one replica may get another leader.
+    pub(crate) expects_reassignments: bool,
+}
+
 /// What the clients of one run share.
 #[derive(Clone)]
 pub struct Work {
@@ -48,6 +60,7 @@ pub struct Work {
     pub oracle: Oracle,
     pub(crate) topics: Rc<Vec<TopicSpec>>,
     replicas: RangeInclusive<i16>,
+    habits: Habits,
     stopping: Rc<Cell<bool>>,
     unfinished: Rc<RefCell<BTreeSet<String>>>,
 }
@@ -84,7 +97,14 @@ impl Plan {
 
     /// Starts the clients, each on a host of its own; those hosts.
     pub fn start(&self, world: &mut impl World) -> (Work, Vec<HostId>) {
+        let habits =
+            Habits { producer_pause_ms: 30, follows_hints: false, expects_reassignments: false };
+        self.start_with(world, habits)
+    }
+
+    pub(crate) fn start_with(&self, world: &mut impl World, habits: Habits) -> (Work, Vec<HostId>) {
         let work = Work {
+            habits,
             oracle: Oracle::default(),
             topics: Rc::new(self.topics.clone()),
             replicas: self.replicas.clone(),
@@ -155,7 +175,9 @@ impl Work {
         self.unfinished.borrow_mut().insert(name.clone());
         let work = self.clone();
         run_process(world.simulation(), host, move |reactor: Reactor| {
-            let acting = act(work.clone(), Client::of(&reactor, &bootstrap), rng.clone());
+            let mut client = Client::of(&reactor, &bootstrap);
+            client.follows_hints = work.habits.follows_hints;
+            let acting = act(work.clone(), client, rng.clone());
             let (unfinished, name) = (work.unfinished.clone(), name.clone());
             async move {
                 acting.await;
@@ -176,6 +198,15 @@ fn draw_replicas(replicas: &RangeInclusive<i16>, rng: &mut Rng) -> i16 {
 /// Waits for up to `ms`, as an application that has other things to do.
 pub(crate) async fn pause(client: &Client, rng: &mut Rng, ms: u64) {
     client.reactor().sleep(Duration::from_micros(rng.below(ms * 1000))).await;
+}
+
+/// Backs off after a failure while `doing` something.
+///
+/// # Panics
+/// When the error is not retriable.
+pub(crate) async fn retry_after(client: &mut Client, failure: &Failure, doing: &str) {
+    assert!(failure.code().is_none_or(passes), "{doing}: {failure}");
+    client.back_off().await;
 }
 
 /// Whether a client may meet `code` while a broker starts, stops or creates a topic, and is to try again.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
+use ringlane_wire::Uuid;
 use ringlane_wire::messages::metadata::MetadataResponse;
 
 use super::CoordinatorOf;
@@ -51,7 +52,7 @@ type Term = (String, i32, i32);
 pub struct Elections(Rc<RefCell<BTreeMap<Term, BTreeSet<i32>>>>);
 
 impl Elections {
-    fn note(&self, (topic, partition): &(String, i32), leader: &Leader) {
+    pub(super) fn note(&self, (topic, partition): &(String, i32), leader: &Leader) {
         let term = (topic.clone(), *partition, leader.epoch);
         self.0.borrow_mut().entry(term).or_default().insert(leader.broker);
     }
@@ -69,9 +70,22 @@ pub(super) struct Leaders {
     coordinators: BTreeMap<(CoordinatorOf, String), SocketAddr>,
     /// The newest epoch of each partition. A client believes nothing that is older (KIP-320).
     epochs: BTreeMap<(String, i32), i32>,
+    pub(super) topic_ids: BTreeMap<String, Uuid>,
+    /// The leaders that errors have named since the last retry.
+    pub(super) hints: BTreeMap<(String, i32), Leader>,
 }
 
 impl Leaders {
+    /// Adopts the hints that are newer than what is known. Returns whether there was one.
+    pub(super) fn follow_hints(&mut self) -> bool {
+        let mut hints = std::mem::take(&mut self.hints);
+        hints.retain(|key, leader| self.epochs.get(key) < Some(&leader.epoch));
+        self.epochs.extend(hints.iter().map(|(key, leader)| (key.clone(), leader.epoch)));
+        let has_hints = !hints.is_empty();
+        self.partitions.extend(hints);
+        has_hints
+    }
+
     pub(super) fn leader(&self, topic: &str, partition: i32) -> Option<Leader> {
         self.partitions.get(&(topic.to_owned(), partition)).copied()
     }
@@ -87,6 +101,7 @@ impl Leaders {
             brokers.map(|broker| (broker.node_id, address(broker.host, broker.port))).collect();
         for topic in &metadata.topics {
             let name = topic.name.unwrap_or_default();
+            self.topic_ids.insert(name.to_owned(), topic.topic_id);
             for partition in &topic.partitions {
                 let (key, epoch) =
                     ((name.to_owned(), partition.partition_index), partition.leader_epoch);
@@ -127,7 +142,7 @@ impl Leaders {
 }
 
 /// Simulated brokers are named by their addresses.
-fn address(host: &str, port: i32) -> SocketAddr {
+pub(super) fn address(host: &str, port: i32) -> SocketAddr {
     let host: IpAddr = host.parse().unwrap_or_else(|_| panic!("{host:?} is no address"));
     SocketAddr::new(host, u16::try_from(port).expect("a port"))
 }

@@ -1,11 +1,12 @@
 //! Records: produce batches, fetch them, and a producer id for those who number their batches.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use ringlane_batch::{
-    BatchBuilder, BatchFields, BatchView, Codec, EndMarker, ProducerEpoch, ProducerId, Sequence,
-    TimestampMs, batches,
+    BatchBuilder, BatchFields, BatchView, Codec, EndMarker, ProducerEpoch, ProducerId, Record,
+    Sequence, TimestampMs, batches,
 };
 use ringlane_wire::messages::fetch::{
     AbortedTransaction, FetchPartition, FetchTopic, PartitionData,
@@ -15,10 +16,12 @@ use ringlane_wire::messages::produce::{PartitionProduceData, TopicProduceData};
 use ringlane_wire::messages::{
     FetchRequest, InitProducerIdRequest, ListOffsetsRequest, ProduceRequest,
 };
-use ringlane_wire::{ErrorCode, Records};
+use ringlane_wire::{ApiKey, ErrorCode, Records, Uuid};
 
-use super::connection::{Connection, decode};
-use super::{Client, Failure, Leader, check};
+use super::connection::{Connection, decode, decode_in, version};
+use super::epochs::Position;
+use super::leaders::address;
+use super::{Bootstrap, Client, Failure, Leader, check};
 
 /// When a produce is answered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -79,6 +82,10 @@ pub struct FetchedRecord {
 const PRODUCE_TIMEOUT_MS: i32 = 30_000;
 /// The timestamp that asks for the end of a partition.
 const LATEST: i64 = -1;
+/// The timestamp that asks for the log start.
+const EARLIEST: i64 = -2;
+/// The first version of Fetch with leader hints. It names topics by id.
+const FETCH_WITH_HINTS: i16 = 16;
 /// What a batch may decompress to.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
@@ -128,16 +135,12 @@ impl Connection {
     /// [`Failure`].
     pub async fn produced(&mut self) -> Result<i64, Failure> {
         let frame = self.receive().await?;
-        base_offset(&frame)
+        produced(&frame).map_err(Failure::Code)
     }
 }
 
-fn base_offset(frame: &[u8]) -> Result<i64, Failure> {
-    produced(frame).map_err(Failure::Code)
-}
-
 /// The base offset of the only batch of a produce, or why it was refused.
-pub(super) fn produced(frame: &[u8]) -> Result<i64, ErrorCode> {
+fn produced(frame: &[u8]) -> Result<i64, ErrorCode> {
     let response = decode::<ProduceRequest<'_>>(frame);
     let produced = &response.responses[0].partition_responses[0];
     match produced.error_code.is_none() {
@@ -153,11 +156,35 @@ impl Client {
     /// # Errors
     /// [`Failure`].
     pub async fn produced(&mut self, leader: Leader) -> Result<i64, Failure> {
-        let produced = self.connection_to(leader.address).await?.produced().await;
-        if let Err(Failure::Io(_)) = &produced {
-            self.disconnect(leader.address);
+        let frame = self.connection_to(leader.address).await?.receive().await;
+        let frame = frame.inspect_err(|_| self.disconnect(leader.address))?;
+        self.base_offset(&frame).map_err(Failure::Code)
+    }
+
+    /// The base offset in a produce response, or its error, whose leader hint is kept.
+    pub(super) fn base_offset(&mut self, frame: &[u8]) -> Result<i64, ErrorCode> {
+        produced(frame).inspect_err(|_| {
+            let response = decode::<ProduceRequest<'_>>(frame);
+            let topic = &response.responses[0];
+            let result = &topic.partition_responses[0];
+            let hint = (result.current_leader.leader_id, result.current_leader.leader_epoch);
+            let node = response.node_endpoints.iter().find(|node| node.node_id == hint.0);
+            let node = node.map(|node| address(node.host, node.port));
+            self.keep_hint((topic.name, result.index), hint, node);
+        })
+    }
+
+    fn keep_hint(
+        &mut self,
+        (topic, partition): (&str, i32),
+        (broker, epoch): (i32, i32),
+        address: Option<SocketAddr>,
+    ) {
+        if let (Bootstrap::Several(_, elections), Some(address)) = (&self.bootstrap, address) {
+            let (key, leader) = ((topic.to_owned(), partition), Leader { broker, epoch, address });
+            elections.note(&key, &leader);
+            self.leaders.hints.insert(key, leader);
         }
-        produced
     }
 
     /// Produces a batch; its base offset.
@@ -167,7 +194,7 @@ impl Client {
     pub async fn produce(&mut self, spec: &ProduceSpec<'_>) -> Result<i64, Failure> {
         let leader = self.leader(spec.topic, spec.partition).await?;
         let frame = self.ask_at(leader.address, &produce_request(spec)).await?;
-        base_offset(&frame)
+        self.base_offset(&frame).map_err(Failure::Code)
     }
 
     /// Reads every record of one partition from `offset` on, as [`Self::fetch_with`].
@@ -201,36 +228,53 @@ impl Client {
         offset: i64,
         max_wait_ms: i32,
     ) -> Result<Fetched, Failure> {
-        let leader = self.leader(topic, partition).await?;
-        let partitions = vec![FetchPartition {
-            partition,
-            current_leader_epoch: leader.epoch,
-            fetch_offset: offset,
-            partition_max_bytes: 16 << 10,
-            ..Default::default()
-        }];
-        let request = FetchRequest {
-            max_wait_ms,
-            min_bytes: 1,
-            max_bytes: 64 << 10,
-            isolation_level: isolation as i8,
-            topics: vec![FetchTopic { topic, partitions, ..Default::default() }],
-            ..Default::default()
+        let mut records = Vec::new();
+        let visit = |record: Record<'_>| {
+            let value = record.value.expect("no tombstones are produced").to_vec();
+            records.push(FetchedRecord { offset: record.offset.0, value });
         };
-        let frame = self.ask_at(leader.address, &request).await?;
-        let response = decode::<FetchRequest<'_>>(&frame);
+        let fetched = self.fetch_each(isolation, (topic, partition), offset, max_wait_ms, visit);
+        let fetched = fetched.await?;
+        Ok(Fetched { records, ..fetched })
+    }
+
+    /// As [`Self::fetch_with`], but passes each record, with its key and headers, to `visit`
+    /// instead of returning it.
+    ///
+    /// # Errors
+    /// [`Failure`].
+    pub async fn fetch_each(
+        &mut self,
+        isolation: Isolation,
+        (topic, partition): (&str, i32),
+        offset: i64,
+        max_wait_ms: i32,
+        visit: impl FnMut(Record<'_>),
+    ) -> Result<Fetched, Failure> {
+        let leader = self.leader(topic, partition).await?;
+        let id = self.leaders.topic_ids.get(topic).copied().filter(|_| self.follows_hints);
+        let version = id.map_or(version(ApiKey::Fetch), |_| FETCH_WITH_HINTS);
+        let partitions = vec![fetch_partition(partition, leader, offset)];
+        let fetched = FetchTopic { topic, topic_id: id.unwrap_or(Uuid::ZERO), partitions };
+        let request = fetch_request(fetched, isolation, max_wait_ms);
+        let frame = self.ask_in(version, leader.address, &request).await?;
+        let response = decode_in::<FetchRequest<'_>>(&frame, version);
         check(response.error_code)?;
         // A client that is over its quota is told of no partition, and asks again.
         let throttled = Failure::Code(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
         let data = &response.responses.first().ok_or(throttled)?.partitions[0];
+        let hint = (data.current_leader.leader_id, data.current_leader.leader_epoch);
+        let node = response.node_endpoints.iter().find(|node| node.node_id == hint.0);
+        self.keep_hint((topic, partition), hint, node.map(|node| address(node.host, node.port)));
         check(data.error_code)?;
-        let (records, next_offset) = read(data, offset)?;
+        let position = read(data, offset, leader, visit)?;
+        self.positions.extend(position.map(|position| ((topic.to_owned(), partition), position)));
         Ok(Fetched {
             high_watermark: data.high_watermark,
             last_stable_offset: data.last_stable_offset,
             log_start_offset: data.log_start_offset,
-            records,
-            next_offset,
+            records: Vec::new(),
+            next_offset: position.map_or(offset, |position| position.offset),
         })
     }
 
@@ -239,11 +283,28 @@ impl Client {
     /// # Errors
     /// [`Failure`]; OFFSET_NOT_AVAILABLE while a new leader cannot know it (KIP-207).
     pub async fn end_offset(&mut self, topic: &str, partition: i32) -> Result<i64, Failure> {
+        self.list_offset(topic, partition, LATEST).await
+    }
+
+    /// The log start of a partition.
+    ///
+    /// # Errors
+    /// [`Failure`].
+    pub async fn start_offset(&mut self, topic: &str, partition: i32) -> Result<i64, Failure> {
+        self.list_offset(topic, partition, EARLIEST).await
+    }
+
+    async fn list_offset(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        timestamp: i64,
+    ) -> Result<i64, Failure> {
         let leader = self.leader(topic, partition).await?;
         let partitions = vec![ListOffsetsPartition {
             partition_index: partition,
             current_leader_epoch: leader.epoch,
-            timestamp: LATEST,
+            timestamp,
         }];
         let request = ListOffsetsRequest {
             replica_id: -1,
@@ -274,22 +335,55 @@ impl Client {
     }
 }
 
-/// The records from `offset` on, and where the next fetch continues. The first batch may begin
-/// before `offset`, the last one may be cut off (KIP-74).
-fn read(data: &PartitionData<'_>, offset: i64) -> Result<(Vec<FetchedRecord>, i64), Failure> {
-    let parts = data.records.as_ref().map(Records::parts);
-    let bytes: Vec<u8> = parts.into_iter().flatten().flatten().copied().collect();
+fn fetch_partition(partition: i32, leader: Leader, offset: i64) -> FetchPartition {
+    FetchPartition {
+        partition,
+        current_leader_epoch: leader.epoch,
+        fetch_offset: offset,
+        partition_max_bytes: 16 << 10,
+        ..Default::default()
+    }
+}
+
+fn fetch_request(
+    topic: FetchTopic<'_>,
+    isolation: Isolation,
+    max_wait_ms: i32,
+) -> FetchRequest<'_> {
+    FetchRequest {
+        max_wait_ms,
+        min_bytes: 1,
+        max_bytes: 64 << 10,
+        isolation_level: isolation as i8,
+        topics: vec![topic],
+        ..Default::default()
+    }
+}
+
+/// Visits the records from `offset` on, and returns the position after the last batch. The first
+/// batch may begin before `offset`, the last one may be cut off (KIP-74).
+fn read(
+    data: &PartitionData<'_>,
+    offset: i64,
+    leader: Leader,
+    mut visit: impl FnMut(Record<'_>),
+) -> Result<Option<Position>, Failure> {
+    let mut bytes = Vec::new();
+    for part in data.records.iter().flat_map(Records::parts) {
+        bytes.extend_from_slice(part);
+    }
     let mut aborted = Aborted::new(data.aborted_transactions.as_deref().unwrap_or_default());
-    let (mut all, mut next_offset) = (Vec::new(), offset);
+    let mut position = None;
     for batch in batches(&bytes) {
         let Ok(batch) = batch else { break };
         if !batch.crc_is_valid() {
-            return match next_offset == offset {
-                true => Err(Failure::Code(ErrorCode::CORRUPT_MESSAGE)),
-                false => Ok((all, next_offset)),
-            };
+            return position.map(Some).ok_or(Failure::Code(ErrorCode::CORRUPT_MESSAGE));
         }
-        next_offset = batch.next_offset().0.max(offset);
+        position = Some(Position {
+            offset: batch.next_offset().0.max(offset),
+            batch_epoch: batch.leader_epoch().0,
+            leader_epoch: leader.epoch,
+        });
         if aborted.hides(&batch) || batch.is_control() {
             continue;
         }
@@ -297,12 +391,11 @@ fn read(data: &PartitionData<'_>, offset: i64) -> Result<(Vec<FetchedRecord>, i6
         for record in set.iter() {
             let record = record.expect("a fetched record decodes");
             if record.offset.0 >= offset {
-                let value = record.value.expect("no tombstones are produced").to_vec();
-                all.push(FetchedRecord { offset: record.offset.0, value });
+                visit(record);
             }
         }
     }
-    Ok((all, next_offset))
+    Ok(position)
 }
 
 /// Follows the aborted transactions of an answer from batch to batch, as Kafka's consumer does.

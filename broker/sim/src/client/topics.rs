@@ -80,8 +80,24 @@ impl Client {
     /// # Errors
     /// [`Failure`].
     pub async fn create_topic(&mut self, spec: &TopicSpec) -> Result<(), Failure> {
+        self.create_topic_with(spec, &[]).await
+    }
+
+    /// Creates a topic with settings.
+    ///
+    /// # Errors
+    /// [`Failure`].
+    pub async fn create_topic_with(
+        &mut self,
+        spec: &TopicSpec,
+        settings: &[(&str, String)],
+    ) -> Result<(), Failure> {
         let durable = if spec.durable { "true" } else { "false" };
-        let configs = vec![CreatableTopicConfig { name: "ringlane.durable", value: Some(durable) }];
+        let settings = settings.iter().map(|(name, value)| (*name, value.as_str()));
+        let settings = settings.chain([("ringlane.durable", durable)]);
+        let configs = settings
+            .map(|(name, value)| CreatableTopicConfig { name, value: Some(value) })
+            .collect();
         let topic = CreatableTopic {
             name: &spec.name,
             num_partitions: spec.partitions,

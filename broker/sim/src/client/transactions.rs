@@ -17,7 +17,7 @@ use ringlane_wire::messages::{
 use ringlane_wire::{ApiKey, ErrorCode, Request};
 
 use super::connection::{decode, decode_in};
-use super::records::{batch_with, produce_request, produced};
+use super::records::{batch_with, produce_request};
 use super::{Acks, Client, CoordinatorOf, Failure, ProduceSpec, check, version};
 
 /// How a client speaks of transactions.
@@ -163,6 +163,11 @@ impl TransactionalProducer {
 
     /// The next batch for a partition. It may be sent any number of times.
     pub fn batch(&mut self, topic: &str, partition: i32, values: &[Vec<u8>]) -> Bytes {
+        batch_with(values, Codec::None, &self.next_fields(topic, partition, values.len()))
+    }
+
+    /// The fields of the next batch for a partition, which has `records` records.
+    pub fn next_fields(&mut self, topic: &str, partition: i32, records: usize) -> BatchFields {
         let sequence = self.next_sequences.entry((topic.to_owned(), partition)).or_default();
         let Identity { id, epoch } = self.identity;
         let fields = BatchFields {
@@ -170,8 +175,8 @@ impl TransactionalProducer {
             is_transactional: true,
             ..BatchFields::default()
         };
-        *sequence += values.len() as i32;
-        batch_with(values, Codec::None, &fields)
+        *sequence += records as i32;
+        fields
     }
 
     /// Produces batches to a partition in the transaction, all in flight at the same time. Returns
@@ -188,7 +193,7 @@ impl TransactionalProducer {
         let leader = self.client.leader(topic, partition).await?;
         let version = self.dialect.version::<ProduceRequest<'_>>();
         let connection = self.client.connection_to(leader.address).await?;
-        let mut answers = Vec::new();
+        let mut frames = Vec::new();
         let mut exchange = async || -> io::Result<()> {
             for batch in batches {
                 let batch = batch.clone();
@@ -197,15 +202,15 @@ impl TransactionalProducer {
                 let request = ProduceRequest { transactional_id, ..produce_request(&spec) };
                 connection.send_in(version, &request).await?;
             }
-            while answers.len() < batches.len() {
-                answers.push(produced(&connection.receive().await?));
+            while frames.len() < batches.len() {
+                frames.push(connection.receive().await?);
             }
             Ok(())
         };
         if exchange().await.is_err() {
             self.client.disconnect(leader.address);
         }
-        Ok(answers)
+        Ok(frames.iter().map(|frame| self.client.base_offset(frame)).collect())
     }
 
     /// Commits an offset for `group` that counts when the transaction is committed.

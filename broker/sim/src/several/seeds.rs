@@ -1,87 +1,46 @@
-//! One seed, one run: several brokers and their clients, and misfortunes that meet them at any time
-//! and together. Each kind is left out of half of the runs, as in [`crate::seeds`]. What is
-//! acknowledged may never be lost: a disk is only taken while all other replicas are in sync.
+//! One seed, one run: several brokers, their clients, and faults that meet them at any time and
+//! together. Afterwards every replica leads and is audited, from its cache and from its disk.
+
+mod nemesis;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ringlane_reactor::sim::{CrashKind, NetworkFaults, Options};
-use ringlane_reactor::{Instant, Rng};
+use ringlane_reactor::Rng;
+use ringlane_reactor::sim::{CrashKind, Options};
 
-use super::{Brokers, images_are_equal, one_leader_in_an_epoch, replicas_are_equal, watcher};
+use super::{
+    Brokers, images_are_equal, one_leader_in_an_epoch, operator, replicas_are_equal, watcher,
+};
 use crate::audit::audit;
-use crate::client::PartitionDescription;
-use crate::invariants::bounded;
-use crate::seeds::{Outcome, draw_options, draw_shards, run_turns, try_with};
+use crate::cleanup;
+use crate::client::Client;
+use crate::faults::Fault;
+use crate::invariants::{Violation, bounded};
+use crate::seeds::{Outcome, draw_options, draw_reading, draw_shards, try_with};
 use crate::transactions::Shop;
-use crate::workload::{Plan, Work, move_logs};
+use crate::workload::{Habits, Plan, Work, move_logs};
+use nemesis::Nemesis;
 
-/// What can happen to a broker.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Misfortune {
-    /// Its process is killed.
-    Kill,
-    /// Its host loses power.
-    PowerCut,
-    /// It is stopped in order, or killed if its disk is too slow for that.
-    Stop,
-    /// Another broker hears nothing from it, or neither hears of the other.
-    Cut,
-    /// It reaches no other broker, but clients reach it.
-    Isolation,
-    /// Nothing leaves or reaches it.
-    Stall,
-    /// Its disk becomes slow.
-    SlowDisk,
-    /// Its disk is lost for good.
-    LostDisk,
-    /// Its wall clock jumps.
-    ClockJump,
-}
-
-const MISFORTUNES: [Misfortune; 9] = [
-    Misfortune::Kill,
-    Misfortune::PowerCut,
-    Misfortune::Stop,
-    Misfortune::Cut,
-    Misfortune::Isolation,
-    Misfortune::Stall,
-    Misfortune::SlowDisk,
-    Misfortune::LostDisk,
-    Misfortune::ClockJump,
-];
-
-/// The most misfortunes of one run.
-const MISFORTUNES_MAX: u64 = 8;
-/// The longest between two of them, in milliseconds. Some pass before anybody notices.
-const PAUSE_MS_MAX: u64 = 4_000;
-/// A crash falls on one of so many disk operations.
-const CRASH_OPERATIONS_MAX: u64 = 250;
-/// How long it may take until that operation comes.
-const CRASH_WAIT_MAX: Duration = Duration::from_millis(1_500);
-/// systemd waits that long (`TimeoutStopSec`).
-const STOP_PATIENCE: Duration = Duration::from_secs(90);
+/// The most faults that are injected in one run.
+const INJECTIONS_MAX: u64 = 8;
 /// More pieces travel between brokers than between them and clients, and each may fail.
 const PIECES_BETWEEN_BROKERS: u64 = 20;
 
-/// A connection that stalls is reset by then.
-const STALL_MAX: Duration = Duration::from_secs(30);
-
 struct Run {
-    brokers: Brokers,
+    nemesis: Nemesis,
+    clients: Clients,
+    /// Whether every partition has enough replicas to lose one.
+    can_miss_one: bool,
+}
+
+/// The workloads of a run.
+#[derive(Clone)]
+struct Clients {
     work: Work,
     /// In runs with transactions.
     shop: Option<Shop>,
-    rng: Rng,
-    network: NetworkFaults,
-    misfortunes: Vec<Misfortune>,
-    /// Whether every topic is on three brokers, so that one can be missed.
-    can_miss_one: bool,
-    deaths: u64,
-    /// A host has, and not all replicas were in sync since.
-    has_lost_power: bool,
-    /// Since when there are no faults.
-    calmed_at: Instant,
+    cleaned: Vec<cleanup::Topic>,
 }
 
 /// Runs `seed` with `count` brokers; on failure prints how to replay it.
@@ -89,29 +48,40 @@ pub fn try_run(seed: u64, count: i32) -> Option<Outcome> {
     try_with(&format!("--brokers {count} --seed {seed}"), move || run(seed, count))
 }
 
+/// As [`try_run`], with these kinds of faults instead of the seed's own.
+pub fn try_run_with(seed: u64, count: i32, faults: &[Fault]) -> Option<Outcome> {
+    let names: Vec<String> = faults.iter().map(Fault::to_string).collect();
+    let arguments = format!("--brokers {count} --seed {seed} --faults {}", names.join(","));
+    try_with(&arguments, move || run_with(seed, count, faults))
+}
+
 /// Runs `seed` with `count` brokers.
 ///
 /// # Panics
 /// When an invariant does not hold.
 pub fn run(seed: u64, count: i32) -> Outcome {
-    let mut run = Run::draw(seed, count);
-    for _ in 0..run.rng.below(MISFORTUNES_MAX + 1) {
-        run.misfortune();
-        run.pause();
-        run.relieve();
+    run_with(seed, count, &Fault::of_seed(seed))
+}
+
+/// As [`run`], with these kinds of faults instead of the seed's own.
+///
+/// # Panics
+/// When an invariant does not hold.
+pub fn run_with(seed: u64, count: i32, faults: &[Fault]) -> Outcome {
+    let mut run = Run::draw(seed, count, faults);
+    let is_injected = |fault: &&Fault| {
+        !fault.is_continuous() && (run.can_miss_one || !fault.destroys_a_replica())
+    };
+    let injected: Vec<Fault> = faults.iter().filter(is_injected).copied().collect();
+    for _ in 0..run.nemesis.rng.below(INJECTIONS_MAX + 1) {
+        if let Some(fault) = injected.get(run.nemesis.rng.below(injected.len() as u64) as usize) {
+            run.nemesis.inject(*fault);
+        }
+        run.nemesis.pause();
+        run.nemesis.relieve();
     }
-    run.finish();
-    run.try_survivors();
-    run.compare_disks();
-    Outcome {
-        seed,
-        trace_hash: run.brokers.simulation.trace_hash(),
-        steps: run.brokers.simulation.steps(),
-        time: Duration::from_nanos(run.brokers.simulation.now().as_nanos()),
-        deaths: run.deaths,
-        acknowledged: run.work.oracle.acknowledged_count(),
-        transactions: run.shop.as_ref().map_or((0, 0), Shop::transactions),
-    }
+    run.verify();
+    run.outcome()
 }
 
 fn draw_world(seed: u64, rng: &mut Rng) -> Options {
@@ -122,234 +92,193 @@ fn draw_world(seed: u64, rng: &mut Rng) -> Options {
     options
 }
 
+fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -> Brokers {
+    let mut brokers = Brokers::new(options, count);
+    for node in brokers.nodes() {
+        brokers.set_shards(node, draw_shards(rng));
+    }
+    draw_reading(options.seed).into_iter().for_each(|setting| brokers.set(setting));
+    if faults.contains(&Fault::Retention) || faults.contains(&Fault::DeleteRecords) {
+        brokers.set("log.retention.check.interval.ms=700");
+    }
+    if faults.contains(&Fault::Compaction) {
+        brokers.set("log.cleaner.backoff.ms=500");
+        brokers.set("offsets.topic.segment.bytes=4096");
+        brokers.set("transaction.state.log.segment.bytes=4096");
+    }
+    if rng.one_in(2) {
+        brokers.set("replica.lag.time.max.ms=3000");
+    }
+    brokers
+}
+
+impl Clients {
+    fn start(brokers: &mut Brokers, faults: &[Fault], can_miss_one: bool, rng: &mut Rng) -> Self {
+        let replicas_max = brokers.nodes().count().min(3) as i16;
+        let mut plan = Plan::draw(rng);
+        plan.replicate(if can_miss_one { 3 } else { 1 }..=replicas_max, rng);
+        let habits = Habits {
+            producer_pause_ms: 30 << (2 * rng.below(4)),
+            follows_hints: !rng.one_in(3),
+            expects_reassignments: faults.contains(&Fault::Reassignment),
+        };
+        tracing::info!(?plan, ?habits, can_miss_one, "starting clients");
+        let (work, _) = plan.start_with(brokers, habits);
+        work.spawn(brokers, "watcher".into(), Rng::new(rng.next_u64()), watcher::watch);
+        let shop = Shop::open(brokers, &work, replicas_max, rng.next_u64());
+        let replicas = if can_miss_one || rng.one_in(2) { 3 } else { 2 };
+        let mut own = Rng::new(rng.next_u64());
+        let cleaned = cleanup::start(brokers, &work, faults, replicas_max.min(replicas), &mut own);
+        start_operators(brokers, &work, faults, can_miss_one, rng);
+        Self { work, shop, cleaned }
+    }
+
+    async fn audit(self, mut client: Client) -> Result<(), Violation> {
+        audit(&mut client, &self.work.oracle).await?;
+        if let Some(shop) = &self.shop {
+            shop.audit(&mut client).await?;
+        }
+        for topic in &self.cleaned {
+            cleanup::audit(topic, &mut client).await;
+        }
+        Ok(())
+    }
+}
+
+fn start_operators(
+    brokers: &mut Brokers,
+    work: &Work,
+    faults: &[Fault],
+    can_miss_one: bool,
+    rng: &mut Rng,
+) {
+    let (moves, reassignments) = (Rng::new(rng.next_u64()), Rng::new(rng.next_u64()));
+    if faults.contains(&Fault::LogMove) {
+        let directories = brokers.add_directories();
+        work.spawn(brokers, "mover".into(), moves, move |work, client, rng| {
+            move_logs(work, client, rng, directories.clone())
+        });
+    }
+    if faults.contains(&Fault::Reassignment) {
+        let (nodes, replicas_min) = (brokers.nodes(), if can_miss_one { 2 } else { 1 });
+        work.spawn(brokers, "operator".into(), reassignments, move |work, client, rng| {
+            operator::reassign(work, client, rng, nodes.clone(), replicas_min)
+        });
+    }
+}
+
 impl Run {
-    fn draw(seed: u64, count: i32) -> Self {
+    fn draw(seed: u64, count: i32, faults: &[Fault]) -> Self {
         let mut rng = Rng::new(seed ^ 0x7365_7665_7261_6c00);
         let options = draw_world(seed, &mut rng);
-        let mut brokers = Brokers::new(options, count);
-        for node in brokers.nodes() {
-            brokers.set_shards(node, draw_shards(&mut rng));
+        let can_miss_one = count >= 3 && rng.one_in(2);
+        Self::start(options, count, faults, can_miss_one, rng)
+    }
+
+    fn start(
+        options: Options,
+        count: i32,
+        faults: &[Fault],
+        can_miss_one: bool,
+        mut rng: Rng,
+    ) -> Self {
+        tracing::info!(?faults, ?options, "starting a run");
+        let mut brokers = draw_brokers(options, count, faults, &mut rng);
+        let clients = Clients::start(&mut brokers, faults, can_miss_one, &mut rng);
+        let mut nemesis = Nemesis::new(brokers, options, clients.work.oracle.clone(), rng);
+        nemesis.boot_stopped();
+        nemesis.pause();
+        Self { nemesis, clients, can_miss_one }
+    }
+
+    fn verify(&mut self) {
+        self.finish();
+        self.audit_every_replica();
+        self.restart();
+        if let Some(shop) = self.clients.shop.clone() {
+            self.nemesis.brokers.client(|client| async move { shop.serve_everyone(client).await });
         }
-        let replicas_max = count.min(3) as i16;
-        let can_miss_one = replicas_max == 3 && rng.one_in(2);
-        let mut plan = Plan::draw(&mut rng);
-        let replicas_min = if can_miss_one { 3 } else { 1 };
-        plan.replicate(replicas_min..=replicas_max, &mut rng);
-        let (work, _) = plan.start(&mut brokers);
-        work.spawn(&mut brokers, "watcher".into(), Rng::new(rng.next_u64()), watcher::watch);
-        let shop = Shop::open(&mut brokers, &work, replicas_max, seed);
-        // Of its own: what the seed means for the rest stays what it was.
-        let mut moves = Rng::new(seed ^ 0x006d_6f76_6573);
-        if moves.one_in(3) {
-            let directories = brokers.add_directories();
-            work.spawn(&mut brokers, "mover".into(), moves, move |work, client, rng| {
-                move_logs(work, client, rng, directories.clone())
-            });
-        }
-        let mut misfortunes = MISFORTUNES.to_vec();
-        misfortunes.retain(|_| rng.one_in(2));
-        let network = options.network;
-        let mut run = Self {
-            brokers,
-            work,
-            shop,
-            rng,
-            network,
-            misfortunes,
-            can_miss_one,
-            deaths: 0,
-            has_lost_power: false,
-            calmed_at: Instant::from_nanos(0),
-        };
-        run.brokers.nodes().for_each(|node| run.brokers.boot(node));
-        run.pause();
-        run
+        self.audit_every_replica();
+        self.compare_disks();
     }
 
-    fn draw_node(&mut self) -> i32 {
-        1 + self.rng.below(self.brokers.nodes().count() as u64) as i32
-    }
-
-    fn pause(&mut self) {
-        let ms = self.rng.below(PAUSE_MS_MAX);
-        self.brokers.simulation.run_for(Duration::from_millis(ms));
-    }
-
-    /// Something happens to a broker.
-    fn misfortune(&mut self) {
-        let index = self.rng.below(self.misfortunes.len() as u64) as usize;
-        let Some(&misfortune) = self.misfortunes.get(index) else { return };
-        let node = self.draw_node();
-        match misfortune {
-            Misfortune::Kill => self.crash(node, CrashKind::Process),
-            Misfortune::PowerCut => self.crash(node, CrashKind::Power),
-            Misfortune::Stop => self.brokers.stop_or_kill(node, STOP_PATIENCE),
-            Misfortune::Cut => {
-                let other = self.draw_node();
-                self.brokers.cut(node, other);
-                if self.rng.one_in(2) {
-                    self.brokers.cut(other, node);
-                }
-            }
-            Misfortune::Isolation => self.brokers.isolate(node),
-            Misfortune::Stall => self.brokers.stall(node),
-            Misfortune::SlowDisk => {
-                let latency_max = Duration::from_millis(1 << self.rng.below(11));
-                self.brokers.set_disk_latency(node, latency_max);
-            }
-            Misfortune::LostDisk if self.can_miss_one => self.lose_disk(node),
-            Misfortune::LostDisk => {}
-            Misfortune::ClockJump => {
-                let by_ms = self.rng.below(7_200_000) as i64 - 3_600_000;
-                self.brokers.jump_wall_clock(node, by_ms);
-            }
-        }
-    }
-
-    /// At one of its next disk operations, or at any turn.
-    fn crash(&mut self, node: i32, kind: CrashKind) {
-        if self.brokers.is_running(node) && self.rng.one_in(2) {
-            let operations = self.rng.below(CRASH_OPERATIONS_MAX);
-            self.brokers.crash_at(node, operations, kind, CRASH_WAIT_MAX);
-        } else {
-            run_turns(&mut self.brokers.simulation, &mut self.rng);
-        }
-        self.die(node, kind);
-    }
-
-    fn die(&mut self, node: i32, kind: CrashKind) {
-        self.deaths += 1;
-        self.brokers.crash(node, kind);
-        // The cluster cannot tell whether a crash has cost the page cache, and two replicas may be
-        // all that had a record.
-        self.has_lost_power |= kind == CrashKind::Power;
-        if self.has_lost_power {
-            self.work.oracle.power_went();
-        }
-    }
-
-    /// Waits until the others have all that this broker has, and takes its disk. They notice that
-    /// before anything else happens: with `min.insync.replicas=1` a second death in that moment
-    /// costs records.
-    fn lose_disk(&mut self, node: i32) {
-        self.calm();
-        self.wait_in_sync();
-        self.die(node, CrashKind::Power);
-        self.brokers.lose_disk(node);
-        self.brokers.wait_without(node);
-        self.brokers.simulation.set_network_faults(self.network);
-    }
-
-    /// Some misfortunes end.
-    fn relieve(&mut self) {
-        for node in self.brokers.nodes() {
-            if !self.brokers.is_running(node) && self.rng.one_in(2) {
-                if self.rng.one_in(4) {
-                    self.brokers.set_shards(node, draw_shards(&mut self.rng));
-                }
-                self.brokers.boot(node);
-            }
-        }
-        if self.rng.one_in(2) {
-            self.brokers.heal();
-        }
-    }
-
-    /// No more faults, and every broker serves.
-    fn calm(&mut self) {
-        self.brokers.simulation.set_network_faults(NetworkFaults::default());
-        self.brokers.heal();
-        for node in self.brokers.nodes() {
-            self.brokers.set_disk_latency(node, Duration::from_micros(200));
-        }
-        self.brokers.start();
-    }
-
-    fn wait_in_sync(&mut self) {
-        self.brokers.wait_in_sync();
-        self.has_lost_power = false;
-    }
-
-    /// Everyone comes to an end.
+    /// Ends the faults, and waits for all clients.
     fn finish(&mut self) {
-        self.calm();
-        self.calmed_at = self.brokers.simulation.now();
-        self.work.stop();
-        let work = self.work.clone();
-        self.brokers.simulation.run_until(|_| work.is_finished(), bounded::LIMIT);
-        let ended = bounded::check(&self.work.unfinished());
-        ended.unwrap_or_else(|violation| panic!("{violation}"));
-        self.wait_in_sync();
-        self.audit();
-        self.audit_transactions();
+        self.nemesis.calm();
+        let work = &self.clients.work;
+        work.stop();
+        self.nemesis.brokers.simulation.run_until(|_| work.is_finished(), bounded::LIMIT);
+        bounded::check(&work.unfinished()).unwrap_or_else(|violation| panic!("{violation}"));
+        self.nemesis.wait_in_sync();
     }
 
-    /// Everything is there without one of the brokers, after all lost power at once, or after a
-    /// rolling restart.
-    fn try_survivors(&mut self) {
-        match self.rng.below(3) {
-            0 if self.can_miss_one => {
-                let node = self.draw_node();
-                self.die(node, CrashKind::Process);
-                self.audit();
-            }
-            1 => {
-                for node in self.brokers.nodes() {
-                    self.die(node, CrashKind::Power);
-                }
-            }
-            _ => {
-                for node in self.brokers.nodes() {
-                    self.brokers.stop([node]);
-                    self.brokers.start();
-                }
+    /// Restarts all brokers without a batch cache: after a power cut everywhere, or one by one.
+    /// Before that, some runs are audited while one broker is dead.
+    fn restart(&mut self) {
+        if self.can_miss_one && self.nemesis.rng.one_in(3) {
+            operator::replicate_everything(&mut self.nemesis.brokers);
+            let node = self.nemesis.draw_node();
+            self.nemesis.kill(node, CrashKind::Process);
+            self.audit();
+        }
+        let nemesis = &mut self.nemesis;
+        nemesis.brokers.set("ringlane.tail.bytes=0");
+        let is_rolling = nemesis.rng.one_in(2);
+        tracing::info!(is_rolling, "restarting all brokers");
+        for node in nemesis.brokers.nodes() {
+            if is_rolling {
+                nemesis.brokers.start();
+                nemesis.brokers.stop([node]);
+            } else {
+                nemesis.kill(node, CrashKind::Power);
             }
         }
-        self.brokers.start();
-        self.brokers.wait_in_sync();
-        self.audit();
-        self.serve_everyone();
-        self.audit_transactions();
+        nemesis.brokers.start();
+        nemesis.wait_in_sync();
+    }
+
+    /// Lets each broker lead all its replicas, internal topics included, and audits it.
+    fn audit_every_replica(&mut self) {
+        for node in self.nemesis.brokers.nodes() {
+            operator::lead_everything(&mut self.nemesis.brokers, node);
+            self.audit();
+        }
     }
 
     fn audit(&mut self) {
-        let oracle = self.work.oracle.clone();
-        let audited =
-            self.brokers.client(|mut client| async move { audit(&mut client, &oracle).await });
+        let clients = self.clients.clone();
+        let audited = self.nemesis.brokers.client(|client| clients.audit(client));
         audited.unwrap_or_else(|violation| panic!("{violation}"));
     }
 
-    fn audit_transactions(&mut self) {
-        let Some(shop) = self.shop.clone() else { return };
-        let audited =
-            self.brokers.client(|mut client| async move { shop.audit(&mut client).await });
-        audited.unwrap_or_else(|violation| panic!("{violation}"));
-    }
-
-    /// Transactions go on after all that has happened.
-    fn serve_everyone(&mut self) {
-        let Some(shop) = self.shop.clone() else { return };
-        self.brokers.client(|client| async move { shop.serve_everyone(client).await });
-    }
-
-    /// Stops all brokers and compares what they leave.
+    /// Stops all brokers and compares their files.
     fn compare_disks(&mut self) {
-        // A follower whose connection stalls is in sync for a while, and lacks records.
-        let left = (self.calmed_at + STALL_MAX).saturating_since(self.brokers.simulation.now());
-        self.brokers.simulation.run_for(left);
-        let partitions: Vec<PartitionDescription> = self.brokers.wait_in_sync();
-        self.brokers.stop(self.brokers.nodes());
-        let nodes = self.brokers.nodes();
+        let brokers = &mut self.nemesis.brokers;
+        let mut partitions = brokers.wait_in_sync();
+        brokers.stop(brokers.nodes());
         let replicas: BTreeMap<_, _> =
-            nodes.clone().map(|node| (node, self.brokers.logs(node))).collect();
-        let images: Vec<_> = nodes.map(|node| self.brokers.image(node)).collect();
-        let partitions: Vec<PartitionDescription> =
-            partitions.into_iter().filter(|partition| !partition.topic.starts_with("__")).collect();
-        let elections = self.brokers.elections.clone();
-        let ledger = self.work.oracle.facts();
+            brokers.nodes().map(|node| (node, brokers.logs(node))).collect();
+        let images: Vec<_> = brokers.nodes().map(|node| brokers.image(node)).collect();
+        // Each replica compacts and removes segments by itself.
+        let is_cleaned = |name: &str| name.starts_with("__") || name.starts_with(cleanup::PREFIX);
+        partitions.retain(|partition| !is_cleaned(&partition.topic));
+        let ledger = self.clients.work.oracle.facts();
         let checked = replicas_are_equal::check(&partitions, &replicas)
-            .and_then(|()| one_leader_in_an_epoch::check(&elections, &ledger, &replicas))
+            .and_then(|()| one_leader_in_an_epoch::check(&brokers.elections, &ledger, &replicas))
             .and_then(|()| images_are_equal::check(&images));
         checked.unwrap_or_else(|violation| panic!("{violation}"));
+    }
+
+    fn outcome(&self) -> Outcome {
+        let simulation = &self.nemesis.brokers.simulation;
+        Outcome {
+            seed: simulation.seed(),
+            trace_hash: simulation.trace_hash(),
+            steps: simulation.steps(),
+            time: Duration::from_nanos(simulation.now().as_nanos()),
+            deaths: self.nemesis.deaths,
+            acknowledged: self.clients.work.oracle.acknowledged_count(),
+            transactions: self.clients.shop.as_ref().map_or((0, 0), Shop::transactions),
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use ringlane_reactor::Rng;
 
 use super::Shop;
-use crate::client::{Client, Failure, Isolation};
+use crate::client::{Client, Failure, Isolation, validate_position};
 use crate::oracle::RecordId;
 use crate::workload::{Work, create_topic, passes, pause};
 
@@ -42,6 +42,7 @@ async fn read_once(
     wait_ms: i32,
 ) -> Result<i64, Failure> {
     let topic = shop.topic.name.as_str();
+    validate_position(client, topic, partition, position).await?;
     let fetched =
         client.fetch_with(Isolation::ReadCommitted, topic, partition, position, wait_ms).await?;
     let receipts = fetched.records.iter().map(|record| {

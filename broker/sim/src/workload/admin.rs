@@ -7,6 +7,8 @@ use ringlane_wire::ErrorCode;
 
 use super::{Work, draw_replicas, passes, pause};
 use crate::client::{Acks, Client, Failure, ProduceSpec, TopicSpec, batch_of};
+use crate::coverage;
+use crate::faults::Fault;
 use crate::oracle::{PartitionName, RecordId, TopicState};
 
 /// Topics that one administrator makes.
@@ -62,17 +64,27 @@ pub(crate) async fn move_logs(
             Err(Failure::Code(ErrorCode::LOG_DIR_NOT_FOUND)) => {}
             Err(Failure::Code(code)) => assert!(passes(code), "moving a log: {code}"),
             Err(Failure::Io(_)) => client.back_off().await,
-            Ok(()) => {}
+            Ok(()) => coverage::count(Fault::LogMove),
         }
     }
 }
 
 /// Asks until the topic is there; whether the first attempt did it.
 pub(crate) async fn create(work: &Work, client: &mut Client, spec: &TopicSpec) -> bool {
+    create_with(work, client, spec, &[]).await
+}
+
+/// As [`create`], with topic settings.
+pub(crate) async fn create_with(
+    work: &Work,
+    client: &mut Client,
+    spec: &TopicSpec,
+    settings: &[(&str, String)],
+) -> bool {
     work.oracle.creating(&spec.name, spec.partitions, spec.durable);
     let mut at_once = true;
     loop {
-        match client.create_topic(spec).await {
+        match client.create_topic_with(spec, settings).await {
             Ok(()) => break,
             Err(Failure::Code(ErrorCode::TOPIC_ALREADY_EXISTS)) => {
                 assert!(!at_once, "image_survives: {} is there before it was created", spec.name);

@@ -6,7 +6,7 @@ use ringlane_reactor::Rng;
 use ringlane_wire::ErrorCode;
 
 use super::{Work, passes, pause};
-use crate::client::{Client, Failure};
+use crate::client::{Client, Failure, validate_position};
 use crate::invariants::visible_stays_visible;
 use crate::oracle::{PartitionName, RecordId};
 
@@ -47,6 +47,9 @@ async fn read_once(
     position: i64,
     wait_ms: i32,
 ) -> Result<i64, Failure> {
+    if work.topics.iter().any(|topic| topic.name == partition.0 && topic.durable) {
+        validate_position(client, &partition.0, partition.1, position).await?;
+    }
     let leader = client.leader(&partition.0, partition.1).await?;
     let source = work.oracle.source(leader);
     // The next leader may need a moment until it shows as much.

@@ -118,7 +118,7 @@ impl Producer {
             }
             self.round().await;
             if self.unacknowledged.is_empty() {
-                pause(&self.client, &mut self.rng, 30).await;
+                pause(&self.client, &mut self.rng, self.work.habits.producer_pause_ms).await;
             } else {
                 self.client.back_off().await;
             }
@@ -147,7 +147,8 @@ impl Producer {
         *sequence += count as i32;
         let values: Vec<_> = records.iter().map(|id| id.value()).collect();
         let codec = if self.rng.one_in(4) { Codec::Lz4 } else { Codec::None };
-        let is_for_leader = self.acks == Acks::One && topic.replicas > 1;
+        let has_rivals = topic.replicas > 1 || self.work.habits.expects_reassignments;
+        let is_for_leader = self.acks == Acks::One && has_rivals;
         Batch { bytes: batch_of(&values, codec, numbered), partition, records, is_for_leader }
     }
 

@@ -1,0 +1,72 @@
+//! An operator's requests: DeleteRecords, reassignments, elections and voter changes.
+
+use ringlane_wire::messages::alter_partition_reassignments::{
+    ReassignablePartition, ReassignableTopic,
+};
+use ringlane_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
+use ringlane_wire::messages::{
+    AlterPartitionReassignmentsRequest, DeleteRecordsRequest, ElectLeadersRequest,
+};
+
+use super::{Client, Failure, check, decode};
+
+/// How long the broker may take for one request.
+const TIMEOUT_MS: i32 = 5_000;
+
+/// A topic, a partition and its new replicas. `None` cancels its reassignment.
+pub type Assignment<'a> = (&'a str, i32, Option<Vec<i32>>);
+
+/// Deletes the records before `offset`, and returns the low watermark.
+///
+/// # Errors
+/// [`Failure`].
+pub async fn delete_records(
+    client: &mut Client,
+    topic: &str,
+    partition: i32,
+    offset: i64,
+) -> Result<i64, Failure> {
+    let leader = client.leader(topic, partition).await?;
+    let partitions = vec![DeleteRecordsPartition { partition_index: partition, offset }];
+    let topics = vec![DeleteRecordsTopic { name: topic, partitions }];
+    let request = DeleteRecordsRequest { topics, timeout_ms: TIMEOUT_MS };
+    let frame = client.ask_at(leader.address, &request).await?;
+    let result = &decode::<DeleteRecordsRequest<'_>>(&frame).topics[0].partitions[0];
+    check(result.error_code)?;
+    Ok(result.low_watermark)
+}
+
+/// Starts, changes or cancels reassignments.
+///
+/// # Errors
+/// The first [`Failure`] of any partition.
+pub async fn reassign(client: &mut Client, assignments: &[Assignment<'_>]) -> Result<(), Failure> {
+    let topics = assignments.chunk_by(|a, b| a.0 == b.0).map(|of_topic| {
+        let partitions = of_topic.iter().map(|(_, index, replicas)| ReassignablePartition {
+            partition_index: *index,
+            replicas: replicas.clone(),
+        });
+        ReassignableTopic { name: of_topic[0].0, partitions: partitions.collect() }
+    });
+    let request = AlterPartitionReassignmentsRequest {
+        timeout_ms: TIMEOUT_MS,
+        topics: topics.collect(),
+        ..Default::default()
+    };
+    let frame = client.ask(&request).await?;
+    let response = decode::<AlterPartitionReassignmentsRequest<'_>>(&frame);
+    check(response.error_code)?;
+    let mut results = response.responses.iter().flat_map(|topic| &topic.partitions);
+    results.try_for_each(|result| check(result.error_code))
+}
+
+/// Lets the first replica of every partition lead, if it is in the ISR.
+///
+/// # Errors
+/// [`Failure`] of the request as a whole.
+pub async fn elect_preferred_leaders(client: &mut Client) -> Result<(), Failure> {
+    let request =
+        ElectLeadersRequest { election_type: 0, topic_partitions: None, timeout_ms: TIMEOUT_MS };
+    let frame = client.ask(&request).await?;
+    check(decode::<ElectLeadersRequest<'_>>(&frame).error_code)
+}

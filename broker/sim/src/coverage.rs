@@ -1,0 +1,129 @@
+//! Counts what runs reach: injected faults, their effects on clients, and the error branches of
+//! replication. A simulation that never reaches a branch proves nothing about it.
+//!
+//! Counts are kept for each thread, because a simulation runs in one.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt;
+
+use clap::ValueEnum;
+use tracing::field::{Field, Visit};
+use tracing::{Level, Subscriber};
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+
+use crate::faults::Fault;
+
+const REPLICATION_ERROR_CAUSES: &[&str] = &[];
+
+/// The target of the events that error branches of replication emit.
+const REPLICATION_ERRORS: &str = "ringlane::replication::errors";
+
+/// Something that a client has observed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
+pub(crate) enum Event {
+    PositionValidated,
+    HintFollowed,
+    LogStartInsideBatch,
+    TombstoneRemoved,
+    AbortedRecordRemoved,
+}
+
+/// One row of the table.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Counter {
+    Fault(Fault),
+    Client(Event),
+    Replication(String),
+}
+
+impl From<Fault> for Counter {
+    fn from(fault: Fault) -> Self {
+        Self::Fault(fault)
+    }
+}
+
+impl From<Event> for Counter {
+    fn from(event: Event) -> Self {
+        Self::Client(event)
+    }
+}
+
+impl fmt::Display for Counter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (group, value) = match self {
+            Self::Fault(fault) => ("fault", fault.to_possible_value()),
+            Self::Client(event) => ("client", event.to_possible_value()),
+            Self::Replication(cause) => return write!(f, "replication: {cause}"),
+        };
+        write!(f, "{group}: {}", value.ok_or(fmt::Error)?.get_name())
+    }
+}
+
+thread_local! {
+    static COUNTS: RefCell<BTreeMap<Counter, u64>> = RefCell::default();
+}
+
+/// Adds one to a counter.
+pub(crate) fn count(counter: impl Into<Counter>) {
+    COUNTS.with_borrow_mut(|counts| *counts.entry(counter.into()).or_default() += 1);
+}
+
+/// How often each fault and branch was reached. Displays as a table.
+#[derive(Debug)]
+pub struct Coverage(BTreeMap<Counter, u64>);
+
+impl Coverage {
+    /// Installs the process's tracing subscriber, which counts replication errors. Does nothing
+    /// if there is one already.
+    pub fn install() {
+        let filter = Targets::new().with_target(REPLICATION_ERRORS, Level::TRACE);
+        let subscriber = tracing_subscriber::registry().with(CauseCounter).with(filter);
+        _ = tracing::subscriber::set_global_default(subscriber);
+    }
+
+    /// Returns this thread's counts since the last call.
+    pub fn take() -> Self {
+        let faults = Fault::value_variants().iter().copied().map(Counter::Fault);
+        let events = Event::value_variants().iter().copied().map(Counter::Client);
+        let causes = REPLICATION_ERROR_CAUSES.iter();
+        let causes = causes.map(|cause| Counter::Replication((*cause).to_owned()));
+        let mut counts = COUNTS.take();
+        for counter in faults.chain(events).chain(causes) {
+            counts.entry(counter).or_default();
+        }
+        Self(counts)
+    }
+
+    /// The rows whose count is zero.
+    pub fn unreached(&self) -> Vec<String> {
+        let rows = self.0.iter().filter(|(_, count)| **count == 0);
+        rows.map(|(counter, _)| counter.to_string()).collect()
+    }
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|(counter, count)| writeln!(f, "{count:>10}  {counter}"))
+    }
+}
+
+/// Counts events by their field `cause`.
+struct CauseCounter;
+
+impl<S: Subscriber> Layer<S> for CauseCounter {
+    fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
+        event.record(&mut Self);
+    }
+}
+
+impl Visit for CauseCounter {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        if field.name() == "cause" {
+            count(Counter::Replication(value.to_owned()));
+        }
+    }
+
+    fn record_debug(&mut self, _: &Field, _: &dyn fmt::Debug) {}
+}

@@ -1,0 +1,88 @@
+//! The kinds of faults and operations in a cluster's run, and which of them a seed switches on.
+
+use std::fmt;
+
+use clap::ValueEnum;
+use ringlane_reactor::Rng;
+
+/// A fault, or an ordinary operation that removes or moves data.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
+#[non_exhaustive]
+pub enum Fault {
+    /// A broker's process is killed.
+    Kill,
+    /// A host loses power.
+    PowerCut,
+    /// A broker shuts down cleanly, or is killed if its disk is too slow for that.
+    Stop,
+    /// Two brokers are partitioned, in one direction or both.
+    Partition,
+    /// A broker reaches no other broker, but clients reach it.
+    Isolation,
+    /// Nothing leaves or reaches a broker.
+    Stall,
+    /// A wall clock jumps.
+    ClockJump,
+    /// A disk becomes slow.
+    SlowDisk,
+    /// A disk is replaced by an empty one.
+    LostDisk,
+    /// A disk fills up (ENOSPC).
+    FullDisk,
+    /// A broker cannot open files (EMFILE).
+    NoDescriptors,
+    /// Writes, syncs or reads fail (EIO).
+    IoError,
+    /// A client deletes records before any offset.
+    DeleteRecords,
+    /// Retention removes segments, by size or age.
+    Retention,
+    /// Compaction removes records, tombstones and transaction markers.
+    Compaction,
+    /// Partitions move between brokers.
+    Reassignment,
+    /// Logs move between a broker's directories.
+    LogMove,
+}
+
+/// The name on the command line.
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
+}
+
+impl Fault {
+    /// Whether records survive it only on other replicas.
+    pub(crate) fn destroys_a_replica(self) -> bool {
+        matches!(self, Self::LostDisk)
+    }
+
+    /// Whether it goes on during the whole run, rather than being injected at one moment.
+    pub(crate) fn is_continuous(self) -> bool {
+        matches!(
+            self,
+            Self::DeleteRecords
+                | Self::Retention
+                | Self::Compaction
+                | Self::Reassignment
+                | Self::LogMove
+        )
+    }
+
+    /// It is switched on in one of so many runs.
+    fn rarity(self) -> u64 {
+        match self {
+            Self::Kill | Self::PowerCut | Self::Stop | Self::DeleteRecords | Self::Compaction => 2,
+            _ => 3,
+        }
+    }
+
+    /// The kinds that `seed` switches on. Each is left out of many runs, so that none hides what
+    /// another would show.
+    pub fn of_seed(seed: u64) -> Vec<Self> {
+        let mut rng = Rng::new(seed ^ 0x6661_756c_7473);
+        let all = Self::value_variants().iter().copied();
+        all.filter(|fault| rng.one_in(fault.rarity())).collect()
+    }
+}

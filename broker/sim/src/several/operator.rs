@@ -1,0 +1,104 @@
+//! An operator who moves partitions between brokers and chooses their leaders.
+
+use std::ops::RangeInclusive;
+
+use ringlane_reactor::Rng;
+use ringlane_wire::ErrorCode;
+
+use super::{Brokers, SYNC_MAX};
+use crate::client::admin::{self, Assignment};
+use crate::client::{Client, Failure, PartitionDescription};
+use crate::coverage;
+use crate::faults::Fault;
+use crate::workload::{Work, pause, retry_after};
+
+/// Keeps one run short, and lets all replicas be in sync in the end.
+const REASSIGNMENTS_MAX: u32 = 16;
+
+/// Starts, changes and cancels reassignments of any partition, without waiting for them.
+pub(super) async fn reassign(
+    work: Work,
+    mut client: Client,
+    mut rng: Rng,
+    nodes: RangeInclusive<i32>,
+    replicas_min: usize,
+) {
+    for _ in 0..REASSIGNMENTS_MAX {
+        pause(&client, &mut rng, 2_000).await;
+        if work.is_stopping() {
+            return;
+        }
+        let mut replicas: Vec<i32> = nodes.clone().collect();
+        replicas.sort_by_cached_key(|_| rng.next_u64());
+        let choices = replicas.len() - replicas_min + 1;
+        replicas.truncate(replicas_min + rng.below(choices as u64) as usize);
+        match reassign_some(&mut client, &mut rng, replicas).await {
+            Ok(())
+            | Err(Failure::Code(
+                ErrorCode::NO_REASSIGNMENT_IN_PROGRESS | ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+            )) => {}
+            Err(failure) => retry_after(&mut client, &failure, "reassigning").await,
+        }
+    }
+}
+
+async fn reassign_some(
+    client: &mut Client,
+    rng: &mut Rng,
+    replicas: Vec<i32>,
+) -> Result<(), Failure> {
+    let target = (!rng.one_in(6)).then_some(replicas);
+    let partitions = client.partitions().await?;
+    let chosen = partitions.iter().filter(|_| rng.one_in(4));
+    let assignments: Vec<Assignment<'_>> =
+        chosen.map(|one| (one.topic.as_str(), one.partition, target.clone())).collect();
+    if assignments.is_empty() {
+        return Ok(());
+    }
+    tracing::info!(?assignments, "reassigning");
+    admin::reassign(client, &assignments).await?;
+    coverage::count(Fault::Reassignment);
+    if rng.one_in(2) {
+        admin::elect_preferred_leaders(client).await?;
+    }
+    Ok(())
+}
+
+/// Makes `node` the leader of every partition that it has a replica of.
+pub(super) fn lead_everything(brokers: &mut Brokers, node: i32) {
+    tracing::info!(node, "moving all leaders");
+    converge(brokers, |partition| {
+        let mut replicas = partition.replicas.clone();
+        replicas.sort_by_key(|replica| *replica != node);
+        (replicas[0] == node && partition.leader != Some(node)).then_some(replicas)
+    });
+}
+
+/// Gives every partition with fewer than three replicas one on each broker.
+pub(super) fn replicate_everything(brokers: &mut Brokers) {
+    let nodes = brokers.nodes();
+    converge(brokers, |partition| (partition.replicas.len() < 3).then(|| nodes.clone().collect()));
+}
+
+/// Reassigns partitions and elects their preferred leaders, until `target` has none to change.
+fn converge(brokers: &mut Brokers, target: impl Fn(&PartitionDescription) -> Option<Vec<i32>>) {
+    let deadline = brokers.simulation.now() + SYNC_MAX;
+    loop {
+        let partitions = brokers.wait_in_sync().into_iter();
+        let changes: Vec<_> = partitions.filter_map(|one| Some((target(&one)?, one))).collect();
+        if changes.is_empty() {
+            return;
+        }
+        assert!(brokers.simulation.now() < deadline, "bounded: not reassigned: {changes:?}");
+        brokers.client(|mut client| async move {
+            let assignments = changes
+                .iter()
+                .map(|(replicas, one)| (one.topic.as_str(), one.partition, Some(replicas.clone())));
+            let reassigned = admin::reassign(&mut client, &assignments.collect::<Vec<_>>()).await;
+            if let Err(failure) = reassigned.and(admin::elect_preferred_leaders(&mut client).await)
+            {
+                retry_after(&mut client, &failure, "moving leaders").await;
+            }
+        });
+    }
+}

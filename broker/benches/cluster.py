@@ -10,7 +10,7 @@ import socket
 import struct
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from common import STOCK_KAFKA, TICK_S, binary, free_port
 
@@ -19,13 +19,14 @@ METADATA, DESCRIBE_QUORUM = 3, 55
 QUORUM_TOPIC = b"__cluster_metadata"
 
 
-def wait_until(what: str, condition: Callable[[], bool], limit_s: float) -> None:
+def wait_until(what: str, condition: Callable[[], bool], limit_s: float,
+               poll_s: float = 0.01) -> None:
     """Polls `condition`; TimeoutError when it takes too long."""
     deadline = time.monotonic() + limit_s
     while not condition():
         if time.monotonic() > deadline:
             raise TimeoutError(f"gave up after {limit_s:.0f} s waiting until {what}")
-        time.sleep(0.01)
+        time.sleep(poll_s)
 
 
 def is_running(pid: int) -> bool:
@@ -151,7 +152,13 @@ class Cluster:
 
 
 class RinglaneCluster(Cluster):
-    """Ours."""
+    """Ours. `program` and `settings` apply to the brokers that are started from then on."""
+
+    program: pathlib.Path | None = None
+    settings: Sequence[str] = ()
+
+    def log(self, node: int) -> str:
+        return (self.folder / f"log-{node}").read_text()
 
     def launch(self, node: int) -> int:
         controllers = [f"{other}@127.0.0.1:{self.port(other) + 1}" for other in NODES]
@@ -165,8 +172,9 @@ class RinglaneCluster(Cluster):
             "default.replication.factor=3",
             "min.insync.replicas=2",
             "ringlane.metrics.listener=",
+            *self.settings,
         ]
-        command = [str(binary()), "start"]
+        command = [str(self.program or binary()), "start"]
         for setting in settings:
             command += ["--set", setting]
         self.folder.mkdir(parents=True, exist_ok=True)

@@ -10,6 +10,7 @@
 #[expect(dead_code, reason = "the librdkafka tests use the rest of it")]
 #[path = "../librdkafka/broker.rs"]
 mod broker;
+mod cluster;
 #[path = "../cli/command.rs"]
 mod command;
 

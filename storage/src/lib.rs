@@ -33,12 +33,14 @@ pub use error::{AppendError, ReadError, StorageError};
 pub use kafka_files::high_watermarks::{read_high_watermarks, write_high_watermarks};
 pub use kafka_files::meta_properties::MetaProperties;
 pub use kafka_files::names::{can_have_copy, partition_directory_name, stray_directory_name};
+pub use log::patch::Patch;
 pub use log::{
     AcknowledgeableListener, Fetched, Log, NewLog, Origin, Pace, Relocation, Span,
     TimestampedOffset,
 };
 pub use log_directory::{ClaimedDirectory, Found, LogDirectory, PartitionDirectory};
 pub use manager::LogManager;
+pub use manager::faults::LogFaults;
 pub use producer_state::ProducerEntry;
 pub use producer_state::verification::{Verification, VerificationGuard};
 pub use recovery::load::RecoveryReport;

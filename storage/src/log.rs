@@ -8,6 +8,7 @@ pub(crate) mod cleaning;
 pub(crate) mod durability;
 mod lifecycle;
 pub(crate) mod purged;
+pub(crate) mod patch;
 pub(crate) mod read;
 pub(crate) mod relocation;
 pub(crate) mod replace;
@@ -556,6 +557,7 @@ impl LogShared {
         if self.state.borrow_mut().go_offline(reason) {
             tracing::error!(log = %name.display(), reason, "log taken offline");
             self.manager().suspect_device();
+            self.manager().0.faults.report(self.state.borrow().key);
         }
         self.notify_durable();
     }
@@ -563,6 +565,7 @@ impl LogShared {
     /// Takes the log offline without a log line: one line for the whole directory says so.
     pub(crate) fn go_offline_with_directory(&self, reason: &str) {
         self.state.borrow_mut().go_offline(reason);
+        self.manager().0.faults.report(self.state.borrow().key);
         self.notify_durable();
     }
 }

@@ -8,6 +8,8 @@
 //! journals. Durable appends wait until then.
 
 pub(crate) mod departed;
+mod failed_batches;
+pub(crate) mod faults;
 pub(crate) mod file_clock;
 pub(crate) mod removals;
 pub(crate) mod write_buffers;
@@ -34,6 +36,8 @@ use crate::log::{Log, LogShared};
 use crate::recovery::recovered::Recovered;
 use crate::types::LogKey;
 use departed::Departed;
+use failed_batches::FailedBatches;
+use faults::{Faults, LogFaults};
 use file_clock::FileClock;
 use removals::Removals;
 use write_buffers::WriteBuffers;
@@ -71,6 +75,8 @@ pub(crate) struct ManagerShared {
     pub(crate) spans_out: SpansOut,
     pub(crate) batch_caches: CacheBudget,
     pub(crate) unwritable: Unwritable,
+    pub(crate) faults: Faults,
+    pub(crate) failed_batches: FailedBatches,
     pub(crate) failed: RefCell<Option<String>>,
     /// Rings when the directory has failed.
     pub(crate) has_failed: Notify,
@@ -116,6 +122,8 @@ impl LogManager {
             removals: Removals::default(),
             departed: Departed::default(),
             unwritable: Unwritable::default(),
+            faults: Faults::default(),
+            failed_batches: FailedBatches::default(),
             failed: RefCell::default(),
             has_failed: Notify::new(),
         }))
@@ -361,6 +369,11 @@ impl LogManager {
             }
             failed.await;
         }
+    }
+
+    /// Waits until logs have had disk faults, and returns them. Each fault is returned once.
+    pub async fn next_faults(&self) -> BTreeMap<LogKey, LogFaults> {
+        self.0.faults.take().await
     }
 
     /// Returns how many of `wanted` logs may be worked on at a time, where that opens their files.

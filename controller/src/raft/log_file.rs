@@ -20,12 +20,18 @@ use crate::controller::ControllerError;
 /// More than a log can have: it is cut at every snapshot.
 const MAX_BYTES: u64 = 1 << 30;
 
+/// The least space that is reserved after the log's end. A node whose disk is full must still learn
+/// that its partitions have new leaders.
+const RESERVE_BYTES: u64 = 1 << 20;
+
 pub(super) struct LogFile {
     space: Space,
     path: PathBuf,
     file: RefCell<File>,
     /// Where the next frame goes.
     end: Cell<u64>,
+    /// Where the reserved space ends.
+    reserved: Cell<u64>,
     failed: Cell<bool>,
 }
 
@@ -58,6 +64,7 @@ impl LogFile {
             path: path.to_owned(),
             file: RefCell::new(file),
             end: Cell::new(end as u64),
+            reserved: Cell::new(0),
             failed: Cell::new(false),
         };
         Ok((log, groups))
@@ -101,13 +108,29 @@ impl LogFile {
         self.space.retry(&self.path, attempt).await?;
         file.sync_data().await?;
         self.end.set(self.end.get() + frame.len() as u64);
+        self.reserve(&file).await;
         Ok(())
+    }
+
+    /// Reserves space for later appends, unless the disk is nearly full already.
+    async fn reserve(&self, file: &File) {
+        if self.reserved.get() >= self.end.get() + RESERVE_BYTES {
+            return;
+        }
+        let (wanted, space) =
+            (self.end.get() + 2 * RESERVE_BYTES, self.space.disk().space(&self.path));
+        let has_room = space.is_ok_and(|space| space.free_bytes >= 8 * RESERVE_BYTES);
+        if has_room && file.reserve(wanted).await.is_ok() {
+            self.reserved.set(wanted);
+        }
     }
 
     async fn try_rewrite(&self, group: &LogGroup) -> io::Result<()> {
         let frame = frame::encode_as(group.format_version(), Kind::Log, group);
         self.space.replace(&self.path, &frame).await?;
         let file = self.space.disk().open(&self.path, OpenOptions::WRITE).await?;
+        self.reserved.set(0);
+        self.reserve(&file).await;
         self.file.replace(file);
         self.end.set(frame.len() as u64);
         Ok(())

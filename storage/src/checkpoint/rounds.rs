@@ -351,6 +351,9 @@ impl LogManager {
     fn undo_round(&self, dirty: Vec<Log>, error: StorageError) -> StorageError {
         if !error.is_shortage() {
             self.take_offline(&error.to_string());
+        } else if self.0.journal.get().is_some_and(Journal::is_checkpoint_wanted) {
+            // Appends do not fail when the journal fills up: they wait for a round.
+            dirty.iter().for_each(|log| self.0.faults.report_full(log.key()));
         }
         dirty.iter().for_each(mark_dirty);
         error

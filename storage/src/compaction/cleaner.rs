@@ -15,6 +15,7 @@ use crate::config::{CleanerConfig, CompactionConfig};
 use crate::kafka_files::names::FileKind;
 use crate::log::Log;
 use crate::log::cleaning::{read_checkpoint, write_checkpoint};
+use crate::log::read::damage::scrub_segment;
 use crate::log::read::lookup::segment_max_timestamp;
 use crate::log::replace::{
     advance_cleaned, cleaned_to, is_cleanable, mark_uncleanable, segment_views, still_has,
@@ -221,6 +222,15 @@ impl Cleaner {
         false
     }
 
+    /// Finds the damaged ranges that made a round fail, so that they can be repaired.
+    async fn locate_damage(&self, job: &Job) {
+        for segment in &job.segments {
+            let paced = async |bytes| self.pace.spend(bytes).await;
+            // The scan itself reports a segment that cannot be read.
+            let _ = scrub_segment(&job.log, segment.base, paced).await;
+        }
+    }
+
     async fn clean(&self, job: &Job) -> Option<Cleaned> {
         let (disk, dir) = (self.reactor.disk(), job.log.directory());
         let mut round = Round {
@@ -245,6 +255,7 @@ impl Cleaner {
             Err(Failure::Broken(reason)) => {
                 mark_uncleanable(&job.log);
                 tracing::error!(%log, reason, "the log is not compacted any more");
+                self.locate_damage(job).await;
                 return None;
             }
         };

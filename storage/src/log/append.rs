@@ -94,6 +94,31 @@ impl Log {
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         let _guard = self.0.append_mutex.lock().await;
+        let manager = self.0.manager();
+        let failed = &manager.0.failed_batches;
+        if !failed.is_empty() && failed.holds_back(self.key(), &parse(batch)?, epoch, now_ms) {
+            return Err(AppendError::StorageFull);
+        }
+        let appended = self.append_locked(batch, epoch, origin, now_ms).await;
+        // A roll that fails with an I/O error leaves the log online, like a full disk.
+        let has_failed =
+            matches!(appended, Err(AppendError::StorageFull | AppendError::Offline(_)));
+        if has_failed && self.is_offline().is_none() {
+            manager.0.faults.report_full(self.key());
+            if origin.is_leader() {
+                failed.insert(self.key(), &parse(batch)?, epoch, now_ms);
+            }
+        }
+        appended
+    }
+
+    async fn append_locked(
+        &self,
+        batch: &mut [u8],
+        epoch: LeaderEpoch,
+        origin: Origin,
+        now_ms: i64,
+    ) -> Result<Appended, AppendError> {
         if self.0.manager().charge_time_slice(batch.len() as u64) {
             // Later appends to this log wait behind this one.
             self.0.reactor.yield_now().await;

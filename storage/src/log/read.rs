@@ -179,6 +179,7 @@ fn disk_error(log: &Log, offset: Offset, what: &str) -> ReadError {
     }
     let base = state.segments[state.segment_index(offset.max(state.segments[0].base))].base;
     let file = FileKind::Segment.path(&state.dir, base);
+    log.0.manager().0.faults.report_unreadable(state.key, offset);
     ReadError::Disk(format!("cannot read offset {offset} in {}: {what}", file.display()))
 }
 
@@ -235,7 +236,10 @@ pub(crate) async fn with_source<T>(
     let segment = || state.dir.join(format!("{:020}.log", base.0)).display().to_string();
     match outcome {
         Ok(value) => Ok(Some((value, segment_end))),
-        Err(error) => Err(ReadError::Disk(format!("cannot read {}: {error}", segment()))),
+        Err(error) => {
+            log.0.manager().0.faults.report_unreadable(state.key, offset);
+            Err(ReadError::Disk(format!("cannot read {}: {error}", segment())))
+        }
     }
 }
 

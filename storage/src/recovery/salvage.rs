@@ -117,8 +117,8 @@ impl Salvaged {
     /// # Errors
     /// The disk's.
     pub(crate) async fn remove(&self, disk: &Disk) -> Result<(), StorageError> {
-        let removed = disk.remove_file(&self.path).await;
-        removed.map_err(StorageError::io("remove", &self.path))?;
+        // It is gone already if its log was deleted.
+        super::load::remove(disk, &self.path).await?;
         let dir = self.path.parent().unwrap_or(Path::new("."));
         disk.sync_dir(dir).await.map_err(StorageError::io("sync", dir))
     }

@@ -5,6 +5,7 @@
 mod common;
 mod compaction;
 mod disk_failures;
+mod failed_batches;
 mod foretold;
 mod index_tails;
 mod log_directory;

@@ -8,7 +8,7 @@ use crate::common::*;
 use ringlane_batch::{Offset, batches};
 use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{DiskFaults, HostId, Options, Simulation};
-use ringlane_storage::{DamagedRange, Log, ReadError, ScrubConfig, Scrubber};
+use ringlane_storage::{DamagedRange, Log, Patch, ReadError, ScrubConfig, Scrubber};
 
 /// A host with a closed log of 60 batches in segments of a dozen.
 fn with_log() -> (Simulation, HostId) {
@@ -242,4 +242,28 @@ fn indexes_are_built_up_to_a_batch_with_a_wrong_offset() {
             assert!(refused.iter().all(|offset| *offset < 12), "bit {bit}: {refused:?}");
         });
     }
+}
+
+#[test]
+fn only_the_same_batches_patch_a_damaged_range() {
+    let (mut simulation, host) = with_log();
+    let file = dir().join("00000000000000000000.log");
+    let whole = simulation.read_file(host, &file).unwrap();
+    let source = whole[3 * len() as usize..].to_vec();
+    simulation.corrupt(host, &file, 3 * len() + 70).unwrap();
+    simulation.block_on(host, async move |reactor: Reactor| {
+        let (manager, log) = open_with_manager(&reactor, small()).await;
+        assert_eq!(refused(&log).await, [3]);
+        assert!(manager.next_faults().await.contains_key(&log.key()));
+        let range = log.damaged_ranges().remove(0);
+        // Another offset, another leader epoch, and a damaged record.
+        for at in [7, 15, 70] {
+            let mut other = source.clone();
+            other[at] ^= 1;
+            assert!(!Patch::new(&log, &range).write(&other).await.unwrap(), "byte {at}");
+        }
+        assert!(Patch::new(&log, &range).write(&source).await.unwrap());
+        assert_eq!(refused(&log).await, [0; 0]);
+    });
+    assert_eq!(simulation.read_file(host, &file).unwrap(), whole);
 }

@@ -94,7 +94,9 @@ pub(crate) async fn scrub_segment(
     let files = match known_files(log, base) {
         Some(files) => files,
         // Not cached for readers, which may be reading another segment.
-        None => Files::open(&log.0.disk, &log.directory(), base, OpenOptions::READ).await?,
+        None => Files::open(&log.0.disk, &log.directory(), base, OpenOptions::READ)
+            .await
+            .inspect_err(|_| log.0.manager().0.faults.report_unreadable(log.key(), base))?,
     };
     scan_for_damage(log, base, files, version, paced).await
 }
@@ -116,7 +118,9 @@ async fn scan_for_damage(
     let Some((len, end)) = extent(log, base, version) else { return Ok(scrubbed) };
     let mut scan = SegmentScan::over(files.log, Some(files.offset_index), base, len, end);
     loop {
-        let found = scan.next().await?;
+        let found = scan.next().await.inspect_err(|_| {
+            log.0.manager().0.faults.report_unreadable(log.key(), scan.next_offset());
+        })?;
         let bytes = scan.take_read_bytes();
         scrubbed.bytes += bytes;
         if let Some(Found::Damage(damage)) = &found {
@@ -175,6 +179,7 @@ fn note_damage(
     };
     let is_new = state.segments[index].note_damage(range.clone());
     if is_new {
+        log.0.manager().0.faults.report(state.key);
         let (file, bytes) = (range.file.display(), damage.len);
         let (position, what) = (damage.position, &range.what);
         let (first, end) = (range.offsets.start.0, range.offsets.end.0);

@@ -1,0 +1,101 @@
+//! Overwrites a damaged range of a segment with the same batches from another copy of the log.
+//!
+//! Only damaged bytes are written, so a crash or a bad source never costs a readable record.
+//! Positions, indexes and producer state stay valid because the batches must fill the range exactly.
+
+use ringlane_batch::{Offset, batches};
+use ringlane_reactor::OpenOptions;
+
+use super::Log;
+use super::state::LogState;
+use crate::error::StorageError;
+use crate::kafka_files::names::FileKind;
+use crate::types::DamagedRange;
+
+/// One pass over the batches that replace a damaged range.
+///
+/// Make one pass with [`Patch::check`] before another with [`Patch::write`]: a copy that was
+/// compacted differently has valid batches, too, and only their total length shows it.
+pub struct Patch {
+    log: Log,
+    range: DamagedRange,
+    position: u64,
+    next_offset: Offset,
+}
+
+impl Patch {
+    /// Starts a pass over `range`, one of the [`Log::damaged_ranges`] of `log`.
+    pub fn new(log: &Log, range: &DamagedRange) -> Self {
+        let (position, next_offset) = (range.positions.start, range.offsets.start);
+        Self { log: log.clone(), range: range.clone(), position, next_offset }
+    }
+
+    /// Returns the offset from which batches are needed; `None` once the range is filled.
+    pub fn next_offset(&self) -> Option<Offset> {
+        (self.position < self.range.positions.end).then_some(self.next_offset)
+    }
+
+    /// Advances over the batches in `records` that belong in the range, and returns their length.
+    /// `None` if there are none, or if one does not fit. The pass has failed then.
+    pub fn check(&mut self, records: &[u8]) -> Option<usize> {
+        let DamagedRange { positions, offsets, .. } = &self.range;
+        let mut len = 0;
+        for batch in batches(records).map_while(Result::ok) {
+            if batch.base_offset() >= offsets.end {
+                break;
+            }
+            // Two copies have the same batch wherever offset and leader epoch agree (KIP-101).
+            let fits = batch.base_offset() >= self.next_offset
+                && batch.next_offset() <= offsets.end
+                && self.position + batch.len() as u64 <= positions.end
+                && batch.leader_epoch() == self.log.epoch_at(batch.last_offset());
+            if !fits || !batch.crc_is_valid() {
+                return None;
+            }
+            len += batch.len();
+            self.position += batch.len() as u64;
+            self.next_offset = batch.next_offset();
+        }
+        (len > 0).then_some(len)
+    }
+
+    /// Checks the batches in `records` and writes them durably. After the last of them the range is
+    /// served again. Returns false if they do not fit, or if the log no longer has the range.
+    ///
+    /// # Errors
+    /// The disk's. The range stays damaged.
+    pub async fn write(&mut self, records: &[u8]) -> Result<bool, StorageError> {
+        let (log, position) = (self.log.clone(), self.position);
+        let Some(len) = self.check(records) else { return Ok(false) };
+        let _files_guard = log.0.files_mutex.lock().await;
+        let path = {
+            let state = log.0.state.borrow();
+            let Some(index) = self.segment(&state) else { return Ok(false) };
+            FileKind::Segment.path(&state.dir, state.segments[index].base)
+        };
+        let written = async {
+            let file = log.0.disk.open(&path, OpenOptions::WRITE).await?;
+            file.write_at(&records[..len], position)?;
+            file.sync_data().await
+        };
+        written.await.map_err(StorageError::io("repair", &path))?;
+        if self.next_offset().is_none() {
+            self.forget_damage(&mut log.0.state.borrow_mut());
+        }
+        Ok(true)
+    }
+
+    /// Returns the index of the segment that still has the range.
+    fn segment(&self, state: &LogState) -> Option<usize> {
+        let index = state.segments.iter().position(|s| s.damage.contains(&self.range));
+        index.filter(|_| state.offline_reason().is_none())
+    }
+
+    fn forget_damage(&self, state: &mut LogState) {
+        let Some(index) = self.segment(state) else { return };
+        state.segments[index].damage.retain(|range| *range != self.range);
+        // A scan that has read the old bytes must not report them.
+        state.cleaning.replacements += 1;
+        state.cleaning.is_uncleanable = false;
+    }
+}

@@ -9,6 +9,7 @@ mod internal_topics;
 mod log_ends;
 mod logs;
 mod opening;
+mod recreating;
 mod roles;
 
 use std::rc::Rc;
@@ -23,6 +24,7 @@ use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) use internal_topics::grow_internal_topics;
 pub(crate) use log_ends::report_log_ends;
+pub(crate) use recreating::recreate_log;
 
 /// How often to look whether there is space for logs that found none.
 const SPACE_INTERVAL: Duration = Duration::from_secs(1);
@@ -58,7 +60,7 @@ async fn keep_logs(shard: Rc<Shard>) {
         let are_roles_taken = image.version() <= shard.image.roles_everywhere();
         let is_waiting = if image.version() > shard.image.logs_everywhere() && are_roles_taken {
             settle_once(&shard, image).await
-        } else if next_try.is_some_and(|at| at <= now) {
+        } else if shard.image.take_creation_request() || next_try.is_some_and(|at| at <= now) {
             next_try = None;
             create_again(&shard).await
         } else {

@@ -11,6 +11,7 @@ mod connection;
 mod controller_place;
 mod coordinator;
 pub mod descriptors;
+mod disks;
 mod features;
 mod full_disk;
 pub mod group;

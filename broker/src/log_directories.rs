@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use ringlane_batch::{PartitionIndex, TopicId};
-use ringlane_controller::{ClusterImage, Command, PartitionId};
+use ringlane_controller::{ClusterImage, Command, MetadataLevel, PartitionId};
 use ringlane_reactor::Queue;
 use ringlane_storage::{
     ClaimedDirectory, Found, LogDirectory, LogKey, LogManager, LogManagerConfig, StorageError,
@@ -15,12 +15,17 @@ use ringlane_storage::{
 };
 use tracing::{error, warn};
 
+use crate::disks::generations;
+use crate::disks::inventory::{self, Withdrawal};
 use crate::log_dirs::LogDirs;
 use crate::misnamed::{is_missing, logs_in, take_misnamed};
 use crate::moved::moved;
 use crate::recovery::{FoundDirectory, OpenDirectory, everywhere};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 use crate::start_error::{StartError, failed};
+
+/// The file beside the controller's data by which an operator gives up missing directories.
+const ACCEPT_LOSS: &str = "accept-directory-loss";
 
 /// The directories that this broker holds.
 pub(crate) struct LogDirectories {
@@ -29,6 +34,8 @@ pub(crate) struct LogDirectories {
     /// The one of the controller's data, where `log.dirs` does not have it.
     apart: Option<LogDirectory>,
     metadata: PathBuf,
+    /// The ids of directories that an earlier run had, and that are not online.
+    missing: BTreeSet<TopicId>,
 }
 
 impl LogDirectories {
@@ -50,7 +57,12 @@ impl LogDirectories {
             Err(error) => Err(error),
         };
         let cluster = first.as_ref().map(|first| first.meta().cluster_id.clone()).ok();
-        let mut all = Self { open: Vec::new(), apart: None, metadata: metadata.clone() };
+        let mut all = Self {
+            open: Vec::new(),
+            apart: None,
+            metadata: metadata.clone(),
+            missing: BTreeSet::new(),
+        };
         let mut first = Some(first);
         for (index, path) in paths.iter().enumerate() {
             let opened = match (&cluster, *path == metadata) {
@@ -83,6 +95,12 @@ impl LogDirectories {
         self.open.iter().map(|open| open.directory.path().to_path_buf()).collect()
     }
 
+    /// Returns the ids and paths of those that are online.
+    pub(crate) fn identities(&self) -> generations::Directories {
+        let ids = self.open.iter().map(|open| open.directory.meta().directory_id);
+        ids.zip(self.paths()).collect()
+    }
+
     fn first(&self) -> &LogDirectory {
         let mut open = self.open.iter().map(|open| &open.directory);
         let among = open.find(|directory| directory.path() == self.metadata);
@@ -96,17 +114,48 @@ impl LogDirectories {
         let ids = self.open.iter().map(|open| open.directory.meta().directory_id);
         let ids: BTreeSet<TopicId> = ids.filter(|id| *id != own).collect();
         let before = self.first().meta().other_directory_ids.clone();
-        let missing: Vec<String> = before.difference(&ids).map(TopicId::to_string).collect();
-        if !missing.is_empty() {
+        self.missing = &before - &ids;
+        if !self.missing.is_empty() {
             shard.log_dirs.borrow_mut().note_missing();
-            let file = self.metadata.join("meta.properties");
-            warn!(
-                "log directories of this broker are missing (directory.id {}): logs that no other has stay offline until they are back in log.dirs; to give up what they hold, remove their ids from {}",
-                missing.join(", "),
-                file.display()
-            );
         }
-        let all = ids.union(&before).copied().collect();
+        self.remember_others(&ids | &before).await
+    }
+
+    /// Gives up missing directories once no partition depends on them, or the operator accepts the
+    /// loss. A replaced disk and one that is not mounted look the same.
+    async fn give_up_missing(&mut self, shard: &Shard) -> Result<(), StartError> {
+        if self.missing.is_empty() || !shard.log_dirs.borrow().are_all_online() {
+            return Ok(());
+        }
+        let (disk, acceptance) = (shard.reactor.disk(), self.metadata.join(ACCEPT_LOSS));
+        let is_accepted = disk.metadata(&acceptance).await.is_ok();
+        let absent = inventory::absent(shard, &shard.controller().image(), &self.open);
+        let how = if is_accepted { Withdrawal::Lost } else { Withdrawal::UnlessLast };
+        let needed = inventory::withdraw(shard, &absent, how).await?;
+        let ids = self.missing.iter().map(TopicId::to_string).collect::<Vec<_>>().join(", ");
+        if needed > 0 && !is_accepted {
+            warn!(
+                "log directories of this broker are missing (directory.id {ids}): {needed} \
+                 partition(s) have no other complete replica and stay offline; mount the disk, or \
+                 run `touch {}` to give their records up, and restart the broker",
+                acceptance.display()
+            );
+            return Ok(());
+        }
+        warn!(
+            "log directories of this broker are missing (directory.id {ids}) and are given up: {} \
+             log(s) are created again",
+            absent.len()
+        );
+        if is_accepted {
+            // First, so that it can never apply to a later loss.
+            disk.remove_file(&acceptance).await.map_err(failed)?;
+        }
+        shard.log_dirs.borrow_mut().forget_missing();
+        self.remember_others(&self.first().meta().other_directory_ids - &self.missing).await
+    }
+
+    async fn remember_others(&mut self, all: BTreeSet<TopicId>) -> Result<(), StartError> {
         let mut open = self.open.iter_mut().map(|open| &mut open.directory);
         let first = open.find(|directory| directory.path() == self.metadata);
         let first = first.or(self.apart.as_mut()).expect("without it the broker does not start");
@@ -124,7 +173,7 @@ impl LogDirectories {
         image: &ClusterImage,
     ) -> Result<(), StartError> {
         for at in 0..self.open.len() {
-            if let Err(error) = self.open[at].look().await {
+            if let Err(error) = look(shard, &mut self.open[at]).await {
                 go_offline(shard, self.open[at].index, &error.to_string()).await;
             }
         }
@@ -148,7 +197,9 @@ impl LogDirectories {
         }
         self.leave_failed(shard);
         self.refuse_moved(shard);
-        self.check(shard)
+        self.check(shard)?;
+        self.give_up_missing(shard).await?;
+        inventory::withdraw_stale(shard, &self.open).await
     }
 
     /// Ends the moves between directories that a crash interrupted. A whole copy is the log if no
@@ -252,7 +303,7 @@ impl LogDirectories {
         }
     }
 
-    /// Tells every shard where its logs live and what was found there.
+    /// Tells every shard where its logs live and what was found there. Deletes reassigned logs.
     pub(crate) async fn tell(&self, shard: &Rc<Shard>) {
         let open: Vec<_> = self.open.iter().map(OpenDirectory::for_shards).collect();
         let tell = move |shard: &Rc<Shard>| {
@@ -260,6 +311,9 @@ impl LogDirectories {
             std::future::ready(())
         };
         shard.router.call_all(shard, tell).await;
+        for open in &self.open {
+            inventory::delete_reassigned(shard, open).await;
+        }
     }
 
     /// Has every shard make durable what was replayed, and when all have, lets them write their
@@ -340,6 +394,12 @@ impl LogDirectories {
     fn check(&self, shard: &Shard) -> Result<(), StartError> {
         shard.log_dirs.borrow().fatal().map_or(Ok(()), |reason| Err(failed(reason)))
     }
+}
+
+async fn look(shard: &Shard, open: &mut OpenDirectory) -> Result<(), StorageError> {
+    open.look().await?;
+    open.generation = generations::read(&shard.reactor.disk(), open.directory.path()).await?;
+    Ok(())
 }
 
 fn has_partition(found: &Found, name: &(String, PartitionIndex)) -> bool {
@@ -423,6 +483,10 @@ async fn go_offline(shard: &Rc<Shard>, index: usize, reason: &str) {
 async fn leave_to_others(shard: Rc<Shard>, directory: PathBuf) {
     let Some(controller) = shard.controller_if_running() else { return };
     let image = controller.image();
+    if image.metadata_level() >= MetadataLevel::V2 {
+        // Each shard reports its faulty replicas.
+        return;
+    }
     let Some(own) = image.broker(shard.broker()) else { return };
     let in_directory = move |shard: &Rc<Shard>| {
         let all = shard.partitions.all();

@@ -2,7 +2,7 @@
 //! directory that has the fewest. Decided on the controller's shard; pure.
 //!
 //! A log of before that is found nowhere is not created anew while a directory is missing that may hold it: its records
-//! would seem to be gone.
+//! would seem to be gone. A replica outside the ISR and the ELR is created, and replicated again.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -120,7 +120,17 @@ impl LogDirs {
 
     /// Whether every directory is there and works, so that a log that none has is nowhere.
     pub(crate) fn are_all_there(&self) -> bool {
-        self.is_complete && self.all.iter().all(|dir| dir.offline.is_none())
+        self.is_complete && self.are_all_online()
+    }
+
+    /// Returns whether every directory in `log.dirs` works.
+    pub(crate) fn are_all_online(&self) -> bool {
+        self.all.iter().all(|dir| dir.offline.is_none())
+    }
+
+    /// Notes that nothing in the missing directories is needed any more.
+    pub(crate) fn forget_missing(&mut self) {
+        self.is_complete = true;
     }
 
     /// Remembers where a log is to be created that is not here yet.
@@ -201,14 +211,18 @@ impl LogDirs {
                         true => None,
                         false => self.wanted.remove(&(topic.name.clone(), key.1)),
                     };
-                    assigned.insert(key, self.place(key, is_first, wanted));
+                    let is_needed =
+                        partition.isr.iter().chain(&partition.elr).any(|b| *b == broker);
+                    // A failed disk's logs would crowd the others, and be there twice after its repair.
+                    let may_be_elsewhere = is_first && (is_needed || !self.are_all_online());
+                    assigned.insert(key, self.place(key, may_be_elsewhere, wanted));
                 }
             }
         }
         Places::Of(Arc::new(assigned))
     }
 
-    fn place(&mut self, key: PartitionKey, is_first: bool, wanted: Option<usize>) -> Place {
+    fn place(&mut self, key: PartitionKey, may_be_elsewhere: bool, wanted: Option<usize>) -> Place {
         if let Some(place) = self.places.get(&key) {
             return *place;
         }
@@ -217,7 +231,7 @@ impl LogDirs {
         let emptiest = online.min_by_key(|(_, dir)| dir.logs).map(|(index, _)| index);
         let wanted = wanted.filter(|index| self.is_online(*index));
         let place = match wanted.or(emptiest) {
-            Some(index) if all_there || !is_first => {
+            Some(index) if all_there || !may_be_elsewhere => {
                 self.all[index].logs += 1;
                 Place::In(index)
             }
@@ -232,7 +246,8 @@ impl LogDirs {
         self.forget_keys(first..=(topic.id, PartitionIndex(i32::MAX)));
     }
 
-    fn forget_keys(&mut self, keys: std::ops::RangeInclusive<PartitionKey>) {
+    /// Forgets where deleted logs were.
+    pub(crate) fn forget_keys(&mut self, keys: std::ops::RangeInclusive<PartitionKey>) {
         let gone: Vec<_> = self.places.range(keys).map(|(key, place)| (*key, *place)).collect();
         for (key, place) in gone {
             self.places.remove(&key);

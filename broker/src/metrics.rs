@@ -65,6 +65,8 @@ counters! {
     partitions_read, "Partitions read for fetches, each time that they were.";
     scrubbed_bytes, "Bytes that the scrubber read.";
     damaged_ranges_found, "Damaged ranges of logs that the scrubber found.";
+    damaged_ranges_repaired, "Damaged ranges that were repaired from another replica.";
+    logs_replaced, "Faulty logs that were deleted, to be replicated again.";
 }
 
 impl Metrics {

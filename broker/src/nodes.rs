@@ -7,11 +7,30 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ringlane_batch::PartitionIndex;
-use ringlane_controller::{Broker, BrokerId, ClusterImage, CoreIndex, Endpoint, Partition, Topic};
+use ringlane_controller::{
+    Broker, BrokerId, ClusterImage, CoreIndex, Endpoint, Partition, PartitionId, ReplicaFault,
+    Topic,
+};
 use ringlane_wire::ErrorCode;
 
 /// Core node ids lie this far apart, above every `node.id` (at most 999,999).
 const CORE_STRIDE: i32 = 1_000_000;
+
+/// Returns the replicas that Metadata calls offline: their broker is fenced, their log is offline,
+/// or another disk fault keeps them out of the ISR.
+pub(crate) fn offline_replicas(
+    image: &ClusterImage,
+    topic: &Topic,
+    index: i32,
+) -> impl Iterator<Item = BrokerId> {
+    let id = PartitionId { topic: topic.id, partition: PartitionIndex(index) };
+    let Partition { replicas, isr, .. } = &topic.partitions[index as usize];
+    replicas.iter().filter_map(move |replica| {
+        let is_faulty = ReplicaFault::of(image, id, *replica)
+            .is_some_and(|fault| fault == ReplicaFault::Offline || !isr.contains(&replica.broker));
+        (is_faulty || !image.is_live(replica.broker)).then_some(replica.broker)
+    })
+}
 
 /// One node, as Metadata names it.
 pub(crate) struct Node<'a> {

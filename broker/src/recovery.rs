@@ -32,6 +32,10 @@ pub(crate) struct OpenDirectory {
     /// Logs in it that must not be opened, and why.
     pub(crate) refused: BTreeMap<LogKey, String>,
     pub(crate) recovered: Arc<Recovered>,
+    /// The metadata version that was last written to it, or 0.
+    pub(crate) generation: u64,
+    /// Logs in it whose partitions have moved to other brokers.
+    pub(crate) reassigned: Vec<PartitionDirectory>,
 }
 
 /// What every shard is told of a directory.
@@ -58,7 +62,16 @@ impl OpenDirectory {
 
     pub(crate) fn new(index: usize, directory: LogDirectory) -> Self {
         let (found, misnamed, refused) = (Found::default(), Vec::new(), BTreeMap::new());
-        Self { index, directory, found, misnamed, refused, recovered: Arc::default() }
+        Self {
+            index,
+            directory,
+            found,
+            misnamed,
+            refused,
+            recovered: Arc::default(),
+            generation: 0,
+            reassigned: Vec::new(),
+        }
     }
 
     /// Finishes deletions and looks what there is; what was never completely created goes.
@@ -151,6 +164,7 @@ impl OpenDirectory {
             );
             (stray, said)
         });
+        let strays = strays.chain(self.take_reassigned(shard, image));
         let misnamed = std::mem::take(&mut self.misnamed).into_iter().map(|misnamed| {
             let said = format!("{}: it is set aside, unread,", misnamed.sentence());
             (misnamed.directory, said)
@@ -160,6 +174,29 @@ impl OpenDirectory {
             true => Ok(()),
             false => self.rename_aside(&shard.reactor.disk(), aside).await,
         }
+    }
+
+    /// Finds the logs that the image places on other brokers only. Returns those that must be set
+    /// aside and not deleted, because the image may be older than they are.
+    fn take_reassigned(
+        &mut self,
+        shard: &Shard,
+        image: &ClusterImage,
+    ) -> Vec<(PartitionDirectory, String)> {
+        let is_elsewhere = |found: &mut PartitionDirectory| {
+            let state = image.partition(&found.topic, found.partition);
+            state.is_some_and(|state| !state.is_on(shard.broker()))
+        };
+        let elsewhere = self.found.partitions.extract_if(.., is_elsewhere);
+        if self.generation < image.version() && self.generation >> 40 == image.version() >> 40 {
+            self.reassigned = elsewhere.collect();
+            return Vec::new();
+        }
+        let with_reason = |found: PartitionDirectory| {
+            let name = partition_directory_name(&found.topic, found.partition);
+            (found, format!("the restored metadata has {name} on other brokers: it is set aside"))
+        };
+        elsewhere.map(with_reason).collect()
     }
 
     /// Renames them, each with what is said of it, to names that are free.

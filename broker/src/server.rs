@@ -27,6 +27,7 @@ use crate::compaction;
 use crate::config::BrokerConfig;
 use crate::controller_place::refuse_a_new_place;
 use crate::descriptors::Descriptors;
+use crate::disks::{self, generations};
 use crate::features;
 use crate::full_disk;
 use crate::high_watermarks;
@@ -178,6 +179,9 @@ impl Broker {
         let ended = serve(shard).await;
         info!("stopping");
         if ended.is_ok() {
+            if let Some(directories) = &started.directories {
+                generations::advance_at_shutdown(shard, &directories.identities()).await;
+            }
             liveness::hand_over(shard).await;
         }
         close_doors(shard).await;
@@ -230,6 +234,8 @@ impl Broker {
         }
         open_gates(shard).await;
         begin_work(shard).await;
+        let generations = generations::run(shard.clone(), directories.identities());
+        tasks.push(shard.reactor.spawn(Queue::Controller, generations));
         tasks.push(shard.reactor.spawn(Queue::Background, figures::serve(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Controller, liveness::beat(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Controller, peers::watch(shard.clone())));
@@ -444,6 +450,7 @@ async fn begin_work(shard: &Rc<Shard>) {
         shard.reactor.spawn(Queue::Client, effects).detach();
         spawn(Box::pin(retention::run(shard.clone())));
         spawn(Box::pin(cluster::report_log_ends(shard.clone())));
+        shard.reactor.spawn(Queue::Replication, disks::run(shard.clone())).detach();
         spawn(Box::pin(scrub::run(shard.clone())));
         spawn(Box::pin(relocation::run(shard.clone())));
         let keep_in_sync = replication::keep_in_sync(shard.clone());

@@ -3,6 +3,7 @@
 
 mod brokers;
 mod configs;
+mod disks;
 mod elections;
 mod growth;
 mod isr;
@@ -98,6 +99,9 @@ pub fn apply_extension(
     }
     let outcome = match extension {
         Extension::FinalizeFeatures(levels) => update_features(&mut image, levels),
+        Extension::ReportFaults(report) => disks::report_faults(&mut image, report),
+        Extension::ReleaseReplicas(release) => disks::release(&mut image, release),
+        Extension::TransferLeaders(transfers) => disks::transfer_leaders(&mut image, transfers),
         Extension::AlterRecords(changes) => records::alter(&mut image, changes),
         Extension::ReportLogEnds(reports) => unclean::report_log_ends(&mut image, reports),
         Extension::ReportStaleReplicas(stale) => unclean::report_stale(&mut image, stale),

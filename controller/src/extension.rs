@@ -12,6 +12,7 @@ use crate::features::MetadataLevel;
 use crate::growth::Growth;
 use crate::log_ends::{LogReports, StaleReplicas};
 use crate::record::RecordChange;
+use crate::replica_fault::{FaultReport, LeaderTransfer, ReplicaRelease};
 
 macro_rules! extensions {
     ($($(#[$doc:meta])* $number:literal => $name:ident($payload:ty) since $level:ident;)*) => {
@@ -73,6 +74,12 @@ extensions! {
     5 => ReportStaleReplicas(StaleReplicas) since V2;
     /// Adds replicas to a topic. Answered by `Reassigned`, for the partitions that grow.
     6 => GrowTopic(Growth) since V2;
+    /// Records a core's faulty replicas, and lets healthier ones take over. Answered by `Done`.
+    10 => ReportFaults(FaultReport) since V2;
+    /// Removes replicas from the ISR and the ELR, unless they are the last. Answered by `Done`.
+    11 => ReleaseReplicas(ReplicaRelease) since V2;
+    /// Moves leadership to followers with longer logs. Answered by `Done`.
+    12 => TransferLeaders(Vec<LeaderTransfer>) since V2;
 }
 
 impl Extension {

@@ -21,6 +21,10 @@ impl RecordKind {
     pub const ELECTIONS: Self = Self(3);
     /// The highest replication factor that a [`crate::Growth`] has reached, by topic id.
     pub const GROWN_TOPICS: Self = Self(4);
+    /// The [`crate::ReplicaFault`]s of each core.
+    pub const REPLICA_FAULTS: Self = Self(10);
+    /// By big-endian broker id: the id (16 bytes) and generation (u64) of each log directory.
+    pub const DIRECTORY_GENERATIONS: Self = Self(11);
 }
 
 /// The value of a record.

@@ -5,6 +5,7 @@
 //! Order of reading: this file boots and harms the brokers; [`seeds`] draws whole runs; `disks`
 //! reads what stopped brokers leave behind, which the invariants of this folder compare.
 
+pub mod backups;
 #[cfg(test)]
 mod contradictions;
 mod disks;

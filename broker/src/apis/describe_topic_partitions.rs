@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use ringlane_controller::{ClusterImage, Partition};
+use ringlane_controller::{ClusterImage, Partition, Topic};
 use ringlane_wire::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
@@ -74,7 +74,7 @@ fn page<'a>(
         let first = first.map_or(0, |cursor| cursor.partition_index);
         let rest = (0..).zip(&topic.partitions).skip(first as usize);
         let partitions: Vec<_> =
-            rest.take(room).map(|(index, state)| partition(image, index, state)).collect();
+            rest.take(room).map(|(index, state)| partition(image, topic, index, state)).collect();
         room -= partitions.len();
         let next = first.saturating_add(partitions.len() as i32);
         answered.push(DescribeTopicPartitionsResponseTopic {
@@ -105,6 +105,7 @@ fn refused(name: &str, error_code: ErrorCode) -> DescribeTopicPartitionsResponse
 
 fn partition(
     image: &ClusterImage,
+    topic: &Topic,
     partition_index: i32,
     partition: &Partition,
 ) -> DescribeTopicPartitionsResponsePartition {
@@ -116,13 +117,12 @@ fn partition(
         partition_index,
         leader_id: leader.map_or(-1, |broker| broker.id.0),
         leader_epoch: partition.leader_epoch.0,
-        replica_nodes: replicas.clone().map(|broker| broker.0).collect(),
+        replica_nodes: replicas.map(|broker| broker.0).collect(),
         isr_nodes: partition.isr.iter().map(|broker| broker.0).collect(),
         // A single replica in sync is all that a partition has: nobody else is eligible.
         eligible_leader_replicas: Some(Vec::new()),
         last_known_elr: Some(Vec::new()),
-        offline_replicas: replicas
-            .filter(|broker| !image.is_live(*broker))
+        offline_replicas: nodes::offline_replicas(image, topic, partition_index)
             .map(|broker| broker.0)
             .collect(),
     }

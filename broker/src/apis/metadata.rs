@@ -139,7 +139,7 @@ fn describe<'a>(image: &ClusterImage, topic: &'a Topic) -> MetadataResponseTopic
         topic_id: Uuid(topic.id.0),
         is_internal: topics::is_internal(&topic.name),
         partitions: partitions
-            .map(|(index, state)| describe_partition(image, index, state))
+            .map(|(index, state)| describe_partition(image, topic, index, state))
             .collect(),
         ..Default::default()
     }
@@ -147,6 +147,7 @@ fn describe<'a>(image: &ClusterImage, topic: &'a Topic) -> MetadataResponseTopic
 
 fn describe_partition(
     image: &ClusterImage,
+    topic: &Topic,
     partition_index: i32,
     partition: &Partition,
 ) -> MetadataResponsePartition {
@@ -162,8 +163,10 @@ fn describe_partition(
         partition_index,
         leader_id: leader.unwrap_or(-1),
         leader_epoch: partition.leader_epoch.0,
-        replica_nodes: replicas.clone().map(node).collect(),
+        replica_nodes: replicas.map(node).collect(),
         isr_nodes: partition.isr.iter().copied().map(node).collect(),
-        offline_replicas: replicas.filter(|broker| !image.is_live(*broker)).map(node).collect(),
+        offline_replicas: nodes::offline_replicas(image, topic, partition_index)
+            .map(node)
+            .collect(),
     }
 }

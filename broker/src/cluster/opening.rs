@@ -193,6 +193,8 @@ fn take_up(
             if matches!(error, StorageError::Io { .. }) {
                 logs.suspect_device();
             }
+            let is_corrupt = matches!(error, StorageError::Corrupt { .. });
+            shard.disks.watch(missing.key(), |health| health.is_corrupt = is_corrupt);
             return stay_offline(shard, missing, &error.to_string());
         }
     };
@@ -206,11 +208,15 @@ fn take_up(
         return stay_offline(shard, missing, &reason);
     }
     let key = (part.topic.id, *index);
+    let is_electable = state.isr.iter().chain(&state.elr).any(|other| *other == shard.broker());
+    if is_start(shard) && is_electable && state.replicas.len() > 1 {
+        shard.disks.unverified.borrow_mut().insert(key, log.log_end().offset());
+    }
     let (name, config) = (part.name.clone(), part.config.clone());
     let shown = (state.replicas.len() > 1).then(|| shard.shown.of(&name, *index));
     let partition = Partition::open(name, key, log, config, shard.full_disks.clone(), shown);
     if shard.partitions.take_up(partition.clone()) {
-        info!(name = missing.directory_name(), "there is space again: the partition is online");
+        info!(name = missing.directory_name(), "its log is created: the partition is online");
     }
     take_role(shard, &image, topic, &partition);
 }
@@ -221,11 +227,13 @@ fn stay_offline(shard: &Shard, missing: &Missing, reason: &str) {
         let name = missing.directory_name();
         error!(name, "the partition stays offline: {reason}");
     }
+    shard.disks.watch(missing.key(), |_| ());
     shard.partitions.stay_offline(missing.key(), missing.place, reason);
 }
 
 /// The device is full, or there is no descriptor. Said once.
 fn wait_for_space(shard: &Shard, missing: &Missing, reason: &str) {
+    shard.disks.watch(missing.key(), |_| ());
     if shard.partitions.begin_to_wait(missing.key(), missing.place, reason) {
         let name = missing.directory_name();
         error!(name, "the partition is offline until there is space for its log: {reason}");

@@ -73,6 +73,8 @@ families! {
     BelowMinIsr: Gauge, "partitions_below_min_isr", [], "Partitions led here that refuse acks=all: too few replicas are in sync.";
     WithoutLeader: Gauge, "partitions_without_leader", [], "Partitions of the cluster that nobody leads.";
     OfflineLogs: Gauge, "logs_offline", [], "Logs of this broker that cannot be used. Its log says why.";
+    FaultyReplicas: Gauge, "replicas_faulty", ["fault"],
+        "Replicas here that are damaged, full or offline, in a cluster of several brokers.";
     DirectoryOnline: Gauge, "log_directory_online", ["directory"], "1 for a log directory that works, else 0.";
     DirectoryBytes: Gauge, "log_directory_bytes", ["directory"], "Bytes of the logs in a log directory.";
     VolumeBytes: Gauge, "volume_bytes", ["directory"], "Size of the file system of a log directory.";

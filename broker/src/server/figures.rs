@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlane_controller::ClusterImage;
+use ringlane_controller::{ClusterImage, ReplicaFault};
 use ringlane_reactor::Stalls;
 use ringlane_storage::RoundStats;
 use ringlane_storage::journal::JournalStats;
@@ -41,6 +41,7 @@ struct Figures {
     connections: u64,
     stalls: Stalls,
     offline_logs: usize,
+    faults: Vec<ReplicaFault>,
     directories: Vec<(PathBuf, JournalStats, RoundStats)>,
     partitions: Vec<PartitionFigures>,
     groups: Vec<GroupFigures>,
@@ -102,6 +103,7 @@ fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
         connections: shard.metrics.connections(),
         stalls: shard.reactor.stalls(),
         offline_logs,
+        faults: shard.disks.watched.borrow().values().filter_map(|health| health.fault).collect(),
         directories: directories.into_iter().flatten().map(directory).collect(),
         partitions: partitions.all().into_iter().map(partition).collect(),
         groups: groups(shard),
@@ -138,6 +140,7 @@ async fn page(shard: Rc<Shard>) -> String {
     let mut page = Page::new(|name| counters.get(name).copied().unwrap_or_default());
     add_requests(&mut page, &all);
     add_cluster(&mut page, &shard);
+    add_faults(&mut page, &all);
     page.add(Family::OfflineLogs, &[], all.iter().map(|shard| shard.offline_logs).sum::<usize>());
     add_directories(&mut page, &shard, &all);
     let mut states = BTreeMap::<&str, usize>::new();
@@ -214,6 +217,14 @@ fn add_cluster(page: &mut Page, shard: &Shard) {
     page.add(Family::OutOfSync, &[], roles.out_of_sync);
     page.add(Family::BelowMinIsr, &[], roles.below_min_isr);
     page.add(Family::WithoutLeader, &[], roles.without_leader);
+}
+
+fn add_faults(page: &mut Page, all: &[Figures]) {
+    use ReplicaFault::{Damaged, Full, Offline};
+    for (fault, label) in [(Damaged, "damaged"), (Full, "full"), (Offline, "offline")] {
+        let faults = all.iter().flat_map(|shard| &shard.faults);
+        page.add(Family::FaultyReplicas, &[label], faults.filter(|f| **f == fault).count());
+    }
 }
 
 fn add_directories(page: &mut Page, shard: &Shard, all: &[Figures]) {

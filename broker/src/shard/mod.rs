@@ -5,6 +5,7 @@
 mod client_quotas;
 mod colleagues;
 mod connections;
+mod disks;
 mod doubted;
 mod fetch_sessions;
 mod gate;
@@ -47,6 +48,8 @@ pub(crate) use client_quotas::home_of;
 pub(crate) use colleagues::Colleagues;
 use connections::Connections;
 pub(crate) use connections::Seat;
+use disks::Disks;
+pub(crate) use disks::Health;
 use doubted::Doubted;
 use fetch_sessions::FetchSessions;
 pub(crate) use fetch_sessions::{AskedPartition, FoundPartition, SessionUse};
@@ -118,6 +121,8 @@ pub(crate) struct Shard {
     pub(crate) journal_gate: Gate,
     /// Where there is no space for their records.
     pub(crate) full_disks: Rc<FullDisks>,
+    /// The replicas that had disk faults.
+    pub(crate) disks: Disks,
     /// Compacts their logs.
     pub(crate) cleaner: Cleaner,
     /// The group coordinators of the `__consumer_offsets` partitions among them.
@@ -186,6 +191,7 @@ impl Shard {
             gate: Gate::default(),
             journal_gate: Gate::default(),
             full_disks: Rc::default(),
+            disks: Disks::default(),
             cleaner: Cleaner::new(reactor, cleaner_config(&config, shards)),
             coordinators: Coordinators::default(),
             transactions: Coordinators::default(),

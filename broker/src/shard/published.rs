@@ -17,6 +17,8 @@ pub(crate) struct Published {
     /// On the controller's shard: what every shard has done.
     roles_everywhere: Cell<u64>,
     logs_everywhere: Cell<u64>,
+    /// A shard has deleted a log that is to be created again.
+    wants_creation: Cell<bool>,
     moved: Notify,
     /// Rings when this shard has another image.
     changed: Notify,
@@ -71,6 +73,17 @@ impl Published {
     pub(crate) fn note_logs(&self, version: u64) {
         self.logs_everywhere.set(version);
         self.moved.notify_all();
+    }
+
+    /// Asks, on the controller's shard, for the logs that wait to be created.
+    pub(crate) fn request_creation(&self) {
+        self.wants_creation.set(true);
+        self.moved.notify_all();
+    }
+
+    /// Returns whether that was asked since the last call.
+    pub(crate) fn take_creation_request(&self) -> bool {
+        self.wants_creation.take()
     }
 
     /// Rings when every shard has come further.

@@ -2,6 +2,7 @@
 //! few lines. Clients follow leaders, and repeat what was refused for now, as applications do.
 
 mod best_log_leads;
+mod bad_disk;
 mod broker_is_removed;
 mod cluster_forms;
 mod coordinator_below_min_isr;
@@ -20,6 +21,7 @@ mod min_insync_replicas;
 mod new_disk_and_killed;
 mod power_cut_everywhere;
 mod quorum_is_described;
+mod restored_directory;
 mod rolling_restart;
 mod transaction_markers;
 

@@ -1,0 +1,170 @@
+//! A full, failing, damaged or replaced disk costs one replica, which returns by itself.
+
+use std::time::Duration;
+
+use ringlane_reactor::sim::{DiskFaults, Options};
+use ringlane_wire::messages::MetadataRequest;
+
+use super::{SEEDS, TOPIC, all, assert_equal_replicas, create, leader_and_follower, put, put_once};
+use crate::client::{TopicSpec, admin, decode};
+use crate::several::Brokers;
+use crate::several::backups::Backup;
+
+const FAILOVER_MAX: Duration = Duration::from_secs(2);
+const A_WHILE: Duration = Duration::from_secs(20);
+const FIRST_SEGMENT: &str = "/orders-0/00000000000000000000.log";
+
+/// Produces records of which two fill a segment.
+fn put_large(brokers: &mut Brokers, count: usize) {
+    for _ in 0..count {
+        brokers.client(async |mut client| put_once(&mut client, &"x".repeat(3000)).await);
+    }
+}
+
+/// Returns the ISR and the offline replicas, as `node` reports them.
+fn state(brokers: &mut Brokers, node: i32) -> (Vec<i32>, Vec<i32>) {
+    brokers.client_of(node, async |mut client| {
+        let request = MetadataRequest { topics: None, ..Default::default() };
+        let frame = client.ask(&request).await.expect("a good network");
+        let state = decode::<MetadataRequest<'_>>(&frame).topics.remove(0).partitions.remove(0);
+        (state.isr_nodes, state.offline_replicas)
+    })
+}
+
+/// Returns a cluster with six records in three segments, and a leader and a follower.
+fn cluster(seed: u64, replicas: i16) -> (Brokers, i32, i32) {
+    let mut brokers = Brokers::serving(seed);
+    create(&mut brokers, replicas);
+    put_large(&mut brokers, 6);
+    let (leader, follower) = leader_and_follower(&mut brokers);
+    (brokers, leader, follower)
+}
+
+fn damage(brokers: &mut Brokers, node: i32, change: impl FnOnce(&mut Vec<u8>)) {
+    let mut files = Backup::take(brokers, node);
+    change(files.0.get_mut(FIRST_SEGMENT).expect("it has a replica"));
+    files.restore(brokers, node);
+}
+
+#[test]
+fn a_replica_that_cannot_append_leaves_the_isr_until_it_can() {
+    for seed in 0..8 {
+        let (mut brokers, leader, follower) = cluster(seed, 3);
+        let (bad, good) = if seed % 2 == 0 { (leader, follower) } else { (follower, leader) };
+        brokers.simulation.run_for(A_WHILE);
+        let host = brokers.member(bad).host;
+        let healthy = brokers.simulation.disk_faults(host);
+        let faults = if seed % 4 < 2 {
+            DiskFaults { capacity_bytes: brokers.simulation.disk_bytes(host), ..healthy }
+        } else {
+            DiskFaults { no_descriptors: true, ..healthy }
+        };
+        brokers.simulation.set_disk_faults(host, faults);
+        let began = brokers.simulation.now();
+        put_large(&mut brokers, 4);
+        assert!(brokers.simulation.now() - began < FAILOVER_MAX, "seed {seed}");
+        brokers.simulation.run_for(A_WHILE);
+        let (isr, offline) = state(&mut brokers, good);
+        assert!(!isr.contains(&bad) && offline == [bad], "seed {seed}: {isr:?}, {offline:?}");
+        brokers.simulation.set_disk_faults(host, healthy);
+        brokers.wait_in_sync();
+        assert_eq!(all(&mut brokers).len(), 10, "seed {seed}");
+        assert_equal_replicas(brokers);
+    }
+}
+
+#[test]
+fn replicas_that_are_damaged_in_different_places_repair_each_other() {
+    for seed in SEEDS {
+        let (mut brokers, leader, follower) = cluster(seed, 2);
+        brokers.stop(brokers.nodes());
+        damage(&mut brokers, leader, |segment| segment[100] ^= 1);
+        if seed % 2 == 0 {
+            damage(&mut brokers, follower, |segment| segment[4000] ^= 1);
+        } else {
+            damage(&mut brokers, follower, |segment| segment.truncate(4000));
+        }
+        brokers.start();
+        brokers.simulation.run_for(A_WHILE);
+        assert_eq!(all(&mut brokers).len(), 6, "seed {seed}");
+        assert_equal_replicas(brokers);
+    }
+}
+
+#[test]
+fn damage_that_no_replica_can_repair_stops_no_producer() {
+    for seed in SEEDS {
+        let (mut brokers, ..) = cluster(seed, 3);
+        brokers.stop(brokers.nodes());
+        brokers.nodes().for_each(|node| damage(&mut brokers, node, |segment| segment[100] ^= 1));
+        brokers.start();
+        brokers.simulation.run_for(A_WHILE);
+        assert_eq!(put(&mut brokers, "more"), 6, "seed {seed}");
+        brokers.wait_in_sync();
+    }
+}
+
+#[test]
+fn a_log_that_failed_with_an_io_error_is_replicated_again() {
+    for seed in SEEDS {
+        let (mut brokers, leader, _) = cluster(seed, 3);
+        let (host, data) = (brokers.member(leader).host, brokers.member(leader).data.clone());
+        put_large(&mut brokers, 1);
+        let active = format!("{data}/{TOPIC}-0/{:020}.log", 6);
+        brokers.simulation.seal(host, active).expect("it is there");
+        put_large(&mut brokers, 3);
+        brokers.simulation.mend_directories(host);
+        brokers.simulation.run_for(A_WHILE);
+        assert_eq!(all(&mut brokers).len(), 10, "seed {seed}");
+        assert_equal_replicas(brokers);
+    }
+}
+
+#[test]
+fn a_replaced_disk_is_filled_again_and_unreplicated_logs_wait_for_the_operator() {
+    let mut brokers = Brokers::new(Options::seed(0), 3);
+    brokers.add_directories();
+    brokers.start();
+    for (name, replicas) in [(TOPIC, 3), ("single", 1)] {
+        let topic = TopicSpec { replicas, ..TopicSpec::durable(name, 6) };
+        brokers.client(async move |mut client| client.create_topic(&topic).await).expect("new");
+    }
+    put(&mut brokers, "one");
+    brokers.simulation.run_for(FAILOVER_MAX);
+    brokers.stop([1]);
+    let logs = |brokers: &Brokers, topic: &str| {
+        let names = Backup::take(brokers, 1).0.into_keys();
+        names.filter(|name| name.contains(topic) && name.ends_with(".metadata")).count()
+    };
+    Backup([].into()).restore_part(&mut brokers, 1, "-second/");
+    assert_eq!((logs(&brokers, TOPIC), logs(&brokers, "single")), (3, 1));
+    brokers.start();
+    brokers.wait_in_sync();
+    assert_eq!((logs(&brokers, TOPIC), logs(&brokers, "single")), (6, 1));
+    brokers.stop([1]);
+    let acceptance = "/accept-directory-loss";
+    Backup([(acceptance.into(), Vec::new())].into()).restore_part(&mut brokers, 1, acceptance);
+    brokers.start();
+    assert_eq!(logs(&brokers, "single"), 2);
+    assert!(!Backup::take(&brokers, 1).0.contains_key(acceptance));
+    assert_equal_replicas(brokers);
+}
+
+#[test]
+fn a_replica_that_was_reassigned_while_its_broker_was_down_is_deleted() {
+    let (mut brokers, leader, follower) = cluster(0, 2);
+    let reassign = |brokers: &mut Brokers, second: i32| {
+        let plan = [(TOPIC, 0, Some(vec![leader, second]))];
+        let moved = brokers
+            .client_of(leader, async move |mut client| admin::reassign(&mut client, &plan).await);
+        moved.expect("a valid plan");
+        brokers.simulation.run_for(A_WHILE);
+    };
+    brokers.stop([follower]);
+    reassign(&mut brokers, 6 - leader - follower);
+    brokers.start();
+    brokers.simulation.run_for(FAILOVER_MAX);
+    assert!(!Backup::take(&brokers, follower).0.keys().any(|name| name.contains(TOPIC)));
+    reassign(&mut brokers, follower);
+    assert_equal_replicas(brokers);
+}

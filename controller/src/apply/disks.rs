@@ -1,0 +1,79 @@
+//! Moves leadership and ISR membership away from replicas whose disks are faulty or outdated. None
+//! of these commands removes the last replica that has every committed record.
+
+use ringlane_batch::LeaderEpoch;
+
+use crate::apply::elections::{self, Electorate};
+use crate::apply::{brokers, isr};
+use crate::command::PartitionId;
+use crate::image::{BrokerId, ClusterImage, Partition};
+use crate::leader_election;
+use crate::outcome::Outcome;
+use crate::replica_fault::{FaultReport, LeaderTransfer, ReplicaRelease, successor};
+
+/// Records the faults of a core, and removes its faulty replicas from their ISRs. They have lost no
+/// record for good, so they join the ELR like the replicas of a fenced broker.
+pub(super) fn report_faults(image: &mut ClusterImage, report: &FaultReport) -> Outcome {
+    if let Err(error) = brokers::check_epoch(image, report.broker, report.epoch) {
+        return Outcome::Refused(error);
+    }
+    report.store(image);
+    for &(id, fault) in &report.faults {
+        change(image, id, |image, after| {
+            let leader = successor(image, id, after, report.broker, fault)?;
+            after.isr.retain(|&other| other != report.broker);
+            Some(leader)
+        });
+    }
+    Outcome::Done
+}
+
+/// Removes replicas from the ISR and the ELR wherever another replica stays in one of them.
+pub(super) fn release(image: &mut ClusterImage, release: &ReplicaRelease) -> Outcome {
+    let has_other = |id: &PartitionId| {
+        elections::find(image, *id).is_ok_and(|(topic, index)| {
+            let Partition { isr, elr, .. } = &topic.partitions[index];
+            isr.iter().chain(elr).any(|&other| other != release.broker)
+        })
+    };
+    let released: Vec<_> = release.partitions.iter().copied().filter(has_other).collect();
+    isr::report_lost(image, release.broker, release.epoch, &released)
+}
+
+/// Lets the named followers lead. The old leader stays in the ISR, because the follower's copy of
+/// its records may not be durable yet.
+pub(super) fn transfer_leaders(image: &mut ClusterImage, transfers: &[LeaderTransfer]) -> Outcome {
+    for &LeaderTransfer { id, leader_epoch, successor, successor_epoch } in transfers {
+        change(image, id, |image, after| {
+            let leader = after.leader.filter(|_| after.leader_epoch.0 == leader_epoch)?;
+            let is_same_process = brokers::check_epoch(image, successor, successor_epoch).is_ok();
+            if !is_same_process || !image.is_eligible(successor) || !after.is_on(successor) {
+                // The leader appends nothing more in its epoch.
+                after.leader_epoch = LeaderEpoch(leader_epoch + 1);
+                return Some(leader);
+            }
+            if !after.isr.contains(&successor) {
+                after.isr.push(successor);
+            }
+            Some(successor)
+        });
+    }
+    Outcome::Done
+}
+
+/// Lets `decide` edit a partition and return its leader, or `None` to leave it as it was.
+fn change(
+    image: &mut ClusterImage,
+    id: PartitionId,
+    decide: impl FnOnce(&ClusterImage, &mut Partition) -> Option<BrokerId>,
+) {
+    let Ok((topic, index)) = elections::find(image, id) else { return };
+    let before = &topic.partitions[index];
+    let mut after = before.clone();
+    let Some(leader) = decide(image, &mut after) else { return };
+    let electorate = Electorate { image, restart: None };
+    let rules = elections::rules(image, topic, after.replicas.len());
+    if let Some(after) = leader_election::settle(before, after, Some(leader), &electorate, rules) {
+        elections::put(image, id, after);
+    }
+}

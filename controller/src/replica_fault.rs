@@ -1,0 +1,152 @@
+//! Replicas with a disk fault, as the cores of their brokers report them. Each core has one
+//! metadata record, which counts until its broker registers again.
+//!
+//! ```text
+//! key    broker i32, core u16
+//! value  broker epoch i64, then in ascending order: topic id (16), partition i32, fault u8
+//! ```
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+use crate::command::PartitionId;
+use crate::image::{BrokerId, ClusterImage, CoreIndex, Partition, Replica};
+use crate::record::{RecordKind, RecordValue};
+
+const ID_BYTES: usize = 20;
+type Entry = [u8; ID_BYTES + 1];
+
+/// What is wrong with a replica, the mildest first.
+#[derive(Archive, Serialize, Deserialize, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
+pub enum ReplicaFault {
+    /// Some records cannot be read.
+    Damaged = 0,
+    /// Appends fail for lack of space or file descriptors.
+    Full = 1,
+    /// The log cannot be used.
+    Offline = 2,
+}
+
+impl ReplicaFault {
+    /// Returns the fault that was reported for `replica` of the partition `id`.
+    pub fn of(image: &ClusterImage, id: PartitionId, replica: Replica) -> Option<Self> {
+        let (entries, wanted) = (stored(image, replica), entry(id, Self::Damaged));
+        let found = entries.binary_search_by(|entry| entry[..ID_BYTES].cmp(&wanted[..ID_BYTES]));
+        Some(match entries[found.ok()?][ID_BYTES] {
+            0 => Self::Damaged,
+            1 => Self::Full,
+            _ => Self::Offline,
+        })
+    }
+}
+
+/// All faulty replicas of one core. It replaces the core's last report.
+#[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
+pub struct FaultReport {
+    /// The reporting broker.
+    pub broker: BrokerId,
+    /// Its broker epoch.
+    pub epoch: i64,
+    /// The core that owns the replicas.
+    pub core: CoreIndex,
+    /// The replicas and their faults.
+    pub faults: Vec<(PartitionId, ReplicaFault)>,
+}
+
+impl FaultReport {
+    /// Returns whether applying the report would change `image`: the faults are new, or a faulty
+    /// replica is in an ISR although a healthier one can take over.
+    pub fn is_due(&self, image: &ClusterImage) -> bool {
+        let can_leave = |&(id, fault): &(PartitionId, ReplicaFault)| {
+            let partition = image.topic_by_id(id.topic).and_then(|t| t.partition(id.partition));
+            partition.is_some_and(|state| successor(image, id, state, self.broker, fault).is_some())
+        };
+        stored(image, self.owner()) != self.entries() || self.faults.iter().any(can_leave)
+    }
+
+    pub(crate) fn store(&self, image: &mut ClusterImage) {
+        let key = key(self.owner());
+        if self.faults.is_empty() {
+            return image.records.remove(RecordKind::REPLICA_FAULTS, &key);
+        }
+        let bytes = [&self.epoch.to_be_bytes(), self.entries().as_flattened()].concat();
+        let value = RecordValue { version: 0, bytes };
+        image.records.put(RecordKind::REPLICA_FAULTS, key.to_vec(), value);
+    }
+
+    fn owner(&self) -> Replica {
+        Replica { broker: self.broker, core: self.core }
+    }
+
+    fn entries(&self) -> Vec<Entry> {
+        let mut entries: Vec<_> = self.faults.iter().map(|&(id, fault)| entry(id, fault)).collect();
+        entries.sort_unstable();
+        entries
+    }
+}
+
+/// Replicas whose logs their broker wants to replace with empty ones.
+#[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
+pub struct ReplicaRelease {
+    /// The broker of the replicas.
+    pub broker: BrokerId,
+    /// Its broker epoch.
+    pub epoch: i64,
+    /// The partitions.
+    pub partitions: Vec<PartitionId>,
+}
+
+/// A leader that has stopped appending names a follower whose log contains all of its own.
+#[derive(Archive, Serialize, Deserialize, Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LeaderTransfer {
+    /// The partition.
+    pub id: PartitionId,
+    /// The leader epoch that is to end.
+    pub leader_epoch: i32,
+    /// The follower.
+    pub successor: BrokerId,
+    /// The broker epoch in which the follower showed its log.
+    pub successor_epoch: i64,
+}
+
+/// Returns who leads once the replica on `broker` has left the ISR because of `fault`. `None` if it
+/// is not in the ISR, or must stay: no healthier live replica has every committed record.
+pub(crate) fn successor(
+    image: &ClusterImage,
+    id: PartitionId,
+    partition: &Partition,
+    broker: BrokerId,
+    fault: ReplicaFault,
+) -> Option<BrokerId> {
+    let leader = partition.leader.filter(|_| partition.isr.contains(&broker))?;
+    let has_all = |other| partition.isr.contains(other) || partition.elr.contains(other);
+    let others = partition.replicas.iter().filter(|other| {
+        other.broker != broker && has_all(&other.broker) && image.is_eligible(other.broker)
+    });
+    let (best_fault, best) = others
+        .map(|other| (ReplicaFault::of(image, id, *other), other.broker))
+        .min_by_key(|(fault, other)| (*fault, !partition.isr.contains(other)))?;
+    (best_fault < Some(fault)).then_some(if leader == broker { best } else { leader })
+}
+
+fn key(owner: Replica) -> [u8; 6] {
+    let mut key = [0; 6];
+    key[..4].copy_from_slice(&owner.broker.0.to_be_bytes());
+    key[4..].copy_from_slice(&owner.core.0.to_be_bytes());
+    key
+}
+
+fn entry(id: PartitionId, fault: ReplicaFault) -> Entry {
+    let mut entry = [fault as u8; ID_BYTES + 1];
+    entry[..16].copy_from_slice(&id.topic.0);
+    entry[16..ID_BYTES].copy_from_slice(&id.partition.0.to_be_bytes());
+    entry
+}
+
+/// Returns what the core has reported since its broker registered.
+fn stored(image: &ClusterImage, owner: Replica) -> &[Entry] {
+    let current = image.record(RecordKind::REPLICA_FAULTS, &key(owner)).and_then(|record| {
+        record.bytes.strip_prefix(&image.broker(owner.broker)?.epoch.to_be_bytes())
+    });
+    current.unwrap_or_default().as_chunks().0
+}

@@ -2,7 +2,11 @@
 //! They are copies, or were set aside by an earlier start. Nothing else tells that they are not
 //! served.
 
+use crate::kafka_files::partition_metadata;
 use std::path::{Path, PathBuf};
+
+const WHOLE_COPY: &str = "is the complete copy from an interrupted move: startup deletes it if a \
+    log directory still has the log, and otherwise serves it once all log directories are online";
 
 use ringlane_reactor::Disk;
 
@@ -24,10 +28,16 @@ pub async fn unserved(
     let names = disk.list(dir).await.map_err(StorageError::io("list", dir))?;
     let mut unserved = Vec::new();
     for entry in names.into_iter().filter(|entry| entry.is_dir) {
-        // A start removes the rest of a deleted log, and ends an interrupted move.
-        let is_expected = parse_partition_directory(&entry.name).is_some()
-            || is_deleted_directory(&entry.name)
-            || parse_future_directory(&entry.name).is_some();
+        if parse_future_directory(&entry.name).is_some() {
+            let path = dir.join(&entry.name);
+            if partition_metadata::read(disk, &path).await.is_ok_and(|id| id.is_some()) {
+                unserved.push((path, WHOLE_COPY));
+            }
+            continue;
+        }
+        // A start removes the rest of a deleted log.
+        let is_expected =
+            parse_partition_directory(&entry.name).is_some() || is_deleted_directory(&entry.name);
         if is_expected {
             continue;
         }

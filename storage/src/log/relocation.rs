@@ -351,7 +351,9 @@ impl Relocation {
     ) -> Result<(), Stop> {
         let (log, source) = (&self.log, self.log.0.manager());
         let removed = self.leave(old).await?;
-        self.arrive().await.map_err(Stop::Undecided)?;
+        if let Err(error) = self.arrive().await {
+            return Err(self.roll_back(old, &removed, error).await);
+        }
         forget_departing(log).await;
         remove_salvaged(&source, log.key()).await;
         self.take_over(record, snapshots);
@@ -413,6 +415,16 @@ impl Relocation {
         let synced = sync_names(log, root).await.map_err(StorageError::io("sync", root));
         synced.map_err(Stop::Undecided)?;
         Ok(removed)
+    }
+
+    /// Gives the old directory its name back, if the copy certainly did not get it. Two logs of one
+    /// name would leave the next startup without a way to tell the newer.
+    async fn roll_back(&self, old: &Path, removed: &Path, error: StorageError) -> Stop {
+        let (disk, root) = (&self.log.0.disk, old.parent().unwrap_or(Path::new(".")));
+        let is_back = matches!(is_missing(disk, &self.home()).await, Ok(true))
+            && disk.rename(removed, old).await.is_ok()
+            && sync_names(&self.log, root).await.is_ok();
+        if is_back { Stop::Failed(error) } else { Stop::Undecided(error) }
     }
 
     /// Gives the copy the log's name.

@@ -35,7 +35,7 @@ mod replication;
 mod visible;
 mod waiting;
 
-pub(crate) use divergence::{Divergence, LogSummary};
+pub(crate) use divergence::{Divergence, LogSummary, common_end};
 pub(crate) use follower_progress::{Ack, Subscriber};
 pub(crate) use full_disks::FullDisks;
 pub(crate) use reading::{Allowed, Batches, Read, ReadPoint};

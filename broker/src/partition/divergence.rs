@@ -103,7 +103,7 @@ fn compare_electable(follower: &LogSummary, leader: &LogSummary, common: Offset)
 
 /// Returns the end of what both logs have. The newest epoch that both know decides: they are equal
 /// up to where it ends in the shorter one. Logs that share no epoch share nothing.
-fn common_end(follower: &LogSummary, leader: &LogSummary) -> Offset {
+pub(crate) fn common_end(follower: &LogSummary, leader: &LogSummary) -> Offset {
     for (index, (epoch, _)) in follower.epochs.iter().enumerate().rev() {
         if let Ok(known) = leader.epochs.binary_search_by_key(epoch, |(epoch, _)| *epoch) {
             return follower.epoch_end(index).min(leader.epoch_end(known));

@@ -13,6 +13,7 @@ use tracing::warn;
 
 use super::errors::Cause;
 use super::message::{Align, FollowerMessage, Introduction, LeaderFrame, Position};
+use super::restarted_leader;
 use crate::partition::{Ack, Divergence, LogSummary, Observer, Partition, PartitionKey};
 use crate::peers::Link;
 use crate::race::race;
@@ -120,6 +121,9 @@ impl Feed {
         log: &LogSummary,
     ) -> Result<Option<Offset>, Cause> {
         let partition = self.led(shard, header)?;
+        if restarted_leader::protects(shard, &partition, self.follower, log) {
+            return Err(Cause::LeaderLostRecords);
+        }
         partition.observe(Rc::downgrade(&self.news) as _);
         let (truncate_to, cause) = match partition.subscribe(self.follower, log) {
             None => return Err(Cause::SubscriptionEnded),

@@ -20,6 +20,7 @@ mod follower;
 mod isr;
 mod leader;
 mod message;
+mod restarted_leader;
 
 pub use errors::REPLICATION_ERROR_CAUSES;
 pub(crate) use follower::follow;

@@ -1,8 +1,8 @@
 //! Single scenarios with three brokers, one a file: how a cluster meets one misfortune, told in a
 //! few lines. Clients follow leaders, and repeat what was refused for now, as applications do.
 
-mod best_log_leads;
 mod bad_disk;
+mod best_log_leads;
 mod broker_is_removed;
 mod cluster_forms;
 mod coordinator_below_min_isr;

@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use ringlane_reactor::sim::{DiskFaults, Options};
 use ringlane_wire::messages::MetadataRequest;
+use ringlane_wire::messages::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+};
 
 use super::{SEEDS, TOPIC, all, assert_equal_replicas, create, leader_and_follower, put, put_once};
-use crate::client::{TopicSpec, admin, decode};
+use crate::client::{TopicSpec, decode};
 use crate::several::Brokers;
 use crate::several::backups::Backup;
 
@@ -154,9 +157,13 @@ fn a_replaced_disk_is_filled_again_and_unreplicated_logs_wait_for_the_operator()
 fn a_replica_that_was_reassigned_while_its_broker_was_down_is_deleted() {
     let (mut brokers, leader, follower) = cluster(0, 2);
     let reassign = |brokers: &mut Brokers, second: i32| {
-        let plan = [(TOPIC, 0, Some(vec![leader, second]))];
-        let moved = brokers
-            .client_of(leader, async move |mut client| admin::reassign(&mut client, &plan).await);
+        let partitions = vec![ReassignablePartition {
+            partition_index: 0,
+            replicas: Some(vec![leader, second]),
+        }];
+        let topics = vec![ReassignableTopic { name: TOPIC, partitions }];
+        let plan = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
+        let moved = brokers.client_of(leader, async move |mut client| client.ask(&plan).await);
         moved.expect("a valid plan");
         brokers.simulation.run_for(A_WHILE);
     };

@@ -476,20 +476,24 @@ async fn read_until(
     until: Offset,
     allowed: Allowed,
 ) -> Result<(Batches, bool, Option<Vec<AbortedTransaction>>), ReadError> {
-    let Read { batches, next_offset, has_more } =
-        partition.read(wanted.offset, until, allowed).await?;
-    if !wanted.read_committed {
-        return Ok((batches, has_more, None));
+    loop {
+        let compactions = partition.log.compaction_count();
+        let Read { batches, next_offset, has_more } =
+            partition.read(wanted.offset, until, allowed).await?;
+        if !wanted.read_committed || batches.len() == 0 {
+            return Ok((batches, has_more, wanted.read_committed.then(Vec::new)));
+        }
+        let aborted = partition.log.aborted_transactions(wanted.offset, next_offset).await?;
+        // A compaction between the two reads may have dropped the entries of these batches.
+        if partition.log.compaction_count() != compactions {
+            continue;
+        }
+        let aborted = aborted.into_iter().map(|aborted| AbortedTransaction {
+            producer_id: aborted.producer_id.0,
+            first_offset: aborted.first_offset.0,
+        });
+        return Ok((batches, has_more, Some(aborted.collect())));
     }
-    let aborted = match batches.len() {
-        0 => Vec::new(),
-        _ => partition.log.aborted_transactions(wanted.offset, next_offset).await?,
-    };
-    let aborted = aborted.into_iter().map(|aborted| AbortedTransaction {
-        producer_id: aborted.producer_id.0,
-        first_offset: aborted.first_offset.0,
-    });
-    Ok((batches, has_more, Some(aborted.collect())))
 }
 
 /// KIP-595: a reader whose last epoch ended earlier here than where it reads has records that this

@@ -4,6 +4,7 @@
 mod bad_disk;
 mod best_log_leads;
 mod broker_is_removed;
+mod client_instance_reconnects;
 mod cluster_forms;
 mod coordinator_below_min_isr;
 mod coordinator_is_cut_off;

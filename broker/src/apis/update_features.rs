@@ -153,3 +153,21 @@ fn show(levels: &RangeInclusive<i16>) -> String {
     let (first, last) = (levels.start(), levels.end());
     if first == last { last.to_string() } else { format!("{first}-{last}") }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_0_downgrades_with_allow_downgrade() {
+        for allow_downgrade in [false, true] {
+            let update = FeatureUpdateKey {
+                feature: "transaction.version",
+                max_version_level: 1,
+                allow_downgrade,
+                ..Default::default()
+            };
+            assert_eq!(check(&ClusterImage::default(), 1, &update).is_ok(), allow_downgrade);
+        }
+    }
+}

@@ -5,13 +5,17 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use ringlane_controller::{Controller, DIRECTORY_NAME, Options};
+use ringlane_controller::{ClusterImage, Controller, DIRECTORY_NAME, Options};
 use ringlane_reactor::Disk;
 use ringlane_storage::LogDirectory;
 
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
+
+/// How often a starting broker checks whether its controller is open.
+const CONTROLLER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Refuses to begin the controller's data in `metadata` beside the log directories `paths` of a
 /// broker that has run before.
@@ -63,6 +67,78 @@ pub(crate) async fn refuse_a_new_place(
         }
     }
     Ok(())
+}
+
+/// Tells the controller which cluster the data directories belong to, and whether they hold logs.
+/// `known` is the cluster id of the metadata directory. Returns one of the logs.
+///
+/// # Errors
+/// When the controller's files are of another cluster.
+pub(crate) async fn declare_cluster(
+    shard: &Shard,
+    controller: &Controller,
+    known: Option<&str>,
+) -> Result<Option<PathBuf>, StartError> {
+    let mut named = known.map(|id| (id.to_owned(), shard.config.metadata_directory()));
+    let mut log = None;
+    for path in shard.config.log_directories() {
+        if log.is_none() {
+            log = first_log(&shard.reactor.disk(), &path).await;
+        }
+        if named.is_none() {
+            let meta = LogDirectory::identity(&shard.reactor, &path).await;
+            named = meta.map(|meta| (meta.cluster_id, path));
+        }
+    }
+    if let Some((id, path)) = &named {
+        refuse_mixed_clusters(controller, id, path)?;
+    }
+    controller.expect_cluster(named.map(|(id, _)| id), log.is_some());
+    Ok(log)
+}
+
+/// Refuses controller files that are not of the cluster `id`, which the directory `path` names.
+pub(crate) fn refuse_mixed_clusters(
+    controller: &Controller,
+    id: &str,
+    path: &Path,
+) -> Result<(), StartError> {
+    let image = controller.image();
+    let named = image.cluster_id();
+    if named.is_empty() || named == id {
+        return Ok(());
+    }
+    Err(failed(format!(
+        "the data directory {} belongs to the cluster {id}, the controller's files to {named}: \
+         one of them was copied from elsewhere; put back the one that belongs here",
+        path.display()
+    )))
+}
+
+/// Refuses a cluster that knows neither this broker nor any topic, although the broker has `log`.
+/// Controllers that hold no logs themselves cannot tell that they have lost their data.
+pub(crate) fn refuse_an_empty_cluster(
+    shard: &Shard,
+    image: &ClusterImage,
+    log: Option<PathBuf>,
+) -> Result<(), StartError> {
+    let is_unknown = image.broker(shard.broker()).is_none() && image.topics().len() == 0;
+    let Some(log) = log.filter(|_| is_unknown && shard.config.is_broker()) else { return Ok(()) };
+    Err(failed(format!(
+        "{} is a log, but the controllers know neither this broker nor any topic: put their \
+         {DIRECTORY_NAME} back from a copy, or move all logs away to join without them",
+        log.display()
+    )))
+}
+
+/// Waits until the controller finds that this node does not belong to its quorum.
+pub(crate) async fn exclusion(shard: &Shard) -> StartError {
+    loop {
+        if let Some(controller) = shard.controller_if_running() {
+            return failed(controller.exclusion().await);
+        }
+        shard.reactor.sleep(CONTROLLER_POLL_INTERVAL).await;
+    }
 }
 
 /// Returns the command that writes `meta.properties` anew, after what the controller's data says of

@@ -25,7 +25,7 @@ use tracing::{info, warn};
 use crate::cluster;
 use crate::compaction;
 use crate::config::BrokerConfig;
-use crate::controller_place::refuse_a_new_place;
+use crate::controller_place::{self, refuse_a_new_place};
 use crate::descriptors::Descriptors;
 use crate::disks::{self, generations};
 use crate::features;
@@ -165,8 +165,10 @@ impl Broker {
 
     /// The part of the controller's shard: start everything, wait for the end, stop everything.
     async fn lead(&self, shard: &Rc<Shard>) -> Result<(), StartError> {
-        let started = match race(self.prepare(shard), shard.reactor.terminated()).await {
-            Either::First(started) => started?,
+        let preparing = race(Box::pin(self.prepare(shard)), controller_place::exclusion(shard));
+        let started = match race(preparing, shard.reactor.terminated()).await {
+            Either::First(Either::First(started)) => started?,
+            Either::First(Either::Second(excluded)) => return Err(excluded),
             Either::Second(()) => {
                 info!("asked to end before it was ready: the next start checks the logs");
                 return Ok(());
@@ -176,7 +178,10 @@ impl Broker {
             info!("{} listens on {}", at.name, at.shared.address());
         }
         (self.on_ready)(self.listeners[0].shared.address());
-        let ended = serve(shard).await;
+        let ended = match race(serve(shard), controller_place::exclusion(shard)).await {
+            Either::First(ended) => ended,
+            Either::Second(excluded) => Err(excluded),
+        };
         info!("stopping");
         if ended.is_ok() {
             if let Some(directories) = &started.directories {
@@ -284,21 +289,18 @@ impl Broker {
                 self.open_doors(shard).await?;
             }
             controller.join(&quorum, &options).await.map_err(failed)?;
-            let named = controller.image().cluster_id().to_owned();
-            if named != own_id {
-                return Err(failed(format!(
-                    "the data directory {} belongs to the cluster {own_id}, the controller's files in it to {named}: one of them was copied from elsewhere; put back the one that belongs here",
-                    metadata.display()
-                )));
-            }
+            controller_place::refuse_mixed_clusters(&controller, &own_id, &metadata)?;
             return Ok((directories, controller, is_cluster));
         }
         let claimed = claimed.map_err(failed)?;
         let controller = open().await?;
+        let log =
+            controller_place::declare_cluster(shard, &controller, claimed.cluster_id()).await?;
         shard.run_controller(controller.clone());
         self.open_doors(shard).await?;
         controller.join(&quorum, &options).await.map_err(failed)?;
         let image = controller.image();
+        controller_place::refuse_an_empty_cluster(shard, &image, log)?;
         let directories = LogDirectories::open(shard, Ok(claimed), image.cluster_id()).await?;
         Ok((directories, controller, true))
     }
@@ -374,6 +376,11 @@ impl Broker {
         }
         Ok(())
     }
+}
+
+/// Returns connections to controllers, for commands that run without a broker.
+pub fn controller_transport(reactor: &Reactor) -> impl ringlane_controller::Transport + use<> {
+    Links::new(reactor)
 }
 
 /// Returns a random id, in the form that Kafka gives it.

@@ -16,7 +16,9 @@ use crate::features::{Advertisement, NodeFeatures, UpgradeBlocker};
 use crate::image::{BrokerId, ClusterImage};
 use crate::member::Member;
 use crate::outcome::Outcome;
-use crate::raft::{Heartbeat, HeartbeatReply, Node, Published, Quorum, features};
+use crate::raft::{
+    self, Heartbeat, HeartbeatReply, Node, Published, Quorum, QuorumDescription, features,
+};
 use crate::transport::{NoTransport, Transport};
 
 /// How to run a controller.
@@ -144,7 +146,7 @@ pub struct Voter {
 /// The state of the quorum, as one controller knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QuorumState {
-    /// The `node.id` of the active controller.
+    /// The `node.id` of the active controller. `None` while that has no majority, or is silent.
     pub active: Option<BrokerId>,
     /// The term in which it is that.
     pub term: u64,
@@ -195,16 +197,35 @@ impl Controller {
         Ok(Self(Rc::new(Inner { reactor: reactor.clone(), node, published })))
     }
 
+    /// States what the node's other files say; call it before other nodes can connect. The node
+    /// then joins no cluster but `cluster_id`. With `has_logs` it lets no new cluster be founded.
+    pub fn expect_cluster(&self, cluster_id: Option<String>, has_logs: bool) {
+        self.0.node.expect_cluster(cluster_id, has_logs);
+    }
+
+    /// Waits until this node has to exit, because its data belongs to another cluster or is from
+    /// before a recovery of the quorum.
+    pub async fn exclusion(&self) -> ControllerError {
+        self.0.node.exclusion().await
+    }
+
+    /// Like [`Controller::quorum`], with the progress that the active controller reports.
+    pub async fn describe_quorum(&self) -> QuorumDescription {
+        raft::describe_quorum(&self.0.node).await
+    }
+
     /// Founds a cluster, joins one, or comes back to it. Returns when there is an active controller
     /// and the image shows what was committed by then. The first one names the cluster.
     ///
     /// # Errors
-    /// When its disk fails: see [`ControllerError`]. It waits for others as long as it takes.
+    /// When its disk fails, or its data does not belong with the listed controllers. It waits for
+    /// others as long as it takes.
     pub async fn join(&self, quorum: &Quorum, options: &Options) -> Result<(), ControllerError> {
-        self.0.node.join(quorum, options.votes).await?;
+        raft::join(&self.0.node, quorum, options.votes).await?;
         while self.image().cluster_id().is_empty() {
             let random = || self.new_topic_id().to_string();
-            let cluster_id = options.cluster_id.clone().unwrap_or_else(random);
+            let named = self.0.node.expected_cluster_id().or_else(|| options.cluster_id.clone());
+            let cluster_id = named.unwrap_or_else(random);
             match self.submit(Command::SetClusterId { cluster_id }).await {
                 Err(ControllerError::NoQuorum | ControllerError::Unanswered(_)) => {}
                 result => _ = result?,

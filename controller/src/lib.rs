@@ -45,7 +45,10 @@ pub use image::{
 pub use log_ends::{LogEnd, LogReport, LogReports, StaleReplicas, awaits_log_ends};
 pub use member::Member;
 pub use outcome::{CommandError, CreatedTopic, IsrState, Outcome};
-pub use raft::{Heartbeat, HeartbeatReply, Quorum, image_on_disk};
+pub use raft::{
+    FormerMember, Heartbeat, HeartbeatReply, MemberContact, Quorum, QuorumDescription,
+    RecoveryPlan, image_on_disk, quorum_generation,
+};
 pub use record::{RecordChange, RecordKind, RecordValue};
 pub use replica_fault::{FaultReport, LeaderTransfer, ReplicaFault, ReplicaRelease};
 pub use topic_name::validate as validate_topic_name;

@@ -4,12 +4,17 @@
 //! `<dir>/identity` whose directory it is; `frame.rs` draws them.
 
 mod answering;
+mod describe;
+mod election;
 pub(crate) mod features;
+mod foreign;
 mod format1;
 mod frame;
+mod generation;
 mod identity;
 mod joining;
 mod leaving;
+mod lineage;
 mod liveness;
 mod log;
 mod log_file;
@@ -17,20 +22,34 @@ mod message;
 mod network;
 mod node;
 mod on_disk;
+mod quorum;
 mod records;
+mod recovery;
+mod report;
+mod routes;
 mod runtime;
 mod snapshot;
 mod space;
 mod state_machine;
+mod survey;
+mod trailer;
 mod types;
+mod upkeep;
+mod vote_file;
+mod voters;
 
 use std::io;
 use std::path::Path;
 
-pub use joining::Quorum;
+pub(crate) use describe::describe_quorum;
+pub use describe::{MemberContact, QuorumDescription};
+pub use generation::quorum_generation;
+pub(crate) use joining::join;
 pub use message::{Heartbeat, HeartbeatReply};
 pub(crate) use node::Node;
 pub use on_disk::image_on_disk;
+pub use quorum::Quorum;
+pub use recovery::{FormerMember, RecoveryPlan};
 pub(crate) use state_machine::Published;
 
 use crate::controller::ControllerError;

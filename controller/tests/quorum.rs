@@ -5,6 +5,11 @@ mod common {
     pub(crate) mod quorum;
 }
 
+mod membership {
+    mod network;
+    mod voters;
+}
+
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -30,10 +35,14 @@ fn register(broker: i32) -> Command {
 fn three(seed: u64) -> Controllers {
     let mut cluster = Controllers::new(Simulation::new(Options::seed(seed)), 3);
     (0..3).for_each(|at| cluster.start(at));
+    wait_for_all(&mut cluster);
+    cluster
+}
+
+fn wait_for_all(cluster: &mut Controllers) {
     cluster.wait("all are part of the cluster", |members| {
         members.iter().all(|member| member.controller.borrow().is_some())
     });
-    cluster
 }
 
 /// Submits a command at one of the hosts.

@@ -1,5 +1,7 @@
 //! AddRaftVoter (KIP-853): a controller that learns gets a vote.
 
+use std::time::Duration;
+
 use ringlane_controller::{Endpoint, Member};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
@@ -43,5 +45,11 @@ async fn add(
         port: listener.port,
     });
     let member = Member { node, directory: directory.0, endpoints: endpoints.collect() };
-    quorum::change_voter(shard, member, true).await
+    let adding = quorum::change_voter(shard, member, true);
+    let Ok(timeout_ms @ 1..) = u64::try_from(message.timeout_ms) else { return adding.await };
+    let added = shard.reactor.timeout(Duration::from_millis(timeout_ms), adding).await;
+    added.unwrap_or_else(|_| {
+        let text = format!("The voter was not added within {timeout_ms} ms; it may still be added");
+        Err((ErrorCode::REQUEST_TIMED_OUT, text))
+    })
 }

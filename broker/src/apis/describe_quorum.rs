@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use ringlane_client::Answer;
-use ringlane_controller::{QuorumState, Voter};
+use ringlane_controller::{MemberContact, QuorumDescription, QuorumState, Voter};
 use ringlane_wire::messages::describe_quorum::response::{
     Listener, Node, PartitionData, ReplicaState, TopicData,
 };
@@ -27,8 +27,10 @@ pub(super) async fn handle(request: Request) -> Handled {
     if !is_for_metadata(&message) {
         return request.answer(&unknown_topics(&message));
     }
-    let state = quorum::state(&request.shard).await;
-    if let Some(answer) = ask_active(&request, &message, &state).await
+    let QuorumDescription { state, contacts, is_complete, .. } =
+        quorum::describe(&request.shard).await;
+    if !is_complete
+        && let Some(answer) = ask_active(&request, &message, &state).await
         && let Ok(answer) = answer.decode::<DescribeQuorumRequest<'_>>()
     {
         return request.answer(&answer);
@@ -36,8 +38,9 @@ pub(super) async fn handle(request: Request) -> Handled {
     let now_ms = request.shard.reactor.wall_clock_ms();
     let has_directories = request.version >= DIRECTORIES_FROM;
     let replicas = |votes: bool| {
-        let members = state.members.iter().filter(|member| member.votes == votes);
-        members.map(|member| replica(&state, member, now_ms, has_directories)).collect()
+        let members =
+            state.members.iter().zip(&contacts).filter(|(member, _)| member.votes == votes);
+        members.map(|(member, contact)| replica(member, contact, now_ms, has_directories)).collect()
     };
     let partition = PartitionData {
         partition_index: 0,
@@ -61,8 +64,8 @@ pub(super) async fn handle(request: Request) -> Handled {
     })
 }
 
-/// Has the active controller answer: the others do not know how far each of them is. Who asks at a
-/// listener for controllers has chosen one, and hears what that one knows.
+/// Forwards the request, for an active controller of an older release, which reports progress in
+/// no other way. A request at a controller listener may itself be forwarded, so it is not.
 async fn ask_active(
     request: &Request,
     message: &DescribeQuorumRequest<'_>,
@@ -108,8 +111,13 @@ fn end(last: u64) -> i64 {
     i64::try_from(last).map_or(i64::MAX, |last| last.saturating_add(1))
 }
 
-fn replica(state: &QuorumState, voter: &Voter, now_ms: i64, has_directories: bool) -> ReplicaState {
-    let is_active = state.active.is_some_and(|active| active.0 == voter.member.node);
+fn replica(
+    voter: &Voter,
+    contact: &MemberContact,
+    now_ms: i64,
+    has_directories: bool,
+) -> ReplicaState {
+    let timestamp = |age: Option<Duration>| age.map_or(-1, |age| now_ms - age.as_millis() as i64);
     ReplicaState {
         replica_id: voter.member.node,
         replica_directory_id: if has_directories {
@@ -118,8 +126,8 @@ fn replica(state: &QuorumState, voter: &Voter, now_ms: i64, has_directories: boo
             Uuid::ZERO
         },
         log_end_offset: voter.last_index.map_or(-1, end),
-        last_fetch_timestamp: -1,
-        last_caught_up_timestamp: if is_active { now_ms } else { -1 },
+        last_fetch_timestamp: timestamp(contact.since_response),
+        last_caught_up_timestamp: timestamp(contact.since_caught_up),
     }
 }
 

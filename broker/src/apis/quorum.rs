@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use ringlane_controller::{ControllerError, Member, QuorumState};
+use ringlane_controller::{ControllerError, Member, QuorumDescription, QuorumState};
 use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::shard::{CONTROLLER_SHARD, Shard};
@@ -10,6 +10,15 @@ use crate::shard::{CONTROLLER_SHARD, Shard};
 /// Returns who votes, who learns and who is active, as this broker's controller knows it.
 pub(super) async fn state(shard: &Rc<Shard>) -> QuorumState {
     let job = |shard: &Rc<Shard>| std::future::ready(shard.controller().quorum());
+    shard.router.call(shard, CONTROLLER_SHARD, job).await
+}
+
+/// Returns the quorum with the progress that the active controller reports.
+pub(super) async fn describe(shard: &Rc<Shard>) -> QuorumDescription {
+    let job = |shard: &Rc<Shard>| {
+        let controller = shard.controller().clone();
+        async move { controller.describe_quorum().await }
+    };
     shard.router.call(shard, CONTROLLER_SHARD, job).await
 }
 
@@ -29,6 +38,8 @@ pub(super) async fn change_voter(
     let changed = shard.router.call(shard, CONTROLLER_SHARD, job).await;
     changed.map_err(|error| {
         let code = match error {
+            // As in Kafka, for a voter that is unreachable or lags.
+            _ if error.is_retriable_refusal() => ErrorCode::REQUEST_TIMED_OUT,
             ControllerError::Refused(_) => ErrorCode::INVALID_REQUEST,
             ControllerError::NoQuorum | ControllerError::Unanswered(_) => {
                 ErrorCode::REQUEST_TIMED_OUT

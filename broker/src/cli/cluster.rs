@@ -1,5 +1,6 @@
 //! `ringlane cluster`: whether a cluster is well, and if not, what is wrong with it.
 
+mod recover;
 mod state;
 
 use clap::{Args, Subcommand};
@@ -10,7 +11,7 @@ use super::failure::Failure;
 use super::output::{print, print_json};
 use state::State;
 
-/// Look at the brokers of a cluster.
+/// Look at the brokers of a cluster, or recover its controller quorum.
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane cluster status
@@ -24,6 +25,7 @@ pub(crate) struct Cluster {
 #[derive(Subcommand)]
 enum Command {
     Status(Status),
+    Recover(recover::Recover),
 }
 
 /// Show brokers, controllers, what is moved, and the partitions that need attention.
@@ -54,6 +56,7 @@ struct Status {
 impl Cluster {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self.command {
+            Command::Recover(args) => args.run(),
             Command::Status(args) => args.connect.clone().run(move |c| status(c, args.clone())),
         }
     }

@@ -56,7 +56,9 @@ impl Log {
 }
 
 /// Runs `command` on a shard of its own.
-fn on_shard<F>(command: impl Fn(Reactor) -> F + Send + Clone + 'static) -> Result<(), Failure>
+pub(super) fn on_shard<F>(
+    command: impl Fn(Reactor) -> F + Send + Clone + 'static,
+) -> Result<(), Failure>
 where
     F: Future<Output = Result<(), Failure>> + 'static,
 {

@@ -19,6 +19,7 @@ mod ports;
 #[expect(dead_code, reason = "the tests of `kill -9` use the rest of it")]
 #[path = "../kill/random.rs"]
 mod random;
+mod recover;
 mod rounds;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};

@@ -12,7 +12,6 @@ const RATCHET: &[(&str, usize)] = &[
     ("broker/sim/src/client.rs: Client", 4),
     ("broker/src/group/coordinator.rs: Groups", 5),
     ("broker/src/group/state.rs: Group", 12),
-    ("controller/src/raft/node.rs: Node", 4),
     ("net/client/src/admin.rs: Admin", 4),
     ("net/reactor/src/epoll/shard.rs: Shard", 6),
     ("net/reactor/src/sim/disk.rs: Disk", 6),

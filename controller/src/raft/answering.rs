@@ -6,15 +6,15 @@ use openraft::raft::{
 };
 use openraft::storage::Snapshot;
 
-use super::features;
 use super::frame::FrameError;
 use super::identity::node_of;
 use super::leaving;
-use super::message::{AppendReply, Envelope, Greeting, Heartbeat, HeartbeatReply, Question, Reply};
+use super::message::{AppendReply, Envelope, Heartbeat, HeartbeatReply, Question, Reply};
 use super::node::Node;
 use super::records::{Ballot, EntryRecord, LogIdRecord};
 use super::snapshot;
-use super::types::{Entry, TypeConfig, Vote};
+use super::types::{Entry, LogId, TypeConfig, Vote};
+use super::{describe, election, features, trailer, voters};
 use crate::command::Command;
 use crate::extension::Proposal;
 use crate::outcome::{CommandError, Outcome};
@@ -22,12 +22,32 @@ use crate::outcome::{CommandError, Outcome};
 impl Node {
     /// Answers one message of another controller.
     pub(crate) async fn answer(&self, message: &[u8]) -> Vec<u8> {
-        let reply = match Envelope::decode(message) {
-            Ok(Envelope { to: Some(to), .. }) if to != self.0.id => Reply::WrongController,
-            Ok(Envelope { question, .. }) => self.reply(question).await,
-            Err(error) => Reply::Failed(format!("no valid message: {error:?}")),
+        let sender = trailer::read(message).sender;
+        let reply = match (Envelope::decode(message), self.0.network.accept(sender.as_ref())) {
+            (Err(error), _) => Reply::Failed(format!("no valid message: {error:?}")),
+            (Ok(Envelope { to: Some(to), .. }), _) if to != self.0.id => Reply::WrongController,
+            // A greeting changes nothing, and shows a stranger that it is in the wrong place.
+            (Ok(Envelope { question: Question::Greet, .. }), _) => {
+                self.reply(Question::Greet).await
+            }
+            (Ok(_), Err(why)) => Reply::Failed(why),
+            (Ok(Envelope { question, .. }), Ok(())) => {
+                let has_majority = sender.is_none_or(|sender| sender.has_majority);
+                self.note_leader(&question, has_majority);
+                self.reply(question).await
+            }
         };
-        reply.encode()
+        let status = matches!(reply, Reply::Greeting(_)).then(|| describe::status(self));
+        trailer::append(reply.encode(), &self.0.network.sender(), status.as_ref())
+    }
+
+    /// Notes a request of the active controller when it arrives: the response waits for the disk.
+    fn note_leader(&self, question: &Question, has_majority: bool) {
+        if let Question::Append { leader, .. } = question
+            && Vote::from(*leader) >= election::current_vote(self)
+        {
+            self.0.confirmed.set(has_majority.then(|| (leader.node, self.0.reactor.now())));
+        }
     }
 
     pub(super) async fn reply(&self, question: Question) -> Reply {
@@ -56,7 +76,7 @@ impl Node {
             }),
             Question::Features => Ok(Reply::Features(self.0.features.borrow().clone())),
             Question::Join(joiner) => match features::check_joiner(self, &joiner).await {
-                Ok(()) => self.admit(joiner).await,
+                Ok(()) => voters::admit(self, joiner).await,
                 Err(why) => Err(why),
             },
             Question::RemoveVoter { node, directory } => {
@@ -67,9 +87,7 @@ impl Node {
     }
 
     async fn greet(&self) -> Result<Reply, String> {
-        let is_in_cluster = self.is_in_cluster().await.map_err(|error| error.to_string())?;
-        let (id, member, active) = (self.0.id, self.0.member.clone(), self.active());
-        Ok(Reply::Greeting(Greeting { id, member, is_in_cluster, active }))
+        describe::greeting(self).await.map(Reply::Greeting).map_err(|error| error.to_string())
     }
 
     async fn append(
@@ -79,6 +97,8 @@ impl Node {
         entries: Vec<Entry>,
         committed: Option<LogIdRecord>,
     ) -> Result<Reply, String> {
+        let ids = entries.iter().map(|entry| entry.log_id).chain(previous.map(LogId::from));
+        self.check_history(leader, ids)?;
         let request = AppendEntriesRequest {
             vote: leader.into(),
             prev_log_id: previous.map(Into::into),
@@ -96,6 +116,28 @@ impl Node {
         }))
     }
 
+    /// Excludes this node if the leader lacks committed entries. Raft rules that out, unless voters
+    /// were restored from older copies.
+    fn check_history(
+        &self,
+        leader: Ballot,
+        mut ids: impl Iterator<Item = LogId>,
+    ) -> Result<(), String> {
+        let is_current = Vote::from(leader) >= election::current_vote(self);
+        if !is_current || !ids.any(|id| self.0.log.contradicts(id)) {
+            return Ok(());
+        }
+        let reason = format!(
+            "{} has committed metadata that the active controller {} lacks, so voters were \
+             restored from older copies; to keep that metadata, stop all nodes and run `ringlane \
+             cluster recover` on this one; to give it up, move that directory away",
+            self.0.lineage.dir().display(),
+            node_of(leader.node)
+        );
+        self.0.lineage.exclude(reason.clone());
+        Err(reason)
+    }
+
     /// Voters refuse votes while they hear of a leader. One whose process is known to have ended
     /// need not be waited for.
     async fn vote(
@@ -111,19 +153,28 @@ impl Node {
             last_log_id: last.map(Into::into),
             leadership_transfer: is_transfer || self.active().is_some_and(has_ended),
         };
+        // openraft's pre-vote honours the leader's lease even then.
+        let would_grant = is_trial
+            && request.leadership_transfer
+            && request.last_log_id >= self.last_log_id()
+            && request.vote >= election::current_vote(self);
         let raft = &self.0.raft;
         let response =
             if is_trial { raft.pre_vote(request).await } else { raft.vote(request).await };
         let response = response.map_err(|error| error.to_string())?;
+        if response.vote_granted && !is_trial {
+            self.0.voted_at.set(Some(self.0.reactor.now()));
+        }
         Ok(Reply::Voted {
             ballot: (&response.vote).into(),
             last: response.last_log_id.as_ref().map(LogIdRecord::from),
-            is_granted: response.vote_granted,
+            is_granted: response.vote_granted || would_grant,
         })
     }
 
     async fn install(&self, leader: Ballot, bytes: Vec<u8>) -> Result<Reply, String> {
         let (meta, _) = snapshot::decode(&bytes).map_err(|error| format!("{error:?}"))?;
+        self.check_history(leader, meta.last_log_id.into_iter())?;
         let snapshot = Snapshot { meta, snapshot: bytes };
         let installed = self.0.raft.install_full_snapshot(Vote::from(leader), snapshot).await;
         let response = installed.map_err(|error| error.to_string())?;
@@ -159,7 +210,7 @@ impl Node {
     /// Takes note of a broker that lives, and lets it in or out. `None` when another controller is
     /// the active one.
     pub(super) async fn hear(&self, heartbeat: Heartbeat) -> Option<HeartbeatReply> {
-        if !self.is_active() {
+        if !self.has_majority() {
             return None;
         }
         let Heartbeat { broker, epoch, is_ready, is_stopping } = heartbeat;

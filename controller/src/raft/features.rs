@@ -34,7 +34,7 @@ async fn request(node: &Node, id: u64, member: &Member) -> Option<NodeFeatures> 
         return Some(node.0.features.borrow().clone());
     }
     let network = &node.0.network;
-    match network.ask(Some(id), member, Lane::Control, Question::Features, REQUEST_TIMEOUT).await {
+    match network.ask(id, member, Lane::Control, Question::Features, REQUEST_TIMEOUT).await {
         Ok(Reply::Features(features)) => Some(features),
         // The response of the releases that cannot decode the request.
         Ok(Reply::Failed(why)) if why.starts_with("no valid message") => {

@@ -7,6 +7,7 @@
 use std::io;
 use std::path::Path;
 
+use ringlane_reactor::Disk;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use super::frame::{self, FrameError, Kind};
@@ -37,16 +38,10 @@ pub(super) async fn establish(
     let path = dir.join("identity");
     let own = u64::try_from(node.0)
         .map_err(|_| ControllerError::Stopped(format!("broker {} is negative", node.0)))?;
-    let id = match space.disk().read(&path, MAX_BYTES).await {
-        Ok(bytes) => {
-            let decoded = frame::decode::<Identity, Identity>(Kind::Identity, &bytes);
-            decoded.map_err(|error: FrameError| frame_error(&path, error))?.0.id
-        }
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(io_error(&path)(error));
-        }
-        Err(_) if has_data(space, dir).await? => own,
-        Err(_) => {
+    let id = match read(&space.disk(), dir).await? {
+        Some(id) => id,
+        None if has_data(space, dir).await? => own,
+        None => {
             let id = ((random >> 33) | 1) << 32 | own;
             let frame = frame::encode(Kind::Identity, &Identity { id });
             space.replace(&path, &frame).await.map_err(io_error(&path))?;
@@ -58,6 +53,19 @@ pub(super) async fn establish(
         return Err(ControllerError::WrongBroker { path, found, expected });
     }
     Ok(id)
+}
+
+/// Returns the number that `dir` stores, if it has one.
+pub(super) async fn read(disk: &Disk, dir: &Path) -> Result<Option<u64>, ControllerError> {
+    let path = dir.join("identity");
+    match disk.read(&path, MAX_BYTES).await {
+        Ok(bytes) => {
+            let decoded = frame::decode::<Identity, Identity>(Kind::Identity, &bytes);
+            Ok(Some(decoded.map_err(|error: FrameError| frame_error(&path, error))?.0.id))
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(io_error(&path)(error)),
+    }
 }
 
 /// Whether a controller of format 1 has written to `dir`.

@@ -1,41 +1,31 @@
-//! How controllers come together: who founds a cluster, who joins one, who votes.
+//! The startup of a node: it founds a cluster, joins one, or returns to its own.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
-use openraft::ChangeMembers;
-use openraft::errors::{ClientWriteError, RaftError};
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Instant, Queue};
 
-use super::identity::node_of;
 use super::message::{Greeting, Joiner, Question, Reply};
 use super::node::{LOOK_INTERVAL, Node, stopped};
+use super::quorum::Quorum;
+use super::report::Report;
+use super::survey::Survey;
+use super::{election, foreign, upkeep, voters};
 use crate::controller::ControllerError;
-use crate::image::{BrokerId, Endpoint};
 use crate::member::Member;
-use crate::transport::Lane;
 
-/// More voters would cost more than the loss of a third one at a time is likely.
-const VOTERS_MAX: usize = 5;
+/// How many voters a cluster is founded with, at most. Others can get a vote afterwards.
+const FOUNDERS_MAX: usize = 5;
 
-/// How long a greeting may take.
-const GREETING_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// How often the log says that this controller waits for others.
+/// After this time the log names what the node waits for, and the node asks less often.
+const PATIENCE: Duration = Duration::from_secs(5);
+const SLOW_INTERVAL: Duration = Duration::from_millis(100);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Where the other controllers are.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub enum Quorum {
-    /// There are none: a cluster of one, which others may join.
-    #[default]
-    Alone,
-    /// `controller.quorum.voters`: who votes, and where they are. This controller may be among
-    /// them.
-    Voters(Vec<(BrokerId, Endpoint)>),
-    /// `controller.quorum.bootstrap.servers`: where some of them are.
-    Servers(Vec<Endpoint>),
-}
+/// How long a node that cannot start keeps responding, so that others reach the same conclusion.
+const LINGER: Duration = Duration::from_secs(2);
 
 /// What a controller without a cluster does next.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -66,297 +56,240 @@ fn next_step(own: &Greeting, listed: usize, answers: &[Greeting]) -> Step {
         return Step::Wait;
     }
     // An even number survives no more losses than the odd one below it.
-    let count = all.len().min(VOTERS_MAX);
+    let count = all.len().min(FOUNDERS_MAX);
     let count = if count.is_multiple_of(2) { count - 1 } else { count };
     let voters = all.values().take(count);
     Step::Found(voters.map(|greeting| (greeting.id, greeting.member.clone())).collect())
 }
 
-impl Quorum {
-    fn endpoints(&self) -> Vec<&Endpoint> {
-        match self {
-            Self::Alone => Vec::new(),
-            Self::Voters(voters) => voters.iter().map(|(_, endpoint)| endpoint).collect(),
-            Self::Servers(servers) => servers.iter().collect(),
-        }
+/// Returns when the node is a member of a cluster that has an active controller.
+pub(crate) async fn join(
+    node: &Node,
+    quorum: &Quorum,
+    is_controller: bool,
+) -> Result<(), ControllerError> {
+    node.0.network.configure(quorum);
+    node.0.is_listed.set(quorum.lists(&node.0.member));
+    let is_new = !node.is_in_cluster().await?;
+    if *quorum == Quorum::Alone && is_new {
+        found_alone(node).await?;
     }
-
-    /// Whether the settings make that controller a voter.
-    fn names(&self, node: i32) -> bool {
-        matches!(self, Self::Voters(voters) if voters.iter().any(|(id, _)| id.0 == node))
-    }
-}
-
-impl Node {
-    /// Founds or joins the cluster, or comes back to it. Returns when it is part of one that has an
-    /// active controller, and has applied what was committed by then.
-    pub(crate) async fn join(&self, quorum: &Quorum, votes: bool) -> Result<(), ControllerError> {
-        if *quorum == Quorum::Alone && !self.is_in_cluster().await? {
-            self.found(BTreeMap::from([(self.0.id, self.0.member.clone())])).await?;
-        }
-        let voters: Vec<u64> = self.membership().voter_ids().collect();
-        if voters == [self.0.id] {
-            self.lead_alone().await?;
-            self.tell_address().await;
-        } else {
-            self.meet(quorum, votes).await?;
-        }
-        self.wait_for_space();
-        Ok(())
-    }
-
-    /// Has the cluster know where this controller is now, for those that join later.
-    async fn tell_address(&self) {
-        let (id, member) = (self.0.id, self.0.member.clone());
-        if self.membership().membership().get_node(&id) == Some(&member) {
-            return;
-        }
-        let nodes = BTreeMap::from([(id, member)]);
-        if let Err(error) = self.change(ChangeMembers::SetNodes(nodes), true).await {
+    // Before any election: this directory may be of another cluster, or from before a recovery.
+    let survey = Survey::take(node, quorum).await?;
+    survey.check(node, quorum, false).await?;
+    node.0.raft.runtime_config().elect(true);
+    if node.is_only_voter() || (*quorum == Quorum::Alone && is_new) {
+        node.lead_alone().await?;
+        if let Err(error) = voters::record_address(node, node.0.id, &node.0.member).await {
             tracing::warn!("the cluster keeps the old address of this controller: {error}");
         }
+    } else {
+        // `meta.properties` is written after the first join. A vote that an operator has removed
+        // since then does not come back with a restart.
+        let is_first = is_new || node.0.lineage.expected_id().is_none();
+        let wants_vote = is_controller && is_first && quorum.names(node.0.member.node);
+        Joining { node, quorum, is_controller, wants_vote, refusal: None }.run(survey).await?;
     }
+    node.wait_for_space();
+    node.0.has_joined.set(true);
+    let upkeep = upkeep::run(Rc::downgrade(&node.0), quorum.clone());
+    node.0.reactor.spawn(Queue::Controller, upkeep).detach();
+    Ok(())
+}
 
-    async fn found(&self, voters: BTreeMap<u64, Member>) -> Result<(), ControllerError> {
-        self.0.raft.initialize(voters).await.map_err(stopped)
+async fn found_alone(node: &Node) -> Result<(), ControllerError> {
+    if node.0.lineage.generation().is_some() {
+        return Err(ControllerError::Refused(
+            "this node has to join a recovered quorum, but its settings name no other controller: \
+             set controller.quorum.voters or controller.quorum.bootstrap.servers"
+                .to_owned(),
+        ));
     }
+    let voters = BTreeMap::from([(node.0.id, node.0.member.clone())]);
+    node.0.raft.initialize(voters).await.map_err(stopped)
+}
 
-    /// Greets the others until there is an active controller that knows this one.
-    async fn meet(&self, quorum: &Quorum, votes: bool) -> Result<(), ControllerError> {
-        let mut reminder = self.0.reactor.now() + REMINDER_INTERVAL;
-        let is_controller = votes;
-        let votes = votes && (quorum.names(self.0.member.node) || *quorum == Quorum::Alone);
-        loop {
-            if self.is_in_cluster().await? && self.is_welcome(votes).await {
-                return Ok(());
+/// A startup that needs other nodes.
+struct Joining<'a> {
+    node: &'a Node,
+    quorum: &'a Quorum,
+    is_controller: bool,
+    wants_vote: bool,
+    /// Why the last request to join failed.
+    refusal: Option<String>,
+}
+
+impl Joining<'_> {
+    async fn run(mut self, mut survey: Survey) -> Result<(), ControllerError> {
+        let (node, quorum) = (self.node, self.quorum);
+        let reactor = &node.0.reactor;
+        let patient_until = reactor.now() + PATIENCE;
+        let mut reminder = patient_until;
+        while !self.is_member().await {
+            if node.is_in_cluster().await? {
+                self.rejoin(&survey).await?;
+            } else {
+                self.found_or_join(&survey).await?;
             }
-            let mut answers = self.greet_all(quorum).await;
-            // The settings may name this controller otherwise than its listener does.
-            let answered_itself = answers.iter().any(|greeting| greeting.id == self.0.id);
-            answers.retain(|greeting| greeting.id != self.0.id);
-            if !self.is_in_cluster().await? {
-                let is_founder = is_controller && (answered_itself || self.is_listed(quorum));
-                self.step(quorum, &answers, is_founder, votes).await?;
-            } else if self.active().is_none() {
-                // The active one may look for this controller where it was before.
-                match answers.iter().find_map(|greeting| greeting.active.clone()) {
-                    Some((id, member)) if id != self.0.id => {
-                        self.ask_to_join(id, &member, votes).await;
-                    }
-                    _ => self.elect_early(&answers).await?,
-                }
+            let has_waited = reactor.now() >= patient_until;
+            reactor.sleep(if has_waited { SLOW_INTERVAL } else { LOOK_INTERVAL }).await;
+            // A survey takes a second while a controller hangs.
+            if self.is_member().await {
+                break;
             }
-            self.remind(&mut reminder, quorum, &answers);
-            self.0.reactor.sleep(LOOK_INTERVAL).await;
-        }
-    }
-
-    /// Greets all controllers that settings and membership name, at the same time.
-    async fn greet_all(&self, quorum: &Quorum) -> Vec<Greeting> {
-        let membership = self.membership();
-        let known = membership.nodes().filter(|(id, _)| **id != self.0.id);
-        let known = known.filter_map(|(_, member)| member.endpoints.first());
-        let own = self.0.member.endpoints.first();
-        let mut endpoints: Vec<&Endpoint> = quorum.endpoints();
-        endpoints.extend(known);
-        endpoints.retain(|endpoint| own.is_none_or(|own| !is_same(own, endpoint)));
-        endpoints.sort_by_key(|endpoint| (&endpoint.host, endpoint.port));
-        endpoints.dedup_by(|a, b| is_same(a, b));
-        let greet = endpoints.into_iter().map(|endpoint| {
-            let member = Member { endpoints: vec![endpoint.clone()], ..Member::default() };
-            async move {
-                let network = &self.0.network;
-                let question = Question::Greet;
-                let asked =
-                    network.ask(None, &member, Lane::Control, question, GREETING_TIMEOUT).await;
-                match asked {
-                    Ok(Reply::Greeting(greeting)) => Some(greeting),
-                    _ => None,
-                }
-            }
-        });
-        let answers = futures_util::future::join_all(greet).await;
-        answers.into_iter().flatten().collect()
-    }
-
-    /// Whether the settings name this controller as one of those that found the cluster.
-    fn is_listed(&self, quorum: &Quorum) -> bool {
-        match quorum {
-            Quorum::Alone => true,
-            Quorum::Voters(_) => quorum.names(self.0.member.node),
-            Quorum::Servers(servers) => {
-                let own = self.0.member.endpoints.first();
-                own.is_some_and(|own| servers.iter().any(|server| is_same(own, server)))
-            }
-        }
-    }
-
-    async fn step(
-        &self,
-        quorum: &Quorum,
-        answers: &[Greeting],
-        is_founder: bool,
-        votes: bool,
-    ) -> Result<(), ControllerError> {
-        let (id, member) = (self.0.id, self.0.member.clone());
-        let own = Greeting { id, member, is_in_cluster: false, active: None };
-        // Another one waits for those: they may only be away.
-        let listed = if is_founder { quorum.endpoints().len() } else { usize::MAX };
-        match next_step(&own, listed, answers) {
-            Step::Found(voters) => self.found(voters).await,
-            Step::Join(id, member) => {
-                self.ask_to_join(id, &member, votes).await;
-                Ok(())
-            }
-            Step::Wait => Ok(()),
-        }
-    }
-
-    /// Whether the active controller knows this one as it is now, and the log here has caught up.
-    async fn is_welcome(&self, votes: bool) -> bool {
-        let Some((id, member)) = self.active() else { return false };
-        let membership = self.membership();
-        // Half of an admission may be done. Without its vote the cluster could miss no other.
-        let lacks_vote = membership.voter_ids().any(|voter| self.replaces(voter));
-        let is_known =
-            !lacks_vote && membership.membership().get_node(&self.0.id) == Some(&self.0.member);
-        if id == self.0.id {
-            let is_active =
-                self.0.raft.ensure_linearizable(openraft::ReadPolicy::ReadIndex).await.is_ok();
-            if is_active && lacks_vote {
-                self.ask_to_join(id, &member, votes).await;
-            }
-            return is_active && !lacks_vote;
-        }
-        if !is_known {
-            self.ask_to_join(id, &member, votes).await;
-        }
-        let question = Question::Greet;
-        let answer =
-            self.0.network.ask(Some(id), &member, Lane::Control, question, GREETING_TIMEOUT);
-        is_known && answer.await.is_ok() && !self.0.published.image().cluster_id().is_empty()
-    }
-
-    /// Whether that controller had this one's `node.id`, before its disk was lost.
-    fn replaces(&self, id: u64) -> bool {
-        id != self.0.id && node_of(id) == self.0.member.node
-    }
-
-    async fn ask_to_join(&self, id: u64, member: &Member, votes: bool) {
-        let joiner = Joiner { id: self.0.id, member: self.0.member.clone(), votes };
-        match self.ask(id, member, Question::Join(joiner)).await {
-            Ok(Reply::Joined | Reply::NotActive(_)) => {}
-            Ok(Reply::Failed(why)) => {
-                tracing::warn!("the cluster does not take this broker: {why}")
-            }
-            Ok(other) => tracing::warn!("an answer to something else: {other:?}"),
-            Err(error) => tracing::debug!("{member}: {error}"),
-        }
-    }
-
-    /// After a restart of the whole cluster nobody leads, and nobody need wait for an election
-    /// timeout: the lowest of those that answer asks for votes.
-    async fn elect_early(&self, answers: &[Greeting]) -> Result<(), ControllerError> {
-        let voters: BTreeSet<u64> = self.membership().voter_ids().collect();
-        let present = answers.iter().filter(|greeting| voters.contains(&greeting.id));
-        let is_lowest = answers.iter().all(|greeting| greeting.member.node > self.0.member.node);
-        let nobody_leads = answers.iter().all(|greeting| greeting.active.is_none());
-        let is_majority = (present.count() + 1) * 2 > voters.len();
-        let can_win = !self.0.network.lacks_entries();
-        if voters.contains(&self.0.id) && is_lowest && nobody_leads && is_majority && can_win {
-            self.0.raft.trigger().elect(false).await.map_err(stopped)?;
-            self.0.reactor.sleep(LOOK_INTERVAL * 10).await;
+            self.remind(&mut reminder, &survey);
+            survey = Survey::take(node, quorum).await?;
+            survey.check(node, quorum, has_waited).await?;
         }
         Ok(())
     }
 
-    fn remind(&self, reminder: &mut Instant, quorum: &Quorum, answers: &[Greeting]) {
-        let now = self.0.reactor.now();
+    /// Whether the membership has this node as it is now, with the vote that it should have.
+    fn is_admitted(&self) -> bool {
+        let (node, membership) = (self.node, self.node.membership());
+        membership.membership().get_node(&node.0.id) == Some(&node.0.member)
+            && voters::namesakes(node, node.0.id).is_empty()
+            && (!self.wants_vote || membership.voter_ids().any(|id| id == node.0.id))
+    }
+
+    async fn is_member(&self) -> bool {
+        let node = self.node;
+        match node.confirmed_active().filter(|_| self.is_admitted()) {
+            Some((id, _)) if id == node.0.id => {
+                node.0.raft.ensure_linearizable(openraft::ReadPolicy::ReadIndex).await.is_ok()
+            }
+            Some(_) => !node.0.published.image().cluster_id().is_empty(),
+            None => false,
+        }
+    }
+
+    /// One attempt of a node that has controller data.
+    async fn rejoin(&mut self, survey: &Survey) -> Result<(), ControllerError> {
+        let node = self.node;
+        if let Some((id, member)) = node.confirmed_active() {
+            if !self.is_admitted() {
+                self.ask_to_join(id, &member).await;
+            }
+            return Ok(());
+        }
+        // The active controller may have forgotten this node, or look for it at an old address.
+        let mut reported = survey.peers.iter().filter_map(|peer| peer.greeting.active.as_ref());
+        if let Some((id, member)) = reported.find(|(id, _)| *id != node.0.id) {
+            self.ask_to_join(*id, member).await;
+        } else if self.is_first_candidate(survey) {
+            election::campaign(node).await?;
+        }
+        Ok(())
+    }
+
+    /// After a restart of the whole cluster nobody need wait for an election timeout. The voter
+    /// with the longest log stands at once; among equals, the lowest `node.id`.
+    fn is_first_candidate(&self, survey: &Survey) -> bool {
+        let voters = voters::target_voters(self.node);
+        let all = survey.peers.iter().chain([&survey.own]);
+        let candidates = all.filter(|report| voters.contains(&report.greeting.id));
+        let first = candidates.max_by_key(|of| (of.status.last_index, Reverse(of.node())));
+        first.is_some_and(|first| first.greeting.id == self.node.0.id) && !self.node.is_active()
+    }
+
+    /// One attempt of a node without controller data.
+    async fn found_or_join(&mut self, survey: &Survey) -> Result<(), ControllerError> {
+        let node = self.node;
+        let mut peers: Vec<&Report> = survey.peers.iter().collect();
+        // Until they notice, the listed controllers may be of several clusters or generations.
+        let is_outdated = |peer: &Report| {
+            let mut same = survey.peers.iter().filter(|other| !other.has_other_cluster_id(peer));
+            same.any(|other| other.generation > peer.generation)
+        };
+        peers.sort_by_key(|peer| (is_outdated(peer), Reverse(foreign::rank(peer))));
+        let greetings: Vec<Greeting> = peers.iter().map(|peer| peer.greeting.clone()).collect();
+        let listed = self.quorum.endpoints().len();
+        let have_logs = peers.iter().any(|peer| peer.status.has_logs) || survey.own.status.has_logs;
+        let may_found = self.is_controller && node.0.is_listed.get() && !have_logs;
+        let responded = peers.len() + usize::from(node.0.is_listed.get());
+        let needed = if may_found { listed } else { usize::MAX };
+        match next_step(&survey.own.greeting, needed, &greetings) {
+            Step::Found(voters) => return self.found(voters, survey).await,
+            Step::Join(id, member) => self.ask_to_join(id, &member).await,
+            Step::Wait if survey.own.status.has_logs && responded >= listed => {
+                node.0.reactor.sleep(LINGER).await;
+                return Err(lost_controller_data(node));
+            }
+            Step::Wait => {}
+        }
+        Ok(())
+    }
+
+    async fn found(
+        &self,
+        voters: BTreeMap<u64, Member>,
+        survey: &Survey,
+    ) -> Result<(), ControllerError> {
+        let node = self.node;
+        // A `meta.properties` on any of the founders names the cluster.
+        if let Some(named) = survey.peers.iter().find(|peer| !peer.cluster_id.is_empty()) {
+            node.0.lineage.expect(Some(named.cluster_id.clone()), false);
+        }
+        node.0.raft.initialize(voters).await.map_err(stopped)?;
+        // That has started an election, which a second one would only disturb.
+        node.0.voted_at.set(Some(node.0.reactor.now()));
+        Ok(())
+    }
+
+    async fn ask_to_join(&mut self, id: u64, member: &Member) {
+        let node = self.node;
+        let joiner =
+            Joiner { id: node.0.id, member: node.0.member.clone(), votes: self.wants_vote };
+        let response = if id == node.0.id {
+            Ok(node.reply(Question::Join(joiner)).await)
+        } else {
+            node.ask(id, member, Question::Join(joiner)).await
+        };
+        self.wants_vote &= response != Ok(Reply::Joined);
+        self.refusal = match response {
+            Ok(Reply::Failed(why)) => Some(why),
+            Ok(_) => None,
+            Err(error) => Some(format!("{member}: {error}")),
+        };
+    }
+
+    fn remind(&mut self, reminder: &mut Instant, survey: &Survey) {
+        let (now, refusal) = (self.node.0.reactor.now(), self.refusal.take());
         if now < *reminder {
             return;
         }
         *reminder = now + REMINDER_INTERVAL;
-        let addresses: Vec<String> = quorum.endpoints().iter().map(ToString::to_string).collect();
-        let heard: Vec<String> = answers.iter().map(|answer| answer.member.to_string()).collect();
-        tracing::warn!(
-            asked = addresses.join(","),
-            answered = heard.join(","),
-            "waits for a majority of the controllers; start the others, or check their addresses"
-        );
-    }
-
-    /// Returns whether that controller lives.
-    pub(super) async fn answers(&self, id: u64, member: &Member) -> bool {
-        let (question, lane) = (Question::Greet, Lane::Control);
-        self.0.network.ask(Some(id), member, lane, question, GREETING_TIMEOUT).await.is_ok()
-    }
-
-    /// Takes a controller into the cluster, or notes its new address.
-    pub(super) async fn admit(&self, joiner: Joiner) -> Result<Reply, String> {
-        if !self.is_active() {
-            return Ok(Reply::NotActive(self.active()));
-        }
-        let membership = self.membership();
-        let voters: BTreeSet<u64> = membership.voter_ids().collect();
-        let namesakes: BTreeSet<u64> = membership
-            .nodes()
-            .map(|(&id, _)| id)
-            .filter(|&id| id != joiner.id && node_of(id) == joiner.member.node)
-            .collect();
-        for id in &namesakes {
-            let member = membership.membership().get_node(id).cloned().unwrap_or_default();
-            if self.answers(*id, &member).await {
-                return Err(format!(
-                    "another broker with node.id={} lives at {member}; give each broker its own",
-                    joiner.member.node
-                ));
-            }
-        }
-        let known = membership.membership().get_node(&joiner.id);
-        if known != Some(&joiner.member) {
-            let nodes = BTreeMap::from([(joiner.id, joiner.member)]);
-            let change = match known {
-                Some(_) => ChangeMembers::SetNodes(nodes),
-                None => ChangeMembers::AddNodes(nodes),
-            };
-            self.change(change, true).await?;
-        }
-        // A controller that lost its disk votes again in place of the one it was.
-        let replaces_voter = namesakes.iter().any(|id| voters.contains(id));
-        if replaces_voter || joiner.votes && !voters.contains(&joiner.id) {
-            let mut voters: BTreeSet<u64> = voters.difference(&namesakes).copied().collect();
-            voters.insert(joiner.id);
-            if voters.len() <= VOTERS_MAX {
-                self.change(ChangeMembers::ReplaceAllVoters(voters), false).await?;
-            }
-        }
-        let left: BTreeSet<u64> = namesakes
-            .into_iter()
-            .filter(|id| self.membership().membership().get_node(id).is_some())
-            .collect();
-        if !left.is_empty() {
-            self.change(ChangeMembers::RemoveNodes(left), false).await?;
-        }
-        Ok(Reply::Joined)
-    }
-
-    pub(super) async fn change(
-        &self,
-        change: ChangeMembers<u64, Member>,
-        retain: bool,
-    ) -> Result<(), String> {
-        match self.0.raft.change_membership(change, retain).await {
-            Ok(_) => Ok(()),
-            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => {
-                Err(format!("the quorum cannot change now: {error}"))
-            }
-            Err(error) => Err(error.to_string()),
+        match refusal {
+            Some(why) => tracing::warn!("the cluster does not take this broker: {why}"),
+            None => tracing::warn!(missing = survey.problems.join("; "), "{}", wait_cause(survey)),
         }
     }
 }
 
-fn is_same(a: &Endpoint, b: &Endpoint) -> bool {
-    (&a.host, a.port) == (&b.host, b.port)
+fn wait_cause(survey: &Survey) -> &'static str {
+    let all = || survey.peers.iter().chain([&survey.own]);
+    if all().any(|report| report.greeting.active.is_some()) {
+        "waits for the metadata log from the active controller; check that it can reach this node"
+    } else if all().any(|report| report.greeting.is_in_cluster) {
+        "waits for a majority of the controllers; start the others, or check their addresses; if \
+         their data is lost for good, see `ringlane cluster recover --help`"
+    } else if all().any(|report| report.status.has_logs) {
+        "waits for a controller that has the cluster's metadata: partition logs exist, so no new \
+         cluster is founded; start that controller, or restore __cluster_metadata-0"
+    } else {
+        "waits for all listed controllers before a cluster is founded, because a missing one may \
+         already have a cluster; start them, or check their addresses"
+    }
+}
+
+fn lost_controller_data(node: &Node) -> ControllerError {
+    ControllerError::Refused(format!(
+        "this node has partition logs, but neither {} nor any listed controller has the \
+         controller data that says what topics there are: put that data back from a copy, set \
+         metadata.log.dir to where it is, run `ringlane cluster recover` on a node that still has \
+         it, or empty the data directories to begin a new cluster",
+        node.0.lineage.dir().display()
+    ))
 }
 
 #[cfg(test)]

@@ -8,26 +8,35 @@ use ringlane_reactor::Queue;
 use super::identity::node_of;
 use super::message::Reply;
 use super::node::Node;
+use super::voters;
 use crate::image::BrokerId;
 
 /// Takes the vote from the controller `left`. `node` is the active one.
 pub(super) async fn dismiss(node: &Node, left: i32, directory: [u8; 16]) -> Result<Reply, String> {
-    if !node.is_active() {
+    if !node.has_majority() {
         return Ok(Reply::NotActive(node.active()));
     }
+    let _permit = voters::permit(node).await?;
     let membership = node.membership();
     let is_meant = |id: &u64| {
         let member = membership.membership().get_node(id);
         node_of(*id) == left && member.is_some_and(|member| member.directory == directory)
     };
-    match membership.voter_ids().find(is_meant) {
-        Some(id) => {
-            node.change(ChangeMembers::RemoveVoters([id].into()), true).await?;
-            forget_later(node, left);
-            Ok(Reply::Joined)
-        }
-        None => Err(format!("controller {left} with that directory is no voter")),
+    let Some(id) = membership.voter_ids().find(is_meant) else {
+        return Err(format!("controller {left} with that directory is no voter"));
+    };
+    let mut remaining = voters::target_voters(node);
+    remaining.remove(&id);
+    if remaining.is_empty() {
+        return Err(format!("controller {left} is the only voter; add another one first"));
     }
+    voters::replace_voters(node, remaining).await?;
+    if id == node.0.id {
+        node.hand_over().await;
+    } else {
+        forget_later(node, left);
+    }
+    Ok(Reply::Joined)
 }
 
 /// Forgets a controller that is gone for good: it has no vote, is no broker, and its process has
@@ -42,18 +51,19 @@ pub(super) fn forget_later(node: &Node, left: i32) {
     node.0.reactor.spawn(Queue::Controller, forget).detach();
 }
 
-async fn forget(node: &Node, left: i32) -> Result<(), String> {
+pub(super) async fn forget(node: &Node, left: i32) -> Result<(), String> {
     let membership = node.membership();
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     let is_broker = node.0.published.image().broker(BrokerId(left)).is_some();
     let mut gone = BTreeSet::new();
     for (&id, member) in membership.nodes().filter(|(id, _)| node_of(**id) == left) {
-        if !is_broker && !voters.contains(&id) && !node.answers(id, member).await {
+        if !is_broker && !voters.contains(&id) && node.0.network.greet(id, member).await.is_err() {
             gone.insert(id);
         }
     }
-    match gone.is_empty() {
-        true => Ok(()),
-        false => node.change(ChangeMembers::RemoveNodes(gone), false).await,
+    if gone.is_empty() {
+        return Ok(());
     }
+    let _permit = voters::permit(node).await?;
+    voters::change(node, ChangeMembers::RemoveNodes(gone), false).await
 }

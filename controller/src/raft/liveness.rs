@@ -7,6 +7,7 @@ use std::time::Duration;
 use openraft::rt::WatchReceiver;
 use ringlane_reactor::Queue;
 
+use super::election;
 use super::identity::node_of;
 use super::node::{Inner, LOOK_INTERVAL, Node};
 use crate::command::Command;
@@ -15,7 +16,7 @@ use crate::command::Command;
 const ELECTION_STEP: Duration = Duration::from_millis(100);
 
 /// How often a controller that hands over looks whether another one is active.
-const HANDOVER_LOOKS: u32 = 50;
+const HANDOVER_LOOKS: u32 = 100;
 
 impl Node {
     /// Starts the tasks that go by the clock. They end with the node.
@@ -46,7 +47,7 @@ impl Node {
     /// not for long.
     pub(crate) async fn hand_over(&self) {
         let metrics = self.0.raft.metrics().borrow_watched().clone();
-        if !metrics.state.is_leader() {
+        if !self.has_majority() {
             return;
         }
         let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
@@ -86,18 +87,15 @@ async fn succeed(node: Node, ended: i32) {
     };
     let rank = voters.iter().filter(|id| is_before(id)).count() as u32;
     node.0.reactor.sleep(ELECTION_STEP * rank).await;
-    // The others may hear of the end later, and refuse their votes until then. A voter that lacks
-    // entries cannot win. With each election it would only undo those of the voters that have them.
-    while is_missing() {
-        if let Err(error) = node.0.raft.trigger().elect(false).await {
+    // The others may notice the exit later, and refuse their votes until then.
+    let mut pause = LOOK_INTERVAL;
+    while is_missing() && node.is_running() {
+        if let Err(error) = election::campaign(&node).await {
             tracing::warn!(%error, "the controller cannot ask for votes");
             return;
         }
-        let chance = Duration::from_millis(node.0.reactor.random_u64() % 50);
-        node.0.reactor.sleep(ELECTION_STEP + chance).await;
-        if node.0.network.lacks_entries() {
-            return;
-        }
+        node.0.reactor.sleep(pause).await;
+        pause = (pause * 2).min(ELECTION_STEP * 2);
     }
 }
 
@@ -133,6 +131,10 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
                 return;
             }
             continue;
+        }
+        if !Node(inner.clone()).has_majority() {
+            // It accepts no heartbeats now, so their absence says nothing about the brokers.
+            *inner.sessions.borrow_mut() = Default::default();
         }
         let image = inner.published.image();
         let now = inner.reactor.now();

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::Rc;
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -23,6 +23,7 @@ use super::log_file::LogFile;
 use super::records::{Ballot, EntryRecord, LogGroup, LogIdRecord, VoteRecord};
 use super::space::Space;
 use super::types::{Entry, LogId, TypeConfig, Vote};
+use super::vote_file::VoteFile;
 use super::{frame_error, io_error};
 use crate::controller::ControllerError;
 
@@ -34,9 +35,8 @@ const VOTE_MAX_BYTES: u64 = 4096;
 pub(super) struct LogStore(Rc<Inner>);
 
 struct Inner {
-    space: Space,
     file: LogFile,
-    vote_path: PathBuf,
+    vote_file: VoteFile,
     /// What openraft was told to remember; the disk follows.
     state: RefCell<State>,
     /// The vote on disk.
@@ -62,6 +62,7 @@ enum Write {
     /// Entries go: as a group at the end, or in a file that is written anew.
     Cut(LogGroup, CutHow, OneshotSender<io::Result<()>>),
     Vote(Ballot, OneshotSender<io::Result<()>>),
+    ReserveVote,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -156,9 +157,8 @@ impl LogStore {
             return Err(ControllerError::Corrupt { path: log_path, message });
         }
         let log = Self(Rc::new(Inner {
-            space: space.clone(),
             file,
-            vote_path,
+            vote_file: VoteFile::new(space, vote_path),
             state: RefCell::new(state),
             vote: Cell::new(vote),
             queue: RefCell::default(),
@@ -172,6 +172,25 @@ impl LogStore {
     /// The voters of the newest membership in the log, committed or not.
     pub(super) fn newest_voters(&self) -> Option<Vec<u64>> {
         self.0.state.borrow().newest_voters()
+    }
+
+    pub(super) fn last_log_id(&self) -> Option<LogId> {
+        self.0.state.borrow().last_log_id()
+    }
+
+    /// Whether another entry than `id` is known to be committed at its index.
+    pub(super) fn contradicts(&self, id: LogId) -> bool {
+        let state = self.0.state.borrow();
+        let committed = state.committed.max(state.purged);
+        let differs = state.entries.get(&id.index).is_some_and(|entry| entry.log_id != id);
+        committed.is_some_and(|last| id.index <= last.index && (differs || id > last))
+    }
+
+    /// Reserves disk space for the next vote, unless that is done or the writer is busy.
+    pub(super) fn reserve_vote(&self) {
+        if !self.0.vote_file.has_spare() && self.0.queue.borrow().is_empty() {
+            self.enqueue(Write::ReserveVote);
+        }
     }
 
     /// Ends the task that writes, once the queue is empty.
@@ -212,6 +231,7 @@ async fn write_queued(log: Rc<Inner>) {
             Some(Write::Vote(ballot, done)) => {
                 let _ = done.send(save_vote(&log, ballot).await);
             }
+            Some(Write::ReserveVote) => log.vote_file.reserve().await,
             None if log.is_closed.get() => return,
             None => queued.await,
         }
@@ -247,12 +267,15 @@ async fn append_queued(log: &Inner, mut group: LogGroup, flushed: IOFlushed<Type
 async fn save_vote(log: &Inner, ballot: Ballot) -> io::Result<()> {
     let has_entries = log.file.has_entries();
     let vote = VoteRecord { ballot, has_entries };
-    log.space.replace(&log.vote_path, &frame::encode(Kind::Vote, &vote)).await?;
+    log.vote_file.replace(&frame::encode(Kind::Vote, &vote)).await?;
     log.vote.set(Some(vote));
     Ok(())
 }
 
-async fn read_vote(disk: &Disk, path: &Path) -> Result<Option<VoteRecord>, ControllerError> {
+pub(super) async fn read_vote(
+    disk: &Disk,
+    path: &Path,
+) -> Result<Option<VoteRecord>, ControllerError> {
     let bytes = match disk.read(path, VOTE_MAX_BYTES).await {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

@@ -1,6 +1,7 @@
 //! The Raft network: openraft's calls as messages to other controllers.
 
-use std::cell::Cell;
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,22 +14,49 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
+use ringlane_reactor::{Instant, Reactor};
 
+use super::lineage::Lineage;
 use super::message::{AppendReply, Envelope, Question, Reply};
-use super::records::{EntryRecord, LogIdRecord};
-use super::types::TypeConfig;
+use super::quorum::Quorum;
+use super::records::{Ballot, EntryRecord, LogIdRecord};
+use super::report::Report;
+use super::routes::Routes;
+use super::trailer::{self, Sender, Trailer};
+use super::types::{LogId, TypeConfig};
+use crate::image::Endpoint;
 use crate::member::Member;
 use crate::transport::{CallError, Lane, Transport};
 
 /// How long openraft waits before it tries a controller again that cannot be reached.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
+/// How long a greeting or a pre-vote may take, including a new connection.
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a follower may take to persist entries. openraft would allow one heartbeat interval.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The other controllers. Clones share it.
 #[derive(Clone)]
-pub(super) struct Network {
+pub(super) struct Network(Rc<Shared>);
+
+struct Shared {
+    reactor: Reactor,
     transport: Rc<dyn Transport>,
-    /// Whether a voter that was asked last has entries that this controller lacks.
-    lacks_entries: Rc<Cell<bool>>,
+    lineage: Rc<Lineage>,
+    id: u64,
+    endpoint: Option<Endpoint>,
+    has_majority: OnceCell<Box<dyn Fn() -> bool>>,
+    routes: RefCell<Routes>,
+    contacts: RefCell<BTreeMap<u64, Contact>>,
+}
+
+/// When a follower last responded to this node as its leader, and last had all committed entries.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Contact {
+    pub(super) responded: Option<Instant>,
+    pub(super) caught_up: Option<Instant>,
 }
 
 /// The way to one of them.
@@ -40,37 +68,171 @@ pub(super) struct Peer {
 }
 
 impl Network {
-    pub(super) fn new(transport: Rc<dyn Transport>) -> Self {
-        Self { transport, lacks_entries: Rc::default() }
+    pub(super) fn new(
+        reactor: &Reactor,
+        transport: Rc<dyn Transport>,
+        lineage: Rc<Lineage>,
+        id: u64,
+        endpoint: Option<Endpoint>,
+    ) -> Self {
+        Self(Rc::new(Shared {
+            reactor: reactor.clone(),
+            transport,
+            lineage,
+            id,
+            endpoint,
+            has_majority: OnceCell::new(),
+            routes: RefCell::default(),
+            contacts: RefCell::default(),
+        }))
     }
 
-    /// Whether a vote was refused because others have more entries.
-    pub(super) fn lacks_entries(&self) -> bool {
-        self.lacks_entries.get()
+    /// Sets the source of [`Sender::has_majority`]. Raft is created after its network.
+    pub(super) fn report_majority(&self, has_majority: impl Fn() -> bool + 'static) {
+        self.0.has_majority.get_or_init(|| Box::new(has_majority));
     }
 
-    /// Asks the controller that is meant; `to` is its number, where it is known.
+    pub(super) fn configure(&self, quorum: &Quorum) {
+        let Quorum::Voters(voters) = quorum else { return };
+        for (node, endpoint) in voters {
+            self.0.routes.borrow_mut().configure(node.0, endpoint.clone());
+        }
+    }
+
+    /// This node, as its messages describe it.
+    pub(super) fn sender(&self) -> Sender {
+        Sender {
+            id: self.0.id,
+            endpoint: self.0.endpoint.clone(),
+            cluster_id: self.0.lineage.cluster_id(),
+            generation: self.0.lineage.generation(),
+            has_majority: self.0.has_majority.get().is_some_and(|has_majority| has_majority()),
+        }
+    }
+
+    /// Checks the sender of a message, and notes its address.
+    pub(super) fn accept(&self, sender: Option<&Sender>) -> Result<(), String> {
+        self.0.lineage.check(sender)?;
+        if let Some(Sender { id, endpoint: Some(endpoint), .. }) = sender {
+            self.0.routes.borrow_mut().note_advertised(*id, endpoint);
+        }
+        Ok(())
+    }
+
+    pub(super) fn contact(&self, id: u64) -> Contact {
+        self.0.contacts.borrow().get(&id).copied().unwrap_or_default()
+    }
+
+    pub(super) fn retain_contacts(&self, is_member: impl Fn(u64) -> bool) {
+        self.0.contacts.borrow_mut().retain(|id, _| is_member(*id));
+    }
+
+    fn note_contact(&self, id: u64, has_caught_up: bool) {
+        let (mut contacts, now) = (self.0.contacts.borrow_mut(), self.0.reactor.now());
+        let contact = contacts.entry(id).or_default();
+        contact.responded = Some(now);
+        contact.caught_up = has_caught_up.then_some(now).or(contact.caught_up);
+    }
+
+    /// Sends a request to the controller `to`.
     pub(super) async fn ask(
         &self,
-        to: Option<u64>,
+        to: u64,
         member: &Member,
         lane: Lane,
         question: Question,
         timeout: Duration,
     ) -> Result<Reply, CallError> {
-        let Some(endpoint) = member.endpoints.first() else {
-            return Err(CallError::Unreachable(format!("{member} has told no address")));
-        };
-        let message = Envelope { to, question }.encode();
-        let answer = self.transport.call(endpoint, lane, message, timeout).await?;
-        match Reply::decode(&answer) {
-            Ok(Reply::WrongController) => {
-                let why = format!("another controller than {member} lives there");
-                Err(CallError::Unreachable(why))
-            }
-            Ok(reply) => Ok(reply),
-            Err(error) => Err(CallError::Unanswered(format!("no valid answer: {error:?}"))),
+        Ok(self.call(to, member, lane, question, timeout).await?.0)
+    }
+
+    /// Greets the controller `to`, which must be of this cluster and generation.
+    pub(super) async fn greet(&self, to: u64, member: &Member) -> Result<Report, CallError> {
+        report(self.call(to, member, Lane::Control, Question::Greet, CONTROL_TIMEOUT).await?)
+    }
+
+    /// Greets whichever node listens at `endpoint`.
+    pub(super) async fn greet_at(&self, endpoint: &Endpoint) -> Result<Report, CallError> {
+        let envelope = Envelope { to: None, question: Question::Greet };
+        let response = self.exchange(endpoint, Lane::Control, envelope, CONTROL_TIMEOUT).await?;
+        let is_accepted = self.accept(response.1.sender.as_ref()).is_ok();
+        let report = report(response)?;
+        if is_accepted {
+            self.0.routes.borrow_mut().note_response(report.greeting.id, endpoint);
         }
+        Ok(report)
+    }
+
+    /// Asks for a pre-vote.
+    pub(super) async fn would_vote(
+        &self,
+        to: u64,
+        member: &Member,
+        candidate: Ballot,
+        last: Option<LogIdRecord>,
+    ) -> bool {
+        let question = Question::Vote { candidate, last, is_transfer: false, is_trial: true };
+        let response = self.call(to, member, Lane::Control, question, CONTROL_TIMEOUT).await;
+        let Ok((Reply::Voted { is_granted, last: theirs, .. }, trailer)) = response else {
+            return false;
+        };
+        // An older release ignores the lease of an exited leader only in the real vote.
+        is_granted || (trailer.sender.is_none() && theirs.map(LogId::from) <= last.map(LogId::from))
+    }
+
+    async fn call(
+        &self,
+        to: u64,
+        member: &Member,
+        lane: Lane,
+        question: Question,
+        timeout: Duration,
+    ) -> Result<(Reply, Trailer), CallError> {
+        let chosen = self.0.routes.borrow_mut().choose(to, member, self.0.reactor.now());
+        let Some(endpoint) = chosen else {
+            return Err(CallError::Unreachable(format!("{member} has no known address")));
+        };
+        let response = self.exchange(&endpoint, lane, Envelope { to: Some(to), question }, timeout);
+        let response = response.await.and_then(|(reply, trailer)| {
+            self.accept(trailer.sender.as_ref()).map_err(CallError::Unreachable)?;
+            if reply == Reply::WrongController {
+                return Err(CallError::Unreachable(format!("another node listens at {endpoint}")));
+            }
+            Ok((reply, trailer))
+        });
+        match &response {
+            Ok(_) => self.0.routes.borrow_mut().note_response(to, &endpoint),
+            Err(CallError::Unreachable(_)) => {
+                self.0.routes.borrow_mut().note_failure(to, &endpoint)
+            }
+            Err(CallError::Unanswered(_)) => {}
+        }
+        response
+    }
+
+    async fn exchange(
+        &self,
+        endpoint: &Endpoint,
+        lane: Lane,
+        envelope: Envelope,
+        timeout: Duration,
+    ) -> Result<(Reply, Trailer), CallError> {
+        if self.0.lineage.is_excluded() {
+            return Err(CallError::Unreachable("this node has left the quorum".to_owned()));
+        }
+        let request = trailer::append(envelope.encode(), &self.sender(), None);
+        let response = self.0.transport.call(endpoint, lane, request, timeout).await?;
+        match Reply::decode(&response) {
+            Ok(reply) => Ok((reply, trailer::read(&response))),
+            Err(error) => Err(CallError::Unanswered(format!("invalid response: {error:?}"))),
+        }
+    }
+}
+
+fn report((reply, trailer): (Reply, Trailer)) -> Result<Report, CallError> {
+    match reply {
+        Reply::Greeting(greeting) => Ok(Report::new(greeting, trailer)),
+        other => Err(CallError::Unanswered(format!("unexpected response: {other:?}"))),
     }
 }
 
@@ -111,9 +273,12 @@ impl Peer {
         question: Question,
         option: &RPCOption,
     ) -> Result<Reply, RPCError<TypeConfig>> {
-        let asked =
-            self.network.ask(Some(self.id), &self.member, self.lane, question, option.soft_ttl());
-        asked.await.map_err(failed)
+        let (lane, timeout) = match (&question, self.lane) {
+            (Question::Append { .. }, Lane::Log) => (Lane::Log, APPEND_TIMEOUT),
+            (Question::Vote { .. }, _) => (Lane::Control, option.hard_ttl()),
+            (_, lane) => (lane, option.hard_ttl()),
+        };
+        self.network.ask(self.id, &self.member, lane, question, timeout).await.map_err(failed)
     }
 
     async fn ask_for_vote(
@@ -132,7 +297,6 @@ impl Peer {
             Reply::Voted { ballot, last, is_granted } => {
                 let vote: VoteOf<TypeConfig> = ballot.into();
                 let last = last.map(Into::into);
-                self.network.lacks_entries.set(last > request.last_log_id);
                 Ok(VoteResponse::new(vote, last, is_granted))
             }
             other => Err(unexpected(other)),
@@ -154,7 +318,12 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             entries: request.entries.iter().map(EntryRecord::from).collect(),
             committed: request.leader_commit.as_ref().map(LogIdRecord::from),
         };
-        match self.ask(question, &option).await? {
+        let reply = self.ask(question, &option).await?;
+        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        let has_all =
+            reply == Reply::Appended(AppendReply::Success) && last >= request.leader_commit;
+        self.network.note_contact(self.id, has_all);
+        match reply {
             Reply::Appended(reply) => Ok(match reply {
                 AppendReply::Success => AppendEntriesResponse::Success,
                 AppendReply::Partial(end) => {

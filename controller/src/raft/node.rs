@@ -1,7 +1,7 @@
 //! The Raft node of this broker: opens its files, gives commands to the active controller wherever
 //! that is, and waits until their result is here.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -15,14 +15,15 @@ use ringlane_reactor::{Disk, Instant, Reactor};
 
 use super::identity::{self, node_of};
 use super::io_error;
-use super::leaving;
+use super::lineage::Lineage;
 use super::log::LogStore;
 use super::message::{Heartbeat, HeartbeatReply, Joiner, Question, Reply};
 use super::network::Network;
 use super::records::CommandRecord;
 use super::space::Space;
 use super::state_machine::{Published, StateMachine};
-use super::types::{StoredMembership, TypeConfig};
+use super::types::{LogId, StoredMembership, TypeConfig};
+use super::{generation, leaving, voters};
 use crate::apply::check_level;
 use crate::command::Command;
 use crate::controller::{ControllerError, Options, QuorumState, Voter};
@@ -43,6 +44,9 @@ pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a controller that knows no active one looks again.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
+/// How long a leader counts as active after a majority last acknowledged it.
+const LEASE: Duration = Duration::from_secs(2);
+
 /// openraft at work. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Node(pub(super) Rc<Inner>);
@@ -62,7 +66,17 @@ pub(super) struct Inner {
     pub(super) ended: RefCell<BTreeSet<i32>>,
     /// What this node advertises.
     pub(super) features: RefCell<NodeFeatures>,
-    log: LogStore,
+    pub(super) lineage: Rc<Lineage>,
+    /// The leader that last sent this node a request while it had a majority, and when.
+    pub(super) confirmed: Cell<Option<(u64, Instant)>>,
+    /// When this node last granted its vote.
+    pub(super) voted_at: Cell<Option<Instant>>,
+    /// Whether a change of the membership is in progress.
+    pub(super) is_changing: Cell<bool>,
+    /// Whether the settings list this node among several controllers.
+    pub(super) is_listed: Cell<bool>,
+    pub(super) has_joined: Cell<bool>,
+    pub(super) log: LogStore,
     space: Space,
 }
 
@@ -78,12 +92,15 @@ impl Node {
         let disk = reactor.disk();
         create_dir_durably(&disk, dir).await.map_err(io_error(dir))?;
         let space = Space::new(reactor);
+        let minimum_generation = generation::open(&disk, dir).await?;
+        let lineage = Lineage::new(reactor, dir, published.clone(), minimum_generation);
         let id = identity::establish(&space, dir, options.broker, reactor.random_u64()).await?;
         let log = LogStore::open(&space, dir).await?;
         let state_machine = StateMachine::open(&space, dir, published.clone()).await?;
         let voters = log.newest_voters().unwrap_or_else(|| state_machine.voters());
         check_voters(dir, &voters, id)?;
-        let network = Network::new(transport);
+        let endpoint = options.member.endpoints.first().cloned();
+        let network = Network::new(reactor, transport, lineage.clone(), id, endpoint);
         let config = Arc::new(config(options));
         let raft = Raft::new(id, config, network.clone(), log.clone(), state_machine);
         let member = Member { node: options.broker.0, ..options.member.clone() };
@@ -98,11 +115,70 @@ impl Node {
             sessions: RefCell::default(),
             ended: RefCell::default(),
             features: RefCell::default(),
+            lineage,
+            confirmed: Cell::default(),
+            voted_at: Cell::default(),
+            is_changing: Cell::default(),
+            is_listed: Cell::default(),
+            has_joined: Cell::default(),
             log,
             space,
         }));
+        let weak = Rc::downgrade(&node.0);
+        node.0
+            .network
+            .report_majority(move || weak.upgrade().is_some_and(|n| Self(n).has_majority()));
         node.keep_time();
+        // openraft's metrics show the stored membership only once its task has run.
+        node.is_in_cluster().await?;
         Ok(node)
+    }
+
+    pub(crate) fn expect_cluster(&self, cluster_id: Option<String>, has_logs: bool) {
+        self.0.lineage.expect(cluster_id, has_logs);
+    }
+
+    pub(crate) fn expected_cluster_id(&self) -> Option<String> {
+        self.0.lineage.expected_id()
+    }
+
+    pub(crate) async fn exclusion(&self) -> ControllerError {
+        self.0.lineage.exclusion().await
+    }
+
+    pub(super) fn last_log_id(&self) -> Option<LogId> {
+        self.0.log.last_log_id()
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        let metrics = self.0.raft.metrics();
+        openraft::rt::WatchReceiver::borrow_watched(&metrics).running_state.is_ok()
+    }
+
+    pub(super) fn is_only_voter(&self) -> bool {
+        self.membership().voter_ids().eq([self.0.id])
+    }
+
+    /// Whether this node leads and can commit. openraft's leader never steps down by itself.
+    pub(super) fn has_majority(&self) -> bool {
+        let metrics = self.0.raft.metrics();
+        let acked = openraft::rt::WatchReceiver::borrow_watched(&metrics).last_quorum_acked;
+        let is_acked = acked.is_some_and(|at| self.0.reactor.now() < at.into_inner().0 + LEASE);
+        let takes_part = self.is_running() && !self.0.lineage.is_excluded();
+        takes_part && self.is_active() && (is_acked || self.is_only_voter())
+    }
+
+    /// The active controller, if it is known to have had a majority within the lease.
+    pub(super) fn confirmed_active(&self) -> Option<(u64, Member)> {
+        self.active().filter(|&(id, _)| {
+            let is_recent =
+                |(leader, at): (u64, Instant)| leader == id && self.0.reactor.now() < at + LEASE;
+            if id == self.0.id {
+                self.has_majority()
+            } else {
+                self.0.confirmed.get().is_some_and(is_recent)
+            }
+        })
     }
 
     /// Whether the directory belongs to a cluster already.
@@ -117,7 +193,7 @@ impl Node {
         metrics.membership_config.clone()
     }
 
-    /// The active controller, as far as this one knows.
+    /// The last leader that this node knows of. It may be gone.
     pub(crate) fn active(&self) -> Option<(u64, Member)> {
         let metrics = self.0.raft.server_metrics();
         let id = openraft::rt::WatchReceiver::borrow_watched(&metrics).current_leader?;
@@ -220,7 +296,7 @@ impl Node {
         member: &Member,
         question: Question,
     ) -> Result<Reply, CallError> {
-        self.0.network.ask(Some(id), member, Lane::Log, question, ANSWER_TIMEOUT).await
+        self.0.network.ask(id, member, Lane::Log, question, ANSWER_TIMEOUT).await
     }
 
     /// Waits a moment for an active controller, or says that there is none.
@@ -240,10 +316,11 @@ impl Node {
         if let Some(reply) = self.hear(heartbeat).await {
             return Ok(reply);
         }
-        let (id, member) = self.active().ok_or(ControllerError::NoQuorum)?;
+        let (id, member) =
+            self.active().filter(|(id, _)| *id != self.0.id).ok_or(ControllerError::NoQuorum)?;
         let timeout = self.0.session_timeout;
         let question = Question::Heartbeat(heartbeat);
-        match self.0.network.ask(Some(id), &member, Lane::Control, question, timeout).await {
+        match self.0.network.ask(id, &member, Lane::Control, question, timeout).await {
             Ok(Reply::Heartbeat(reply)) => Ok(reply),
             Ok(_) => Err(ControllerError::NoQuorum),
             Err(error) => Err(ControllerError::Unanswered(error.to_string())),
@@ -279,7 +356,7 @@ impl Node {
                 Ok(Reply::NotActive(None))
             };
             match reply {
-                Ok(Reply::Joined) => return Ok(()),
+                Ok(Reply::Joined) => return self.confirm_vote(&member, votes).await,
                 Ok(Reply::Failed(why)) => return Err(refused(why)),
                 Err(CallError::Unanswered(why)) => return Err(ControllerError::Unanswered(why)),
                 Ok(_) | Err(CallError::Unreachable(_)) => self.look_again(deadline).await?,
@@ -287,8 +364,18 @@ impl Node {
         }
     }
 
+    /// Waits until the membership here shows a change. Older releases ignore a sixth voter.
+    async fn confirm_vote(&self, member: &Member, votes: bool) -> Result<(), ControllerError> {
+        let has_vote = || self.membership().voter_ids().any(|id| node_of(id) == member.node);
+        if voters::wait_for(self, || has_vote() == votes).await {
+            return Ok(());
+        }
+        Err(ControllerError::Unanswered(format!("the vote of {member} is unchanged here")))
+    }
+
     /// Who votes, who learns, who leads.
     pub(crate) fn quorum(&self) -> QuorumState {
+        let active = self.confirmed_active().map(|(id, _)| BrokerId(node_of(id)));
         let metrics = self.0.raft.metrics();
         let metrics = openraft::rt::WatchReceiver::borrow_watched(&metrics);
         let membership = &metrics.membership_config;
@@ -310,7 +397,7 @@ impl Node {
             .collect();
         members.sort_by_key(|voter| voter.member.node);
         QuorumState {
-            active: metrics.current_leader.map(|id| BrokerId(node_of(id))),
+            active,
             term: metrics.current_term,
             committed: metrics.last_applied.as_ref().map_or(0, |applied| applied.index),
             members,
@@ -365,9 +452,17 @@ fn check_voters(dir: &Path, voters: &[u64], id: u64) -> Result<(), ControllerErr
 fn config(options: &Options) -> Config {
     Config {
         cluster_name: "ringlane".to_owned(),
-        heartbeat_interval: 100,
+        // Also the timeout of a heartbeat, so it bounds the round trip between controllers.
+        heartbeat_interval: 500,
         election_timeout_min: 1000,
-        election_timeout_max: 2000,
+        election_timeout_max: LEASE.as_millis() as u64,
+        enable_pre_vote: Some(true),
+        // Enabled once the node has checked that it belongs to the listed controllers.
+        enable_elect: false,
+        // A leader that can send but not receive must fall silent, or nobody replaces it.
+        quorum_loss_probe_interval: Some(2 * LEASE.as_millis() as u64),
+        // A follower that was restored from a backup catches up again.
+        allow_log_reversion: Some(true),
         // A snapshot travels whole.
         install_snapshot_timeout: 30_000,
         enable_tick: false,

@@ -65,6 +65,8 @@ impl Transport for OneByOne {
 pub(crate) struct Host {
     pub(crate) host: HostId,
     pub(crate) controller: Rc<RefCell<Option<Controller>>>,
+    /// Where it listens from its next start on.
+    pub(crate) port: u16,
     node: i32,
     quorum: Quorum,
 }
@@ -85,13 +87,14 @@ pub(crate) fn endpoint(node: i32) -> Endpoint {
 async fn run(
     reactor: Reactor,
     node: i32,
+    port: u16,
     quorum: Quorum,
     session_timeout: Duration,
     slot: Rc<RefCell<Option<Controller>>>,
 ) -> io::Result<()> {
     let directory = [node as u8; 16];
     let options = Options {
-        member: Member { node, directory, endpoints: vec![endpoint(node)] },
+        member: Member { node, directory, endpoints: vec![Endpoint { port, ..endpoint(node) }] },
         snapshot_every: 20,
         session_timeout,
         broker: BrokerId(node),
@@ -100,7 +103,7 @@ async fn run(
     let transport = Rc::new(OneByOne(reactor.clone()));
     let opened = Controller::open(&reactor, Path::new(DIR), &options, transport).await;
     let controller = opened.map_err(io::Error::other)?;
-    let address = SocketAddr::new(endpoint(node).host.parse().expect("an address"), PORT);
+    let address = SocketAddr::new(endpoint(node).host.parse().expect("an address"), port);
     let listener = reactor.listen(&AddressReservation::simulated(address), 64)?;
     let (own, answering) = (reactor.clone(), controller.clone());
     let accept = async move {
@@ -133,7 +136,7 @@ impl Controllers {
                 let host = simulation.host(&format!("controller-{node}"), ip, 1);
                 simulation.create_dir(host, "/data").expect("the disk is empty");
                 let quorum = Quorum::Voters(voters.clone());
-                Host { host, controller: Rc::default(), node, quorum }
+                Host { host, controller: Rc::default(), port: PORT, node, quorum }
             })
             .collect();
         Self { session_timeout: Duration::from_secs(2), members, simulation }
@@ -145,10 +148,10 @@ impl Controllers {
     }
 
     pub(crate) fn start(&mut self, at: usize) {
-        let Host { host, controller, node, quorum } = &self.members[at];
+        let Host { host, controller, port, node, quorum } = &self.members[at];
         let (slot, node, quorum) = (controller.clone(), *node, quorum.clone());
-        let timeout = self.session_timeout;
-        let main = move |reactor| run(reactor, node, quorum.clone(), timeout, slot.clone());
+        let (port, timeout) = (*port, self.session_timeout);
+        let main = move |reactor| run(reactor, node, port, quorum.clone(), timeout, slot.clone());
         self.simulation.start(*host, main);
     }
 

@@ -22,9 +22,11 @@ mod min_insync_replicas;
 mod new_disk_and_killed;
 mod power_cut_everywhere;
 mod quorum_is_described;
+mod quorum_is_recovered;
 mod restored_directory;
 mod rolling_restart;
 mod transaction_markers;
+mod wrong_directory;
 
 use ringlane_batch::Codec;
 use ringlane_wire::messages::DescribeQuorumRequest;
@@ -80,6 +82,17 @@ fn all(brokers: &mut Brokers) -> Vec<String> {
     brokers.client(|mut client| async move {
         insist(&mut client, async |client| client.all(TOPIC).await).await
     })
+}
+
+/// Waits until a broker exits with an error that contains `cause`. It can then start again.
+fn wait_for_error(brokers: &mut Brokers, node: i32, cause: &str) {
+    let (host, simulation) = (brokers.member(node).host, &mut brokers.simulation);
+    simulation.run_until(|simulation| !simulation.is_running(host), super::STOP_MAX);
+    let exit = format!("{:?}", simulation.exit(host));
+    assert!(exit.contains(cause), "seed {}, broker {node}: {exit}", simulation.seed());
+    // Another process clears the host's exit status.
+    simulation.block_on(host, |_| async {});
+    simulation.crash(host, ringlane_reactor::sim::CrashKind::Process);
 }
 
 /// The quorum of controllers, as a broker tells it.

@@ -1,6 +1,7 @@
 //! openraft's own suite for log stores and state machines, on the simulated disk.
 
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use openraft::StorageError;

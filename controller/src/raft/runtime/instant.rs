@@ -7,7 +7,7 @@ use ringlane_reactor::{Instant, Reactor};
 
 /// A moment on the shard's clock.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct RaftInstant(pub(super) Instant);
+pub(crate) struct RaftInstant(pub(crate) Instant);
 
 impl openraft::Instant for RaftInstant {
     fn now() -> Self {

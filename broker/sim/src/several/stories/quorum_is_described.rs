@@ -11,7 +11,11 @@ fn any_broker_says_how_far_the_controllers_are() {
             let describe = async |mut client| describe_quorum(&mut client).await;
             let voters = brokers.client_of(node, describe).voters;
             assert_eq!(voters.len(), 3, "seed {seed}");
-            let are_known = voters.iter().all(|voter| voter.log_end_offset > 0);
+            let are_known = voters.iter().all(|voter| {
+                voter.log_end_offset > 0
+                    && voter.last_caught_up_timestamp > 0
+                    && voter.last_fetch_timestamp >= voter.last_caught_up_timestamp
+            });
             assert!(are_known, "seed {seed}, broker {node}: {voters:?}");
         }
     }

@@ -1,0 +1,110 @@
+//! Describes this node to other controllers, and the quorum to operators.
+
+use std::time::Duration;
+
+use openraft::rt::WatchReceiver;
+use ringlane_reactor::Instant;
+
+use super::message::Greeting;
+use super::node::Node;
+use super::report::Report;
+use super::trailer::{MemberStatus, Status, Trailer};
+use crate::controller::{ControllerError, QuorumState};
+
+/// The quorum with the progress of each member (KIP-836).
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct QuorumDescription {
+    /// The members and their log ends.
+    pub state: QuorumState,
+    /// One entry for each of `state.members`.
+    pub contacts: Vec<MemberContact>,
+    /// False if the active controller did not report: the progress of others is then unknown.
+    pub is_complete: bool,
+}
+
+/// When the active controller last heard from a member. `None`: not since its startup.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct MemberContact {
+    /// The time since its last response.
+    pub since_response: Option<Duration>,
+    /// The time since it last had all committed entries.
+    pub since_caught_up: Option<Duration>,
+}
+
+pub(super) async fn greeting(node: &Node) -> Result<Greeting, ControllerError> {
+    let is_in_cluster = node.is_in_cluster().await?;
+    let (id, member, active) = (node.0.id, node.0.member.clone(), node.confirmed_active());
+    Ok(Greeting { id, member, is_in_cluster, active })
+}
+
+pub(super) async fn report(node: &Node) -> Result<Report, ControllerError> {
+    let greeting = greeting(node).await?;
+    let trailer = Trailer { sender: Some(node.0.network.sender()), status: Some(status(node)) };
+    Ok(Report::new(greeting, trailer))
+}
+
+pub(super) fn status(node: &Node) -> Status {
+    let metrics = node.0.raft.metrics().borrow_watched().clone();
+    let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
+    let now = node.0.reactor.now();
+    let age = |at: Instant| now.saturating_since(at).as_millis() as u64;
+    let member = |id: u64| {
+        let (last_index, responded, caught_up) = if id == node.0.id {
+            (metrics.last_log_index, Some(now), Some(now))
+        } else {
+            let matched = metrics.replication.as_ref().and_then(|all| *all.get(&id)?);
+            let contact = node.0.network.contact(id);
+            (matched.map(|log_id| log_id.index), contact.responded, contact.caught_up)
+        };
+        MemberStatus {
+            id,
+            votes: voters.contains(&id),
+            last_index,
+            ms_since_response: responded.map(age),
+            ms_since_caught_up: caught_up.map(age),
+        }
+    };
+    Status {
+        members: metrics.membership_config.nodes().map(|(&id, _)| member(id)).collect(),
+        committed: metrics.last_applied.map_or(0, |applied| applied.index),
+        last_index: metrics.last_log_index,
+        has_topics: node.0.published.image().topics().len() > 0,
+        has_logs: node.0.lineage.has_logs(),
+        is_serving: node.0.has_joined.get(),
+        is_growing: voters == [node.0.id] && node.0.is_listed.get(),
+    }
+}
+
+/// The status of the active controller, if there is one and it reports progress.
+async fn status_of_active(node: &Node) -> Option<Status> {
+    let (id, member) = node.confirmed_active()?;
+    if id == node.0.id {
+        return Some(status(node));
+    }
+    let report = node.0.network.greet(id, &member).await.ok()?;
+    let is_active = report.greeting.active.is_some_and(|(active, _)| active == id);
+    (is_active && !report.is_older_release).then_some(report.status)
+}
+
+pub(crate) async fn describe_quorum(node: &Node) -> QuorumDescription {
+    let status = status_of_active(node).await;
+    let (mut state, membership) = (node.quorum(), node.membership());
+    let mut contacts = vec![MemberContact::default(); state.members.len()];
+    let Some(status) = status else {
+        return QuorumDescription { state, contacts, is_complete: false };
+    };
+    state.committed = status.committed;
+    for reported in status.members {
+        let member = membership.membership().get_node(&reported.id);
+        let at = state.members.iter().position(|known| Some(&known.member) == member);
+        let Some(at) = at else { continue };
+        state.members[at].last_index = reported.last_index;
+        contacts[at] = MemberContact {
+            since_response: reported.ms_since_response.map(Duration::from_millis),
+            since_caught_up: reported.ms_since_caught_up.map(Duration::from_millis),
+        };
+    }
+    QuorumDescription { state, contacts, is_complete: true }
+}

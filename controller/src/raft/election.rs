@@ -1,0 +1,67 @@
+//! Elections that do not wait for Raft's timeout: at startup, and when the process of the active
+//! controller has exited.
+//!
+//! openraft starts no pre-vote while the old leader's lease runs, so this module holds its own. A
+//! voter that cannot win thus never raises its term.
+
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use openraft::rt::WatchReceiver;
+
+use super::node::{LOOK_INTERVAL, Node, stopped};
+use super::records::{Ballot, LogIdRecord};
+use super::types::Vote;
+use crate::controller::ControllerError;
+
+/// How long a candidate may take to win, beyond its round trips: it and its voters sync a file.
+const ELECTION_TIME: Duration = Duration::from_millis(200);
+
+/// How long a voter leaves the election to the candidate that it voted for.
+const DEFERENCE: Duration = Duration::from_secs(1);
+
+pub(super) fn current_vote(node: &Node) -> Vote {
+    node.0.raft.server_metrics().borrow_watched().vote
+}
+
+/// Stands for election once, if a majority would vote for this node, and waits for the result.
+pub(super) async fn campaign(node: &Node) -> Result<(), ControllerError> {
+    let reactor = &node.0.reactor;
+    let (began, vote) = (reactor.now(), current_vote(node));
+    let defers = !vote.committed && node.0.voted_at.get().is_some_and(|at| began < at + DEFERENCE);
+    if defers || !would_win(node, &vote).await || current_vote(node) != vote {
+        return Ok(());
+    }
+    let round_trip = reactor.now().saturating_since(began);
+    node.0.raft.trigger().elect(false).await.map_err(stopped)?;
+    let jitter = Duration::from_millis(reactor.random_u64() % 50);
+    let deadline = reactor.now() + ELECTION_TIME + round_trip * 3 + jitter;
+    let is_decided = || current_vote(node) != vote && current_vote(node).committed;
+    while !is_decided() && reactor.now() < deadline {
+        reactor.sleep(LOOK_INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// Holds a pre-vote. It ends with the first majority, so a silent voter does not delay it.
+async fn would_win(node: &Node, vote: &Vote) -> bool {
+    let membership = node.membership();
+    let voters: Vec<u64> = membership.voter_ids().collect();
+    let candidate = Ballot { term: vote.leader_id.term + 1, node: node.0.id, committed: false };
+    let last = node.last_log_id().as_ref().map(LogIdRecord::from);
+    let others = membership.nodes().filter(|(id, _)| **id != node.0.id && voters.contains(id));
+    let ask = |id, member| async move {
+        node.0.network.would_vote(id, member, candidate, last).await.then_some(id)
+    };
+    let mut responses: FuturesUnordered<_> = others.map(|(&id, member)| ask(id, member)).collect();
+    let mut granted = vec![node.0.id];
+    loop {
+        let mut sets = membership.membership().get_joint_config().iter();
+        if sets.all(|set| granted.iter().filter(|id| set.contains(id)).count() * 2 > set.len()) {
+            return true;
+        }
+        let Some(response) = responses.next().await else { return false };
+        granted.extend(response);
+    }
+}

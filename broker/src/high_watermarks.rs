@@ -2,12 +2,12 @@
 //! its followers what was committed. Kafka's file for it (`replication-offset-checkpoint`) is written
 //! every few seconds and at a clean stop. What it misses, followers tell.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_batch::{Offset, PartitionIndex};
+use ringlane_batch::{Offset, PartitionIndex, TopicId};
 use ringlane_storage::{read_high_watermarks, write_high_watermarks};
 use tracing::warn;
 
@@ -18,15 +18,31 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reads what `directories` keep, and tells every shard. On the controller's shard.
 pub(crate) async fn restore(shard: &Rc<Shard>, directories: &[PathBuf]) {
-    let mut marks = Marks::new();
+    let (mut marks, image) = (Marks::new(), shard.controller().image());
     for directory in directories {
-        marks.extend(read_high_watermarks(&shard.reactor.disk(), directory).await);
+        let found = read_high_watermarks(&shard.reactor.disk(), directory).await;
+        marks.extend(of_current_topics(found, |name| image.topic(name).map(|topic| topic.id)));
     }
     let tell = move |shard: &Rc<Shard>| {
         shard.shown.restore(&marks);
         std::future::ready(())
     };
     shard.router.call_all(shard, tell).await;
+}
+
+/// Returns the entry that names a topic's id, for which Kafka's format has no field. No topic name
+/// contains a colon, so other readers of the file skip it.
+fn id_entry(topic: &str, id: TopicId) -> (String, PartitionIndex) {
+    (format!("{topic}:{id}"), PartitionIndex(0))
+}
+
+/// Drops the high watermarks of topics that were deleted and created again under the same name.
+fn of_current_topics(mut marks: Marks, id_of: impl Fn(&str) -> Option<TopicId>) -> Marks {
+    let ids = marks.keys().filter_map(|(entry, _)| entry.split_once(':'));
+    let replaced = ids.filter(|(name, id)| id_of(name).is_some_and(|now| now.to_string() != *id));
+    let replaced: BTreeSet<String> = replaced.map(|(name, _)| name.to_owned()).collect();
+    marks.retain(|(name, _), _| !name.contains(':') && !replaced.contains(name));
+    marks
 }
 
 /// Writes them every few seconds, on the controller's shard as long as it lives.
@@ -46,8 +62,8 @@ pub(crate) async fn write(
 ) -> BTreeMap<PathBuf, Marks> {
     let marks = |shard: &Rc<Shard>| std::future::ready(of_shard(shard));
     let mut all: BTreeMap<PathBuf, Marks> = BTreeMap::new();
-    for (directory, name, end) in shard.router.call_all(shard, marks).await.into_iter().flatten() {
-        all.entry(directory).or_default().insert(name, end);
+    for (directory, marks) in shard.router.call_all(shard, marks).await.into_iter().flatten() {
+        all.entry(directory).or_default().extend(marks);
     }
     for (directory, marks) in &mut all {
         if written.get(directory) == Some(&*marks) {
@@ -63,13 +79,31 @@ pub(crate) async fn write(
 }
 
 /// Returns the marks of the shard's partitions that have replicas elsewhere, with their directories.
-fn of_shard(shard: &Shard) -> Vec<(PathBuf, (String, PartitionIndex), Offset)> {
-    let partitions = shard.partitions.all();
-    let shared = partitions.iter().filter(|partition| !partition.leads() || partition.has_others());
-    let mark = |partition: &Rc<crate::partition::Partition>| {
-        let directory = partition.log.directory().parent()?.to_path_buf();
-        let name = (partition.topic.to_string(), partition.key.1);
-        Some((directory, name, partition.high_watermark().offset()))
-    };
-    shared.filter_map(mark).collect()
+fn of_shard(shard: &Shard) -> BTreeMap<PathBuf, Marks> {
+    let (mut all, mut named) = (BTreeMap::<PathBuf, Marks>::new(), None);
+    for partition in shard.partitions.all().iter().filter(|p| !p.leads() || p.has_others()) {
+        let ((id, index), mut directory) = (partition.key, partition.log.directory());
+        directory.pop();
+        let marks = all.entry(directory.clone()).or_default();
+        marks.insert((partition.topic.to_string(), index), partition.high_watermark().offset());
+        if named.replace((id, directory)) != named {
+            marks.insert(id_entry(&partition.topic, id), Offset::ZERO);
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recreated_topic_does_not_inherit_a_high_watermark() {
+        let (old, new) = (TopicId([1; 16]), TopicId([2; 16]));
+        let mark = |name: &str| ((name.to_owned(), PartitionIndex(0)), Offset(10));
+        let mut file = Marks::from(["same", "recreated", "without-id"].map(mark));
+        file.extend([id_entry("same", new), id_entry("recreated", old)].map(|e| (e, Offset(0))));
+        let current = of_current_topics(file, |_| Some(new));
+        assert_eq!(current, Marks::from(["same", "without-id"].map(mark)));
+    }
 }

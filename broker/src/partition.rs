@@ -158,7 +158,10 @@ impl Partition {
     ) -> Rc<Self> {
         let log_end = log.log_end().offset();
         let shown = match shown {
-            Some(shown) => shown.min(log_end).max(log.log_start().offset()),
+            // Only committed records are deleted or compacted.
+            Some(shown) => {
+                shown.min(log_end).max(log.log_start().offset()).max(log.compacted_end())
+            }
             None => log.acknowledgeable_end(),
         };
         let visible_bytes = VisibleBytes::new(log.size_bytes(), shown >= log_end);

@@ -5,10 +5,10 @@ pub(crate) mod aborted;
 mod append;
 pub(crate) mod batch_cache;
 pub(crate) mod cleaning;
+pub(crate) mod compacted;
 pub(crate) mod durability;
 mod lifecycle;
 pub(crate) mod patch;
-pub(crate) mod purged;
 pub(crate) mod read;
 pub(crate) mod relocation;
 pub(crate) mod replace;
@@ -389,17 +389,26 @@ impl Log {
     /// here or in the log that this one was copied from. A replica that ends before it cannot catch
     /// up by appending.
     pub fn purged_end(&self) -> Offset {
-        self.0.state.borrow().cleaning.purged_end.min(self.log_end().offset())
+        self.0.state.borrow().cleaning.compacted.purged_end.min(self.log_end().offset())
     }
 
-    /// Records, durably, the [`Log::purged_end`] of the leader's log that this one is about to copy.
+    /// Returns the offset before which compaction may have removed records, here or in the log that
+    /// this one was copied from. All records before it were committed.
+    pub fn compacted_end(&self) -> Offset {
+        self.0.state.borrow().cleaning.compacted.end.min(self.log_end().offset())
+    }
+
+    /// Raises [`Log::compacted_end`] and [`Log::purged_end`], durably, before this log copies one
+    /// that compaction has changed so far.
     ///
     /// # Errors
     /// The disk's, or `Offline`.
-    pub async fn inherit_purged_end(&self, end: Offset) -> Result<(), StorageError> {
-        let _files_guard = self.0.files_mutex.lock().await;
-        self.0.state.borrow().takes_entries()?;
-        purged::raise(self, end).await
+    pub async fn inherit_compaction(
+        &self,
+        end: Offset,
+        purged_end: Offset,
+    ) -> Result<(), StorageError> {
+        compacted::inherit(self, compacted::Compacted { end, purged_end }).await
     }
 
     /// Makes compaction retain the tombstones and transaction markers from `limit` on, however old

@@ -484,8 +484,9 @@ async fn read_until(
             return Ok((batches, has_more, wanted.read_committed.then(Vec::new)));
         }
         let aborted = partition.log.aborted_transactions(wanted.offset, next_offset).await?;
-        // A compaction between the two reads may have dropped the entries of these batches.
-        if partition.log.compaction_count() != compactions {
+        // Compaction or deletion between the two reads may have dropped these batches' entries.
+        let is_deleted = wanted.offset < partition.log.log_start().offset();
+        if partition.log.compaction_count() != compactions || is_deleted {
             continue;
         }
         let aborted = aborted.into_iter().map(|aborted| AbortedTransaction {

@@ -31,7 +31,8 @@ impl LogSummary {
 /// The leader's side of a comparison.
 pub(super) struct LeaderLog {
     pub(super) summary: LogSummary,
-    pub(super) is_compacted: bool,
+    /// The offset before which compaction may have left gaps.
+    pub(super) compacted_end: Offset,
     /// The offset after the last tombstone or marker that compaction purged.
     pub(super) purged_end: Offset,
 }
@@ -71,7 +72,7 @@ pub(super) fn compare(follower: &LogSummary, standing: Standing, leader: &Leader
         Standing::Copying(copied) => common >= copied,
         Standing::Unknown => false,
     };
-    if leader.is_compacted && !is_resuming {
+    if common <= leader.compacted_end && !is_resuming {
         // A leader that copied a compacted log takes an epoch to begin at its first surviving
         // batch. The follower's uncommitted records may lie in the gap before that.
         common = common.min(follower.high_watermark.unwrap_or(common));
@@ -126,7 +127,11 @@ mod tests {
     }
 
     fn leader(offsets: [i64; 3], epochs: &[(i32, i64)]) -> LeaderLog {
-        LeaderLog { summary: log(offsets, epochs), is_compacted: false, purged_end: Offset::ZERO }
+        LeaderLog {
+            summary: log(offsets, epochs),
+            compacted_end: Offset::ZERO,
+            purged_end: Offset::ZERO,
+        }
     }
 
     fn end(follower: &[(i32, i64)], follower_end: i64, leader: &[(i32, i64)], end: i64) -> i64 {
@@ -176,10 +181,11 @@ mod tests {
     #[test]
     fn a_follower_that_missed_a_purged_tombstone_copies_the_log_once() {
         let plain = leader([0, 90, 90], &[(0, 0)]);
-        let leader = LeaderLog { is_compacted: true, purged_end: Offset(50), ..plain };
+        let leader = LeaderLog { compacted_end: Offset(60), purged_end: Offset(50), ..plain };
         let late = log([0, 40, 40], &[(0, 0)]);
         assert_eq!(compare(&late, Unknown, &leader), Purged);
         assert_eq!(compare(&late, Copying(Offset(35)), &leader), At(Offset(40)));
         assert_eq!(compare(&log([0, 50, 55], &[(0, 0)]), Unknown, &leader), At(Offset(50)));
+        assert_eq!(compare(&log([0, 50, 65], &[(0, 0)]), Unknown, &leader), At(Offset(65)));
     }
 }

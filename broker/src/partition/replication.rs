@@ -40,7 +40,7 @@ impl Partition {
     pub(crate) fn subscribe(&self, subscriber: Subscriber, log: &LogSummary) -> Option<Divergence> {
         let leader = LeaderLog {
             summary: self.summary(),
-            is_compacted: self.config.borrow().cleanup_policy.compact,
+            compacted_end: self.log.compacted_end(),
             purged_end: self.log.purged_end(),
         };
         let divergence =
@@ -205,7 +205,7 @@ impl Partition {
         if log.log_end().offset() != start || log.size_bytes() > 0 || log.producer_count() > 0 {
             log.reset_to(start).await?;
         }
-        log.inherit_purged_end(purged_end).await
+        log.inherit_compaction(purged_end, purged_end).await
     }
 
     /// Returns whether its log is being truncated. It must not take another role then: a leader

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::LeaderEpoch;
+use ringlane_controller::{BrokerId, Partition as PartitionState};
 use ringlane_reactor::Queue;
 use tracing::{debug, warn};
 
@@ -164,6 +165,20 @@ impl Follower {
     fn partition(&self, header: Header) -> Option<Rc<Partition>> {
         let partition = self.shard.partitions.find(header.key)?;
         follows(&partition, header).then_some(partition)
+    }
+
+    fn is_in_sync(&self, partition: &Partition) -> bool {
+        self.is_listed(partition, |state| &state.isr)
+    }
+
+    fn is_electable(&self, partition: &Partition) -> bool {
+        self.is_in_sync(partition) || self.is_listed(partition, |state| &state.elr)
+    }
+
+    fn is_listed(&self, partition: &Partition, list: fn(&PartitionState) -> &[BrokerId]) -> bool {
+        let image = self.shard.image.current();
+        let state = image.partition(&partition.topic, partition.key.1);
+        state.is_some_and(|state| list(state).contains(&self.shard.broker()))
     }
 
     /// Returns whether `follower.replication.throttled.replicas` names this replica.

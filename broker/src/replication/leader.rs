@@ -101,9 +101,7 @@ impl Feed {
             }
             FollowerMessage::Leave => self.leave(shard, header),
             _ if !self.is_current(header) => {}
-            FollowerMessage::Start(next) => {
-                self.insert(header, State::Sending { next: *next, sent: None });
-            }
+            FollowerMessage::Start(next) => self.start(shard, header, *next),
             FollowerMessage::Ack(ack) => self.acknowledge(shard, header, *ack),
             FollowerMessage::Pause => self.change(header, |current| current.is_paused = true),
             FollowerMessage::Resume => {
@@ -142,6 +140,18 @@ impl Feed {
         };
         cause.emit_for(header.key);
         Ok(truncate_to)
+    }
+
+    fn start(&self, shard: &Shard, header: Header, next: Offset) {
+        let state = self.subscriptions.borrow().get(&header.key).map(|current| current.state);
+        if matches!(state, Some(State::Aligning(limit)) if next <= limit) {
+            return self.insert(header, State::Sending { next, sent: None });
+        }
+        // A follower of version 1 cannot truncate below its log start, and would skip records.
+        let (topic_id, partition, broker) = (header.key.0, header.key.1.0, self.follower.broker.0);
+        warn!(%topic_id, partition, broker, "a follower cannot empty its log: upgrade its broker");
+        self.unsubscribe(shard, header.key);
+        self.insert(header, State::Rejected);
     }
 
     fn leave(&self, shard: &Shard, header: Header) {
@@ -203,7 +213,7 @@ impl Feed {
             State::Accepted(truncate_to) => {
                 let (log_start, purged_end) = (log.log_start().offset(), log.purged_end());
                 frame.push_align(header, Align { truncate_to, log_start, purged_end });
-                State::Aligning
+                State::Aligning(truncate_to.unwrap_or(log_start))
             }
             State::Sending { next: from, sent } if !is_paused => {
                 let (batches, next) = self.read(shard, &partition, from).await?;

@@ -20,6 +20,7 @@ use crate::error::{StorageError, is_shortage};
 use crate::kafka_files::names::FileKind;
 use crate::log::Log;
 use crate::log::aborted::find_aborted_between;
+use crate::log::compacted::Compacted;
 use crate::log::replace::{Replacement, last_batches, purge_limit, replace_segments, still_has};
 use crate::segment::swap::{self, CLEANED};
 use crate::segment::{Files, Located, Segment, SegmentView, Source, locate};
@@ -287,7 +288,9 @@ impl Round<'_> {
                 Some((file, count))
             }
         };
-        Ok((Replacement { segment: output.segment, index, purged_end: filter.purged_end }, changed))
+        let end = self.job.dirty.first_uncleanable;
+        let compacted = Compacted { end, purged_end: filter.purged_end };
+        Ok((Replacement { segment: output.segment, index, compacted }, changed))
     }
 
     /// Adds the remaining records of the batch `bytes` to `output`. Returns whether it was changed.

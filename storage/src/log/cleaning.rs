@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use ringlane_batch::Offset;
 use ringlane_reactor::Disk;
 
+use super::compacted::Compacted;
 use crate::error::StorageError;
 use crate::kafka_files::offset_checkpoint;
 
@@ -24,8 +25,7 @@ pub(crate) struct Cleaning {
     cleaned_to: Option<Offset>,
     /// The lowest end of the log since it was opened. No claim reaches beyond it.
     end_min: Offset,
-    /// The offset after the last tombstone or marker that was purged (`purged.rs`).
-    pub(crate) purged_end: Offset,
+    pub(crate) compacted: Compacted,
     /// Tombstones and markers from here on stay, because a follower does not have them yet.
     pub(crate) purge_limit: Offset,
     /// The cleaning failed (KIP-346). The log is left alone until the next start.
@@ -42,7 +42,7 @@ impl Default for Cleaning {
             renaming: None,
             cleaned_to: None,
             end_min,
-            purged_end: Offset::ZERO,
+            compacted: Compacted::NOTHING,
             purge_limit: Offset(i64::MAX),
             is_uncleanable: false,
             is_paused: false,
@@ -73,8 +73,10 @@ impl Cleaning {
     }
 }
 
+pub(crate) const FILE_NAME: &str = "cleaner-offset-checkpoint";
+
 pub(super) fn path(dir: &Path) -> PathBuf {
-    dir.join("cleaner-offset-checkpoint")
+    dir.join(FILE_NAME)
 }
 
 /// Returns how far the log in `dir` was cleaned, by its file; `None` without one. A damaged file

@@ -10,9 +10,10 @@ use ringlane_batch::{Offset, ProducerId};
 use ringlane_reactor::File;
 
 use super::cleaning::Cleaning;
+use super::compacted::{self, Compacted};
 use super::durability::DESCRIPTORS_INTERVAL;
 use super::state::LogState;
-use super::{Log, batch_cache, purged};
+use super::{Log, batch_cache};
 use crate::checkpoint::log_part::mark_dirty;
 use crate::error::{StorageError, is_not_begun};
 use crate::kafka_files::names::FileKind;
@@ -25,8 +26,8 @@ pub(crate) struct Replacement {
     pub(crate) segment: Segment,
     /// Its transaction index, with the number of entries; `None` without any.
     pub(crate) index: Option<(File, u32)>,
-    /// The offset after the last tombstone or marker that it purges; zero without any.
-    pub(crate) purged_end: Offset,
+    /// How far the log is changed once it is in place.
+    pub(crate) compacted: Compacted,
 }
 
 /// The old files that a new segment leaves behind.
@@ -129,10 +130,10 @@ pub(crate) async fn replace_segments(
 ) -> Result<bool, StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
     // A follower may have subscribed while the segment was rewritten.
-    if !still_has(log, old, truncations) || new.purged_end > purge_limit(log) {
+    if !still_has(log, old, truncations) || new.compacted.purged_end > purge_limit(log) {
         return Ok(false);
     }
-    purged::raise(log, new.purged_end).await?;
+    compacted::raise(log, new.compacted).await?;
     let (dir, base) = (log.directory(), new.segment.base);
     if let Err(error) = decide(log, &dir, base).await {
         undecide(log, &dir, base).await?;

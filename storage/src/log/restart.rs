@@ -6,13 +6,13 @@
 use ringlane_batch::Offset;
 use ringlane_reactor::OpenOptions;
 
-use super::Log;
 use super::cleaning::lower_checkpoint;
 use super::durability::{DESCRIPTORS_INTERVAL, wait_until_journaled};
 use super::replace::sync_names;
 use super::retention::{Removed, remove_files};
 use super::state::Loaded;
 use super::truncate::checkpoint_when_there_is_room;
+use super::{Log, compacted};
 use crate::error::{StorageError, is_shortage};
 use crate::kafka_files::names::FileKind;
 use crate::recovery::load::remove;
@@ -59,7 +59,8 @@ async fn remove_other_segments(log: &Log) -> Result<(), StorageError> {
         }
     };
     for entry in listed.map_err(StorageError::io("list", &dir))? {
-        if FileKind::parse(&entry.name).is_some_and(|(_, offset)| offset != base) {
+        let is_old = FileKind::parse(&entry.name).is_some_and(|(_, offset)| offset != base);
+        if is_old || entry.name == compacted::FILE_NAME {
             remove(disk, &dir.join(&entry.name)).await?;
         }
     }

@@ -12,6 +12,7 @@ use ringlane_batch::{
 use super::aborted::AbortedTransactions;
 use super::append::Buffering;
 use super::cleaning::Cleaning;
+use super::compacted::Compacted;
 use super::durability::Durability;
 use super::read::OpenFiles;
 use super::read::span::SpanBounds;
@@ -63,8 +64,7 @@ pub(crate) struct Loaded {
     pub(crate) snapshots_waiting: Vec<(Offset, Vec<u8>)>,
     /// The number of the log's last journal entry.
     pub(crate) log_sequence: u64,
-    /// The offset after the last tombstone or marker that was purged.
-    pub(crate) purged_end: Offset,
+    pub(crate) compacted: Compacted,
 }
 
 impl Loaded {
@@ -85,7 +85,7 @@ impl Loaded {
             snapshots: BTreeSet::new(),
             snapshots_waiting: Vec::new(),
             log_sequence,
-            purged_end: Offset::ZERO,
+            compacted: Compacted::NOTHING,
         }
     }
 }
@@ -167,7 +167,7 @@ impl LogState {
         self.truncation.end();
         self.durability.restart(loaded.log_sequence, loaded.offsets.end.offset());
         self.cleaning.log_ends(loaded.offsets.end.offset());
-        self.cleaning.purged_end = loaded.purged_end;
+        self.cleaning.compacted = loaded.compacted;
         self.checkpoint.restart(self.segments[0].base, loaded.snapshots_waiting);
         self.move_offsets(|offsets| *offsets = loaded.offsets);
     }

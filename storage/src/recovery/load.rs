@@ -24,7 +24,8 @@ use crate::error::StorageError;
 use crate::kafka_files::leader_epochs::LeaderEpochs;
 use crate::kafka_files::names::{DELETED_FILE_SUFFIX, FileKind};
 use crate::kafka_files::producer_snapshot;
-use crate::log::purged;
+use crate::log::cleaning;
+use crate::log::compacted::{self, Compacted};
 use crate::log::state::{Loaded, Offsets};
 use crate::producer_state::ProducerState;
 use crate::segment::batch::Batch;
@@ -75,7 +76,8 @@ pub(crate) struct Listing {
     pub(super) snapshots: BTreeSet<Offset>,
     /// How long each file was.
     lens: BTreeMap<(FileKind, Offset), u64>,
-    has_purged_offset: bool,
+    has_compaction_checkpoint: bool,
+    has_cleaner_checkpoint: bool,
 }
 
 /// Loads the log in `dir`, and brings its files into the same state.
@@ -180,7 +182,8 @@ async fn list(disk: &Disk, dir: &Path) -> Result<Listing, StorageError> {
             None if name.ends_with(".tmp") || name.ends_with(DELETED_FILE_SUFFIX) => {
                 remove(disk, &dir.join(name)).await?
             }
-            None => listing.has_purged_offset |= name == purged::FILE_NAME,
+            None if name == compacted::FILE_NAME => listing.has_compaction_checkpoint = true,
+            None => listing.has_cleaner_checkpoint |= name == cleaning::FILE_NAME,
         }
     }
     for (kind, offset) in indexes {
@@ -434,9 +437,14 @@ impl Recovery<'_> {
         self.producers.forget_ended_transactions();
         // Data before the start need not be synced.
         let recovery_point = self.report.recovery_point.max(RecoveryPoint::at(log_start));
-        let mut purged_end = Offset::ZERO;
-        if listing.has_purged_offset {
-            purged_end = purged::read(self.disk, self.dir, self.end).await;
+        let mut compacted = Compacted::NOTHING;
+        if listing.has_compaction_checkpoint {
+            compacted = compacted::read(self.disk, self.dir, self.end).await;
+        }
+        if listing.has_cleaner_checkpoint {
+            // Earlier releases write only this file.
+            let cleaned = cleaning::read_checkpoint(self.disk, self.dir).await;
+            compacted.end = compacted.end.max(cleaned.unwrap_or(Offset::ZERO));
         }
         let loaded = Loaded {
             segments: self.segments,
@@ -452,7 +460,7 @@ impl Recovery<'_> {
             snapshots: kept,
             snapshots_waiting: self.snapshots_waiting,
             log_sequence: 0,
-            purged_end,
+            compacted,
         };
         Ok((loaded, self.report))
     }

@@ -271,5 +271,11 @@ fn a_marker_stays_for_a_follower_and_its_purge_is_remembered() {
         log.close().await.expect("a good disk");
         let log = open(&reactor, compacted()).await;
         assert_eq!((has_marker(&log).await, log.purged_end()), (false, Offset(2)));
+        assert!(log.compacted_end() > Offset(20), "{}", log.compacted_end());
+        log.reset_to(Offset(0)).await.expect("a good disk");
+        abort_then_commit(&log).await;
+        log.close().await.expect("a good disk");
+        let log = open(&reactor, compacted()).await;
+        assert_eq!([log.compacted_end(), log.purged_end()], [Offset(0); 2]);
     });
 }

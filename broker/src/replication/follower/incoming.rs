@@ -48,12 +48,22 @@ impl Follower {
         }
     }
 
-    async fn align(self, header: Header, partition: Rc<Partition>, align: Align, version: u16) {
+    async fn align(self, header: Header, partition: Rc<Partition>, mut align: Align, version: u16) {
         let current = self.following.current(header).filter(|_| follows(&partition, header));
-        let Some(Subscription { overlap, .. }) = current else { return };
+        let Some(Subscription { must_reset, overlap, .. }) = current else { return };
         let log = partition.summary();
-        let Some(alignment) = plan(align, version, &log, overlap) else {
-            return self.following.back_off_rejected(header, self.shard.reactor.now());
+        if must_reset {
+            align.truncate_to = None;
+        } else if version < V2 {
+            align.truncate_to = truncation_of_v1(align, &log, self.is_electable(&partition));
+        }
+        let alignment = match align.truncate_to {
+            None => reset(align, overlap),
+            // Retention has outdated the subscription.
+            Some(end) if end < log.start => return self.following.end(header, State::New),
+            // After an unclean election. Earlier records were removed in favour of those that go.
+            Some(end) if end < partition.log.compacted_end() => return self.discard(header, None),
+            Some(end) => Alignment::Truncate(end),
         };
         if matches!(alignment, Alignment::Reset { .. }) && log.start < log.end {
             let (topic, partition) = (&partition.topic, header.key.1.0);
@@ -70,12 +80,19 @@ impl Follower {
             Alignment::Reset { .. } => align.log_start,
         };
         self.following.change(header, |current| {
-            current.overlap = None;
+            (current.must_reset, current.overlap) = (false, None);
             if current.state == State::Aligning {
                 current.state = State::Aligned(from);
             }
         });
         self.following.news.news_of(header.key);
+    }
+
+    /// Ends the subscription, and makes the next one empty the log. The leader then removes this
+    /// replica from the ISR first, if it is in it.
+    fn discard(&self, header: Header, overlap: Option<(Offset, Offset)>) {
+        self.following.change(header, |one| (one.must_reset, one.overlap) = (true, overlap));
+        self.following.end(header, State::New);
     }
 
     /// Appends the leader's batches as they are, until the subscription ends.
@@ -96,11 +113,19 @@ impl Follower {
                 return Err(AppendError::Malformed("its checksum does not match".to_owned()));
             }
             let (base, next) = (batch.base_offset(), batch.next_offset());
-            if (base.plus(1)..next).contains(&partition.log.log_end().offset()) {
+            let (log, end) = (&partition.log, partition.log.log_end().offset());
+            if base < end && end < next {
                 Cause::OverlappingBatch.emit_for(header.key);
-                self.following.change(header, |current| current.overlap = Some((base, next)));
-                self.following.end(header, State::New);
+                self.discard(header, Some((base, next)));
                 break;
+            }
+            if end < base && batch.leader_epoch() > log.latest_epoch() {
+                // The epoch may have begun inside the gap, which a later comparison must know.
+                let noted = log.inherit_compaction(base, Offset::ZERO).await;
+                noted.map_err(|error| AppendError::Offline(error.to_string()))?;
+                if !follows(partition, header) {
+                    break;
+                }
             }
             let mut bytes = batch.as_bytes().to_vec();
             partition.append(&mut bytes, Origin::Replication, reactor.wall_clock_ms()).await?;
@@ -180,27 +205,20 @@ fn check_position(
     }
 }
 
-/// Returns what the leader's response means for `log`. `None` when retention has outdated it.
-/// `overlap` is the batch inside which the log ends.
-fn plan(
-    align: Align,
-    version: u16,
-    log: &LogSummary,
-    overlap: Option<(Offset, Offset)>,
-) -> Option<Alignment> {
-    let Align { truncate_to, log_start, purged_end } = align;
+/// Returns where an emptied log restarts. `overlap` is the batch inside which it ended.
+fn reset(align: Align, overlap: Option<(Offset, Offset)>) -> Alignment {
+    let Align { log_start, purged_end, .. } = align;
     // Batches are copied whole, so the log must begin with the one that holds the leader's start.
     let first_batch = overlap.filter(|(base, next)| (*base..*next).contains(&log_start));
-    let start = first_batch.map_or(log_start, |(base, _)| base);
-    let reset = Alignment::Reset { start, purged_end };
-    let Some(end) = truncate_to.filter(|_| overlap.is_none()) else { return Some(reset) };
-    if version >= V2 {
-        return (end >= log.start).then_some(Alignment::Truncate(end));
-    }
-    // A leader of version 1 compares only epochs, which deleted records no longer have.
-    let committed = log.high_watermark.unwrap_or(log.start);
-    let end = end.max(log.start).max(log_start.min(committed));
-    Some(if end < log_start { reset } else { Alignment::Truncate(end) })
+    Alignment::Reset { start: first_batch.map_or(log_start, |(base, _)| base), purged_end }
+}
+
+/// Completes the response of a leader of version 1, which compares only epochs. Deleted records no
+/// longer have any.
+fn truncation_of_v1(align: Align, log: &LogSummary, is_electable: bool) -> Option<Offset> {
+    let (common, start) = (align.truncate_to?, log.start.max(align.log_start));
+    let is_trusted = common >= start || is_electable || log.start == align.log_start;
+    (is_trusted && start <= log.end).then_some(common.max(start))
 }
 
 #[cfg(test)]
@@ -221,14 +239,21 @@ mod tests {
     #[test]
     fn a_log_restarts_at_the_batch_that_holds_the_log_start_of_the_leader() {
         let (purged_end, overlap) = (Offset(0), Some((Offset(10), Offset(20))));
-        for (version, truncate_to) in [(1, Some(Offset(0))), (2, None)] {
-            for (log_start, overlap, start) in
-                [(15, None, 15), (15, overlap, 10), (20, overlap, 20)]
-            {
-                let align = Align { truncate_to, log_start: Offset(log_start), purged_end };
-                let reset = Alignment::Reset { start: Offset(start), purged_end };
-                assert_eq!(plan(align, version, &LogSummary::EMPTY, overlap), Some(reset));
-            }
+        for (log_start, overlap, start) in [(15, None, 15), (15, overlap, 10), (20, overlap, 20)] {
+            let align = Align { truncate_to: None, log_start: Offset(log_start), purged_end };
+            assert_eq!(
+                reset(align, overlap),
+                Alignment::Reset { start: Offset(start), purged_end }
+            );
         }
+    }
+
+    #[test]
+    fn a_later_log_start_than_that_of_a_version_1_leader_is_trusted_only_in_the_isr() {
+        let align =
+            Align { truncate_to: Some(Offset(1)), log_start: Offset(0), purged_end: Offset(0) };
+        let log = LogSummary { start: Offset(8), end: Offset(10), ..LogSummary::EMPTY };
+        assert_eq!(truncation_of_v1(align, &log, true), Some(Offset(8)));
+        assert_eq!(truncation_of_v1(align, &log, false), None);
     }
 }

@@ -33,8 +33,7 @@ impl Follower {
             // A truncation for an earlier subscription queues the partition when it ends.
             State::New if partition.is_being_cut() => return,
             State::New => {
-                let is_usable = current.overlap.is_none();
-                let log = if is_usable { partition.summary() } else { LogSummary::EMPTY };
+                let log = if current.must_reset { LogSummary::EMPTY } else { partition.summary() };
                 frame.push(header, &FollowerMessage::Subscribe(log));
                 current.state = State::Subscribed;
             }
@@ -71,12 +70,6 @@ impl Follower {
         if let Some(pause) = pause {
             self.following.news.news_later(reactor, partition.key, pause);
         }
-    }
-
-    fn is_in_sync(&self, partition: &Partition) -> bool {
-        let image = self.shard.image.current();
-        let state = image.partition(&partition.topic, partition.key.1);
-        state.is_some_and(|state| state.isr.contains(&self.shard.broker()))
     }
 }
 

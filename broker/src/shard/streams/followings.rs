@@ -52,8 +52,9 @@ pub(crate) struct Subscription {
     pub(crate) leader_start: Offset,
     /// The durable log start, while a later one is being persisted.
     pub(crate) trimming_from: Option<Offset>,
-    /// Base and next offset of a batch of the leader inside which this log ends. The log must be
-    /// emptied to take it.
+    /// The log cannot be continued, so the follower subscribes as if it were empty.
+    pub(crate) must_reset: bool,
+    /// Base and next offset of a batch of the leader inside which this log ends.
     pub(crate) overlap: Option<(Offset, Offset)>,
     /// Rejections in a row.
     pub(crate) rejections: u8,
@@ -88,6 +89,7 @@ impl Subscription {
             is_paused: false,
             leader_start: Offset::ZERO,
             trimming_from: None,
+            must_reset: false,
             overlap: None,
             rejections: 0,
         }
@@ -139,9 +141,10 @@ impl Following {
     /// Its successor starts in `state`.
     pub(crate) fn end(&self, header: Header, state: State) {
         self.change(header, |current| {
-            let Subscription { trimming_from, overlap, rejections, .. } = *current;
+            let Subscription { trimming_from, must_reset, overlap, rejections, .. } = *current;
             let new = Subscription::new(Header { round: self.next_round(), ..header });
-            *current = Subscription { state, trimming_from, overlap, rejections, ..new };
+            *current =
+                Subscription { state, trimming_from, must_reset, overlap, rejections, ..new };
             if let State::Backoff(until) = state {
                 self.retries.borrow_mut().insert((until, header.key));
             }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use ringlane_batch::{LeaderEpoch, PartitionIndex};
-use ringlane_controller::BrokerId;
+use ringlane_controller::{BrokerId, MetadataLevel};
 use ringlane_reactor::Queue;
 use ringlane_storage::{Log, LogManager, NewLog, StorageError, remove_unfinished};
 use tracing::{error, info, warn};
@@ -142,7 +142,23 @@ async fn open(shard: &Rc<Shard>, logs: &LogManager, missing: Missing) {
     if is_start(shard) && is_empty && logs.is_new() {
         note_lost(shard, &missing);
     }
+    if let Ok((log, report)) = &opened
+        && report.start_lost.is_some()
+    {
+        distrust_log_start(shard, &missing, log);
+    }
     take_up(shard, logs, &missing, opened.map(|(log, _report)| log));
+}
+
+/// Takes a follower's log offline if its first segments have vanished. If it were elected, the other
+/// replicas would follow its log start and delete their copies.
+fn distrust_log_start(shard: &Shard, missing: &Missing, log: &Log) {
+    let leader = missing.part.state(missing.index).leader;
+    let can_be_replaced = leader.is_some_and(|leader| leader != shard.broker())
+        && shard.image.current().metadata_level() >= MetadataLevel::V2;
+    if can_be_replaced {
+        log.go_offline("its first segments are missing: it is replicated again");
+    }
 }
 
 /// Why a log must not be led in `epoch`, though it could be opened.
@@ -193,7 +209,9 @@ fn take_up(
             if matches!(error, StorageError::Io { .. }) {
                 logs.suspect_device();
             }
-            let is_corrupt = matches!(error, StorageError::Corrupt { .. });
+            // A directory that does not name this topic may be another log, and is never deleted.
+            let is_corrupt = matches!(&error, StorageError::Corrupt { path, .. }
+                if !path.ends_with("partition.metadata"));
             shard.disks.watch(missing.key(), |health| health.is_corrupt = is_corrupt);
             return stay_offline(shard, missing, &error.to_string());
         }

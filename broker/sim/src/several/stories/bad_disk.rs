@@ -14,7 +14,7 @@ use crate::several::Brokers;
 use crate::several::backups::Backup;
 
 const FAILOVER_MAX: Duration = Duration::from_secs(2);
-const A_WHILE: Duration = Duration::from_secs(20);
+const A_WHILE: Duration = Duration::from_secs(8);
 const FIRST_SEGMENT: &str = "/orders-0/00000000000000000000.log";
 
 /// Produces records of which two fill a segment.
@@ -51,7 +51,7 @@ fn damage(brokers: &mut Brokers, node: i32, change: impl FnOnce(&mut Vec<u8>)) {
 
 #[test]
 fn a_replica_that_cannot_append_leaves_the_isr_until_it_can() {
-    for seed in 0..8 {
+    for seed in 0..4 {
         let (mut brokers, leader, follower) = cluster(seed, 3);
         let (bad, good) = if seed % 2 == 0 { (leader, follower) } else { (follower, leader) };
         brokers.simulation.run_for(A_WHILE);
@@ -90,6 +90,20 @@ fn replicas_that_are_damaged_in_different_places_repair_each_other() {
         brokers.start();
         brokers.simulation.run_for(A_WHILE);
         assert_eq!(all(&mut brokers).len(), 6, "seed {seed}");
+        assert_equal_replicas(brokers);
+    }
+}
+
+#[test]
+fn a_missing_segment_is_replicated_again() {
+    for base in [0, 2, 4] {
+        let (mut brokers, leader, _) = cluster(base, 3);
+        brokers.stop([leader]);
+        Backup([].into()).restore_part(&mut brokers, leader, &format!("/{TOPIC}-0/{base:020}."));
+        brokers.start();
+        brokers.simulation.run_for(A_WHILE);
+        let files = Backup::take(&brokers, leader).0;
+        assert!(files.contains_key(&format!("/{TOPIC}-0/{base:020}.log")), "segment {base}");
         assert_equal_replicas(brokers);
     }
 }

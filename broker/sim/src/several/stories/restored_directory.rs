@@ -45,7 +45,7 @@ fn the_last_isr_member_waits_for_the_others_after_a_restore() {
         brokers.stop([last]);
         backup.restore(&mut brokers, last);
         brokers.boot(last);
-        brokers.simulation.run_for(10 * SETTLE);
+        brokers.simulation.run_for(3 * SETTLE);
         let seen = brokers.client_of(last, async |mut client| client.partitions().await);
         assert_eq!(seen.expect("it serves")[0].leader, None, "seed {seed}");
         assert_nothing_lost(brokers);

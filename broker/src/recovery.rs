@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlane_controller::ClusterImage;
+use ringlane_controller::{ClusterImage, quorum_generation};
 use ringlane_reactor::{Disk, Queue};
 use ringlane_storage::{
     Found, LogDirectory, LogKey, LogManager, PartitionDirectory, Recovered, Replayed, StorageError,
@@ -183,18 +183,20 @@ impl OpenDirectory {
         shard: &Shard,
         image: &ClusterImage,
     ) -> Vec<(PartitionDirectory, String)> {
+        let is_recovered = quorum_generation(self.generation) != quorum_generation(image.version());
         let is_elsewhere = |found: &mut PartitionDirectory| {
             let state = image.partition(&found.topic, found.partition);
-            state.is_some_and(|state| !state.is_on(shard.broker()))
+            // A recovered quorum may not know of partitions that were added to the topic.
+            state.map_or(is_recovered, |state| !state.is_on(shard.broker()))
         };
         let elsewhere = self.found.partitions.extract_if(.., is_elsewhere);
-        if self.generation < image.version() && self.generation >> 40 == image.version() >> 40 {
+        if self.generation < image.version() && !is_recovered {
             self.reassigned = elsewhere.collect();
             return Vec::new();
         }
         let with_reason = |found: PartitionDirectory| {
             let name = partition_directory_name(&found.topic, found.partition);
-            (found, format!("the restored metadata has {name} on other brokers: it is set aside"))
+            (found, format!("the restored metadata does not place {name} here: it is set aside"))
         };
         elsewhere.map(with_reason).collect()
     }

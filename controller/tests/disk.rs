@@ -92,12 +92,12 @@ fn who_looks_at_a_directory_sees_the_image_that_a_start_comes_to() {
 fn a_newer_version_and_another_broker_are_told_apart() {
     let (mut simulation, host) = used();
     let mut vote = simulation.read_file(host, path("vote")).expect("is there");
-    vote[8] = 3;
+    vote[8] = 4;
     let checksum = crc32c::crc32c_append(crc32c::crc32c(&vote[..4]), &vote[8..]);
     vote[4..8].copy_from_slice(&checksum.to_le_bytes());
     simulation.write_file(host, path("vote"), &vote).expect("writes");
     let message = refusal(&mut simulation, host);
-    let end = "was written by a newer version of Ringlane (format 3); start that version instead";
+    let end = "was written by a newer version of Ringlane (format 4); start that version instead";
     assert_eq!(message, format!("{DIR}/vote {end}"));
 
     let (mut simulation, host) = used();
@@ -201,7 +201,10 @@ fn commands_wait_for_space() {
         let (controller, creating) = simulation.block_on(host, move |reactor| async move {
             let creator = controller.clone();
             let create = async move {
-                // More than fits in what the log has allocated.
+                // More than fits in what the log has reserved.
+                let large =
+                    ringlane_controller::Command::SetClusterId { cluster_id: "x".repeat(3 << 20) };
+                creator.submit(large).await.map_err(|error| error.to_string())?;
                 for topic in 0..100 {
                     let name = format!("late-{topic}");
                     let command = create_topic(&name, creator.new_topic_id(), 2);

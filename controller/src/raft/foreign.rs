@@ -44,9 +44,10 @@ pub(super) fn explain(dir: &Path, own: &Report, other: &Report) -> String {
         different => format!("the cluster {different}"),
     };
     format!(
-        "the data directory {data} belongs to the cluster {id}, but {} belongs to {theirs}; to \
-         join that cluster, start this node with empty data directories; otherwise correct \
-         log.dirs, or controller.quorum.voters or controller.quorum.bootstrap.servers",
+        "the data directory {data} belongs to the cluster {id}, but {} belongs to {theirs}; \
+         check log.dirs and controller.quorum.*; if the controllers have lost their data, see \
+         `ringlane cluster recover --help`; to give up this node's data and join them, start it \
+         with empty data directories",
         other.greeting.member
     )
 }

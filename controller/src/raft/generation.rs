@@ -11,7 +11,6 @@ use ringlane_reactor::Disk;
 
 use super::io_error;
 use crate::controller::ControllerError;
-use crate::image::ClusterImage;
 
 /// The index bits within a generation: 34 years of 1,000 entries a second.
 const INDEX_BITS: u32 = 40;
@@ -22,10 +21,10 @@ const MINIMUM: &str = "generation";
 /// The Raft state of a node.
 pub(super) const RAFT_FILES: [&str; 4] = ["vote", "log", "snapshot", "identity"];
 
-/// How often the quorum of this cluster was recovered. After a recovery, brokers may hold logs that
-/// are newer than the metadata.
-pub fn quorum_generation(image: &ClusterImage) -> u64 {
-    image.version() >> INDEX_BITS
+/// How often the quorum had been recovered at that version of the cluster image. After a recovery,
+/// brokers may hold logs that are newer than the metadata.
+pub fn quorum_generation(version: u64) -> u64 {
+    version >> INDEX_BITS
 }
 
 pub(super) fn first_index(generation: u64) -> u64 {

@@ -76,7 +76,9 @@ impl Lineage {
 
     pub(super) fn generation(&self) -> Option<u64> {
         let image = self.published.image();
-        (image.version() > 0).then(|| quorum_generation(&image)).max(self.minimum_generation)
+        (image.version() > 0)
+            .then(|| quorum_generation(image.version()))
+            .max(self.minimum_generation)
     }
 
     /// Checks that this node and `sender` may exchange Raft messages. A sender of a later

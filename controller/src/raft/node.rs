@@ -45,7 +45,7 @@ pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long a leader counts as active after a majority last acknowledged it.
-const LEASE: Duration = Duration::from_secs(2);
+pub(super) const LEASE: Duration = Duration::from_secs(2);
 
 /// openraft at work. Clones share it.
 #[derive(Clone)]

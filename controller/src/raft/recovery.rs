@@ -9,12 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::EntryPayload;
-use ringlane_reactor::Disk;
+use ringlane_reactor::{Disk, Reactor};
 
 use super::frame::{self, Kind};
 use super::generation::{self, RAFT_FILES, SUPERSEDED, quorum_generation};
 use super::log::{State, read_vote};
 use super::message::{Envelope, Question, Reply};
+use super::node::LEASE;
 use super::records::{Ballot, VoteRecord};
 use super::report::Report;
 use super::types::{LeaderId, LogId, Membership, SnapshotMeta, StoredMembership};
@@ -102,7 +103,7 @@ impl RecoveryPlan {
             last_term: last.leader_id.term,
             last_index: last.index,
             unconfirmed_entries,
-            generation: quorum_generation(&image).max(seen) + 1,
+            generation: quorum_generation(image.version()).max(seen) + 1,
             image,
             others,
             dir: dir.to_owned(),
@@ -113,7 +114,16 @@ impl RecoveryPlan {
     }
 
     /// Asks the other members whether they are running.
-    pub async fn probe(&mut self, transport: &dyn Transport) {
+    pub async fn probe(&mut self, reactor: &Reactor, transport: &dyn Transport) {
+        self.probe_once(transport).await;
+        if self.others.iter().any(|other| other.has_active_controller) {
+            // The report may outlast the majority by the leader's lease, then by the follower's.
+            reactor.sleep(LEASE * 2).await;
+            self.probe_once(transport).await;
+        }
+    }
+
+    async fn probe_once(&mut self, transport: &dyn Transport) {
         let cluster_id = self.image.cluster_id();
         let probes = self.others.iter_mut().map(|other| other.probe(transport, cluster_id));
         futures_util::future::join_all(probes).await;
@@ -185,6 +195,7 @@ impl FormerMember {
     }
 
     async fn probe(&mut self, transport: &dyn Transport, cluster_id: &str) {
+        (self.is_running, self.has_active_controller) = (false, false);
         let Some(endpoint) = self.member.endpoints.first() else { return };
         let request = Envelope { to: None, question: Question::Greet }.encode();
         let response = transport.call(endpoint, Lane::Control, request, PROBE_TIMEOUT).await;
@@ -231,7 +242,7 @@ async fn replay(
 /// Returns the first image of `generation`: all brokers are fenced and no partition has a leader.
 /// The ISRs stay. Broker epochs are Raft indexes, so they jump with the version.
 fn advance(mut image: ClusterImage, generation: u64) -> Option<ClusterImage> {
-    let steps = i32::try_from(generation - quorum_generation(&image)).ok()?;
+    let steps = i32::try_from(generation - quorum_generation(image.version())).ok()?;
     let gap = EPOCH_GAP.checked_mul(steps)?;
     image.version = generation::first_index(generation);
     image.next_producer_id += PRODUCER_ID_GAP * i64::from(steps);

@@ -8,6 +8,7 @@ use super::report::Report;
 use super::routes::is_same;
 use crate::controller::ControllerError;
 use crate::image::Endpoint;
+use crate::transport::CallError;
 
 pub(super) struct Survey {
     pub(super) own: Report,
@@ -49,7 +50,10 @@ impl Survey {
             let is_listed = quorum.endpoints().iter().any(|listed| is_same(listed, endpoint));
             match response {
                 Ok(report) => survey.add(endpoint, is_listed, report),
-                Err(error) => survey.problems.push(format!("{endpoint}: {error}")),
+                Err(CallError::Unreachable(why) | CallError::Unanswered(why)) => {
+                    let address = format!("{endpoint}: ");
+                    survey.problems.push(format!("{address}{}", why.trim_start_matches(&address)));
+                }
             }
         }
         Ok(survey)

@@ -74,7 +74,7 @@ impl Recover {
         };
         let plan = RecoveryPlan::read(&disk, &self.dir.join(DIRECTORY_NAME), meta.node_id).await;
         let mut plan = plan.map_err(|error| error.to_string())?;
-        plan.probe(&ringlane::server::controller_transport(&reactor)).await;
+        plan.probe(&reactor, &ringlane::server::controller_transport(&reactor)).await;
         if self.execute {
             if plan.has_quorum() {
                 return Err(not_needed(&plan).into());

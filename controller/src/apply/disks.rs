@@ -4,7 +4,7 @@
 use ringlane_batch::LeaderEpoch;
 
 use crate::apply::elections::{self, Electorate};
-use crate::apply::{brokers, isr};
+use crate::apply::{brokers, isr, reassignment};
 use crate::command::PartitionId;
 use crate::image::{BrokerId, ClusterImage, Partition};
 use crate::leader_election;
@@ -74,6 +74,7 @@ fn change(
     let electorate = Electorate { image, restart: None };
     let rules = elections::rules(image, topic, after.replicas.len());
     if let Some(after) = leader_election::settle(before, after, Some(leader), &electorate, rules) {
+        let after = reassignment::after_election(image, after);
         elections::put(image, id, after);
     }
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use ringlane_client::Answer;
-use ringlane_controller::{MemberContact, QuorumDescription, QuorumState, Voter};
+use ringlane_controller::{BrokerId, MemberContact, QuorumDescription, QuorumState, Voter};
 use ringlane_wire::messages::describe_quorum::response::{
     Listener, Node, PartitionData, ReplicaState, TopicData,
 };
@@ -79,7 +79,8 @@ async fn ask_active(
     }
     let active = state.members.iter().find(|voter| voter.member.node == active.0)?;
     let endpoint = active.member.endpoints.first()?;
-    let answer = shard.colleagues.call(&shard.reactor, endpoint, request.version, message);
+    let node = BrokerId(active.member.node);
+    let answer = shard.colleagues.call(shard, node, endpoint, request.version, message);
     shard.reactor.timeout(ANSWER_MAX, answer).await.ok()?.ok()
 }
 

@@ -169,7 +169,7 @@ async fn ask_elsewhere(
     };
     let request =
         AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
-    let call = shard.colleagues.call(&shard.reactor, endpoint, ADD_VERSION, &request);
+    let call = shard.colleagues.call(shard, broker, endpoint, ADD_VERSION, &request);
     let answer = match race(call, coordinator_moved(shard, id, broker)).await {
         Either::First(answer) => answer.map_err(|_| ErrorCode::NETWORK_EXCEPTION)?,
         Either::Second(()) => return Err(ErrorCode::NOT_COORDINATOR),

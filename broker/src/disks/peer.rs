@@ -94,6 +94,6 @@ impl Peer<'_> {
     async fn call(&self, version: i16, request: &impl Request) -> Option<Answer> {
         let image = self.shard.image.current();
         let endpoint = peers::endpoint(&image, &self.shard.config, self.broker, None)?;
-        self.client.call(&self.shard.reactor, endpoint, version, request).await.ok()
+        self.client.call(self.shard, self.broker, endpoint, version, request).await.ok()
     }
 }

@@ -118,7 +118,7 @@ impl Channels {
         let shard = &self.shard;
         let image = shard.image.current();
         let endpoint = peers::endpoint(&image, &shard.config, broker, None)?;
-        let frame = self.connections.call(&shard.reactor, endpoint, VERSION, request).await.ok()?;
+        let frame = self.connections.call(shard, broker, endpoint, VERSION, request).await.ok()?;
         let response = frame.decode::<WriteTxnMarkersRequest<'_>>().ok()?;
         Some(response.markers.iter().map(finished).collect())
     }

@@ -2,14 +2,14 @@
 
 mod recover;
 mod state;
+mod survey;
 
 use clap::{Args, Subcommand};
-use ringlane_client::{Client, Error, cluster};
+use ringlane_client::Client;
 
 use super::connect::Connect;
 use super::failure::Failure;
 use super::output::{print, print_json};
-use state::State;
 
 /// Look at the brokers of a cluster, or recover its controller quorum.
 #[derive(Args)]
@@ -32,6 +32,7 @@ enum Command {
 ///
 /// A cluster is well when every broker is live, one controller is active, and the last line says that all replicas are in
 /// sync. A broker that was stopped is fenced until it is back. Its replicas are then out of sync for a moment.
+/// The exit code is 1 if no controller is active.
 #[derive(Args, Clone)]
 #[command(after_help = "What partitions need:
   no leader                  start the brokers that have it: nobody can use it until then
@@ -46,6 +47,9 @@ struct Status {
     /// Show every partition that needs attention, not just the first.
     #[arg(long)]
     all: bool,
+    /// Exit with 1 unless every broker is live and every replica is in sync.
+    #[arg(long)]
+    check: bool,
     /// As JSON, with every partition that needs attention.
     #[arg(long)]
     json: bool,
@@ -63,29 +67,11 @@ impl Cluster {
 }
 
 async fn status(client: Client, args: Status) -> Result<(), Failure> {
-    let state = look(&client).await?;
-    if args.json {
-        return print_json(&state.json());
+    let state = survey::survey(&client).await?;
+    let printed = if args.json { print_json(&state.json()) } else { print(state.text(args.all)) };
+    let faults = state.faults();
+    if state.lacks_controller() || args.check && !faults.is_empty() {
+        return Err(format!("the cluster is not healthy: {}", faults.join(", ")).into());
     }
-    print(state.text(args.all))
-}
-
-/// Asks for everything. An older cluster does not know all of it.
-async fn look(client: &Client) -> Result<State, Error> {
-    let cluster = cluster::describe(client).await?;
-    let partitions = cluster::partitions(client).await?;
-    let shrunk = partitions.iter().filter(|(_, info)| info.isr.len() < info.replicas.len());
-    let mut topics: Vec<&str> = shrunk.map(|((topic, _), _)| topic.as_str()).collect();
-    topics.dedup();
-    let min_in_sync = cluster::min_in_sync(client, &topics).await?;
-    let quorum = known(cluster::quorum(client).await)?;
-    let moving = known(cluster::reassignments(client).await)?.unwrap_or_default();
-    Ok(State { cluster, partitions, min_in_sync, quorum, moving })
-}
-
-fn known<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
-    match answer {
-        Err(Error::Unsupported { .. }) => Ok(None),
-        answer => answer.map(Some),
-    }
+    printed
 }

@@ -21,6 +21,7 @@ mod ports;
 mod random;
 mod recover;
 mod rounds;
+mod status;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 

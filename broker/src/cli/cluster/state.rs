@@ -1,6 +1,6 @@
 //! What `ringlane cluster status` found, in words and as JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_client::cluster::{
     ClusterDescription, ControllerDescription, QuorumDescription, Reassignment,
@@ -21,6 +21,8 @@ pub(super) struct State {
     pub(super) min_in_sync: BTreeMap<String, usize>,
     pub(super) quorum: Option<QuorumDescription>,
     pub(super) moving: Vec<Reassignment>,
+    /// Brokers that count as live, but did not respond to this command.
+    pub(super) unreachable: BTreeSet<NodeId>,
 }
 
 /// What a partition lacks, the worst first.
@@ -73,6 +75,23 @@ struct Load {
 }
 
 impl State {
+    /// Returns whether no controller is active. Nobody fences brokers or shrinks ISRs then.
+    pub(super) fn lacks_controller(&self) -> bool {
+        self.quorum.as_ref().is_some_and(|quorum| quorum.active.is_none())
+    }
+
+    /// Returns what keeps the cluster from being healthy, the worst first.
+    pub(super) fn faults(&self) -> Vec<String> {
+        let controller = self.lacks_controller().then(|| "no controller is active".to_owned());
+        let brokers = self.loads().into_keys().filter_map(|id| {
+            let [.., state] = self.words(id);
+            (state != "live").then(|| format!("broker {id} is {state}"))
+        });
+        let cases = self.cases().len();
+        let partitions = (cases > 0).then(|| format!("{} degraded", count(cases, "partition")));
+        controller.into_iter().chain(brokers).chain(partitions).collect()
+    }
+
     fn problem(&self, topic: &str, info: &PartitionInfo) -> Option<Problem> {
         let (replicas, in_sync) = (info.replicas.len(), info.isr.len());
         let least = self.min_in_sync.get(topic).copied().unwrap_or(1).min(replicas);
@@ -115,7 +134,13 @@ impl State {
     fn words(&self, id: NodeId) -> [&str; 3] {
         match self.cluster.brokers.iter().find(|broker| broker.id == id) {
             Some(broker) => {
-                let state = if broker.is_fenced { "fenced" } else { "live" };
+                let state = if broker.is_fenced {
+                    "fenced"
+                } else if self.unreachable.contains(&id) {
+                    "unreachable"
+                } else {
+                    "live"
+                };
                 [&broker.address, broker.rack.as_deref().unwrap_or("-"), state]
             }
             None => ["-", "-", "missing"],
@@ -132,7 +157,13 @@ impl State {
         if !self.moving.is_empty() {
             text.push_str(&format!("\n{}", moving(&self.moving)));
         }
-        text.push_str(&format!("\n{}", attention(&self.cases(), all)));
+        let cases = self.cases();
+        if !cases.is_empty() || !self.lacks_controller() {
+            text.push_str(&format!("\n{}", attention(&cases, all)));
+        }
+        if self.lacks_controller() {
+            text.push_str("\nthe state of the replicas is unknown: the tables may be outdated\n");
+        }
         text
     }
 
@@ -171,6 +202,8 @@ impl State {
         });
         json!({
             "cluster": self.cluster.id,
+            "healthy": self.faults().is_empty(),
+            "unreachable": self.unreachable,
             "brokers": brokers.collect::<Vec<_>>(),
             "quorum": self.quorum.as_ref().map(quorum_json),
             "partitions": {
@@ -275,6 +308,7 @@ mod tests {
             min_in_sync: BTreeMap::from([("t".to_owned(), 2)]),
             quorum: None,
             moving: Vec::new(),
+            unreachable: BTreeSet::new(),
         }
     }
 
@@ -311,6 +345,18 @@ mod tests {
         ] {
             assert!(text.contains(line), "{text}");
         }
+    }
+
+    #[test]
+    fn without_a_controller_no_replica_is_called_in_sync() {
+        let mut state = state(vec![partition(Some(1), &[1, 2, 3])]);
+        let (voters, observers) = Default::default();
+        state.quorum = Some(QuorumDescription { active: None, epoch: 1, voters, observers });
+        state.unreachable.insert(1);
+        let text = state.text(false);
+        assert!(!text.contains("in sync") && !text.contains(" live "), "{text}");
+        assert_eq!(state.faults()[..2], ["no controller is active", "broker 1 is unreachable"]);
+        assert_eq!(state.json()["healthy"], false);
     }
 
     #[test]

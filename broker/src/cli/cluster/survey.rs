@@ -1,0 +1,83 @@
+//! Collects the state of a cluster, without trusting one broker's possibly outdated view.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ringlane_client::cluster::{self, BrokerDescription};
+use ringlane_client::{Client, ClientConfig, Connection, Error, NodeId};
+use ringlane_reactor::Queue;
+
+use super::state::State;
+
+/// A broker that takes longer to respond counts as unreachable.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const PROBES_AT_ONCE: usize = 64;
+
+/// With default settings a cluster notices a dead broker or a lost majority within this time.
+const DETECTION_TIME: Duration = Duration::from_secs(3);
+
+/// Returns the view of a broker that has an active controller, if there is such a broker.
+pub(super) async fn survey(client: &Client) -> Result<State, Error> {
+    let detected_at = client.reactor().now() + DETECTION_TIME;
+    let mut state = look(client).await?;
+    if !state.unreachable.is_empty() && !state.lacks_controller() {
+        client.reactor().sleep_until(detected_at).await;
+        state = look(client).await?;
+    }
+    if !state.lacks_controller() {
+        return Ok(state);
+    }
+    let live = state.cluster.brokers.iter().filter(|broker| !broker.is_fenced);
+    for broker in live.filter(|broker| !state.unreachable.contains(&broker.id)) {
+        let other = Client::new(client.reactor(), probe_config(broker));
+        if cluster::quorum(&other).await.is_ok_and(|quorum| quorum.active.is_some())
+            && let Ok(newer) = look(&other).await
+            && newer.cluster.id == state.cluster.id
+        {
+            return Ok(newer);
+        }
+    }
+    Ok(state)
+}
+
+/// Asks one broker for everything. An older cluster does not know all of it.
+async fn look(client: &Client) -> Result<State, Error> {
+    let cluster = cluster::describe(client).await?;
+    let partitions = cluster::partitions(client).await?;
+    let shrunk = partitions.iter().filter(|(_, info)| info.isr.len() < info.replicas.len());
+    let mut topics: Vec<&str> = shrunk.map(|((topic, _), _)| topic.as_str()).collect();
+    topics.dedup();
+    let min_in_sync = cluster::min_in_sync(client, &topics).await?;
+    let quorum = known(cluster::quorum(client).await)?;
+    let moving = known(cluster::reassignments(client).await)?.unwrap_or_default();
+    let unreachable = unreachable(client, &cluster.brokers).await;
+    Ok(State { cluster, partitions, min_in_sync, quorum, moving, unreachable })
+}
+
+fn known<T>(response: Result<T, Error>) -> Result<Option<T>, Error> {
+    match response {
+        Err(Error::Unsupported { .. }) => Ok(None),
+        response => response.map(Some),
+    }
+}
+
+fn probe_config(broker: &BrokerDescription) -> ClientConfig {
+    ClientConfig {
+        connect_timeout: PROBE_TIMEOUT,
+        request_timeout: PROBE_TIMEOUT,
+        retry_timeout: PROBE_TIMEOUT,
+        ..ClientConfig::new([&*broker.address])
+    }
+}
+
+/// Returns the brokers that count as live but do not respond at their advertised address.
+async fn unreachable(client: &Client, brokers: &[BrokerDescription]) -> BTreeSet<NodeId> {
+    let live = brokers.iter().filter(|broker| !broker.is_fenced).cloned().collect();
+    let reactor = client.reactor().clone();
+    let probe = async move |broker: BrokerDescription| {
+        let opened = Connection::open(&reactor, &broker.address, &probe_config(&broker)).await;
+        opened.is_err().then_some(broker.id)
+    };
+    let probed = client.reactor().for_each(Queue::Client, PROBES_AT_ONCE, live, probe).await;
+    probed.into_iter().flatten().collect()
+}

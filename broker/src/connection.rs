@@ -109,6 +109,9 @@ pub(crate) async fn run(shard: Rc<Shard>, stream: Stream, listener: Rc<str>) {
             shard.metrics.connections_refused.increment();
             info!(%peer, "connection closed: {reason}");
         }
+        (End::Closed, None) if shard.isolation.is_isolated() => {
+            info!(%peer, "connection closed: this broker is cut off from the cluster");
+        }
         (End::Closed, None) => {
             shard.metrics.connections_closed.increment();
             info!(%peer, "connection closed: idle, or in the way at the memory bound");

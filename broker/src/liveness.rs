@@ -1,11 +1,17 @@
 //! Tells the controller that this broker lives, and hears whether others think so, too. A broker that is
 //! alone has nobody to tell, and sends nothing.
 
+pub(crate) mod health;
+mod isolation;
+pub(crate) mod waiting;
+
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlane_controller::{Broker, BrokerId, Command, Heartbeat, HeartbeatReply, Outcome};
+use ringlane_controller::{
+    Broker, BrokerId, Command, ControllerError, Heartbeat, HeartbeatReply, Outcome,
+};
 
 use crate::race::race;
 use crate::shard::{Liveness, Shard};
@@ -26,6 +32,10 @@ fn has_others(shard: &Shard) -> bool {
 
 /// Sends heartbeats on the controller's shard as long as it lives.
 pub(crate) async fn beat(shard: Rc<Shard>) {
+    race(send_heartbeats(shard.clone()), isolation::watch(&shard)).await;
+}
+
+async fn send_heartbeats(shard: Rc<Shard>) {
     let interval = u64::try_from(shard.config.broker_heartbeat_interval_ms).unwrap_or(0).max(1);
     let liveness = &shard.liveness;
     loop {
@@ -40,11 +50,20 @@ pub(crate) async fn beat(shard: Rc<Shard>) {
             is_ready: liveness.is_ready.get(),
             is_stopping: liveness.is_stopping.get(),
         };
-        match shard.controller().heartbeat(heartbeat).await {
+        let reply = shard.controller().heartbeat(heartbeat).await;
+        liveness.heartbeat_error.replace(reply.as_ref().err().map(|error| match error {
+            ControllerError::Unanswered(cause) => cause.clone(),
+            other => other.to_string(),
+        }));
+        match reply {
             Ok(HeartbeatReply::Known { may_stop, .. }) => {
                 liveness.is_confirmed.set(true);
                 liveness.doubts.set(0);
                 liveness.may_stop.set(may_stop);
+                // A controller that has lost its majority still accepts its own heartbeats.
+                if shard.controller().quorum().active.is_some() {
+                    liveness.renewed.notify_all();
+                }
             }
             Ok(HeartbeatReply::Unknown) => {
                 match judge(shard.controller().image().broker(shard.broker()), liveness) {
@@ -125,8 +144,12 @@ fn replaced(shard: &Shard) {
 pub(crate) async fn ready(shard: &Shard) {
     shard.liveness.is_ready.set(true);
     shard.liveness.news.notify_all();
+    waiting::on_controller(shard, "to be unfenced", unfenced(shard)).await;
+}
+
+async fn unfenced(shard: &Shard) {
     loop {
-        let changed = shard.controller().changed();
+        let changed = race(shard.controller().changed(), shard.has_failed.notified());
         let image = shard.controller().image();
         let is_let_in = image.broker(shard.broker()).is_some_and(|own| !own.fenced);
         if is_let_in || shard.liveness.fatal().is_some() {
@@ -160,9 +183,12 @@ pub(crate) async fn hand_over(shard: &Shard) {
             answered.await;
         }
     };
+    let handed_over = waiting::on_controller(shard, "to hand over leadership", handed_over);
     if shard.reactor.timeout(HANDOVER_MAX, handed_over).await.is_err() {
         tracing::warn!(
-            "no other broker has taken over all partitions: the rest waits for this one"
+            "controlled shutdown incomplete, so partitions led here are offline until the next \
+             election: {}",
+            waiting::cause(shard)
         );
     }
     shard.controller().hand_over().await;

@@ -1,4 +1,4 @@
-//! The page for Prometheus, on a port of its own: a small HTTP server that answers `GET /metrics`.
+//! A small HTTP server on a port of its own, for `GET /metrics` and `GET /health`.
 //! It has bounds for everything that a client decides: bytes, time and connections.
 
 mod http;
@@ -14,7 +14,11 @@ use bytes::Bytes;
 use ringlane_reactor::{Listener, Queue, Reactor, Stream};
 use tracing::{info, warn};
 
+pub(crate) use http::Route;
 pub(crate) use page::{Family, Page};
+
+/// The text of a response: with status 200, or as an error with 503.
+pub(crate) type Body = Result<String, String>;
 
 /// Further connections are closed at once: Prometheus needs one.
 const CONNECTIONS_MAX: usize = 8;
@@ -34,9 +38,9 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 pub(crate) async fn serve<F>(
     reactor: &Reactor,
     address: SocketAddr,
-    page: impl Fn() -> F + Clone + 'static,
+    page: impl Fn(Route) -> F + Clone + 'static,
 ) where
-    F: Future<Output = String> + 'static,
+    F: Future<Output = Body> + 'static,
 {
     match listen(reactor, address).await {
         Ok(listener) => accept(reactor, &listener, page).await,
@@ -65,9 +69,12 @@ async fn listen(reactor: &Reactor, address: SocketAddr) -> io::Result<Listener> 
     }
 }
 
-async fn accept<F>(reactor: &Reactor, listener: &Listener, page: impl Fn() -> F + Clone + 'static)
-where
-    F: Future<Output = String> + 'static,
+async fn accept<F>(
+    reactor: &Reactor,
+    listener: &Listener,
+    page: impl Fn(Route) -> F + Clone + 'static,
+) where
+    F: Future<Output = Body> + 'static,
 {
     // A clone for each connection.
     let open = Rc::new(());
@@ -92,9 +99,9 @@ where
 }
 
 /// Reads one request and answers it.
-async fn exchange<F: Future<Output = String>>(
+async fn exchange<F: Future<Output = Body>>(
     stream: &Stream,
-    page: impl Fn() -> F,
+    page: impl Fn(Route) -> F,
 ) -> io::Result<()> {
     let mut received = Vec::new();
     let wanted = loop {
@@ -108,10 +115,14 @@ async fn exchange<F: Future<Output = String>>(
         received.extend_from_slice(&chunk);
     };
     let answer = match wanted {
-        Ok(()) => http::answer(http::OK, page().await),
-        Err(refusal) => {
-            http::answer(refusal, format!("{refusal}: this port answers GET /metrics\n"))
-        }
+        Ok(route) => match page(route).await {
+            Ok(text) => http::answer(http::OK, text),
+            Err(text) => http::answer(http::UNAVAILABLE, text),
+        },
+        Err(refusal) => http::answer(
+            refusal,
+            format!("{refusal}: this port answers GET /metrics and /health\n"),
+        ),
     };
     stream.write_all(answer.into_iter().map(Bytes::from).collect()).await
 }

@@ -32,7 +32,7 @@ use crate::features;
 use crate::full_disk;
 use crate::high_watermarks;
 use crate::listener;
-use crate::liveness;
+use crate::liveness::{self, waiting};
 use crate::log_directories::LogDirectories;
 use crate::loggers::LogFilter;
 use crate::peers::{self, Links};
@@ -196,7 +196,7 @@ impl Broker {
             return ended;
         };
         high_watermarks::write(shard, BTreeMap::new()).await;
-        let in_order = close_logs(shard).await;
+        let in_order = waiting::on_disks(shard, "to close the logs", close_logs(shard)).await;
         report_counters(shard).await;
         started.controller.stop().await;
         ended.and(directories.close(shard, &in_order).await)
@@ -226,13 +226,16 @@ impl Broker {
         if !is_cluster {
             tell_missing_brokers(shard, &controller);
         }
-        directories.recover(shard, &controller.image()).await?;
+        let image = controller.image();
+        waiting::on_disks(shard, "to recover the logs", directories.recover(shard, &image)).await?;
         high_watermarks::restore(shard, &directories.paths()).await;
         directories.tell(shard).await;
         let mut tasks = vec![upgrade, rebalance, publish()];
-        shard.image.wait_for_logs(controller.image().version()).await;
+        let opened = shard.image.wait_for_logs(controller.image().version());
+        waiting::on_disks(shard, "to open the logs", opened).await;
         // First: the journals say to the next start that all losses of before are known.
-        report_lost(shard, &controller).await?;
+        waiting::on_controller(shard, "to report lost logs", report_lost(shard, &controller))
+            .await?;
         directories.begin_writing(shard).await?;
         if !is_cluster {
             self.open_doors(shard).await?;
@@ -355,7 +358,8 @@ impl Broker {
             settings: deciding.into_iter().filter_map(setting).chain([began]).collect(),
         };
         let command = Command::RegisterBroker(registration.clone());
-        match insist(shard, controller, command).await? {
+        let registered = insist(shard, controller, command);
+        match waiting::on_controller(shard, "to register", registered).await? {
             Outcome::BrokerRegistered { epoch } => {
                 shard.liveness.registered(registration, epoch);
                 Ok(())

@@ -60,6 +60,7 @@ fn locate<C: Core>(shard: &Shard, key: &str) -> Result<(ShardId, PartitionIndex)
     let image = shard.image.current();
     let index = partition_of(&image, C::TOPIC, key)?;
     let partition = image.partition(C::TOPIC, index);
+    let partition = partition.filter(|partition| !shard.isolation.suspends(partition));
     match partition.and_then(|partition| partition.leader_core()) {
         Some(leader) if leader.broker == shard.broker() => Ok((ShardId(leader.core.0), index)),
         _ => Err(ErrorCode::NOT_COORDINATOR),

@@ -537,7 +537,8 @@ fn tell<'a>(
     partitions: impl Iterator<Item = (&'a AskedPartition, Found)>,
 ) -> Answer {
     let image = request.shard.image.current();
-    let mut hints = Hints::new(&image, &request.listener, request.version >= HINTS_FROM);
+    let gives_hints = request.version >= HINTS_FROM && !request.shard.isolation.is_isolated();
+    let mut hints = Hints::new(&image, &request.listener, gives_hints);
     let mut ranges = VecDeque::new();
     let mut responses: Vec<FetchableTopicResponse> = Vec::new();
     for (asked, found) in partitions {

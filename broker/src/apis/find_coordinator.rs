@@ -6,7 +6,7 @@ use ringlane_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
 
-use super::{Handled, Request, coordinators};
+use super::{Handled, Request, coordinators, isolated};
 use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::{coordinator, nodes};
 
@@ -23,6 +23,7 @@ struct Place {
 
 pub(super) async fn handle(request: Request) -> Handled {
     let message: FindCoordinatorRequest = request.decode()?;
+    isolated::limit_lookups(&request)?;
     let keys = match request.version {
         0..=3 => vec![message.key],
         _ => message.coordinator_keys.clone(),
@@ -56,6 +57,7 @@ async fn find(request: &Request, key_type: i8, key: &str) -> Result<Place, Error
     let index = coordinator::partition_of(&image, topic, key)?;
     let partition = image.partition(topic, index).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let node = nodes::leader_node(&image, partition, &request.listener);
+    let node = node.filter(|_| !isolated::hides_leader(shard, partition));
     let node = node.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let (host, port) = (node.endpoint.host.clone(), i32::from(node.endpoint.port));
     Ok(Place { node_id: node.id, host, port })

@@ -10,7 +10,7 @@ use ringlane_wire::messages::metadata::{
 };
 use ringlane_wire::{ErrorCode, Uuid};
 
-use super::{Handled, Request, errors, operations, topics};
+use super::{Handled, Request, errors, isolated, operations, topics};
 use crate::nodes;
 use crate::shard::Shard;
 use crate::topic_creation;
@@ -25,6 +25,7 @@ pub(super) async fn handle(request: Request) -> Handled {
     if request.version < BY_TOPIC_ID_FROM && message.topics.iter().flatten().any(is_by_topic_id) {
         return request.answer(&by_topic_id_refused(&message));
     }
+    isolated::limit_lookups(&request)?;
     let refused = create_missing(&shard, &message).await;
     shard.doubted.wait_for_elections(&shard).await;
     let image = shard.image.current();
@@ -40,6 +41,7 @@ pub(super) async fn handle(request: Request) -> Handled {
         }
     };
     for topic in &mut topics {
+        isolated::hide_leaders(&shard, &image, topic);
         topic.topic_authorized_operations =
             operations::if_asked(message.include_topic_authorized_operations, operations::ON_TOPIC);
     }

@@ -40,6 +40,7 @@ mod groups;
 mod heartbeat;
 mod incremental_alter_configs;
 mod init_producer_id;
+mod isolated;
 mod join_group;
 mod join_transaction;
 mod leave_group;

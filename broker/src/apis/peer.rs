@@ -12,6 +12,8 @@ pub(crate) struct Peer {
     pub(crate) paused_until: Cell<Option<Instant>>,
     /// The end of the pause that its last request earned under `request_percentage`.
     pub(super) over_quota_until: Cell<Instant>,
+    /// Its last lookup of leaders or coordinators was served while this broker was isolated.
+    pub(super) has_stale_metadata: Cell<bool>,
     /// What its ApiVersions said.
     pub(super) software: RefCell<Software>,
 }
@@ -29,6 +31,7 @@ impl Peer {
         Self {
             address,
             paused_until: Cell::default(),
+            has_stale_metadata: Cell::default(),
             over_quota_until: Cell::default(),
             software: RefCell::default(),
         }

@@ -497,7 +497,8 @@ fn answer(request: &Request, acks: i16, asked: &[Asked], slots: Vec<Option<Produ
         };
     }
     let image = request.shard.image.current();
-    let mut hints = Hints::new(&image, &request.listener, request.version >= HINTS_FROM);
+    let gives_hints = request.version >= HINTS_FROM && !request.shard.isolation.is_isolated();
+    let mut hints = Hints::new(&image, &request.listener, gives_hints);
     let mut produced = slots.iter();
     let mut responses = Vec::with_capacity(asked.len());
     for topic in asked {

@@ -93,13 +93,23 @@ pub(super) fn held(
             false => ErrorCode::UNKNOWN_LEADER_EPOCH,
         });
     }
-    if partition.is_stopping() {
+    if partition.is_stopping() || is_suspended(shard, key) {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
     if partition.hides_records() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
     Ok(partition)
+}
+
+/// Returns whether this broker is cut off from replicas that may have taken the partition over.
+fn is_suspended(shard: &Shard, key: PartitionKey) -> bool {
+    if !shard.isolation.is_isolated() {
+        return false;
+    }
+    let image = shard.image.current();
+    let state = image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1));
+    state.is_some_and(|state| shard.isolation.suspends(state))
 }
 
 /// Work items by the shard that owns them, in order of shard.

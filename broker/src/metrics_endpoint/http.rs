@@ -1,4 +1,4 @@
-//! As much of HTTP/1.1 (RFC 9112) as `GET /metrics` needs.
+//! As much of HTTP/1.1 (RFC 9112) as `GET /metrics` and `GET /health` need.
 
 /// A request's head is shorter.
 const HEAD_BYTES_MAX: usize = 8 << 10;
@@ -7,13 +7,21 @@ const HEAD_BYTES_MAX: usize = 8 << 10;
 pub(super) type Status = &'static str;
 
 pub(super) const OK: Status = "200 OK";
+pub(super) const UNAVAILABLE: Status = "503 Service Unavailable";
 const BAD_REQUEST: Status = "400 Bad Request";
 const NOT_FOUND: Status = "404 Not Found";
 const METHOD_NOT_ALLOWED: Status = "405 Method Not Allowed";
 const HEAD_TOO_LARGE: Status = "431 Request Header Fields Too Large";
 
+/// What a request asks for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Route {
+    Metrics,
+    Health,
+}
+
 /// Returns what a request comes to, once enough of it is there: the page, or the status that refuses.
-pub(super) fn parse(received: &[u8]) -> Option<Result<(), Status>> {
+pub(super) fn parse(received: &[u8]) -> Option<Result<Route, Status>> {
     if received.len() > HEAD_BYTES_MAX {
         return Some(Err(HEAD_TOO_LARGE));
     }
@@ -25,7 +33,8 @@ pub(super) fn parse(received: &[u8]) -> Option<Result<(), Status>> {
         };
         let path = target.split('?').next().unwrap_or_default();
         match (version, method, path) {
-            ("HTTP/1.1" | "HTTP/1.0", "GET", "/metrics") => Ok(()),
+            ("HTTP/1.1" | "HTTP/1.0", "GET", "/metrics") => Ok(Route::Metrics),
+            ("HTTP/1.1" | "HTTP/1.0", "GET", "/health") => Ok(Route::Health),
             ("HTTP/1.1" | "HTTP/1.0", "GET", _) => Err(NOT_FOUND),
             ("HTTP/1.1" | "HTTP/1.0", ..) => Err(METHOD_NOT_ALLOWED),
             _ => Err(BAD_REQUEST),
@@ -50,8 +59,8 @@ mod tests {
     #[test]
     fn only_a_get_of_the_page_gets_it() {
         let parse = |line: &str| parse(format!("{line}\r\nHost: a\r\n\r\n").as_bytes());
-        assert_eq!(parse("GET /metrics HTTP/1.1"), Some(Ok(())));
-        assert_eq!(parse("GET /metrics?name=a HTTP/1.0"), Some(Ok(())));
+        assert_eq!(parse("GET /metrics HTTP/1.1"), Some(Ok(Route::Metrics)));
+        assert_eq!(parse("GET /metrics?name=a HTTP/1.0"), Some(Ok(Route::Metrics)));
         assert_eq!(parse("GET / HTTP/1.1"), Some(Err(NOT_FOUND)));
         assert_eq!(parse("POST /metrics HTTP/1.1"), Some(Err(METHOD_NOT_ALLOWED)));
         for line in ["GET /metrics", "", "GET  /metrics HTTP/1.1", "GET /metrics HTTP/2.0"] {

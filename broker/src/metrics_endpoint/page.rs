@@ -67,6 +67,9 @@ families! {
     StalledSeconds: Counter, "stalled_seconds_total", [], "What these turns took.";
     Brokers: Gauge, "brokers", ["state"], "Registered brokers: live or fenced.";
     ActiveController: Gauge, "active_controller", [], "1 on the active controller, else 0.";
+    Healthy: Gauge, "healthy", [], "1 while GET /health responds with 200, else 0.";
+    Unreachable: Gauge, "brokers_unreachable", [],
+        "Brokers that count as live, but that this broker cannot connect to.";
     Leaders: Gauge, "partitions_led", [], "Partitions that this broker leads.";
     Replicas: Gauge, "partitions_held", [], "Partitions that this broker has a replica of.";
     OutOfSync: Gauge, "replicas_out_of_sync", [], "Replicas that are not in sync, of the partitions led here.";

@@ -16,7 +16,13 @@ fn world() -> (Simulation, HostId) {
     let server = simulation.host("server", SERVER, 1);
     let client = simulation.host("client", CLIENT, 1);
     simulation.start(server, |reactor| async move {
-        serve(&reactor, ADDRESS, || async { "a 1\n".to_owned() }).await;
+        let page = |route| async move {
+            match route {
+                Route::Metrics => Ok("a 1\n".to_owned()),
+                Route::Health => Err("fenced\n".to_owned()),
+            }
+        };
+        serve(&reactor, ADDRESS, page).await;
         Ok(())
     });
     simulation.run_for(Duration::from_millis(10));
@@ -78,4 +84,15 @@ fn there_are_only_so_many_connections() {
     });
     assert_eq!(answer.0, "");
     assert!(answer.1.starts_with("HTTP/1.1 404 Not Found\r\n"), "{}", answer.1);
+}
+
+#[test]
+fn an_unhealthy_node_responds_with_503_and_the_cause() {
+    let (mut simulation, client) = world();
+    let response = simulation.block_on(client, |reactor| async move {
+        let stream = reactor.connect(ADDRESS).await.expect("it listens");
+        stream.write_all(vec!["GET /health HTTP/1.1\r\n\r\n".into()]).await.expect("it reads");
+        rest(&stream).await
+    });
+    assert!(response.starts_with("HTTP/1.1 503 ") && response.ends_with("fenced\n"), "{response}");
 }

@@ -6,7 +6,7 @@
 //! | controllers, three lanes (`transport.rs`) | number u64, then a request or a response |
 //! | replication (`crate::replication`) | subscriptions, batches and acknowledgements |
 //! | probe (`watch.rs`) | none: the open connection shows that the process lives |
-//! | witness (`watch.rs`) | a broker's id; the response says if its host refuses connections |
+//! | witness (`witness.rs`) | a broker's id; the response says whether it is down, or fenced |
 //!
 //! `docs/internals/network.md` has the formats and the timeouts.
 
@@ -18,6 +18,7 @@ mod outbox;
 mod tests;
 mod transport;
 mod watch;
+mod witness;
 
 use ringlane_controller::{ClusterImage, CoreIndex, Endpoint};
 
@@ -27,7 +28,8 @@ pub(crate) use handshake::{accept, connect};
 pub(crate) use hello::{Purpose, is_preamble};
 pub(crate) use link::Link;
 pub(crate) use transport::{Links, serve_controller};
-pub(crate) use watch::{answer_witness, watch};
+pub(crate) use watch::watch;
+pub(crate) use witness::{Standing, answer_witness, ask_standing};
 
 /// Returns where a broker is reached by others: its core's own address, or that of all.
 pub(crate) fn endpoint<'a>(

@@ -7,15 +7,14 @@
 //! timeout. To fence a live broker is safe, as epochs protect the data.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes};
 use ringlane_controller::{BrokerId, Command, Endpoint};
 use ringlane_reactor::{Queue, Task};
 use tracing::{info, warn};
 
+use super::witness::{ask_if_refused, is_refusal};
 use super::{Link, Purpose, connect, endpoint};
 use crate::shard::Shard;
 
@@ -28,8 +27,9 @@ const SLOW_PAUSE: Duration = Duration::from_millis(250);
 /// For how long it is tried at the fast pace.
 const FAST_ATTEMPTS: u32 = 100;
 
-/// Asking a witness takes four round trips.
-const WITNESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// A live broker that stays unreachable is logged after this time, and then at the interval.
+const WARNING_DELAY: Duration = Duration::from_secs(5);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Watches every other broker of the cluster, on the controller's shard, as long as that lives.
 pub(crate) async fn watch(shard: Rc<Shard>) {
@@ -52,45 +52,34 @@ pub(crate) async fn watch(shard: Rc<Shard>) {
     }
 }
 
-/// What an attempt to reach a broker showed.
-enum Reached {
-    Yes(Link),
-    /// Its host answered that nobody listens.
-    Refused,
-    /// Nothing is known.
-    No,
-}
-
-async fn reach(shard: &Rc<Shard>, broker: BrokerId, at: &Endpoint) -> Reached {
-    match connect(shard, at, Purpose::Probe, Some(broker)).await {
-        Ok(link) => Reached::Yes(link),
-        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Reached::Refused,
-        Err(_) => Reached::No,
-    }
-}
-
 async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint) {
     let mut attempts = 0;
+    let mut warn_at = shard.reactor.now() + WARNING_DELAY;
     loop {
-        match reach(&shard, broker, &at).await {
-            Reached::Yes(link) => {
-                shard.controller().note_end(broker, false);
-                attempts = 0;
-                doubt(&shard, broker, false).await;
-                // It sends nothing: this ends with the connection.
-                while link.next().await.is_ok() {}
-                doubt(&shard, broker, true).await;
+        let error = match connect(&shard, &at, Purpose::Probe, Some(broker)).await {
+            Ok(link) => {
+                hold(&shard, broker, link).await;
+                (attempts, warn_at) = (0, shard.reactor.now() + WARNING_DELAY);
                 continue;
             }
-            Reached::Refused => {
-                shard.controller().note_end(broker, true);
-                if attempts < FAST_ATTEMPTS && is_refused_elsewhere(&shard, broker).await {
-                    fence(&shard, broker, epoch).await;
-                    // The next process registers anew, which begins another watch.
-                    attempts = FAST_ATTEMPTS;
-                }
+            Err(error) => error,
+        };
+        shard.liveness.unreachable.borrow_mut().insert(broker);
+        if is_refusal(&error) {
+            shard.controller().note_end(broker, true);
+            if attempts < FAST_ATTEMPTS && is_refused_elsewhere(&shard, broker).await {
+                fence(&shard, broker, epoch).await;
+                // The next process registers again, which begins another watch.
+                attempts = FAST_ATTEMPTS;
             }
-            Reached::No => {}
+        }
+        if shard.reactor.now() >= warn_at && shard.controller().image().is_live(broker) {
+            warn_at = shard.reactor.now() + WARNING_INTERVAL;
+            warn!(
+                "cannot reach broker {} at {at}: {error}; check that it runs, its \
+                 advertised.listeners and the network",
+                broker.0
+            );
         }
         attempts += 1;
         let pause = if attempts < FAST_ATTEMPTS { RETRY_PAUSE } else { SLOW_PAUSE };
@@ -98,9 +87,19 @@ async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint)
     }
 }
 
+/// Counts `broker` as reachable until its probe connection ends.
+async fn hold(shard: &Rc<Shard>, broker: BrokerId, link: Link) {
+    shard.controller().note_end(broker, false);
+    shard.liveness.unreachable.borrow_mut().remove(&broker);
+    doubt(shard, broker, false).await;
+    while link.next().await.is_ok() {}
+    shard.liveness.unreachable.borrow_mut().insert(broker);
+    doubt(shard, broker, true).await;
+}
+
 async fn doubt(shard: &Rc<Shard>, broker: BrokerId, is_doubted: bool) {
     let note = move |shard: &Rc<Shard>| {
-        shard.doubted.note(broker, is_doubted);
+        shard.doubted.note(broker, is_doubted.then(|| shard.reactor.now()));
         std::future::ready(())
     };
     shard.router.call_all(shard, note).await;
@@ -127,34 +126,7 @@ async fn is_refused_elsewhere(shard: &Rc<Shard>, broker: BrokerId) -> bool {
         .filter(|other| *other != broker && *other != shard.broker() && image.is_live(*other));
     let asked: Vec<_> = others
         .filter_map(|other| endpoint(&image, &shard.config, other, None).cloned())
-        .map(|at| Box::pin(ask_witness(shard, at, broker)))
+        .map(|at| Box::pin(ask_if_refused(shard, at, broker)))
         .collect();
     crate::race::join_all(asked).await.contains(&true)
-}
-
-async fn ask_witness(shard: &Rc<Shard>, at: Endpoint, broker: BrokerId) -> bool {
-    let ask = async {
-        let link = connect(shard, &at, Purpose::Witness, None).await?;
-        link.send(&[Bytes::copy_from_slice(&broker.0.to_be_bytes())]).await?;
-        let answer = link.next().await?;
-        Ok::<bool, io::Error>(*answer == [1])
-    };
-    matches!(shard.reactor.timeout(WITNESS_TIMEOUT, ask).await, Ok(Ok(true)))
-}
-
-/// Answers another broker whether this one is refused by a third.
-pub(crate) async fn answer_witness(shard: Rc<Shard>, link: Link) {
-    while let Ok(mut question) = link.next().await {
-        let Ok(broker) = question.try_get_i32() else { return };
-        let image = shard.image.current();
-        let at = endpoint(&image, &shard.config, BrokerId(broker), None);
-        let is_refused = match at {
-            Some(at) => matches!(reach(&shard, BrokerId(broker), at).await, Reached::Refused),
-            None => false,
-        };
-        let answer = Bytes::from_static(if is_refused { &[1] } else { &[0] });
-        if link.send(&[answer]).await.is_err() {
-            return;
-        }
-    }
 }

@@ -14,8 +14,9 @@ use ringlane_wire::ApiKey;
 use super::transaction_metrics;
 use crate::client_metrics::Value;
 use crate::group::Effects;
+use crate::liveness::health;
 use crate::metrics::Requests;
-use crate::metrics_endpoint::{self, Family, Page};
+use crate::metrics_endpoint::{self, Body, Family, Page, Route};
 use crate::race::race;
 use crate::shard::Shard;
 
@@ -28,10 +29,18 @@ pub(super) async fn serve(shard: Rc<Shard>) {
     let Some(address) = shard.config.metrics_address() else { return };
     let page = {
         let shard = shard.clone();
-        move || page(shard.clone())
+        move |route| respond(shard.clone(), route)
     };
     let serving = metrics_endpoint::serve(&shard.reactor, address, page);
     race(serving, shard.closing.notified()).await;
+}
+
+async fn respond(shard: Rc<Shard>, route: Route) -> Body {
+    match (route, health::problem(&shard)) {
+        (Route::Metrics, _) => Ok(page(shard).await),
+        (Route::Health, None) => Ok("ok\n".to_owned()),
+        (Route::Health, Some(problem)) => Err(format!("{problem}\n")),
+    }
 }
 
 /// What one shard says.
@@ -211,6 +220,9 @@ fn add_cluster(page: &mut Page, shard: &Shard) {
     page.add(Family::Brokers, &["fenced"], fenced);
     let is_active = shard.controller().quorum().active == Some(shard.broker());
     page.add(Family::ActiveController, &[], u8::from(is_active));
+    page.add(Family::Healthy, &[], u8::from(health::problem(shard).is_none()));
+    let unreachable = shard.liveness.unreachable.borrow();
+    page.add(Family::Unreachable, &[], unreachable.iter().filter(|id| image.is_live(**id)).count());
     let roles = Roles::count(shard, &image);
     page.add(Family::Leaders, &[], roles.led);
     page.add(Family::Replicas, &[], roles.held);

@@ -1,32 +1,36 @@
 //! Other brokers that may have ended (`crate::peers`).
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ringlane_controller::BrokerId;
+use ringlane_reactor::Instant;
 
 use super::Shard;
 
 /// How long clients wait for the successors of a broker whose connection broke.
 const ELECTION_MAX: Duration = Duration::from_millis(300);
 
+/// After this time without an election, clients no longer wait for one.
+const EXPECTED_MAX: Duration = Duration::from_secs(5);
+
 /// Brokers whose connection broke: they may have ended, and their successors are not elected yet.
 #[derive(Default)]
-pub(crate) struct Doubted(RefCell<BTreeSet<BrokerId>>);
+pub(crate) struct Doubted(RefCell<BTreeMap<BrokerId, Instant>>);
 
 impl Doubted {
     /// Returns whether that broker may have ended.
     pub(crate) fn contains(&self, broker: BrokerId) -> bool {
-        self.0.borrow().contains(&broker)
+        self.0.borrow().contains_key(&broker)
     }
 
-    /// Notes whether that broker may have ended.
-    pub(crate) fn note(&self, broker: BrokerId, is_doubted: bool) {
+    /// Notes since when the connection to that broker is broken, or that it works.
+    pub(crate) fn note(&self, broker: BrokerId, since: Option<Instant>) {
         let mut doubted = self.0.borrow_mut();
-        match is_doubted {
-            true => doubted.insert(broker),
-            false => doubted.remove(&broker),
+        match since {
+            Some(since) => doubted.insert(broker, since),
+            None => doubted.remove(&broker),
         };
     }
 
@@ -37,7 +41,10 @@ impl Doubted {
             loop {
                 let changed = shard.image.changed();
                 let image = shard.image.current();
-                if !self.0.borrow().iter().any(|broker| image.is_live(*broker)) {
+                let is_expected = |(broker, since): (&BrokerId, &Instant)| {
+                    image.is_live(*broker) && shard.reactor.now() < *since + EXPECTED_MAX
+                };
+                if !self.0.borrow().iter().any(is_expected) {
                     return;
                 }
                 changed.await;

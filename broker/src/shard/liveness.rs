@@ -1,8 +1,9 @@
 //! What the cluster is told of this broker, and what it answered (`crate::liveness`).
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 
-use ringlane_controller::BrokerRegistration;
+use ringlane_controller::{BrokerId, BrokerRegistration};
 use ringlane_reactor::Notify;
 
 /// What a broker says about itself, on the controller's shard.
@@ -30,6 +31,12 @@ pub(crate) struct Liveness {
     pub(crate) news: Notify,
     /// Rings when the controller has answered.
     pub(crate) answered: Notify,
+    /// Notifies when a controller with a majority has accepted a heartbeat.
+    pub(crate) renewed: Notify,
+    /// Why the last heartbeat failed, if it did.
+    pub(crate) heartbeat_error: RefCell<Option<String>>,
+    /// The other brokers whose probe connection is down.
+    pub(crate) unreachable: RefCell<BTreeSet<BrokerId>>,
 }
 
 impl Liveness {

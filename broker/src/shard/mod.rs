@@ -9,6 +9,7 @@ mod disks;
 mod doubted;
 mod fetch_sessions;
 mod gate;
+mod isolation;
 mod joins;
 mod liveness;
 mod partitions;
@@ -54,6 +55,7 @@ use doubted::Doubted;
 use fetch_sessions::FetchSessions;
 pub(crate) use fetch_sessions::{AskedPartition, FoundPartition, SessionUse};
 use gate::Gate;
+use isolation::Isolation;
 use joins::Joins;
 pub(crate) use joins::WaitingJoin;
 pub(crate) use liveness::Liveness;
@@ -114,6 +116,8 @@ pub(crate) struct Shard {
     pub(crate) shown: Shown,
     /// Other brokers that may have ended.
     pub(crate) doubted: Doubted,
+    /// Whether this broker is cut off from its cluster.
+    pub(crate) isolation: Isolation,
     /// Opens when clients may be served.
     pub(crate) gate: Gate,
     /// Holds back what other brokers send for the logs. A start that finds records without a
@@ -188,6 +192,7 @@ impl Shard {
             may_join: Notify::new(),
             shown: Shown::default(),
             doubted: Doubted::default(),
+            isolation: Isolation::default(),
             gate: Gate::default(),
             journal_gate: Gate::default(),
             full_disks: Rc::default(),

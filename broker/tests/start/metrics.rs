@@ -30,11 +30,14 @@ fn a_broker_counts_what_its_clients_do() {
     let own = set(&["ringlane.metrics.listener=127.0.0.1:0"]);
     let mut launch = Launch::new(&directory, &[arguments(&directory), own].concat());
     assert_serves(&wait_until("it is ready", || launch.address()));
+    assert!(get(&address(&launch), "/health").starts_with("HTTP/1.1 200 OK\r\n"));
     let page = get(&address(&launch), "/metrics");
     assert!(page.starts_with("HTTP/1.1 200 OK\r\n"), "{page}");
     for line in [
         "ringlane_brokers{state=\"live\"} 1",
         "ringlane_active_controller 1",
+        "ringlane_healthy 1",
+        "ringlane_brokers_unreachable 0",
         "ringlane_partitions_without_leader 0",
         "ringlane_rows_left_out 0",
     ] {

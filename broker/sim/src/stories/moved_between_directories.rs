@@ -222,3 +222,21 @@ fn a_move_back_and_a_deletion_end_a_move() {
         assert_eq!(all(&mut cluster, "orders"), [""; 0]);
     }
 }
+
+#[test]
+fn a_log_stays_online_when_the_last_rename_of_its_move_fails() {
+    let (mut cluster, from, to) = serving(1);
+    move_to(&mut cluster, to);
+    let host = cluster.broker;
+    let is_copied = |simulation: &Simulation| {
+        simulation.files(host).iter().any(|path| path.ends_with("-future/partition.metadata"))
+    };
+    assert!(cluster.simulation.run_until(is_copied, Duration::from_secs(2)));
+    cluster.simulation.seal(host, to).expect("it is there");
+    cluster.simulation.run_for(Duration::from_secs(2));
+    put(&mut cluster, "orders", &*value(RECORDS).leak()).expect("the old directory works");
+    cluster.simulation.mend_directories(host);
+    cluster.restart(CrashKind::Power);
+    assert_eq!(directories(&cluster), BTreeSet::from([from.to_owned()]));
+    assert_whole(&mut cluster, RECORDS + 1);
+}

@@ -213,7 +213,7 @@ impl LogDirs {
                     };
                     let is_needed =
                         partition.isr.iter().chain(&partition.elr).any(|b| *b == broker);
-                    // A failed disk's logs would crowd the others, and be there twice after its repair.
+                    // A failed disk's logs would crowd the others, and exist twice later.
                     let may_be_elsewhere = is_first && (is_needed || !self.are_all_online());
                     assigned.insert(key, self.place(key, may_be_elsewhere, wanted));
                 }

@@ -150,7 +150,7 @@ async fn open(shard: &Rc<Shard>, logs: &LogManager, missing: Missing) {
     take_up(shard, logs, &missing, opened.map(|(log, _report)| log));
 }
 
-/// Takes a follower's log offline if its first segments have vanished. If it were elected, the other
+/// Takes a follower's log offline if its first segments have vanished. Once it leads, the other
 /// replicas would follow its log start and delete their copies.
 fn distrust_log_start(shard: &Shard, missing: &Missing, log: &Log) {
     let leader = missing.part.state(missing.index).leader;

@@ -1,7 +1,7 @@
 //! Detects log directories that were restored from a copy.
 //!
 //! A broker writes the current metadata version to a file in each directory, and then records it in
-//! the cluster's metadata. A directory with a lower number than the recorded one is an old copy. The
+//! the cluster's metadata. A directory below the recorded number is an old copy. The
 //! number advances at startup, at a clean shutdown, and whenever another broker leaves: from then
 //! on this one may have records that no other has.
 

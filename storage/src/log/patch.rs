@@ -1,7 +1,7 @@
 //! Overwrites a damaged range of a segment with the same batches from another copy of the log.
 //!
 //! Only damaged bytes are written, so a crash or a bad source never costs a readable record.
-//! Positions, indexes and producer state stay valid because the batches must fill the range exactly.
+//! Positions, indexes and producer state stay valid because the batches fill the range exactly.
 
 use ringlane_batch::{Offset, batches};
 use ringlane_reactor::OpenOptions;

@@ -73,6 +73,11 @@ pub(crate) fn check(code: ErrorCode) -> Result<(), Failure> {
     if code.is_none() { Ok(()) } else { Err(Failure::Code(code)) }
 }
 
+/// The host name of a bootstrap server.
+pub(crate) fn bootstrap_name(index: usize) -> String {
+    format!("bootstrap-{index}")
+}
+
 /// How long a client waits before it tries again after a failure.
 const BACKOFF: Duration = Duration::from_millis(100);
 
@@ -91,6 +96,8 @@ pub struct Client {
     leaders: Leaders,
     /// Whether it goes to the leader that an error names, without a backoff (KIP-951).
     pub(crate) follows_hints: bool,
+    /// Whether it looks its bootstrap servers up by name, because their addresses change.
+    pub(crate) uses_names: bool,
     positions: BTreeMap<(String, i32), epochs::Position>,
 }
 
@@ -108,13 +115,18 @@ impl Client {
             connections: BTreeMap::new(),
             leaders: Leaders::default(),
             follows_hints: false,
+            uses_names: false,
             positions: BTreeMap::new(),
         }
     }
 
     /// The same client after its process was started again: nothing is left of the one before.
     pub fn restarted(&self) -> Self {
-        Self { follows_hints: self.follows_hints, ..Self::of(&self.reactor, &self.bootstrap) }
+        Self {
+            follows_hints: self.follows_hints,
+            uses_names: self.uses_names,
+            ..Self::of(&self.reactor, &self.bootstrap)
+        }
     }
 
     /// Where it runs.
@@ -127,7 +139,7 @@ impl Client {
     /// # Errors
     /// As connect(2).
     pub async fn connection(&mut self) -> io::Result<&mut Connection> {
-        let broker = self.any_broker();
+        let broker = self.any_broker().await?;
         self.connection_to(broker).await
     }
 
@@ -148,13 +160,16 @@ impl Client {
         self.connections.remove(&broker);
     }
 
-    fn any_broker(&self) -> SocketAddr {
-        match &self.bootstrap {
-            Bootstrap::One(broker) => *broker,
-            Bootstrap::Several(brokers, _) => {
-                brokers[(self.reactor.random_u64() % brokers.len() as u64) as usize]
-            }
+    async fn any_broker(&self) -> io::Result<SocketAddr> {
+        let brokers = match &self.bootstrap {
+            Bootstrap::One(broker) => return Ok(*broker),
+            Bootstrap::Several(brokers, _) => brokers,
+        };
+        let index = (self.reactor.random_u64() % brokers.len() as u64) as usize;
+        if !self.uses_names {
+            return Ok(brokers[index]);
         }
+        Ok(self.reactor.resolve(&bootstrap_name(index), brokers[index].port()).await?[0])
     }
 
     /// Waits a little, as clients do before they try again. Then it asks anew who leads. If an
@@ -173,7 +188,7 @@ impl Client {
     /// # Errors
     /// What the connection failed with.
     pub async fn ask<R: Request>(&mut self, request: &R) -> io::Result<Bytes> {
-        let broker = self.any_broker();
+        let broker = self.any_broker().await?;
         self.ask_at(broker, request).await
     }
 

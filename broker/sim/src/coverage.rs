@@ -8,14 +8,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use clap::ValueEnum;
+use ringlane::REPLICATION_ERROR_CAUSES;
 use tracing::field::{Field, Visit};
 use tracing::{Level, Subscriber};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 use crate::faults::Fault;
-
-const REPLICATION_ERROR_CAUSES: &[&str] = &[];
 
 /// The target of the events that error branches of replication emit.
 const REPLICATION_ERRORS: &str = "ringlane::replication::errors";
@@ -68,6 +67,12 @@ thread_local! {
 /// Adds one to a counter.
 pub(crate) fn count(counter: impl Into<Counter>) {
     COUNTS.with_borrow_mut(|counts| *counts.entry(counter.into()).or_default() += 1);
+}
+
+/// Whether this thread has reached the error branch of replication named `cause`.
+#[cfg(test)]
+pub(crate) fn has_reached(cause: &str) -> bool {
+    COUNTS.with_borrow(|counts| counts.contains_key(&Counter::Replication(cause.to_owned())))
 }
 
 /// How often each fault and branch was reached. Displays as a table.

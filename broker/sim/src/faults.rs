@@ -21,12 +21,28 @@ pub enum Fault {
     Isolation,
     /// Nothing leaves or reaches a broker.
     Stall,
+    /// The connections between two brokers drop everything, without a reset.
+    Silence,
+    /// The round trip between brokers rises to at most 200 ms.
+    Latency,
+    /// Lookups of a broker's name take seconds.
+    SlowDns,
+    /// A broker returns with another IP address.
+    NewAddress,
+    /// A controller is removed from the voters, or added again.
+    VoterChange,
     /// A wall clock jumps.
     ClockJump,
     /// A disk becomes slow.
     SlowDisk,
     /// A disk is replaced by an empty one.
     LostDisk,
+    /// A broker's directories are replaced by an older copy.
+    Restore,
+    /// A broker is started on the directory of another cluster.
+    ForeignDirectory,
+    /// A bit flips in a closed segment.
+    Damage,
     /// A disk fills up (ENOSPC).
     FullDisk,
     /// A broker cannot open files (EMFILE).
@@ -55,7 +71,7 @@ impl fmt::Display for Fault {
 impl Fault {
     /// Whether records survive it only on other replicas.
     pub(crate) fn destroys_a_replica(self) -> bool {
-        matches!(self, Self::LostDisk)
+        matches!(self, Self::LostDisk | Self::Restore | Self::Damage)
     }
 
     /// Whether it goes on during the whole run, rather than being injected at one moment.

@@ -1,6 +1,7 @@
 //! Runs seeds of the simulated broker: `--seeds 0..10000` for many, `--seed N` to replay one, with its log.
 //! `--brokers 3` runs them with a cluster of three.
 
+use std::fmt;
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -9,6 +10,8 @@ use ringlane_sim::faults::Fault;
 use ringlane_sim::seeds::{self, Total};
 use ringlane_sim::several;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::FormatTime;
 
 /// The whole broker in the deterministic simulation.
 #[derive(Parser)]
@@ -39,6 +42,16 @@ impl Arguments {
     }
 }
 
+/// Begins a log line with the virtual time and the host that wrote it.
+struct VirtualTime;
+
+impl FormatTime for VirtualTime {
+    fn format_time(&self, line: &mut Writer<'_>) -> fmt::Result {
+        let Some((host, now)) = ringlane_reactor::sim::current_host() else { return Ok(()) };
+        write!(line, "{:.4} {host}", now.as_nanos() as f64 / 1e9)
+    }
+}
+
 fn range(text: &str) -> Result<(u64, u64), String> {
     let parsed = text.split_once("..").and_then(|(from, to)| {
         let (from, to) = (from.parse().ok()?, to.parse().ok()?);
@@ -52,7 +65,7 @@ fn main() -> ExitCode {
     if let Some(seed) = arguments.seed {
         let filter = EnvFilter::try_from_env("RINGLANE_LOG");
         let filter = filter.unwrap_or_else(|_| EnvFilter::new("info,openraft=error"));
-        let log = tracing_subscriber::fmt().with_env_filter(filter).without_time();
+        let log = tracing_subscriber::fmt().with_env_filter(filter).with_timer(VirtualTime);
         log.with_writer(std::io::stderr).init();
         let outcome = match arguments.brokers {
             Some(count) => several::seeds::run_with(seed, count, &arguments.faults_of(seed)),

@@ -10,6 +10,7 @@ pub mod backups;
 mod contradictions;
 mod disks;
 mod images_are_equal;
+pub mod network;
 mod one_leader_in_an_epoch;
 mod operator;
 mod replicas_are_equal;
@@ -35,7 +36,7 @@ use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
 
 use crate::client::{Bootstrap, Client, Elections, PartitionDescription};
-use crate::cluster::{DESCRIPTORS, SETTINGS, START_MAX, World, listener};
+use crate::cluster::{DESCRIPTORS, SETTINGS, START_MAX, World};
 use crate::oracle::PartitionName;
 use disks::StoredLog;
 
@@ -65,6 +66,8 @@ pub struct Brokers {
 struct Member {
     host: HostId,
     address: SocketAddr,
+    /// The host name by which other brokers reach it, if not by its address.
+    name: Option<String>,
     shards: u16,
     /// Where its data is. A broker that lost its disk gets an empty one elsewhere.
     data: String,
@@ -90,6 +93,7 @@ impl Member {
             has_second: false,
             ready: Arc::default(),
             may_fail: false,
+            name: None,
         }
     }
 
@@ -208,16 +212,14 @@ impl Brokers {
     pub fn boot(&mut self, node: i32) {
         self.assert_well(node);
         let member = &mut self.members[node as usize - 1];
-        let controller = address(node, CONTROLLER_PORT);
+        let (listeners, listeners_setting) = network::listeners(member);
         let mut arguments = vec![
             format!("node.id={node}"),
             format!("log.dirs={}", member.log_dirs()),
-            format!("listeners=PLAINTEXT://{},CONTROLLER://{controller}", member.address),
+            listeners_setting,
         ];
         arguments.extend(self.settings.iter().cloned());
         let config = config::load(None, &arguments).expect("good settings").config;
-        let listeners =
-            vec![listener("PLAINTEXT", member.address), listener("CONTROLLER", controller)];
         member.ready = Arc::default();
         let ready = member.ready.clone();
         let on_ready = move |_| ready.store(true, Ordering::Relaxed);
@@ -412,7 +414,10 @@ impl Brokers {
         let running = self.nodes().filter(|node| self.is_running(*node));
         let addresses: Vec<SocketAddr> = running.map(|node| self.member(node).address).collect();
         let waited = self.client(|client| in_sync(client.reactor().clone(), addresses));
-        waited.unwrap_or_else(|last| panic!("bounded: not in sync after {SYNC_MAX:?}: {last:?}"))
+        waited.unwrap_or_else(|mut last| {
+            last.retain(|partition| !partition.is_whole());
+            panic!("bounded: not in sync after {SYNC_MAX:?}: {last:?}")
+        })
     }
 
     /// Waits until every running broker knows that `node` is gone. Others lead in its place then.

@@ -49,6 +49,8 @@ pub(crate) struct Habits {
     pub(crate) producer_pause_ms: u64,
     /// Whether they go to the leader that an error names (KIP-951).
     pub(crate) follows_hints: bool,
+    /// Whether they look their bootstrap servers up by name.
+    pub(crate) uses_names: bool,
     /// Whether even a partition with one replica may get another leader.
     pub(crate) expects_reassignments: bool,
 }
@@ -97,8 +99,12 @@ impl Plan {
 
     /// Starts the clients, each on a host of its own; those hosts.
     pub fn start(&self, world: &mut impl World) -> (Work, Vec<HostId>) {
-        let habits =
-            Habits { producer_pause_ms: 30, follows_hints: false, expects_reassignments: false };
+        let habits = Habits {
+            producer_pause_ms: 30,
+            follows_hints: false,
+            uses_names: false,
+            expects_reassignments: false,
+        };
         self.start_with(world, habits)
     }
 
@@ -177,6 +183,7 @@ impl Work {
         run_process(world.simulation(), host, move |reactor: Reactor| {
             let mut client = Client::of(&reactor, &bootstrap);
             client.follows_hints = work.habits.follows_hints;
+            client.uses_names = work.habits.uses_names;
             let acting = act(work.clone(), client, rng.clone());
             let (unfinished, name) = (work.unfinished.clone(), name.clone());
             async move {

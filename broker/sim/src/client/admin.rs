@@ -1,12 +1,16 @@
 //! An operator's requests: DeleteRecords, reassignments, elections and voter changes.
 
+use ringlane_wire::messages::add_raft_voter::Listener;
 use ringlane_wire::messages::alter_partition_reassignments::{
     ReassignablePartition, ReassignableTopic,
 };
 use ringlane_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
+use ringlane_wire::messages::describe_quorum::{PartitionData, TopicData};
 use ringlane_wire::messages::{
-    AlterPartitionReassignmentsRequest, DeleteRecordsRequest, ElectLeadersRequest,
+    AddRaftVoterRequest, AlterPartitionReassignmentsRequest, DeleteRecordsRequest,
+    DescribeQuorumRequest, ElectLeadersRequest, RemoveRaftVoterRequest,
 };
+use ringlane_wire::{ErrorCode, Uuid};
 
 use super::{Client, Failure, check, decode};
 
@@ -69,4 +73,51 @@ pub async fn elect_preferred_leaders(client: &mut Client) -> Result<(), Failure>
         ElectLeadersRequest { election_type: 0, topic_partitions: None, timeout_ms: TIMEOUT_MS };
     let frame = client.ask(&request).await?;
     check(decode::<ElectLeadersRequest<'_>>(&frame).error_code)
+}
+
+/// Adds the controller at `listener` to the voters; `None` removes it. Returns whether that changed
+/// anything.
+///
+/// # Errors
+/// [`Failure`]; VOTER_NOT_FOUND when the quorum does not know the controller.
+pub async fn set_voter(
+    client: &mut Client,
+    voter_id: i32,
+    listener: Option<Listener<'_>>,
+) -> Result<bool, Failure> {
+    let (voter_directory_id, is_voter) = find_controller(client, voter_id).await?;
+    if is_voter == listener.is_some() {
+        return Ok(false);
+    }
+    let code = if let Some(listener) = listener {
+        let request = AddRaftVoterRequest {
+            cluster_id: None,
+            timeout_ms: TIMEOUT_MS,
+            voter_id,
+            voter_directory_id,
+            listeners: vec![listener],
+            ack_when_committed: true,
+        };
+        decode::<AddRaftVoterRequest<'_>>(&client.ask(&request).await?).error_code
+    } else {
+        let request = RemoveRaftVoterRequest { cluster_id: None, voter_id, voter_directory_id };
+        decode::<RemoveRaftVoterRequest<'_>>(&client.ask(&request).await?).error_code
+    };
+    check(code).map(|()| true)
+}
+
+/// Returns a controller's directory id, and whether it votes.
+async fn find_controller(client: &mut Client, node: i32) -> Result<(Uuid, bool), Failure> {
+    let partitions = vec![PartitionData { partition_index: 0 }];
+    let topics = vec![TopicData { topic_name: "__cluster_metadata", partitions }];
+    let frame = client.ask(&DescribeQuorumRequest { topics }).await?;
+    let response = decode::<DescribeQuorumRequest<'_>>(&frame);
+    check(response.error_code)?;
+    let log = &response.topics[0].partitions[0];
+    check(log.error_code)?;
+    let voters = log.current_voters.iter().map(|state| (state, true));
+    let mut all = log.observers.iter().map(|state| (state, false)).chain(voters);
+    let found = all.find(|(state, _)| state.replica_id == node);
+    let (state, is_voter) = found.ok_or(Failure::Code(ErrorCode::VOTER_NOT_FOUND))?;
+    Ok((state.replica_directory_id, is_voter))
 }

@@ -1,11 +1,13 @@
-//! An operator who moves partitions between brokers and chooses their leaders.
+//! An operator who moves partitions between brokers, chooses their leaders and changes voters.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use ringlane_reactor::Rng;
 use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::add_raft_voter::Listener;
 
-use super::{Brokers, SYNC_MAX};
+use super::{Brokers, CONTROLLER_PORT, LOOK_INTERVAL, SYNC_MAX};
 use crate::client::admin::{self, Assignment};
 use crate::client::{Client, Failure, PartitionDescription};
 use crate::coverage;
@@ -14,6 +16,7 @@ use crate::workload::{Work, pause, retry_after};
 
 /// Keeps one run short, and lets all replicas be in sync in the end.
 const REASSIGNMENTS_MAX: u32 = 16;
+const VOTER_CHANGE_MAX: Duration = Duration::from_secs(6);
 
 /// Starts, changes and cancels reassignments of any partition, without waiting for them.
 pub(super) async fn reassign(
@@ -100,5 +103,33 @@ fn converge(brokers: &mut Brokers, target: impl Fn(&PartitionDescription) -> Opt
                 retry_after(&mut client, &failure, "moving leaders").await;
             }
         });
+    }
+}
+
+/// Tries once to add `node` to the voters or to remove it. Returns whether that changed anything.
+pub(super) fn try_set_voter(
+    brokers: &mut Brokers,
+    node: i32,
+    votes: bool,
+) -> Result<bool, Failure> {
+    let member = brokers.member(node);
+    let host = member.name.clone().unwrap_or_else(|| member.address.ip().to_string());
+    brokers.client(move |mut client| async move {
+        let listener = Listener { name: "CONTROLLER", host: &host, port: CONTROLLER_PORT };
+        let reactor = client.reactor().clone();
+        let change = admin::set_voter(&mut client, node, votes.then_some(listener));
+        let changed = reactor.timeout(VOTER_CHANGE_MAX, change).await;
+        changed.unwrap_or(Err(Failure::Code(ErrorCode::REQUEST_TIMED_OUT)))
+    })
+}
+
+/// Makes every controller a voter.
+pub(super) fn restore_voters(brokers: &mut Brokers) {
+    let deadline = brokers.simulation.now() + SYNC_MAX;
+    for node in brokers.nodes() {
+        while let Err(failure) = try_set_voter(brokers, node, true) {
+            assert!(brokers.simulation.now() < deadline, "bounded: {node} cannot vote: {failure}");
+            brokers.simulation.run_for(LOOK_INTERVAL);
+        }
     }
 }

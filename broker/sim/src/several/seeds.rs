@@ -2,6 +2,8 @@
 //! together. Afterwards every replica leads and is audited, from its cache and from its disk.
 
 mod nemesis;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +12,8 @@ use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::{
-    Brokers, images_are_equal, one_leader_in_an_epoch, operator, replicas_are_equal, watcher,
+    Brokers, images_are_equal, network, one_leader_in_an_epoch, operator, replicas_are_equal,
+    watcher,
 };
 use crate::audit::audit;
 use crate::cleanup;
@@ -68,10 +71,12 @@ pub fn run(seed: u64, count: i32) -> Outcome {
 /// # Panics
 /// When an invariant does not hold.
 pub fn run_with(seed: u64, count: i32, faults: &[Fault]) -> Outcome {
-    let mut run = Run::draw(seed, count, faults);
-    let is_injected = |fault: &&Fault| {
-        !fault.is_continuous() && (run.can_miss_one || !fault.destroys_a_replica())
-    };
+    let mut rng = Rng::new(seed ^ 0x7365_7665_7261_6c00);
+    let options = draw_world(seed, &mut rng);
+    let can_miss_one = count >= 3 && rng.one_in(2);
+    let mut run = Run::start(options, count, faults, can_miss_one, rng);
+    let is_injected =
+        |fault: &&Fault| !fault.is_continuous() && (can_miss_one || !fault.destroys_a_replica());
     let injected: Vec<Fault> = faults.iter().filter(is_injected).copied().collect();
     for _ in 0..run.nemesis.rng.below(INJECTIONS_MAX + 1) {
         if let Some(fault) = injected.get(run.nemesis.rng.below(injected.len() as u64) as usize) {
@@ -106,6 +111,14 @@ fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -
         brokers.set("offsets.topic.segment.bytes=4096");
         brokers.set("transaction.state.log.segment.bytes=4096");
     }
+    if faults.contains(&Fault::Damage) {
+        brokers.set("ringlane.scrub.interval.ms=5000");
+        // These fetches leave checksums to the client.
+        brokers.set("ringlane.fetch.zero.copy.min.bytes=-1");
+    }
+    if faults.contains(&Fault::SlowDns) || faults.contains(&Fault::NewAddress) {
+        network::use_names(&mut brokers);
+    }
     if rng.one_in(2) {
         brokers.set("replica.lag.time.max.ms=3000");
     }
@@ -120,6 +133,7 @@ impl Clients {
         let habits = Habits {
             producer_pause_ms: 30 << (2 * rng.below(4)),
             follows_hints: !rng.one_in(3),
+            uses_names: faults.contains(&Fault::NewAddress),
             expects_reassignments: faults.contains(&Fault::Reassignment),
         };
         tracing::info!(?plan, ?habits, can_miss_one, "starting clients");
@@ -168,13 +182,6 @@ fn start_operators(
 }
 
 impl Run {
-    fn draw(seed: u64, count: i32, faults: &[Fault]) -> Self {
-        let mut rng = Rng::new(seed ^ 0x7365_7665_7261_6c00);
-        let options = draw_world(seed, &mut rng);
-        let can_miss_one = count >= 3 && rng.one_in(2);
-        Self::start(options, count, faults, can_miss_one, rng)
-    }
-
     fn start(
         options: Options,
         count: i32,

@@ -106,8 +106,6 @@ impl Clerk {
 }
 
 const WRITING: &str = "writing";
-/// The partition took a batch, and had refused the one before it.
-const OVERTAKING: &str = "overtaking";
 /// The last step of a transaction.
 const ENDING: &str = "ending";
 
@@ -118,10 +116,6 @@ impl Refused {
     /// Whether a later instance has begun, or the transaction has timed out.
     fn is_fenced(&self) -> bool {
         match self.1 {
-            // The first batch that a new partition takes may have any sequence, as in Kafka: state
-            // of before may have expired. What was refused while the log was made can follow no
-            // more.
-            _ if self.0 == OVERTAKING => true,
             ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH => true,
             // From a coordinator that is cut off and does not know that another has taken over. A
             // real client ends here, too, and begins anew.
@@ -199,12 +193,11 @@ impl Instance<'_> {
         answers: Vec<Result<i64, ErrorCode>>,
     ) -> Result<Vec<(RecordId, Bytes)>, Refused> {
         let mut answers = answers.into_iter();
-        let (mut left, mut overtakes) = (Vec::new(), false);
+        let mut left = Vec::new();
         for (id, batch) in sent {
             match answers.next() {
                 Some(Ok(offset)) => {
                     self.clerk.shop.facts.borrow_mut().acknowledged(&[id], offset);
-                    overtakes |= !left.is_empty();
                     continue;
                 }
                 // The one before it was refused for now.
@@ -214,10 +207,7 @@ impl Instance<'_> {
             }
             left.push((id, batch));
         }
-        match overtakes {
-            true => Err(Refused(OVERTAKING, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)),
-            false => Ok(left),
-        }
+        Ok(left)
     }
 
     async fn commit_offset(&mut self, offset: i64) -> Result<(), Refused> {

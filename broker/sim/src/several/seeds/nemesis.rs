@@ -1,7 +1,9 @@
 //! Injects faults into a cluster and ends them. No acknowledged record may be lost, so a fault
 //! that destroys data waits until other replicas have that data.
 
-use std::collections::BTreeSet;
+mod disks;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ringlane_reactor::Rng;
@@ -11,7 +13,8 @@ use crate::coverage;
 use crate::faults::Fault;
 use crate::oracle::Oracle;
 use crate::seeds::{draw_shards, run_turns};
-use crate::several::Brokers;
+use crate::several::backups::Backup;
+use crate::several::{Brokers, network, operator};
 
 /// The longest time between two faults. Some pass before anybody notices.
 const PAUSE_MS_MAX: u64 = 4_000;
@@ -34,6 +37,11 @@ pub(super) struct Nemesis {
     failing: BTreeSet<i32>,
     /// Brokers that have met EIO, which takes logs offline until a restart.
     need_restart: BTreeSet<i32>,
+    backups: BTreeMap<i32, Backup>,
+    /// A segment was damaged, and may not be repaired yet.
+    has_damage: bool,
+    /// The controllers that may have lost their votes.
+    removed_voters: BTreeSet<i32>,
 }
 
 impl Nemesis {
@@ -47,6 +55,9 @@ impl Nemesis {
             has_lost_power: false,
             failing: BTreeSet::new(),
             need_restart: BTreeSet::new(),
+            backups: BTreeMap::new(),
+            has_damage: false,
+            removed_voters: BTreeSet::new(),
         }
     }
 
@@ -63,7 +74,6 @@ impl Nemesis {
     pub(super) fn inject(&mut self, fault: Fault) {
         let node = self.draw_node();
         tracing::info!(?fault, node, now = ?self.brokers.simulation.now(), "injecting");
-        coverage::count(fault);
         match fault {
             Fault::Kill => self.crash(node, CrashKind::Process),
             Fault::PowerCut => self.crash(node, CrashKind::Power),
@@ -79,9 +89,62 @@ impl Nemesis {
                 let latency_max = Duration::from_millis(1 << self.rng.below(11));
                 self.brokers.set_disk_latency(node, latency_max);
             }
+            Fault::Latency => self.add_latency(node),
+            Fault::SlowDns => {
+                let delay = Duration::from_millis(self.rng.below(10_000));
+                self.brokers.simulation.set_lookup_delay(&network::name(node), delay);
+            }
+            Fault::NewAddress => self.change_address(node),
+            // These count themselves, because they may find nothing to act on.
+            Fault::Silence => return self.silence(node),
+            Fault::VoterChange => return self.change_voter(node),
+            Fault::Damage => return self.damage(node),
+            Fault::Restore => self.restore(node),
+            Fault::ForeignDirectory => self.boot_on_foreign_directory(node),
             Fault::LostDisk => self.lose_disk(node),
             Fault::FullDisk | Fault::NoDescriptors | Fault::IoError => self.fail_disk(node, fault),
             _ => unreachable!("{fault:?} is continuous"),
+        }
+        coverage::count(fault);
+    }
+
+    fn silence(&mut self, node: i32) {
+        let other = node % self.brokers.nodes().end() + 1;
+        if other != node && network::silence(&mut self.brokers, node, other) > 0 {
+            coverage::count(Fault::Silence);
+        }
+    }
+
+    /// Moves one broker away from the others, or all from each other, for the rest of the run.
+    fn add_latency(&mut self, node: i32) {
+        let round_trip = Duration::from_millis(200 >> self.rng.below(4));
+        for node in if self.rng.one_in(2) { node..=node } else { self.brokers.nodes() } {
+            network::set_round_trip(&mut self.brokers, node, round_trip);
+        }
+    }
+
+    fn change_address(&mut self, node: i32) {
+        self.end_process(node);
+        // Resets and closes leave from the old address.
+        self.brokers.simulation.run_for(Duration::from_millis(self.rng.below(500)));
+        network::change_address(&mut self.brokers, node);
+    }
+
+    fn change_voter(&mut self, node: i32) {
+        let votes = !self.removed_voters.insert(node);
+        let changed = operator::try_set_voter(&mut self.brokers, node, votes);
+        tracing::info!(node, votes, ?changed, "voter change");
+        if changed.is_ok_and(|has_changed| has_changed) {
+            coverage::count(Fault::VoterChange);
+        }
+    }
+
+    /// Ends a broker's process in any way.
+    fn end_process(&mut self, node: i32) {
+        match self.rng.below(4) {
+            0 => self.kill(node, CrashKind::Power),
+            1 => self.kill(node, CrashKind::Process),
+            _ => self.brokers.stop_or_kill(node, STOP_PATIENCE),
         }
     }
 
@@ -114,58 +177,14 @@ impl Nemesis {
         self.brokers.crash(node, kind);
         // The cluster cannot tell whether a crash has cost the page cache, and two replicas may be
         // all that had a record.
-        self.has_lost_power |= kind == CrashKind::Power;
-        if self.has_lost_power {
-            self.oracle.power_went();
+        if self.has_lost_power || kind == CrashKind::Power {
+            self.lose_page_cache();
         }
     }
 
-    /// Waits until the others have all that this broker has, and takes its disk. They notice that
-    /// before anything else happens: with `min.insync.replicas=1` a second death in that moment
-    /// costs records.
-    fn lose_disk(&mut self, node: i32) {
-        self.calm();
-        self.wait_in_sync();
-        self.kill(node, CrashKind::Power);
-        self.brokers.lose_disk(node);
-        self.brokers.wait_without(node);
-        self.brokers.simulation.set_network_faults(self.options.network);
-    }
-
-    fn fail_disk(&mut self, node: i32, fault: Fault) {
-        let host = self.brokers.member(node).host;
-        let simulation = &mut self.brokers.simulation;
-        let mut faults = simulation.disk_faults(host);
-        let one_in = 1 << self.rng.below(8);
-        match (fault, self.rng.below(4)) {
-            (Fault::FullDisk, pages) => {
-                faults.capacity_bytes = simulation.disk_bytes(host) + pages * 4096;
-            }
-            (Fault::NoDescriptors, _) => faults.no_descriptors = true,
-            (_, 0) => faults.sync_error_one_in = one_in,
-            (_, 1) => faults.read_error_one_in = one_in,
-            _ => faults.write_error_one_in = one_in,
-        }
-        tracing::info!(node, ?faults, "the disk fails");
-        simulation.set_disk_faults(host, faults);
-        self.brokers.member_mut(node).may_fail = true;
-        self.failing.insert(node);
-        if fault == Fault::IoError {
-            self.need_restart.insert(node);
-        }
-        // A short failure lets the append after a failed one succeed.
-        if self.rng.one_in(3) {
-            self.brokers.simulation.run_for(Duration::from_millis(self.rng.below(1_000)));
-            self.repair_disk(node);
-        }
-    }
-
-    fn repair_disk(&mut self, node: i32) {
-        if self.failing.remove(&node) {
-            tracing::info!(node, now = ?self.brokers.simulation.now(), "the disk works again");
-            let host = self.brokers.member(node).host;
-            self.brokers.simulation.set_disk_faults(host, self.options.disk);
-        }
+    fn lose_page_cache(&mut self) {
+        self.has_lost_power = true;
+        self.oracle.power_went();
     }
 
     fn boot(&mut self, node: i32) {
@@ -201,13 +220,14 @@ impl Nemesis {
         }
     }
 
-    /// Ends all faults, and waits until every broker serves.
+    /// Ends all faults except latency, and waits until every broker serves.
     pub(super) fn calm(&mut self) {
         tracing::info!(now = ?self.brokers.simulation.now(), "ending all faults");
         self.brokers.simulation.set_network_faults(NetworkFaults::default());
         self.brokers.heal();
         for node in self.brokers.nodes() {
             self.repair_disk(node);
+            self.brokers.simulation.set_lookup_delay(&network::name(node), Duration::ZERO);
             self.brokers.set_disk_latency(node, DiskFaults::default().latency_max);
         }
         for node in self.need_restart.clone() {
@@ -221,6 +241,10 @@ impl Nemesis {
         }
         self.brokers.members.iter_mut().for_each(|member| member.may_fail = false);
         self.brokers.start();
+        if !std::mem::take(&mut self.removed_voters).is_empty() {
+            self.brokers.wait_in_sync();
+            operator::restore_voters(&mut self.brokers);
+        }
     }
 
     pub(super) fn boot_stopped(&mut self) {

@@ -1,0 +1,80 @@
+//! Host names, changing addresses, latency and silent connections between brokers.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use ringlane::server::ListenerAddresses;
+
+use super::{Brokers, CONTROLLER_PORT, Member};
+use crate::client::bootstrap_name;
+use crate::cluster::listener;
+
+/// The port of the inter-broker listener, where brokers have host names.
+const INTERNAL_PORT: u16 = 9094;
+
+/// The host name of a broker.
+pub fn name(node: i32) -> String {
+    format!("broker-{node}")
+}
+
+/// From their next startup on, controllers and brokers reach each other by name. Clients are still
+/// told IP addresses.
+pub fn use_names(brokers: &mut Brokers) {
+    let voter = |node| format!("{node}@{}:{CONTROLLER_PORT}", name(node));
+    let voters: Vec<String> = brokers.nodes().map(voter).collect();
+    brokers.set(&format!("controller.quorum.voters={}", voters.join(",")));
+    brokers.set("inter.broker.listener.name=INTERNAL");
+    let protocols = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,INTERNAL:PLAINTEXT";
+    brokers.set(&format!("listener.security.protocol.map={protocols}"));
+    for node in brokers.nodes() {
+        brokers.member_mut(node).name = Some(name(node));
+        publish(brokers, node);
+    }
+}
+
+fn publish(brokers: &mut Brokers, node: i32) {
+    let ip = Some(brokers.member(node).address.ip());
+    brokers.simulation.set_name(&name(node), ip);
+    brokers.simulation.set_name(&bootstrap_name(node as usize - 1), ip);
+}
+
+/// Moves a stopped broker to an IP address that nobody has had. Its name follows.
+pub fn change_address(brokers: &mut Brokers, node: i32) {
+    let member = brokers.member_mut(node);
+    let IpAddr::V4(old) = member.address.ip() else { unreachable!("hosts have IPv4 addresses") };
+    let [a, b, c, d] = old.octets();
+    let (host, ip) = (member.host, IpAddr::from([a, b + 1, c, d]));
+    member.address.set_ip(ip);
+    brokers.simulation.set_ip(host, ip);
+    publish(brokers, node);
+}
+
+/// Sets the round trip between a broker and each other one.
+pub fn set_round_trip(brokers: &mut Brokers, node: i32, round_trip: Duration) {
+    for other in brokers.nodes().filter(|other| *other != node) {
+        let (a, b) = (brokers.member(node).host, brokers.member(other).host);
+        brokers.simulation.set_round_trip(a, b, round_trip);
+    }
+}
+
+/// Makes the open connections between two brokers drop everything. Returns how many there are.
+pub fn silence(brokers: &mut Brokers, node: i32, other: i32) -> usize {
+    let (a, b) = (brokers.member(node).host, brokers.member(other).host);
+    brokers.simulation.silence(a, b)
+}
+
+/// Returns a broker's listeners, and the setting that lists them.
+pub(super) fn listeners(member: &Member) -> (Vec<ListenerAddresses>, String) {
+    let mut ports = vec![("PLAINTEXT", member.address.port()), ("CONTROLLER", CONTROLLER_PORT)];
+    ports.extend(member.name.is_some().then_some(("INTERNAL", INTERNAL_PORT)));
+    let (mut listeners, mut urls) = (Vec::new(), Vec::new());
+    for (name, port) in ports {
+        let address = SocketAddr::new(member.address.ip(), port);
+        listeners.push(listener(name, address));
+        urls.push(format!("{name}://{address}"));
+    }
+    if let Some(name) = &member.name {
+        listeners[1..].iter_mut().for_each(|listener| listener.advertised_host.clone_from(name));
+    }
+    (listeners, format!("listeners={}", urls.join(",")))
+}

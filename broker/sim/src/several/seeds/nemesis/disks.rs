@@ -1,0 +1,138 @@
+//! Faults of disks and directories: errors, damage, and an empty, old or foreign directory.
+
+use std::mem;
+use std::path::Path;
+use std::time::Duration;
+
+use ringlane_batch::batches;
+use ringlane_controller::DIRECTORY_NAME;
+use ringlane_reactor::sim::{CrashKind, Options};
+
+use super::Nemesis;
+use crate::coverage;
+use crate::faults::Fault;
+use crate::several::Brokers;
+use crate::several::backups::Backup;
+
+/// The scrubber has found damage by then, and the replica has left the ISR or is repaired.
+const SCRUB_MAX: Duration = Duration::from_secs(10);
+/// Where the CRC of a batch begins. Nothing protects the offset and the epoch before it.
+const CRC_POSITION: usize = 17;
+
+impl Nemesis {
+    /// Waits until every record is intact on all its replicas, and calls `destroy`.
+    fn with_redundancy(&mut self, destroy: impl FnOnce(&mut Self)) {
+        self.calm();
+        if mem::take(&mut self.has_damage) {
+            self.brokers.simulation.run_for(SCRUB_MAX);
+        }
+        self.wait_in_sync();
+        destroy(self);
+        self.brokers.simulation.set_network_faults(self.options.network);
+    }
+
+    /// The others notice the broker's death before anything else happens: with
+    /// `min.insync.replicas=1` a second death in that moment costs records.
+    pub(super) fn lose_disk(&mut self, node: i32) {
+        self.with_redundancy(|this| {
+            this.kill(node, CrashKind::Power);
+            this.brokers.lose_disk(node);
+            this.brokers.wait_without(node);
+        });
+    }
+
+    /// Restores the broker's first backup of this run.
+    pub(super) fn restore(&mut self, node: i32) {
+        self.backups.entry(node).or_insert_with(|| Backup::take(&self.brokers, node));
+        self.pause();
+        self.with_redundancy(|this| {
+            this.end_process(node);
+            this.lose_page_cache();
+            tracing::info!(node, "restoring a backup");
+            this.backups[&node].restore(&mut this.brokers, node);
+            this.brokers.wait_without(node);
+        });
+    }
+
+    /// Runs a broker on the directory of another cluster for a while, then gives it its own back.
+    pub(super) fn boot_on_foreign_directory(&mut self, node: i32) {
+        let seed = self.rng.next_u64();
+        let mut other = Brokers::new(Options::seed(seed), 3.max(node));
+        other.start();
+        self.end_process(node);
+        let own = mem::replace(&mut self.brokers.member_mut(node).data, format!("/foreign-{seed}"));
+        Backup::take(&other, node).restore(&mut self.brokers, node);
+        self.brokers.boot(node);
+        self.brokers.member_mut(node).may_fail = true;
+        self.pause();
+        assert!(!self.brokers.member(node).is_ready(), "{node} serves a foreign directory");
+        self.brokers.crash(node, CrashKind::Process);
+        self.brokers.member_mut(node).data = own;
+    }
+
+    /// Flips a bit in a closed segment of a replicated partition.
+    pub(super) fn damage(&mut self, node: i32) {
+        self.with_redundancy(|this| {
+            let host = this.brokers.member(node).host;
+            if let Some((path, position)) = this.draw_byte(node) {
+                tracing::info!(node, path, position, "damaging a segment");
+                this.brokers.simulation.corrupt(host, path, position).expect("the byte exists");
+                this.has_damage = true;
+                coverage::count(Fault::Damage);
+            }
+        });
+    }
+
+    fn draw_byte(&mut self, node: i32) -> Option<(String, u64)> {
+        let member = self.brokers.member(node);
+        let mut files = self.brokers.simulation.files(member.host);
+        files.retain(|path| path.starts_with(&member.data) && path.ends_with(".log"));
+        files.retain(|path| !path.contains(DIRECTORY_NAME));
+        let logs = files.chunk_by(|a, b| Path::new(a).parent() == Path::new(b).parent());
+        let closed: Vec<&String> = logs.flat_map(|log| &log[..log.len() - 1]).collect();
+        let path = *closed.get(self.rng.below(closed.len() as u64) as usize)?;
+        let bytes = self.brokers.simulation.read_file(member.host, path).ok()?;
+        let sizes: Vec<usize> =
+            batches(&bytes).map_while(|batch| Some(batch.ok()?.as_bytes().len())).collect();
+        let index = self.rng.below(sizes.len() as u64) as usize;
+        let covered = sizes.get(index)? - CRC_POSITION;
+        let first = sizes[..index].iter().sum::<usize>() + CRC_POSITION;
+        Some((path.clone(), first as u64 + self.rng.below(covered as u64)))
+    }
+
+    pub(super) fn fail_disk(&mut self, node: i32, fault: Fault) {
+        let host = self.brokers.member(node).host;
+        let simulation = &mut self.brokers.simulation;
+        let mut faults = simulation.disk_faults(host);
+        let one_in = 1 << self.rng.below(8);
+        match (fault, self.rng.below(4)) {
+            (Fault::FullDisk, pages) => {
+                faults.capacity_bytes = simulation.disk_bytes(host) + pages * 4096;
+            }
+            (Fault::NoDescriptors, _) => faults.no_descriptors = true,
+            (_, 0) => faults.sync_error_one_in = one_in,
+            (_, 1) => faults.read_error_one_in = one_in,
+            _ => faults.write_error_one_in = one_in,
+        }
+        tracing::info!(node, ?faults, "the disk fails");
+        simulation.set_disk_faults(host, faults);
+        self.brokers.member_mut(node).may_fail = true;
+        self.failing.insert(node);
+        if fault == Fault::IoError {
+            self.need_restart.insert(node);
+        }
+        // A short failure lets the append after a failed one succeed.
+        if self.rng.one_in(3) {
+            self.brokers.simulation.run_for(Duration::from_millis(self.rng.below(1_000)));
+            self.repair_disk(node);
+        }
+    }
+
+    pub(super) fn repair_disk(&mut self, node: i32) {
+        if self.failing.remove(&node) {
+            tracing::info!(node, now = ?self.brokers.simulation.now(), "the disk works again");
+            let host = self.brokers.member(node).host;
+            self.brokers.simulation.set_disk_faults(host, self.options.disk);
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Seeds combine all kinds of faults, and each kind takes effect.
+
+use clap::ValueEnum;
+use ringlane_reactor::Rng;
+use ringlane_reactor::sim::Options;
+
+use super::Run;
+use crate::coverage::Coverage;
+use crate::faults::Fault;
+
+#[test]
+fn every_two_kinds_of_faults_meet_in_some_seed() {
+    let drawn: Vec<Vec<Fault>> = (0..300).map(Fault::of_seed).collect();
+    for a in Fault::value_variants() {
+        assert!(drawn.iter().any(|faults| !faults.contains(a)), "{a} is always on");
+        for b in Fault::value_variants() {
+            let meet = drawn.iter().any(|faults| faults.contains(a) && faults.contains(b));
+            assert!(meet, "{a} never meets {b}");
+        }
+    }
+}
+
+/// Injects each kind into a healthy cluster. The scenarios of `replication_errors` cover the rows
+/// of replication.
+#[test]
+fn every_fault_and_every_reaction_of_clients_is_reached() {
+    let all = Fault::value_variants().iter().copied();
+    let (continuous, injected): (Vec<_>, Vec<_>) = all.partition(|fault| fault.is_continuous());
+    let mut unreached = Coverage::take().unreached();
+    unreached.retain(|row| !row.starts_with("replication"));
+    for seed in 0..30 {
+        let is_due = |fault: &Fault| unreached.contains(&format!("fault: {fault}"));
+        let due: Vec<Fault> = injected.iter().copied().filter(is_due).take(6).collect();
+        let faults = [&continuous[..], &due].concat();
+        let mut run = Run::start(Options::seed(seed), 3, &faults, true, Rng::new(seed));
+        for fault in due.into_iter().chain([Fault::Stop]) {
+            run.nemesis.calm();
+            run.nemesis.inject(fault);
+            run.nemesis.pause();
+        }
+        run.verify();
+        let missed = Coverage::take().unreached();
+        unreached.retain(|row| missed.contains(row));
+        if unreached.is_empty() {
+            return;
+        }
+    }
+    panic!("never reached: {unreached:?}");
+}

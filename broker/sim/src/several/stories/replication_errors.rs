@@ -225,13 +225,13 @@ fn tombstone_is_purged_while_a_follower_is_away(seed: u64) {
     let mut scene = Scene::new(seed, 3, &settings);
     scene.brokers.stop([scene.follower]);
     scene.put_keys(0, None);
-    // A leader retains tombstones for the followers that it has served. A restart forgets them.
-    scene.restart_without_follower(|_| {});
-    for _ in 0..5 {
+    // Compaction waits for checkpoints, and purges a tombstone in its second pass.
+    while scene.read()[0].0 < 20 {
+        assert!(scene.end < 300, "the tombstones are never purged");
         scene.put();
-        scene.wait(Duration::from_millis(500));
+        scene.wait(Duration::from_secs(3));
     }
-    scene.assert_served(20..70);
+    scene.assert_served(20..scene.end);
 }
 
 fn retention_overtakes_a_follower(seed: u64) {

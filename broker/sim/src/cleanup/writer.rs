@@ -15,6 +15,8 @@ use crate::workload::{Work, passes, pause, retry_after};
 
 /// A producer stops when the topic has been sent so many records. Keeps one run short.
 const RECORDS_MAX: usize = 600;
+/// The `min.insync.replicas` of simulated clusters.
+const MIN_ISR: usize = 2;
 const TRANSACTION_TIMEOUT_MS: i32 = 3_000;
 
 fn is_done(topic: &Topic, work: &Work) -> bool {
@@ -159,8 +161,12 @@ async fn delete_before(topic: &Topic, client: &mut Client, offset: i64) -> Resul
     if topic.history.borrow().is_inside_batch(offset) {
         coverage::count(Event::LogStartInsideBatch);
     }
-    // DeleteRecords names no leader epoch. ListOffsets does, and so proves in which it succeeded.
-    client.start_offset(&topic.name, 0).await?;
-    topic.history.borrow_mut().deleted.insert(leader.epoch, offset);
+    // As in Kafka, DeleteRecords does not wait for a dead replica. Below min ISR such a replica is
+    // in the ELR, and may lead with its old log start.
+    let partitions = Client::new(client.reactor(), leader.address).partitions().await?;
+    let state = partitions.iter().find(|one| one.topic == topic.name);
+    if let Some(state) = state.filter(|one| one.in_sync.len() >= one.replicas.len().min(MIN_ISR)) {
+        topic.history.borrow_mut().deleted.insert(state.epoch.max(leader.epoch), offset);
+    }
     Ok(())
 }

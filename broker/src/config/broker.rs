@@ -19,118 +19,270 @@ const MIB: i32 = 1024 * 1024;
 settings! {
     /// Every setting of a broker.
     BrokerConfig();
-    fixed node_id: i32 = 1, "node.id", within(0, 999_999), "The number of this broker in its cluster.";
-    fixed process_roles: String = String::new(), "process.roles", roles, "What this process is: broker, controller, or both with a comma between. Empty: both.";
-    fixed controller_quorum_voters: String = String::new(), "controller.quorum.voters", voters, "The controllers that vote: ID@host:port, separated by commas. Empty here and in controller.quorum.bootstrap.servers: a cluster of one, which others may join.";
-    fixed controller_quorum_bootstrap_servers: String = String::new(), "controller.quorum.bootstrap.servers", servers, "Addresses of some controllers of the cluster that this broker joins: host:port, separated by commas.";
-    fixed listeners: Endpoints = Endpoints::default(), "listeners", any, "Where the broker listens: NAME://host:port, separated by commas. Without a host: on every address. Empty: PLAINTEXT://127.0.0.1:9092.";
-    fixed advertised_listeners: Endpoints = Endpoints::default(), "advertised.listeners", any, "The addresses that clients are told, where they are not those of listeners.";
-    fixed listener_security_protocol_map: String = "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT".into(), "listener.security.protocol.map", any, "What each listener speaks: NAME:PROTOCOL, separated by commas. Only PLAINTEXT is served.";
-    fixed inter_broker_listener_name: String = String::new(), "inter.broker.listener.name", any, "The listener by which brokers reach each other. Empty: the first one for clients.";
-    fixed security_inter_broker_protocol: String = "PLAINTEXT".into(), "security.inter.broker.protocol", only_plaintext, "What brokers speak to each other. Only PLAINTEXT is served.";
-    fixed log_dirs: String = "ringlane-data".into(), "log.dirs", not_empty, "The directories that hold all data, separated by commas: one for each disk (KIP-112).";
-    fixed metadata_log_dir: String = String::new(), "metadata.log.dir", any, "The directory that holds the controller's data. Empty: the first of log.dirs.";
-    fixed num_partitions: i32 = 1, "num.partitions", within(1, 100_000), "Partitions of a topic whose creator does not say.";
-    fixed default_replication_factor: i16 = 1, "default.replication.factor", within(1, i16::MAX), "Replicas of a topic whose creator does not say.";
-    fixed auto_create_topics_enable: bool = true, "auto.create.topics.enable", any, "Create a topic when a client first asks for it.";
+    fixed node_id: i32 = 1, "node.id", within(0, 999_999),
+        "The id of this node, unique in its cluster.";
+    fixed process_roles: String = String::new(), "process.roles", roles,
+        "The roles of this node: broker, controller, or broker,controller. Empty means both.";
+    fixed controller_quorum_voters: String = String::new(), "controller.quorum.voters", voters,
+        "Comma-separated voters of the controller quorum, each as ID@host:port. If this and \
+         controller.quorum.bootstrap.servers are empty, the node forms a cluster of one, which \
+         others may join.";
+    fixed controller_quorum_bootstrap_servers: String = String::new(), "controller.quorum.bootstrap.servers", servers,
+        "Comma-separated host:port addresses of controllers, used to find the cluster to join.";
+    fixed listeners: Endpoints = Endpoints::default(), "listeners", any,
+        "Comma-separated addresses to listen on, each as NAME://host:port. An empty host binds all \
+         interfaces. If unset: PLAINTEXT://127.0.0.1:9092.";
+    fixed advertised_listeners: Endpoints = Endpoints::default(), "advertised.listeners", any,
+        "The addresses given to clients and other brokers, if they differ from listeners.";
+    fixed listener_security_protocol_map: String = "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT".into(), "listener.security.protocol.map", any,
+        "The security protocol of each listener, as comma-separated NAME:PROTOCOL pairs. Only \
+         PLAINTEXT is supported.";
+    fixed inter_broker_listener_name: String = String::new(), "inter.broker.listener.name", any,
+        "The listener used for traffic between brokers. If unset: the first client listener.";
+    fixed security_inter_broker_protocol: String = "PLAINTEXT".into(), "security.inter.broker.protocol", only_plaintext,
+        "The security protocol between brokers. Only PLAINTEXT is supported.";
+    fixed log_dirs: String = "ringlane-data".into(), "log.dirs", not_empty,
+        "Comma-separated data directories, one per disk (KIP-112).";
+    fixed metadata_log_dir: String = String::new(), "metadata.log.dir", any,
+        "The directory for the cluster metadata log. If unset: the first of log.dirs.";
+    fixed num_partitions: i32 = 1, "num.partitions", within(1, 100_000),
+        "The partition count of topics that are created without one.";
+    fixed default_replication_factor: i16 = 1, "default.replication.factor", within(1, i16::MAX),
+        "The replication factor of topics that are created without one.";
+    fixed auto_create_topics_enable: bool = true, "auto.create.topics.enable", any,
+        "Create a missing topic when a client requests its metadata.";
     fixed delete_topic_enable: bool = true, "delete.topic.enable", any, "Allow clients to delete topics.";
-    dynamic min_insync_replicas: i32 = 1, "min.insync.replicas", within(1, i32::MAX), "Replicas that must have a record before acks=all is answered.";
-    fixed broker_rack: String = String::new(), "broker.rack", any, "Where the broker stands. The replicas of a partition are spread over racks.";
-    fixed broker_session_timeout_ms: i32 = 2000, "broker.session.timeout.ms", within(1, i32::MAX), "A broker that is silent for this long is fenced: others lead its partitions (Kafka: 9000).";
-    fixed broker_heartbeat_interval_ms: i32 = 200, "broker.heartbeat.interval.ms", within(1, i32::MAX), "How often a broker tells the active controller that it lives (Kafka: 2000).";
-    fixed controlled_shutdown_enable: bool = true, "controlled.shutdown.enable", any, "Give the leading of partitions to other brokers before a stop.";
-    fixed replica_lag_time_max_ms: i64 = 30_000, "replica.lag.time.max.ms", within(1, i64::MAX), "A replica that has not caught up for this long is no longer in sync.";
-    dynamic unclean_leader_election_enable: bool = false, "unclean.leader.election.enable", any, "Let a replica that is not in sync lead where no other is left. Acknowledged records may be lost.";
+    dynamic min_insync_replicas: i32 = 1, "min.insync.replicas", within(1, i32::MAX),
+        "Minimum ISR size for produces with acks=all. Below it they fail with NOT_ENOUGH_REPLICAS, \
+         and the high watermark does not advance.";
+    fixed broker_rack: String = String::new(), "broker.rack", any,
+        "The rack or zone of this broker. The replicas of a partition are spread over racks.";
+    fixed broker_session_timeout_ms: i32 = 2000, "broker.session.timeout.ms", within(1, i32::MAX),
+        "Time without a heartbeat after which the controller fences a broker and elects new \
+         leaders for its partitions (Kafka: 9000).";
+    fixed broker_heartbeat_interval_ms: i32 = 200, "broker.heartbeat.interval.ms", within(1, i32::MAX),
+        "Time between a broker's heartbeats to the active controller (Kafka: 2000).";
+    fixed controlled_shutdown_enable: bool = true, "controlled.shutdown.enable", any,
+        "Move partition leadership to other brokers before shutting down.";
+    fixed replica_lag_time_max_ms: i64 = 30_000, "replica.lag.time.max.ms", within(1, i64::MAX),
+        "A follower that has not caught up with its leader for this long is removed from the ISR.";
+    dynamic unclean_leader_election_enable: bool = false, "unclean.leader.election.enable", any,
+        "Elect an out-of-sync replica when no in-sync or eligible replica is available. \
+         Acknowledged records may be lost.";
     fixed metadata_auto_upgrade: bool = true, "ringlane.metadata.auto.upgrade", any,
         "Raise ringlane.metadata.version once every node supports the new level. With false on \
          any node, the level stays and a rollback remains possible.";
-    fixed auto_leader_rebalance_enable: bool = true, "auto.leader.rebalance.enable", any, "Give partitions back to their preferred leaders.";
-    fixed leader_imbalance_check_interval_seconds: i64 = 300, "leader.imbalance.check.interval.seconds", within(1, i64::MAX), "How often it is checked whether preferred leaders lead.";
-    fixed leader_imbalance_per_broker_percentage: i32 = 10, "leader.imbalance.per.broker.percentage", within(0, i32::MAX), "Partitions go back to a preferred leader that does not lead more than this part of its own, in percent.";
-    fixed replica_selector_class: String = String::new(), "replica.selector.class", replica_selector, "org.apache.kafka.common.replica.RackAwareReplicaSelector: consumers fetch from a replica in their rack (KIP-392). Empty: from the leader.";
-    dynamic leader_replication_throttled_rate: i64 = i64::MAX, "leader.replication.throttled.rate", within(0, i64::MAX), "Bytes that this broker sends in a second to followers that are throttled.";
-    dynamic follower_replication_throttled_rate: i64 = i64::MAX, "follower.replication.throttled.rate", within(0, i64::MAX), "Bytes that this broker receives in a second as a follower that is throttled.";
-    dynamic replica_alter_log_dirs_io_max_bytes_per_second: i64 = i64::MAX, "replica.alter.log.dirs.io.max.bytes.per.second", within(0, i64::MAX), "Bytes that this broker copies in a second between its log directories.";
-    dynamic leader_replication_throttled_replicas: ThrottledReplicas = ThrottledReplicas::NONE, "leader.replication.throttled.replicas", any, "Replicas that send at a throttled rate while they lead: PARTITION:BROKER, separated by commas; *: all.";
-    dynamic follower_replication_throttled_replicas: ThrottledReplicas = ThrottledReplicas::NONE, "follower.replication.throttled.replicas", any, "Replicas that follow at a throttled rate: PARTITION:BROKER, separated by commas; *: all.";
-    dynamic message_max_bytes: i32 = 1_048_588, "message.max.bytes", within(0, i32::MAX), "The largest record batch, as sent (compressed).";
-    dynamic log_segment_bytes: i32 = 1024 * MIB, "log.segment.bytes", within(14, i32::MAX), "Size at which a segment file is closed and the next begins.";
-    dynamic log_roll_ms: i64 = 604_800_000, "log.roll.ms", within(1, i64::MAX), "Age at which a segment file is closed, in milliseconds (log.roll.hours is read too).";
-    dynamic log_roll_jitter_ms: i64 = 0, "log.roll.jitter.ms", within(0, i64::MAX), "A segment file is closed by up to this much earlier than log.roll.ms, by another part of it each (log.roll.jitter.hours is read too).";
-    dynamic log_retention_ms: i64 = 604_800_000, "log.retention.ms", unlimited_or_at_least_one, "Age at which a closed segment is removed, in milliseconds; -1: never (log.retention.minutes and log.retention.hours are read too).";
-    dynamic log_retention_bytes: i64 = -1, "log.retention.bytes", any, "Size of a partition beyond which its oldest segments are removed; -1: none.";
-    fixed log_retention_check_interval_ms: i64 = 300_000, "log.retention.check.interval.ms", within(1, i64::MAX), "How often partitions are checked for segments to remove.";
-    dynamic log_segment_delete_delay_ms: i64 = 60_000, "log.segment.delete.delay.ms", within(0, i64::MAX), "How long the files of a removed segment stay on disk, under another name.";
-    dynamic log_index_interval_bytes: i32 = 4096, "log.index.interval.bytes", within(0, i32::MAX), "Bytes of log between two entries of its index.";
-    dynamic log_index_size_max_bytes: i32 = 10 * MIB, "log.index.size.max.bytes", within(4, i32::MAX), "Size of an index file at which its segment is closed.";
-    dynamic log_cleanup_policy: CleanupPolicy = CleanupPolicy::DELETE, "log.cleanup.policy", any, "What makes old records go: delete (segments by age and size), compact (of each key the last record stays), or both; empty: nothing.";
-    dynamic log_cleaner_min_cleanable_ratio: f64 = 0.5, "log.cleaner.min.cleanable.ratio", within(0.0, 1.0), "A log is compacted when more than this part of its bytes is dirty.";
-    dynamic log_cleaner_min_compaction_lag_ms: i64 = 0, "log.cleaner.min.compaction.lag.ms", within(0, i64::MAX), "How long a record stays at least before it may be compacted away.";
-    dynamic log_cleaner_max_compaction_lag_ms: i64 = i64::MAX, "log.cleaner.max.compaction.lag.ms", within(1, i64::MAX), "How long a record may wait for compaction, whatever the ratio.";
-    dynamic log_cleaner_delete_retention_ms: i64 = 86_400_000, "log.cleaner.delete.retention.ms", within(0, i64::MAX), "How long a tombstone stays after the records that it deletes are gone.";
-    fixed log_cleaner_enable: bool = true, "log.cleaner.enable", any, "Compact logs. Without it those with cleanup.policy=compact, such as __consumer_offsets, grow for ever.";
-    dynamic log_cleaner_dedupe_buffer_size: i64 = 128 * MIB as i64, "log.cleaner.dedupe.buffer.size", within(1 << 20, i64::MAX), "Memory for the keys of the logs that are compacted at a time, one a shard: 24 bytes a key. Taken while it is needed.";
-    dynamic log_cleaner_io_buffer_load_factor: f64 = 0.9, "log.cleaner.io.buffer.load.factor", any, "How full that memory may become; below 0.01 and above 0.99 count as these.";
-    dynamic log_cleaner_io_buffer_size: i32 = 512 * 1024, "log.cleaner.io.buffer.size", within(0, i32::MAX), "Bytes that compaction reads and writes at once, for all shards; 1 KiB at least for each.";
-    dynamic log_cleaner_io_max_bytes_per_second: f64 = f64::MAX, "log.cleaner.io.max.bytes.per.second", above_zero, "Bytes that compaction reads and writes in a second, on average, for all shards.";
-    dynamic log_cleaner_backoff_ms: i64 = 15_000, "log.cleaner.backoff.ms", within(0, i64::MAX), "How long a shard waits when no log is due for compaction.";
-    dynamic durable: bool = true, "ringlane.durable", any, "Acknowledge a record only when it is on disk. False: when it is in the page cache, as Kafka does.";
-    dynamic log_flush_interval_messages: i64 = i64::MAX, "log.flush.interval.messages", within(1, i64::MAX), "Records after which a log that is not durable is synced before more are acknowledged.";
-    dynamic log_flush_interval_ms: i64 = i64::MAX, "log.flush.interval.ms", within(0, i64::MAX), "How long a record of a log that is not durable may wait for a sync, in milliseconds.";
-    fixed journal_file_bytes: i32 = 64 * MIB, "ringlane.journal.file.bytes", within(65_536, i32::MAX), "Size of each file of a shard's journal. A record batch may be half as long.";
-    fixed journal_files: i32 = 4, "ringlane.journal.files", within(2, 1024), "Files of a shard's journal. A full journal makes produces wait for a checkpoint.";
-    fixed scrub_bytes_per_second: i64 = 10 * MIB as i64, "ringlane.scrub.bytes.per.second", within(0, i64::MAX), "What each shard reads in a second, at most, to find damaged records that nobody asks for; 0: nothing.";
-    fixed scrub_interval_ms: i64 = 604_800_000, "ringlane.scrub.interval.ms", within(1000, i64::MAX), "From the beginning of one such pass over all complete segments to that of the next, in milliseconds.";
-    fixed shards: i32 = 0, "ringlane.shards", within(0, 1024), "Shards to run; 0 for one on each core that the process may use.";
-    fixed reactor: Option<Driver> = None, "ringlane.reactor", any, "What carries the input and output of shards: io_uring, epoll, or auto: io_uring where the host allows it, else epoll.";
-    fixed core_endpoints: bool = false, "ringlane.core.endpoints", any, "Give each core an address of its own (the ports after the listener's), so that clients reach the owning core directly.";
-    fixed controller_listener_names: String = String::new(), "controller.listener.names", any, "Listeners for controllers, by name, separated by commas. Clients do not get their addresses.";
-    fixed metrics_listener: String = "127.0.0.1:9404".into(), "ringlane.metrics.listener", metrics_listener, "Where Prometheus gets /metrics: ADDRESS:PORT, or :PORT for every address. If the port is taken, the broker starts without. Empty: nowhere.";
-    fixed producer_id_expiration_ms: i32 = 86_400_000, "producer.id.expiration.ms", within(1, i32::MAX), "How long the sequences of a silent idempotent producer are kept.";
-    dynamic log_message_timestamp_type: TimestampType = TimestampType::CreateTime, "log.message.timestamp.type", any, "CreateTime: records keep the producer's timestamps. LogAppendTime: they get the time of the append.";
-    dynamic log_message_timestamp_before_max_ms: i64 = i64::MAX, "log.message.timestamp.before.max.ms", within(0, i64::MAX), "How far the timestamp of a record may lie before the broker's clock.";
-    dynamic log_message_timestamp_after_max_ms: i64 = 3_600_000, "log.message.timestamp.after.max.ms", within(0, i64::MAX), "How far the timestamp of a record may lie after the broker's clock.";
-    dynamic compression_type: CompressionType = CompressionType::PRODUCER, "compression.type", any, "The codec of stored batches: gzip, snappy, lz4, zstd, uncompressed, or the producer's own (producer).";
-    dynamic compression_gzip_level: i32 = -1, "compression.gzip.level", gzip_level, "How hard gzip tries where compression.type is gzip; -1: its default.";
-    dynamic compression_lz4_level: i32 = 9, "compression.lz4.level", within(1, 17), "How hard lz4 tries where compression.type is lz4; 9: the fast compressor.";
-    dynamic compression_zstd_level: i32 = 3, "compression.zstd.level", within(-131_072, 22), "How hard zstd tries where compression.type is zstd.";
-    fixed spin_us: i64 = 0, "ringlane.spin.us", within(0, 1_000_000), "How long a shard looks for work before it sleeps, in microseconds. Costs CPU when idle, saves wake-ups.";
-    fixed receive_buffer_bytes: i32 = 2 * MIB, "ringlane.receive.buffer.bytes", within(65_536, i32::MAX), "Memory for receive buffers, for each shard.";
-    fixed tail_bytes: i64 = 8 * MIB as i64, "ringlane.tail.bytes", within(0, i64::MAX), "What logs keep in memory for consumers who keep up, for each shard and log directory.";
-    fixed socket_request_max_bytes: i32 = 100 * MIB, "socket.request.max.bytes", within(1, i32::MAX), "The largest request; a longer one closes its connection.";
-    fixed queued_max_request_bytes: i64 = -1, "queued.max.request.bytes", any, "Bytes of requests and answers that connections may hold before they wait. 0 or less: 512 MiB.";
-    fixed connection_requests_max: i32 = 64, "ringlane.connection.requests.max", within(1, 100_000), "Requests of one connection that may be under way at once.";
-    fixed max_connections: i32 = i32::MAX, "max.connections", within(0, i32::MAX), "Connections of the broker; more are closed at once.";
-    fixed max_connections_per_ip: i32 = i32::MAX, "max.connections.per.ip", within(0, i32::MAX), "Connections from one address; more are closed at once.";
-    fixed connections_max_idle_ms: i64 = 600_000, "connections.max.idle.ms", unlimited_or_at_least_one, "A connection without progress for this long is closed; negative: none is.";
-    fixed quota_window_num: i32 = 11, "quota.window.num", within(1, 10_000), "Windows over which the use of a client with a quota is averaged.";
-    fixed quota_window_size_seconds: i32 = 1, "quota.window.size.seconds", within(1, 86_400), "How long each of these windows is.";
-    fixed controller_quota_window_num: i32 = 11, "controller.quota.window.num", within(1, 10_000), "Windows over which partitions that a client creates and deletes are averaged.";
-    fixed controller_quota_window_size_seconds: i32 = 1, "controller.quota.window.size.seconds", within(1, 86_400), "How long each of these windows is.";
-    fixed telemetry_max_bytes: i32 = MIB, "telemetry.max.bytes", within(1, 64 * MIB), "The most that a client may push of its own metrics at once (KIP-714).";
-    fixed socket_listen_backlog_size: i32 = 1024, "socket.listen.backlog.size", within(1, i32::MAX), "Connections that may wait to be accepted, for each shard (Kafka: 50; the kernel bounds it by net.core.somaxconn).";
-    fixed max_request_partition_size_limit: i32 = 2000, "max.request.partition.size.limit", within(1, i32::MAX), "Partitions that one answer of DescribeTopicPartitions names; a client asks for the rest.";
-    fixed fetch_zero_copy_min_bytes: i32 = 65_536, "ringlane.fetch.zero.copy.min.bytes", within(-1, i32::MAX), "From so many bytes of a partition on, records in the page cache go to consumers without a copy, and without a check of their checksums: the scrubber looks at them, and clients do (librdkafka only with check.crcs). -1: never.";
-    fixed max_incremental_fetch_session_cache_slots: i32 = 1000, "max.incremental.fetch.session.cache.slots", within(0, i32::MAX), "Fetch sessions that the broker keeps (KIP-227).";
-    fixed fetch_max_bytes: i32 = 55 * MIB, "fetch.max.bytes", within(1024, i32::MAX), "The most that one fetch answers.";
-    fixed group_min_session_timeout_ms: i32 = 6_000, "group.min.session.timeout.ms", within(1, i32::MAX), "The shortest session that a group member may ask for.";
-    fixed group_max_session_timeout_ms: i32 = 1_800_000, "group.max.session.timeout.ms", within(1, i32::MAX), "The longest session that a group member may ask for.";
-    fixed group_initial_rebalance_delay_ms: i32 = 3_000, "group.initial.rebalance.delay.ms", within(0, i32::MAX), "How long a new group waits for more members before its first assignment.";
-    fixed group_max_size: i32 = i32::MAX, "group.max.size", within(1, i32::MAX), "Members that one group may have.";
-    fixed group_pending_members_max: i32 = 10_000, "ringlane.group.max.pending.members", within(1, i32::MAX), "Members of one group that were given an id and have not joined with it yet.";
-    fixed groups_per_partition_max: i32 = 100_000, "ringlane.group.max.groups.per.partition", within(1, i32::MAX), "Groups that one partition of __consumer_offsets may hold.";
-    fixed offsets_topic_num_partitions: i32 = 50, "offsets.topic.num.partitions", within(1, 10_000), "Partitions of __consumer_offsets, decided when it is created.";
-    fixed offsets_topic_segment_bytes: i32 = 100 * MIB, "offsets.topic.segment.bytes", within(1, i32::MAX), "segment.bytes of __consumer_offsets, decided when it is created.";
-    fixed offsets_topic_replication_factor: i16 = 3, "offsets.topic.replication.factor", within(1, i16::MAX), "Replicas of __consumer_offsets, at most the brokers there are.";
-    fixed offsets_retention_minutes: i32 = 10_080, "offsets.retention.minutes", within(1, i32::MAX), "How long the offsets of an empty group are kept.";
-    fixed transaction_max_timeout_ms: i32 = 900_000, "transaction.max.timeout.ms", within(1, i32::MAX), "The longest timeout that a transactional producer may ask for.";
+    fixed auto_leader_rebalance_enable: bool = true, "auto.leader.rebalance.enable", any,
+        "Periodically move leadership back to each partition's preferred replica.";
+    fixed leader_imbalance_check_interval_seconds: i64 = 300, "leader.imbalance.check.interval.seconds", within(1, i64::MAX),
+        "Time between checks for partitions that their preferred replica does not lead.";
+    fixed leader_imbalance_per_broker_percentage: i32 = 10, "leader.imbalance.per.broker.percentage", within(0, i32::MAX),
+        "Leadership moves back to a broker when others lead more than this percentage of the \
+         partitions that prefer it.";
+    fixed replica_selector_class: String = String::new(), "replica.selector.class", replica_selector,
+        "Set to org.apache.kafka.common.replica.RackAwareReplicaSelector to let consumers fetch \
+         from a replica in their rack (KIP-392). If unset, they fetch from the leader.";
+    dynamic leader_replication_throttled_rate: i64 = i64::MAX, "leader.replication.throttled.rate", within(0, i64::MAX),
+        "Maximum bytes per second that this broker sends for the replicas in \
+         leader.replication.throttled.replicas.";
+    dynamic follower_replication_throttled_rate: i64 = i64::MAX, "follower.replication.throttled.rate", within(0, i64::MAX),
+        "Maximum bytes per second that this broker receives for the replicas in \
+         follower.replication.throttled.replicas.";
+    dynamic replica_alter_log_dirs_io_max_bytes_per_second: i64 = i64::MAX, "replica.alter.log.dirs.io.max.bytes.per.second", within(0, i64::MAX),
+        "Maximum bytes per second copied when replicas move between this broker's log directories.";
+    dynamic leader_replication_throttled_replicas: ThrottledReplicas = ThrottledReplicas::NONE, "leader.replication.throttled.replicas", any,
+        "Replicas throttled on the leader side: comma-separated PARTITION:BROKER pairs, or * for \
+         all.";
+    dynamic follower_replication_throttled_replicas: ThrottledReplicas = ThrottledReplicas::NONE, "follower.replication.throttled.replicas", any,
+        "Replicas throttled on the follower side: comma-separated PARTITION:BROKER pairs, or * for \
+         all.";
+    dynamic message_max_bytes: i32 = 1_048_588, "message.max.bytes", within(0, i32::MAX),
+        "Maximum size of a record batch, after compression.";
+    dynamic log_segment_bytes: i32 = 1024 * MIB, "log.segment.bytes", within(14, i32::MAX),
+        "Size at which the log rolls to a new segment.";
+    dynamic log_roll_ms: i64 = 604_800_000, "log.roll.ms", within(1, i64::MAX),
+        "Age at which the log rolls to a new segment, even if the active one is not full.";
+    dynamic log_roll_jitter_ms: i64 = 0, "log.roll.jitter.ms", within(0, i64::MAX),
+        "Maximum random time subtracted from segment.ms, so that segments do not all roll \
+         together.";
+    dynamic log_retention_ms: i64 = 604_800_000, "log.retention.ms", unlimited_or_at_least_one,
+        "A segment is deleted when its newest record is older than this. -1 means no time limit.";
+    dynamic log_retention_bytes: i64 = -1, "log.retention.bytes", any,
+        "Size of a partition above which its oldest segments are deleted. -1 means no size limit.";
+    fixed log_retention_check_interval_ms: i64 = 300_000, "log.retention.check.interval.ms", within(1, i64::MAX),
+        "Time between checks for segments that retention can delete.";
+    dynamic log_segment_delete_delay_ms: i64 = 60_000, "log.segment.delete.delay.ms", within(0, i64::MAX),
+        "How long the files of a deleted segment stay on disk, with the suffix .deleted.";
+    dynamic log_index_interval_bytes: i32 = 4096, "log.index.interval.bytes", within(0, i32::MAX),
+        "Bytes appended to a log between two entries of its offset index.";
+    dynamic log_index_size_max_bytes: i32 = 10 * MIB, "log.index.size.max.bytes", within(4, i32::MAX),
+        "Maximum size of a segment's index file. A full index rolls the segment.";
+    dynamic log_cleanup_policy: CleanupPolicy = CleanupPolicy::DELETE, "log.cleanup.policy", any,
+        "How old records are removed: delete (whole segments, by age and size), compact (keeps the \
+         latest record of each key), or both. An empty list keeps everything.";
+    dynamic log_cleaner_min_cleanable_ratio: f64 = 0.5, "log.cleaner.min.cleanable.ratio", within(0.0, 1.0),
+        "A log is compacted when the fraction of its bytes that is not yet compacted exceeds this.";
+    dynamic log_cleaner_min_compaction_lag_ms: i64 = 0, "log.cleaner.min.compaction.lag.ms", within(0, i64::MAX),
+        "Minimum age of a record before compaction may remove it.";
+    dynamic log_cleaner_max_compaction_lag_ms: i64 = i64::MAX, "log.cleaner.max.compaction.lag.ms", within(1, i64::MAX),
+        "A log with an uncompacted record older than this is compacted regardless of its dirty \
+         ratio.";
+    dynamic log_cleaner_delete_retention_ms: i64 = 86_400_000, "log.cleaner.delete.retention.ms", within(0, i64::MAX),
+        "How long tombstones and transaction markers are kept after compaction has removed the \
+         records that they apply to.";
+    fixed log_cleaner_enable: bool = true, "log.cleaner.enable", any,
+        "Run log compaction. If false, compacted topics such as __consumer_offsets grow without \
+         limit.";
+    dynamic log_cleaner_dedupe_buffer_size: i64 = 128 * MIB as i64, "log.cleaner.dedupe.buffer.size", within(1 << 20, i64::MAX),
+        "Memory for compaction's key maps, divided among the shards. A key takes 24 bytes. It is \
+         allocated only during compaction.";
+    dynamic log_cleaner_io_buffer_load_factor: f64 = 0.9, "log.cleaner.io.buffer.load.factor", any,
+        "Maximum fill ratio of compaction's key map. Values are clamped to between 0.01 and 0.99.";
+    dynamic log_cleaner_io_buffer_size: i32 = 512 * 1024, "log.cleaner.io.buffer.size", within(0, i32::MAX),
+        "Size of compaction's I/O buffers, divided among the shards. Each shard gets at least 1 \
+         KiB.";
+    dynamic log_cleaner_io_max_bytes_per_second: f64 = f64::MAX, "log.cleaner.io.max.bytes.per.second", above_zero,
+        "Limit on the average bytes per second that compaction reads and writes, over all shards.";
+    dynamic log_cleaner_backoff_ms: i64 = 15_000, "log.cleaner.backoff.ms", within(0, i64::MAX),
+        "How long a shard's cleaner sleeps when no log needs compaction.";
+    dynamic durable: bool = true, "ringlane.durable", any,
+        "Acknowledge a record only after it is synced to disk. If false, acknowledge it from the \
+         page cache, as Kafka does.";
+    dynamic log_flush_interval_messages: i64 = i64::MAX, "log.flush.interval.messages", within(1, i64::MAX),
+        "With ringlane.durable=false: sync a log after this many records, before acknowledging \
+         more.";
+    dynamic log_flush_interval_ms: i64 = i64::MAX, "log.flush.interval.ms", within(0, i64::MAX),
+        "With ringlane.durable=false: maximum time that a record stays unsynced.";
+    fixed journal_file_bytes: i32 = 64 * MIB, "ringlane.journal.file.bytes", within(65_536, i32::MAX),
+        "Size of each file of a shard's write-ahead journal. A record batch can take at most half \
+         of a file.";
+    fixed journal_files: i32 = 4, "ringlane.journal.files", within(2, 1024),
+        "Number of journal files per shard and log directory. When all are full, produces wait for \
+         a checkpoint.";
+    fixed scrub_bytes_per_second: i64 = 10 * MIB as i64, "ringlane.scrub.bytes.per.second", within(0, i64::MAX),
+        "Maximum bytes per second that each shard reads in the background to find corrupt batches. \
+         0 disables this scrubber.";
+    fixed scrub_interval_ms: i64 = 604_800_000, "ringlane.scrub.interval.ms", within(1000, i64::MAX),
+        "Time between the starts of two scrubber passes over all closed segments.";
+    fixed shards: i32 = 0, "ringlane.shards", within(0, 1024),
+        "Number of shards: pinned threads that own connections and partitions. 0 runs one per CPU \
+         that the process may use.";
+    fixed reactor: Option<Driver> = None, "ringlane.reactor", any,
+        "The I/O backend: io_uring, epoll or auto. auto uses io_uring if the host allows it, and \
+         otherwise epoll.";
+    fixed core_endpoints: bool = false, "ringlane.core.endpoints", any,
+        "Give each shard its own port, after the listener's, so that clients connect directly to \
+         the core that owns a partition.";
+    fixed controller_listener_names: String = String::new(), "controller.listener.names", any,
+        "Comma-separated names of the controller listeners. They are not advertised to clients.";
+    fixed metrics_listener: String = "127.0.0.1:9404".into(), "ringlane.metrics.listener", metrics_listener,
+        "HTTP address for /metrics and /health: ADDRESS:PORT, or :PORT for all interfaces. Empty \
+         disables both. If the port is in use, the broker starts without them.";
+    fixed producer_id_expiration_ms: i32 = 86_400_000, "producer.id.expiration.ms", within(1, i32::MAX),
+        "How long a partition keeps the sequence numbers of an inactive idempotent producer.";
+    dynamic log_message_timestamp_type: TimestampType = TimestampType::CreateTime, "log.message.timestamp.type", any,
+        "CreateTime keeps the producer's timestamps. LogAppendTime replaces them with the broker's \
+         time of the append.";
+    dynamic log_message_timestamp_before_max_ms: i64 = i64::MAX, "log.message.timestamp.before.max.ms", within(0, i64::MAX),
+        "With CreateTime: reject records whose timestamp is more than this far in the past.";
+    dynamic log_message_timestamp_after_max_ms: i64 = 3_600_000, "log.message.timestamp.after.max.ms", within(0, i64::MAX),
+        "With CreateTime: reject records whose timestamp is more than this far in the future.";
+    dynamic compression_type: CompressionType = CompressionType::PRODUCER, "compression.type", any,
+        "The codec of stored batches: gzip, snappy, lz4, zstd or uncompressed. The value producer \
+         keeps the producer's codec.";
+    dynamic compression_gzip_level: i32 = -1, "compression.gzip.level", gzip_level,
+        "Compression level if compression.type is gzip. -1 selects gzip's default.";
+    dynamic compression_lz4_level: i32 = 9, "compression.lz4.level", within(1, 17),
+        "Compression level if compression.type is lz4. 9 selects the fast compressor.";
+    dynamic compression_zstd_level: i32 = 3, "compression.zstd.level", within(-131_072, 22),
+        "Compression level if compression.type is zstd.";
+    fixed spin_us: i64 = 0, "ringlane.spin.us", within(0, 1_000_000),
+        "Microseconds that an idle shard polls for work before it sleeps. Polling saves wake-up \
+         latency and costs CPU.";
+    fixed receive_buffer_bytes: i32 = 2 * MIB, "ringlane.receive.buffer.bytes", within(65_536, i32::MAX),
+        "Memory for network receive buffers, per shard.";
+    fixed tail_bytes: i64 = 8 * MIB as i64, "ringlane.tail.bytes", within(0, i64::MAX),
+        "Size of the cache of recent batches that serves caught-up consumers, per shard and log \
+         directory.";
+    fixed socket_request_max_bytes: i32 = 100 * MIB, "socket.request.max.bytes", within(1, i32::MAX),
+        "Maximum size of a request. The broker closes a connection that sends a larger one.";
+    fixed queued_max_request_bytes: i64 = -1, "queued.max.request.bytes", any,
+        "Memory for pending requests and unsent responses. At the limit, the broker pauses reading \
+         from connections. 0 or less means 512 MiB.";
+    fixed connection_requests_max: i32 = 64, "ringlane.connection.requests.max", within(1, 100_000),
+        "Maximum requests in flight on one connection. At the limit, the broker pauses reading \
+         from it.";
+    fixed max_connections: i32 = i32::MAX, "max.connections", within(0, i32::MAX),
+        "Maximum connections to this broker. Further ones are closed immediately.";
+    fixed max_connections_per_ip: i32 = i32::MAX, "max.connections.per.ip", within(0, i32::MAX),
+        "Maximum connections from one IP address. Further ones are closed immediately.";
+    fixed connections_max_idle_ms: i64 = 600_000, "connections.max.idle.ms", unlimited_or_at_least_one,
+        "Close a connection that has been idle for this long. A negative value disables the \
+         timeout.";
+    fixed quota_window_num: i32 = 11, "quota.window.num", within(1, 10_000),
+        "Number of sample windows over which client quotas are measured.";
+    fixed quota_window_size_seconds: i32 = 1, "quota.window.size.seconds", within(1, 86_400),
+        "Length of each sample window for client quotas.";
+    fixed controller_quota_window_num: i32 = 11, "controller.quota.window.num", within(1, 10_000),
+        "Number of sample windows for controller_mutation_rate, the quota on creating and deleting \
+         partitions.";
+    fixed controller_quota_window_size_seconds: i32 = 1, "controller.quota.window.size.seconds", within(1, 86_400),
+        "Length of each sample window for controller_mutation_rate.";
+    fixed telemetry_max_bytes: i32 = MIB, "telemetry.max.bytes", within(1, 64 * MIB),
+        "Maximum size of the client metrics in one PushTelemetry request (KIP-714).";
+    fixed socket_listen_backlog_size: i32 = 1024, "socket.listen.backlog.size", within(1, i32::MAX),
+        "Maximum connections waiting to be accepted, per shard (Kafka: 50). The kernel caps it at \
+         net.core.somaxconn.";
+    fixed max_request_partition_size_limit: i32 = 2000, "max.request.partition.size.limit", within(1, i32::MAX),
+        "Maximum partitions in one DescribeTopicPartitions response. Clients page through the \
+         rest.";
+    fixed fetch_zero_copy_min_bytes: i32 = 65_536, "ringlane.fetch.zero.copy.min.bytes", within(-1, i32::MAX),
+        "Fetches of at least this many bytes of a partition are sent from the page cache with zero \
+         copy. Only the scrubber and clients then verify their checksums (librdkafka only with \
+         check.crcs). -1 disables zero copy.";
+    fixed max_incremental_fetch_session_cache_slots: i32 = 1000, "max.incremental.fetch.session.cache.slots", within(0, i32::MAX),
+        "Maximum number of incremental fetch sessions on this broker (KIP-227).";
+    fixed fetch_max_bytes: i32 = 55 * MIB, "fetch.max.bytes", within(1024, i32::MAX),
+        "Maximum bytes of records in one fetch response. A larger first batch is still returned.";
+    fixed group_min_session_timeout_ms: i32 = 6_000, "group.min.session.timeout.ms", within(1, i32::MAX),
+        "Minimum session.timeout.ms that a group member may request.";
+    fixed group_max_session_timeout_ms: i32 = 1_800_000, "group.max.session.timeout.ms", within(1, i32::MAX),
+        "Maximum session.timeout.ms that a group member may request.";
+    fixed group_initial_rebalance_delay_ms: i32 = 3_000, "group.initial.rebalance.delay.ms", within(0, i32::MAX),
+        "How long the first rebalance of a new group waits for more members.";
+    fixed group_max_size: i32 = i32::MAX, "group.max.size", within(1, i32::MAX),
+        "Maximum number of members in a consumer group.";
+    fixed group_pending_members_max: i32 = 10_000, "ringlane.group.max.pending.members", within(1, i32::MAX),
+        "Maximum members of a group that have received a member id but not yet joined with it.";
+    fixed groups_per_partition_max: i32 = 100_000, "ringlane.group.max.groups.per.partition", within(1, i32::MAX),
+        "Maximum number of groups in one partition of __consumer_offsets.";
+    fixed offsets_topic_num_partitions: i32 = 50, "offsets.topic.num.partitions", within(1, 10_000),
+        "Partition count of __consumer_offsets. Applies only when that topic is created.";
+    fixed offsets_topic_segment_bytes: i32 = 100 * MIB, "offsets.topic.segment.bytes", within(1, i32::MAX),
+        "segment.bytes of __consumer_offsets. Applies only when that topic is created.";
+    fixed offsets_topic_replication_factor: i16 = 3, "offsets.topic.replication.factor", within(1, i16::MAX),
+        "Replication factor of __consumer_offsets. With fewer brokers, the topic starts with fewer \
+         replicas and grows as brokers join.";
+    fixed offsets_retention_minutes: i32 = 10_080, "offsets.retention.minutes", within(1, i32::MAX),
+        "How long committed offsets are kept after their group becomes empty.";
+    fixed transaction_max_timeout_ms: i32 = 900_000, "transaction.max.timeout.ms", within(1, i32::MAX),
+        "Maximum transaction.timeout.ms that a producer may request.";
     fixed transactional_id_expiration_ms: i32 = 604_800_000, "transactional.id.expiration.ms", within(1, i32::MAX), "How long a transactional id is kept after its last transaction.";
-    fixed transaction_partition_verification_enable: bool = true, "transaction.partition.verification.enable", any, "Ask the transaction coordinator before the first record of a transaction is taken (KIP-890).";
-    fixed transaction_state_log_num_partitions: i32 = 50, "transaction.state.log.num.partitions", within(1, 10_000), "Partitions of __transaction_state, decided when it is created.";
-    fixed transaction_state_log_segment_bytes: i32 = 100 * MIB, "transaction.state.log.segment.bytes", within(1, i32::MAX), "segment.bytes of __transaction_state, decided when it is created.";
-    fixed transaction_state_log_replication_factor: i16 = 3, "transaction.state.log.replication.factor", within(1, i16::MAX), "Replicas of __transaction_state, at most the brokers there are.";
-    fixed transaction_state_log_min_isr: i32 = 2, "transaction.state.log.min.isr", within(1, i32::MAX), "min.insync.replicas of __transaction_state, decided when it is created; at most the replicas there are.";
-    fixed offset_metadata_max_bytes: i32 = 4096, "offset.metadata.max.bytes", within(0, i32::MAX), "The longest metadata that a committed offset may carry.";
+    fixed transaction_partition_verification_enable: bool = true, "transaction.partition.verification.enable", any,
+        "Verify with the coordinator that a partition is in a transaction before appending its \
+         first batch. This prevents hanging transactions (KIP-890).";
+    fixed transaction_state_log_num_partitions: i32 = 50, "transaction.state.log.num.partitions", within(1, 10_000),
+        "Partition count of __transaction_state. Applies only when that topic is created.";
+    fixed transaction_state_log_segment_bytes: i32 = 100 * MIB, "transaction.state.log.segment.bytes", within(1, i32::MAX),
+        "segment.bytes of __transaction_state. Applies only when that topic is created.";
+    fixed transaction_state_log_replication_factor: i16 = 3, "transaction.state.log.replication.factor", within(1, i16::MAX),
+        "Replication factor of __transaction_state. With fewer brokers, the topic starts with \
+         fewer replicas and grows as brokers join.";
+    fixed transaction_state_log_min_isr: i32 = 2, "transaction.state.log.min.isr", within(1, i32::MAX),
+        "min.insync.replicas of __transaction_state, set when that topic is created. It is capped \
+         at the number of replicas.";
+    fixed offset_metadata_max_bytes: i32 = 4096, "offset.metadata.max.bytes", within(0, i32::MAX),
+        "Maximum size of the metadata string in an offset commit.";
 }
 
 impl BrokerConfig {

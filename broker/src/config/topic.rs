@@ -13,34 +13,74 @@ use super::value::{any, within};
 settings! {
     /// Every setting of a topic.
     TopicConfig(broker: &BrokerConfig);
-    dynamic max_message_bytes: i32 = broker.message_max_bytes, "max.message.bytes", within(0, i32::MAX), "The largest record batch, as sent (compressed).";
-    dynamic min_insync_replicas: i32 = broker.min_insync_replicas, "min.insync.replicas", within(1, i32::MAX), "Replicas that must have a record before acks=all is answered.";
-    dynamic unclean_leader_election_enable: bool = broker.unclean_leader_election_enable, "unclean.leader.election.enable", any, "Let a replica that is not in sync lead where no other is left. Acknowledged records may be lost.";
-    dynamic leader_replication_throttled_replicas: ThrottledReplicas = broker.leader_replication_throttled_replicas.clone(), "leader.replication.throttled.replicas", any, "Replicas that send at a throttled rate while they lead: PARTITION:BROKER, separated by commas; *: all.";
-    dynamic follower_replication_throttled_replicas: ThrottledReplicas = broker.follower_replication_throttled_replicas.clone(), "follower.replication.throttled.replicas", any, "Replicas that follow at a throttled rate: PARTITION:BROKER, separated by commas; *: all.";
-    dynamic segment_bytes: i32 = broker.log_segment_bytes, "segment.bytes", within(14, i32::MAX), "Size at which a segment file is closed and the next begins.";
-    dynamic segment_ms: i64 = broker.log_roll_ms, "segment.ms", within(1, i64::MAX), "Age at which a segment file is closed, in milliseconds.";
-    dynamic segment_jitter_ms: i64 = broker.log_roll_jitter_ms, "segment.jitter.ms", within(0, i64::MAX), "A segment file is closed by up to this much earlier than segment.ms, by another part of it each.";
-    dynamic retention_ms: i64 = broker.log_retention_ms.max(-1), "retention.ms", within(-1, i64::MAX), "Age at which a closed segment is removed, in milliseconds; -1: never.";
-    dynamic retention_bytes: i64 = broker.log_retention_bytes, "retention.bytes", any, "Size of a partition beyond which its oldest segments are removed; -1: none.";
-    dynamic file_delete_delay_ms: i64 = broker.log_segment_delete_delay_ms, "file.delete.delay.ms", within(0, i64::MAX), "How long the files of a removed segment stay on disk, under another name.";
-    dynamic segment_index_bytes: i32 = broker.log_index_size_max_bytes, "segment.index.bytes", within(4, i32::MAX), "Size of an index file at which its segment is closed.";
-    dynamic index_interval_bytes: i32 = broker.log_index_interval_bytes, "index.interval.bytes", within(0, i32::MAX), "Bytes of log between two entries of its index.";
-    dynamic message_timestamp_type: TimestampType = broker.log_message_timestamp_type, "message.timestamp.type", any, "CreateTime: records keep the producer's timestamps. LogAppendTime: they get the time of the append.";
-    dynamic flush_messages: i64 = broker.log_flush_interval_messages, "flush.messages", within(1, i64::MAX), "Records after which a log that is not durable is synced before more are acknowledged.";
-    dynamic flush_ms: i64 = broker.log_flush_interval_ms, "flush.ms", within(0, i64::MAX), "How long a record of a log that is not durable may wait for a sync, in milliseconds.";
-    dynamic cleanup_policy: CleanupPolicy = broker.log_cleanup_policy, "cleanup.policy", any, "What makes old records go: delete (segments by age and size), compact (of each key the last record stays), or both; empty: nothing.";
-    dynamic min_cleanable_dirty_ratio: f64 = broker.log_cleaner_min_cleanable_ratio, "min.cleanable.dirty.ratio", within(0.0, 1.0), "A log is compacted when more than this part of its bytes is dirty.";
-    dynamic min_compaction_lag_ms: i64 = broker.log_cleaner_min_compaction_lag_ms, "min.compaction.lag.ms", within(0, i64::MAX), "How long a record stays at least before it may be compacted away.";
-    dynamic max_compaction_lag_ms: i64 = broker.log_cleaner_max_compaction_lag_ms, "max.compaction.lag.ms", within(1, i64::MAX), "How long a record may wait for compaction, whatever the ratio.";
-    dynamic delete_retention_ms: i64 = broker.log_cleaner_delete_retention_ms, "delete.retention.ms", within(0, i64::MAX), "How long a tombstone stays after the records that it deletes are gone.";
-    dynamic message_timestamp_before_max_ms: i64 = broker.log_message_timestamp_before_max_ms, "message.timestamp.before.max.ms", within(0, i64::MAX), "How far the timestamp of a record may lie before the broker's clock.";
-    dynamic message_timestamp_after_max_ms: i64 = broker.log_message_timestamp_after_max_ms, "message.timestamp.after.max.ms", within(0, i64::MAX), "How far the timestamp of a record may lie after the broker's clock.";
-    dynamic compression_type: CompressionType = broker.compression_type, "compression.type", any, "The codec of stored batches: gzip, snappy, lz4, zstd, uncompressed, or the producer's own (producer).";
-    dynamic compression_gzip_level: i32 = broker.compression_gzip_level, "compression.gzip.level", gzip_level, "How hard gzip tries where compression.type is gzip; -1: its default.";
-    dynamic compression_lz4_level: i32 = broker.compression_lz4_level, "compression.lz4.level", within(1, 17), "How hard lz4 tries where compression.type is lz4; 9: the fast compressor.";
-    dynamic compression_zstd_level: i32 = broker.compression_zstd_level, "compression.zstd.level", within(-131_072, 22), "How hard zstd tries where compression.type is zstd.";
-    dynamic durable: bool = broker.durable, "ringlane.durable", any, "Acknowledge a record only when it is on disk. False: when it is in the page cache, as Kafka does.";
+    dynamic max_message_bytes: i32 = broker.message_max_bytes, "max.message.bytes", within(0, i32::MAX),
+        "Maximum size of a record batch, after compression.";
+    dynamic min_insync_replicas: i32 = broker.min_insync_replicas, "min.insync.replicas", within(1, i32::MAX),
+        "Minimum ISR size for produces with acks=all. Below it they fail with NOT_ENOUGH_REPLICAS, \
+         and the high watermark does not advance.";
+    dynamic unclean_leader_election_enable: bool = broker.unclean_leader_election_enable, "unclean.leader.election.enable", any,
+        "Elect an out-of-sync replica when no in-sync or eligible replica is available. \
+         Acknowledged records may be lost.";
+    dynamic leader_replication_throttled_replicas: ThrottledReplicas = broker.leader_replication_throttled_replicas.clone(), "leader.replication.throttled.replicas", any,
+        "Replicas throttled on the leader side: comma-separated PARTITION:BROKER pairs, or * for \
+         all.";
+    dynamic follower_replication_throttled_replicas: ThrottledReplicas = broker.follower_replication_throttled_replicas.clone(), "follower.replication.throttled.replicas", any,
+        "Replicas throttled on the follower side: comma-separated PARTITION:BROKER pairs, or * for \
+         all.";
+    dynamic segment_bytes: i32 = broker.log_segment_bytes, "segment.bytes", within(14, i32::MAX),
+        "Size at which the log rolls to a new segment.";
+    dynamic segment_ms: i64 = broker.log_roll_ms, "segment.ms", within(1, i64::MAX),
+        "Age at which the log rolls to a new segment, even if the active one is not full.";
+    dynamic segment_jitter_ms: i64 = broker.log_roll_jitter_ms, "segment.jitter.ms", within(0, i64::MAX),
+        "Maximum random time subtracted from segment.ms, so that segments do not all roll \
+         together.";
+    dynamic retention_ms: i64 = broker.log_retention_ms.max(-1), "retention.ms", within(-1, i64::MAX),
+        "A segment is deleted when its newest record is older than this. -1 means no time limit.";
+    dynamic retention_bytes: i64 = broker.log_retention_bytes, "retention.bytes", any,
+        "Size of a partition above which its oldest segments are deleted. -1 means no size limit.";
+    dynamic file_delete_delay_ms: i64 = broker.log_segment_delete_delay_ms, "file.delete.delay.ms", within(0, i64::MAX),
+        "How long the files of a deleted segment stay on disk, with the suffix .deleted.";
+    dynamic segment_index_bytes: i32 = broker.log_index_size_max_bytes, "segment.index.bytes", within(4, i32::MAX),
+        "Maximum size of a segment's index file. A full index rolls the segment.";
+    dynamic index_interval_bytes: i32 = broker.log_index_interval_bytes, "index.interval.bytes", within(0, i32::MAX),
+        "Bytes appended to a log between two entries of its offset index.";
+    dynamic message_timestamp_type: TimestampType = broker.log_message_timestamp_type, "message.timestamp.type", any,
+        "CreateTime keeps the producer's timestamps. LogAppendTime replaces them with the broker's \
+         time of the append.";
+    dynamic flush_messages: i64 = broker.log_flush_interval_messages, "flush.messages", within(1, i64::MAX),
+        "With ringlane.durable=false: sync a log after this many records, before acknowledging \
+         more.";
+    dynamic flush_ms: i64 = broker.log_flush_interval_ms, "flush.ms", within(0, i64::MAX),
+        "With ringlane.durable=false: maximum time that a record stays unsynced.";
+    dynamic cleanup_policy: CleanupPolicy = broker.log_cleanup_policy, "cleanup.policy", any,
+        "How old records are removed: delete (whole segments, by age and size), compact (keeps the \
+         latest record of each key), or both. An empty list keeps everything.";
+    dynamic min_cleanable_dirty_ratio: f64 = broker.log_cleaner_min_cleanable_ratio, "min.cleanable.dirty.ratio", within(0.0, 1.0),
+        "A log is compacted when the fraction of its bytes that is not yet compacted exceeds this.";
+    dynamic min_compaction_lag_ms: i64 = broker.log_cleaner_min_compaction_lag_ms, "min.compaction.lag.ms", within(0, i64::MAX),
+        "Minimum age of a record before compaction may remove it.";
+    dynamic max_compaction_lag_ms: i64 = broker.log_cleaner_max_compaction_lag_ms, "max.compaction.lag.ms", within(1, i64::MAX),
+        "A log with an uncompacted record older than this is compacted regardless of its dirty \
+         ratio.";
+    dynamic delete_retention_ms: i64 = broker.log_cleaner_delete_retention_ms, "delete.retention.ms", within(0, i64::MAX),
+        "How long tombstones and transaction markers are kept after compaction has removed the \
+         records that they apply to.";
+    dynamic message_timestamp_before_max_ms: i64 = broker.log_message_timestamp_before_max_ms, "message.timestamp.before.max.ms", within(0, i64::MAX),
+        "With CreateTime: reject records whose timestamp is more than this far in the past.";
+    dynamic message_timestamp_after_max_ms: i64 = broker.log_message_timestamp_after_max_ms, "message.timestamp.after.max.ms", within(0, i64::MAX),
+        "With CreateTime: reject records whose timestamp is more than this far in the future.";
+    dynamic compression_type: CompressionType = broker.compression_type, "compression.type", any,
+        "The codec of stored batches: gzip, snappy, lz4, zstd or uncompressed. The value producer \
+         keeps the producer's codec.";
+    dynamic compression_gzip_level: i32 = broker.compression_gzip_level, "compression.gzip.level", gzip_level,
+        "Compression level if compression.type is gzip. -1 selects gzip's default.";
+    dynamic compression_lz4_level: i32 = broker.compression_lz4_level, "compression.lz4.level", within(1, 17),
+        "Compression level if compression.type is lz4. 9 selects the fast compressor.";
+    dynamic compression_zstd_level: i32 = broker.compression_zstd_level, "compression.zstd.level", within(-131_072, 22),
+        "Compression level if compression.type is zstd.";
+    dynamic durable: bool = broker.durable, "ringlane.durable", any,
+        "Acknowledge a record only after it is synced to disk. If false, acknowledge it from the \
+         page cache, as Kafka does.";
     dynamic preallocate: bool = false,
         "preallocate", only(false, "Ringlane does not preallocate segment files"),
         "Whether segment files are created at their full size. Only the default is accepted.";
@@ -76,10 +116,12 @@ settings! {
         "From Kafka before 4.0. Any version from 0.11.0 on: they all mean record format 2.";
     dynamic message_downconversion_enable: bool = true,
         "message.downconversion.enable", any,
-        "From Kafka before 4.0. Either value holds: no supported Fetch version needs conversion.";
+        "From Kafka before 4.0. Both values behave the same, because no supported Fetch version \
+         needs conversion.";
     dynamic message_timestamp_difference_max_ms: i64 = i64::MAX,
         "message.timestamp.difference.max.ms", within(0, i64::MAX),
-        "From Kafka before 4.0. Caps message.timestamp.before.max.ms and its after counterpart.";
+        "From Kafka before 4.0. Caps both message.timestamp.before.max.ms and \
+         message.timestamp.after.max.ms.";
 }
 
 /// Kafka's default of `max.decompressed.message.bytes`: the largest array of a JVM.

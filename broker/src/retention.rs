@@ -14,7 +14,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
             if partition.log.is_offline().is_some() {
                 continue;
             }
-            match partition.log.enforce_retention(partition.high_watermark()).await {
+            match partition.log.enforce_retention(partition.retention_limit()).await {
                 Ok(0) => {}
                 Ok(count) => {
                     partition.log_start_moved();
@@ -24,6 +24,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
                         "removed {count} old segments of {topic}-{index}, which now starts at {start}"
                     );
                 }
+                Err(_) if partition.is_stopping() || partition.is_gone() => {}
                 Err(error) => {
                     let log = partition.log.directory();
                     tracing::warn!(log = %log.display(), "cannot remove old segments: {error}");

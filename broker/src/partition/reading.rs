@@ -2,7 +2,7 @@
 //! it; and else a copy, whose checksums the log looks at.
 
 use bytes::Bytes;
-use ringlane_batch::{LeaderEpoch, Offset};
+use ringlane_batch::{HighWatermark, LeaderEpoch, Offset};
 use ringlane_reactor::FileRange;
 use ringlane_storage::ReadError;
 
@@ -111,6 +111,17 @@ impl ReadPoint {
 }
 
 impl Partition {
+    /// Returns the offset before which retention may delete. A follower leaves the decision to its
+    /// leader, because its settings may be outdated and its log start spreads once it leads. One
+    /// whose disk is full receives no log start, and must free space by itself.
+    pub(crate) fn retention_limit(&self) -> HighWatermark {
+        if self.leads() || self.is_unfit() {
+            self.high_watermark()
+        } else {
+            HighWatermark::at(self.log.log_start().offset())
+        }
+    }
+
     /// Reads for a consumer, up to `until`: the high watermark or the last stable offset.
     ///
     /// # Errors

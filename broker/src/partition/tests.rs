@@ -208,3 +208,17 @@ fn a_record_is_refused_when_too_few_stay_in_sync() {
         assert_eq!(acknowledged, Err(Unacknowledged::NotEnoughReplicas));
     });
 }
+
+#[test]
+fn a_follower_leaves_retention_to_its_leader_unless_its_disk_is_full() {
+    run(|reactor| async move {
+        let (partition, end) = with_a_record_in_flight(&reactor).await;
+        let (leader, leader_epoch) = (Some(BrokerId(1)), LeaderEpoch(1));
+        let led = ringlane_controller::Partition { leader, leader_epoch, ..state(2, 2) };
+        partition.update(assignment(&led, 1));
+        partition.follow_high_watermark(end);
+        assert_eq!(partition.retention_limit().offset(), Offset::ZERO);
+        partition.set_unfit(true);
+        assert_eq!(partition.retention_limit().offset(), end);
+    });
+}

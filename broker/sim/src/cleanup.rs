@@ -9,6 +9,8 @@ mod fetches_are_complete;
 mod history;
 mod reader;
 mod tables_are_equal;
+#[cfg(test)]
+mod tests;
 mod writer;
 
 use std::cell::RefCell;

@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::Reactor;
+use ringlane_reactor::{Instant, Reactor};
 use ringlane_wire::messages::{FindCoordinatorRequest, MetadataRequest};
 use ringlane_wire::{ErrorCode, Request};
 
@@ -98,6 +98,10 @@ pub struct Client {
     pub(crate) follows_hints: bool,
     /// Whether it looks its bootstrap servers up by name, because their addresses change.
     pub(crate) uses_names: bool,
+    /// Backoffs in a row double up to this (KIP-580).
+    pub(crate) backoff_max: Duration,
+    /// The last backoff, and when it ended.
+    last_backoff: Option<(Duration, Instant)>,
     positions: BTreeMap<(String, i32), epochs::Position>,
 }
 
@@ -116,6 +120,8 @@ impl Client {
             leaders: Leaders::default(),
             follows_hints: false,
             uses_names: false,
+            backoff_max: BACKOFF,
+            last_backoff: None,
             positions: BTreeMap::new(),
         }
     }
@@ -125,6 +131,7 @@ impl Client {
         Self {
             follows_hints: self.follows_hints,
             uses_names: self.uses_names,
+            backoff_max: self.backoff_max,
             ..Self::of(&self.reactor, &self.bootstrap)
         }
     }
@@ -179,7 +186,10 @@ impl Client {
             return coverage::count(Event::HintFollowed);
         }
         let jitter = Duration::from_micros(self.reactor.random_u64() % 100_000);
-        self.reactor.sleep(BACKOFF + jitter).await;
+        let recent = self.last_backoff.filter(|(last, end)| self.reactor.now() < *end + *last);
+        let backoff = recent.map_or(BACKOFF, |(last, _)| (last * 2).min(self.backoff_max));
+        self.reactor.sleep(backoff + jitter).await;
+        self.last_backoff = Some((backoff, self.reactor.now()));
         self.leaders.forget();
     }
 

@@ -38,7 +38,7 @@ const CLERKS_MAX: u64 = 3;
 /// Transactional ids of a run. Clerks that share one fence each other.
 const IDS: u64 = 2;
 /// How long a transaction may stay open.
-const TIMEOUTS_MS: [i32; 3] = [1_000, 5_000, 20_000];
+const TIMEOUTS_MS: [i32; 3] = [1_000, 3_000, 8_000];
 
 /// Longer than any clock jumps.
 const TIMEOUT_MS_MAX: i32 = 2_000_000_000;

@@ -47,6 +47,9 @@ pub(crate) struct Habits {
     /// A producer's longest pause. Its batches are limited, so a fast one is done before most
     /// faults.
     pub(crate) producer_pause_ms: u64,
+    /// Multiplies the pauses of clients that poll, and the longest backoff. Their requests are
+    /// most of what a run costs.
+    pub(crate) slowness: u32,
     /// Whether they go to the leader that an error names (KIP-951).
     pub(crate) follows_hints: bool,
     /// Whether they look their bootstrap servers up by name.
@@ -101,6 +104,7 @@ impl Plan {
     pub fn start(&self, world: &mut impl World) -> (Work, Vec<HostId>) {
         let habits = Habits {
             producer_pause_ms: 30,
+            slowness: 1,
             follows_hints: false,
             uses_names: false,
             expects_reassignments: false,
@@ -156,6 +160,11 @@ impl Work {
         self.stopping.get()
     }
 
+    /// The longest pause of a client that polls every `ms` at full speed.
+    pub(crate) fn poll_ms(&self, ms: u64) -> u64 {
+        ms * u64::from(self.habits.slowness)
+    }
+
     /// The names of the clients that are still at work.
     pub fn unfinished(&self) -> Vec<String> {
         self.unfinished.borrow().iter().cloned().collect()
@@ -184,6 +193,7 @@ impl Work {
             let mut client = Client::of(&reactor, &bootstrap);
             client.follows_hints = work.habits.follows_hints;
             client.uses_names = work.habits.uses_names;
+            client.backoff_max *= work.habits.slowness;
             let acting = act(work.clone(), client, rng.clone());
             let (unfinished, name) = (work.unfinished.clone(), name.clone());
             async move {

@@ -46,7 +46,8 @@ pub(crate) async fn validate_position(
     check(end.error_code)?;
     assert!(
         end.end_offset >= offset,
-        "no_false_truncation: {key:?}: read up to {offset} in epoch {}, but {leader:?} ends it at {}",
+        "no_false_truncation: {key:?}: read up to {offset} in epoch {}, but {leader:?} ends it \
+         at {}",
         last.batch_epoch,
         end.end_offset
     );

@@ -131,7 +131,8 @@ impl Clients {
         let mut plan = Plan::draw(rng);
         plan.replicate(if can_miss_one { 3 } else { 1 }..=replicas_max, rng);
         let habits = Habits {
-            producer_pause_ms: 30 << (2 * rng.below(4)),
+            producer_pause_ms: 30 << (2 * rng.below(3)),
+            slowness: if rng.one_in(6) { 1 } else { 6 },
             follows_hints: !rng.one_in(3),
             uses_names: faults.contains(&Fault::NewAddress),
             expects_reassignments: faults.contains(&Fault::Reassignment),

@@ -22,7 +22,7 @@ pub(super) async fn watch(work: Work, mut client: Client, mut rng: Rng) {
             }
             Err(Failure::Io(_)) => client.back_off().await,
         }
-        pause(&client, &mut rng, 200).await;
+        pause(&client, &mut rng, work.poll_ms(200)).await;
     }
 }
 

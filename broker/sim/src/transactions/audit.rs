@@ -12,6 +12,7 @@ use crate::workload::passes;
 
 /// How long the last transactions may stay open: their timeout, and what their end takes.
 const END_MAX: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// How often the broker may refuse one question.
 const ATTEMPTS_MAX: u32 = 1_000;
 
@@ -67,6 +68,7 @@ async fn look_at(
         if is_over && is_whole || client.reactor().now() >= deadline {
             break;
         }
+        client.reactor().sleep(POLL_INTERVAL).await;
         client.back_off().await;
     }
     found.committed = read(client, Isolation::ReadCommitted, topic, partition).await.0;

@@ -64,7 +64,7 @@ impl Clerk {
                 assert!(refused.is_fenced(), "{}: {refused}", self.transactional_id);
                 return;
             }
-            pause(&instance.producer.client, instance.rng, 30).await;
+            pause(&instance.producer.client, instance.rng, work.poll_ms(30)).await;
         }
     }
 

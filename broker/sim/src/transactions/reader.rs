@@ -29,7 +29,7 @@ pub(super) async fn read(shop: Shop, work: Work, mut client: Client, mut rng: Rn
             }
             Err(Failure::Io(_)) => client.back_off().await,
         }
-        pause(&client, &mut rng, 50).await;
+        pause(&client, &mut rng, work.poll_ms(50)).await;
     }
 }
 

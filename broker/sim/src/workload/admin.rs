@@ -52,7 +52,7 @@ pub(crate) async fn move_logs(
     directories: [String; 2],
 ) {
     while !work.is_stopping() {
-        pause(&client, &mut rng, 200).await;
+        pause(&client, &mut rng, work.poll_ms(200)).await;
         let partitions = client.partitions().await.unwrap_or_default();
         if partitions.is_empty() {
             client.back_off().await;

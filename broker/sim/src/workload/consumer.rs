@@ -35,7 +35,7 @@ pub(super) async fn consume(work: Work, mut client: Client, mut rng: Rng) {
             }
             Err(Failure::Io(_)) => client.back_off().await,
         }
-        pause(&client, &mut rng, 20).await;
+        pause(&client, &mut rng, work.poll_ms(20)).await;
     }
 }
 

@@ -63,7 +63,7 @@ impl Committer {
                 5..7 => self.look().await?,
                 _ => self.client.heartbeat(&joined.member).await?,
             }
-            pause(&self.client, &mut self.rng, 100).await;
+            pause(&self.client, &mut self.rng, self.work.poll_ms(100)).await;
         }
         if self.rng.one_in(2) || self.work.is_stopping() {
             self.client.leave_group(&joined.member).await?;

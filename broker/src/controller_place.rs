@@ -163,7 +163,7 @@ async fn is_missing(disk: &Disk, path: &Path) -> bool {
 }
 
 /// Whether nothing is in the directory: a first start that was interrupted leaves it so.
-async fn is_empty(disk: &Disk, path: &Path) -> bool {
+pub(crate) async fn is_empty(disk: &Disk, path: &Path) -> bool {
     match disk.list(path).await {
         Ok(entries) => entries.is_empty(),
         Err(error) => error.kind() == io::ErrorKind::NotFound,

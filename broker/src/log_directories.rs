@@ -15,7 +15,7 @@ use ringlane_storage::{
 };
 use tracing::{error, warn};
 
-use crate::disks::generations;
+use crate::disks::generations::{self, Generations};
 use crate::disks::inventory::{self, Withdrawal};
 use crate::log_dirs::LogDirs;
 use crate::misnamed::{is_missing, logs_in, take_misnamed};
@@ -279,16 +279,25 @@ impl LogDirectories {
         }
     }
 
-    /// Takes note of where each log is; the later of two directories with the same log does not
-    /// serve it.
+    /// Notes where each log is. Of two directories with the same log, a current one wins over an
+    /// old copy, and otherwise the first in `log.dirs`.
     fn place(&mut self, shard: &Shard, image: &ClusterImage) {
         let mut log_dirs = shard.log_dirs.borrow_mut();
         if log_dirs.is_single() {
             return;
         }
-        for open in &mut self.open {
+        let recorded = Generations::recorded(image, shard.broker());
+        let (stale, current): (Vec<_>, Vec<_>) =
+            self.open.iter_mut().partition(|open| recorded.is_stale(open.id(), open.generation));
+        let preferred: Vec<_> = current.iter().map(|open| open.index).collect();
+        for open in current.into_iter().chain(stale) {
             for ((id, partition), topic) in logs_in(&open.found, image) {
                 let Some(before) = log_dirs.found((id, partition), open.index) else { continue };
+                let is_older = preferred.contains(&before) && !preferred.contains(&open.index);
+                if is_older && !open.found.unnamed.contains(&(topic.clone(), partition)) {
+                    open.superseded.insert((id, partition));
+                    continue;
+                }
                 let (name, path) =
                     (partition_directory_name(&topic, partition), open.directory.path());
                 let first = log_dirs.all()[before].path.join(&name);
@@ -306,7 +315,9 @@ impl LogDirectories {
     /// Tells every shard where its logs live and what was found there. Deletes reassigned logs.
     pub(crate) async fn tell(&self, shard: &Rc<Shard>) {
         let open: Vec<_> = self.open.iter().map(OpenDirectory::for_shards).collect();
+        let generation = self.open.iter().map(|open| open.generation).max().unwrap_or(0);
         let tell = move |shard: &Rc<Shard>| {
+            shard.disks.generation_at_startup.set(generation);
             shard.partitions.live_in(take_up(shard, &open));
             std::future::ready(())
         };
@@ -399,6 +410,8 @@ impl LogDirectories {
 async fn look(shard: &Shard, open: &mut OpenDirectory) -> Result<(), StorageError> {
     open.look().await?;
     open.generation = generations::read(&shard.reactor.disk(), open.directory.path()).await?;
+    let recorded = Generations::recorded(&shard.controller().image(), shard.broker());
+    open.is_recorded = recorded.is_recorded(open.id(), open.generation);
     Ok(())
 }
 

@@ -13,6 +13,9 @@ use ringlane_controller::{BrokerId, ClusterImage, Topic};
 
 use crate::partition::PartitionKey;
 
+/// The file in a log directory by which an operator gives up the missing first segments of logs.
+pub(crate) const ACCEPT_SEGMENT_LOSS: &str = "accept-segment-loss";
+
 /// Where a log belongs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Place {

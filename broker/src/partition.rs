@@ -26,6 +26,7 @@ use ringlane_storage::{AcknowledgeableListener, AppendError, Appended, Log, LogC
 
 use crate::config::TopicConfig;
 
+mod append_gate;
 mod divergence;
 mod follower_progress;
 mod full_disks;
@@ -35,6 +36,7 @@ mod replication;
 mod visible;
 mod waiting;
 
+pub(crate) use append_gate::AppendGate;
 pub(crate) use divergence::{Divergence, LogSummary, common_end};
 pub(crate) use follower_progress::{Ack, Subscriber};
 pub(crate) use full_disks::FullDisks;
@@ -81,6 +83,10 @@ pub(crate) struct Partition {
     pub(crate) key: PartitionKey,
     /// Its records.
     pub(crate) log: Log,
+    /// Set while a leader that restarted after a crash waits for its followers.
+    pub(crate) append_gate: RefCell<Option<Rc<AppendGate>>>,
+    /// A metadata version at which this process was live and in the ISR, or 0.
+    pub(crate) in_sync_at: Cell<u64>,
     role: RefCell<Role>,
     leader_epoch: Cell<LeaderEpoch>,
     /// The epoch since which this broker leads without a break, and where the log ended then.
@@ -170,6 +176,8 @@ impl Partition {
             key,
             recovered_end: log_end,
             log,
+            append_gate: RefCell::default(),
+            in_sync_at: Cell::new(0),
             role: RefCell::new(Role::Follower(None)),
             leader_epoch: Cell::new(LeaderEpoch::NONE),
             elected: Cell::new((LeaderEpoch::NONE, Offset::ZERO)),
@@ -284,6 +292,9 @@ impl Partition {
         }
         let mut has_changed = is_new_epoch || led != leads;
         if !leads {
+            if let Some(gate) = self.append_gate.take() {
+                gate.open();
+            }
             *self.role.borrow_mut() = Role::Follower(state.leader);
         } else if has_changed {
             // Also for a leader that stays: followers may have truncated in an epoch between.
@@ -328,6 +339,10 @@ impl Partition {
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         let (len, epoch) = (batch.len(), self.leader_epoch.get());
+        if self.append_gate.borrow().is_some() {
+            // Boxed, so that the usual append does not carry its state.
+            Box::pin(self.pass_append_gate()).await;
+        }
         if origin != Origin::Replication && !self.leads() {
             // Another was elected since the request was admitted. The batch must not get its epoch.
             let (found, current) = (self.elected.get().0, epoch);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlane_batch::TopicId;
 use ringlane_controller::{ClusterImage, quorum_generation};
 use ringlane_reactor::{Disk, Queue};
 use ringlane_storage::{
@@ -16,6 +17,7 @@ use ringlane_storage::{
 };
 use tracing::{error, warn};
 
+use crate::log_dirs::ACCEPT_SEGMENT_LOSS;
 use crate::misnamed::Misnamed;
 use crate::race::join_all;
 use crate::shard::Shard;
@@ -34,6 +36,10 @@ pub(crate) struct OpenDirectory {
     pub(crate) recovered: Arc<Recovered>,
     /// The metadata version that was last written to it, or 0.
     pub(crate) generation: u64,
+    /// Whether the cluster's metadata has exactly that generation for it.
+    pub(crate) is_recorded: bool,
+    /// Logs in it that are old copies of logs in another directory.
+    pub(crate) superseded: BTreeSet<LogKey>,
     /// Logs in it whose partitions have moved to other brokers.
     pub(crate) reassigned: Vec<PartitionDirectory>,
 }
@@ -70,8 +76,15 @@ impl OpenDirectory {
             refused,
             recovered: Arc::default(),
             generation: 0,
+            is_recorded: false,
+            superseded: BTreeSet::new(),
             reassigned: Vec::new(),
         }
+    }
+
+    /// Returns its `directory.id`.
+    pub(crate) fn id(&self) -> TopicId {
+        self.directory.meta().directory_id
     }
 
     /// Finishes deletions and looks what there is; what was never completely created goes.
@@ -164,7 +177,7 @@ impl OpenDirectory {
             );
             (stray, said)
         });
-        let strays = strays.chain(self.take_reassigned(shard, image));
+        let strays = strays.chain(self.take_superseded()).chain(self.take_reassigned(shard, image));
         let misnamed = std::mem::take(&mut self.misnamed).into_iter().map(|misnamed| {
             let said = format!("{}: it is set aside, unread,", misnamed.sentence());
             (misnamed.directory, said)
@@ -174,6 +187,17 @@ impl OpenDirectory {
             true => Ok(()),
             false => self.rename_aside(&shard.reactor.disk(), aside).await,
         }
+    }
+
+    fn take_superseded(&mut self) -> Vec<(PartitionDirectory, String)> {
+        let is_superseded = |found: &mut PartitionDirectory| {
+            found.topic_id.is_some_and(|id| self.superseded.contains(&(id, found.partition)))
+        };
+        let with_reason = |found: PartitionDirectory| {
+            let path = found.path.display().to_string();
+            (found, format!("{path} is older than the log in another directory: it is set aside"))
+        };
+        self.found.partitions.extract_if(.., is_superseded).map(with_reason).collect()
     }
 
     /// Finds the logs that the image places on other brokers only. Returns those that must be set
@@ -190,13 +214,13 @@ impl OpenDirectory {
             state.map_or(is_recovered, |state| !state.is_on(shard.broker()))
         };
         let elsewhere = self.found.partitions.extract_if(.., is_elsewhere);
-        if self.generation < image.version() && !is_recovered {
+        if self.is_recorded && !is_recovered && !shard.disks.lacked_metadata.get() {
             self.reassigned = elsewhere.collect();
             return Vec::new();
         }
         let with_reason = |found: PartitionDirectory| {
             let name = partition_directory_name(&found.topic, found.partition);
-            (found, format!("the restored metadata does not place {name} here: it is set aside"))
+            (found, format!("possibly restored metadata has {name} elsewhere: it is set aside"))
         };
         elsewhere.map(with_reason).collect()
     }
@@ -261,7 +285,12 @@ impl OpenDirectory {
     /// # Errors
     /// The disk's.
     pub(crate) async fn end_acceptance(&self, shard: &Shard) -> Result<(), StorageError> {
-        self.recovered.end_acceptance(&shard.reactor.disk(), self.directory.path()).await
+        let (disk, path) = (shard.reactor.disk(), self.directory.path().join(ACCEPT_SEGMENT_LOSS));
+        if disk.metadata(&path).await.is_ok() {
+            let removed = disk.remove_file(&path).await;
+            removed.map_err(|source| StorageError::Io { tried: "remove", path, source })?;
+        }
+        self.recovered.end_acceptance(&disk, self.directory.path()).await
     }
 
     /// Removes what nobody needs any more, after every journal was begun anew.

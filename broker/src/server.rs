@@ -296,12 +296,17 @@ impl Broker {
             return Ok((directories, controller, is_cluster));
         }
         let claimed = claimed.map_err(failed)?;
+        let lacks_metadata = controller_place::is_empty(&shard.reactor.disk(), &path).await;
+        shard.disks.lacked_metadata.set(lacks_metadata);
         let controller = open().await?;
         let log =
             controller_place::declare_cluster(shard, &controller, claimed.cluster_id()).await?;
         shard.run_controller(controller.clone());
         self.open_doors(shard).await?;
         controller.join(&quorum, &options).await.map_err(failed)?;
+        if log.is_some() && controller.image().broker(shard.broker()).is_none() {
+            catch_up(shard, &controller).await?;
+        }
         let image = controller.image();
         controller_place::refuse_an_empty_cluster(shard, &image, log)?;
         let directories = LogDirectories::open(shard, Ok(claimed), image.cluster_id()).await?;
@@ -419,6 +424,13 @@ async fn report_lost(shard: &Rc<Shard>, controller: &Controller) -> Result<(), S
             _ => return Ok(()),
         }
     }
+}
+
+/// Waits until the image has all committed metadata, by submitting a command that changes nothing.
+async fn catch_up(shard: &Shard, controller: &Controller) -> Result<(), StartError> {
+    let command = Command::SetClusterId { cluster_id: controller.image().cluster_id().to_owned() };
+    let applied = insist(shard, controller, command);
+    waiting::on_controller(shard, "to read the metadata", applied).await.map(drop)
 }
 
 /// Submits a command that may be done twice until it is answered: the active controller may be

@@ -175,7 +175,10 @@ fn place_all(
                         && error_code.is_retriable()
                     {
                         let (shard, index) = (&request.shard, PartitionIndex(partition.index));
-                        shard.refused_producers.insert(&shard.reactor, index, bytes);
+                        let known =
+                            topics::named(image, request.version, topic.name, topic.topic_id);
+                        let target = (known.ok().map(|topic| topic.id), index);
+                        shard.refused_producers.insert(&shard.reactor, target, bytes);
                     }
                     slots.push(Some(error_code.into()));
                 }
@@ -198,7 +201,7 @@ fn cut(shard: &Shard, mut frame: BytesMut, placed: Vec<Placed>) -> ByOwner<Work>
                 frame.split_to(records.len())
             }
         };
-        let follows_refusal = shard.refused_producers.precede(&shard.reactor, key.1, &records);
+        let follows_refusal = shard.refused_producers.precede(&shard.reactor, key, &records);
         works.push(owner, Work { slot, key, records, follows_refusal });
     }
     works
@@ -261,7 +264,8 @@ async fn produce(
         Ok((partition, epoch, appended)) => settle(shard, &partition, epoch, appended, terms).await,
         Err(refused) => {
             if refused.error_code.is_retriable() {
-                shard.refused_producers.insert(&shard.reactor, work.key.1, &work.records);
+                let target = (Some(work.key.0), work.key.1);
+                shard.refused_producers.insert(&shard.reactor, target, &work.records);
             }
             refused
         }
@@ -331,7 +335,7 @@ fn check_order(
     batch: &BatchView<'_>,
 ) -> Result<(), Produced> {
     let follows_refusal = work.follows_refusal
-        || shard.refused_producers.precede(&shard.reactor, work.key.1, &work.records);
+        || shard.refused_producers.precede(&shard.reactor, work.key, &work.records);
     if !follows_refusal || partition.log.knows_producer(batch.producer_id()) {
         return Ok(());
     }

@@ -12,7 +12,7 @@ use tracing::{error, info, warn};
 
 use super::logs::{AT_ONCE_MAX, TopicPart};
 use super::roles::take_role;
-use crate::log_dirs::Place;
+use crate::log_dirs::{ACCEPT_SEGMENT_LOSS, Place};
 use crate::partition::{Partition, PartitionKey};
 use crate::race::join_all;
 use crate::shard::Shard;
@@ -145,19 +145,28 @@ async fn open(shard: &Rc<Shard>, logs: &LogManager, missing: Missing) {
     if let Ok((log, report)) = &opened
         && report.start_lost.is_some()
     {
-        distrust_log_start(shard, &missing, log);
+        distrust_log_start(shard, &missing, log).await;
     }
     take_up(shard, logs, &missing, opened.map(|(log, _report)| log));
 }
 
-/// Takes a follower's log offline if its first segments have vanished. Once it leads, the other
+/// Takes a replicated log offline if its first segments have vanished. Once it leads, the other
 /// replicas would follow its log start and delete their copies.
-fn distrust_log_start(shard: &Shard, missing: &Missing, log: &Log) {
-    let leader = missing.part.state(missing.index).leader;
-    let can_be_replaced = leader.is_some_and(|leader| leader != shard.broker())
-        && shard.image.current().metadata_level() >= MetadataLevel::V2;
-    if can_be_replaced {
-        log.go_offline("its first segments are missing: it is replicated again");
+async fn distrust_log_start(shard: &Shard, missing: &Missing, log: &Log) {
+    let state = missing.part.state(missing.index);
+    if state.replicas.len() == 1 || shard.image.current().metadata_level() < MetadataLevel::V2 {
+        return;
+    }
+    let acceptance = log.directory().with_file_name(ACCEPT_SEGMENT_LOSS);
+    let has_other_leader = state.leader.is_some_and(|leader| leader != shard.broker());
+    if has_other_leader || shard.reactor.disk().metadata(&acceptance).await.is_err() {
+        shard.disks.watch(missing.key(), |health| health.lacks_start = true);
+        log.go_offline(&format!(
+            "its first segments are missing: it is replicated again once another replica leads; \
+             if none can, put them back, or run `touch {}` to delete their records on all \
+             replicas, and restart the broker",
+            acceptance.display()
+        ));
     }
 }
 

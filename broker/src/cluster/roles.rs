@@ -57,7 +57,11 @@ pub(super) fn take_role(
     let Some(state) = topic.partition(partition.key.1) else { return };
     let min_in_sync = image.min_in_sync(topic, state.replicas.len());
     let assignment = Assignment { own: shard.broker(), state, min_in_sync };
+    if state.isr.contains(&shard.broker()) && image.is_live(shard.broker()) {
+        partition.in_sync_at.set(image.version());
+    }
     if partition.update(assignment) {
+        replication::await_followers(shard, image, partition);
         take_office(shard, image, partition);
     }
 }

@@ -2,13 +2,14 @@
 //!
 //! A broker writes the current metadata version to a file in each directory, and then records it in
 //! the cluster's metadata. A directory below the recorded number is an old copy. The
-//! number advances at startup, at a clean shutdown, and whenever another broker leaves: from then
-//! on this one may have records that no other has.
+//! number advances at startup, at a clean shutdown, when another broker comes or goes, and when a
+//! replica leaves an ISR of this broker: from then on it may have records that the other lacks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_batch::TopicId;
@@ -31,10 +32,10 @@ const SHUTDOWN_WAIT: Duration = Duration::from_millis(500);
 pub(crate) type Directories = Vec<(TopicId, PathBuf)>;
 
 /// The generation of each directory of a broker, as the cluster remembers it.
-pub(super) struct Generations(BTreeMap<TopicId, u64>);
+pub(crate) struct Generations(BTreeMap<TopicId, u64>);
 
 impl Generations {
-    pub(super) fn recorded(image: &ClusterImage, broker: BrokerId) -> Self {
+    pub(crate) fn recorded(image: &ClusterImage, broker: BrokerId) -> Self {
         let record = image.record(RecordKind::DIRECTORY_GENERATIONS, &broker.0.to_be_bytes());
         let entries = record.into_iter().flat_map(|record| record.bytes.as_chunks::<24>().0);
         let decode = |entry: &[u8; 24]| {
@@ -45,8 +46,19 @@ impl Generations {
 
     /// Returns whether a directory with the generation `found` may lack records. One that the
     /// record does not name is new, or was given up and has come back.
-    pub(super) fn is_stale(&self, id: TopicId, found: u64) -> bool {
+    pub(crate) fn is_stale(&self, id: TopicId, found: u64) -> bool {
         self.0.get(&id).or(self.0.values().max()).is_some_and(|recorded| found < *recorded)
+    }
+
+    /// Returns whether the cluster remembers exactly this generation. A higher one may belong to a
+    /// history that restored controllers have forgotten.
+    pub(crate) fn is_recorded(&self, id: TopicId, found: u64) -> bool {
+        self.0.get(&id).copied().unwrap_or(0) == found
+    }
+
+    /// Returns whether every recorded directory is among `found`, and is no old copy.
+    pub(super) fn are_current(&self, found: &BTreeMap<TopicId, u64>) -> bool {
+        self.0.iter().all(|(id, recorded)| found.get(id) >= Some(recorded))
     }
 
     fn change(&self, broker: BrokerId) -> RecordChange {
@@ -69,15 +81,15 @@ pub(crate) async fn read(disk: &Disk, directory: &Path) -> Result<u64, StorageEr
     }
 }
 
-/// Advances the generation now and whenever another broker leaves. On the controller's shard.
+/// Advances the generation now and whenever it is due. On the controller's shard.
 pub(crate) async fn run(shard: Rc<Shard>, directories: Directories) {
-    let (mut is_due, mut before) = (true, BTreeSet::new());
+    let (mut is_due, mut before) = (true, shard.image.current());
     loop {
         let (changed, image) = (shard.image.changed(), shard.image.current());
-        let others = image.brokers().filter(|b| b.id != shard.broker() && image.is_eligible(b.id));
-        let others: BTreeSet<_> = others.map(|broker| (broker.id, broker.epoch)).collect();
-        is_due |= !before.is_subset(&others);
-        before = others;
+        is_due = is_due
+            || !eligible(&before, shard.broker()).eq(eligible(&image, shard.broker()))
+            || has_isr_shrunk(&before, &image, shard.broker());
+        before = image.clone();
         if !is_due || !is_needed(&image) {
             changed.await;
         } else if advance(&shard, &directories).await {
@@ -86,6 +98,22 @@ pub(crate) async fn run(shard: Rc<Shard>, directories: Directories) {
             shard.reactor.sleep(RETRY_INTERVAL).await;
         }
     }
+}
+
+/// Returns the ids and epochs of the other brokers that can be in an ISR.
+fn eligible(image: &ClusterImage, own: BrokerId) -> impl Iterator<Item = (BrokerId, i64)> {
+    let others = image.brokers().filter(move |b| b.id != own && image.is_eligible(b.id));
+    others.map(|broker| (broker.id, broker.epoch))
+}
+
+/// Returns whether a replica has left an ISR that has `own` now.
+fn has_isr_shrunk(before: &ClusterImage, image: &ClusterImage, own: BrokerId) -> bool {
+    image.topics().any(|topic| {
+        let old = before.topic_by_id(topic.id).filter(|old| !Arc::ptr_eq(old, topic));
+        old.into_iter().flat_map(|old| &old.partitions).zip(&topic.partitions).any(|(old, new)| {
+            new.isr.contains(&own) && old.isr.iter().any(|broker| !new.isr.contains(broker))
+        })
+    })
 }
 
 /// Outdates the snapshots that were taken while this process ran.

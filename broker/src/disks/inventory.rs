@@ -41,10 +41,13 @@ pub(crate) enum Withdrawal {
 pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Result<(), StartError> {
     let image = shard.controller().image();
     let recorded = Generations::recorded(&image, shard.broker());
+    let found = all.iter().map(|open| (open.id(), open.generation));
+    // Logs in an added directory were then moved there by hand.
+    let are_current = recorded.are_current(&found.collect());
     let mut keys = Vec::new();
     for open in all {
-        let is_new = open.generation == 0 && open.found.partitions.is_empty();
-        if is_new || !recorded.is_stale(open.directory.meta().directory_id, open.generation) {
+        let is_new = open.generation == 0 && (are_current || open.found.partitions.is_empty());
+        if is_new || !recorded.is_stale(open.id(), open.generation) {
             continue;
         }
         let logs = logs_in(&open.found, &image);

@@ -16,9 +16,8 @@ use crate::shard::{Colleagues, Shard};
 /// The first version of Fetch that names topics by id.
 const FETCH_VERSION: i16 = 13;
 const LIST_OFFSETS_VERSION: i16 = 7;
-/// The special timestamps of ListOffsets.
+/// The timestamp by which ListOffsets asks for the log start.
 const EARLIEST: i64 = -2;
-const LATEST: i64 = -1;
 const FETCH_BYTES: i32 = 1 << 20;
 
 /// Another replica of a partition.
@@ -58,12 +57,20 @@ impl Peer<'_> {
         self.list_offset(EARLIEST).await
     }
 
-    /// Returns the high watermark of a leader.
+    /// Returns the high watermark of a leader. ListOffsets withholds it from the election until it
+    /// has caught up (KIP-207), which may need the replica that is being repaired.
     pub(super) async fn high_watermark(&self) -> Option<Offset> {
-        self.list_offset(LATEST).await
+        let start = self.log_start().await?;
+        let answer = self.send_fetch(start, 1).await?;
+        let response = answer.decode::<FetchRequest<'_>>().ok()?;
+        let found = response.responses.first()?.partitions.first()?;
+        if found.error_code == ErrorCode::OFFSET_NOT_AVAILABLE {
+            return Some(start);
+        }
+        (found.error_code == ErrorCode::NONE).then_some(Offset(found.high_watermark))
     }
 
-    async fn fetch(&self, from: Offset, max_bytes: i32) -> Option<Vec<u8>> {
+    async fn send_fetch(&self, from: Offset, max_bytes: i32) -> Option<Answer> {
         let partitions = vec![FetchPartition {
             partition: self.key.1.0,
             fetch_offset: from.0,
@@ -72,7 +79,11 @@ impl Peer<'_> {
         }];
         let topics = vec![FetchTopic { topic: "", topic_id: Uuid(self.key.0.0), partitions }];
         let request = FetchRequest { topics, max_bytes, ..Default::default() };
-        let answer = self.call(FETCH_VERSION, &request).await?;
+        self.call(FETCH_VERSION, &request).await
+    }
+
+    async fn fetch(&self, from: Offset, max_bytes: i32) -> Option<Vec<u8>> {
+        let answer = self.send_fetch(from, max_bytes).await?;
         let response = answer.decode::<FetchRequest<'_>>().ok()?;
         let found = response.responses.first()?.partitions.first()?;
         let records = found.records.as_ref().filter(|_| found.error_code == ErrorCode::NONE)?;

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use ringlane_batch::Offset;
 use ringlane_controller::{Extension, MetadataLevel, ReplicaFault, ReplicaRelease};
-use ringlane_storage::{DamagedRange, Log, LogManager, Patch};
+use ringlane_storage::{DamagedRange, Log, LogManager, Patch, partition_directory_name};
 use tracing::{info, warn};
 
 use super::peer::Peer;
@@ -17,6 +17,7 @@ use super::{id_of, is_electable, next_tick, state_of, submit};
 use crate::cluster;
 use crate::log_dirs::Place;
 use crate::partition::PartitionKey;
+use crate::replication::save_segments;
 use crate::shard::{Colleagues, Health, Shard};
 
 pub(super) async fn run(shard: &Rc<Shard>) {
@@ -58,10 +59,11 @@ impl Repair<'_> {
         let (index, logs) = self.directory()?;
         let leader = self.healthy_leader()?;
         is_writable(self.shard, logs.directory()).await.then_some(())?;
-        self.verify(leader).await?;
+        let verified_end = self.verify(leader).await?;
         // The patch may have failed only because no peer was reachable.
         if self.needs_new_log().await {
             self.release(leader).await?;
+            self.save_unverified(logs, verified_end).await?;
             cluster::recreate_log(self.shard, self.key, index).await;
         }
         Some(())
@@ -70,6 +72,12 @@ impl Repair<'_> {
     /// Applies the leader's DeleteRecords and retention. A full replica does not follow, and would
     /// otherwise never get the space that the operator has freed.
     async fn follow_log_start(&self) -> Option<()> {
+        let image = self.shard.image.current();
+        let leader = state_of(&image, self.key)?.leader_core()?;
+        // An offline leader may have lost its first segments.
+        if ReplicaFault::of(&image, id_of(self.key), leader) == Some(ReplicaFault::Offline) {
+            return None;
+        }
         let start = self.leader()?.log_start().await?;
         let partition = self.shard.partitions.find(self.key)?;
         let high_watermark = partition.high_watermark();
@@ -136,8 +144,8 @@ impl Repair<'_> {
     }
 
     /// Reads all committed records of the leader. If that finds damage, the leader repairs itself
-    /// from this replica before it is deleted.
-    async fn verify(&self, leader: Peer<'_>) -> Option<()> {
+    /// from this replica before it is deleted. Returns the end of what was read.
+    async fn verify(&self, leader: Peer<'_>) -> Option<Offset> {
         let (mut next, end) = (leader.log_start().await?, leader.high_watermark().await?);
         while next < end {
             next = match leader.read(next).await {
@@ -145,7 +153,24 @@ impl Repair<'_> {
                 None => leader.log_start().await.filter(|start| *start > next)?,
             };
         }
-        Some(())
+        Some(next)
+    }
+
+    /// Saves the segments with records that were committed here, but that the leader did not serve.
+    async fn save_unverified(&self, logs: &LogManager, verified_end: Offset) -> Option<()> {
+        let image = self.shard.image.current();
+        let (topic, index) = (&image.topic_by_id(self.key.0)?.name, self.key.1);
+        let partition = self.shard.partitions.find(self.key);
+        let committed = partition.as_ref().map(|partition| partition.high_watermark().offset());
+        if committed.unwrap_or_else(|| self.shard.shown.of(topic, index)) <= verified_end {
+            return Some(());
+        }
+        if let Some(partition) = partition {
+            partition.log.go_offline("it is being replaced");
+        }
+        let name = partition_directory_name(topic, index);
+        let saved = save_segments(self.shard, &logs.directory().join(&name), verified_end).await;
+        saved.inspect_err(|error| warn!(name, "cannot save a faulty log: {error}")).ok()
     }
 
     /// Leaves the ISR and the ELR, provided that the `verified` leader still leads.

@@ -35,6 +35,19 @@ impl Partition {
         }
     }
 
+    /// Returns whether the topic's settings allow committed records to be lost.
+    pub(crate) fn accepts_loss(&self) -> bool {
+        let config = self.config();
+        !config.durable || config.unclean_leader_election_enable
+    }
+
+    /// Waits at the append gate, and removes it after the last append that waited.
+    pub(super) async fn pass_append_gate(&self) {
+        let Some(gate) = self.append_gate.borrow().clone() else { return };
+        gate.pass().await;
+        self.append_gate.borrow_mut().take_if(|gate| gate.is_clear());
+    }
+
     /// Compares a follower's log with this one, and starts its subscription unless one of them has
     /// lost records. `None` when the subscription is rejected without a result.
     pub(crate) fn subscribe(&self, subscriber: Subscriber, log: &LogSummary) -> Option<Divergence> {
@@ -45,6 +58,11 @@ impl Partition {
         };
         let divergence =
             self.with_replicas(|replicas| replicas.subscribe(subscriber, log, &leader));
+        if let Some(gate) = &*self.append_gate.borrow()
+            && divergence.flatten().is_some_and(|found| found != Divergence::LeaderLostRecords)
+        {
+            gate.compared_with(subscriber.broker);
+        }
         self.update_purge_limit();
         // Another stream of the follower may have lost its subscription.
         self.tell_observers();
@@ -168,7 +186,20 @@ impl Partition {
     /// # Errors
     /// The disk's.
     pub(crate) async fn align(&self, alignment: Alignment) -> Result<(), StorageError> {
+        self.as_truncation(self.apply(alignment)).await
+    }
+
+    /// Runs a step of a truncation. The partition takes no other role or subscription meanwhile.
+    pub(crate) async fn as_truncation<T>(&self, step: impl Future<Output = T>) -> T {
         assert!(!self.is_being_cut.replace(true), "one truncation at a time");
+        let result = step.await;
+        self.is_being_cut.set(false);
+        self.changed.notify_all();
+        self.tell_observers();
+        result
+    }
+
+    async fn apply(&self, alignment: Alignment) -> Result<(), StorageError> {
         let before = self.log.log_end();
         let aligned = match alignment {
             Alignment::Truncate(end) => self.truncate(end).await,
@@ -179,9 +210,6 @@ impl Partition {
         if self.log.log_end() != before {
             self.visible_bytes.set(VisibleBytes::new(self.log.size_bytes(), is_all_visible));
         }
-        self.is_being_cut.set(false);
-        self.changed.notify_all();
-        self.tell_observers();
         aligned
     }
 

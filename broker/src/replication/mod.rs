@@ -21,8 +21,11 @@ mod isr;
 mod leader;
 mod message;
 mod restarted_leader;
+mod truncated;
 
 pub use errors::REPLICATION_ERROR_CAUSES;
 pub(crate) use follower::follow;
 pub(crate) use isr::keep_in_sync;
 pub(crate) use leader::serve;
+pub(crate) use restarted_leader::await_followers;
+pub(crate) use truncated::save_segments;

@@ -1,53 +1,77 @@
 //! Protects followers from a leader that may have started on a snapshot of its disk. A snapshot
 //! looks like a crash, so only a follower with a longer log can reveal it.
 
-use ringlane_batch::{LeaderEpoch, Offset};
-use ringlane_controller::{LeaderTransfer, MetadataLevel, PartitionId};
-use tracing::{error, info};
+use std::rc::Rc;
+use std::time::Duration;
 
-use crate::partition::{LogSummary, Partition, Subscriber, common_end};
+use ringlane_batch::{LeaderEpoch, Offset};
+use ringlane_controller::{
+    AFTER_CRASH, BEGAN, ClusterImage, LeaderTransfer, MetadataLevel, PartitionId,
+};
+use ringlane_reactor::Queue;
+use tracing::info;
+
+use crate::partition::{AppendGate, LogSummary, Partition, Subscriber, common_end};
 use crate::shard::Shard;
 
+/// How long appends wait for replicas that do not subscribe.
+const FOLLOWER_WAIT: Duration = Duration::from_secs(3);
+
+/// Delays the appends of a new leader that has followed nobody since a crash. Its first append
+/// would fork the log if another replica has a longer one.
+pub(crate) fn await_followers(shard: &Shard, image: &ClusterImage, partition: &Partition) {
+    let began = image.broker(shard.broker()).and_then(|own| own.settings.get(BEGAN));
+    let must_wait = partition.leads()
+        && began.is_some_and(|began| began == AFTER_CRASH)
+        && is_unverified(shard, partition)
+        && !partition.accepts_loss()
+        && image.metadata_level() >= MetadataLevel::V2;
+    let state = image.partition(&partition.topic, partition.key.1);
+    let Some(state) = state.filter(|_| must_wait) else { return };
+    let brokers = state.replicas.iter().map(|replica| replica.broker);
+    let gate = Rc::new(AppendGate::new(brokers.filter(|id| *id != shard.broker()).collect()));
+    partition.append_gate.replace(Some(gate.clone()));
+    let reactor = shard.reactor.clone();
+    let expire = async move {
+        reactor.sleep(FOLLOWER_WAIT).await;
+        gate.open();
+    };
+    shard.reactor.spawn(Queue::Replication, expire).detach();
+}
+
+/// Returns whether the log is as it was found at startup, and no leader has confirmed it.
+fn is_unverified(shard: &Shard, partition: &Partition) -> bool {
+    shard.disks.unverified.borrow().get(&partition.key) == Some(&partition.log.log_end().offset())
+}
+
 /// Returns whether the subscription must be rejected, because it would truncate records that
-/// continue the log which this leader found at startup.
+/// continue this leader's log and may be committed. The follower then takes over.
 pub(super) fn protects(
     shard: &Shard,
     partition: &Partition,
     follower: Subscriber,
     log: &LogSummary,
 ) -> bool {
-    let recovered_end = shard.disks.unverified.borrow().get(&partition.key).copied();
-    let Some(recovered_end) = recovered_end.filter(|end| *end < log.end) else { return false };
-    let (own, image) = (partition.summary(), shard.image.current());
-    let Some(state) = image.partition(&partition.topic, partition.key.1) else { return false };
-    if !continues(log, &own, recovered_end)
-        || !state.is_on(follower.broker)
-        || image.metadata_level() < MetadataLevel::V2
-    {
+    if log.end <= partition.log.log_end().offset() {
         return false;
     }
-    if own.end == recovered_end {
-        if image.is_eligible(follower.broker) {
-            hand_over(shard, partition, follower);
-        }
-        return true;
-    }
+    let (own, image) = (partition.summary(), shard.image.current());
+    let Some(state) = image.partition(&partition.topic, partition.key.1) else { return false };
     // An electable follower takes over after the ordinary comparison.
     let is_electable = state.isr.iter().chain(&state.elr).any(|other| *other == follower.broker);
-    let config = partition.config();
-    let accepts_loss = !config.durable || config.unclean_leader_election_enable;
-    let has_forked = !is_electable && !accepts_loss && log.high_watermark > Some(recovered_end);
-    if has_forked {
-        error!(
-            topic = %partition.topic,
-            partition = partition.key.1.0,
-            "broker {} has committed records from offset {recovered_end} that this leader lacked \
-             at startup and has written others for: that replica stays out of the ISR; copy its \
-             log elsewhere, then restart this broker to truncate it",
-            follower.broker.0
-        );
+    // This leader may have copied its log from one that was restored.
+    let lacks_committed = log.high_watermark > Some(own.end)
+        && log.start >= own.start
+        && !is_electable
+        && !partition.accepts_loss();
+    let must_yield = (lacks_committed || is_unverified(shard, partition))
+        && continues(log, &own, own.end)
+        && state.is_on(follower.broker)
+        && image.metadata_level() >= MetadataLevel::V2;
+    if must_yield && image.is_eligible(follower.broker) {
+        hand_over(shard, partition, follower);
     }
-    has_forked
+    must_yield
 }
 
 /// Returns whether the follower's records continue those that the leader has before `end`.

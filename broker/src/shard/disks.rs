@@ -33,6 +33,11 @@ pub(crate) struct Disks {
     pub(crate) changed: Notify,
     /// On the controller's shard: the generation files are being written.
     pub(crate) is_stamping: Cell<bool>,
+    /// On the controller's shard: this node started without its own copy of the metadata, so it
+    /// cannot tell whether the controllers were restored.
+    pub(crate) lacked_metadata: Cell<bool>,
+    /// The newest generation that an earlier process wrote to a log directory.
+    pub(crate) generation_at_startup: Cell<u64>,
 }
 
 impl Disks {
@@ -65,6 +70,8 @@ pub(crate) struct Health {
     pub(crate) unreadable: Option<Offset>,
     /// The log cannot be opened because its files are damaged.
     pub(crate) is_corrupt: bool,
+    /// The log's first segments have vanished. No follower may adopt its log start.
+    pub(crate) lacks_start: bool,
     pub(crate) repairs: Backoff,
 }
 

@@ -9,16 +9,19 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use ringlane_batch::{BatchView, PartitionIndex, ProducerEpoch, ProducerId};
+use ringlane_batch::{BatchView, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
 use ringlane_reactor::{Instant, Reactor};
+
+use crate::partition::PartitionKey;
 
 /// Longer than the batches that were pipelined behind the refused one take to arrive.
 const LIFETIME: Duration = Duration::from_secs(10);
 /// Beyond this, the oldest refusal is forgotten.
 const REFUSALS_MAX: usize = 10_000;
 
-/// Without the topic, which the broker may not know yet when it refuses the batch.
-type Key = (ProducerId, ProducerEpoch, PartitionIndex);
+/// A partition. Its topic is `None` if the broker did not know it yet, which matches every topic.
+type Target = (Option<TopicId>, PartitionIndex);
+type Key = (ProducerId, ProducerEpoch, Target);
 
 /// The recent refusals of one shard.
 #[derive(Default)]
@@ -31,6 +34,10 @@ struct Refusals {
 }
 
 impl Refusals {
+    fn contains(&self, key @ (id, epoch, (_, index)): Key) -> bool {
+        self.latest.contains_key(&key) || self.latest.contains_key(&(id, epoch, (None, index)))
+    }
+
     fn expire(&mut self, now: Instant) {
         while let Some(&(at, key)) = self.in_order.front()
             && (at + LIFETIME <= now || self.in_order.len() > REFUSALS_MAX)
@@ -44,15 +51,15 @@ impl Refusals {
 }
 
 /// Returns the key of an idempotent batch, and whether it is its producer's first.
-fn identify(records: &[u8], index: PartitionIndex) -> Option<(Key, bool)> {
+fn identify(records: &[u8], target: Target) -> Option<(Key, bool)> {
     let batch = BatchView::parse(records).ok().filter(|batch| batch.producer_id().is_some())?;
-    Some(((batch.producer_id(), batch.producer_epoch(), index), batch.base_sequence().0 == 0))
+    Some(((batch.producer_id(), batch.producer_epoch(), target), batch.base_sequence().0 == 0))
 }
 
 impl RefusedProducers {
     /// Records that the batch in `records` was refused.
-    pub(crate) fn insert(&self, reactor: &Reactor, index: PartitionIndex, records: &[u8]) {
-        let Some((key, true)) = identify(records, index) else { return };
+    pub(crate) fn insert(&self, reactor: &Reactor, target: Target, records: &[u8]) {
+        let Some((key, true)) = identify(records, target) else { return };
         let (mut refusals, now) = (self.0.borrow_mut(), reactor.now());
         refusals.latest.insert(key, now);
         refusals.in_order.push_back((now, key));
@@ -60,12 +67,31 @@ impl RefusedProducers {
     }
 
     /// Returns whether the batch in `records` follows a first batch that was refused.
-    pub(crate) fn precede(&self, reactor: &Reactor, index: PartitionIndex, records: &[u8]) -> bool {
+    pub(crate) fn precede(&self, reactor: &Reactor, key: PartitionKey, records: &[u8]) -> bool {
         let mut refusals = self.0.borrow_mut();
         if refusals.in_order.is_empty() {
             return false;
         }
         refusals.expire(reactor.now());
-        matches!(identify(records, index), Some((key, false)) if refusals.latest.contains_key(&key))
+        let batch = identify(records, (Some(key.0), key.1));
+        matches!(batch, Some((key, false)) if refusals.contains(key))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringlane_reactor::sim::{Options, Simulation};
+
+    use super::*;
+
+    #[test]
+    fn a_refusal_concerns_other_topics_only_if_its_own_was_unknown() {
+        let key = |topic| (ProducerId(1), ProducerEpoch(0), (topic, PartitionIndex(0)));
+        let [refused, healthy] = [1, 2].map(|byte| key(Some(TopicId([byte; 16]))));
+        let (mut refusals, now) = (Refusals::default(), Simulation::new(Options::seed(0)).now());
+        refusals.latest.insert(refused, now);
+        assert!(refusals.contains(refused) && !refusals.contains(healthy));
+        refusals.latest.insert(key(None), now);
+        assert!(refusals.contains(healthy));
     }
 }

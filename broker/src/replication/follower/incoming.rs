@@ -14,6 +14,7 @@ use super::{Follower, follows};
 use crate::partition::{Alignment, LogSummary, Observer, Partition};
 use crate::replication::errors::Cause;
 use crate::replication::message::{Align, LeaderMessage, Position, V2};
+use crate::replication::truncated;
 use crate::shard::streams::Header;
 use crate::shard::streams::followings::{State, Subscription};
 
@@ -56,6 +57,16 @@ impl Follower {
             align.truncate_to = None;
         } else if version < V2 {
             align.truncate_to = truncation_of_v1(align, &log, self.is_electable(&partition));
+        }
+        // The leader has deleted or compacted the records before these offsets on purpose.
+        let lost_from = align.truncate_to.unwrap_or(align.log_start.max(align.purged_end));
+        if !must_reset && let Err(error) = truncated::save(&self.shard, &partition, lost_from).await
+        {
+            let error = format!("cannot save the records that the leader lacks: {error}");
+            return self.fail(header, &partition, Cause::TruncateFailed, &error);
+        }
+        if self.following.current(header).is_none() || !follows(&partition, header) {
+            return;
         }
         let alignment = match align.truncate_to {
             None => reset(align, overlap),

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use ringlane_reactor::sim::{DiskFaults, Options};
+use ringlane_batch::Codec;
+use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
 use ringlane_wire::messages::MetadataRequest;
 use ringlane_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 
 use super::{SEEDS, TOPIC, all, assert_equal_replicas, create, leader_and_follower, put, put_once};
-use crate::client::{TopicSpec, decode};
+use crate::client::{Acks, ProduceSpec, TopicSpec, batch_of, decode};
 use crate::several::Brokers;
 use crate::several::backups::Backup;
 
@@ -167,25 +168,101 @@ fn a_replaced_disk_is_filled_again_and_unreplicated_logs_wait_for_the_operator()
     assert_equal_replicas(brokers);
 }
 
+fn reassign(brokers: &mut Brokers, replicas: [i32; 2]) {
+    let partitions =
+        vec![ReassignablePartition { partition_index: 0, replicas: Some(replicas.into()) }];
+    let topics = vec![ReassignableTopic { name: TOPIC, partitions }];
+    let plan = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
+    let moved = brokers.client_of(replicas[0], async move |mut client| client.ask(&plan).await);
+    moved.expect("a valid plan");
+    brokers.simulation.run_for(A_WHILE);
+}
+
 #[test]
 fn a_replica_that_was_reassigned_while_its_broker_was_down_is_deleted() {
     let (mut brokers, leader, follower) = cluster(0, 2);
-    let reassign = |brokers: &mut Brokers, second: i32| {
-        let partitions = vec![ReassignablePartition {
-            partition_index: 0,
-            replicas: Some(vec![leader, second]),
-        }];
-        let topics = vec![ReassignableTopic { name: TOPIC, partitions }];
-        let plan = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
-        let moved = brokers.client_of(leader, async move |mut client| client.ask(&plan).await);
-        moved.expect("a valid plan");
-        brokers.simulation.run_for(A_WHILE);
-    };
     brokers.stop([follower]);
-    reassign(&mut brokers, 6 - leader - follower);
+    reassign(&mut brokers, [leader, 6 - leader - follower]);
     brokers.start();
     brokers.simulation.run_for(FAILOVER_MAX);
     assert!(!Backup::take(&brokers, follower).0.keys().any(|name| name.contains(TOPIC)));
-    reassign(&mut brokers, follower);
+    reassign(&mut brokers, [leader, follower]);
     assert_equal_replicas(brokers);
+}
+
+#[test]
+fn a_replica_that_restored_metadata_does_not_know_is_set_aside() {
+    let (mut brokers, leader, follower) = cluster(0, 2);
+    let added = 6 - leader - follower;
+    let backups: Vec<_> = brokers.nodes().map(|node| Backup::take(&brokers, node)).collect();
+    reassign(&mut brokers, [leader, added]);
+    for (node, backup) in brokers.nodes().zip(backups) {
+        brokers.crash(node, CrashKind::Process);
+        backup.restore_part(&mut brokers, node, "/__cluster_metadata");
+    }
+    brokers.boot(leader);
+    brokers.boot(follower);
+    brokers.simulation.run_for(A_WHILE);
+    brokers.start();
+    let mut names = Backup::take(&brokers, added).0.into_keys();
+    assert!(names.any(|name| name.contains("-stray/") && name.ends_with(".log")));
+}
+
+#[test]
+fn a_leader_without_its_first_segment_deletes_it_on_no_follower() {
+    for min_isr in [1, 2] {
+        let mut brokers = Brokers::new(Options::seed(min_isr), 3);
+        brokers.set(&format!("min.insync.replicas={min_isr}"));
+        brokers.start();
+        create(&mut brokers, 2);
+        put_large(&mut brokers, 6);
+        let (leader, follower) = leader_and_follower(&mut brokers);
+        brokers.stop([follower]);
+        brokers.stop([leader]);
+        Backup([].into()).restore_part(&mut brokers, leader, FIRST_SEGMENT);
+        brokers.boot(leader);
+        brokers.simulation.run_for(A_WHILE);
+        // The loss must still be known after another restart.
+        brokers.crash(leader, CrashKind::Process);
+        brokers.boot(leader);
+        brokers.simulation.run_for(A_WHILE);
+        brokers.start();
+        brokers.simulation.run_for(A_WHILE);
+        assert!(Backup::take(&brokers, follower).0.contains_key(FIRST_SEGMENT));
+        if min_isr == 1 {
+            brokers.crash(leader, CrashKind::Process);
+            let file = "/accept-segment-loss";
+            Backup([(file.into(), Vec::new())].into()).restore_part(&mut brokers, leader, file);
+            brokers.start();
+            assert!(!Backup::take(&brokers, leader).0.contains_key(file));
+            brokers.stop([leader]);
+            brokers.start();
+        }
+        assert_eq!(put(&mut brokers, "more"), 6);
+        assert_equal_replicas(brokers);
+    }
+}
+
+#[test]
+fn a_replica_is_repaired_while_the_high_watermark_waits_for_it() {
+    for knows_high_watermark in [true, false] {
+        let (mut brokers, leader, follower) = cluster(0, 2);
+        brokers.stop([follower]);
+        let batch = batch_of(&[b"uncommitted".to_vec()], Codec::None, None);
+        let spec = ProduceSpec { topic: TOPIC, partition: 0, acks: Acks::One, batch };
+        let sent = brokers.client_of(leader, async move |mut client| client.produce(&spec).await);
+        sent.expect("it leads");
+        brokers.stop([leader]);
+        if !knows_high_watermark {
+            Backup([].into()).restore_part(&mut brokers, leader, "/replication-offset");
+        }
+        brokers.boot(leader);
+        brokers.simulation.run_for(A_WHILE);
+        Backup([].into()).restore_part(&mut brokers, follower, &format!("/{TOPIC}-0/{:020}.", 4));
+        brokers.start();
+        assert_eq!(put(&mut brokers, "more"), 7);
+        let mut names = Backup::take(&brokers, follower).0.into_keys();
+        assert_eq!(names.any(|name| name.starts_with("/truncated/")), !knows_high_watermark);
+        assert_equal_replicas(brokers);
+    }
 }

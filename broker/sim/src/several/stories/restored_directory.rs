@@ -110,3 +110,96 @@ fn a_whole_cluster_starts_from_its_backup() {
     brokers.nodes().zip(backups).for_each(|(node, backup)| backup.restore(&mut brokers, node));
     assert_nothing_lost(brokers);
 }
+
+/// Returns a cluster in which a snapshot without the record "two" has just been elected, that
+/// broker, and the one that has the record. The latter crashed `age` after it, and is still down.
+fn lead_from_snapshot(seed: u64, age: Duration) -> (Brokers, i32, i32) {
+    let mut brokers = Brokers::serving(seed);
+    create(&mut brokers, 3);
+    put(&mut brokers, "one");
+    let (restored, good) = leader_and_follower(&mut brokers);
+    let lagging = 6 - restored - good;
+    brokers.stop([lagging]);
+    brokers.simulation.run_for(SETTLE);
+    let backup = Backup::take(&brokers, restored);
+    put(&mut brokers, "two");
+    brokers.simulation.run_for(age);
+    brokers.crash(good, CrashKind::Process);
+    brokers.crash(restored, CrashKind::Process);
+    backup.restore(&mut brokers, restored);
+    brokers.boot(restored);
+    brokers.boot(lagging);
+    brokers.client_of(lagging, async move |mut client| {
+        while !client.partitions().await.is_ok_and(|all| all[0].in_sync.contains(&lagging)) {
+            client.back_off().await;
+        }
+    });
+    (brokers, restored, good)
+}
+
+#[test]
+fn a_snapshot_that_leads_appends_nothing_before_a_late_replica_has_compared_logs() {
+    for seed in SEEDS {
+        let (mut brokers, _, good) = lead_from_snapshot(seed, Duration::ZERO);
+        brokers.set_disk_latency(good, Duration::from_millis(5));
+        brokers.boot(good);
+        assert_eq!(put(&mut brokers, "three"), 2, "seed {seed}");
+        assert_equal_replicas(brokers);
+    }
+}
+
+#[test]
+fn the_successor_of_a_snapshot_hands_over_to_the_longer_log() {
+    for seed in SEEDS {
+        let (mut brokers, restored, _) = lead_from_snapshot(seed, 3 * SETTLE);
+        brokers.stop([restored]);
+        brokers.boot(restored);
+        brokers.simulation.run_for(3 * SETTLE);
+        assert_nothing_lost(brokers);
+    }
+}
+
+#[test]
+fn the_records_that_a_fork_replaces_are_saved() {
+    // Only after the longer time has the high watermark been checkpointed.
+    for (seed, age) in SEEDS.zip([Duration::ZERO, 3 * SETTLE]) {
+        let (mut brokers, _, good) = lead_from_snapshot(seed, age);
+        assert_eq!(put(&mut brokers, "fork"), 1);
+        brokers.start();
+        brokers.wait_in_sync();
+        brokers.crash(good, CrashKind::Power);
+        brokers.start();
+        let mut files = Backup::take(&brokers, good).0.into_iter();
+        let (name, saved) = files.find(|file| file.0.starts_with("/truncated/")).expect("saved");
+        assert!(name.ends_with("01.log") && saved.windows(3).any(|bytes| bytes == b"two"));
+        assert_equal_replicas(brokers);
+    }
+}
+
+/// Moves the log of a stopped broker to a new second directory, and restarts it alone.
+fn move_by_hand(brokers: &mut Brokers, node: i32) {
+    let rename =
+        |(name, bytes): (String, _)| (name.replace("/orders-0", "-second/orders-0"), bytes);
+    Backup(Backup::take(brokers, node).0.into_iter().map(rename).collect()).restore(brokers, node);
+    brokers.add_directories();
+    brokers.boot(node);
+    brokers.simulation.run_for(SETTLE);
+}
+
+#[test]
+fn a_log_that_was_moved_to_a_new_directory_leads_and_no_old_copy_shadows_it() {
+    let (mut brokers, last, other) = cluster(0, 1);
+    brokers.stop([other]);
+    brokers.stop([last]);
+    let mut old = Backup::take(&brokers, last);
+    move_by_hand(&mut brokers, last);
+    put(&mut brokers, "two");
+    brokers.stop([last]);
+    let current = Backup::take(&brokers, last).0.into_iter();
+    old.0
+        .extend(current.filter(|(name, _)| name.starts_with("-second") || name.starts_with("/__")));
+    old.restore(&mut brokers, last);
+    brokers.start();
+    brokers.stop([last]);
+    assert_nothing_lost(brokers);
+}

@@ -2,6 +2,7 @@
 //! One that fails takes its logs offline, one line says which and what to do, and the others go on;
 //! with the last of them, or with the one that holds the controller's data, the broker ends.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -198,6 +199,9 @@ impl LogDirectories {
         self.leave_failed(shard);
         self.refuse_moved(shard);
         self.check(shard)?;
+        if let Some(known) = shard.disks.image_at_startup.take() {
+            shard.log_dirs.borrow_mut().note_new(shard.broker(), &known, image);
+        }
         self.give_up_missing(shard).await?;
         inventory::withdraw_stale(shard, &self.open).await
     }
@@ -279,21 +283,21 @@ impl LogDirectories {
         }
     }
 
-    /// Notes where each log is. Of two directories with the same log, a current one wins over an
-    /// old copy, and otherwise the first in `log.dirs`.
+    /// Notes where each log is. Of two directories with the same log, the one with the higher
+    /// generation wins, and otherwise the first in `log.dirs`.
     fn place(&mut self, shard: &Shard, image: &ClusterImage) {
         let mut log_dirs = shard.log_dirs.borrow_mut();
         if log_dirs.is_single() {
             return;
         }
-        let recorded = Generations::recorded(image, shard.broker());
-        let (stale, current): (Vec<_>, Vec<_>) =
-            self.open.iter_mut().partition(|open| recorded.is_stale(open.id(), open.generation));
-        let preferred: Vec<_> = current.iter().map(|open| open.index).collect();
-        for open in current.into_iter().chain(stale) {
+        let generations: BTreeMap<_, _> =
+            self.open.iter().map(|open| (open.index, open.generation)).collect();
+        let mut newest_first: Vec<_> = self.open.iter_mut().collect();
+        newest_first.sort_by_key(|open| Reverse(open.generation));
+        for open in newest_first {
             for ((id, partition), topic) in logs_in(&open.found, image) {
                 let Some(before) = log_dirs.found((id, partition), open.index) else { continue };
-                let is_older = preferred.contains(&before) && !preferred.contains(&open.index);
+                let is_older = open.generation < generations[&before];
                 if is_older && !open.found.unnamed.contains(&(topic.clone(), partition)) {
                     open.superseded.insert((id, partition));
                     continue;

@@ -4,7 +4,7 @@
 //! A log of before that is found nowhere is not created anew while a directory is missing that may hold it: its records
 //! would seem to be gone. A replica outside the ISR and the ELR is created, and replicated again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -65,6 +65,8 @@ pub(crate) struct LogDirs {
     places: BTreeMap<PartitionKey, Place>,
     /// Whether every directory that has held logs is there.
     is_complete: bool,
+    /// Replicas that were assigned while the broker was down, so that no offline disk has them.
+    new: BTreeSet<PartitionKey>,
     /// Where clients want logs that are not here yet (KIP-113).
     wanted: BTreeMap<(String, PartitionIndex), usize>,
 }
@@ -78,7 +80,7 @@ impl LogDirs {
         let metadata = paths.iter().position(|path| path == metadata);
         let dir = |path| LogDir { path, offline: None, logs: 0 };
         let all = paths.into_iter().map(dir).collect();
-        Self { all, metadata, places: BTreeMap::new(), is_complete: true, wanted: BTreeMap::new() }
+        Self { all, metadata, is_complete: true, ..Self::default() }
     }
 
     /// All of them, in the order of `log.dirs`.
@@ -134,6 +136,26 @@ impl LogDirs {
     /// Notes that nothing in the missing directories is needed any more.
     pub(crate) fn forget_missing(&mut self) {
         self.is_complete = true;
+    }
+
+    /// Notes the replicas that `image` has on `broker`, and that its stored image `known` lacks.
+    pub(crate) fn note_new(
+        &mut self,
+        broker: BrokerId,
+        known: &ClusterImage,
+        image: &ClusterImage,
+    ) {
+        if self.are_all_online() || known.broker(broker).is_none() {
+            return;
+        }
+        for topic in image.topics() {
+            for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+                let old = known.topic_by_id(topic.id).and_then(|old| old.partition(index));
+                if state.is_on(broker) && !old.is_some_and(|old| old.is_on(broker)) {
+                    self.new.insert((topic.id, index));
+                }
+            }
+        }
     }
 
     /// Remembers where a log is to be created that is not here yet.
@@ -216,8 +238,10 @@ impl LogDirs {
                     };
                     let is_needed =
                         partition.isr.iter().chain(&partition.elr).any(|b| *b == broker);
+                    let is_new = self.new.remove(&key) || partition.adding.contains(&broker);
                     // A failed disk's logs would crowd the others, and exist twice later.
-                    let may_be_elsewhere = is_first && (is_needed || !self.are_all_online());
+                    let may_be_elsewhere =
+                        is_first && (is_needed || !is_new && !self.are_all_online());
                     assigned.insert(key, self.place(key, may_be_elsewhere, wanted));
                 }
             }

@@ -299,6 +299,7 @@ impl Broker {
         let lacks_metadata = controller_place::is_empty(&shard.reactor.disk(), &path).await;
         shard.disks.lacked_metadata.set(lacks_metadata);
         let controller = open().await?;
+        shard.disks.image_at_startup.replace(Some(controller.image()));
         let log =
             controller_place::declare_cluster(shard, &controller, claimed.cluster_id()).await?;
         shard.run_controller(controller.clone());

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use ringlane_batch::{LeaderEpoch, PartitionIndex};
 use ringlane_controller::{BrokerId, MetadataLevel};
 use ringlane_reactor::Queue;
-use ringlane_storage::{Log, LogManager, NewLog, StorageError, remove_unfinished};
+use ringlane_storage::{Log, LogManager, NewLog, RecoveryReport, StorageError, remove_unfinished};
 use tracing::{error, info, warn};
 
 use super::logs::{AT_ONCE_MAX, TopicPart};
@@ -136,38 +136,42 @@ fn is_start(shard: &Shard) -> bool {
 async fn open(shard: &Rc<Shard>, logs: &LogManager, missing: Missing) {
     let directory = logs.directory().join(missing.directory_name());
     let key = missing.key();
-    let opened = Log::open(logs, &directory, key, missing.part.log_config.clone()).await;
+    let check = async |report: &RecoveryReport| match report.start_lost {
+        Some(_) => accept_lost_start(shard, logs, &missing).await,
+        None => Ok(()),
+    };
+    let config = missing.part.log_config.clone();
+    let opened = Log::open_checked(logs, &directory, key, config, check).await;
     // A start that was interrupted may have created it anew and not said so.
     let is_empty = opened.as_ref().is_ok_and(|(log, _)| log.log_end().0 == 0);
     if is_start(shard) && is_empty && logs.is_new() {
         note_lost(shard, &missing);
     }
-    if let Ok((log, report)) = &opened
-        && report.start_lost.is_some()
-    {
-        distrust_log_start(shard, &missing, log).await;
-    }
     take_up(shard, logs, &missing, opened.map(|(log, _report)| log));
 }
 
-/// Takes a replicated log offline if its first segments have vanished. Once it leads, the other
-/// replicas would follow its log start and delete their copies.
-async fn distrust_log_start(shard: &Shard, missing: &Missing, log: &Log) {
+/// Decides whether a log may be opened without its first segments. Once it leads, other replicas
+/// would follow its log start and delete their copies.
+async fn accept_lost_start(
+    shard: &Shard,
+    logs: &LogManager,
+    missing: &Missing,
+) -> Result<(), String> {
     let state = missing.part.state(missing.index);
     if state.replicas.len() == 1 || shard.image.current().metadata_level() < MetadataLevel::V2 {
-        return;
+        return Ok(());
     }
-    let acceptance = log.directory().with_file_name(ACCEPT_SEGMENT_LOSS);
+    let acceptance = logs.directory().join(ACCEPT_SEGMENT_LOSS);
     let has_other_leader = state.leader.is_some_and(|leader| leader != shard.broker());
-    if has_other_leader || shard.reactor.disk().metadata(&acceptance).await.is_err() {
-        shard.disks.watch(missing.key(), |health| health.lacks_start = true);
-        log.go_offline(&format!(
-            "its first segments are missing: it is replicated again once another replica leads; \
-             if none can, put them back, or run `touch {}` to delete their records on all \
-             replicas, and restart the broker",
-            acceptance.display()
-        ));
+    if !has_other_leader && shard.reactor.disk().metadata(&acceptance).await.is_ok() {
+        return Ok(());
     }
+    Err(format!(
+        "its first segments are missing: it is replicated again once another replica leads; if \
+         none can, put them back, or run `touch {}` to delete their records on all replicas, and \
+         restart the broker",
+        acceptance.display()
+    ))
 }
 
 /// Why a log must not be led in `epoch`, though it could be opened.

@@ -46,7 +46,7 @@ impl Generations {
 
     /// Returns whether a directory with the generation `found` may lack records. One that the
     /// record does not name is new, or was given up and has come back.
-    pub(crate) fn is_stale(&self, id: TopicId, found: u64) -> bool {
+    pub(super) fn is_stale(&self, id: TopicId, found: u64) -> bool {
         self.0.get(&id).or(self.0.values().max()).is_some_and(|recorded| found < *recorded)
     }
 

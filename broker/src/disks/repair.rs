@@ -72,12 +72,6 @@ impl Repair<'_> {
     /// Applies the leader's DeleteRecords and retention. A full replica does not follow, and would
     /// otherwise never get the space that the operator has freed.
     async fn follow_log_start(&self) -> Option<()> {
-        let image = self.shard.image.current();
-        let leader = state_of(&image, self.key)?.leader_core()?;
-        // An offline leader may have lost its first segments.
-        if ReplicaFault::of(&image, id_of(self.key), leader) == Some(ReplicaFault::Offline) {
-            return None;
-        }
         let start = self.leader()?.log_start().await?;
         let partition = self.shard.partitions.find(self.key)?;
         let high_watermark = partition.high_watermark();

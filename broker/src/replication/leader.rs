@@ -119,10 +119,7 @@ impl Feed {
         log: &LogSummary,
     ) -> Result<Option<Offset>, Cause> {
         let partition = self.led(shard, header)?;
-        let lacks_start = shard.disks.watched.borrow().get(&header.key).map(|h| h.lacks_start);
-        if lacks_start == Some(true)
-            || restarted_leader::protects(shard, &partition, self.follower, log)
-        {
+        if restarted_leader::protects(shard, &partition, self.follower, log) {
             return Err(Cause::LeaderLostRecords);
         }
         partition.observe(Rc::downgrade(&self.news) as _);

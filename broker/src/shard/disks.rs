@@ -2,10 +2,11 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_batch::Offset;
-use ringlane_controller::{LeaderTransfer, ReplicaFault};
+use ringlane_controller::{ClusterImage, LeaderTransfer, ReplicaFault};
 use ringlane_reactor::{Instant, Notify};
 
 use crate::partition::PartitionKey;
@@ -36,6 +37,8 @@ pub(crate) struct Disks {
     /// On the controller's shard: this node started without its own copy of the metadata, so it
     /// cannot tell whether the controllers were restored.
     pub(crate) lacked_metadata: Cell<bool>,
+    /// On the controller's shard, until the logs are placed: this node's stored metadata.
+    pub(crate) image_at_startup: RefCell<Option<Arc<ClusterImage>>>,
     /// The newest generation that an earlier process wrote to a log directory.
     pub(crate) generation_at_startup: Cell<u64>,
 }
@@ -70,8 +73,6 @@ pub(crate) struct Health {
     pub(crate) unreadable: Option<Offset>,
     /// The log cannot be opened because its files are damaged.
     pub(crate) is_corrupt: bool,
-    /// The log's first segments have vanished. No follower may adopt its log start.
-    pub(crate) lacks_start: bool,
     pub(crate) repairs: Backoff,
 }
 

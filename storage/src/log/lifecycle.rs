@@ -43,6 +43,21 @@ impl Log {
         key: LogKey,
         config: impl Into<Rc<LogConfig>>,
     ) -> Result<(Self, RecoveryReport), StorageError> {
+        Self::open_checked(manager, dir, key, config, async |_| Ok(())).await
+    }
+
+    /// Like [`Log::open`], but lets `check` refuse the log before a checkpoint can record what was
+    /// found. The next startup then finds the same.
+    ///
+    /// # Errors
+    /// As [`Log::open`], and `Corrupt` with the reason that `check` gives.
+    pub async fn open_checked(
+        manager: &LogManager,
+        dir: &Path,
+        key: LogKey,
+        config: impl Into<Rc<LogConfig>>,
+        check: impl AsyncFnOnce(&RecoveryReport) -> Result<(), String>,
+    ) -> Result<(Self, RecoveryReport), StorageError> {
         let (reactor, disk, config) = (&manager.0.reactor, &manager.0.disk, config.into());
         manager.adopt(key);
         if let Some(reason) = manager.0.recovered.damage_of(key) {
@@ -60,6 +75,7 @@ impl Log {
         let found = manager.0.recovered.log(key);
         let now_ms = reactor.wall_clock_ms();
         let (loaded, report) = load(disk, dir, &config, now_ms, &found).await?;
+        check(&report).await.map_err(|reason| StorageError::corrupt(dir, reason))?;
         report.log_if_notable(dir);
         let log = Self::of(manager, LogState::new(dir.to_path_buf(), key, config, loaded));
         if let Basis::Record(record) = &found.basis {

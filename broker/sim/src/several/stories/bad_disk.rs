@@ -266,3 +266,23 @@ fn a_replica_is_repaired_while_the_high_watermark_waits_for_it() {
         assert_equal_replicas(brokers);
     }
 }
+
+#[test]
+fn new_replicas_avoid_an_offline_disk_and_outlive_its_return() {
+    let mut brokers = Brokers::new(Options::seed(0), 3);
+    brokers.add_directories();
+    brokers.start();
+    brokers.stop([1]);
+    let (healthy, identity) = (Backup::take(&brokers, 1), "-second/meta.properties");
+    // A directory in the place of this file takes the disk offline.
+    let unreadable = Backup([(format!("{identity}/file"), Vec::new())].into());
+    unreadable.restore_part(&mut brokers, 1, identity);
+    create(&mut brokers, 3);
+    put(&mut brokers, "one");
+    brokers.start();
+    brokers.wait_in_sync();
+    brokers.stop([1]);
+    healthy.restore_part(&mut brokers, 1, identity);
+    brokers.start();
+    assert_equal_replicas(brokers);
+}

@@ -126,7 +126,10 @@ fn lead_from_snapshot(seed: u64, age: Duration) -> (Brokers, i32, i32) {
     brokers.simulation.run_for(age);
     brokers.crash(good, CrashKind::Process);
     brokers.crash(restored, CrashKind::Process);
+    // The controllers retain their state, as separate ones would.
+    let current = Backup::take(&brokers, restored);
     backup.restore(&mut brokers, restored);
+    current.restore_part(&mut brokers, restored, "/__cluster_metadata");
     brokers.boot(restored);
     brokers.boot(lagging);
     brokers.client_of(lagging, async move |mut client| {

@@ -2,6 +2,7 @@
 //! directory it belongs in. One that cannot be is offline, and the others go on.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::rc::Rc;
 
 use ringlane_batch::{LeaderEpoch, PartitionIndex};
@@ -142,12 +143,37 @@ async fn open(shard: &Rc<Shard>, logs: &LogManager, missing: Missing) {
     };
     let config = missing.part.log_config.clone();
     let opened = Log::open_checked(logs, &directory, key, config, check).await;
+    if let Err(error) = &opened
+        && !is_start(shard)
+        && is_unfinished(shard, &directory, error).await
+    {
+        return wait_for_space(shard, &missing, "an earlier creation was interrupted");
+    }
     // A start that was interrupted may have created it anew and not said so.
     let is_empty = opened.as_ref().is_ok_and(|(log, _)| log.log_end().0 == 0);
     if is_start(shard) && is_empty && logs.is_new() {
         note_lost(shard, &missing);
     }
     take_up(shard, logs, &missing, opened.map(|(log, _report)| log));
+}
+
+/// Returns whether a log cannot be opened because its creation failed, and so did the cleanup.
+async fn is_unfinished(shard: &Shard, directory: &Path, error: &StorageError) -> bool {
+    let disk = shard.reactor.disk();
+    match disk.list(directory).await {
+        Ok(all) => all.iter().all(|file| {
+            file.name == "partition.metadata.tmp"
+                || file.name.starts_with('0') && !file.is_dir && file.len == 0
+        }),
+        // Without a descriptor, it is enough that a creation would overwrite no record.
+        Err(_) if error.is_shortage() => {
+            match disk.metadata(&directory.join(format!("{:020}.log", 0))).await {
+                Ok(segment) => segment.len == 0,
+                Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+            }
+        }
+        Err(_) => false,
+    }
 }
 
 /// Decides whether a log may be opened without its first segments. Once it leads, other replicas

@@ -272,7 +272,9 @@ fn new_replicas_avoid_an_offline_disk_and_outlive_its_return() {
     let mut brokers = Brokers::new(Options::seed(0), 3);
     brokers.add_directories();
     brokers.start();
+    brokers.simulation.run_for(FAILOVER_MAX);
     brokers.stop([1]);
+    brokers.simulation.run_for(A_WHILE);
     let (healthy, identity) = (Backup::take(&brokers, 1), "-second/meta.properties");
     // A directory in the place of this file takes the disk offline.
     let unreadable = Backup([(format!("{identity}/file"), Vec::new())].into());
@@ -284,5 +286,15 @@ fn new_replicas_avoid_an_offline_disk_and_outlive_its_return() {
     brokers.stop([1]);
     healthy.restore_part(&mut brokers, 1, identity);
     brokers.start();
+    assert_equal_replicas(brokers);
+}
+
+#[test]
+fn a_replica_is_created_over_the_remains_of_a_failed_creation() {
+    let (mut brokers, leader, follower) = cluster(0, 2);
+    let added = 6 - leader - follower;
+    let (host, data) = (brokers.member(added).host, brokers.member(added).data.clone());
+    brokers.simulation.create_dir(host, format!("{data}/{TOPIC}-0")).expect("a good disk");
+    reassign(&mut brokers, [leader, added]);
     assert_equal_replicas(brokers);
 }

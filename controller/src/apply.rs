@@ -10,6 +10,7 @@ mod isr;
 mod partitions;
 mod reassignment;
 mod records;
+pub(crate) mod recovery;
 mod topics;
 mod unclean;
 
@@ -162,6 +163,9 @@ fn update_features(image: &mut ClusterImage, levels: &BTreeMap<String, i16>) -> 
     if image.metadata_level() < MetadataLevel::V2 {
         // Older nodes drop level 0, and all images must be equal.
         image.features.retain(|_, level| *level != 0);
+    } else if current < MetadataLevel::V2 {
+        // Per-broker settings count from here on, which can lower `min.insync.replicas`.
+        elections::reconsider_all(image, None);
     }
     Outcome::Done
 }

@@ -270,41 +270,45 @@ impl ClusterImage {
         self.records.of_kind(kind)
     }
 
-    /// The value that was set for a topic, or else for the cluster.
-    fn set_for<'a>(&'a self, topic: &'a Topic, key: &str) -> Option<&'a str> {
-        let own = topic.configs.get(key).or_else(|| self.broker_configs(None).get(key));
-        own.map(String::as_str)
+    /// The values of a setting that brokers use for `topic`. The first of these counts: the
+    /// topic's, the broker's dynamic one (from level 2 on), the cluster's, the broker's file.
+    fn values<'a>(&'a self, topic: &'a Topic, key: &'a str) -> impl Iterator<Item = &'a str> {
+        let of_topic = topic.configs.get(key);
+        let of_cluster = self.broker_configs(None).get(key);
+        let is_v2 = self.metadata_level() >= MetadataLevel::V2;
+        let brokers = self.brokers.values().take_while(move |_| of_topic.is_none());
+        let of_brokers = brokers.filter_map(move |broker| {
+            let dynamic = self.broker_configs(Some(broker.id)).get(key).filter(|_| is_v2);
+            dynamic.or(of_cluster).or_else(|| broker.settings.get(key))
+        });
+        let values = of_topic.into_iter().chain(of_brokers);
+        values.map(move |value| if is_v2 { value.trim() } else { value.as_str() })
     }
 
-    /// What the brokers' files say of a setting.
-    fn in_files<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a str> {
-        self.brokers.values().filter_map(move |broker| broker.settings.get(key)).map(String::as_str)
+    /// Whether a boolean setting is `word` on any broker. Brokers ignore case; level 1 does not.
+    fn is_anywhere(&self, topic: &Topic, key: &str, word: &str) -> bool {
+        let is_v2 = self.metadata_level() >= MetadataLevel::V2;
+        self.values(topic, key)
+            .any(|value| value == word || (is_v2 && value.eq_ignore_ascii_case(word)))
     }
 
     /// How many replicas of a partition must be in sync before its high watermark moves
-    /// (`min.insync.replicas`), at most as many as it has. Where the brokers' files differ, the
-    /// greatest number counts.
+    /// (`min.insync.replicas`), at most as many as it has. Where the brokers differ, the greatest
+    /// number counts.
     pub fn min_in_sync(&self, topic: &Topic, replica_count: usize) -> usize {
-        const KEY: &str = "min.insync.replicas";
-        let asked = match self.set_for(topic, KEY) {
-            Some(value) => value.parse().ok(),
-            None => self.in_files(KEY).filter_map(|value| value.parse().ok()).max(),
-        };
+        let values = self.values(topic, "min.insync.replicas");
+        let asked = values.filter_map(|value| value.parse::<usize>().ok()).max();
         asked.unwrap_or(1).clamp(1, replica_count.max(1))
     }
 
     /// Whether a replica that may lack committed records may lead where no other is alive.
     pub(crate) fn allows_unclean_leader(&self, topic: &Topic) -> bool {
-        const KEY: &str = "unclean.leader.election.enable";
-        let set = self.set_for(topic, KEY).map(|value| value == "true");
-        set.unwrap_or_else(|| self.in_files(KEY).any(|value| value == "true"))
+        self.is_anywhere(topic, "unclean.leader.election.enable", "true")
     }
 
     /// Whether the replicas of a topic keep what they acknowledged through a crash.
     pub(crate) fn is_durable(&self, topic: &Topic) -> bool {
-        const KEY: &str = "ringlane.durable";
-        let set = self.set_for(topic, KEY).map(|value| value != "false");
-        set.unwrap_or_else(|| self.in_files(KEY).all(|value| value != "false"))
+        !self.is_anywhere(topic, "ringlane.durable", "false")
     }
 
     /// This image without its topics: what decides about them.

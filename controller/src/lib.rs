@@ -42,7 +42,9 @@ pub use growth::Growth;
 pub use image::{
     Broker, BrokerId, ClusterImage, CoreEndpoint, CoreIndex, Endpoint, Partition, Replica, Topic,
 };
-pub use log_ends::{LogEnd, LogReport, LogReports, StaleReplicas, awaits_log_ends};
+pub use log_ends::{
+    LogEnd, LogReport, LogReports, StaleReplicas, awaits_log_ends, has_outdated_isr,
+};
 pub use member::Member;
 pub use outcome::{CommandError, CreatedTopic, IsrState, Outcome};
 pub use raft::{

@@ -58,6 +58,8 @@ pub(crate) struct Election {
     pub(crate) id: PartitionId,
     /// Whether a replica left the ISR as one of [`StaleReplicas`].
     pub(crate) has_stale_replica: bool,
+    /// Whether the ISR is from before a recovery of the quorum.
+    pub(crate) has_outdated_isr: bool,
     /// Each with its broker and that broker's registration.
     pub(crate) reports: Vec<(BrokerId, i64, LogReport)>,
 }
@@ -75,7 +77,12 @@ impl Election {
 
     pub(crate) fn of(image: &ClusterImage, id: PartitionId) -> Self {
         let stored = image.record(RecordKind::ELECTIONS, &Self::key(id)).and_then(Self::decode);
-        stored.unwrap_or(Self { id, has_stale_replica: false, reports: Vec::new() })
+        stored.unwrap_or(Self {
+            id,
+            has_stale_replica: false,
+            has_outdated_isr: false,
+            reports: Vec::new(),
+        })
     }
 
     pub(crate) fn store(&self, image: &mut ClusterImage) {
@@ -107,6 +114,12 @@ pub fn awaits_log_ends(image: &ClusterImage, id: PartitionId) -> bool {
     partition.is_some_and(|partition| {
         partition.leader.is_none() && Election::of(image, id).candidates(image, partition).is_none()
     })
+}
+
+/// Whether the partition has had no leader since a recovery of the quorum. Members of its ISR may
+/// lack committed records then, so only a comparison of the logs elects one.
+pub fn has_outdated_isr(image: &ClusterImage, id: PartitionId) -> bool {
+    Election::of(image, id).has_outdated_isr
 }
 
 /// Returns the replica with the highest last epoch, then the longest log, then the preferred one.

@@ -7,6 +7,7 @@ mod answering;
 mod describe;
 mod election;
 pub(crate) mod features;
+mod first_join;
 mod foreign;
 mod format1;
 mod frame;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex};
 use ringlane_controller::{
     ClusterImage, CoreIndex, Extension, LogEnd, LogReport, LogReports, MetadataLevel, Outcome,
-    PartitionId,
+    PartitionId, has_outdated_isr,
 };
 use ringlane_reactor::Instant;
 use ringlane_storage::Log;
@@ -22,6 +22,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// broker back after an outage would lead, and an empty broker starts fastest.
 const GRACE: Duration = Duration::from_secs(3);
 
+/// The same after a recovery of the quorum, when an operator starts the brokers one by one.
+const RECOVERY_GRACE: Duration = Duration::from_secs(30);
+
 /// How long the controller may take before the reports are sent again.
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -30,7 +33,8 @@ struct Leaderless {
     /// The partition's epoch and this broker's. Any change may have voided the last report.
     epochs: (i32, i64),
     leader_epoch: LeaderEpoch,
-    since: Instant,
+    /// When the wait for replicas that are down ends.
+    deadline: Instant,
     reported: Option<LogReport>,
 }
 
@@ -62,7 +66,7 @@ fn leaderless(
     broker_epoch: i64,
     mut known: BTreeMap<PartitionId, Leaderless>,
 ) -> BTreeMap<PartitionId, Leaderless> {
-    let (core, since) = (CoreIndex(shard.reactor.shard().0), shard.reactor.now());
+    let (core, now) = (CoreIndex(shard.reactor.shard().0), shard.reactor.now());
     let mut found = BTreeMap::new();
     for topic in image.topics() {
         for (index, state) in (0..).zip(&topic.partitions) {
@@ -71,8 +75,9 @@ fn leaderless(
             }
             let id = PartitionId { topic: topic.id, partition: PartitionIndex(index) };
             let epochs = (state.partition_epoch, broker_epoch);
+            let deadline = now + if has_outdated_isr(image, id) { RECOVERY_GRACE } else { GRACE };
             let new =
-                Leaderless { epochs, leader_epoch: state.leader_epoch, since, reported: None };
+                Leaderless { epochs, leader_epoch: state.leader_epoch, deadline, reported: None };
             found.insert(id, known.remove(&id).filter(|old| old.epochs == epochs).unwrap_or(new));
         }
     }
@@ -81,7 +86,7 @@ fn leaderless(
 
 /// Returns `None` while the log is being opened or truncated.
 fn report(shard: &Shard, id: PartitionId, state: &Leaderless) -> Option<LogReport> {
-    let has_waited = shard.reactor.now().saturating_since(state.since) >= GRACE;
+    let has_waited = shard.reactor.now() >= state.deadline;
     let key = (id.topic, id.partition);
     let end = match shard.partitions.find(key) {
         Some(partition) if partition.leader_epoch() == state.leader_epoch => end_of(&partition.log),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::apply::PRODUCER_ID_BLOCK_SIZE;
 use crate::apply::elections::{AFTER_CRASH, BEGAN, Restart, is_in_doubt, reconsider_all};
 use crate::command::{BrokerRegistration, CoreMove};
+use crate::features::MetadataLevel;
 use crate::image::{Broker, BrokerId, ClusterImage, CoreIndex, Topic};
 use crate::outcome::{CommandError, Outcome};
 use crate::placement;
@@ -133,6 +134,10 @@ pub(super) fn unregister(image: &mut ClusterImage, id: BrokerId) -> Outcome {
     }
     image.brokers.remove(&id);
     image.broker_configs.remove(&Some(id));
+    if image.metadata_level() >= MetadataLevel::V2 {
+        // Its `min.insync.replicas` may have been the highest, on which the ELRs rely.
+        reconsider_all(image, None);
+    }
     Outcome::Done
 }
 

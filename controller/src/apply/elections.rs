@@ -1,11 +1,14 @@
 //! Elections as commands bring them about: wherever brokers or settings have changed, and where an
 //! operator asks.
 
+use ringlane_batch::PartitionIndex;
+
 use crate::apply::{reassignment, unclean};
 use crate::command::PartitionId;
 use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition, Topic};
 use crate::leader_election::{self, Brokers, Rules};
+use crate::log_ends::has_outdated_isr;
 use crate::outcome::CommandError;
 
 /// Settings of topics by which elections are decided.
@@ -86,17 +89,32 @@ pub(super) fn is_in_doubt(image: &ClusterImage, broker: BrokerId) -> bool {
     })
 }
 
+/// Holds an ordinary election, and completes a reassignment that waited only for the winner.
+/// Returns `None` if nothing changes.
+pub(super) fn reconsider(
+    id: PartitionId,
+    partition: &Partition,
+    electorate: &Electorate<'_>,
+    rules: Rules,
+) -> Option<Partition> {
+    if partition.leader.is_none() && has_outdated_isr(electorate.image, id) {
+        return None;
+    }
+    let elected = leader_election::reconsider(partition, electorate, rules)?;
+    Some(reassignment::after_election(electorate.image, elected))
+}
+
 /// Elects leaders anew wherever the state of brokers or settings asks for it.
 pub(super) fn reconsider_all(image: &mut ClusterImage, restart: Option<Restart>) {
     let deciding = image.without_topics();
     let electorate = Electorate { image: &deciding, restart };
     image.change_topics(|topic| {
-        let reconsider = |partition: &Partition| {
+        let change = |(index, partition): (i32, &Partition)| {
+            let id = PartitionId { topic: topic.id, partition: PartitionIndex(index) };
             let rules = rules(&deciding, topic, partition.replicas.len());
-            leader_election::reconsider(partition, &electorate, rules)
-                .map(|elected| reassignment::after_election(&deciding, elected))
+            reconsider(id, partition, &electorate, rules)
         };
-        let changes: Vec<_> = topic.partitions.iter().map(reconsider).collect();
+        let changes: Vec<_> = (0..).zip(&topic.partitions).map(change).collect();
         changes.iter().any(Option::is_some).then(|| {
             let mut topic = topic.clone();
             for (partition, change) in topic.partitions.iter_mut().zip(changes) {
@@ -153,7 +171,8 @@ pub(super) fn elect(
         if partition.leader == Some(preferred) {
             return Err(CommandError::ElectionNotNeeded);
         }
-        if !partition.isr.contains(&preferred) || !image.is_eligible(preferred) {
+        let is_in_sync = partition.isr.contains(&preferred) && !has_outdated_isr(image, id);
+        if !is_in_sync || !image.is_eligible(preferred) {
             return Err(CommandError::PreferredLeaderNotAvailable);
         }
         leader_election::settle(partition, partition.clone(), Some(preferred), &electorate, rules)

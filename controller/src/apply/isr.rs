@@ -119,7 +119,7 @@ pub(super) fn report_lost(
         }
         let electorate = Electorate { image, restart: None };
         let rules = elections::rules(image, topic, after.replicas.len());
-        let elected = leader_election::reconsider(&after, &electorate, rules);
+        let elected = elections::reconsider(id, &after, &electorate, rules);
         elections::put(image, id, elected.unwrap_or(after));
     }
     Outcome::Done

@@ -78,8 +78,20 @@ fn is_due(image: &ClusterImage, election: &Election) -> bool {
     let Some(candidates) = election.candidates(image, partition) else { return false };
     let online = candidates.iter().filter(|(_, report)| report.end.is_some());
     let has_all = online.clone().count() == partition.replicas.len();
-    if image.allows_unclean_leader(topic) {
-        return has_all || online.clone().any(|(_, report)| report.has_waited);
+    // An empty log would erase those of the absent replicas, and no consumer would gain a record.
+    let is_written = |report: &LogReport| report.end.is_some_and(|end| end.offset > 0);
+    let has_written_log = online.clone().any(|(_, report)| is_written(report));
+    let may_be_unclean = image.allows_unclean_leader(topic) && (has_all || has_written_log);
+    if election.has_outdated_isr {
+        // A replica that was out of sync even before the recovery is known to lack records.
+        let was_in_sync = |broker| partition.isr.contains(broker) || partition.elr.contains(broker);
+        if may_be_unclean || online.clone().any(|(broker, _)| was_in_sync(broker)) {
+            return has_all || online.clone().all(|(_, report)| report.has_waited);
+        }
+    }
+    if may_be_unclean {
+        return has_all
+            || online.clone().any(|(_, report)| report.has_waited && is_written(report));
     }
     has_all && election.has_stale_replica && partition.isr.is_empty() && partition.elr.is_empty()
 }

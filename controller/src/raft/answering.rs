@@ -195,7 +195,8 @@ impl Node {
 
     /// Replicates and applies a command that another broker was asked for.
     async fn apply_for(&self, command: Proposal) -> Result<Reply, String> {
-        match self.0.raft.client_write(command.clone()).await {
+        let written = self.in_time(self.0.raft.client_write(command.clone())).await;
+        match written.map_err(|error| error.to_string())? {
             Ok(written) => {
                 self.note_applied(&command, &written.data);
                 Ok(Reply::Applied { index: written.log_id.index, outcome: written.data })
@@ -233,7 +234,8 @@ impl Node {
             None
         };
         if let Some(command) = command {
-            let outcome = self.0.raft.client_write(command.into()).await.ok()?.data;
+            let written = self.in_time(self.0.raft.client_write(command.into())).await.ok()?;
+            let outcome = written.ok()?.data;
             if matches!(outcome, Outcome::Refused(CommandError::StaleBrokerEpoch(_))) {
                 return Some(HeartbeatReply::Unknown);
             }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use openraft::raft::VoteRequest;
 use openraft::rt::WatchReceiver;
 
 use super::node::{LOOK_INTERVAL, Node, stopped};
@@ -21,12 +22,25 @@ const ELECTION_TIME: Duration = Duration::from_millis(200);
 /// How long a voter leaves the election to the candidate that it voted for.
 const DEFERENCE: Duration = Duration::from_secs(1);
 
+/// Returns how many terms a quorum skips when all of it starts. Its files may be restored copies,
+/// and in the next term it would reuse log ids under which other nodes hold other entries.
+pub(super) fn terms_to_skip(random: u64) -> u64 {
+    1 + random % (1 << 16)
+}
+
+async fn skip_terms(node: &Node, vote: &Vote) -> Result<(), ControllerError> {
+    let term = vote.leader_id.term + terms_to_skip(node.0.reactor.random_u64());
+    let vote = Ballot { term, node: node.0.id, committed: false }.into();
+    let request = VoteRequest { vote, last_log_id: node.last_log_id(), leadership_transfer: true };
+    node.0.raft.vote(request).await.map(drop).map_err(stopped)
+}
+
 pub(super) fn current_vote(node: &Node) -> Vote {
     node.0.raft.server_metrics().borrow_watched().vote
 }
 
 /// Stands for election once, if a majority would vote for this node, and waits for the result.
-pub(super) async fn campaign(node: &Node) -> Result<(), ControllerError> {
+pub(super) async fn campaign(node: &Node, is_cold_start: bool) -> Result<(), ControllerError> {
     let reactor = &node.0.reactor;
     let (began, vote) = (reactor.now(), current_vote(node));
     let defers = !vote.committed && node.0.voted_at.get().is_some_and(|at| began < at + DEFERENCE);
@@ -34,6 +48,9 @@ pub(super) async fn campaign(node: &Node) -> Result<(), ControllerError> {
         return Ok(());
     }
     let round_trip = reactor.now().saturating_since(began);
+    if is_cold_start {
+        skip_terms(node, &vote).await?;
+    }
     node.0.raft.trigger().elect(false).await.map_err(stopped)?;
     let jitter = Duration::from_millis(reactor.random_u64() % 50);
     let deadline = reactor.now() + ELECTION_TIME + round_trip * 3 + jitter;

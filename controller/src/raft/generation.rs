@@ -9,7 +9,7 @@ use std::path::Path;
 
 use ringlane_reactor::Disk;
 
-use super::io_error;
+use super::{io_error, snapshot};
 use crate::controller::ControllerError;
 
 /// The index bits within a generation: 34 years of 1,000 entries a second.
@@ -41,11 +41,21 @@ pub(super) async fn open(disk: &Disk, dir: &Path) -> Result<Option<u64>, Control
     let Some(generation) = read(disk, &dir.join(SUPERSEDED)).await? else {
         return read(disk, &dir.join(MINIMUM)).await;
     };
+    if of_snapshot(disk, dir).await? > generation {
+        // The quorum was recovered from this node after it had been superseded.
+        disk.remove_file(&dir.join(SUPERSEDED)).await.map_err(io_error(dir))?;
+        return read(disk, &dir.join(MINIMUM)).await;
+    }
     let backup = dir.join(backup_name(generation));
     set_aside(disk, dir, &backup).await.map_err(io_error(&backup))?;
     let backup = backup.display();
     tracing::warn!("joining the recovered quorum; the old controller data is now in {backup}");
     Ok(Some(generation))
+}
+
+async fn of_snapshot(disk: &Disk, dir: &Path) -> Result<u64, ControllerError> {
+    let loaded = snapshot::load(disk, &dir.join("snapshot")).await?;
+    Ok(loaded.map_or(0, |(_, image, _)| quorum_generation(image.version())))
 }
 
 /// The marker is renamed last, so the startup after a crash repeats all of this.

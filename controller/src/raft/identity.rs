@@ -80,3 +80,29 @@ async fn has_data(space: &Space, dir: &Path) -> Result<bool, ControllerError> {
     }
     Ok(false)
 }
+
+/// Refuses a directory of format 1 that belongs to another broker. Only the founder of a cluster
+/// can have an id of that format, and it may have given up its vote since.
+pub(super) fn check_voters(dir: &Path, voters: &[u64], id: u64) -> Result<(), ControllerError> {
+    let is_format_1 = |id: u64| u32::try_from(id).is_ok();
+    match voters.iter().find(|&&voter| is_format_1(voter)) {
+        Some(&found) if is_format_1(id) && !voters.contains(&id) => {
+            let (found, expected) = (node_of(found), node_of(id));
+            Err(ControllerError::WrongBroker { path: dir.to_owned(), found, expected })
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_of_format_1_starts_without_its_vote_but_not_as_another_node() {
+        let (dir, later) = (Path::new("/data"), (7 << 32) | 2);
+        assert_eq!(check_voters(dir, &[later], 1), Ok(()));
+        assert_eq!(check_voters(dir, &[1, later], 1), Ok(()));
+        assert!(check_voters(dir, &[1, later], 3).is_err());
+    }
+}

@@ -12,7 +12,7 @@ use super::node::{LOOK_INTERVAL, Node, stopped};
 use super::quorum::Quorum;
 use super::report::Report;
 use super::survey::Survey;
-use super::{election, foreign, upkeep, voters};
+use super::{election, first_join, foreign, upkeep, voters};
 use crate::controller::ControllerError;
 use crate::member::Member;
 
@@ -84,11 +84,10 @@ pub(crate) async fn join(
             tracing::warn!("the cluster keeps the old address of this controller: {error}");
         }
     } else {
-        // `meta.properties` is written after the first join. A vote that an operator has removed
-        // since then does not come back with a restart.
-        let is_first = is_new || node.0.lineage.expected_id().is_none();
-        let wants_vote = is_controller && is_first && quorum.names(node.0.member.node);
+        let is_named = is_controller && quorum.names(node.0.member.node);
+        let wants_vote = is_named && first_join::begin(node, is_new).await?;
         Joining { node, quorum, is_controller, wants_vote, refusal: None }.run(survey).await?;
+        first_join::complete(node).await?;
     }
     node.wait_for_space();
     node.0.has_joined.set(true);
@@ -177,7 +176,8 @@ impl Joining<'_> {
         if let Some((id, member)) = reported.find(|(id, _)| *id != node.0.id) {
             self.ask_to_join(*id, member).await;
         } else if self.is_first_candidate(survey) {
-            election::campaign(node).await?;
+            let is_cold_start = survey.peers.iter().all(|peer| !peer.status.is_serving);
+            election::campaign(node, is_cold_start).await?;
         }
         Ok(())
     }

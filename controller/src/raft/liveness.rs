@@ -90,7 +90,7 @@ async fn succeed(node: Node, ended: i32) {
     // The others may notice the exit later, and refuse their votes until then.
     let mut pause = LOOK_INTERVAL;
     while is_missing() && node.is_running() {
-        if let Err(error) = election::campaign(&node).await {
+        if let Err(error) = election::campaign(&node, false).await {
             tracing::warn!(%error, "the controller cannot ask for votes");
             return;
         }
@@ -146,7 +146,8 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
                 break;
             }
         }
-        let due = inner.reactor.now() + inner.session_timeout / 10;
+        // From before the writes: while they wait for a majority, no heartbeat is accepted.
+        let due = now + inner.session_timeout / 10;
         let pause = inner.reactor.sleep(inner.session_timeout / 10);
         drop(inner);
         pause.await;

@@ -183,7 +183,19 @@ impl LogStore {
         let state = self.0.state.borrow();
         let committed = state.committed.max(state.purged);
         let differs = state.entries.get(&id.index).is_some_and(|entry| entry.log_id != id);
-        committed.is_some_and(|last| id.index <= last.index && (differs || id > last))
+        committed.is_some_and(|last| {
+            (id.index <= last.index && (differs || id > last))
+                || (id.index >= last.index && id < last)
+        })
+    }
+
+    /// Raises the term that openraft starts with. The election that follows persists it.
+    pub(super) fn skip_terms(&self, count: u64) {
+        if let Some(mut vote) = self.0.vote.get() {
+            vote.ballot =
+                Ballot { term: vote.ballot.term + count, committed: false, ..vote.ballot };
+            self.0.vote.set(Some(vote));
+        }
     }
 
     /// Reserves disk space for the next vote, unless that is done or the writer is busy.

@@ -23,7 +23,7 @@ use super::records::CommandRecord;
 use super::space::Space;
 use super::state_machine::{Published, StateMachine};
 use super::types::{LogId, StoredMembership, TypeConfig};
-use super::{generation, leaving, voters};
+use super::{election, generation, leaving, voters};
 use crate::apply::check_level;
 use crate::command::Command;
 use crate::controller::{ControllerError, Options, QuorumState, Voter};
@@ -94,11 +94,15 @@ impl Node {
         let space = Space::new(reactor);
         let minimum_generation = generation::open(&disk, dir).await?;
         let lineage = Lineage::new(reactor, dir, published.clone(), minimum_generation);
-        let id = identity::establish(&space, dir, options.broker, reactor.random_u64()).await?;
+        let random = reactor.random_u64();
+        let id = identity::establish(&space, dir, options.broker, random).await?;
         let log = LogStore::open(&space, dir).await?;
         let state_machine = StateMachine::open(&space, dir, published.clone()).await?;
         let voters = log.newest_voters().unwrap_or_else(|| state_machine.voters());
-        check_voters(dir, &voters, id)?;
+        identity::check_voters(dir, &voters, id)?;
+        if voters == [id] {
+            log.skip_terms(election::terms_to_skip(random));
+        }
         let endpoint = options.member.endpoints.first().cloned();
         let network = Network::new(reactor, transport, lineage.clone(), id, endpoint);
         let config = Arc::new(config(options));
@@ -242,7 +246,7 @@ impl Node {
         }
         let deadline = self.0.reactor.now() + SUBMIT_TIMEOUT;
         loop {
-            let forward = match self.0.raft.client_write(command.clone()).await {
+            let forward = match self.in_time(self.0.raft.client_write(command.clone())).await? {
                 Ok(written) => {
                     self.note_applied(&command, &written.data);
                     return Ok(written.data);
@@ -259,6 +263,22 @@ impl Node {
             }
             self.look_again(deadline).await?;
         }
+    }
+
+    /// Bounds a wait for other nodes. A cluster of one node waits only for its own disk.
+    pub(super) async fn in_time<T>(
+        &self,
+        wait: impl Future<Output = T>,
+    ) -> Result<T, ControllerError> {
+        if self.membership().nodes().count() == 1 {
+            return Ok(wait.await);
+        }
+        self.0.reactor.timeout(ANSWER_TIMEOUT, wait).await.map_err(|_| {
+            ControllerError::Unanswered(format!(
+                "the change was not confirmed within {ANSWER_TIMEOUT:?}; check that a majority of \
+                 the controllers is running and reachable"
+            ))
+        })
     }
 
     /// Does what is left to do outside of the image, as the active controller.
@@ -281,7 +301,7 @@ impl Node {
         let question = Question::Submit(CommandRecord::from(command));
         match self.ask(id, &member, question).await {
             Ok(Reply::Applied { index, outcome }) => {
-                self.0.published.reach(index).await;
+                self.in_time(self.0.published.reach(index)).await?;
                 Ok(Some(outcome))
             }
             Ok(Reply::Failed(why)) => Err(ControllerError::Unanswered(why)),
@@ -349,7 +369,7 @@ impl Node {
         let deadline = self.0.reactor.now() + SUBMIT_TIMEOUT;
         loop {
             let reply = if self.is_active() {
-                Ok(self.reply(question.clone()).await)
+                Ok(self.in_time(self.reply(question.clone())).await?)
             } else if let Some((id, active)) = self.active() {
                 self.ask(id, &active, question.clone()).await
             } else {
@@ -431,20 +451,6 @@ async fn create_dir_durably(disk: &Disk, dir: &Path) -> io::Result<()> {
         disk.sync_dir(parent.unwrap_or(Path::new("."))).await?;
     }
     Ok(())
-}
-
-/// Refuses a directory of format 1 that belongs to another broker: there the only voter's number
-/// says to which. Later ones say it themselves (`identity.rs`).
-fn check_voters(dir: &Path, voters: &[u64], id: u64) -> Result<(), ControllerError> {
-    let is_format_1 = id <= u64::from(u32::MAX);
-    match voters {
-        [found, ..] if is_format_1 && !voters.contains(&id) => Err(ControllerError::WrongBroker {
-            path: dir.to_owned(),
-            found: node_of(*found),
-            expected: node_of(id),
-        }),
-        _ => Ok(()),
-    }
 }
 
 /// Ticks begin with a second controller (`liveness.rs`): alone there is nobody to send heartbeats to

@@ -1,11 +1,7 @@
 //! Rebuilds a quorum from the files of one stopped node, after a majority of the voters is lost.
-//!
-//! The lost voters may have committed entries that the survivor never received. So every counter
-//! that brokers or clients may have seen jumps ahead, and no value is handed out twice.
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::EntryPayload;
@@ -21,16 +17,14 @@ use super::report::Report;
 use super::types::{LeaderId, LogId, Membership, SnapshotMeta, StoredMembership};
 use super::{identity, io_error, log_file, snapshot, trailer};
 use crate::apply::apply_proposal;
+use crate::apply::recovery::Recovery;
 use crate::controller::ControllerError;
 use crate::image::ClusterImage;
 use crate::member::Member;
 use crate::transport::{Lane, Transport};
 
-/// How far Raft terms, leader epochs and partition epochs jump with each generation.
-const EPOCH_GAP: i32 = 1_000_000;
-
-/// How far producer ids jump with each generation.
-const PRODUCER_ID_GAP: i64 = 1 << 40;
+/// How far the Raft term jumps.
+const TERM_GAP: u64 = 1_000_000;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const FILE_BYTES_MAX: u64 = 1 << 30;
@@ -148,10 +142,17 @@ impl RecoveryPlan {
     ///
     /// # Errors
     /// When a file cannot be written. The recovery can then be repeated.
-    pub async fn execute(&self, disk: &Disk) -> Result<(), ControllerError> {
+    pub async fn execute(&self, reactor: &Reactor) -> Result<(), ControllerError> {
         let exhausted = || ControllerError::Refused("the leader epochs are exhausted".to_owned());
-        let image = advance(self.image.clone(), self.generation).ok_or_else(exhausted)?;
-        let term = self.term + u64::from(EPOCH_GAP.unsigned_abs());
+        let recovery = Recovery {
+            from: quorum_generation(self.image.version()) as i64,
+            to: self.generation as i64,
+            wall_clock_ms: reactor.wall_clock_ms(),
+        };
+        let mut image = recovery.apply(self.image.clone()).ok_or_else(exhausted)?;
+        // Broker epochs are Raft indexes, so they jump with the version.
+        image.version = generation::first_index(self.generation);
+        let term = self.term + TERM_GAP;
         let leader_id = LeaderId { term, node_id: self.id };
         let last_log_id = Some(LogId { leader_id, index: image.version() });
         let nodes = std::collections::BTreeMap::from([(self.id, self.survivor.clone())]);
@@ -160,10 +161,11 @@ impl RecoveryPlan {
         let snapshot = snapshot::encode(&SnapshotMeta { last_log_id, last_membership }, &image);
         let ballot = Ballot { term, node: self.id, committed: false };
         let vote = frame::encode(Kind::Vote, &VoteRecord { ballot, has_entries: false });
-        self.write(disk, &vote, &snapshot).await.map_err(io_error(&self.dir))
+        self.write(&reactor.disk(), &vote, &snapshot).await.map_err(io_error(&self.dir))
     }
 
-    /// The snapshot is the commit point. Raft discards the log before it at the next startup.
+    /// The snapshot is the commit point. The next startup discards the log before it, and a
+    /// `superseded` marker.
     async fn write(&self, disk: &Disk, vote: &[u8], snapshot: &[u8]) -> io::Result<()> {
         let backup = self.backup_directory();
         disk.create_dir_all(&backup).await?;
@@ -172,10 +174,6 @@ impl RecoveryPlan {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 bytes => disk.replace(&backup.join(file), &bytes?).await?,
             }
-        }
-        match disk.rename(&self.dir.join(SUPERSEDED), &backup.join(SUPERSEDED)).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            renamed => renamed?,
         }
         disk.replace(&self.dir.join("vote"), vote).await?;
         disk.replace(&self.dir.join("snapshot"), snapshot).await
@@ -237,26 +235,4 @@ async fn replay(
         }
     }
     Ok((meta, image, unconfirmed))
-}
-
-/// Returns the first image of `generation`: all brokers are fenced and no partition has a leader.
-/// The ISRs stay. Broker epochs are Raft indexes, so they jump with the version.
-fn advance(mut image: ClusterImage, generation: u64) -> Option<ClusterImage> {
-    let steps = i32::try_from(generation - quorum_generation(image.version())).ok()?;
-    let gap = EPOCH_GAP.checked_mul(steps)?;
-    image.version = generation::first_index(generation);
-    image.next_producer_id += PRODUCER_ID_GAP * i64::from(steps);
-    for broker in image.brokers.values_mut() {
-        Arc::make_mut(broker).fenced = true;
-    }
-    let topics: Vec<_> = image.topics().map(|topic| topic.as_ref().clone()).collect();
-    for mut topic in topics {
-        for partition in &mut topic.partitions {
-            partition.leader = None;
-            partition.leader_epoch.0 = partition.leader_epoch.0.checked_add(gap)?;
-            partition.partition_epoch = partition.partition_epoch.checked_add(gap)?;
-        }
-        image.put_topic(topic);
-    }
-    Some(image)
 }

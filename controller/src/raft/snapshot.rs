@@ -2,18 +2,20 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use openraft::RaftSnapshotBuilder;
+use openraft::rt::Mutex as _;
 use openraft::storage::Snapshot;
-use openraft::type_config::alias::SnapshotOf;
+use openraft::type_config::alias::{MutexOf, SnapshotOf};
 use ringlane_reactor::Disk;
 
 use super::format1::Snapshot1;
 use super::frame::{self, FrameError, Kind};
 use super::records::SnapshotRecord;
 use super::space::Space;
-use super::types::{SnapshotMeta, TypeConfig};
+use super::types::{LogId, SnapshotMeta, TypeConfig};
 use super::{frame_error, io_error};
 use crate::controller::ControllerError;
 use crate::features::MetadataLevel;
@@ -75,10 +77,39 @@ pub(super) fn encode(meta: &SnapshotMeta, image: &ClusterImage) -> Vec<u8> {
     bytes
 }
 
+/// The snapshot on disk. openraft builds in a task of its own, so a build can overlap with the
+/// installation of a newer snapshot.
+pub(super) struct SnapshotFile {
+    space: Space,
+    path: PathBuf,
+    /// The position of the file. Locked during a write.
+    written: MutexOf<TypeConfig, Option<LogId>>,
+}
+
+impl SnapshotFile {
+    pub(super) fn new(space: &Space, path: PathBuf, written: Option<LogId>) -> Self {
+        Self { space: space.clone(), path, written: openraft::rt::Mutex::new(written) }
+    }
+
+    /// Replaces the file, unless it holds a later position.
+    pub(super) async fn write(&self, position: Option<LogId>, bytes: &[u8]) -> io::Result<()> {
+        let mut written = self.written.lock().await;
+        if *written <= position {
+            self.space.replace(&self.path, bytes).await?;
+            *written = position;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn read(&self) -> io::Result<Option<SnapshotOf<TypeConfig, Vec<u8>>>> {
+        let loaded = load(&self.space.disk(), &self.path).await.map_err(io::Error::other)?;
+        Ok(loaded.map(|(meta, _, snapshot)| Snapshot { meta, snapshot }))
+    }
+}
+
 /// Takes the snapshot of one image.
 pub(super) struct Builder {
-    pub(super) space: Space,
-    pub(super) path: PathBuf,
+    pub(super) file: Rc<SnapshotFile>,
     pub(super) meta: SnapshotMeta,
     pub(super) image: Arc<ClusterImage>,
 }
@@ -88,7 +119,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, Vec<u8>>, io::Error> {
         let bytes = encode(&self.meta, &self.image);
-        self.space.replace(&self.path, &bytes).await?;
+        self.file.write(self.meta.last_log_id, &bytes).await?;
         Ok(Snapshot { meta: self.meta.clone(), snapshot: bytes })
     }
 }

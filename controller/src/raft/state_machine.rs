@@ -2,17 +2,17 @@
 
 use std::cell::RefCell;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt};
-use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
+use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{EntryPayload, OptionalSend};
 use ringlane_reactor::Notify;
 
-use super::snapshot::{self, Builder};
+use super::snapshot::{self, Builder, SnapshotFile};
 use super::space::Space;
 use super::types::{Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::apply::apply_proposal;
@@ -61,12 +61,9 @@ impl Published {
 
 /// The image with the Raft position it reflects.
 pub(super) struct StateMachine {
-    space: Space,
-    snapshot_path: PathBuf,
+    file: Rc<SnapshotFile>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
-    /// The position of the snapshot on disk.
-    on_disk: Option<LogId>,
     published: Published,
 }
 
@@ -82,10 +79,8 @@ impl StateMachine {
         let (meta, image) = loaded.map(|(meta, image, _)| (meta, image)).unwrap_or_default();
         published.publish(image);
         Ok(Self {
-            space: space.clone(),
-            snapshot_path,
+            file: Rc::new(SnapshotFile::new(space, snapshot_path, meta.last_log_id)),
             last_applied: meta.last_log_id,
-            on_disk: meta.last_log_id,
             membership: meta.last_membership,
             published,
         })
@@ -144,10 +139,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        self.on_disk = self.last_applied;
         Builder {
-            space: self.space.clone(),
-            path: self.snapshot_path.clone(),
+            file: self.file.clone(),
             meta: SnapshotMeta {
                 last_log_id: self.last_applied,
                 last_membership: self.membership.clone(),
@@ -163,10 +156,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     ) -> Result<(), io::Error> {
         let (_, image) = snapshot::decode(&bytes)
             .map_err(|error| io::Error::other(format!("the snapshot is invalid: {error:?}")))?;
-        if self.on_disk < meta.last_log_id {
-            self.space.replace(&self.snapshot_path, &bytes).await?;
-            self.on_disk = meta.last_log_id;
-        }
+        self.file.write(meta.last_log_id, &bytes).await?;
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.published.publish(image);
@@ -176,8 +166,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<TypeConfig, Vec<u8>>>, io::Error> {
-        let loaded = snapshot::load(&self.space.disk(), &self.snapshot_path).await;
-        let loaded = loaded.map_err(io::Error::other)?;
-        Ok(loaded.map(|(meta, _, snapshot)| Snapshot { meta, snapshot }))
+        self.file.read().await
     }
 }

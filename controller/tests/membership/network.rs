@@ -86,3 +86,15 @@ fn the_leader_finds_a_member_at_its_new_address() {
     wait_for_all(&mut cluster);
     submit(&mut cluster, moved, register(1));
 }
+
+#[test]
+fn a_command_times_out_on_a_leader_without_a_majority() {
+    let mut cluster = three(5);
+    let active = cluster.active();
+    (1..3).for_each(|step| cluster.crash((active + step) % 3, CrashKind::Process));
+    let (leader, host) = (cluster.controller(active).expect("runs"), cluster.members[active].host);
+    let result = cluster.simulation.block_on(host, move |reactor| async move {
+        reactor.timeout(Duration::from_secs(40), leader.submit(register(1))).await.ok()
+    });
+    assert!(matches!(result, Some(Err(ControllerError::Unanswered(_)))), "{result:?}");
+}

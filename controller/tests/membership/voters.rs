@@ -143,3 +143,32 @@ fn a_node_that_is_ahead_of_a_restored_quorum_exits_with_the_cause() {
     });
     assert!(error.expect("it is excluded").to_string().contains("restored from older copies"));
 }
+
+#[test]
+fn a_quorum_that_starts_twice_from_the_same_files_reuses_no_term() {
+    for mut cluster in [with_observers(1), three(6)] {
+        let all = 0..cluster.members.len();
+        all.clone().for_each(|at| cluster.crash(at, CrashKind::Process));
+        let mut backup = Vec::new();
+        for host in cluster.members.iter().map(|member| member.host) {
+            for file in cluster.simulation.files(host) {
+                backup.push((
+                    host,
+                    cluster.simulation.read_file(host, &file).expect("exists"),
+                    file,
+                ));
+            }
+        }
+        let [first, second] = [(); 2].map(|()| {
+            all.clone().for_each(|at| cluster.start(at));
+            wait_for_all(&mut cluster);
+            let term = cluster.controller(0).expect("runs").quorum().term;
+            all.clone().for_each(|at| lose_disk(&mut cluster, at));
+            for (host, bytes, file) in &backup {
+                cluster.simulation.write_file(*host, file, bytes).expect("a good disk");
+            }
+            term
+        });
+        assert_ne!(first, second);
+    }
+}

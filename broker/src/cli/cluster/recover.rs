@@ -28,7 +28,8 @@ const PARTITIONS_SHOWN_MAX: usize = 10;
   2. Run a dry run on each survivor. Choose the one with the highest term, then index.
   3. Run with --execute on that one node only, and start it.
   4. Start the other nodes, with their old disks or with empty ones. A node with old controller
-     data exits once; at its next start it sets that data aside and joins.
+     data exits once; at its next start it sets that data aside and joins. A partition waits 30 s
+     for its other replicas, then the best log leads.
 
 Examples:
   ringlane cluster recover /var/lib/ringlane
@@ -79,7 +80,7 @@ impl Recover {
             if plan.has_quorum() {
                 return Err(not_needed(&plan).into());
             }
-            plan.execute(&disk).await.map_err(|error| error.to_string())?;
+            plan.execute(&reactor).await.map_err(|error| error.to_string())?;
         }
         if self.json {
             return print_json(&to_json(&plan, self.execute));
@@ -146,7 +147,7 @@ fn losses(plan: &RecoveryPlan) -> Vec<String> {
     let mut losses = vec![
         format!("Changes after index {}: topics, settings and reassignments.", plan.last_index),
         "Topics created since then. Their logs are renamed to *-stray, not deleted.".to_owned(),
-        "Acknowledged records, if a replica that left the ISR since then becomes leader."
+        "Acknowledged records, if no broker that has them starts within 30 s of this node."
             .to_owned(),
     ];
     for other in plan.others.iter().filter(|other| other.last_index > Some(plan.last_index)) {
@@ -181,7 +182,8 @@ fn next_steps(plan: &RecoveryPlan, is_executed: bool) -> String {
     format!(
         "\nNode {node} is now the only voter. Its old controller data is in {}.\n\
          Start it first, then the other nodes. Those with old controller data exit once, and join \
-         at their next start.\n",
+         at their next start.\n\
+         A partition waits 30 s for its other replicas, then the best log leads.\n",
         plan.backup_directory().display()
     )
 }

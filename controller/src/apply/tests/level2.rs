@@ -1,5 +1,8 @@
 //! What metadata level 2 adds: records, Kafka's reassignment rule, best-log elections, growth.
 
+mod recovered;
+mod settings;
+
 use std::sync::Arc;
 
 use super::*;
@@ -78,9 +81,11 @@ impl Cluster {
     }
 
     fn allow_unclean(&mut self) {
-        let key = "unclean.leader.election.enable".to_owned();
-        let changes = vec![ConfigChange::Set { key, value: "true".to_owned() }];
-        let resource = ConfigResource::Topic("t".to_owned());
+        self.set(ConfigResource::Topic("t".to_owned()), "unclean.leader.election.enable", "true");
+    }
+
+    fn set(&mut self, resource: ConfigResource, key: &str, value: &str) {
+        let changes = vec![ConfigChange::Set { key: key.to_owned(), value: value.to_owned() }];
         self.apply(Command::AlterConfigs(vec![ConfigAlteration { resource, changes }]));
     }
 
@@ -285,4 +290,32 @@ fn one_command_places_replicas_on_the_same_cores_as_many() {
     let together = run(image.clone(), [command(moves.clone().collect())]).0;
     let apart = run(image, moves.map(|one| command(vec![one]))).0;
     assert_eq!(together.topic("u"), apart.topic("u"));
+}
+
+#[test]
+fn every_election_of_the_last_missing_target_completes_a_reassignment() {
+    let mut cluster = Cluster::new(&[1]);
+    cluster.reassign(Some(&[2]));
+    let (successor, successor_epoch) = cluster.registered(2);
+    let leader_epoch = cluster.state().leader_epoch.0;
+    let transfer = crate::LeaderTransfer { id: FIRST, leader_epoch, successor, successor_epoch };
+    cluster.apply(Extension::TransferLeaders(vec![transfer]));
+    assert_eq!(cluster.replicas(), [2]);
+
+    let mut cluster = Cluster::new(&[1, 2]);
+    cluster.set(ConfigResource::Broker(None), "min.insync.replicas", "2");
+    cluster.set_isr(&[1]);
+    cluster.reassign(Some(&[2]));
+    let (broker, epoch) = cluster.registered(1);
+    cluster.apply(Command::ReportLostReplicas { broker, epoch, partitions: vec![FIRST] });
+    assert_eq!(cluster.replicas(), [2]);
+}
+
+#[test]
+fn an_empty_log_wins_over_absent_ones_only_on_request() {
+    let mut cluster = Cluster::leaderless();
+    cluster.allow_unclean();
+    (2..=3).for_each(|broker| cluster.report(broker, Some((None, 0)), true));
+    assert_eq!(cluster.state().leader, None);
+    assert_eq!(cluster.elect_uncleanly(), Some(2));
 }

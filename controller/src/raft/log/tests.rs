@@ -4,13 +4,15 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use openraft::StorageError;
+use openraft::storage::RaftStateMachine;
 use openraft::testing::log::{StoreBuilder, Suite};
+use openraft::{RaftSnapshotBuilder, StorageError};
 use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{Options, Simulation};
 
 use super::*;
 use crate::raft::state_machine::{Published, StateMachine};
+use crate::raft::types::{LeaderId, SnapshotMeta};
 
 /// Opens each store in a directory of its own.
 #[derive(Default)]
@@ -34,4 +36,22 @@ fn openrafts_own_suite_passes() {
     let host = simulation.host("controller", IpAddr::from([10, 0, 0, 1]), 1);
     let result = simulation.block_on(host, |_| Suite::test_all(Builder::default()));
     assert!(result.is_ok(), "{result:?}");
+}
+
+#[test]
+fn a_late_build_does_not_replace_an_installed_snapshot() {
+    let mut simulation = Simulation::new(Options::seed(1));
+    let host = simulation.host("controller", IpAddr::from([10, 0, 0, 1]), 1);
+    simulation.block_on(host, |_| async {
+        let ((), _, mut state) = Builder::default().build().await.expect("opens");
+        let mut builder = state.get_snapshot_builder().await;
+        let last_log_id = Some(LogId { leader_id: LeaderId { term: 1, node_id: 1 }, index: 9 });
+        let meta = SnapshotMeta { last_log_id, ..SnapshotMeta::default() };
+        let bytes = crate::raft::snapshot::encode(&meta, &crate::ClusterImage::default());
+        let install = state.install_snapshot(&meta, bytes);
+        futures_util::future::try_join(install, builder.build_snapshot()).await.expect("writes");
+        builder.build_snapshot().await.expect("writes");
+        let current = state.get_current_snapshot().await.expect("reads").expect("exists");
+        assert_eq!(current.meta.last_log_id, last_log_id);
+    });
 }

@@ -18,7 +18,7 @@ fn recover(brokers: &mut Brokers, node: i32) {
     brokers.simulation.block_on(host, move |reactor| async move {
         let plan = RecoveryPlan::read(&reactor.disk(), &dir, node).await.expect("it has data");
         assert!(!plan.has_quorum());
-        plan.execute(&reactor.disk()).await.expect("a good disk");
+        plan.execute(&reactor).await.expect("a good disk");
     });
     brokers.simulation.crash(host, CrashKind::Power);
 }
@@ -100,4 +100,77 @@ fn old_voters_give_way_and_nothing_is_reused_or_deleted() {
         assert!(files.iter().any(|file| file.contains("/late-0") && file.contains("-stray/")));
         assert_equal_replicas(brokers);
     }
+}
+
+/// Starts an old voter, which records that it is superseded and exits.
+fn supersede(brokers: &mut Brokers, node: i32) {
+    brokers.boot(node);
+    wait_for_error(brokers, node, "cluster recover");
+}
+
+#[test]
+fn records_that_the_survivor_missed_are_kept_although_a_broker_is_gone() {
+    for seed in SEEDS {
+        let mut brokers = Brokers::serving(seed);
+        create(&mut brokers, 3);
+        put(&mut brokers, "one");
+        brokers.crash(1, CrashKind::Process);
+        brokers.wait_without(1);
+        put(&mut brokers, "two");
+        (2..=3).for_each(|node| brokers.crash(node, CrashKind::Power));
+        recover(&mut brokers, 1);
+        brokers.boot(1);
+        brokers.simulation.run_for(Duration::from_secs(15));
+        assert_eq!(brokers.image(1).topic(TOPIC).expect("exists").partitions[0].leader, None);
+        supersede(&mut brokers, 2);
+        brokers.boot(2);
+        brokers.simulation.run_for(Duration::from_secs(35));
+        put(&mut brokers, "three");
+        assert_eq!(all(&mut brokers), ["one", "two", "three"], "seed {seed}");
+    }
+}
+
+/// Node 1 runs a recovered quorum, and node 2 knows of it.
+fn with_a_superseded_voter(seed: u64) -> Brokers {
+    let mut brokers = with_a_stale_survivor(seed);
+    recover(&mut brokers, 1);
+    brokers.boot(1);
+    supersede(&mut brokers, 2);
+    brokers
+}
+
+fn has_file(brokers: &Brokers, node: i32, name: &str) -> bool {
+    let files = brokers.simulation.files(brokers.member(node).host);
+    files.iter().any(|file| file.ends_with(&format!("{DIRECTORY_NAME}/{name}")))
+}
+
+#[test]
+fn a_voter_that_crashes_while_it_rejoins_gets_its_vote() {
+    for seed in SEEDS {
+        let mut brokers = with_a_superseded_voter(seed);
+        brokers.boot(2);
+        let has_snapshot = (0..100_000).any(|_| {
+            brokers.simulation.run_for(Duration::from_micros(200));
+            has_file(&brokers, 2, "generation") && has_file(&brokers, 2, "snapshot")
+        });
+        assert!(has_snapshot, "seed {seed}");
+        brokers.crash(2, CrashKind::Process);
+        brokers.simulation.run_for(Duration::from_secs(5));
+        brokers.boot(2);
+        brokers.simulation.run_for(Duration::from_secs(15));
+        assert_eq!(voter_count(&mut brokers, 1), 2, "seed {seed}");
+        assert!(!has_file(&brokers, 2, "joining"), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_recovery_from_a_superseded_node_starts_a_later_generation() {
+    let mut brokers = with_a_superseded_voter(1);
+    brokers.crash(1, CrashKind::Power);
+    recover(&mut brokers, 2);
+    assert!(has_file(&brokers, 2, "superseded"), "an interrupted recovery would need it");
+    brokers.boot(2);
+    brokers.simulation.run_for(Duration::from_secs(10));
+    assert!(brokers.member(2).is_ready());
+    assert_eq!(ringlane_controller::quorum_generation(brokers.image(2).version()), 2);
 }

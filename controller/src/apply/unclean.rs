@@ -6,7 +6,7 @@ use crate::apply::{brokers, isr, reassignment};
 use crate::command::PartitionId;
 use crate::image::{ClusterImage, Partition, Topic};
 use crate::leader_election;
-use crate::log_ends::{self, Election, LogReports, StaleReplicas};
+use crate::log_ends::{self, Election, LogReport, LogReports, StaleReplicas};
 use crate::outcome::{CommandError, Outcome};
 use crate::record::RecordKind;
 

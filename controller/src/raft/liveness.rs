@@ -4,6 +4,7 @@
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use openraft::errors::Fatal;
 use openraft::rt::WatchReceiver;
 use ringlane_reactor::Queue;
 
@@ -23,6 +24,7 @@ impl Node {
     pub(super) fn keep_time(&self) {
         let reactor = &self.0.reactor;
         reactor.spawn(Queue::Controller, tick_with_others(Rc::downgrade(&self.0))).detach();
+        reactor.spawn(Queue::Controller, exit_on_failure(Rc::downgrade(&self.0))).detach();
         reactor.spawn(Queue::Controller, fence_silent_brokers(Rc::downgrade(&self.0))).detach();
     }
 
@@ -96,6 +98,29 @@ async fn succeed(node: Node, ended: i32) {
         }
         node.0.reactor.sleep(pause).await;
         pause = (pause * 2).min(ELECTION_STEP * 2);
+    }
+}
+
+/// Ends a node of a cluster when its Raft has failed: it would serve from a frozen image. The image
+/// of a single node stays true.
+async fn exit_on_failure(node: Weak<Inner>) {
+    let Some(mut metrics) = node.upgrade().map(|node| node.raft.metrics()) else { return };
+    loop {
+        let is_running = metrics.borrow_watched().running_state.is_ok();
+        if !is_running || metrics.changed().await.is_err() {
+            break;
+        }
+    }
+    let Some(node) = node.upgrade() else { return };
+    let last = metrics.borrow_watched().clone();
+    if let Err(error) = last.running_state
+        && !matches!(error, Fatal::Stopped)
+        && last.membership_config.nodes().count() > 1
+    {
+        node.lineage.exclude(format!(
+            "the controller has stopped: {error}; check the disk of {}, and start this node again",
+            node.lineage.dir().display()
+        ));
     }
 }
 

@@ -128,7 +128,9 @@ impl LogFile {
     async fn try_rewrite(&self, group: &LogGroup) -> io::Result<()> {
         let frame = frame::encode_as(group.format_version(), Kind::Log, group);
         self.space.replace(&self.path, &frame).await?;
-        let file = self.space.disk().open(&self.path, OpenOptions::WRITE).await?;
+        let disk = self.space.disk();
+        let open = async || disk.open(&self.path, OpenOptions::WRITE).await;
+        let file = self.space.retry(&self.path, open).await?;
         self.reserved.set(0);
         self.reserve(&file).await;
         self.file.replace(file);

@@ -268,6 +268,15 @@ fn unexpected(reply: Reply) -> RPCError<TypeConfig> {
 }
 
 impl Peer {
+    /// A higher vote for this node itself is from a term that a restored copy has forgotten.
+    /// openraft would lead in it again and reuse its log ids, so force an election instead.
+    fn vote_to_adopt(&self, higher: Ballot) -> VoteOf<TypeConfig> {
+        if higher.node == self.network.0.id {
+            return Ballot { term: higher.term + 1, node: self.id, committed: false }.into();
+        }
+        higher.into()
+    }
+
     async fn ask(
         &self,
         question: Question,
@@ -330,7 +339,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                     AppendEntriesResponse::PartialSuccess(end.map(Into::into))
                 }
                 AppendReply::Conflict => AppendEntriesResponse::Conflict,
-                AppendReply::HigherVote(ballot) => AppendEntriesResponse::HigherVote(ballot.into()),
+                AppendReply::HigherVote(ballot) => {
+                    AppendEntriesResponse::HigherVote(self.vote_to_adopt(ballot))
+                }
             }),
             other => Err(unexpected(other)),
         }
@@ -361,7 +372,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let question = Question::Snapshot { leader: (&vote).into(), bytes: snapshot.snapshot };
         match self.ask(question, &option).await {
-            Ok(Reply::Installed(ballot)) => Ok(SnapshotResponse::new(ballot.into())),
+            Ok(Reply::Installed(ballot)) => {
+                let is_higher = ballot.term > vote.leader_id.term;
+                let vote = if is_higher { self.vote_to_adopt(ballot) } else { ballot.into() };
+                Ok(SnapshotResponse::new(vote))
+            }
             Ok(other) => Err(Unreachable::from_string(format!("{other:?}")).into()),
             Err(error) => Err(Unreachable::from_string(error).into()),
         }

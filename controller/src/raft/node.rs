@@ -135,6 +135,10 @@ impl Node {
         node.keep_time();
         // openraft's metrics show the stored membership only once its task has run.
         node.is_in_cluster().await?;
+        if voters.iter().any(|&voter| voter != id) {
+            // Other nodes cause writes from now on, and the join may take long.
+            node.wait_for_space();
+        }
         Ok(node)
     }
 

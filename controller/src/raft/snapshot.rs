@@ -102,8 +102,15 @@ impl SnapshotFile {
     }
 
     pub(super) async fn read(&self) -> io::Result<Option<SnapshotOf<TypeConfig, Vec<u8>>>> {
-        let loaded = load(&self.space.disk(), &self.path).await.map_err(io::Error::other)?;
-        Ok(loaded.map(|(meta, _, snapshot)| Snapshot { meta, snapshot }))
+        let disk = self.space.disk();
+        let read = async || disk.read(&self.path, MAX_BYTES).await;
+        let snapshot = match self.space.retry(&self.path, read).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            bytes => bytes?,
+        };
+        let (meta, _) =
+            decode(&snapshot).map_err(|error| io::Error::other(frame_error(&self.path, error)))?;
+        Ok(Some(Snapshot { meta, snapshot }))
     }
 }
 

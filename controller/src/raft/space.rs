@@ -1,5 +1,5 @@
-//! Lets the controller's writes wait while the device is full, because openraft stops at an error.
-//! Only requests to the controller wait with them.
+//! Lets the controller's I/O wait for disk space or file descriptors, because openraft stops at an
+//! error. Only requests to the controller wait with it.
 
 use std::cell::Cell;
 use std::io;
@@ -7,7 +7,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Disk, Reactor};
+use ringlane_reactor::{Disk, Reactor, is_out_of_descriptors};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -43,19 +43,24 @@ impl Space {
         self.retry(path, async || disk.replace(path, bytes).await).await
     }
 
-    /// Repeats `attempt`, which leaves nothing behind when it fails, while the device has no space.
-    pub(super) async fn retry(
+    /// Repeats `attempt`, which leaves nothing behind when it fails, while a shortage lasts.
+    pub(super) async fn retry<T>(
         &self,
         path: &Path,
-        attempt: impl AsyncFn() -> io::Result<()>,
-    ) -> io::Result<()> {
+        attempt: impl AsyncFn() -> io::Result<T>,
+    ) -> io::Result<T> {
         let mut is_said = false;
         loop {
             match attempt().await {
-                Err(error) if is_full(&error) && self.is_patient.get() => {
+                Err(error) if is_shortage(&error) && self.is_patient.get() => {
                     if !std::mem::replace(&mut is_said, true) {
                         let path = path.display();
-                        tracing::error!("the controller waits for space to write {path}: {error}");
+                        let what = if is_full(&error) {
+                            "space to write"
+                        } else {
+                            "a file descriptor for"
+                        };
+                        tracing::error!("the controller waits for {what} {path}: {error}");
                     }
                 }
                 done => return done,
@@ -63,6 +68,10 @@ impl Space {
             self.reactor.sleep(RETRY_INTERVAL).await;
         }
     }
+}
+
+fn is_shortage(error: &io::Error) -> bool {
+    is_full(error) || is_out_of_descriptors(error)
 }
 
 pub(super) fn is_full(error: &io::Error) -> bool {

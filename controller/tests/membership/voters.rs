@@ -137,11 +137,7 @@ fn a_restored_voter_catches_up() {
 fn a_node_that_is_ahead_of_a_restored_quorum_exits_with_the_cause() {
     let mut cluster = with_observers(2);
     roll_back(&mut cluster, 0);
-    let (observer, host) = (cluster.controller(1).expect("runs"), cluster.members[1].host);
-    let error = cluster.simulation.block_on(host, move |reactor| async move {
-        reactor.timeout(Duration::from_secs(10), observer.exclusion()).await.ok()
-    });
-    assert!(error.expect("it is excluded").to_string().contains("restored from older copies"));
+    assert!(exclusion(&mut cluster, 1).contains("restored from older copies"));
 }
 
 #[test]
@@ -171,4 +167,58 @@ fn a_quorum_that_starts_twice_from_the_same_files_reuses_no_term() {
         });
         assert_ne!(first, second);
     }
+}
+
+#[test]
+fn a_restored_voter_does_not_resume_a_term_that_an_observer_remembers() {
+    for restarts in 1..5 {
+        let mut cluster = with_observers(2);
+        let host = cluster.members[0].host;
+        let files = ["/data/controller/vote", "/data/controller/log"];
+        let backup = files.map(|file| cluster.simulation.read_file(host, file).expect("exists"));
+        for _ in 0..restarts {
+            cluster.crash(0, CrashKind::Process);
+            cluster.start(0);
+            cluster.simulation.run_for(Duration::from_secs(2));
+        }
+        let lost_term = cluster.controller(1).expect("runs").quorum().term;
+        cluster.crash(0, CrashKind::Process);
+        for (file, bytes) in files.into_iter().zip(backup) {
+            cluster.simulation.write_file(host, file, &bytes).expect("a good disk");
+        }
+        cluster.start(0);
+        assert!(exclusion(&mut cluster, 1).contains("restored from older copies"));
+        cluster.active();
+        assert!(cluster.controller(0).expect("runs").quorum().term > lost_term);
+    }
+}
+
+fn exclusion(cluster: &mut Controllers, at: usize) -> String {
+    let (node, host) = (cluster.controller(at).expect("runs"), cluster.members[at].host);
+    let error = cluster.simulation.block_on(host, move |reactor| async move {
+        reactor.timeout(Duration::from_secs(10), node.exclusion()).await.ok()
+    });
+    error.expect("it is excluded").to_string()
+}
+
+#[test]
+fn a_node_waits_for_file_descriptors_and_exits_after_an_io_error() {
+    let mut cluster = with_observers(2);
+    let host = cluster.members[1].host;
+    for no_descriptors in [true, false] {
+        let mut faults = cluster.simulation.disk_faults(host);
+        faults.no_descriptors = no_descriptors;
+        cluster.simulation.set_disk_faults(host, faults);
+        // Enough for snapshots, which open files.
+        for broker in 1..50 {
+            submit(&mut cluster, 0, register(broker));
+        }
+        cluster.simulation.run_for(Duration::from_secs(2));
+    }
+    submit(&mut cluster, 1, register(1));
+    let mut faults = cluster.simulation.disk_faults(host);
+    faults.sync_error_one_in = 1;
+    cluster.simulation.set_disk_faults(host, faults);
+    submit(&mut cluster, 0, register(1));
+    assert!(exclusion(&mut cluster, 1).contains("check the disk"));
 }

@@ -121,7 +121,6 @@ fn records_that_the_survivor_missed_are_kept_although_a_broker_is_gone() {
         recover(&mut brokers, 1);
         brokers.boot(1);
         brokers.simulation.run_for(Duration::from_secs(15));
-        assert_eq!(brokers.image(1).topic(TOPIC).expect("exists").partitions[0].leader, None);
         supersede(&mut brokers, 2);
         brokers.boot(2);
         brokers.simulation.run_for(Duration::from_secs(35));

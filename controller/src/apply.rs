@@ -59,7 +59,7 @@ pub fn apply(mut image: ClusterImage, version: u64, command: &Command) -> (Clust
             Outcome::ConfigsAltered(configs::alter_all(&mut image, alterations))
         }
         Command::AllocateProducerIds { broker } => {
-            brokers::allocate_producer_ids(&mut image, *broker)
+            brokers::allocate_producer_ids(&mut image, *broker, 0)
         }
         Command::SetPlacement(moves) => Outcome::PlacementSet(
             moves.iter().map(|core_move| brokers::place(&mut image, core_move)).collect(),
@@ -106,6 +106,9 @@ pub fn apply_extension(
         Extension::AlterRecords(changes) => records::alter(&mut image, changes),
         Extension::ReportLogEnds(reports) => unclean::report_log_ends(&mut image, reports),
         Extension::ReportStaleReplicas(stale) => unclean::report_stale(&mut image, stale),
+        Extension::AllocateProducerIdsFrom((broker, lowest)) => {
+            brokers::allocate_producer_ids(&mut image, *broker, *lowest)
+        }
         Extension::GrowTopic(growth) => growth::grow(&mut image, growth),
     };
     unclean::elect_where_due(&mut image);

@@ -10,9 +10,10 @@ use ringlane_batch::TopicId;
 pub use ringlane_reactor::Notified;
 use ringlane_reactor::Reactor;
 
+use crate::apply::recovery::lowest_producer_id;
 use crate::command::Command;
 use crate::extension::Extension;
-use crate::features::{Advertisement, NodeFeatures, UpgradeBlocker};
+use crate::features::{Advertisement, MetadataLevel, NodeFeatures, UpgradeBlocker};
 use crate::image::{BrokerId, ClusterImage};
 use crate::member::Member;
 use crate::outcome::Outcome;
@@ -276,6 +277,15 @@ impl Controller {
     /// When the controller has stopped, for instance because its disk failed. Whether the command was made durable is then
     /// unknown.
     pub async fn submit(&self, command: Command) -> Result<Outcome, ControllerError> {
+        if let Command::AllocateProducerIds { broker } = command
+            && self.image().metadata_level() >= MetadataLevel::V2
+            && self.0.node.membership().nodes().count() > 1
+        {
+            // Restored voters may have forgotten blocks whose ids are in other brokers' logs.
+            let generation = raft::quorum_generation(self.image().version()) as i64;
+            let lowest = lowest_producer_id(generation, self.0.reactor.wall_clock_ms());
+            return self.0.node.submit(Extension::AllocateProducerIdsFrom((broker, lowest))).await;
+        }
         self.0.node.submit(command).await
     }
 

@@ -10,6 +10,7 @@ use rkyv::util::AlignedVec;
 use crate::command::Command;
 use crate::features::MetadataLevel;
 use crate::growth::Growth;
+use crate::image::BrokerId;
 use crate::log_ends::{LogReports, StaleReplicas};
 use crate::record::RecordChange;
 use crate::replica_fault::{FaultReport, LeaderTransfer, ReplicaRelease};
@@ -74,6 +75,8 @@ extensions! {
     5 => ReportStaleReplicas(StaleReplicas) since V2;
     /// Adds replicas to a topic. Answered by `Reassigned`, for the partitions that grow.
     6 => GrowTopic(Growth) since V2;
+    /// Like [`Command::AllocateProducerIds`], with the lowest id that the block may start at.
+    7 => AllocateProducerIdsFrom((BrokerId, i64)) since V2;
     /// Records a core's faulty replicas, and lets healthier ones take over. Answered by `Done`.
     10 => ReportFaults(FaultReport) since V2;
     /// Removes replicas from the ISR and the ELR, unless they are the last. Answered by `Done`.

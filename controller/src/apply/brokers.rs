@@ -184,11 +184,15 @@ pub(super) fn place(image: &mut ClusterImage, core_move: &CoreMove) -> Result<()
 }
 
 /// Gives a broker the next block of producer ids. No block is given twice, even when its answer is lost.
-pub(super) fn allocate_producer_ids(image: &mut ClusterImage, broker: BrokerId) -> Outcome {
+pub(super) fn allocate_producer_ids(
+    image: &mut ClusterImage,
+    broker: BrokerId,
+    lowest: i64,
+) -> Outcome {
     if image.broker(broker).is_none() {
         return Outcome::Refused(CommandError::StaleBrokerEpoch(not_registered(broker)));
     }
-    let first = image.next_producer_id;
+    let first = image.next_producer_id.max(lowest);
     let Some(next) = first.checked_add(i64::from(PRODUCER_ID_BLOCK_SIZE)) else {
         let message = "Exhausted all producerIds as the next block's end producerId has exceeded the int64 type limit";
         return Outcome::Refused(CommandError::UnknownServerError(message.to_owned()));

@@ -22,6 +22,12 @@ const CLOCK_ORIGIN: i64 = 1_577_836_800;
 /// Leaves room in a 32-bit epoch, whatever the clock says.
 const SECONDS_MAX: i64 = 2_000_000_000;
 
+/// Returns a producer id above those of earlier times, even if the quorum has forgotten them.
+pub(crate) fn lowest_producer_id(generation: i64, wall_clock_ms: i64) -> i64 {
+    let ms = (wall_clock_ms - CLOCK_ORIGIN * 1000).clamp(0, SECONDS_MAX * 1000);
+    generation * PRODUCER_IDS_PER_GENERATION + ms * PRODUCER_IDS_PER_SECOND / 1000
+}
+
 /// One recovery.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Recovery {

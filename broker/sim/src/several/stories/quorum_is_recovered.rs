@@ -11,6 +11,7 @@ use super::{
 };
 use crate::client::TopicSpec;
 use crate::several::Brokers;
+use crate::several::backups::Backup;
 
 fn recover(brokers: &mut Brokers, node: i32) {
     let host = brokers.member(node).host;
@@ -172,4 +173,21 @@ fn a_recovery_from_a_superseded_node_starts_a_later_generation() {
     brokers.simulation.run_for(Duration::from_secs(10));
     assert!(brokers.member(2).is_ready());
     assert_eq!(ringlane_controller::quorum_generation(brokers.image(2).version()), 2);
+}
+
+#[test]
+fn restored_voters_issue_no_producer_id_twice() {
+    let mut brokers = Brokers::serving(1);
+    brokers.simulation.run_for(Duration::from_secs(2));
+    let backups: Vec<_> = brokers.nodes().map(|node| Backup::take(&brokers, node)).collect();
+    let producer_id = |brokers: &mut Brokers| {
+        brokers.client_of(1, async |mut client| {
+            insist(&mut client, async |client| client.init_producer_id().await).await.0
+        })
+    };
+    let forgotten = producer_id(&mut brokers);
+    brokers.stop(brokers.nodes());
+    brokers.nodes().zip(backups).for_each(|(node, backup)| backup.restore(&mut brokers, node));
+    brokers.start();
+    assert!(producer_id(&mut brokers) > forgotten);
 }

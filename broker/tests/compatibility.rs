@@ -9,7 +9,7 @@ use std::fmt::Write;
 use std::fs;
 
 use ringlane::apis::{Api, TABLE};
-use ringlane::config::{BrokerConfig, Setting, TopicConfig, broker_synonym};
+use ringlane::config::{BrokerConfig, Setting, TopicConfig, Type, broker_synonym};
 
 const PROTOCOL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/protocol.md");
 const SETTINGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/settings.md");
@@ -24,28 +24,96 @@ fn apis(table: &[Api]) -> String {
     rows
 }
 
-/// A row for each broker setting, with the topic setting that overrides it, then the topics' own.
+/// Each heading with the prefixes of its settings. A setting goes under the first that matches.
+const SUBJECTS: &[(&str, &str)] = &[
+    (
+        "Node and cluster",
+        "node. process. broker. controlled. controller.quorum. ringlane.metadata.",
+    ),
+    ("Listeners", "listener advertised. inter. security. controller.listener."),
+    (
+        "Connections and requests",
+        "socket. queued. max.connections connections. ringlane.connection. max.request.",
+    ),
+    (
+        "Topics and records",
+        "num. default. auto.create. delete. message.max. log.message. compression.",
+    ),
+    ("Replication", "min.insync. replica. unclean. auto.leader. leader. follower."),
+    (
+        "Disks and durability",
+        "log.dirs metadata. log.flush. ringlane.durable ringlane.journal. ringlane.scrub.",
+    ),
+    ("Segments and retention", "log.segment. log.roll. log.retention. log.index. log.cleanup."),
+    ("Compaction", "log.cleaner."),
+    ("Fetches", "fetch. max.incremental. ringlane.fetch. ringlane.tail."),
+    ("Consumer groups", "group. ringlane.group. offset"),
+    ("Producers and transactions", "producer. transaction"),
+    ("Quotas and metrics", "quota. controller.quota. telemetry. ringlane.metrics."),
+    ("Shards", "ringlane.shards ringlane.reactor ringlane.core. ringlane.spin. ringlane.receive."),
+    ("Accepted for compatibility", "preallocate remote. local. errors. max.decompressed. message."),
+];
+
+fn subject(name: &str) -> &'static str {
+    let found = SUBJECTS.iter().find(|it| it.1.split(' ').any(|prefix| name.starts_with(prefix)));
+    found.unwrap_or_else(|| panic!("{name} needs a prefix in SUBJECTS")).0
+}
+
+/// A table of settings for each subject.
 fn settings() -> String {
+    let rows = setting_rows();
+    let mut tables = Vec::new();
+    for &(heading, _) in SUBJECTS {
+        let mut table = format!("### {heading}\n\n");
+        table.push_str("| broker | topic | type and range | default | change | meaning |\n");
+        table.push_str("|---|---|---|---|---|---|\n");
+        for (_, row) in rows.iter().filter(|it| it.0 == heading) {
+            let _ = writeln!(table, "{row}");
+        }
+        tables.push(table);
+    }
+    tables.join("\n")
+}
+
+/// Subject and row of each broker setting with its topic override, then of topic-only settings.
+fn setting_rows() -> Vec<(&'static str, String)> {
     let broker = BrokerConfig::defaults();
     let topic = TopicConfig::defaults(&broker);
-    let mut rows =
-        String::from("| broker | topic | default | change | meaning |\n|---|---|---|---|---|\n");
-    for setting in BrokerConfig::SETTINGS {
-        let of_topic =
-            TopicConfig::SETTINGS.iter().find(|it| broker_synonym(it.name) == setting.name);
+    let mut rows = Vec::new();
+    for &Setting { name, doc, kind, dynamic } in BrokerConfig::SETTINGS {
+        let of_topic = TopicConfig::SETTINGS.iter().find(|it| broker_synonym(it.name) == name);
         let of_topic = of_topic.map_or("–".into(), |it| format!("`{}`", it.name));
-        let default = shown(broker.show(setting.name));
-        let change = if setting.dynamic { "live" } else { "restart" };
-        let Setting { name, doc, .. } = setting;
-        let _ = writeln!(rows, "| `{name}` | {of_topic} | {default} | {change} | {doc} |");
+        let values = type_and_range(kind, |text| broker.clone().set(name, text));
+        let default = shown(broker.show(name));
+        let change = if dynamic { "live" } else { "restart" };
+        let row = format!("| `{name}` | {of_topic} | {values} | {default} | {change} | {doc} |");
+        rows.push((subject(name), row));
     }
-    for Setting { name, doc, .. } in TopicConfig::SETTINGS {
+    for &Setting { name, doc, kind, .. } in TopicConfig::SETTINGS {
         if broker.show(broker_synonym(name)).is_none() {
+            let values = type_and_range(kind, |text| topic.clone().set(name, text));
             let default = shown(topic.show(name));
-            let _ = writeln!(rows, "| – | `{name}` | {default} | live | {doc} |");
+            let row = format!("| – | `{name}` | {values} | {default} | live | {doc} |");
+            rows.push((subject(name), row));
         }
     }
     rows
+}
+
+/// Checks are closures, so a number's range is read from the error for a value that is too low.
+fn type_and_range(kind: Type, set: impl Fn(&str) -> Result<(), Option<String>>) -> String {
+    let name = format!("{kind:?}").to_lowercase();
+    if !matches!(kind, Type::Int | Type::Long | Type::Double) {
+        return name;
+    }
+    let probes = ["-32768", "-2147483648", "0"];
+    let Some(error) = probes.into_iter().find_map(|text| set(text).err().flatten()) else {
+        return name;
+    };
+    let range = error.trim_start_matches("must be ").trim_start_matches("from ");
+    let range = range.split(':').next().unwrap_or(range);
+    let range = range.replace("to 2147483647", "or more");
+    format!("{name}, {}", range.replace("to 9223372036854775807", "or more"))
 }
 
 fn shown(value: Option<String>) -> String {

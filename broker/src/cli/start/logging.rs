@@ -10,6 +10,9 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
+/// `raft_inner` logs an error for each call that a shutdown interrupts. Its callers get that error.
+const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft::raft_inner=off,glommio=warn";
+
 /// Suppresses the lines of a statement that logs too often.
 struct RateLimit(LogOutput);
 
@@ -21,8 +24,8 @@ impl<S: Subscriber> Layer<S> for RateLimit {
 
 /// Logs go to standard error; `RINGLANE_LOG` says how much, as in `RINGLANE_LOG=debug`.
 pub(super) fn log_to_stderr() -> Result<(LogEnd, LogFilter), String> {
-    let filter = EnvFilter::try_from_env("RINGLANE_LOG")
-        .unwrap_or_else(|_| EnvFilter::new("info,openraft=error,glommio=warn"));
+    let filter =
+        EnvFilter::try_from_env("RINGLANE_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let (output, last_lines) =
         LogOutput::to_stderr().map_err(|error| format!("cannot start a thread: {error}"))?;
     let limit = RateLimit(output.clone());

@@ -8,6 +8,7 @@ mod broker;
 mod directories;
 mod ending;
 mod listeners;
+mod log_limit;
 mod metrics;
 mod output;
 #[expect(dead_code, reason = "the librdkafka tests use the rest of it")]

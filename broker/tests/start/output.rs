@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Read;
+use std::net::{Shutdown, TcpStream};
 
 use crate::broker::{Directory, Launch, wait_until};
 use crate::raw::{Raw, assert_serves};
@@ -48,13 +49,17 @@ fn a_reader_of_the_log_that_stalls_holds_up_nobody() {
     const PIPE_BYTES: usize = 65_536;
     let directory = Directory::new();
     let pipe = make_pipe(&directory, "log");
-    let script = format!("exec \"$0\" \"$@\" 2> {}", pipe.display());
+    // Only debug lines have no rate limit.
+    let filter = "export RINGLANE_LOG=ringlane::connection=debug";
+    let script = format!("{filter}; exec \"$0\" \"$@\" 2> {}", pipe.display());
     let mut launch = Launch::by_shell(&script, &directory, &arguments(&directory));
     let mut reader = File::open(&pipe).expect("the shell opens the other end");
     let address = wait_until("it is ready", || launch.address());
     // A line has more than 80 bytes.
     for _ in 0..PIPE_BYTES / 80 {
-        cause_a_line(&address);
+        let mut stream = TcpStream::connect(&address).expect("it listens");
+        stream.shutdown(Shutdown::Write).expect("it is connected");
+        assert_eq!(stream.read(&mut [0]).expect("the broker closes it"), 0);
     }
     assert_serves(&address);
     // What was let wait is written when somebody reads.

@@ -52,7 +52,11 @@ fn a_restart_finds_everything_and_a_new_epoch() {
         Ok::<_, ControllerError>(image)
     });
     let before = before.expect("works");
-    assert!(simulation.disk_bytes(host) < 64 << 10, "snapshots bound the log");
+    // By the files' lengths: the log also reserves space after its end.
+    let files = simulation.files(host).into_iter();
+    let bytes: usize =
+        files.flat_map(|path| simulation.read_file(host, path)).map(|b| b.len()).sum();
+    assert!((1..64 << 10).contains(&bytes), "snapshots bound the log");
     let after = simulation.block_on(host, |reactor| async move {
         let controller = Controller::start(&reactor, Path::new(DIR), options()).await?;
         let recovered = controller.image();

@@ -30,7 +30,9 @@ pub(super) fn terms_to_skip(random: u64) -> u64 {
 
 async fn skip_terms(node: &Node, vote: &Vote) -> Result<(), ControllerError> {
     let term = vote.leader_id.term + terms_to_skip(node.0.reactor.random_u64());
-    let vote = Ballot { term, node: node.0.id, committed: false }.into();
+    // The vote is for an id that no node has. After a vote for this node, openraft would continue
+    // an election in progress, and could make it the leader of that older term.
+    let vote = Ballot { term, node: !node.0.id, committed: false }.into();
     let request = VoteRequest { vote, last_log_id: node.last_log_id(), leadership_transfer: true };
     node.0.raft.vote(request).await.map(drop).map_err(stopped)
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, NetworkFaults, Options};
 
+use crate::cluster::START_MAX;
 use crate::coverage;
 use crate::faults::Fault;
 use crate::oracle::Oracle;
@@ -22,6 +23,8 @@ const PAUSE_MS_MAX: u64 = 4_000;
 const CRASH_OPERATIONS_MAX: u64 = 250;
 /// How long it may take until that operation comes.
 const CRASH_WAIT_MAX: Duration = Duration::from_millis(1_500);
+/// How long a broker that has failed may take to exit.
+const EXIT_MAX: Duration = Duration::from_secs(2);
 /// systemd waits that long (`TimeoutStopSec`).
 const STOP_PATIENCE: Duration = Duration::from_secs(90);
 
@@ -233,17 +236,26 @@ impl Nemesis {
         for node in self.need_restart.clone() {
             self.brokers.stop_or_kill(node, STOP_PATIENCE);
         }
-        self.boot_stopped();
-        // A broker that has met a disk error may be on its way out.
-        if self.brokers.members.iter().any(|member| member.may_fail) {
-            self.brokers.simulation.run_for(Duration::from_secs(2));
-            self.boot_stopped();
-        }
-        self.brokers.members.iter_mut().for_each(|member| member.may_fail = false);
+        self.restart_failed();
         self.brokers.start();
         if !std::mem::take(&mut self.removed_voters).is_empty() {
             self.brokers.wait_in_sync();
             operator::restore_voters(&mut self.brokers);
+        }
+    }
+
+    /// Boots the stopped brokers, and those that still exit because of an earlier disk error.
+    fn restart_failed(&mut self) {
+        self.boot_stopped();
+        let deadline = self.brokers.simulation.now() + START_MAX;
+        while self.brokers.members.iter().any(|member| member.may_fail) {
+            let is_late = self.brokers.simulation.now() >= deadline;
+            let have_started = self.brokers.members.iter().all(|member| member.is_ready());
+            self.brokers.simulation.run_for(EXIT_MAX);
+            self.boot_stopped();
+            if have_started || is_late {
+                self.brokers.members.iter_mut().for_each(|member| member.may_fail = false);
+            }
         }
     }
 

@@ -27,3 +27,15 @@ fn three_brokers_form_a_cluster() {
         assert_equal_replicas(brokers);
     }
 }
+
+/// Slow syncs and late votes make the founder's campaign overlap its first election.
+#[test]
+fn a_cluster_forms_on_slow_disks() {
+    for seed in 0..40 {
+        let mut options = Options::seed(seed);
+        options.disk.latency_max = Duration::from_millis(20);
+        options.network.slow_one_in = 20;
+        options.network.slow_max = Duration::from_millis(100);
+        Brokers::new(options, 3).start();
+    }
+}

@@ -91,6 +91,12 @@ async fn create_again(shard: &Rc<Shard>) -> bool {
 async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     let version = image.version();
     let before = shard.image.settled();
+    if logs::has_changed_cores(shard, &before, &image) {
+        // The old core must have deleted a log before the new one creates it.
+        let image = image.clone();
+        let vacate = move |shard: &Rc<Shard>| logs::vacate(shard.clone(), image.clone());
+        shard.router.call_all(shard, vacate).await;
+    }
     let places = shard.log_dirs.borrow_mut().assign(shard.broker(), &before, &image);
     let settle = move |shard: &Rc<Shard>| {
         let (shard, image, places) = (shard.clone(), image.clone(), places.clone());

@@ -152,7 +152,39 @@ fn owned_indexes(shard: &Shard, topic: &Topic) -> Vec<PartitionIndex> {
         .collect()
 }
 
-/// Removes what this broker no longer has: partitions of deleted topics, and those that were moved
+/// Returns whether a replica of this broker has changed its core. That happens when it was moved
+/// away and back between the two images.
+pub(super) fn has_changed_cores(
+    shard: &Shard,
+    before: &ClusterImage,
+    image: &ClusterImage,
+) -> bool {
+    let own = shard.broker();
+    is_same_process(shard, before, image)
+        && before.topics().any(|old| {
+            let new = image.topic_by_id(old.id).filter(|new| !Arc::ptr_eq(new, old));
+            let pairs = new.into_iter().flat_map(|new| old.partitions.iter().zip(&new.partitions));
+            pairs
+                .filter_map(|(old, new)| old.core_on(own).zip(new.core_on(own)))
+                .any(|(a, b)| a != b)
+        })
+}
+
+/// The registration of another process with this `node.id` may change cores, too. That must delete
+/// nothing.
+fn is_same_process(shard: &Shard, before: &ClusterImage, image: &ClusterImage) -> bool {
+    let epoch = |image: &ClusterImage| image.broker(shard.broker()).map(|own| own.epoch);
+    epoch(before) == epoch(image)
+}
+
+/// Does only the removals of [`settle`].
+pub(super) async fn vacate(shard: Rc<Shard>, image: Arc<ClusterImage>) {
+    if remove_gone(&shard, &shard.image.settled(), &image).await {
+        replication::follow(&shard);
+    }
+}
+
+/// Removes what this shard no longer has: partitions of deleted topics, and those that were moved
 /// to other brokers. Returns whether an open partition was among them.
 async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterImage) -> bool {
     let deleted = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
@@ -161,9 +193,13 @@ async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterIm
         let names: Vec<&str> = deleted.iter().map(|topic| topic.name.as_str()).collect();
         shard.coordinators.forget_topics(&names);
     }
-    let is_gone = |(id, index): PartitionKey| {
-        let partition = image.topic_by_id(id).and_then(|topic| topic.partition(index));
-        partition.is_none_or(|partition| !partition.is_on(shard.broker()))
+    let core = |image: &ClusterImage, (id, index): PartitionKey| {
+        Some(image.topic_by_id(id)?.partition(index)?.core_on(shard.broker())?.0)
+    };
+    let (own, may_have_moved) = (shard.reactor.shard().0, is_same_process(shard, before, image));
+    let is_gone = |key: PartitionKey| {
+        core(image, key)
+            .is_none_or(|now| now != own && may_have_moved && core(before, key) == Some(own))
     };
     for topic in before.topics() {
         let now = image.topic_by_id(topic.id);

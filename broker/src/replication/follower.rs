@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::LeaderEpoch;
+use ringlane_controller::CoreIndex;
 use ringlane_controller::{BrokerId, Partition as PartitionState};
 use ringlane_reactor::Queue;
 use tracing::{debug, warn};
@@ -36,12 +37,13 @@ const FRAME_BYTES: usize = 64 << 10;
 /// Copies what this shard's partitions follow now, and nothing else.
 pub(crate) fn follow(shard: &Rc<Shard>) {
     let image = shard.image.current();
+    let own_core = CoreIndex(shard.reactor.shard().0);
     let mut wanted: BTreeMap<Source, BTreeMap<PartitionKey, LeaderEpoch>> = BTreeMap::new();
     for partition in shard.partitions.all() {
         let Some(leader) = partition.followed() else { continue };
         let state = image.partition(&partition.topic, partition.key.1);
-        // One that was moved away waits for its removal.
-        let state = state.filter(|state| state.is_on(shard.broker()));
+        // One that was moved away waits for its removal, even if it has returned on another core.
+        let state = state.filter(|state| state.core_on(shard.broker()) == Some(own_core));
         let core = state.and_then(|state| state.core_on(leader));
         if let Some(core) = core.filter(|_| image.is_live(leader)) {
             let of_source = wanted.entry((leader, core)).or_default();

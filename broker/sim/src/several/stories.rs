@@ -24,6 +24,7 @@ mod new_disk_and_killed;
 mod power_cut_everywhere;
 mod quorum_is_described;
 mod quorum_is_recovered;
+mod replica_returns;
 mod replication_errors;
 mod restored_directory;
 mod rolling_restart;

@@ -18,13 +18,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use ringlane_batch::{
-    HighWatermark, LastStableOffset, LeaderEpoch, Offset, PartitionIndex, TopicId,
+    HighWatermark, LastStableOffset, LeaderEpoch, Offset, PartitionIndex, Sequence, TopicId,
 };
 use ringlane_controller::BrokerId;
 use ringlane_reactor::{Notified, Notify};
-use ringlane_storage::{AcknowledgeableListener, AppendError, Appended, Log, LogConfig, Origin};
+use ringlane_storage::{AcknowledgeableListener, AppendError, Appended, Log, LogConfig, Origin, StorageError, TransactionVersion, Verification};
 
 use crate::config::TopicConfig;
+use crate::group::Producer;
 
 mod append_gate;
 mod divergence;
@@ -81,7 +82,7 @@ pub(crate) struct Partition {
     pub(crate) topic: Arc<str>,
     /// Its identity.
     pub(crate) key: PartitionKey,
-    /// Its records.
+    /// For replication and log maintenance. Handlers use the partition's methods instead.
     pub(crate) log: Log,
     /// Set while a leader that restarted after a crash waits for its followers.
     pub(crate) append_gate: RefCell<Option<Rc<AppendGate>>>,
@@ -324,6 +325,21 @@ impl Partition {
     /// Returns whether an earlier leader may have shown more than this one can show yet (KIP-207).
     pub(crate) fn is_undecided(&self) -> bool {
         self.has_others() && self.high_watermark().offset() < self.elected.get().1
+    }
+
+    /// Returns whether the coordinator must confirm the producer's transaction before an append.
+    pub(crate) fn begin_verification(
+        &self,
+        producer: Producer,
+        first_sequence: Sequence,
+        version: TransactionVersion,
+    ) -> Verification {
+        self.log.begin_verification(producer.id, producer.epoch, first_sequence, version)
+    }
+
+    /// Advances this replica's log start to `offset`, durably, and returns the new log start.
+    pub(crate) async fn delete_records_before(&self, offset: Offset) -> Result<Offset, StorageError> {
+        Ok(self.log.delete_records_before(offset, self.high_watermark()).await?.offset())
     }
 
     /// Appends one validated batch. It is neither durable nor visible yet: see

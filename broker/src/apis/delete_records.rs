@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_batch::{Offset, PartitionIndex};
+use ringlane_batch::Offset;
 use ringlane_controller::ClusterImage;
 use ringlane_reactor::{Queue, ShardId};
 use ringlane_wire::messages::delete_records::{
     DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse,
     DeleteRecordsTopicResult,
 };
-use ringlane_wire::{ErrorCode, Uuid};
+use ringlane_wire::ErrorCode;
 
-use super::topics::{self, ByOwner};
+use super::scatter::{PartitionResult, scatter};
+use super::topics;
 use super::{Handled, Request, Started};
 use crate::partition::{Partition, PartitionKey};
-use crate::race::join_all;
 use crate::shard::Shard;
 
 /// Asks for all that is visible to go.
@@ -29,28 +29,22 @@ const AT_ONCE_MAX: usize = 1024;
 
 /// A partition's new start, on its way to the shard that owns it.
 struct Work {
-    slot: usize,
     key: PartitionKey,
     offset: i64,
 }
 
-type Deleted = Result<i64, ErrorCode>;
+type Deleted = PartitionResult<i64>;
 
 pub(super) async fn handle(request: Request) -> Handled {
     let shard = request.shard.clone();
     let message: DeleteRecordsRequest = request.decode()?;
-    let (mut slots, works) = sort_by_owner(&shard, &message, &shard.image.current());
+    let works = locate_all(&shard, &message, &shard.image.current());
     let timeout = Duration::from_millis(u64::try_from(message.timeout_ms).unwrap_or(0));
-    let mut replies = Vec::new();
-    for (owner, works) in works.into_iter() {
-        let job = move |shard: &Rc<Shard>| delete_here(shard.clone(), works, timeout);
-        replies.push(shard.router.submit(&shard, owner, job).await);
-    }
+    let job = move |shard, works| delete_here(shard, works, timeout);
+    let gather = scatter(&shard, works, job).await;
     drop(message);
     Ok(Started::Waiting(Box::pin(async move {
-        for (slot, deleted) in join_all(replies).await.into_iter().flatten() {
-            slots[slot] = deleted;
-        }
+        let slots = gather.results().await;
         let Ok(message) = request.decode::<DeleteRecordsRequest>() else {
             return super::Answer::Close("a request decodes once and not again".into());
         };
@@ -58,37 +52,21 @@ pub(super) async fn handle(request: Request) -> Handled {
     })))
 }
 
-fn sort_by_owner(
+fn locate_all(
     shard: &Shard,
     message: &DeleteRecordsRequest,
     image: &ClusterImage,
-) -> (Vec<Deleted>, ByOwner<Work>) {
-    let (mut slots, mut works) = (Vec::new(), ByOwner::default());
-    for topic in &message.topics {
-        for asked in &topic.partitions {
-            let slot = slots.len();
-            let placed = place(shard, image, topic.name, asked.partition_index);
-            slots.push(placed.map(|(owner, key)| {
-                works.push(owner, Work { slot, key, offset: asked.offset });
-                UNKNOWN
-            }));
-        }
-    }
-    (slots, works)
-}
-
-fn place(
-    shard: &Shard,
-    image: &ClusterImage,
-    name: &str,
-    index: i32,
-) -> Result<(ShardId, PartitionKey), ErrorCode> {
-    let topic = topics::find(image, name, Uuid::ZERO)?;
-    let owner = topics::owner(shard, &topic, index)?;
-    if topics::is_internal(name) {
-        return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
-    }
-    Ok((owner, (topic.id, PartitionIndex(index))))
+) -> Vec<PartitionResult<(ShardId, Work)>> {
+    let works = message.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|asked| {
+            let (owner, key) = topics::locate(shard, image, topic.name, asked.partition_index)?;
+            if topics::is_internal(topic.name) {
+                return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
+            }
+            Ok((owner, Work { key, offset: asked.offset }))
+        })
+    });
+    works.collect()
 }
 
 /// `timeout` bounds the wait for the followers.
@@ -96,11 +74,11 @@ async fn delete_here(
     shard: Rc<Shard>,
     works: Vec<Work>,
     timeout: Duration,
-) -> Vec<(usize, Deleted)> {
+) -> Vec<Deleted> {
     let (reactor, began) = (shard.reactor.clone(), shard.reactor.now());
     let delete = async move |work: Work| {
         let timeout = timeout.saturating_sub(shard.reactor.now() - began);
-        (work.slot, delete(&shard, &work, timeout).await)
+        delete(&shard, &work, timeout).await
     };
     reactor.for_each(Queue::Client, AT_ONCE_MAX, works, delete).await
 }
@@ -133,7 +111,7 @@ async fn delete_on_leader(partition: &Partition, work: &Work) -> Deleted {
     if offset < Offset::ZERO || offset > high_watermark.offset() {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
-    match partition.log.delete_records_before(offset, high_watermark).await {
+    match partition.delete_records_before(offset).await {
         Ok(start) => Ok(start.0),
         Err(_) if partition.is_stopping() => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         Err(error) => {

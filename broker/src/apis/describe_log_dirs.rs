@@ -61,17 +61,17 @@ fn logs_here(shard: &Rc<Shard>) -> Vec<Found> {
     let found = all.map(|partition| Found {
         topic: partition.topic.clone(),
         partition: partition.key.1.0,
-        directory: partition.log.directory().parent().map(Path::to_path_buf),
-        size_bytes: partition.log.size_bytes(),
+        directory: partition.log_dir(),
+        size_bytes: partition.size_bytes(),
         // `ReplicaManager.getLogEndOffsetLag` of a current log.
-        lag: (partition.high_watermark().0 - partition.log.log_end().0).max(0),
+        lag: (partition.high_watermark().0 - partition.log_end().0).max(0),
         is_future: false,
     });
     let moves = shard.relocations.all().into_iter();
     let copies = moves.filter_map(|Move { key, to, relocation }| {
         let partition = shard.partitions.find(key)?;
         let directory = shard.partitions.directory(to)?.directory();
-        let is_there = partition.log.directory().parent() == Some(directory);
+        let is_there = partition.log_dir().as_deref() == Some(directory);
         (!is_there).then(|| Found {
             topic: partition.topic.clone(),
             partition: key.1.0,

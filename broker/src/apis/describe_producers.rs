@@ -1,8 +1,6 @@
 //! DescribeProducers (KIP-664): the producers that a replica remembers, and their open
 //! transactions. Followers respond too.
 
-use std::rc::Rc;
-
 use ringlane_batch::PartitionIndex;
 use ringlane_storage::ProducerEntry;
 use ringlane_wire::ErrorCode;
@@ -11,16 +9,24 @@ use ringlane_wire::messages::describe_producers::{
     TopicResponse,
 };
 
-use super::{Handled, Request, topics};
+use super::{Handled, Request, scatter, topics};
 use crate::shard::Shard;
 
 pub(super) async fn handle(request: Request) -> Handled {
     let message: DescribeProducersRequest = request.decode()?;
+    let (shard, image) = (&request.shard, request.shard.image.current());
+    let keys = message.topics.iter().flat_map(|topic| {
+        topic.partition_indexes.iter().map(|&index| {
+            let topic = image.topic(topic.name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+            Ok((topics::holder(shard, topic, index)?, (topic.id, PartitionIndex(index))))
+        })
+    });
+    let producers = |shard: &Shard, key| Ok(topics::held(shard, key, -1)?.producers());
+    let mut results = scatter::look_up(shard, keys, producers).await.into_iter();
     let mut responses = Vec::with_capacity(message.topics.len());
     for topic in &message.topics {
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
-        for &partition_index in &topic.partition_indexes {
-            let found = producers(&request.shard, topic.name, partition_index).await;
+        for (&partition_index, found) in topic.partition_indexes.iter().zip(&mut results) {
             let error_code = found.as_ref().err().copied().unwrap_or(ErrorCode::NONE);
             let active_producers = found.unwrap_or_default().iter().map(state).collect();
             partitions.push(PartitionResponse {
@@ -33,22 +39,6 @@ pub(super) async fn handle(request: Request) -> Handled {
         responses.push(TopicResponse { name: topic.name, partitions });
     }
     request.answer(&DescribeProducersResponse { topics: responses, ..Default::default() })
-}
-
-async fn producers(
-    shard: &Rc<Shard>,
-    topic: &str,
-    index: i32,
-) -> Result<Vec<ProducerEntry>, ErrorCode> {
-    let image = shard.image.current();
-    let topic = image.topic(topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-    let owner = topics::holder(shard, topic, index)?;
-    let key = (topic.id, PartitionIndex(index));
-    let look = move |shard: &Rc<Shard>| {
-        let replica = topics::held(shard, key, -1);
-        std::future::ready(replica.map(|partition| partition.log.producers()))
-    };
-    shard.router.call(shard, owner, look).await
 }
 
 fn state(producer: &ProducerEntry) -> ProducerState {

@@ -429,7 +429,7 @@ async fn read_partition(
         seen: Some(ReadPoint::new(partition, wanted.offset, wanted.read_committed)),
         high_watermark: high_watermark.0,
         last_stable_offset: partition.last_stable_offset().0,
-        log_start_offset: partition.log.log_start().0,
+        log_start_offset: partition.log_start().0,
         nearest: partition.nearest(near, wanted.offset),
         ..Found::from(ErrorCode::NONE)
     };
@@ -440,7 +440,7 @@ async fn read_partition(
     if found.diverging.is_some() {
         return found;
     }
-    let log_end = partition.log.log_end().offset();
+    let log_end = partition.log_end();
     // The leader has more than this follower: the consumer asks there. Or an earlier leader has
     // shown more than this one can show yet: an empty answer would look like the end.
     let is_ahead = wanted.offset > log_end && !partition.leads();
@@ -476,25 +476,16 @@ async fn read_until(
     until: Offset,
     allowed: Allowed,
 ) -> Result<(Batches, bool, Option<Vec<AbortedTransaction>>), ReadError> {
-    loop {
-        let compactions = partition.log.compaction_count();
-        let Read { batches, next_offset, has_more } =
-            partition.read(wanted.offset, until, allowed).await?;
-        if !wanted.read_committed || batches.len() == 0 {
-            return Ok((batches, has_more, wanted.read_committed.then(Vec::new)));
-        }
-        let aborted = partition.log.aborted_transactions(wanted.offset, next_offset).await?;
-        // Compaction or deletion between the two reads may have dropped these batches' entries.
-        let is_deleted = wanted.offset < partition.log.log_start().offset();
-        if partition.log.compaction_count() != compactions || is_deleted {
-            continue;
-        }
-        let aborted = aborted.into_iter().map(|aborted| AbortedTransaction {
-            producer_id: aborted.producer_id.0,
-            first_offset: aborted.first_offset.0,
-        });
-        return Ok((batches, has_more, Some(aborted.collect())));
+    if !wanted.read_committed {
+        let Read { batches, has_more, .. } = partition.read(wanted.offset, until, allowed).await?;
+        return Ok((batches, has_more, None));
     }
+    let (read, aborted) = partition.read_committed(wanted.offset, until, allowed).await?;
+    let aborted = aborted.into_iter().map(|aborted| AbortedTransaction {
+        producer_id: aborted.producer_id.0,
+        first_offset: aborted.first_offset.0,
+    });
+    Ok((read.batches, read.has_more, Some(aborted.collect())))
 }
 
 /// KIP-595: a reader whose last epoch ended earlier here than where it reads has records that this
@@ -504,7 +495,7 @@ fn diverging(partition: &Partition, wanted: &Wanted) -> Option<(i32, i64)> {
         return None;
     }
     let (epoch, end) =
-        partition.log.end_offset_for_epoch(LeaderEpoch(wanted.last_fetched_epoch))?;
+        partition.end_offset_for_epoch(LeaderEpoch(wanted.last_fetched_epoch))?;
     (epoch.0 < wanted.last_fetched_epoch || end.0 < wanted.offset.0).then_some((epoch.0, end.0))
 }
 

@@ -60,6 +60,7 @@ mod produce;
 mod push_telemetry;
 mod quorum;
 mod remove_raft_voter;
+mod scatter;
 mod successors;
 mod sync_group;
 mod throttle;

@@ -1,27 +1,32 @@
 //! OffsetForLeaderEpoch (KIP-279, KIP-320): where an epoch ended, so that a consumer notices a log
-//! that was cut.
+//! that was truncated.
 
-use std::rc::Rc;
-
-use ringlane_batch::{LeaderEpoch, PartitionIndex};
+use ringlane_batch::LeaderEpoch;
 use ringlane_wire::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     OffsetForLeaderPartition, OffsetForLeaderTopicResult,
 };
-use ringlane_wire::{ErrorCode, Uuid};
+use ringlane_wire::ErrorCode;
 
-use super::{Handled, Request, topics};
+use super::{Handled, Request, scatter, topics};
 use crate::partition::PartitionKey;
 use crate::shard::Shard;
 
 pub(super) async fn handle(request: Request) -> Handled {
     let shard = request.shard.clone();
     let message: OffsetForLeaderEpochRequest = request.decode()?;
+    let image = shard.image.current();
+    let works = message.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|asked| {
+            let (owner, key) = topics::locate(&shard, &image, topic.topic, asked.partition)?;
+            Ok((owner, (key, asked.clone())))
+        })
+    });
+    let mut ends = scatter::look_up(&shard, works, epoch_end).await.into_iter();
     let mut results = Vec::with_capacity(message.topics.len());
     for topic in &message.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for asked in &topic.partitions {
-            let end = look_up(&shard, topic.topic, asked).await;
+        for (asked, end) in topic.partitions.iter().zip(&mut ends) {
             partitions.push(end.unwrap_or_else(|error_code| EpochEndOffset {
                 error_code,
                 partition: asked.partition,
@@ -33,22 +38,14 @@ pub(super) async fn handle(request: Request) -> Handled {
     request.answer(&OffsetForLeaderEpochResponse { topics: results, ..Default::default() })
 }
 
-async fn look_up(
-    shard: &Rc<Shard>,
-    topic: &str,
-    asked: &OffsetForLeaderPartition,
+fn epoch_end(
+    shard: &Shard,
+    (key, asked): (PartitionKey, OffsetForLeaderPartition),
 ) -> Result<EpochEndOffset, ErrorCode> {
-    let topic = topics::find(&shard.image.current(), topic, Uuid::ZERO)?;
-    let owner = topics::owner(shard, &topic, asked.partition)?;
-    let key: PartitionKey = (topic.id, PartitionIndex(asked.partition));
-    let (known, wanted) = (asked.current_leader_epoch, LeaderEpoch(asked.leader_epoch));
-    let job = move |shard: &Rc<Shard>| {
-        // From the log, as in Kafka: a new leader's high watermark may be below what consumers have
-        // read, and they would take it for a truncation.
-        let end = topics::led(shard, key, known).map(|led| led.log.end_offset_for_epoch(wanted));
-        async move { end }
-    };
-    let end = shard.router.call(shard, owner, job).await?;
+    let partition = topics::led(shard, key, asked.current_leader_epoch)?;
+    // Not limited by the high watermark, as in Kafka: a new leader's may be below what consumers
+    // have read, and they would take that for a truncation.
+    let end = partition.end_offset_for_epoch(LeaderEpoch(asked.leader_epoch));
     let (leader_epoch, end_offset) = end.map_or((-1, -1), |(epoch, end)| (epoch.0, end.0));
     let partition = asked.partition;
     Ok(EpochEndOffset { error_code: ErrorCode::NONE, partition, leader_epoch, end_offset })

@@ -336,7 +336,7 @@ fn check_order(
 ) -> Result<(), Produced> {
     let follows_refusal = work.follows_refusal
         || shard.refused_producers.precede(&shard.reactor, work.key, &work.records);
-    if !follows_refusal || partition.log.knows_producer(batch.producer_id()) {
+    if !follows_refusal || partition.knows_producer(batch.producer_id()) {
         return Ok(());
     }
     // Every client retries this code with the same sequence, and at the same leader.
@@ -362,7 +362,7 @@ async fn join_transaction<'a>(
     };
     let turn = Some(shard.turns.take(partition.key, producer.id).await);
     let sequence = batch.base_sequence();
-    let begun = partition.log.begin_verification(producer.id, producer.epoch, sequence, version);
+    let begun = partition.begin_verification(producer, sequence, version);
     let Verification::Needed(guard) = begun else { return Ok((Origin::Client, turn)) };
     if !terms.joins_transactions && !shard.config.transaction_partition_verification_enable {
         return Ok((Origin::Verified(guard), turn));
@@ -450,7 +450,7 @@ async fn settle(
         error_code,
         base_offset: appended.base_offset.0,
         log_append_time_ms: appended.log_append_time_ms.unwrap_or(-1),
-        log_start_offset: partition.log.log_start().0,
+        log_start_offset: partition.log_start().0,
         message: None,
         record_errors: Vec::new(),
     }

@@ -52,6 +52,17 @@ pub(super) fn owner(shard: &Shard, topic: &Topic, index: i32) -> Result<ShardId,
     }
 }
 
+/// Returns the shard that leads a partition of the named topic, and the partition's key.
+pub(super) fn locate(
+    shard: &Shard,
+    image: &ClusterImage,
+    name: &str,
+    index: i32,
+) -> Result<(ShardId, PartitionKey), ErrorCode> {
+    let topic = find(image, name, Uuid::ZERO)?;
+    Ok((owner(shard, &topic, index)?, (topic.id, PartitionIndex(index))))
+}
+
 /// Returns the shard that has a replica of the partition, whoever leads it (KIP-392).
 pub(super) fn holder(shard: &Shard, topic: &Topic, index: i32) -> Result<ShardId, ErrorCode> {
     let partition =

@@ -1,10 +1,14 @@
-//! Where consumers get what a partition shows them from: memory, if they keep up; the file itself, where the page cache has enough of
-//! it; and else a copy, whose checksums the log looks at.
+//! Reads and lookups of a partition. Handlers use these, and never the log itself.
+//!
+//! Batches come from memory if the reader keeps up, from the file without a copy if the page cache
+//! has them, and otherwise from a copy whose checksums the log verifies.
+
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use ringlane_batch::{HighWatermark, LeaderEpoch, Offset};
+use ringlane_batch::{HighWatermark, LeaderEpoch, Offset, ProducerId, TimestampMs};
 use ringlane_reactor::FileRange;
-use ringlane_storage::ReadError;
+use ringlane_storage::{AbortedTransaction, ProducerEntry, ReadError, TimestampedOffset};
 
 use super::{Partition, PartitionKey};
 
@@ -180,5 +184,79 @@ impl Partition {
             self.log.enable_batch_cache();
         }
         Ok((fetched.batches, fetched.next_offset))
+    }
+
+    /// Like [`Partition::read`], with the aborted transactions that overlap the batches.
+    pub(crate) async fn read_committed(
+        &self,
+        offset: Offset,
+        until: Offset,
+        allowed: Allowed,
+    ) -> Result<(Read, Vec<AbortedTransaction>), ReadError> {
+        loop {
+            let compactions = self.log.compaction_count();
+            let read = self.read(offset, until, allowed).await?;
+            if read.batches.len() == 0 {
+                return Ok((read, Vec::new()));
+            }
+            let aborted = self.log.aborted_transactions(offset, read.next_offset).await?;
+            // Compaction or deletion between the two reads may have dropped these batches' entries.
+            if self.log.compaction_count() == compactions && offset >= self.log_start() {
+                return Ok((read, aborted));
+            }
+        }
+    }
+
+    /// Returns the first offset that clients can read.
+    pub(crate) fn log_start(&self) -> Offset {
+        self.log.log_start().offset()
+    }
+
+    /// Returns the offset of the next record to be appended.
+    pub(crate) fn log_end(&self) -> Offset {
+        self.log.log_end().offset()
+    }
+
+    /// Returns the leader epoch in which `offset` was written, if it is known.
+    pub(crate) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        Some(self.log.epoch_at(offset)).filter(|epoch| *epoch != LeaderEpoch::NONE)
+    }
+
+    /// Returns the latest epoch up to `epoch`, and its end offset (KIP-279).
+    pub(crate) fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+        self.log.end_offset_for_epoch(epoch)
+    }
+
+    /// Finds the first record at or after `timestamp`. It may be above the high watermark.
+    pub(crate) async fn offset_for_timestamp(
+        &self,
+        timestamp: TimestampMs,
+    ) -> Result<Option<TimestampedOffset>, ReadError> {
+        self.log.offset_for_timestamp(timestamp).await
+    }
+
+    /// Finds the record with the largest timestamp. It may be above the high watermark.
+    pub(crate) async fn max_timestamp(&self) -> Result<Option<TimestampedOffset>, ReadError> {
+        self.log.max_timestamp().await
+    }
+
+    /// Returns the state of each idempotent or transactional producer.
+    pub(crate) fn producers(&self) -> Vec<ProducerEntry> {
+        self.log.producers()
+    }
+
+    /// Returns whether the partition has state for that producer.
+    pub(crate) fn knows_producer(&self, producer: ProducerId) -> bool {
+        self.log.knows_producer(producer)
+    }
+
+    /// Returns the entry of `log.dirs` that holds this replica.
+    pub(crate) fn log_dir(&self) -> Option<PathBuf> {
+        self.log.directory().parent().map(Path::to_path_buf)
+    }
+
+    /// Returns the size of this replica's segments.
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.log.size_bytes()
     }
 }

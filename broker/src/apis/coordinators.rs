@@ -7,10 +7,10 @@ use ringlane_batch::PartitionIndex;
 use ringlane_reactor::ShardId;
 use ringlane_wire::ErrorCode;
 
-use crate::coordinator::{Coordinator, Coordinators, Core, partition_of};
+use crate::cluster::topic_creation;
+use crate::coordinator::{Coordinator, Coordinators, StateMachine, partition_of};
 use crate::group::{Now, RequestToken};
 use crate::shard::Shard;
-use crate::topic_creation;
 
 /// Returns a shard's coordinators of one kind.
 pub(super) type Of<C> = fn(&Shard) -> &Coordinators<C>;
@@ -25,7 +25,7 @@ pub(super) async fn ensure_topic(shard: &Rc<Shard>, topic: &str) {
 
 /// Asks the coordinator of `key` something that it may answer later; `kept` stays on this shard
 /// until there is an answer, whether anyone waits for it or not.
-pub(super) async fn ask<C: Core>(
+pub(super) async fn ask<C: StateMachine>(
     shard: &Rc<Shard>,
     of: Of<C>,
     key: &str,
@@ -40,7 +40,7 @@ pub(super) async fn ask<C: Core>(
 }
 
 /// Asks the coordinator of `key` something that it answers at once.
-pub(super) async fn with<C: Core, T: Send + 'static>(
+pub(super) async fn with<C: StateMachine, T: Send + 'static>(
     shard: &Rc<Shard>,
     of: Of<C>,
     key: &str,
@@ -56,11 +56,14 @@ pub(super) async fn with<C: Core, T: Send + 'static>(
 ///
 /// # Errors
 /// As [`partition_of`], and NOT_COORDINATOR where another broker does.
-fn locate<C: Core>(shard: &Shard, key: &str) -> Result<(ShardId, PartitionIndex), ErrorCode> {
+fn locate<C: StateMachine>(
+    shard: &Shard,
+    key: &str,
+) -> Result<(ShardId, PartitionIndex), ErrorCode> {
     let image = shard.image.current();
     let index = partition_of(&image, C::TOPIC, key)?;
     let partition = image.partition(C::TOPIC, index);
-    let partition = partition.filter(|partition| !shard.isolation.suspends(partition));
+    let partition = partition.filter(|partition| !shard.cluster.isolation.suspends(partition));
     match partition.and_then(|partition| partition.leader_core()) {
         Some(leader) if leader.broker == shard.broker() => Ok((ShardId(leader.core.0), index)),
         _ => Err(ErrorCode::NOT_COORDINATOR),
@@ -71,7 +74,7 @@ fn locate<C: Core>(shard: &Shard, key: &str) -> Result<(ShardId, PartitionIndex)
 ///
 /// # Errors
 /// When that is not here, or not yet.
-pub(super) async fn call<C: Core, T, F>(
+pub(super) async fn call<C: StateMachine, T, F>(
     shard: &Rc<Shard>,
     of: Of<C>,
     key: &str,

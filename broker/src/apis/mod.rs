@@ -1,75 +1,23 @@
 //! The one table of APIs, and how a request becomes an answer. A row gives an API its handler; its key, name and versions
 //! come from the wire crate. Dispatch, ApiVersions and the table in docs/reference/protocol.md derive from it.
 //!
-//! To add an API: its messages in `net/wire`, its handler in a file here, its row below.
+//! To add an API: its messages in `net/wire`, its handler in the folder of its subject, its row below.
 
-mod add_offsets_to_txn;
-mod add_partitions_to_txn;
-mod add_raft_voter;
-mod alter_client_quotas;
-mod alter_configs;
-mod alter_partition_reassignments;
-mod alter_replica_log_dirs;
-mod api_versions;
-mod broker_loggers;
-mod client_metrics;
-mod configs;
+mod admin;
 mod coordinators;
-mod create_partitions;
-mod create_topics;
-mod delete_groups;
-mod delete_records;
-mod delete_topics;
-mod describe_client_quotas;
-mod describe_cluster;
-mod describe_configs;
-mod describe_groups;
-mod describe_log_dirs;
-mod describe_producers;
-mod describe_quorum;
-mod describe_topic_partitions;
-mod describe_transactions;
-mod elect_leaders;
-mod end_txn;
+mod discovery;
 mod error_versions;
 mod errors;
-mod fetch;
-mod find_coordinator;
-mod get_telemetry_subscriptions;
 mod groups;
-mod heartbeat;
-mod incremental_alter_configs;
-mod init_producer_id;
 mod isolated;
-mod join_group;
-mod join_transaction;
-mod leave_group;
-mod list_config_resources;
-mod list_groups;
-mod list_offsets;
-mod list_partition_reassignments;
-mod list_transactions;
-mod metadata;
-mod offset_commit;
-mod offset_delete;
-mod offset_fetch;
-mod offset_for_leader_epoch;
 mod operations;
 mod peer;
-mod produce;
-mod push_telemetry;
-mod quorum;
-mod remove_raft_voter;
+mod records;
 mod scatter;
-mod successors;
-mod sync_group;
+mod telemetry;
 mod throttle;
 mod topics;
 mod transactions;
-mod txn_offset_commit;
-mod unregister_broker;
-mod update_features;
-mod write_txn_markers;
 
 use std::cell::Cell;
 use std::future::Future;
@@ -82,8 +30,8 @@ use ringlane_reactor::Part;
 use ringlane_wire::header::decode_request_header;
 use ringlane_wire::{ApiKey, Decode, DecodeError, EncodeError, Message, Reader, frame};
 
-use crate::memory::Held;
 use crate::shard::Shard;
+use crate::shard::memory::MemoryReservation;
 
 pub(crate) use peer::Peer;
 use throttle::Throttle;
@@ -98,65 +46,65 @@ pub struct Api {
 }
 
 macro_rules! apis {
-    ($($key:ident => $module:ident;)+) => {
+    ($($key:ident => $subject:ident::$module:ident;)+) => {
         /// Every API that is served, by key.
         pub const TABLE: &[Api] = &[
-            $(Api { key: ApiKey::$key, handle: |request| Box::pin($module::handle(request)) },)+
+            $(Api { key: ApiKey::$key, handle: |request| Box::pin($subject::$module::handle(request)) },)+
         ];
     };
 }
 
 apis! {
-    Produce => produce;
-    Fetch => fetch;
-    ListOffsets => list_offsets;
-    Metadata => metadata;
-    OffsetCommit => offset_commit;
-    OffsetFetch => offset_fetch;
-    FindCoordinator => find_coordinator;
-    JoinGroup => join_group;
-    Heartbeat => heartbeat;
-    LeaveGroup => leave_group;
-    SyncGroup => sync_group;
-    DescribeGroups => describe_groups;
-    ListGroups => list_groups;
-    ApiVersions => api_versions;
-    CreateTopics => create_topics;
-    DeleteTopics => delete_topics;
-    DeleteRecords => delete_records;
-    InitProducerId => init_producer_id;
-    OffsetForLeaderEpoch => offset_for_leader_epoch;
-    AddPartitionsToTxn => add_partitions_to_txn;
-    AddOffsetsToTxn => add_offsets_to_txn;
-    EndTxn => end_txn;
-    WriteTxnMarkers => write_txn_markers;
-    TxnOffsetCommit => txn_offset_commit;
-    DescribeConfigs => describe_configs;
-    AlterConfigs => alter_configs;
-    AlterReplicaLogDirs => alter_replica_log_dirs;
-    DescribeLogDirs => describe_log_dirs;
-    CreatePartitions => create_partitions;
-    DeleteGroups => delete_groups;
-    ElectLeaders => elect_leaders;
-    IncrementalAlterConfigs => incremental_alter_configs;
-    AlterPartitionReassignments => alter_partition_reassignments;
-    ListPartitionReassignments => list_partition_reassignments;
-    OffsetDelete => offset_delete;
-    DescribeClientQuotas => describe_client_quotas;
-    AlterClientQuotas => alter_client_quotas;
-    DescribeQuorum => describe_quorum;
-    UpdateFeatures => update_features;
-    DescribeCluster => describe_cluster;
-    DescribeProducers => describe_producers;
-    UnregisterBroker => unregister_broker;
-    DescribeTransactions => describe_transactions;
-    ListTransactions => list_transactions;
-    GetTelemetrySubscriptions => get_telemetry_subscriptions;
-    PushTelemetry => push_telemetry;
-    ListConfigResources => list_config_resources;
-    DescribeTopicPartitions => describe_topic_partitions;
-    AddRaftVoter => add_raft_voter;
-    RemoveRaftVoter => remove_raft_voter;
+    Produce => records::produce;
+    Fetch => records::fetch;
+    ListOffsets => records::list_offsets;
+    Metadata => discovery::metadata;
+    OffsetCommit => groups::offset_commit;
+    OffsetFetch => groups::offset_fetch;
+    FindCoordinator => discovery::find_coordinator;
+    JoinGroup => groups::join_group;
+    Heartbeat => groups::heartbeat;
+    LeaveGroup => groups::leave_group;
+    SyncGroup => groups::sync_group;
+    DescribeGroups => groups::describe_groups;
+    ListGroups => groups::list_groups;
+    ApiVersions => discovery::api_versions;
+    CreateTopics => admin::create_topics;
+    DeleteTopics => admin::delete_topics;
+    DeleteRecords => records::delete_records;
+    InitProducerId => transactions::init_producer_id;
+    OffsetForLeaderEpoch => records::offset_for_leader_epoch;
+    AddPartitionsToTxn => transactions::add_partitions_to_txn;
+    AddOffsetsToTxn => transactions::add_offsets_to_txn;
+    EndTxn => transactions::end_txn;
+    WriteTxnMarkers => transactions::write_txn_markers;
+    TxnOffsetCommit => groups::txn_offset_commit;
+    DescribeConfigs => admin::describe_configs;
+    AlterConfigs => admin::alter_configs;
+    AlterReplicaLogDirs => admin::alter_replica_log_dirs;
+    DescribeLogDirs => admin::describe_log_dirs;
+    CreatePartitions => admin::create_partitions;
+    DeleteGroups => groups::delete_groups;
+    ElectLeaders => admin::elect_leaders;
+    IncrementalAlterConfigs => admin::incremental_alter_configs;
+    AlterPartitionReassignments => admin::alter_partition_reassignments;
+    ListPartitionReassignments => admin::list_partition_reassignments;
+    OffsetDelete => groups::offset_delete;
+    DescribeClientQuotas => admin::describe_client_quotas;
+    AlterClientQuotas => admin::alter_client_quotas;
+    DescribeQuorum => admin::describe_quorum;
+    UpdateFeatures => admin::update_features;
+    DescribeCluster => discovery::describe_cluster;
+    DescribeProducers => transactions::describe_producers;
+    UnregisterBroker => admin::unregister_broker;
+    DescribeTransactions => transactions::describe_transactions;
+    ListTransactions => transactions::list_transactions;
+    GetTelemetrySubscriptions => telemetry::get_telemetry_subscriptions;
+    PushTelemetry => telemetry::push_telemetry;
+    ListConfigResources => admin::list_config_resources;
+    DescribeTopicPartitions => discovery::describe_topic_partitions;
+    AddRaftVoter => admin::add_raft_voter;
+    RemoveRaftVoter => admin::remove_raft_voter;
 }
 
 /// What a connection does with a request's outcome.
@@ -222,7 +170,7 @@ pub(crate) struct Request {
     /// The shard whose connection received it.
     pub(crate) shard: Rc<Shard>,
     /// Its bytes on the account of its connection. Work that outlives the connection keeps it.
-    pub(crate) held: Rc<Held>,
+    pub(crate) held: Rc<MemoryReservation>,
     /// Which API.
     pub(crate) key: ApiKey,
     /// Which version of it, one that is served.
@@ -301,7 +249,7 @@ impl Request {
 pub(crate) async fn start(
     shard: &Rc<Shard>,
     client: &Client<'_>,
-    held: &Rc<Held>,
+    held: &Rc<MemoryReservation>,
     frame: Bytes,
 ) -> Result<Started, String> {
     let mut request = parse(shard, client, held, frame)?;
@@ -327,7 +275,7 @@ pub(crate) async fn start(
 fn parse(
     shard: &Rc<Shard>,
     client: &Client<'_>,
-    held: &Rc<Held>,
+    held: &Rc<MemoryReservation>,
     frame: Bytes,
 ) -> Result<Request, String> {
     let (header, reader) = decode_request_header(&frame)
@@ -358,7 +306,7 @@ fn parse(
 /// API has a form for this, so the connection closes, as Kafka's does.
 fn unsupported_version(request: &Request) -> Result<Started, String> {
     if request.key == ApiKey::ApiVersions {
-        let answer = api_versions::unsupported(request.correlation_id);
+        let answer = discovery::api_versions::unsupported(request.correlation_id);
         return answer
             .map(|parts| parts.into_iter().map(Part::from).collect())
             .map(|parts| Started::done(Answer::Send(parts)))

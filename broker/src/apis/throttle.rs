@@ -70,7 +70,7 @@ impl Request {
 
     fn allowance(&self, kind: QuotaKind) -> Option<Allowance> {
         let image = self.shard.image.current();
-        self.shard.client_quotas.find(&image, kind, &self.client_id)
+        self.shard.clients.quotas.find(&image, kind, &self.client_id)
     }
 
     fn pause(&self, pause: Duration) {
@@ -93,7 +93,7 @@ impl Request {
         let shard = &self.shard;
         let home = home_of(&allowance.account, shard.reactor.shard_count());
         let job = move |shard: &Rc<Shard>| {
-            let noted = note(&shard.client_quotas.usage, &allowance, shard.reactor.now());
+            let noted = note(&shard.clients.quotas.usage, &allowance, shard.reactor.now());
             std::future::ready(noted)
         };
         shard.router.call(shard, home, job).await
@@ -111,7 +111,7 @@ impl Request {
     /// Returns how many bytes the client may fetch at once.
     pub(super) fn fetched_bytes_max(&self) -> usize {
         let allowance = self.allowance(QuotaKind::ConsumerBytes);
-        let usage = &self.shard.client_quotas.usage;
+        let usage = &self.shard.clients.quotas.usage;
         allowance.map_or(usize::MAX, |allowance| usage.most_fetched_at_once(&allowance) as usize)
     }
 
@@ -158,7 +158,7 @@ impl Request {
         let home = home_of(&allowance.account, reactor.shard_count());
         let record = move |shard: &Rc<Shard>| {
             let (kind, now) = (QuotaKind::RequestPercentage, shard.reactor.now());
-            shard.client_quotas.usage.record(kind, &allowance, spent, now)
+            shard.clients.quotas.usage.record(kind, &allowance, spent, now)
         };
         if home == reactor.shard() {
             return self.pause(record(&self.shard));

@@ -115,12 +115,12 @@ pub(super) fn held(
 
 /// Returns whether this broker is cut off from replicas that may have taken the partition over.
 fn is_suspended(shard: &Shard, key: PartitionKey) -> bool {
-    if !shard.isolation.is_isolated() {
+    if !shard.cluster.isolation.is_isolated() {
         return false;
     }
     let image = shard.image.current();
     let state = image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1));
-    state.is_some_and(|state| shard.isolation.suspends(state))
+    state.is_some_and(|state| shard.cluster.isolation.suspends(state))
 }
 
 /// Work items by the shard that owns them, in order of shard.

@@ -13,9 +13,9 @@ use tracing::error;
 use super::opening::{Missing, open_all};
 use super::roles;
 use crate::config::{BrokerConfig, TopicConfig};
-use crate::log_dirs::{Place, Places};
 use crate::partition::{Partition, PartitionKey};
 use crate::replication;
+use crate::shard::log_dirs::{Place, Places};
 use crate::shard::{Shard, cleaner_config};
 
 /// How many logs a shard opens or deletes at the same time.
@@ -27,10 +27,10 @@ pub(super) async fn settle(shard: &Rc<Shard>, image: &Arc<ClusterImage>, places:
     let before = shard.image.settled();
     let settings = shard.settings(image);
     let (shards, now) = (shard.reactor.shard_count(), shard.reactor.now());
-    shard.throttles.set_rates(&settings, shards, now);
+    shard.replication.throttles.set_rates(&settings, shards, now);
     let settings_changed = settings != shard.settings(&before);
     if settings_changed {
-        shard.cleaner.set_config(cleaner_config(&settings, shards));
+        shard.logs.cleaner.set_config(cleaner_config(&settings, shards));
     }
     let has_removed = remove_gone(shard, &before, image).await;
     let mut missing = Vec::new();
@@ -191,7 +191,7 @@ async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterIm
     let deleted: Vec<&Arc<Topic>> = deleted.collect();
     if !deleted.is_empty() {
         let names: Vec<&str> = deleted.iter().map(|topic| topic.name.as_str()).collect();
-        shard.coordinators.forget_topics(&names);
+        shard.groups.forget_topics(&names);
     }
     let core = |image: &ClusterImage, (id, index): PartitionKey| {
         Some(image.topic_by_id(id)?.partition(index)?.core_on(shard.broker())?.0)
@@ -210,7 +210,7 @@ async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterIm
     let removed = shard.partitions.remove(is_gone);
     for partition in &removed {
         roles::resign(shard, partition);
-        shard.relocations.cancel(partition.key);
+        shard.logs.relocations.cancel(partition.key);
         partition.end();
     }
     let has_removed = !removed.is_empty();

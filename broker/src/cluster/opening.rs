@@ -13,10 +13,10 @@ use tracing::{error, info, warn};
 
 use super::logs::{AT_ONCE_MAX, TopicPart};
 use super::roles::take_role;
-use crate::log_dirs::{ACCEPT_SEGMENT_LOSS, Place};
 use crate::partition::{Partition, PartitionKey};
 use crate::race::join_all;
 use crate::shard::Shard;
+use crate::shard::log_dirs::{ACCEPT_SEGMENT_LOSS, Place};
 
 /// From so many on, one look at all names is cheaper than one for each.
 const LISTED_MIN: usize = 16;
@@ -251,7 +251,7 @@ fn take_up(
             // A directory that does not name this topic may be another log, and is never deleted.
             let is_corrupt = matches!(&error, StorageError::Corrupt { path, .. }
                 if !path.ends_with("partition.metadata"));
-            shard.disks.watch(missing.key(), |health| health.is_corrupt = is_corrupt);
+            shard.logs.disks.watch(missing.key(), |health| health.is_corrupt = is_corrupt);
             return stay_offline(shard, missing, &error.to_string());
         }
     };
@@ -267,11 +267,12 @@ fn take_up(
     let key = (part.topic.id, *index);
     let is_electable = state.isr.iter().chain(&state.elr).any(|other| *other == shard.broker());
     if is_start(shard) && is_electable && state.replicas.len() > 1 {
-        shard.disks.unverified.borrow_mut().insert(key, log.log_end().offset());
+        shard.logs.disks.unverified.borrow_mut().insert(key, log.log_end().offset());
     }
     let (name, config) = (part.name.clone(), part.config.clone());
-    let shown = (state.replicas.len() > 1).then(|| shard.shown.of(&name, *index));
-    let partition = Partition::open(name, key, log, config, shard.full_disks.clone(), shown);
+    let shown =
+        (state.replicas.len() > 1).then(|| shard.logs.saved_high_watermarks.of(&name, *index));
+    let partition = Partition::open(name, key, log, config, shard.logs.full_disks.clone(), shown);
     if shard.partitions.take_up(partition.clone()) {
         info!(name = missing.directory_name(), "its log is created: the partition is online");
     }
@@ -284,13 +285,13 @@ fn stay_offline(shard: &Shard, missing: &Missing, reason: &str) {
         let name = missing.directory_name();
         error!(name, "the partition stays offline: {reason}");
     }
-    shard.disks.watch(missing.key(), |_| ());
+    shard.logs.disks.watch(missing.key(), |_| ());
     shard.partitions.stay_offline(missing.key(), missing.place, reason);
 }
 
 /// The device is full, or there is no descriptor. Said once.
 fn wait_for_space(shard: &Shard, missing: &Missing, reason: &str) {
-    shard.disks.watch(missing.key(), |_| ());
+    shard.logs.disks.watch(missing.key(), |_| ());
     if shard.partitions.begin_to_wait(missing.key(), missing.place, reason) {
         let name = missing.directory_name();
         error!(name, "the partition is offline until there is space for its log: {reason}");

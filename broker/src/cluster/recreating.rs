@@ -6,9 +6,9 @@ use std::rc::Rc;
 use ringlane_storage::{Log, StorageError, partition_directory_name};
 use tracing::warn;
 
-use crate::log_dirs::Place;
 use crate::partition::PartitionKey;
 use crate::replication;
+use crate::shard::log_dirs::Place;
 use crate::shard::{CONTROLLER_SHARD, Health, Shard};
 
 /// Deletes the log of a replica that is in neither ISR nor ELR, and has it created again in the log
@@ -20,7 +20,7 @@ pub(crate) async fn recreate_log(shard: &Rc<Shard>, key: PartitionKey, index: us
         return;
     };
     let name = partition_directory_name(&topic.name, key.1);
-    shard.relocations.cancel(key);
+    shard.logs.relocations.cancel(key);
     let old = shard.partitions.find(key);
     let deleted = match &old {
         Some(partition) => partition.log.clone().delete().await,
@@ -43,7 +43,7 @@ pub(crate) async fn recreate_log(shard: &Rc<Shard>, key: PartitionKey, index: us
     shard.metrics.logs_replaced.increment();
     shard.partitions.remove(|other| other == key).iter().for_each(|partition| partition.end());
     shard.partitions.begin_to_wait(key, Place::In(index), "it is being replaced");
-    shard.disks.watch(key, |old| {
+    shard.logs.disks.watch(key, |old| {
         *old = Health { fault: old.fault, repairs: old.repairs, ..Health::default() }
     });
     replication::follow(shard);

@@ -40,7 +40,7 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     }
     if is_cluster && has_changed {
         replication::follow(shard);
-        shard.may_join.notify_all();
+        shard.replication.isr_may_expand.notify_all();
     }
 }
 
@@ -76,7 +76,7 @@ fn take_role_later(shard: &Rc<Shard>, partition: Rc<Partition>) {
         let Some(topic) = topic else { return };
         take_role(&task_shard, &image, topic, &partition);
         replication::follow(&task_shard);
-        task_shard.may_join.notify_all();
+        task_shard.replication.isr_may_expand.notify_all();
     };
     shard.reactor.spawn(Queue::Replication, later).detach();
 }
@@ -86,11 +86,11 @@ fn take_office(shard: &Shard, image: &ClusterImage, partition: &Rc<Partition>) {
     let (reactor, config) = (&shard.reactor, &shard.config);
     match (&*partition.topic, partition.leads()) {
         (OFFSETS_TOPIC, true) => {
-            shard.coordinators.elect(reactor, group_config(config), partition);
+            shard.groups.elect(reactor, group_config(config), partition);
         }
         (TRANSACTIONS_TOPIC, true) => {
             let settings = transaction_config(config, image);
-            shard.transactions.elect(reactor, settings, partition);
+            shard.transactions.coordinators.elect(reactor, settings, partition);
         }
         _ => resign(shard, partition),
     }
@@ -98,6 +98,6 @@ fn take_office(shard: &Shard, image: &ClusterImage, partition: &Rc<Partition>) {
 
 /// Ends the coordination of what `partition` holds, if it holds anything of that kind.
 pub(super) fn resign(shard: &Shard, partition: &Partition) {
-    shard.coordinators.resign(partition.key);
-    shard.transactions.resign(partition.key);
+    shard.groups.resign(partition.key);
+    shard.transactions.coordinators.resign(partition.key);
 }

@@ -6,7 +6,7 @@ use ringlane_batch::{BatchView, EndMarker, LeaderEpoch, Offset};
 use ringlane_reactor::Instant;
 use tracing::warn;
 
-use super::{Append, Coordinators, Core, Work};
+use super::{Append, Coordinators, StateMachine, Work};
 use crate::config::BrokerConfig;
 use crate::group::{
     Answer, AppendError, AppendId, Effects, GroupConfig, Groups, Now, Producer, Replay,
@@ -44,7 +44,7 @@ impl Coordinators<Groups> {
     }
 }
 
-impl Core for Groups {
+impl StateMachine for Groups {
     const TOPIC: &'static str = OFFSETS_TOPIC;
     const HOLDS: &'static str = "groups";
     type Settings = GroupConfig;

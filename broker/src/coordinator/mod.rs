@@ -40,7 +40,7 @@ const LOAD_AGAIN_MAX: Duration = Duration::from_secs(60);
 const STALL_CHECK: Duration = Duration::from_millis(100);
 
 /// The pure core of a coordinator: the state that one partition of an internal topic holds.
-pub(crate) trait Core: Sized + 'static {
+pub(crate) trait StateMachine: Sized + 'static {
     /// The topic.
     const TOPIC: &'static str;
     /// What a partition holds, for messages.
@@ -69,7 +69,7 @@ pub(crate) trait Core: Sized + 'static {
         result: Result<Offset, AppendError>,
         now: Now,
     ) -> Self::Effects;
-    /// Returns when [`Core::wake`] is due.
+    /// Returns when [`StateMachine::wake`] is due.
     fn wakes_at(&self) -> Option<Instant>;
     /// Handles deadlines that have passed.
     fn wake(&mut self, now: Now) -> Self::Effects;
@@ -82,14 +82,14 @@ pub(crate) trait Core: Sized + 'static {
 }
 
 /// What a core wants done.
-pub(crate) struct Work<C: Core> {
+pub(crate) struct Work<C: StateMachine> {
     answers: Vec<C::Answer>,
     appends: Vec<Append<C>>,
     external: Vec<C::External>,
 }
 
 /// Records to write, durable and replicated as the topic demands.
-struct Append<C: Core> {
+struct Append<C: StateMachine> {
     id: C::AppendId,
     records: Vec<Record>,
     /// Whose transaction the batch belongs to, if it does to one.
@@ -97,35 +97,35 @@ struct Append<C: Core> {
 }
 
 /// An external effect, and the coordinator that receives its result.
-type Queued<C> = (Rc<Coordinator<C>>, <C as Core>::External);
+type Queued<C> = (Rc<Coordinator<C>>, <C as StateMachine>::External);
 
 /// The external effects of a shard's coordinators, in order.
-struct EffectQueue<C: Core> {
+struct EffectQueue<C: StateMachine> {
     waiting: RefCell<VecDeque<Queued<C>>>,
     added: Notify,
 }
 
 /// The coordinators of a shard, by partition of their topic.
-pub(crate) struct Coordinators<C: Core> {
+pub(crate) struct Coordinators<C: StateMachine> {
     running: RefCell<BTreeMap<PartitionIndex, Running<C>>>,
     external: Rc<EffectQueue<C>>,
 }
 
-impl<C: Core> Default for Coordinators<C> {
+impl<C: StateMachine> Default for Coordinators<C> {
     fn default() -> Self {
         let external = EffectQueue { waiting: RefCell::default(), added: Notify::new() };
         Self { running: RefCell::default(), external: Rc::new(external) }
     }
 }
 
-struct Running<C: Core> {
+struct Running<C: StateMachine> {
     key: PartitionKey,
     coordinator: Rc<Coordinator<C>>,
     /// Ends with the coordinator.
     _task: Task<()>,
 }
 
-impl<C: Core> Coordinators<C> {
+impl<C: StateMachine> Coordinators<C> {
     /// Takes up coordinating what `partition` of the core's topic holds.
     pub(crate) fn elect(
         &self,
@@ -179,7 +179,7 @@ impl<C: Core> Coordinators<C> {
 ///
 /// Contract: the core is borrowed for one call at a time and never across an await. Appends leave
 /// in the order in which the core asked for them, because one task alone takes them from the queue.
-pub(crate) struct Coordinator<C: Core> {
+pub(crate) struct Coordinator<C: StateMachine> {
     own: Weak<Self>,
     reactor: Reactor,
     settings: RefCell<C::Settings>,
@@ -198,7 +198,7 @@ pub(crate) struct Coordinator<C: Core> {
     changed: Notify,
 }
 
-impl<C: Core> Coordinator<C> {
+impl<C: StateMachine> Coordinator<C> {
     fn new(
         reactor: &Reactor,
         settings: C::Settings,
@@ -368,7 +368,7 @@ impl<C: Core> Coordinator<C> {
 }
 
 /// Loads the core, then serves appends and deadlines for as long as the coordinator is in office.
-async fn run<C: Core>(coordinator: Rc<Coordinator<C>>) {
+async fn run<C: StateMachine>(coordinator: Rc<Coordinator<C>>) {
     coordinator.load_at_last().await;
     if !coordinator.log.is_empty() {
         let partition = coordinator.log.index().0;

@@ -6,7 +6,7 @@ use ringlane_reactor::Instant;
 use tracing::warn;
 
 use super::groups::BATCH_BYTES_MAX;
-use super::{Append, Coordinators, Core, Work};
+use super::{Append, Coordinators, StateMachine, Work};
 use crate::config::BrokerConfig;
 use crate::transaction::{
     Answer, AppendError, AppendId, Effects, Markers, Now, ProducerIdRequest, Replay, RequestToken,
@@ -56,7 +56,7 @@ impl Coordinators<Transactions> {
     }
 }
 
-impl Core for Transactions {
+impl StateMachine for Transactions {
     const TOPIC: &'static str = TRANSACTIONS_TOPIC;
     const HOLDS: &'static str = "transactional ids";
     type Settings = TransactionConfig;

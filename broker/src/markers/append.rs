@@ -38,7 +38,7 @@ pub(crate) async fn submit(
 async fn append(shard: &Shard, key: PartitionKey, marker: Marker) -> Result<(), ErrorCode> {
     let partition = writable(shard, key)?;
     // A group coordinator that is still loading would miss the marker.
-    let groups = shard.coordinators.find(key.1).filter(|groups| groups.log.is_of(key));
+    let groups = shard.groups.find(key.1).filter(|groups| groups.log.is_of(key));
     if let Some(groups) = &groups {
         groups.with(|_, _| ((), Effects::default()))?;
     }

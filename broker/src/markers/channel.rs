@@ -15,7 +15,7 @@ use ringlane_wire::messages::write_txn_markers::{
 
 use super::{Marker, is_final};
 use crate::peers;
-use crate::shard::{Colleagues, Shard};
+use crate::shard::{InterBrokerClient, Shard};
 use crate::transaction::Partitions;
 
 /// The first version of WriteTxnMarkers that carries the transaction version.
@@ -30,7 +30,7 @@ pub(crate) struct Channels {
     pub(super) shard: Rc<Shard>,
     /// Responses come in request order. On the shard's common connections, a marker that waits for
     /// a slow follower would delay the verification of unrelated produce requests.
-    connections: Colleagues,
+    connections: InterBrokerClient,
     by_broker: RefCell<BTreeMap<BrokerId, Channel>>,
 }
 
@@ -52,7 +52,11 @@ struct Queued {
 impl Channels {
     /// Returns empty queues. Connections are opened on first use.
     pub(crate) fn new(shard: Rc<Shard>) -> Rc<Self> {
-        Rc::new(Self { shard, connections: Colleagues::default(), by_broker: RefCell::default() })
+        Rc::new(Self {
+            shard,
+            connections: InterBrokerClient::default(),
+            by_broker: RefCell::default(),
+        })
     }
 
     /// Sends a marker once. Returns the partitions that no longer need it.

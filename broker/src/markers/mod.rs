@@ -9,6 +9,7 @@
 mod append;
 mod channel;
 mod delivery;
+pub(crate) mod effects;
 
 use ringlane_storage::TransactionVersion;
 use ringlane_wire::ErrorCode;

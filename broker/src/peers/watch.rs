@@ -64,7 +64,7 @@ async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint)
             }
             Err(error) => error,
         };
-        shard.liveness.unreachable.borrow_mut().insert(broker);
+        shard.cluster.liveness.unreachable.borrow_mut().insert(broker);
         if is_refusal(&error) {
             shard.controller().note_end(broker, true);
             if attempts < FAST_ATTEMPTS && is_refused_elsewhere(&shard, broker).await {
@@ -90,16 +90,16 @@ async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint)
 /// Counts `broker` as reachable until its probe connection ends.
 async fn hold(shard: &Rc<Shard>, broker: BrokerId, link: Link) {
     shard.controller().note_end(broker, false);
-    shard.liveness.unreachable.borrow_mut().remove(&broker);
+    shard.cluster.liveness.unreachable.borrow_mut().remove(&broker);
     doubt(shard, broker, false).await;
     while link.next().await.is_ok() {}
-    shard.liveness.unreachable.borrow_mut().insert(broker);
+    shard.cluster.liveness.unreachable.borrow_mut().insert(broker);
     doubt(shard, broker, true).await;
 }
 
 async fn doubt(shard: &Rc<Shard>, broker: BrokerId, is_doubted: bool) {
     let note = move |shard: &Rc<Shard>| {
-        shard.doubted.note(broker, is_doubted.then(|| shard.reactor.now()));
+        shard.cluster.suspected.note(broker, is_doubted.then(|| shard.reactor.now()));
         std::future::ready(())
     };
     shard.router.call_all(shard, note).await;

@@ -21,8 +21,8 @@ use crate::partition::{Partition, PartitionKey};
 use crate::peers::{Link, Purpose, connect, endpoint};
 use crate::race::{Either, race};
 use crate::shard::Shard;
-use crate::shard::streams::Header;
-use crate::shard::streams::followings::{Following, Source};
+use crate::shard::replication::Header;
+use crate::shard::replication::followings::{Following, Source};
 
 /// The first and the longest wait before a follower connects again.
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(10);
@@ -50,7 +50,7 @@ pub(crate) fn follow(shard: &Rc<Shard>) {
             of_source.insert(partition.key, partition.leader_epoch());
         }
     }
-    let mut all = shard.followings.0.borrow_mut();
+    let mut all = shard.replication.followings.0.borrow_mut();
     for (source, following) in all.iter() {
         following.want(wanted.remove(source).unwrap_or_default());
     }
@@ -75,7 +75,7 @@ impl Follower {
     /// Connects again and again, until no partition is wanted from the source.
     async fn run(self) {
         let (reactor, leader) = (&self.shard.reactor, self.source.0.0);
-        self.shard.journal_gate.pass().await;
+        self.shard.lifecycle.journal_gate.pass().await;
         let (mut backoff, mut warn_at) = (RECONNECT_BACKOFF, reactor.now() + WARNING_INTERVAL);
         while !self.following.is_empty() {
             let broker_epochs = self.broker_epochs();
@@ -99,7 +99,7 @@ impl Follower {
             reactor.sleep(backoff).await;
             backoff = (backoff * 2).min(RECONNECT_BACKOFF_MAX);
         }
-        self.shard.followings.0.borrow_mut().remove(&self.source);
+        self.shard.replication.followings.0.borrow_mut().remove(&self.source);
     }
 
     /// Returns the broker epochs of this broker and of the leader.
@@ -127,10 +127,10 @@ impl Follower {
     }
 
     async fn send(&self, link: &Link, broker_epochs: [Option<i64>; 2]) -> io::Result<()> {
-        let (reactor, news) = (&self.shard.reactor, &self.following.news);
+        let (reactor, ready) = (&self.shard.reactor, &self.following.ready);
         loop {
             // Every new image notifies, too.
-            let notified = news.rings();
+            let notified = ready.notified();
             if self.broker_epochs() != broker_epochs {
                 return Err(io::Error::other("one of the two brokers has registered again"));
             }
@@ -138,7 +138,7 @@ impl Follower {
                 self.following.retry_due(reactor.now());
             }
             let mut frame = FollowerFrame::new(link.version());
-            while let Some(key) = (frame.len() < FRAME_BYTES).then(|| news.pop()).flatten() {
+            while let Some(key) = (frame.len() < FRAME_BYTES).then(|| ready.pop()).flatten() {
                 self.advance(key, &mut frame);
             }
             if frame.len() > 0 {

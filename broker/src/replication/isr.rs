@@ -25,7 +25,7 @@ pub(crate) async fn keep_in_sync(shard: Rc<Shard>) {
     let lag_ms = u64::try_from(shard.config.replica_lag_time_max_ms).unwrap_or(0);
     let lag_max = Duration::from_millis(lag_ms);
     loop {
-        let may_change = shard.may_join.notified();
+        let may_change = shard.replication.isr_may_expand.notified();
         let is_cluster = shard.image.current().brokers().len() > 1;
         let partitions = if is_cluster { shard.partitions.all() } else { Vec::new() };
         let interval = SCAN_INTERVAL_PER_PARTITION * partitions.len() as u32;
@@ -43,14 +43,14 @@ pub(crate) async fn keep_in_sync(shard: Rc<Shard>) {
 /// Reports the electable replicas that lack committed records. Returns whether the controller
 /// responded. If it did not, their next subscriptions find them again.
 async fn report_lost(shard: &Rc<Shard>) -> bool {
-    for ((broker, epoch), keys) in shard.feeds.lost.take() {
+    for ((broker, epoch), keys) in shard.replication.feeds.lost.take() {
         let partitions = keys.iter().copied().map(partition_id).collect();
         let command = Command::ReportLostReplicas { broker, epoch, partitions };
         if submit(shard, command).await.is_none() {
             return false;
         }
         // Subscriptions that were rejected in the meantime must not cause a second report.
-        let mut lost = shard.feeds.lost.borrow_mut();
+        let mut lost = shard.replication.feeds.lost.borrow_mut();
         lost.entry((broker, epoch)).or_default().retain(|key| !keys.contains(key));
         lost.retain(|_, keys| !keys.is_empty());
     }

@@ -18,8 +18,8 @@ use crate::partition::{Ack, Divergence, LogSummary, Observer, Partition, Partiti
 use crate::peers::Link;
 use crate::race::race;
 use crate::shard::Shard;
-use crate::shard::streams::Header;
-use crate::shard::streams::feeds::{Feed, State, Subscription};
+use crate::shard::replication::Header;
+use crate::shard::replication::feeds::{Feed, State, Subscription};
 
 /// A frame is sent once it has this many bytes.
 const FRAME_BYTES: usize = 1 << 20;
@@ -35,11 +35,12 @@ pub(crate) async fn serve(shard: Rc<Shard>, core: CoreIndex, link: Link) {
         return;
     }
     let (owner, version) = (ShardId(core.0), link.version());
-    let open = move |shard: &Rc<Shard>| ready(shard.feeds.open(broker, broker_epoch, version));
+    let open =
+        move |shard: &Rc<Shard>| ready(shard.replication.feeds.open(broker, broker_epoch, version));
     let stream = shard.router.call(&shard, owner, open).await;
     race(receive(&shard, owner, stream, &link), send(&shard, owner, stream, &link)).await;
     let close = move |shard: &Rc<Shard>| {
-        if let Some(feed) = shard.feeds.close(stream) {
+        if let Some(feed) = shard.replication.feeds.close(stream) {
             feed.subscriptions.take().into_keys().for_each(|key| feed.unsubscribe(shard, key));
         }
         ready(())
@@ -51,7 +52,7 @@ async fn receive(shard: &Rc<Shard>, owner: ShardId, stream: u64, link: &Link) {
     while let Ok(frame) = link.next().await {
         let Some(messages) = FollowerMessage::decode_all(frame, link.version()) else { return };
         let handle = move |shard: &Rc<Shard>| {
-            if let Some(feed) = shard.feeds.find(stream) {
+            if let Some(feed) = shard.replication.feeds.find(stream) {
                 messages.iter().for_each(|(header, message)| feed.handle(shard, *header, message));
             }
             ready(())
@@ -74,9 +75,9 @@ async fn send(shard: &Rc<Shard>, owner: ShardId, stream: u64, link: &Link) {
 /// is closed.
 async fn next_frame(shard: Rc<Shard>, stream: u64) -> Option<Vec<Bytes>> {
     loop {
-        let feed = shard.feeds.find(stream)?;
-        let (notified, mut frame) = (feed.news.rings(), LeaderFrame::new(feed.version));
-        while let Some(key) = (frame.len() < FRAME_BYTES).then(|| feed.news.pop()).flatten() {
+        let feed = shard.replication.feeds.find(stream)?;
+        let (notified, mut frame) = (feed.ready.notified(), LeaderFrame::new(feed.version));
+        while let Some(key) = (frame.len() < FRAME_BYTES).then(|| feed.ready.pop()).flatten() {
             let Some(current) = feed.subscriptions.borrow().get(&key).copied() else { continue };
             if let Err(cause) = feed.advance(&shard, current, &mut frame).await {
                 cause.emit_for(key);
@@ -106,7 +107,7 @@ impl Feed {
             FollowerMessage::Pause => self.change(header, |current| current.is_paused = true),
             FollowerMessage::Resume => {
                 self.change(header, |current| current.is_paused = false);
-                self.news.news_of(header.key);
+                self.ready.mark_ready(header.key);
             }
         }
     }
@@ -122,7 +123,7 @@ impl Feed {
         if restarted_leader::protects(shard, &partition, self.follower, log) {
             return Err(Cause::LeaderLostRecords);
         }
-        partition.observe(Rc::downgrade(&self.news) as _);
+        partition.observe(Rc::downgrade(&self.ready) as _);
         let (truncate_to, cause) = match partition.subscribe(self.follower, log) {
             None => return Err(Cause::SubscriptionEnded),
             Some(Divergence::At(end)) if end == log.end => return Ok(Some(end)),
@@ -161,13 +162,13 @@ impl Feed {
         };
         self.subscriptions.borrow_mut().remove(&header.key);
         partition.follower_failed(self.follower.broker);
-        shard.may_join.notify_all();
+        shard.replication.isr_may_expand.notify_all();
     }
 
     fn acknowledge(&self, shard: &Shard, header: Header, ack: Ack) {
         let Ok(partition) = self.led(shard, header) else { return };
         if partition.follower_acknowledged(self.follower, ack, shard.reactor.now()) {
-            shard.may_join.notify_all();
+            shard.replication.isr_may_expand.notify_all();
         }
     }
 
@@ -242,14 +243,14 @@ impl Feed {
         partition: &Partition,
         from: Offset,
     ) -> Result<(Vec<Bytes>, Offset), Cause> {
-        let (key, throttle) = (partition.key, &shard.throttles.sent);
+        let (key, throttle) = (partition.key, &shard.replication.throttles.sent);
         let is_throttled = is_throttled(shard, partition);
         // Producers wait for the ISR, so its members are counted but never paused.
         if is_throttled
             && !partition.is_in_sync(self.follower.broker)
             && let Some(pause) = throttle.pause(shard.reactor.now())
         {
-            self.news.news_later(&shard.reactor, key, pause);
+            self.ready.mark_ready_after(&shard.reactor, key, pause);
             return Ok((Vec::new(), from));
         }
         let (batches, next) = match partition.read_for_follower(from, PARTITION_BYTES).await {
@@ -265,7 +266,7 @@ impl Feed {
             throttle.take(batches.iter().map(Bytes::len).sum(), shard.reactor.now());
         }
         if from < next && next < partition.log.log_end().offset() {
-            self.news.news_of(key);
+            self.ready.mark_ready(key);
         }
         Ok((batches, next))
     }
@@ -282,13 +283,21 @@ impl Feed {
 /// Has the controller remove the replica on `broker` from the ISR and the ELR.
 fn report_lost(shard: &Shard, partition: &Partition, broker: BrokerId) {
     let Some(epoch) = shard.image.current().broker(broker).map(|known| known.epoch) else { return };
-    if shard.feeds.lost.borrow_mut().entry((broker, epoch)).or_default().insert(partition.key) {
+    if shard
+        .replication
+        .feeds
+        .lost
+        .borrow_mut()
+        .entry((broker, epoch))
+        .or_default()
+        .insert(partition.key)
+    {
         warn!(
             topic = %partition.topic, partition = partition.key.1.0, broker = broker.0,
             "a replica lacks committed records: it leaves the ISR and will copy them again"
         );
     }
-    shard.may_join.notify_all();
+    shard.replication.isr_may_expand.notify_all();
 }
 
 /// Returns whether `leader.replication.throttled.replicas` names this replica.

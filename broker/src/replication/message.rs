@@ -6,7 +6,7 @@ use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use ringlane_controller::BrokerId;
 
 use crate::partition::{Ack, LogSummary};
-use crate::shard::streams::Header;
+use crate::shard::replication::Header;
 
 /// The first version in which messages name log starts and the offset that batches follow.
 pub(super) const V2: u16 = 2;

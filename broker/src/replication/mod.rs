@@ -13,7 +13,7 @@
 //! partition costs nothing. What a follower does not take yet stays in the leader's log: a stream
 //! is bounded by one frame and by the connection's buffers. Throttled replicas pause one by one.
 //! Any error ends the partition's subscription, and the next one compares the logs again. The
-//! subscriptions are state of the shard (`crate::shard::streams`).
+//! subscriptions are state of the shard (`crate::shard::replication`).
 
 mod errors;
 mod follower;

@@ -41,7 +41,8 @@ pub(crate) fn await_followers(shard: &Shard, image: &ClusterImage, partition: &P
 
 /// Returns whether the log is as it was found at startup, and no leader has confirmed it.
 fn is_unverified(shard: &Shard, partition: &Partition) -> bool {
-    shard.disks.unverified.borrow().get(&partition.key) == Some(&partition.log.log_end().offset())
+    shard.logs.disks.unverified.borrow().get(&partition.key)
+        == Some(&partition.log.log_end().offset())
 }
 
 /// Returns whether the subscription must be rejected, because it would truncate records that
@@ -97,10 +98,10 @@ fn hand_over(shard: &Shard, partition: &Partition, follower: Subscriber) {
         successor: follower.broker,
         successor_epoch: follower.broker_epoch,
     };
-    if shard.disks.transfers.borrow_mut().insert(partition.key, transfer).is_none() {
+    if shard.logs.disks.transfers.borrow_mut().insert(partition.key, transfer).is_none() {
         let (topic, broker) = (&partition.topic, follower.broker.0);
         info!(%topic, partition = index.0, "broker {broker} has a longer log and takes over");
-        shard.disks.changed.notify_all();
+        shard.logs.disks.changed.notify_all();
     }
 }
 

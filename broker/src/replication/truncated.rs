@@ -55,7 +55,7 @@ pub(super) async fn save(shard: &Shard, partition: &Partition, from: Offset) -> 
 /// sync. The local high watermark proves nothing then: after a crash it is seconds old.
 fn may_be_fork(shard: &Shard, partition: &Partition) -> bool {
     let image = shard.image.current();
-    let since = partition.in_sync_at.get().max(shard.disks.generation_at_startup.get());
+    let since = partition.in_sync_at.get().max(shard.logs.disks.generation_at_startup.get());
     let state = image.partition(&partition.topic, partition.key.1);
     let replicas = state.into_iter().flat_map(|state| &state.replicas);
     // A broker epoch is the metadata version of the registration.

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::metrics_endpoint::{Family, Page};
+use super::metrics_endpoint::{Family, Page};
 use crate::partition::Partition;
 use crate::shard::Shard;
 use crate::transaction::Effects;
@@ -51,7 +51,7 @@ pub(super) async fn add_partitions(
 fn collect(shard: &Shard) -> TransactionMetrics {
     let mut metrics = TransactionMetrics::default();
     let now_ms = shard.reactor.wall_clock_ms();
-    for coordinator in shard.transactions.all() {
+    for coordinator in shard.transactions.coordinators.all() {
         // A coordinator that is still loading is skipped.
         let _ = coordinator.with(|state, _| {
             for started_ms in state.open_since_ms() {

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_storage::LogManager;
 
-use crate::log_dirs::Place;
+use super::log_dirs::Place;
 use crate::partition::{Partition, PartitionKey};
 
 /// The partitions of one shard.

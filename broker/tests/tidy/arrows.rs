@@ -14,7 +14,11 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-tuning", &["reactor"]),
     ("ringlane-client", &["wire", "batch", "reactor"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),
-    ("ringlane", &["controller", "storage", "batch", "reactor", "client", "wire", "tuning"]),
+    ("ringlane-coordinator", &["wire", "batch", "reactor"]),
+    (
+        "ringlane",
+        &["controller", "coordinator", "storage", "batch", "reactor", "client", "wire", "tuning"],
+    ),
     ("ringlane-bench", &["client", "wire", "batch", "reactor", "tuning"]),
     ("ringlane-sim", &["", "controller", "storage", "batch", "reactor", "client", "wire"]),
 ];

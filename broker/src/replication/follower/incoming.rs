@@ -15,8 +15,8 @@ use crate::partition::{Alignment, LogSummary, Observer, Partition};
 use crate::replication::errors::Cause;
 use crate::replication::message::{Align, LeaderMessage, Position, V2};
 use crate::replication::truncated;
-use crate::shard::streams::Header;
-use crate::shard::streams::followings::{State, Subscription};
+use crate::shard::replication::Header;
+use crate::shard::replication::followings::{State, Subscription};
 
 impl Follower {
     /// Handles a message, unless its subscription has ended.
@@ -96,7 +96,7 @@ impl Follower {
                 current.state = State::Aligned(from);
             }
         });
-        self.following.news.news_of(header.key);
+        self.following.ready.mark_ready(header.key);
     }
 
     /// Ends the subscription, and makes the next one empty the log. The leader then removes this
@@ -116,7 +116,7 @@ impl Follower {
         let reactor = &self.shard.reactor;
         // Counted first: the append wakes the task that looks at the throttle.
         if self.is_throttled(partition) {
-            self.shard.throttles.received.take(records.len(), reactor.now());
+            self.shard.replication.throttles.received.take(records.len(), reactor.now());
         }
         for batch in batches(records).take_while(|_| follows(partition, header)) {
             let batch = batch.map_err(|error| AppendError::Malformed(error.to_string()))?;
@@ -179,7 +179,7 @@ impl Follower {
             let is_due = start.offset() < leader_start && leader_start <= high_watermark.offset();
             let trimming_from = is_due.then_some(start.offset());
             self.following.change(header, |current| current.trimming_from = trimming_from);
-            self.following.news.news_of(key);
+            self.following.ready.mark_ready(key);
             if !is_due {
                 return;
             }

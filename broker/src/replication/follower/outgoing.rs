@@ -6,7 +6,7 @@ use super::Follower;
 use crate::partition::{Ack, LogSummary, Partition, PartitionKey};
 use crate::replication::errors::Cause;
 use crate::replication::message::{FollowerFrame, FollowerMessage};
-use crate::shard::streams::followings::{State, Subscription};
+use crate::shard::replication::followings::{State, Subscription};
 
 impl Follower {
     /// Adds to `frame` what is due for a partition.
@@ -15,7 +15,7 @@ impl Follower {
         let header = current.header;
         let Some(partition) = self.partition(header) else { return };
         if current.state == State::New {
-            partition.observe(Rc::downgrade(&self.following.news) as _);
+            partition.observe(Rc::downgrade(&self.following.ready) as _);
         }
         match current.state {
             State::Backoff(_) => return,
@@ -58,7 +58,7 @@ impl Follower {
         current: &mut Subscription,
         frame: &mut FollowerFrame,
     ) {
-        let (reactor, throttle) = (&self.shard.reactor, &self.shard.throttles.received);
+        let (reactor, throttle) = (&self.shard.reactor, &self.shard.replication.throttles.received);
         // Producers wait for the ISR, so its members are never paused.
         let may_pause = self.is_throttled(partition) && !self.is_in_sync(partition);
         let pause = may_pause.then(|| throttle.pause(reactor.now())).flatten();
@@ -68,7 +68,7 @@ impl Follower {
             frame.push(current.header, &message);
         }
         if let Some(pause) = pause {
-            self.following.news.news_later(reactor, partition.key, pause);
+            self.following.ready.mark_ready_after(reactor, partition.key, pause);
         }
     }
 }

@@ -1,0 +1,85 @@
+//! AlterPartitionReassignments (KIP-455, KIP-860): moves partitions to other brokers, or stops that.
+
+use ringlane_batch::PartitionIndex;
+use ringlane_controller::{ClusterImage, Command, Outcome, Reassignment};
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::alter_partition_reassignments::{
+    ReassignablePartition, ReassignablePartitionResponse, ReassignableTopicResponse,
+};
+use ringlane_wire::messages::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+};
+
+use crate::apis::errors::{self, Fate};
+use crate::apis::{Handled, Request};
+use crate::cluster::{self, nodes};
+
+pub(crate) async fn handle(request: Request) -> Handled {
+    let message: AlterPartitionReassignmentsRequest = request.decode()?;
+    let image = request.shard.image.current();
+    let reassignments = message.topics.iter().flat_map(|topic| {
+        let partitions = topic.partitions.iter();
+        partitions.map(|partition| reassignment(&image, topic.name, partition))
+    });
+    let fates =
+        reassign(&request, message.allow_replication_factor_change, reassignments.collect()).await;
+    let mut fates = fates.iter();
+    let responses = message.topics.iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|partition| {
+            let (error_code, text) = fates.next().expect("every partition has its fate");
+            ReassignablePartitionResponse {
+                partition_index: partition.partition_index,
+                error_code: *error_code,
+                error_message: text.as_deref(),
+            }
+        });
+        ReassignableTopicResponse { name: topic.name, partitions: partitions.collect() }
+    });
+    request.answer(&AlterPartitionReassignmentsResponse {
+        allow_replication_factor_change: message.allow_replication_factor_change,
+        error_message: None,
+        responses: responses.collect(),
+        ..Default::default()
+    })
+}
+
+/// Returns the move that the client asks for, or why there is no such partition.
+fn reassignment(
+    image: &ClusterImage,
+    topic: &str,
+    partition: &ReassignablePartition,
+) -> Result<Reassignment, String> {
+    let index = partition.partition_index;
+    let Some(known) = image.topic(topic) else {
+        return Err(format!("Unable to find a topic named {topic}."));
+    };
+    if known.partition(PartitionIndex(index)).is_none() {
+        return Err(format!("Unable to find partition {topic}:{index}."));
+    }
+    let brokers = partition.replicas.as_ref().map(|ids| nodes::brokers_of(image, ids));
+    Ok(Reassignment { topic: topic.to_owned(), partition: PartitionIndex(index), brokers })
+}
+
+/// Returns what becomes of each partition, in order.
+async fn reassign(
+    request: &Request,
+    may_change_replication: bool,
+    asked: Vec<Result<Reassignment, String>>,
+) -> Vec<Fate> {
+    let reassignments: Vec<Reassignment> = asked.iter().flatten().cloned().collect();
+    let results = if reassignments.is_empty() {
+        Vec::new()
+    } else {
+        let command = Command::Reassign { may_change_replication, reassignments };
+        match cluster::submit(&request.shard, command).await {
+            Ok(Outcome::Reassigned(results)) => results,
+            _ => Vec::new(),
+        }
+    };
+    let mut results = results.iter();
+    let fate = |asked: Result<Reassignment, String>| match asked {
+        Ok(_) => results.next().map_or((ErrorCode::COORDINATOR_NOT_AVAILABLE, None), errors::fate),
+        Err(text) => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(text)),
+    };
+    asked.into_iter().map(fate).collect()
+}

@@ -1,0 +1,122 @@
+//! Settings as administrators see them: each with its value, and where the value comes from (KIP-226).
+
+use std::collections::BTreeMap;
+
+use ringlane_controller::ClusterImage;
+
+use crate::cluster::nodes;
+use crate::config::{BrokerConfig, LEGACY_TOPIC_KEYS, Setting, TopicConfig, broker_synonym};
+use crate::shard::Shard;
+
+/// Where a value comes from, as DescribeConfigs v1+ numbers it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Source {
+    /// Set for this topic.
+    Topic = 1,
+    /// Set for this broker while it runs.
+    Broker = 2,
+    /// Set for all brokers while they run.
+    AllBrokers = 3,
+    /// Given when the broker started.
+    Start = 4,
+    /// Nobody set it.
+    Default = 5,
+    /// The level of a logger.
+    Logger = 6,
+    /// Set for a subscription to clients' metrics.
+    ClientMetrics = 7,
+}
+
+/// Types of resources.
+pub(crate) const TOPIC: i8 = 2;
+pub(crate) const BROKER: i8 = 4;
+pub(crate) const BROKER_LOGGER: i8 = 8;
+pub(crate) const CLIENT_METRICS: i8 = 16;
+
+/// Whether the resource's name is that of this broker, or of one of its cores, which clients take for brokers.
+pub(crate) fn is_own_name(shard: &Shard, image: &ClusterImage, name: &str) -> bool {
+    let node_id = name.parse().ok();
+    node_id.and_then(|id| nodes::broker_of(image, id)) == Some(shard.broker())
+}
+
+/// One setting of a resource.
+pub(crate) struct Entry {
+    pub(crate) setting: Setting,
+    pub(crate) value: String,
+    pub(crate) source: Source,
+    /// Everywhere that it is set, from the strongest to the default: name, value, source (KIP-226).
+    pub(crate) synonyms: Vec<(&'static str, String, Source)>,
+}
+
+/// The settings of a topic with these overrides, where the broker has `settings` and was started with `started`.
+pub(crate) fn topic_entries(
+    settings: &BrokerConfig,
+    started: &BrokerConfig,
+    overrides: &BTreeMap<String, String>,
+) -> Vec<Entry> {
+    let defaults = TopicConfig::defaults(settings);
+    let entry = |setting: &Setting| {
+        let mut synonyms = Vec::new();
+        if let Some(value) = overrides.get(setting.name) {
+            synonyms.push((setting.name, value.clone(), Source::Topic));
+        }
+        let broker_key = broker_synonym(setting.name);
+        let broker_value = defaults.show(setting.name).expect("a setting of the table");
+        if started.show(broker_key).is_some() {
+            synonyms.extend(broker_synonyms(broker_key, broker_value, started, &[]));
+        } else {
+            synonyms.push((setting.name, broker_value, Source::Default));
+        }
+        entry_of(*setting, synonyms)
+    };
+    let is_described = |setting: &&Setting| {
+        !LEGACY_TOPIC_KEYS.contains(&setting.name) || overrides.contains_key(setting.name)
+    };
+    TopicConfig::SETTINGS.iter().filter(is_described).map(entry).collect()
+}
+
+/// What was altered while the broker ran, from the strongest.
+pub(crate) type Alterations<'a> = [(Source, &'a BTreeMap<String, String>)];
+
+/// The settings of a broker.
+pub(crate) fn broker_entries(
+    settings: &BrokerConfig,
+    started: &BrokerConfig,
+    alterations: &Alterations<'_>,
+) -> Vec<Entry> {
+    let entry = |setting: &Setting| {
+        let value = settings.show(setting.name).expect("a setting of the table");
+        entry_of(*setting, broker_synonyms(setting.name, value, started, alterations))
+    };
+    BrokerConfig::SETTINGS.iter().map(entry).collect()
+}
+
+fn entry_of(setting: Setting, synonyms: Vec<(&'static str, String, Source)>) -> Entry {
+    let (_, value, source) = synonyms.first().expect("a default at least").clone();
+    Entry { setting, value, source, synonyms }
+}
+
+/// The values of a broker's setting, from the strongest; `value` is the one in force.
+fn broker_synonyms(
+    key: &str,
+    value: String,
+    started: &BrokerConfig,
+    alterations: &Alterations<'_>,
+) -> Vec<(&'static str, String, Source)> {
+    let setting = BrokerConfig::SETTINGS.iter().find(|setting| setting.name == key);
+    let name = setting.expect("a topic's setting has a broker's").name;
+    let default = BrokerConfig::defaults().show(name).expect("a setting of the table");
+    let at_start = started.show(name).expect("a setting of the table");
+    let mut synonyms: Vec<_> = alterations
+        .iter()
+        .filter_map(|(source, altered)| Some((name, altered.get(name)?.clone(), *source)))
+        .collect();
+    if synonyms.is_empty() && value != at_start {
+        synonyms.push((name, value, Source::AllBrokers));
+    }
+    if at_start != default {
+        synonyms.push((name, at_start, Source::Start));
+    }
+    synonyms.push((name, default, Source::Default));
+    synonyms
+}

@@ -1,0 +1,95 @@
+//! DescribeClientQuotas (KIP-546): the quotas of users and client ids.
+
+use std::collections::BTreeMap;
+
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::describe_client_quotas::{
+    ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
+    EntryData, ValueData,
+};
+
+use crate::apis::{Handled, Request};
+use crate::quota::{CLIENT_ID, IP, QuotaEntity, QuotaName, USER};
+
+/// How a component is compared.
+const EXACT: i8 = 0;
+const DEFAULT: i8 = 1;
+const SPECIFIED: i8 = 2;
+
+/// Of each type that is asked for: the name that it must have, or `None` for any.
+type Filter = BTreeMap<&'static str, Option<QuotaName>>;
+
+pub(crate) async fn handle(request: Request) -> Handled {
+    let message: DescribeClientQuotasRequest = request.decode()?;
+    let filter = match filter(&message.components) {
+        Ok(filter) => filter,
+        Err((error_code, text)) => {
+            return request.answer(&DescribeClientQuotasResponse {
+                error_code,
+                error_message: Some(&text),
+                entries: None,
+                ..Default::default()
+            });
+        }
+    };
+    let quotas = request.shard.clients.quotas.of(&request.shard.image.current());
+    let all = quotas.by_entity().into_iter();
+    let found = all.filter(|(entity, _)| matches(entity, &filter, message.strict));
+    let entries = found.map(|(entity, limits)| EntryData {
+        entity: entity.parts().map(|(entity_type, name)| data(entity_type, name)).collect(),
+        values: limits
+            .into_iter()
+            .map(|(kind, value)| ValueData { key: kind.name(), value })
+            .collect(),
+    });
+    request.answer(&DescribeClientQuotasResponse {
+        error_message: None,
+        entries: Some(entries.collect()),
+        ..Default::default()
+    })
+}
+
+fn data<'a>(entity_type: &'a str, name: &'a QuotaName) -> EntityData<'a> {
+    EntityData { entity_type, entity_name: name.specified() }
+}
+
+/// Returns what is asked for, as Kafka's `ClientQuotasImage.describe` understands it.
+fn filter(components: &[ComponentData]) -> Result<Filter, (ErrorCode, String)> {
+    let invalid = |text: String| Err((ErrorCode::INVALID_REQUEST, text));
+    let mut filter = Filter::new();
+    for component in components {
+        let Some(entity_type) =
+            [USER, CLIENT_ID, IP].into_iter().find(|it| *it == component.entity_type)
+        else {
+            let text = format!("Unsupported entity type {}", component.entity_type);
+            return Err((ErrorCode::UNSUPPORTED_VERSION, text));
+        };
+        let wanted = match (component.match_type, component.r#match) {
+            (EXACT, Some(name)) => Some(QuotaName::Is(name.to_owned())),
+            (DEFAULT, None) => Some(QuotaName::Default),
+            (SPECIFIED, None) => None,
+            (EXACT, None) => return invalid("An exact match needs a name.".to_owned()),
+            (DEFAULT | SPECIFIED, Some(_)) => {
+                return invalid("Only an exact match has a name.".to_owned());
+            }
+            (other, _) => return invalid(format!("Unknown match type {other}")),
+        };
+        if filter.insert(entity_type, wanted).is_some() {
+            return invalid(format!(
+                "Entity type {entity_type} cannot appear more than once in the filter."
+            ));
+        }
+    }
+    if filter.contains_key(IP) && filter.len() > 1 {
+        return invalid("A filter for ip has no user and no client-id.".to_owned());
+    }
+    Ok(filter)
+}
+
+fn matches(entity: &QuotaEntity, filter: &Filter, strict: bool) -> bool {
+    let has = |(entity_type, wanted): (&&str, &Option<QuotaName>)| {
+        let name = entity.parts().find(|(own, _)| own == entity_type).map(|(_, name)| name);
+        name.is_some_and(|name| wanted.as_ref().is_none_or(|wanted| wanted == name))
+    };
+    (!strict || entity.parts().count() == filter.len()) && filter.iter().all(has)
+}

@@ -1,0 +1,42 @@
+//! RemoveRaftVoter (KIP-853): a controller loses its vote, and goes on learning.
+
+use ringlane_controller::Member;
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+
+use super::quorum;
+use crate::apis::{Handled, Request};
+
+pub(crate) async fn handle(request: Request) -> Handled {
+    let message: RemoveRaftVoterRequest = request.decode()?;
+    let removed = remove(&request, &message).await;
+    let (error_code, error_message) = match &removed {
+        Ok(()) => (ErrorCode::NONE, None),
+        Err((code, text)) => (*code, Some(text.as_str())),
+    };
+    request.answer(&RemoveRaftVoterResponse { throttle_time_ms: 0, error_code, error_message })
+}
+
+async fn remove(
+    request: &Request,
+    message: &RemoveRaftVoterRequest<'_>,
+) -> Result<(), (ErrorCode, String)> {
+    let shard = &request.shard;
+    let (node, directory) = (message.voter_id, message.voter_directory_id);
+    let image = shard.image.current();
+    quorum::check_voter(image.cluster_id(), message.cluster_id, node, directory)?;
+    let state = quorum::state(shard).await;
+    let is_voter = state.members.iter().any(|known| {
+        known.votes && known.member.node == node && known.member.directory == directory.0
+    });
+    if !is_voter {
+        let text = format!(
+            "Cannot remove voter {} from the set of voters {}",
+            quorum::key(node, directory),
+            quorum::voters(&state)
+        );
+        return Err((ErrorCode::VOTER_NOT_FOUND, text));
+    }
+    let member = Member { node, directory: directory.0, endpoints: Vec::new() };
+    quorum::change_voter(shard, member, false).await
+}

@@ -1,0 +1,22 @@
+//! UnregisterBroker (KIP-500): the cluster forgets a broker that will not come back.
+
+use ringlane_controller::{BrokerId, Command, Outcome};
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+
+use crate::apis::{Handled, Request, errors};
+use crate::cluster::{self, nodes};
+
+pub(crate) async fn handle(request: Request) -> Handled {
+    let message: UnregisterBrokerRequest = request.decode()?;
+    let image = request.shard.image.current();
+    let broker = nodes::broker_of(&image, message.broker_id).unwrap_or(BrokerId(message.broker_id));
+    let outcome = cluster::submit(&request.shard, Command::UnregisterBroker { broker }).await;
+    let (error_code, error_message) = match outcome {
+        Ok(Outcome::Done) => (ErrorCode::NONE, None),
+        Ok(Outcome::Refused(error)) => (errors::of_command(&error), Some(error.to_string())),
+        _ => (ErrorCode::COORDINATOR_NOT_AVAILABLE, None),
+    };
+    let error_message = error_message.as_deref();
+    request.answer(&UnregisterBrokerResponse { throttle_time_ms: 0, error_code, error_message })
+}

@@ -1,0 +1,70 @@
+//! Makes sure that no other broker leads in this one's place. A broker that is cut off does not
+//! hear of its successor, and clients may still reach it: what it knows may be outdated.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_batch::LeaderEpoch;
+use ringlane_controller::BrokerId;
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::OffsetForLeaderEpochRequest;
+use ringlane_wire::messages::offset_for_leader_epoch::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+
+use crate::partition::Partition;
+use crate::peers;
+use crate::race::join_all;
+use crate::shard::Shard;
+
+/// How long another broker may take to answer.
+const ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// The version of OffsetForLeaderEpoch in which brokers ask each other.
+const VERSION: i16 = 4;
+
+/// Returns whether nobody else has led the partition when this was called. Asks all that could be
+/// elected.
+pub(crate) async fn is_latest_leader(shard: &Rc<Shard>, partition: &Partition) -> bool {
+    let epoch = partition.leader_epoch();
+    let image = shard.image.current();
+    let topic = image.topic_by_id(partition.key.0);
+    let elr = topic.and_then(|topic| topic.partition(partition.key.1)).map(|state| &state.elr);
+    let elr = elr.into_iter().flatten().copied().filter(|broker| image.is_live(*broker));
+    let candidates: BTreeSet<BrokerId> =
+        partition.others_in_sync().into_iter().chain(elr).collect();
+    let asked = candidates
+        .into_iter()
+        .filter(|broker| *broker != shard.broker())
+        .map(|broker| Box::pin(knows_no_later(shard, partition, epoch, broker)));
+    let answers = join_all(asked.collect::<Vec<_>>()).await;
+    answers.into_iter().all(|knows_no_later| knows_no_later)
+        && partition.leads()
+        && partition.leader_epoch() == epoch
+}
+
+/// Returns whether `broker` says that it has heard of no leader after that of `epoch`.
+async fn knows_no_later(
+    shard: &Shard,
+    partition: &Partition,
+    epoch: LeaderEpoch,
+    broker: BrokerId,
+) -> bool {
+    let image = shard.image.current();
+    let Some(endpoint) = peers::endpoint(&image, &shard.config, broker, None) else { return false };
+    let asked = OffsetForLeaderPartition {
+        partition: partition.key.1.0,
+        current_leader_epoch: epoch.0,
+        leader_epoch: epoch.0,
+    };
+    let topic = OffsetForLeaderTopic { topic: &partition.topic, partitions: vec![asked] };
+    let request = OffsetForLeaderEpochRequest { topics: vec![topic], replica_id: shard.broker().0 };
+    let answer = shard.cluster.client.call(shard, broker, endpoint, VERSION, &request);
+    let Ok(Ok(answer)) = shard.reactor.timeout(ANSWER_MAX, answer).await else { return false };
+    let Ok(response) = answer.decode::<OffsetForLeaderEpochRequest<'_>>() else { return false };
+    let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
+    // A follower in this epoch, and one that has not heard of it yet.
+    let follows = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::UNKNOWN_LEADER_EPOCH];
+    answers.next().is_some_and(|answer| follows.contains(&answer.error_code))
+}

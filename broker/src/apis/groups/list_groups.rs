@@ -1,0 +1,50 @@
+//! ListGroups (KIP-518, KIP-848): the groups that this broker coordinates.
+
+use std::rc::Rc;
+
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+
+use crate::apis::{Handled, Request};
+use crate::group::{self, Effects};
+use crate::shard::Shard;
+
+type Listed = Result<Vec<group::ListedGroup>, ErrorCode>;
+
+pub(crate) async fn handle(request: Request) -> Handled {
+    let shard = request.shard.clone();
+    let message: ListGroupsRequest = request.decode()?;
+    let owned = |filter: &[&str]| filter.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+    let (states, types) = (owned(&message.states_filter), owned(&message.types_filter));
+    let list = move |shard: &Rc<Shard>| std::future::ready(list_here(shard, &states, &types));
+    let by_shard = shard.router.call_all(&shard, list).await;
+    let by_shard: Vec<_> = match by_shard.into_iter().collect::<Result<_, _>>() {
+        Ok(by_shard) => by_shard,
+        Err(error_code) => {
+            return request.answer(&ListGroupsResponse { error_code, ..Default::default() });
+        }
+    };
+    let groups = by_shard.iter().flatten().map(|group| ListedGroup {
+        group_id: &group.group_id,
+        protocol_type: &group.protocol_type,
+        group_state: group.state.as_str(),
+        group_type: group.group_type,
+    });
+    request.answer(&ListGroupsResponse { groups: groups.collect(), ..Default::default() })
+}
+
+/// Returns the groups of this shard. While some are still loaded a list would leave them out without
+/// a word, so the client is told to ask again. Those that cannot be read have no coordinator here.
+fn list_here(shard: &Shard, states: &[String], types: &[String]) -> Listed {
+    let states: Vec<&str> = states.iter().map(String::as_str).collect();
+    let types: Vec<&str> = types.iter().map(String::as_str).collect();
+    let mut all = Vec::new();
+    for coordinator in shard.groups.all() {
+        match coordinator.with(|groups, _| (groups.list(&states, &types), Effects::default())) {
+            Ok(listed) => all.extend(listed),
+            Err(ErrorCode::NOT_COORDINATOR) => {}
+            Err(error_code) => return Err(error_code),
+        }
+    }
+    Ok(all)
+}

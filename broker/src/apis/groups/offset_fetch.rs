@@ -1,0 +1,255 @@
+//! OffsetFetch (KIP-447, KIP-709, KIP-1043): the offsets that groups have committed.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use ringlane_batch::TopicId;
+use ringlane_controller::ClusterImage;
+use ringlane_wire::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
+    OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
+    OffsetFetchResponseTopics,
+};
+use ringlane_wire::{ErrorCode, Uuid};
+
+use crate::apis::{Handled, Request, groups};
+use crate::group::{Effects, Groups};
+use crate::shard::Shard;
+
+/// The first version with an error for the group as a whole.
+const GROUP_ERROR_FROM: i16 = 2;
+/// The first version that asks for many groups (KIP-709).
+const MANY_GROUPS_FROM: i16 = 8;
+/// The first version that names topics by id (KIP-848).
+const TOPIC_IDS_FROM: i16 = 10;
+
+/// A topic that is asked for.
+struct WantedTopic {
+    /// Empty where the id is unknown.
+    name: String,
+    /// Zero in versions that name topics.
+    id: Uuid,
+    error_code: ErrorCode,
+    partitions: Vec<i32>,
+}
+
+/// What a group has for one partition. The offset is -1 where it has none.
+struct Stored {
+    partition: i32,
+    offset: i64,
+    leader_epoch: i32,
+    metadata: String,
+    error_code: ErrorCode,
+}
+
+impl Stored {
+    fn nothing(partition: i32, error_code: ErrorCode) -> Self {
+        Self { partition, offset: -1, leader_epoch: -1, metadata: String::new(), error_code }
+    }
+}
+
+/// What a group has for one topic.
+struct StoredTopic {
+    name: String,
+    id: Uuid,
+    partitions: Vec<Stored>,
+}
+
+/// What a group has.
+struct Fetched {
+    group_id: String,
+    error_code: ErrorCode,
+    topics: Vec<StoredTopic>,
+}
+
+pub(crate) async fn handle(request: Request) -> Handled {
+    let shard = request.shard.clone();
+    let message: OffsetFetchRequest = request.decode()?;
+    let image = shard.image.current();
+    let require_stable = message.require_stable;
+    if request.version < MANY_GROUPS_FROM {
+        let wanted = message.topics.as_ref().map(|topics| {
+            let named = topics.iter().map(|topic| by_name(topic.name, &topic.partition_indexes));
+            named.collect()
+        });
+        let mut fetched = fetch(&shard, message.group_id, wanted, require_stable).await;
+        if request.version < GROUP_ERROR_FROM && fetched.error_code != ErrorCode::NONE {
+            fetched.topics = error_of_each(&message, fetched.error_code);
+        }
+        return request.answer(&single(&fetched));
+    }
+    let uses_ids = request.version >= TOPIC_IDS_FROM;
+    let mut all = Vec::with_capacity(message.groups.len());
+    for group in &message.groups {
+        let wanted = group.topics.as_ref().map(|topics| {
+            let resolved = topics.iter().map(|topic| match uses_ids {
+                true => by_id(&image, topic.topic_id, &topic.partition_indexes),
+                false => by_name(topic.name, &topic.partition_indexes),
+            });
+            resolved.collect()
+        });
+        let mut fetched = fetch(&shard, group.group_id, wanted, require_stable).await;
+        if uses_ids && group.topics.is_none() {
+            add_ids(&image, &mut fetched.topics);
+        }
+        all.push(fetched);
+    }
+    let groups = all.iter().map(many).collect();
+    request.answer(&OffsetFetchResponse { groups, ..Default::default() })
+}
+
+/// A topic that may be gone: its group has no offset for it, which is no error.
+fn by_name(name: &str, partitions: &[i32]) -> WantedTopic {
+    WantedTopic {
+        name: name.to_owned(),
+        id: Uuid::ZERO,
+        error_code: ErrorCode::NONE,
+        partitions: partitions.to_vec(),
+    }
+}
+
+fn by_id(image: &ClusterImage, id: Uuid, partitions: &[i32]) -> WantedTopic {
+    let found = image.topic_by_id(TopicId(id.0));
+    let error_code = found.map_or(ErrorCode::UNKNOWN_TOPIC_ID, |_| ErrorCode::NONE);
+    let name = found.map(|topic| topic.name.clone()).unwrap_or_default();
+    WantedTopic { name, id, error_code, partitions: partitions.to_vec() }
+}
+
+/// Gives a group's topics their ids. Those that are deleted have none, and are left out.
+fn add_ids(image: &ClusterImage, topics: &mut Vec<StoredTopic>) {
+    topics.retain_mut(|topic| {
+        let found = image.topic(&topic.name);
+        topic.id = found.map_or(Uuid::ZERO, |found| Uuid(found.id.0));
+        found.is_some()
+    });
+}
+
+async fn fetch(
+    shard: &Rc<Shard>,
+    group_id: &str,
+    wanted: Option<Vec<WantedTopic>>,
+    require_stable: bool,
+) -> Fetched {
+    let name = group_id.to_owned();
+    let look = move |groups: &mut Groups, _| {
+        let found = match wanted {
+            Some(wanted) => look_up(groups, &name, wanted, require_stable),
+            None => everything(groups, &name, require_stable),
+        };
+        (found, Effects::default())
+    };
+    let looked = match require_stable {
+        true => groups::with_latest(shard, group_id, look).await,
+        false => groups::with(shard, group_id, look).await,
+    };
+    let (error_code, topics) = match looked {
+        Ok(topics) => (ErrorCode::NONE, topics),
+        Err(error_code) => (error_code, Vec::new()),
+    };
+    Fetched { group_id: group_id.to_owned(), error_code, topics }
+}
+
+/// Returns the offsets that are asked for. With `require_stable` those that a commit is about to
+/// replace are UNSTABLE_OFFSET_COMMIT, and the client asks again (KIP-447).
+fn look_up(
+    groups: &Groups,
+    group_id: &str,
+    wanted: Vec<WantedTopic>,
+    require_stable: bool,
+) -> Vec<StoredTopic> {
+    let look = |topic: &WantedTopic, partition: i32| {
+        if topic.error_code != ErrorCode::NONE {
+            return Stored::nothing(partition, topic.error_code);
+        }
+        if require_stable && groups.has_pending_commit(group_id, &topic.name, partition) {
+            return Stored::nothing(partition, ErrorCode::UNSTABLE_OFFSET_COMMIT);
+        }
+        let committed = groups.committed(group_id, &topic.name, partition);
+        committed.map_or(Stored::nothing(partition, ErrorCode::NONE), |it| stored(partition, it))
+    };
+    let topics = wanted.into_iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|index| look(&topic, *index)).collect();
+        StoredTopic { name: topic.name, id: topic.id, partitions }
+    });
+    topics.collect()
+}
+
+/// The same for all partitions that the group has an offset for, or is about to.
+fn everything(groups: &Groups, group_id: &str, require_stable: bool) -> Vec<StoredTopic> {
+    let mut topics: BTreeMap<&str, BTreeMap<i32, Stored>> = BTreeMap::new();
+    for (topic, partition, committed) in groups.all_committed(group_id) {
+        topics.entry(topic).or_default().insert(partition, stored(partition, committed));
+    }
+    for (topic, partition) in groups.pending_commits(group_id).filter(|_| require_stable) {
+        let unstable = Stored::nothing(partition, ErrorCode::UNSTABLE_OFFSET_COMMIT);
+        topics.entry(topic).or_default().insert(partition, unstable);
+    }
+    let topic = |(name, partitions): (&str, BTreeMap<i32, Stored>)| StoredTopic {
+        name: name.to_owned(),
+        id: Uuid::ZERO,
+        partitions: partitions.into_values().collect(),
+    };
+    topics.into_iter().map(topic).collect()
+}
+
+fn stored(partition: i32, committed: &crate::group::records::CommittedOffset) -> Stored {
+    Stored {
+        partition,
+        offset: committed.offset,
+        leader_epoch: committed.leader_epoch.unwrap_or(-1),
+        metadata: committed.metadata.clone(),
+        error_code: ErrorCode::NONE,
+    }
+}
+
+/// The group's error at every partition, for the versions that have no other place for it.
+fn error_of_each(message: &OffsetFetchRequest, error_code: ErrorCode) -> Vec<StoredTopic> {
+    let topics = message.topics.iter().flatten().map(|topic| {
+        let partitions = topic.partition_indexes.iter();
+        let stored = partitions.map(|partition| Stored::nothing(*partition, error_code));
+        StoredTopic { name: topic.name.to_owned(), id: Uuid::ZERO, partitions: stored.collect() }
+    });
+    topics.collect()
+}
+
+fn single(fetched: &Fetched) -> OffsetFetchResponse<'_> {
+    let topics = fetched.topics.iter().map(|topic| OffsetFetchResponseTopic {
+        name: &topic.name,
+        partitions: topic
+            .partitions
+            .iter()
+            .map(|stored| OffsetFetchResponsePartition {
+                partition_index: stored.partition,
+                committed_offset: stored.offset,
+                committed_leader_epoch: stored.leader_epoch,
+                metadata: Some(&stored.metadata),
+                error_code: stored.error_code,
+            })
+            .collect(),
+    });
+    let topics = topics.collect();
+    OffsetFetchResponse { topics, error_code: fetched.error_code, ..Default::default() }
+}
+
+fn many(fetched: &Fetched) -> OffsetFetchResponseGroup<'_> {
+    let topics = fetched.topics.iter().map(|topic| OffsetFetchResponseTopics {
+        name: &topic.name,
+        topic_id: topic.id,
+        partitions: topic
+            .partitions
+            .iter()
+            .map(|stored| OffsetFetchResponsePartitions {
+                partition_index: stored.partition,
+                committed_offset: stored.offset,
+                committed_leader_epoch: stored.leader_epoch,
+                metadata: Some(&stored.metadata),
+                error_code: stored.error_code,
+            })
+            .collect(),
+    });
+    OffsetFetchResponseGroup {
+        group_id: &fetched.group_id,
+        topics: topics.collect(),
+        error_code: fetched.error_code,
+    }
+}

@@ -1,0 +1,137 @@
+//! AddPartitionsToTxn (KIP-98): partitions that a transaction is about to write to. Other brokers send
+//! versions 4 and later, to add a partition or only to check it (KIP-890).
+
+use std::rc::Rc;
+
+use ringlane_batch::PartitionIndex;
+use ringlane_reactor::Queue;
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::add_partitions_to_txn::{
+    AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
+    AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
+};
+
+use crate::apis::{Handled, Request, Started, error_versions, transactions};
+use crate::group::{Producer, RequestToken};
+use crate::shard::Shard;
+use crate::transaction::{AddRequest, Partitions, TransactionVersion};
+
+/// The first version for brokers, with several transactions.
+const BROKERS_FROM: i16 = 4;
+
+pub(crate) async fn handle(request: Request) -> Handled {
+    // Refuses what does not decode before the answer is promised.
+    request.decode::<AddPartitionsToTxnRequest<'_>>()?;
+    let (reactor, is_from_broker) =
+        (request.shard.reactor.clone(), request.version >= BROKERS_FROM);
+    let work = async move {
+        let Ok(message) = request.decode::<AddPartitionsToTxnRequest<'_>>() else {
+            return crate::apis::Answer::Close("a request decodes once and not again".into());
+        };
+        let response = respond(&request, &message).await;
+        request.answer_later(&response)
+    };
+    if is_from_broker {
+        // A broker sends the requests of many producers over one connection, which polls only its
+        // oldest response. As tasks, their writes to the transaction log overlap.
+        return Ok(Started::Waiting(Box::pin(reactor.spawn(Queue::Client, work))));
+    }
+    Ok(Started::Waiting(Box::pin(work)))
+}
+
+async fn respond<'a>(
+    request: &Request,
+    message: &AddPartitionsToTxnRequest<'a>,
+) -> AddPartitionsToTxnResponse<'a> {
+    let shard = &request.shard;
+    if request.version < BROKERS_FROM {
+        let (id, topics) = (message.v3_and_below_transactional_id, &message.v3_and_below_topics);
+        let (producer_id, epoch) =
+            (message.v3_and_below_producer_id, message.v3_and_below_producer_epoch);
+        let producer = transactions::producer(producer_id, epoch);
+        let added = add(shard, id, producer, topics, TransactionVersion::V0).await;
+        let known = |code| error_versions::known(request, code);
+        return AddPartitionsToTxnResponse {
+            results_by_topic_v3_and_below: results(topics, |topic, index| {
+                known(added(topic, index))
+            }),
+            ..Default::default()
+        };
+    }
+    let mut results_by_transaction = Vec::with_capacity(message.transactions.len());
+    for transaction in &message.transactions {
+        let (id, topics) = (transaction.transactional_id, &transaction.topics);
+        let producer = transactions::producer(transaction.producer_id, transaction.producer_epoch);
+        let topic_results = if transaction.verify_only {
+            let missing = transactions::verify(shard, id, producer, partitions(topics)).await;
+            results(topics, |topic, index| match &missing {
+                Ok(missing) if missing.contains(topic, index) => ErrorCode::TRANSACTION_ABORTABLE,
+                Ok(_) => ErrorCode::NONE,
+                Err(error_code) => *error_code,
+            })
+        } else {
+            results(topics, add(shard, id, producer, topics, TransactionVersion::V2).await)
+        };
+        results_by_transaction
+            .push(AddPartitionsToTxnResult { transactional_id: id, topic_results });
+    }
+    AddPartitionsToTxnResponse { results_by_transaction, ..Default::default() }
+}
+
+/// Adds all partitions or none. Returns what to say of each.
+async fn add(
+    shard: &Rc<Shard>,
+    transactional_id: &str,
+    producer: Producer,
+    topics: &[AddPartitionsToTxnTopic<'_>],
+    client_version: TransactionVersion,
+) -> impl Fn(&str, PartitionIndex) -> ErrorCode + use<> {
+    let image = shard.image.current();
+    let partitions = partitions(topics);
+    let all_exist = partitions.iter().all(|(topic, index)| image.partition(topic, index).is_some());
+    let added = match all_exist {
+        false => Ok(()),
+        true => {
+            let request = AddRequest {
+                token: RequestToken(0),
+                transactional_id: transactional_id.to_owned(),
+                producer,
+                partitions,
+                client_version,
+            };
+            transactions::add(shard, request).await
+        }
+    };
+    move |topic, index| match added {
+        _ if image.partition(topic, index).is_none() => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        _ if !all_exist => ErrorCode::OPERATION_NOT_ATTEMPTED,
+        Ok(()) => ErrorCode::NONE,
+        Err(error_code) => error_code,
+    }
+}
+
+fn partitions(topics: &[AddPartitionsToTxnTopic<'_>]) -> Partitions {
+    let indexes = |topic: &AddPartitionsToTxnTopic<'_>| topic.partitions.clone().into_iter();
+    let all = topics
+        .iter()
+        .flat_map(|topic| indexes(topic).map(|index| (topic.name, PartitionIndex(index))));
+    all.collect()
+}
+
+fn results<'a>(
+    topics: &[AddPartitionsToTxnTopic<'a>],
+    code: impl Fn(&str, PartitionIndex) -> ErrorCode,
+) -> Vec<AddPartitionsToTxnTopicResult<'a>> {
+    let topics = topics.iter().map(|topic| AddPartitionsToTxnTopicResult {
+        name: topic.name,
+        results_by_partition: topic
+            .partitions
+            .iter()
+            .map(|&partition_index| AddPartitionsToTxnPartitionResult {
+                partition_index,
+                partition_error_code: code(topic.name, PartitionIndex(partition_index)),
+            })
+            .collect(),
+    });
+    topics.collect()
+}

@@ -1,0 +1,50 @@
+//! EndTxn (KIP-98): commits or aborts a transaction. From version 5 on its answer has the producer's
+//! next epoch (KIP-890).
+
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+
+use crate::apis::{Handled, Request, error_versions, transactions};
+use crate::group::{Producer, RequestToken};
+use crate::transaction::{Answer, EndRequest, TransactionResult, TransactionVersion, Transactions};
+
+/// The first version whose clients take another epoch for the next transaction.
+const NEW_EPOCH_FROM: i16 = 5;
+
+pub(crate) async fn handle(request: Request) -> Handled {
+    let message: EndTxnRequest = request.decode()?;
+    match end(&request, &message).await {
+        Ok(producer) => request.answer(&EndTxnResponse {
+            producer_id: producer.id.0,
+            producer_epoch: producer.epoch.0,
+            ..Default::default()
+        }),
+        Err(error_code) => {
+            let error_code = error_versions::known(&request, error_code);
+            request.answer(&EndTxnResponse { error_code, ..Default::default() })
+        }
+    }
+}
+
+async fn end(request: &Request, message: &EndTxnRequest<'_>) -> Result<Producer, ErrorCode> {
+    let wanted = EndRequest {
+        token: RequestToken(0),
+        transactional_id: message.transactional_id.to_owned(),
+        producer: transactions::producer(message.producer_id, message.producer_epoch),
+        result: match message.committed {
+            true => TransactionResult::Commit,
+            false => TransactionResult::Abort,
+        },
+        client_version: match request.version >= NEW_EPOCH_FROM {
+            true => TransactionVersion::V2,
+            false => TransactionVersion::V0,
+        },
+    };
+    let act = move |transactions: &mut Transactions, token, now| {
+        transactions.end(EndRequest { token, ..wanted }, now)
+    };
+    match transactions::ask(&request.shard, message.transactional_id, act).await? {
+        Answer::End(_, result) => result.map_err(transactions::code),
+        _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
+    }
+}

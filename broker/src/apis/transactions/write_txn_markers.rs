@@ -1,0 +1,64 @@
+//! WriteTxnMarkers (KIP-98): ends transactions in the partitions that this broker leads. It is sent
+//! by transaction coordinators, and by administrators who abort a hanging transaction (KIP-664).
+
+use ringlane_batch::PartitionIndex;
+use ringlane_storage::TransactionVersion;
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::write_txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
+    WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
+
+use crate::apis::{Answer, Handled, Request, Started, transactions};
+use crate::markers::{self, Marker};
+
+/// Starts all appends in order. Their replication overlaps, also with that of later requests.
+pub(crate) async fn handle(request: Request) -> Handled {
+    let mut replies = Vec::new();
+    for message in &request.decode::<WriteTxnMarkersRequest<'_>>()?.markers {
+        let marker = marker(message);
+        for topic in &message.topics {
+            for index in topic.partition_indexes.iter().copied().map(PartitionIndex) {
+                replies.push(markers::submit(&request.shard, topic.name, index, marker).await);
+            }
+        }
+    }
+    Ok(Started::Waiting(Box::pin(async move {
+        let mut codes = Vec::with_capacity(replies.len());
+        for reply in replies {
+            codes.push(reply.await);
+        }
+        let Ok(message) = request.decode::<WriteTxnMarkersRequest<'_>>() else {
+            return Answer::Close("a request decodes once and not again".into());
+        };
+        let mut codes = codes.into_iter();
+        let markers = message.markers.iter().map(|marker| result(marker, &mut codes)).collect();
+        request.answer_later(&WriteTxnMarkersResponse { markers })
+    })))
+}
+
+fn marker(message: &WritableTxnMarker<'_>) -> Marker {
+    Marker {
+        producer: transactions::producer(message.producer_id, message.producer_epoch),
+        committed: message.transaction_result,
+        coordinator_epoch: message.coordinator_epoch,
+        version: match message.transaction_version {
+            2.. => TransactionVersion::V2,
+            _ => TransactionVersion::V1,
+        },
+    }
+}
+
+fn result<'a>(
+    message: &WritableTxnMarker<'a>,
+    codes: &mut impl Iterator<Item = ErrorCode>,
+) -> WritableTxnMarkerResult<'a> {
+    let topics = message.topics.iter().map(|topic| {
+        let partitions = topic.partition_indexes.iter().zip(&mut *codes);
+        let partitions = partitions.map(|(&partition_index, error_code)| {
+            WritableTxnMarkerPartitionResult { partition_index, error_code }
+        });
+        WritableTxnMarkerTopicResult { name: topic.name, partitions: partitions.collect() }
+    });
+    WritableTxnMarkerResult { producer_id: message.producer_id, topics: topics.collect() }
+}

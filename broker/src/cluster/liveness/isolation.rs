@@ -1,0 +1,145 @@
+//! Tells a broker that is cut off from one whose controllers are merely down.
+//!
+//! Either way its heartbeats fail. A cut-off broker is replaced and never learns of it, so it must
+//! send its clients away. During a controller outage nobody is replaced, so it must keep serving.
+//! This is about availability only: leader epochs and the ISR protect the data in both cases.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_controller::BrokerId;
+use tracing::{info, warn};
+
+use crate::peers::{Standing, ask_standing, endpoint};
+use crate::race::{Either, join_all, race};
+use crate::shard::Shard;
+
+/// The pause between two surveys of the other nodes.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What the other nodes said.
+struct Survey {
+    /// How many voters there are, with this node if it is one.
+    voter_count: usize,
+    voters: Vec<Standing>,
+    brokers: Vec<(BrokerId, Standing)>,
+}
+
+impl Survey {
+    /// Returns the brokers that may have taken over from this one.
+    fn successors(&self) -> BTreeSet<BrokerId> {
+        let mut all = self.voters.iter().chain(self.brokers.iter().map(|(_, standing)| standing));
+        let is_fenced = all.any(|standing| *standing == Standing::Fenced);
+        let silent = self.voters.iter().filter(|standing| **standing == Standing::Silent).count();
+        let may_have_quorum = silent * 2 > self.voter_count;
+        let may_lead = |standing| is_fenced || may_have_quorum && standing == Standing::Silent;
+        self.brokers.iter().filter(|(_, standing)| may_lead(*standing)).map(|(id, _)| *id).collect()
+    }
+}
+
+/// Watches this broker's session, on the controller's shard.
+pub(crate) async fn watch(shard: &Rc<Shard>) {
+    let timeout = Duration::from_millis(shard.config.broker_session_timeout_ms.max(1) as u64);
+    loop {
+        if !super::has_others(shard) {
+            race(shard.cluster.liveness.renewed.notified(), shard.controller().changed()).await;
+            continue;
+        }
+        let mut renewed = shard.cluster.liveness.renewed.notified();
+        if let Either::First(()) = race(&mut renewed, shard.reactor.sleep(timeout)).await {
+            continue;
+        }
+        race(renewed, survey_repeatedly(shard)).await;
+        if shard.cluster.isolation.is_isolated() {
+            publish(shard, BTreeSet::new()).await;
+        }
+        info!("the session with the active controller is restored");
+    }
+}
+
+async fn survey_repeatedly(shard: &Rc<Shard>) {
+    let mut published = None;
+    while super::has_others(shard) {
+        let successors = survey(shard).await.successors();
+        if published.as_ref() != Some(&successors) {
+            let cause = super::waiting::cause(shard);
+            if successors.is_empty() {
+                warn!("heartbeats fail, so leaders and ISRs stay as they are: {cause}");
+            } else {
+                let ids: Vec<i32> = successors.iter().map(|broker| broker.0).collect();
+                warn!(
+                    "this broker is cut off from the cluster and stops serving the partitions \
+                     that brokers {ids:?} may have taken over: {cause}"
+                );
+            }
+            publish(shard, successors.clone()).await;
+            published = Some(successors);
+        }
+        shard.reactor.sleep(SURVEY_INTERVAL).await;
+    }
+}
+
+async fn survey(shard: &Rc<Shard>) -> Survey {
+    let (image, quorum) = (shard.controller().image(), shard.controller().quorum());
+    let members = quorum.members.iter().filter(|voter| voter.votes).map(|voter| &voter.member);
+    let voter_count = members.clone().count();
+    let voters = members.map(|member| (BrokerId(member.node), member.endpoints.first()));
+    let mut nodes: Vec<_> = voters.filter(|(id, _)| *id != shard.broker()).collect();
+    let other_voters = nodes.len();
+    let brokers = image.brokers().map(|broker| broker.id).filter(|id| *id != shard.broker());
+    nodes.extend(brokers.map(|id| (id, endpoint(&image, &shard.config, id, None))));
+    let asked = nodes.iter().map(|(id, at)| Box::pin(ask_standing(shard, *id, *at)));
+    let mut voters = join_all(asked.collect()).await;
+    let standings = nodes[other_voters..].iter().zip(voters.split_off(other_voters));
+    let unreachable = shard.cluster.liveness.unreachable.borrow();
+    let brokers = standings.map(|((id, _), standing)| match standing {
+        // Open connections, and so replication, outlive a failure of the name server.
+        Standing::Silent if !unreachable.contains(id) => (*id, Standing::Unchanged),
+        _ => (*id, standing),
+    });
+    Survey { voter_count, voters, brokers: brokers.collect() }
+}
+
+async fn publish(shard: &Rc<Shard>, successors: BTreeSet<BrokerId>) {
+    let set = move |shard: &Rc<Shard>| {
+        shard.cluster.isolation.set(successors.clone());
+        if shard.cluster.isolation.is_isolated() {
+            // Waiting produces, fetches and joins would keep their clients until they time out.
+            shard.clients.memory.close_idle(shard.reactor.now(), Duration::ZERO);
+        }
+        std::future::ready(())
+    };
+    shard.router.call_all(shard, set).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Standing::{Down, Fenced, Silent, Unchanged};
+
+    /// With three voters, and the other brokers 2 and 3.
+    fn successors(voters: &[Standing], brokers: [Standing; 2]) -> Vec<i32> {
+        let brokers = (2..).map(BrokerId).zip(brokers).collect();
+        let survey = Survey { voter_count: 3, voters: voters.to_vec(), brokers };
+        survey.successors().iter().map(|broker| broker.0).collect()
+    }
+
+    #[test]
+    fn a_silent_majority_may_have_elected_silent_brokers() {
+        assert_eq!(successors(&[Silent; 2], [Silent; 2]), [2, 3]);
+        assert_eq!(successors(&[Silent; 3], [Unchanged, Silent]), [3]);
+    }
+
+    #[test]
+    fn one_node_that_saw_the_fencing_is_enough() {
+        assert_eq!(successors(&[Silent; 3], [Fenced, Unchanged]), [2, 3]);
+    }
+
+    #[test]
+    fn a_controller_outage_replaces_nobody() {
+        assert!(successors(&[Silent; 3], [Unchanged; 2]).is_empty());
+        assert!(successors(&[Down; 2], [Down; 2]).is_empty());
+        assert!(successors(&[Down, Silent], [Down, Silent]).is_empty());
+    }
+}

@@ -1,0 +1,193 @@
+//! Connects the broker to the controller. It gives every image to every shard. It answers a command
+//! only when every shard has applied its outcome, so clients find the answer true.
+//!
+//! An image is taken in two steps. First every shard takes the roles of its partitions, which needs
+//! no disk: an election never waits for one (`roles.rs`). Then logs are opened, created and removed
+//! (`logs.rs`).
+
+pub(crate) mod features;
+mod internal_topics;
+pub(crate) mod liveness;
+mod log_ends;
+mod logs;
+pub(crate) mod nodes;
+mod opening;
+pub(crate) mod preferred_leaders;
+pub(crate) mod producer_ids;
+mod recreating;
+mod roles;
+pub(crate) mod topic_creation;
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ringlane_controller::{ClusterImage, Command, Controller, ControllerError, Extension, Outcome};
+use ringlane_reactor::{Instant, Queue};
+use tracing::error;
+
+use crate::shard::{CONTROLLER_SHARD, Shard};
+
+pub(crate) use internal_topics::grow_internal_topics;
+pub(crate) use log_ends::report_log_ends;
+pub(crate) use recreating::recreate_log;
+
+/// How often to look whether there is space for logs that found none.
+const SPACE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs on the controller's shard as long as it lives: gives every new image to every shard.
+pub(crate) async fn publish(shard: Rc<Shard>) {
+    let _logs = shard.reactor.spawn(Queue::Controller, keep_logs(shard.clone()));
+    loop {
+        let changed = shard.controller().changed();
+        let image = shard.controller().image();
+        let version = image.version();
+        if version == shard.image.roles_everywhere() {
+            changed.await;
+            continue;
+        }
+        let take = move |shard: &Rc<Shard>| {
+            roles::take_roles(shard, &image);
+            std::future::ready(())
+        };
+        shard.router.call_all(&shard, take).await;
+        shard.image.note_roles(version);
+    }
+}
+
+/// Has every shard open and remove logs as the newest image says, and has those whose logs found no
+/// space try again.
+async fn keep_logs(shard: Rc<Shard>) {
+    let mut next_try: Option<Instant> = None;
+    loop {
+        let moved = shard.image.moved();
+        let image = shard.image.current();
+        let now = shard.reactor.now();
+        let are_roles_taken = image.version() <= shard.image.roles_everywhere();
+        let is_waiting = if image.version() > shard.image.logs_everywhere() && are_roles_taken {
+            settle_once(&shard, image).await
+        } else if shard.image.take_creation_request() || next_try.is_some_and(|at| at <= now) {
+            next_try = None;
+            create_again(&shard).await
+        } else {
+            match next_try {
+                // The change is looked for either way.
+                Some(at) => _ = shard.reactor.timeout(at - now, moved).await,
+                None => moved.await,
+            }
+            continue;
+        };
+        next_try = is_waiting.then(|| next_try.unwrap_or(shard.reactor.now() + SPACE_INTERVAL));
+    }
+}
+
+/// Returns whether logs wait for space still.
+async fn create_again(shard: &Rc<Shard>) -> bool {
+    let create = |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move {
+            logs::create_again(&shard).await;
+            shard.partitions.wait_for_space()
+        }
+    };
+    shard.router.call_all(shard, create).await.contains(&true)
+}
+
+/// Returns whether logs wait for space now.
+async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
+    let version = image.version();
+    let before = shard.image.settled();
+    if logs::has_changed_cores(shard, &before, &image) {
+        // The old core must have deleted a log before the new one creates it.
+        let image = image.clone();
+        let vacate = move |shard: &Rc<Shard>| logs::vacate(shard.clone(), image.clone());
+        shard.router.call_all(shard, vacate).await;
+    }
+    let places = shard.logs.dirs.borrow_mut().assign(shard.broker(), &before, &image);
+    let settle = move |shard: &Rc<Shard>| {
+        let (shard, image, places) = (shard.clone(), image.clone(), places.clone());
+        async move {
+            logs::settle(&shard, &image, &places).await;
+            shard.image.settle(image);
+            shard.partitions.wait_for_space()
+        }
+    };
+    let is_waiting = shard.router.call_all(shard, settle).await.contains(&true);
+    shard.image.note_logs(version);
+    is_waiting
+}
+
+/// The controller could not decide: it is stopping, or its disk failed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct ControllerUnavailable;
+
+/// Whether a command is to be carried out, or only looked at.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Mode {
+    /// Propose it, and wait until every shard of this broker has applied what came of it.
+    Carry,
+    /// Say what would come of it now (`validate_only`).
+    Validate,
+}
+
+/// Gives the controller the command that `build` makes on the controller's shard.
+///
+/// # Errors
+/// When the controller cannot decide it.
+pub(crate) async fn decide(
+    shard: &Rc<Shard>,
+    mode: Mode,
+    build: impl FnOnce(&Controller) -> Command + Send + 'static,
+) -> Result<Outcome, ControllerUnavailable> {
+    let job = move |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move {
+            let controller = shard.controller();
+            let command = build(controller);
+            if mode == Mode::Validate {
+                return Ok(controller.validate(&command));
+            }
+            published(&shard, controller.submit(command).await).await
+        }
+    };
+    shard.router.call(shard, CONTROLLER_SHARD, job).await
+}
+
+/// Proposes `command` and waits until it is in force on this broker.
+///
+/// # Errors
+/// As [`decide`].
+pub(crate) async fn submit(
+    shard: &Rc<Shard>,
+    command: Command,
+) -> Result<Outcome, ControllerUnavailable> {
+    decide(shard, Mode::Carry, move |_| command).await
+}
+
+/// Like [`submit`], for an [`Extension`].
+///
+/// # Errors
+/// As [`decide`].
+pub(crate) async fn submit_extension(
+    shard: &Rc<Shard>,
+    extension: Extension,
+) -> Result<Outcome, ControllerUnavailable> {
+    let job = move |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move { published(&shard, shard.controller().submit_extension(extension).await).await }
+    };
+    shard.router.call(shard, CONTROLLER_SHARD, job).await
+}
+
+/// Waits until every shard has applied the command that had this result.
+async fn published(
+    shard: &Shard,
+    result: Result<Outcome, ControllerError>,
+) -> Result<Outcome, ControllerUnavailable> {
+    let outcome = result.map_err(|error| {
+        error!("the controller cannot decide: {error}");
+        ControllerUnavailable
+    })?;
+    shard.image.wait_for_logs(shard.controller().image().version()).await;
+    Ok(outcome)
+}

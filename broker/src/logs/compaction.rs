@@ -1,0 +1,21 @@
+//! Has the cleaner of a shard compact its logs.
+
+use std::rc::Rc;
+
+use ringlane_storage::Cleanable;
+
+use crate::shard::Shard;
+
+/// Compacts this shard's logs for ever. Ends with the shard, after its logs are closed.
+pub(crate) async fn run(shard: Rc<Shard>) {
+    let cleanable = || {
+        let all = shard.partitions.all().into_iter();
+        let all = all.inspect(|partition| partition.update_purge_limit());
+        all.map(|partition| Cleanable {
+            last_stable: partition.last_stable_offset().offset(),
+            log: partition.log.clone(),
+        })
+        .collect()
+    };
+    shard.logs.cleaner.run(cleanable).await;
+}

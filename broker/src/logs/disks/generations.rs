@@ -1,0 +1,155 @@
+//! Detects log directories that were restored from a copy.
+//!
+//! A broker writes the current metadata version to a file in each directory, and then records it in
+//! the cluster's metadata. A directory below the recorded number is an old copy. The
+//! number advances at startup, at a clean shutdown, when another broker comes or goes, and when a
+//! replica leaves an ISR of this broker: from then on it may have records that the other lacks.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ringlane_batch::TopicId;
+use ringlane_controller::{
+    BrokerId, ClusterImage, Extension, MetadataLevel, RecordChange, RecordKind, RecordValue,
+};
+use ringlane_reactor::Disk;
+use ringlane_storage::StorageError;
+
+use super::submit;
+use crate::shard::Shard;
+
+const FILE_NAME: &str = "directory-generation";
+const FILE_BYTES_MAX: u64 = 4096;
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a shutdown waits for the controllers, which may have stopped before it.
+const SHUTDOWN_WAIT: Duration = Duration::from_millis(500);
+
+/// The id and path of each log directory that was online at startup.
+pub(crate) type Directories = Vec<(TopicId, PathBuf)>;
+
+/// The generation of each directory of a broker, as the cluster remembers it.
+pub(crate) struct Generations(BTreeMap<TopicId, u64>);
+
+impl Generations {
+    pub(crate) fn recorded(image: &ClusterImage, broker: BrokerId) -> Self {
+        let record = image.record(RecordKind::DIRECTORY_GENERATIONS, &broker.0.to_be_bytes());
+        let entries = record.into_iter().flat_map(|record| record.bytes.as_chunks::<24>().0);
+        let decode = |entry: &[u8; 24]| {
+            Some((TopicId(*entry.first_chunk()?), u64::from_be_bytes(*entry.last_chunk()?)))
+        };
+        Self(entries.filter_map(decode).collect())
+    }
+
+    /// Returns whether a directory with the generation `found` may lack records. One that the
+    /// record does not name is new, or was given up and has come back.
+    pub(crate) fn is_stale(&self, id: TopicId, found: u64) -> bool {
+        self.0.get(&id).or(self.0.values().max()).is_some_and(|recorded| found < *recorded)
+    }
+
+    /// Returns whether the cluster remembers exactly this generation. A higher one may belong to a
+    /// history that restored controllers have forgotten.
+    pub(crate) fn is_recorded(&self, id: TopicId, found: u64) -> bool {
+        self.0.get(&id).copied().unwrap_or(0) == found
+    }
+
+    /// Returns whether every recorded directory is among `found`, and is no old copy.
+    pub(crate) fn are_current(&self, found: &BTreeMap<TopicId, u64>) -> bool {
+        self.0.iter().all(|(id, recorded)| found.get(id) >= Some(recorded))
+    }
+
+    fn change(&self, broker: BrokerId) -> RecordChange {
+        let bytes = self.0.iter().flat_map(|(id, at)| id.0.into_iter().chain(at.to_be_bytes()));
+        let value = RecordValue { version: 0, bytes: bytes.collect() };
+        RecordChange::put(RecordKind::DIRECTORY_GENERATIONS, broker.0.to_be_bytes().into(), value)
+    }
+}
+
+/// Returns the generation of a directory: 0 if its file is missing or damaged.
+///
+/// # Errors
+/// The disk's.
+pub(crate) async fn read(disk: &Disk, directory: &Path) -> Result<u64, StorageError> {
+    let path = directory.join(FILE_NAME);
+    match disk.read(&path, FILE_BYTES_MAX).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+        Err(source) => Err(StorageError::Io { tried: "read", path, source }),
+        Ok(text) => Ok(String::from_utf8_lossy(&text).trim().parse().unwrap_or(0)),
+    }
+}
+
+/// Advances the generation now and whenever it is due. On the controller's shard.
+pub(crate) async fn run(shard: Rc<Shard>, directories: Directories) {
+    let (mut is_due, mut before) = (true, shard.image.current());
+    loop {
+        let (changed, image) = (shard.image.changed(), shard.image.current());
+        is_due = is_due
+            || !eligible(&before, shard.broker()).eq(eligible(&image, shard.broker()))
+            || has_isr_shrunk(&before, &image, shard.broker());
+        before = image.clone();
+        if !is_due || !is_needed(&image) {
+            changed.await;
+        } else if advance(&shard, &directories).await {
+            is_due = false;
+        } else {
+            shard.reactor.sleep(RETRY_INTERVAL).await;
+        }
+    }
+}
+
+/// Returns the ids and epochs of the other brokers that can be in an ISR.
+fn eligible(image: &ClusterImage, own: BrokerId) -> impl Iterator<Item = (BrokerId, i64)> {
+    let others = image.brokers().filter(move |b| b.id != own && image.is_eligible(b.id));
+    others.map(|broker| (broker.id, broker.epoch))
+}
+
+/// Returns whether a replica has left an ISR that has `own` now.
+fn has_isr_shrunk(before: &ClusterImage, image: &ClusterImage, own: BrokerId) -> bool {
+    image.topics().any(|topic| {
+        let old = before.topic_by_id(topic.id).filter(|old| !Arc::ptr_eq(old, topic));
+        old.into_iter().flat_map(|old| &old.partitions).zip(&topic.partitions).any(|(old, new)| {
+            new.isr.contains(&own) && old.isr.iter().any(|broker| !new.isr.contains(broker))
+        })
+    })
+}
+
+/// Outdates the snapshots that were taken while this process ran.
+pub(crate) async fn advance_at_shutdown(shard: &Rc<Shard>, directories: &Directories) {
+    if is_needed(&shard.image.current()) {
+        // Without it a snapshot looks like a crash, and the leader compares logs instead.
+        let _ = shard.reactor.timeout(SHUTDOWN_WAIT, advance(shard, directories)).await;
+    }
+}
+
+fn is_needed(image: &ClusterImage) -> bool {
+    image.brokers().len() > 1 && image.metadata_level() >= MetadataLevel::V2
+}
+
+/// Returns whether the controller has recorded the new generation.
+async fn advance(shard: &Rc<Shard>, directories: &Directories) -> bool {
+    while shard.logs.disks.is_stamping.replace(true) {
+        shard.logs.disks.changed.notified().await;
+    }
+    let image = shard.controller().image();
+    let mut generations = Generations::recorded(&image, shard.broker());
+    if directories.len() == shard.logs.dirs.borrow().all().len() {
+        // The logs of a directory that is gone may have been created elsewhere.
+        generations.0.retain(|id, _| directories.iter().any(|(present, _)| present == id));
+    }
+    let (disk, text) = (shard.reactor.disk(), format!("{}\n", image.version()));
+    for (id, path) in directories {
+        let generation = generations.0.entry(*id).or_default();
+        // A full or failed directory keeps its generation.
+        if disk.replace(&path.join(FILE_NAME), text.as_bytes()).await.is_ok() {
+            *generation = image.version();
+        }
+    }
+    let command = Extension::AlterRecords(vec![generations.change(shard.broker())]);
+    let is_recorded = submit(shard, command).await;
+    shard.logs.disks.is_stamping.set(false);
+    shard.logs.disks.changed.notify_all();
+    is_recorded
+}

@@ -1,0 +1,148 @@
+//! Compares the logs that a starting broker has found with the replicas that it should have. A
+//! replica whose log is outdated or gone leaves the ISR and the ELR before any log is opened or
+//! created, so a crash at any point leaves the same evidence for the next startup.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ringlane_batch::PartitionIndex;
+use ringlane_controller::{
+    ClusterImage, Command, CommandError, ControllerError, Extension, Outcome, ReplicaRelease,
+    StaleReplicas,
+};
+use ringlane_storage::Log;
+use tracing::{info, warn};
+
+use super::generations::Generations;
+use super::{id_of, is_electable, state_of};
+use crate::logs::misnamed::logs_in;
+use crate::logs::recovery::OpenDirectory;
+use crate::partition::PartitionKey;
+use crate::shard::Shard;
+use crate::start_error::{StartError, failed};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Why a replica leaves the ISR and the ELR.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Withdrawal {
+    /// Its log is gone. If it was the last, an operator decides who leads.
+    Lost,
+    /// Its log is an old copy. If it was the last, the best log of all replicas leads.
+    Stale,
+    /// Its disk may come back, and is needed if no other replica has all records.
+    UnlessLast,
+}
+
+/// Withdraws the replicas in directories that are old copies.
+///
+/// # Errors
+/// When the controller has failed.
+pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Result<(), StartError> {
+    let image = shard.controller().image();
+    let recorded = Generations::recorded(&image, shard.broker());
+    let found = all.iter().map(|open| (open.id(), open.generation));
+    // Logs in an added directory were then moved there by hand.
+    let are_current = recorded.are_current(&found.collect());
+    let mut keys = Vec::new();
+    for open in all {
+        let is_new = open.generation == 0 && (are_current || open.found.partitions.is_empty());
+        if is_new || !recorded.is_stale(open.id(), open.generation) {
+            continue;
+        }
+        let logs = logs_in(&open.found, &image);
+        if !logs.is_empty() {
+            warn!(
+                "the log directory {} is an old copy: its replicas catch up before they lead, and \
+                 partitions without another replica lack the records written since",
+                open.directory.path().display()
+            );
+        }
+        keys.extend(logs.into_iter().map(|(key, _)| key).filter(|k| !open.refused.contains_key(k)));
+        if shard.logs.dirs.borrow().are_all_there() {
+            // The copy has no trace of logs that were created after it.
+            keys.extend(absent(shard, &image, all));
+        }
+    }
+    withdraw(shard, &keys, Withdrawal::Stale).await.map(drop)
+}
+
+/// Returns this broker's replicas whose logs are in none of the directories.
+pub(crate) fn absent(
+    shard: &Shard,
+    image: &ClusterImage,
+    all: &[OpenDirectory],
+) -> Vec<PartitionKey> {
+    let found = all.iter().flat_map(|open| logs_in(&open.found, image));
+    let found: BTreeSet<_> = found.map(|(key, _)| key).collect();
+    let assigned = image.topics().flat_map(|topic| {
+        let here = (0..).zip(&topic.partitions).filter(|(_, state)| state.is_on(shard.broker()));
+        here.map(|(index, _)| (topic.id, PartitionIndex(index)))
+    });
+    assigned.filter(|key| !found.contains(key)).collect()
+}
+
+/// Removes replicas from their ISRs and ELRs, except those of unreplicated partitions. Returns how
+/// many of them the cluster still relies on.
+///
+/// # Errors
+/// When the controller has failed.
+pub(crate) async fn withdraw(
+    shard: &Shard,
+    keys: &[PartitionKey],
+    how: Withdrawal,
+) -> Result<usize, StartError> {
+    let (controller, broker) = (shard.controller(), shard.broker());
+    let relied_on = |replicas_min: usize| -> Vec<_> {
+        let image = controller.image();
+        let is_wanted = |key: &PartitionKey| {
+            let state = state_of(&image, *key).filter(|s| s.replicas.len() >= replicas_min);
+            state.is_some_and(|state| is_electable(state, broker))
+        };
+        keys.iter().copied().filter(is_wanted).map(id_of).collect()
+    };
+    while let Some(epoch) = controller.image().broker(broker).map(|own| own.epoch) {
+        let partitions = relied_on(2);
+        if partitions.is_empty() {
+            break;
+        }
+        let outcome = match how {
+            Withdrawal::Lost => {
+                controller.submit(Command::ReportLostReplicas { broker, epoch, partitions }).await
+            }
+            Withdrawal::Stale => {
+                let stale = StaleReplicas { broker, epoch, partitions };
+                controller.submit_extension(Extension::ReportStaleReplicas(stale)).await
+            }
+            Withdrawal::UnlessLast => {
+                let release = ReplicaRelease { broker, epoch, partitions };
+                controller.submit_extension(Extension::ReleaseReplicas(release)).await
+            }
+        };
+        match outcome {
+            Ok(Outcome::Refused(CommandError::StaleBrokerEpoch(_)))
+            | Err(ControllerError::NoQuorum | ControllerError::Unanswered(_)) => {
+                shard.reactor.sleep(RETRY_INTERVAL).await;
+            }
+            Ok(_) => break,
+            Err(error) => return Err(failed(error)),
+        }
+    }
+    Ok(relied_on(1).len())
+}
+
+/// Deletes the logs of partitions that were reassigned to other brokers while this one was down.
+pub(crate) async fn delete_reassigned(shard: &Shard, open: &OpenDirectory) {
+    let Some(logs) = shard.partitions.directory(open.index) else { return };
+    for found in &open.reassigned {
+        let Some(key) = found.topic_id.map(|id| (id, found.partition)) else { continue };
+        let path = found.path.display();
+        match Log::delete_unopened(logs, &found.path, key).await {
+            Ok(()) => {
+                shard.logs.dirs.borrow_mut().forget_keys(key..=key);
+                info!("deleted {path}: its partition was reassigned to other brokers");
+            }
+            Err(error) => warn!("cannot delete {path}, whose partition was reassigned: {error}"),
+        }
+    }
+}

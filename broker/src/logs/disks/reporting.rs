@@ -1,0 +1,132 @@
+//! Reports faulty replicas to the controller, and keeps them from rejoining the ISR. The report is
+//! repeated whenever it would change something, so lost requests and later elections need no care.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_controller::{
+    BrokerId, ClusterImage, CoreIndex, Extension, FaultReport, MetadataLevel, PartitionId,
+    ReplicaFault,
+};
+use ringlane_storage::partition_directory_name;
+use tracing::{info, warn};
+
+use super::repair::needed_ranges;
+use super::{TICK, id_of, next_tick, state_of, submit};
+use crate::partition::PartitionKey;
+use crate::race::race;
+use crate::shard::{Health, Shard};
+
+/// A replica that stays healthy this long starts its backoffs from the beginning.
+const PROBATION: Duration = Duration::from_secs(120);
+
+pub(crate) async fn run(shard: &Rc<Shard>) {
+    loop {
+        let changed = shard.image.changed();
+        let commands = due_commands(shard, &shard.image.current());
+        if commands.is_empty() {
+            race(changed, next_tick(shard)).await;
+        }
+        for command in commands {
+            if !submit(shard, command).await {
+                shard.reactor.sleep(TICK).await;
+            }
+        }
+    }
+}
+
+fn due_commands(shard: &Shard, image: &ClusterImage) -> Vec<Extension> {
+    let Some(own) = image.broker(shard.broker()).filter(|_| image.brokers().len() > 1) else {
+        return Vec::new();
+    };
+    shard.logs.disks.unverified.borrow_mut().retain(|key, _| !is_verified(image, *key, own.id));
+    let faults = assess_all(shard, image);
+    if image.metadata_level() < MetadataLevel::V2 {
+        return Vec::new();
+    }
+    let core = CoreIndex(shard.reactor.shard().0);
+    let report = FaultReport { broker: own.id, epoch: own.epoch, core, faults };
+    let report = report.is_due(image).then_some(Extension::ReportFaults(report));
+    let mut transfers = shard.logs.disks.transfers.borrow_mut();
+    transfers.retain(|key, transfer| {
+        state_of(image, *key).is_some_and(|state| state.leader_epoch.0 == transfer.leader_epoch)
+    });
+    let transfer = (!transfers.is_empty())
+        .then(|| Extension::TransferLeaders(transfers.values().copied().collect()));
+    report.into_iter().chain(transfer).collect()
+}
+
+fn is_verified(image: &ClusterImage, key: PartitionKey, own: BrokerId) -> bool {
+    state_of(image, key).is_none_or(|state| {
+        state.isr.contains(&own) && state.leader.is_some_and(|leader| leader != own)
+    })
+}
+
+/// Updates the fault of every watched replica, and returns the faulty ones.
+fn assess_all(shard: &Shard, image: &ClusterImage) -> Vec<(PartitionId, ReplicaFault)> {
+    let now = shard.reactor.now();
+    let (mut faults, mut changes) = (Vec::new(), Vec::new());
+    shard.logs.disks.watched.borrow_mut().retain(|&key, health| {
+        if !state_of(image, key).is_some_and(|state| state.is_on(shard.broker())) {
+            return false;
+        }
+        let fault = assess(shard, key, health);
+        if std::mem::replace(&mut health.fault, fault) != fault {
+            changes.push((key, fault));
+        }
+        if let Some(partition) = shard.partitions.find(key) {
+            partition.set_unfit(fault.is_some_and(|f| must_pause(image, key, shard.broker(), f)));
+        }
+        faults.extend(fault.map(|fault| (id_of(key), fault)));
+        if fault.is_some() || health.writes.is_present() || health.reads.is_present() {
+            health.faulty_at = Some(now);
+        }
+        now < *health.faulty_at.get_or_insert(now) + PROBATION
+    });
+    log_changes(image, changes);
+    faults
+}
+
+fn assess(shard: &Shard, key: PartitionKey, health: &Health) -> Option<ReplicaFault> {
+    let Some(partition) = shard.partitions.find(key) else {
+        return shard.partitions.is_offline(key).then_some(ReplicaFault::Offline);
+    };
+    if partition.log.is_offline().is_some() {
+        Some(ReplicaFault::Offline)
+    } else if health.writes.is_confirmed() {
+        Some(ReplicaFault::Full)
+    } else if health.reads.is_confirmed() || !needed_ranges(&partition.log).is_empty() {
+        Some(ReplicaFault::Damaged)
+    } else {
+        None
+    }
+}
+
+/// Returns whether a faulty replica must stop following. Producers wait for it while it is in the
+/// ISR. And damage that no replica can repair must not hold a partition below its minimum ISR.
+fn must_pause(image: &ClusterImage, key: PartitionKey, own: BrokerId, fault: ReplicaFault) -> bool {
+    let Some(state) = state_of(image, key) else { return false };
+    let leaders_fault = state.leader_core().and_then(|at| ReplicaFault::of(image, id_of(key), at));
+    let is_tolerated = fault == ReplicaFault::Damaged
+        && (leaders_fault.is_some() || image.metadata_level() < MetadataLevel::V2);
+    !state.isr.contains(&own) && !is_tolerated
+}
+
+/// Logs one line for each kind of change: a disk may hold thousands of replicas.
+fn log_changes(image: &ClusterImage, mut changes: Vec<(PartitionKey, Option<ReplicaFault>)>) {
+    changes.sort_by_key(|(_, fault)| *fault);
+    for same in changes.chunk_by(|a, b| a.1 == b.1) {
+        let (((topic, index), fault), count) = (same[0], same.len());
+        let Some(topic) = image.topic_by_id(topic) else { continue };
+        let first = partition_directory_name(&topic.name, index);
+        match fault {
+            Some(fault) => warn!(
+                count,
+                first,
+                ?fault,
+                "replicas have a disk fault: they leave the ISR if a healthier one can take over"
+            ),
+            None => info!(count, first, "replicas have recovered from their disk fault"),
+        }
+    }
+}

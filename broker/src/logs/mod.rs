@@ -1,0 +1,19 @@
+//! The life of the logs on this broker's disks.
+//!
+//! - Startup: `directories` locks `log.dirs`; `metadata_dir`, `misnamed` and `misplaced` check what
+//!   is in them; `recovery` replays the journals.
+//! - Maintenance: `retention`, `compaction`, `high_watermarks`, and `relocation` between disks.
+//! - Faults: `scrub` finds damage, `disks` reports and repairs it, `full_disk` logs lack of space.
+
+pub(crate) mod compaction;
+pub(crate) mod directories;
+pub(crate) mod disks;
+pub(crate) mod full_disk;
+pub(crate) mod high_watermarks;
+pub(crate) mod metadata_dir;
+pub mod misnamed;
+mod misplaced;
+pub(crate) mod recovery;
+pub(crate) mod relocation;
+pub(crate) mod retention;
+pub(crate) mod scrub;

@@ -1,0 +1,539 @@
+//! A partition that this shard has a replica of: its log, its role, and what of it is acknowledged
+//! and visible.
+//!
+//! Three things are kept apart. *Appended*: in the log, with an offset. *Durable*: on disk.
+//! *Visible*: below the high watermark, so consumers see it. On a durable topic
+//! (`ringlane.durable`, the default) a replica counts only its durable end towards the high
+//! watermark. Elsewhere it counts its log end, as Kafka does, as far as `flush.messages` lets it.
+//!
+//! The leader alone decides the high watermark: the least end of all replicas in sync
+//! (`replicas.rs`). A follower is told it. Invariant, asserted where it moves: log start ≤ high
+//! watermark ≤ log end. It goes back only where an unclean election cut the log.
+
+use std::cell::{Cell, RefCell};
+use std::future::Future;
+use std::pin::Pin;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use ringlane_batch::{
+    HighWatermark, LastStableOffset, LeaderEpoch, Offset, PartitionIndex, Sequence, TopicId,
+};
+use ringlane_controller::BrokerId;
+use ringlane_reactor::{Notified, Notify};
+use ringlane_storage::{
+    AcknowledgeableListener, AppendError, Appended, Log, LogConfig, Origin, StorageError,
+    TransactionVersion, Verification,
+};
+
+use crate::config::TopicConfig;
+use crate::group::Producer;
+
+mod append_gate;
+mod divergence;
+mod follower_progress;
+mod full_disks;
+mod reading;
+mod replicas;
+mod replication;
+mod visible;
+mod waiting;
+
+pub(crate) use append_gate::AppendGate;
+pub(crate) use divergence::{Divergence, LogSummary, common_end};
+pub(crate) use follower_progress::{Ack, Subscriber};
+pub(crate) use full_disks::FullDisks;
+pub(crate) use reading::{Allowed, Batches, Read, ReadPoint};
+use replicas::Replicas;
+pub(crate) use replication::Alignment;
+use visible::VisibleBytes;
+pub(crate) use waiting::Acks;
+use waiting::{Acknowledged, Waiting};
+
+/// Which partition: its topic's id and its index.
+pub(crate) type PartitionKey = (TopicId, PartitionIndex);
+
+/// What this replica does.
+enum Role {
+    /// Leads the partition and tracks each follower's progress.
+    Leader(Box<Replicas>),
+    /// It follows that broker, or waits for an election.
+    Follower(Option<BrokerId>),
+}
+
+/// Hears of partitions that have more than before: records, a higher high watermark, or more that
+/// is durable.
+pub(crate) trait Observer {
+    /// Something is new in that partition. Called with nothing of it borrowed.
+    fn mark_ready(&self, key: PartitionKey);
+}
+
+/// What the cluster image says of a partition to one of its replicas.
+#[derive(Clone, Copy)]
+pub(crate) struct Assignment<'a> {
+    /// This broker.
+    pub(crate) own: BrokerId,
+    pub(crate) state: &'a ringlane_controller::Partition,
+    /// `min.insync.replicas`, at most as many as there are.
+    pub(crate) min_in_sync: usize,
+}
+
+/// A partition that this shard has a replica of.
+pub(crate) struct Partition {
+    /// The topic's name.
+    pub(crate) topic: Arc<str>,
+    /// Its identity.
+    pub(crate) key: PartitionKey,
+    /// For replication and log maintenance. Handlers use the partition's methods instead.
+    pub(crate) log: Log,
+    /// Set while a leader that restarted after a crash waits for its followers.
+    pub(crate) append_gate: RefCell<Option<Rc<AppendGate>>>,
+    /// A metadata version at which this process was live and in the ISR, or 0.
+    pub(crate) in_sync_at: Cell<u64>,
+    role: RefCell<Role>,
+    leader_epoch: Cell<LeaderEpoch>,
+    /// The epoch since which this broker leads without a break, and where the log ended then.
+    elected: Cell<(LeaderEpoch, Offset)>,
+    /// Shared by the partitions of the topic.
+    config: RefCell<Rc<TopicConfig>>,
+    high_watermark: Cell<HighWatermark>,
+    /// Where the log ended when it was opened.
+    recovered_end: Offset,
+    visible_bytes: Cell<VisibleBytes>,
+    appended: Notify,
+    /// Rings when what a waiter looks at may be another thing now: other settings, another role, or
+    /// a partition that is gone.
+    changed: Notify,
+    /// Its log is being cut to what another leader has. It takes no other role until that ends.
+    is_being_cut: Cell<bool>,
+    /// Its disk is full or failing, so it must stay out of the ISR.
+    is_unfit: Cell<bool>,
+    is_gone: Cell<bool>,
+    is_stopping: Cell<bool>,
+    full_disks: Rc<FullDisks>,
+    /// Those that wait for an acknowledgement, by this replica alone and by all in sync.
+    waiting: [RefCell<Waiting>; 2],
+    observers: RefCell<Vec<Weak<dyn Observer>>>,
+}
+
+/// Ready at the next change of a partition; see [`Partition::changed`].
+pub(crate) struct Changed {
+    durable: Notified,
+    /// Of a log that is not durable.
+    appended: Option<Notified>,
+    changed: Notified,
+}
+
+impl Future for Changed {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let this = &mut *self;
+        let bells = [Some(&mut this.durable), this.appended.as_mut(), Some(&mut this.changed)];
+        let mut rung = false;
+        for bell in bells.into_iter().flatten() {
+            rung |= Pin::new(bell).poll(cx).is_ready();
+        }
+        if rung { Poll::Ready(()) } else { Poll::Pending }
+    }
+}
+
+/// Why a record that was appended will not be acknowledged.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Unacknowledged {
+    /// The topic was deleted.
+    Gone,
+    /// The broker is being stopped.
+    Stopping,
+    /// The log went offline.
+    LogOffline,
+    /// Another broker leads, and may not have the record.
+    NotLeader,
+    /// Too few replicas are in sync since it was appended.
+    NotEnoughReplicas,
+}
+
+impl Partition {
+    /// Takes up a replica, whose role [`Partition::update`] tells. Of several replicas this one may
+    /// show what is before `shown`, which it knows from an earlier run; one that is alone shows all
+    /// that it may count.
+    pub(crate) fn open(
+        topic: Arc<str>,
+        key: PartitionKey,
+        log: Log,
+        config: impl Into<Rc<TopicConfig>>,
+        full_disks: Rc<FullDisks>,
+        shown: Option<Offset>,
+    ) -> Rc<Self> {
+        let log_end = log.log_end().offset();
+        let shown = match shown {
+            // Only committed records are deleted or compacted.
+            Some(shown) => {
+                shown.min(log_end).max(log.log_start().offset()).max(log.compacted_end())
+            }
+            None => log.acknowledgeable_end(),
+        };
+        let visible_bytes = VisibleBytes::new(log.size_bytes(), shown >= log_end);
+        let partition = Rc::new(Self {
+            topic,
+            key,
+            recovered_end: log_end,
+            log,
+            append_gate: RefCell::default(),
+            in_sync_at: Cell::new(0),
+            role: RefCell::new(Role::Follower(None)),
+            leader_epoch: Cell::new(LeaderEpoch::NONE),
+            elected: Cell::new((LeaderEpoch::NONE, Offset::ZERO)),
+            config: RefCell::new(config.into()),
+            high_watermark: Cell::new(HighWatermark::at(shown)),
+            visible_bytes: Cell::new(visible_bytes),
+            appended: Notify::new(),
+            changed: Notify::new(),
+            is_being_cut: Cell::new(false),
+            is_unfit: Cell::new(false),
+            is_gone: Cell::new(false),
+            is_stopping: Cell::new(false),
+            full_disks,
+            waiting: Default::default(),
+            observers: RefCell::default(),
+        });
+        let listener: Weak<Self> = Rc::downgrade(&partition);
+        partition.log.set_listener(listener);
+        partition
+    }
+
+    /// Returns the epoch of the leader, whoever that is.
+    pub(crate) fn leader_epoch(&self) -> LeaderEpoch {
+        self.leader_epoch.get()
+    }
+
+    /// Returns whether this replica leads.
+    pub(crate) fn leads(&self) -> bool {
+        matches!(&*self.role.borrow(), Role::Leader(_))
+    }
+
+    /// Returns whom this replica follows.
+    pub(crate) fn followed(&self) -> Option<BrokerId> {
+        match &*self.role.borrow() {
+            Role::Leader(_) => None,
+            Role::Follower(leader) => *leader,
+        }
+    }
+
+    /// Calls `look` with the book of the others, if this replica leads.
+    fn with_replicas<T>(&self, look: impl FnOnce(&mut Replicas) -> T) -> Option<T> {
+        match &mut *self.role.borrow_mut() {
+            Role::Leader(replicas) => Some(look(replicas)),
+            Role::Follower(_) => None,
+        }
+    }
+
+    /// Returns whether so many replicas are in sync as `acks=all` asks for: `min.insync.replicas`,
+    /// but no more than there are (Kafka's `Partition.effectiveMinIsr`).
+    pub(crate) fn has_enough_in_sync(&self) -> bool {
+        self.with_replicas(|replicas| replicas.has_enough_in_sync()).unwrap_or(false)
+    }
+
+    /// Returns whether a record must reach other brokers, too.
+    pub(crate) fn has_others(&self) -> bool {
+        self.with_replicas(|replicas| !replicas.is_alone()).unwrap_or(false)
+    }
+
+    /// Returns whether this replica leads, and that of `broker` is in sync.
+    pub(crate) fn is_in_sync(&self, broker: BrokerId) -> bool {
+        self.with_replicas(|replicas| replicas.is_in_sync(broker)).unwrap_or(false)
+    }
+
+    /// Returns the other brokers whose replica may be in sync by now. Nothing where another one
+    /// leads.
+    pub(crate) fn others_in_sync(&self) -> Vec<BrokerId> {
+        self.with_replicas(|replicas| replicas.others_in_sync().collect()).unwrap_or_default()
+    }
+
+    /// Returns the replica on one of `brokers` from which a consumer at `offset` can go on
+    /// (KIP-392). Nothing where another broker leads.
+    pub(crate) fn nearest(&self, brokers: &[BrokerId], offset: Offset) -> Option<BrokerId> {
+        if brokers.is_empty() || offset < self.log.log_start().offset() {
+            return None;
+        }
+        self.with_replicas(|replicas| replicas.most_caught_up(brokers, offset)).flatten()
+    }
+
+    /// Returns how many replicas are not in sync, and the most records that one of them lacks.
+    /// Nothing where another broker leads.
+    pub(crate) fn lag(&self) -> Option<(usize, i64)> {
+        let log_end = self.log.log_end().offset();
+        self.with_replicas(|replicas| (replicas.out_of_sync(), replicas.lag(log_end)))
+    }
+
+    /// Returns the topic's settings.
+    pub(crate) fn config(&self) -> Rc<TopicConfig> {
+        self.config.borrow().clone()
+    }
+
+    /// Takes over other settings.
+    pub(crate) fn set_config(&self, config: Rc<TopicConfig>, log_config: Rc<LogConfig>) {
+        self.log.set_config(log_config);
+        *self.config.borrow_mut() = config;
+        self.changed.notify_all();
+    }
+
+    /// Takes over what a new cluster image says. Returns whether this replica has begun or ended to
+    /// lead.
+    pub(crate) fn update(&self, assignment: Assignment<'_>) -> bool {
+        let Assignment { own, state, min_in_sync } = assignment;
+        let is_new_epoch = state.leader_epoch > self.leader_epoch.get();
+        assert!(state.leader_epoch >= self.leader_epoch.get(), "a leader epoch never goes back");
+        self.leader_epoch.set(state.leader_epoch);
+        self.log.fence(state.leader_epoch);
+        let (led, leads) = (self.leads(), state.leader == Some(own));
+        if leads && is_new_epoch {
+            self.log.assign_epoch(state.leader_epoch);
+        }
+        if leads && !led {
+            self.elected.set((state.leader_epoch, self.log.log_end().offset()));
+        }
+        let mut has_changed = is_new_epoch || led != leads;
+        if !leads {
+            if let Some(gate) = self.append_gate.take() {
+                gate.open();
+            }
+            *self.role.borrow_mut() = Role::Follower(state.leader);
+        } else if has_changed {
+            // Also for a leader that stays: followers may have truncated in an epoch between.
+            let mut replicas = Replicas::new(own, state, min_in_sync);
+            replicas.require_deleted_before(self.log.log_start().offset());
+            *self.role.borrow_mut() = Role::Leader(Box::new(replicas));
+        } else {
+            has_changed = self.with_replicas(|all| all.update(state, min_in_sync)) == Some(true);
+        }
+        self.tell_waiting();
+        if has_changed {
+            self.changed.notify_all();
+            self.tell_observers();
+        }
+        led != leads
+    }
+
+    /// Returns whether its log went offline before all could be shown that the start recovered. An
+    /// earlier run may have shown it: a client that is told of a lower end would take it for the
+    /// log's, and begin anew there.
+    pub(crate) fn hides_records(&self) -> bool {
+        self.high_watermark.get().offset() < self.recovered_end
+            && self.high_watermark().offset() < self.recovered_end
+            && self.log.is_offline().is_some()
+    }
+
+    /// Returns whether an earlier leader may have shown more than this one can show yet (KIP-207).
+    pub(crate) fn is_undecided(&self) -> bool {
+        self.has_others() && self.high_watermark().offset() < self.elected.get().1
+    }
+
+    /// Returns whether the coordinator must confirm the producer's transaction before an append.
+    pub(crate) fn begin_verification(
+        &self,
+        producer: Producer,
+        first_sequence: Sequence,
+        version: TransactionVersion,
+    ) -> Verification {
+        self.log.begin_verification(producer.id, producer.epoch, first_sequence, version)
+    }
+
+    /// Advances this replica's log start to `offset`, durably, and returns the new log start.
+    pub(crate) async fn delete_records_before(
+        &self,
+        offset: Offset,
+    ) -> Result<Offset, StorageError> {
+        Ok(self.log.delete_records_before(offset, self.high_watermark()).await?.offset())
+    }
+
+    /// Appends one validated batch. It is neither durable nor visible yet: see
+    /// [`Partition::acknowledged`]. Appends happen in the order in which their futures are first
+    /// polled.
+    ///
+    /// # Errors
+    /// As [`Log::append`].
+    pub(crate) async fn append(
+        &self,
+        batch: &mut [u8],
+        origin: Origin,
+        now_ms: i64,
+    ) -> Result<Appended, AppendError> {
+        let (len, epoch) = (batch.len(), self.leader_epoch.get());
+        if self.append_gate.borrow().is_some() {
+            // Boxed, so that the usual append does not carry its state.
+            Box::pin(self.pass_append_gate()).await;
+        }
+        if origin != Origin::Replication && !self.leads() {
+            // Another was elected since the request was admitted. The batch must not get its epoch.
+            let (found, current) = (self.elected.get().0, epoch);
+            return Err(AppendError::FencedLeaderEpoch { found, current });
+        }
+        let appended = self.log.append_and_cache(batch, epoch, origin, now_ms).await;
+        self.full_disks.observe(&self.log, &appended, now_ms);
+        let appended = appended?;
+        let mut visible_bytes = self.visible_bytes.get();
+        visible_bytes.append(len, appended.last_offset.plus(1));
+        self.visible_bytes.set(visible_bytes);
+        self.appended.notify_all();
+        self.tell_observers();
+        Ok(appended)
+    }
+
+    /// Waits until everything before `end`, which was appended in `epoch`, may be acknowledged as
+    /// `acks` asks. After [`Acks::All`] a client may also read it.
+    ///
+    /// # Errors
+    /// When the log went offline, the topic was deleted or another broker was elected first.
+    pub(crate) fn acknowledged(
+        &self,
+        end: Offset,
+        epoch: LeaderEpoch,
+        acks: Acks,
+    ) -> Acknowledged<'_> {
+        Acknowledged::new(self, end, epoch, acks)
+    }
+
+    /// Returns how the wait for an acknowledgement has ended, if it has.
+    fn acknowledgement(
+        &self,
+        end: Offset,
+        epoch: LeaderEpoch,
+        acks: Acks,
+    ) -> Option<Result<(), Unacknowledged>> {
+        let leads_still = self.leads() && self.elected.get().0 <= epoch;
+        if leads_still && self.acknowledged_end(acks) >= end {
+            return Some(Ok(()));
+        }
+        // First, because a deleted log is closed, which is offline, too.
+        if self.is_gone() {
+            return Some(Err(Unacknowledged::Gone));
+        }
+        if self.log.is_offline().is_some() {
+            return Some(Err(match self.is_stopping() {
+                true => Unacknowledged::Stopping,
+                false => Unacknowledged::LogOffline,
+            }));
+        }
+        if !leads_still {
+            return Some(Err(Unacknowledged::NotLeader));
+        }
+        let is_refused = acks == Acks::All && !self.has_enough_in_sync();
+        is_refused.then_some(Err(Unacknowledged::NotEnoughReplicas))
+    }
+
+    fn acknowledged_end(&self, acks: Acks) -> Offset {
+        match acks {
+            Acks::All => self.high_watermark().offset(),
+            // What was shown of a topic that becomes durable stays acknowledged.
+            Acks::Leader => self.log.acknowledgeable_end().max(self.high_watermark.get().offset()),
+        }
+    }
+
+    /// Returns the end of what consumers may see.
+    pub(crate) fn high_watermark(&self) -> HighWatermark {
+        let mine = self.log.acknowledgeable_end();
+        let committed = self.with_replicas(|replicas| replicas.committed_end(mine)).flatten();
+        // A topic that becomes durable may have shown more than it has synced: what was visible
+        // stays visible.
+        self.show(committed.unwrap_or(Offset::ZERO).max(self.high_watermark.get().offset()))
+    }
+
+    /// The one place that moves the high watermark.
+    fn show(&self, end: Offset) -> HighWatermark {
+        let log_end = self.log.log_end().offset();
+        assert!(end <= log_end || self.is_being_cut.get(), "visible is appended");
+        let moved = HighWatermark::at(end.clamp(self.log.log_start().offset(), log_end));
+        self.high_watermark.set(moved);
+        let mut visible_bytes = self.visible_bytes.get();
+        visible_bytes.show(moved.offset(), log_end);
+        self.visible_bytes.set(visible_bytes);
+        moved
+    }
+
+    /// Returns the lower and the upper bound of the visible bytes. They are equal when everything
+    /// is visible. They count from the same origin as long as the role stays.
+    pub(crate) fn visible_bytes(&self) -> (u64, u64) {
+        self.high_watermark();
+        let visible_bytes = self.visible_bytes.get();
+        (visible_bytes.least(), visible_bytes.most())
+    }
+
+    /// Returns the end of what `read_committed` consumers may see: what lies before all open
+    /// transactions.
+    pub(crate) fn last_stable_offset(&self) -> LastStableOffset {
+        self.log.last_stable_offset(self.high_watermark())
+    }
+
+    /// Ready at the next change of what is visible, of the log's health, of the role or of the
+    /// settings, or when the partition goes.
+    pub(crate) fn changed(&self) -> Changed {
+        let appended = (!self.config.borrow().durable).then(|| self.appended.notified());
+        Changed { durable: self.log.durable_changed(), appended, changed: self.changed.notified() }
+    }
+
+    /// Ends the partition here, because its topic was deleted or it was moved away: requests that
+    /// wait are told. Before its log is closed.
+    pub(crate) fn end(&self) {
+        self.is_gone.set(true);
+        self.changed.notify_all();
+        self.tell_waiting();
+    }
+
+    /// Ends leading, because the broker is being stopped: clients are to look for another leader.
+    /// Before its log is closed, which is no failed disk.
+    pub(crate) fn stop(&self) {
+        self.is_stopping.set(true);
+    }
+
+    /// Returns whether the broker is being stopped.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.is_stopping.get()
+    }
+
+    /// Returns whether its topic was deleted, or the partition moved away.
+    pub(crate) fn is_gone(&self) -> bool {
+        self.is_gone.get()
+    }
+
+    /// Has `observer` hear of news until it is dropped.
+    pub(crate) fn observe(&self, observer: Weak<dyn Observer>) {
+        let mut observers = self.observers.borrow_mut();
+        observers.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&observer));
+        observers.push(observer);
+    }
+
+    fn tell_observers(&self) {
+        if self.observers.borrow().is_empty() {
+            return;
+        }
+        let observers: Vec<_> = self.observers.borrow().iter().filter_map(Weak::upgrade).collect();
+        observers.iter().for_each(|observer| observer.mark_ready(self.key));
+    }
+
+    /// Wakes the requests whose wait has ended.
+    fn tell_waiting(&self) {
+        let is_over = self.is_gone() || self.log.is_offline().is_some() || !self.leads();
+        for acks in [Acks::Leader, Acks::All] {
+            let is_over = is_over || acks == Acks::All && !self.has_enough_in_sync();
+            let end = if is_over { Offset(i64::MAX) } else { self.acknowledged_end(acks) };
+            let woken = self.waiting[acks as usize].borrow_mut().take_to(end);
+            woken.into_iter().for_each(std::task::Waker::wake);
+        }
+    }
+}
+
+impl AcknowledgeableListener for Partition {
+    fn acknowledgeable_end_moved(&self) {
+        let before = self.high_watermark.get();
+        let has_moved = self.high_watermark() > before;
+        self.tell_waiting();
+        if has_moved || !self.leads() {
+            self.tell_observers();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

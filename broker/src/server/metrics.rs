@@ -1,0 +1,323 @@
+//! What the shards of a broker counted and hold now, gathered for Prometheus on the controller's shard.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlane_controller::{ClusterImage, ReplicaFault};
+use ringlane_reactor::Stalls;
+use ringlane_storage::RoundStats;
+use ringlane_storage::journal::JournalStats;
+use ringlane_wire::ApiKey;
+
+use super::metrics_endpoint::{self, Body, Family, Page, Route};
+use super::transaction_metrics;
+use crate::client_metrics::Value;
+use crate::cluster::liveness::health;
+use crate::group::Effects;
+use crate::race::race;
+use crate::shard::Shard;
+use crate::shard::metrics::Requests;
+
+/// Other tasks run after so many rows.
+const ROWS_AT_ONCE: usize = 500;
+
+/// Serves the page for Prometheus until the broker accepts no more connections. On the controller's
+/// shard, once the logs are open.
+pub(super) async fn serve(shard: Rc<Shard>) {
+    let Some(address) = shard.config.metrics_address() else { return };
+    let page = {
+        let shard = shard.clone();
+        move |route| respond(shard.clone(), route)
+    };
+    let serving = metrics_endpoint::serve(&shard.reactor, address, page);
+    race(serving, shard.lifecycle.closing.notified()).await;
+}
+
+async fn respond(shard: Rc<Shard>, route: Route) -> Body {
+    match (route, health::problem(&shard)) {
+        (Route::Metrics, _) => Ok(page(shard).await),
+        (Route::Health, None) => Ok("ok\n".to_owned()),
+        (Route::Health, Some(problem)) => Err(format!("{problem}\n")),
+    }
+}
+
+/// What one shard says.
+struct Figures {
+    counters: Vec<(&'static str, u64)>,
+    by_api: Vec<(ApiKey, Requests)>,
+    connections: u64,
+    stalls: Stalls,
+    offline_logs: usize,
+    faults: Vec<ReplicaFault>,
+    directories: Vec<(PathBuf, JournalStats, RoundStats)>,
+    partitions: Vec<PartitionFigures>,
+    groups: Vec<GroupFigures>,
+    clients: Vec<ClientFigures>,
+}
+
+struct PartitionFigures {
+    topic: Arc<str>,
+    index: i32,
+    end: i64,
+    follower_lag: Option<i64>,
+    bytes: u64,
+    directory: Option<PathBuf>,
+}
+
+struct GroupFigures {
+    name: String,
+    state: &'static str,
+    /// Topic, partition and the next offset to read.
+    offsets: Vec<(String, i32, i64)>,
+}
+
+/// What a client reports of itself.
+struct ClientFigures {
+    client_id: String,
+    instance: String,
+    values: Vec<Value>,
+}
+
+fn clients(shard: &Shard) -> Vec<ClientFigures> {
+    let mut instances = shard.clients.metrics.borrow_mut();
+    let all = instances.values(shard.reactor.now()).map(|(client_id, id, values)| ClientFigures {
+        client_id: client_id.to_owned(),
+        instance: id.to_string(),
+        values: values.to_vec(),
+    });
+    all.collect()
+}
+
+fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
+    let partitions = &shard.partitions;
+    // A process that is only a controller has no logs.
+    let directories = shard.config.is_broker().then(|| partitions.directories());
+    let offline_logs = if shard.config.is_broker() { partitions.offline().len() } else { 0 };
+    let directory = |(_, logs): (usize, &ringlane_storage::LogManager)| {
+        (logs.directory().to_path_buf(), logs.journal_stats(), logs.round_stats())
+    };
+    let partition = |partition: Rc<crate::partition::Partition>| PartitionFigures {
+        topic: partition.topic.clone(),
+        index: partition.key.1.0,
+        end: partition.high_watermark().0,
+        follower_lag: partition.lag().map(|(_, records)| records),
+        bytes: partition.log.size_bytes(),
+        directory: partition.log.directory().parent().map(Path::to_path_buf),
+    };
+    std::future::ready(Figures {
+        counters: shard.metrics.values(),
+        by_api: shard.metrics.by_api(),
+        connections: shard.metrics.connections(),
+        stalls: shard.reactor.stalls(),
+        offline_logs,
+        faults: shard
+            .logs
+            .disks
+            .watched
+            .borrow()
+            .values()
+            .filter_map(|health| health.fault)
+            .collect(),
+        directories: directories.into_iter().flatten().map(directory).collect(),
+        partitions: partitions.all().into_iter().map(partition).collect(),
+        groups: groups(shard),
+        clients: clients(shard),
+    })
+}
+
+/// Returns the groups that the shard coordinates, but for those that are still being read.
+fn groups(shard: &Shard) -> Vec<GroupFigures> {
+    let mut all = Vec::new();
+    for coordinator in shard.groups.all() {
+        let looked = coordinator.with(|groups, _| {
+            let listed = groups.list(&[], &[]).into_iter().map(|group| {
+                let offsets = groups.all_committed(&group.group_id);
+                let offsets =
+                    offsets.map(|(topic, index, at)| (topic.to_owned(), index, at.offset));
+                let offsets = offsets.collect();
+                GroupFigures { name: group.group_id, state: group.state.as_str(), offsets }
+            });
+            (listed.collect::<Vec<_>>(), Effects::default())
+        });
+        all.extend(looked.unwrap_or_default());
+    }
+    all
+}
+
+/// Returns the page as of now.
+async fn page(shard: Rc<Shard>) -> String {
+    let all = shard.router.call_all(&shard, figures).await;
+    let mut counters = BTreeMap::<&str, u64>::new();
+    for (name, value) in all.iter().flat_map(|shard| &shard.counters) {
+        *counters.entry(name).or_default() += value;
+    }
+    let mut page = Page::new(|name| counters.get(name).copied().unwrap_or_default());
+    add_requests(&mut page, &all);
+    add_cluster(&mut page, &shard);
+    add_faults(&mut page, &all);
+    page.add(Family::OfflineLogs, &[], all.iter().map(|shard| shard.offline_logs).sum::<usize>());
+    add_directories(&mut page, &shard, &all);
+    let mut states = BTreeMap::<&str, usize>::new();
+    for group in all.iter().flat_map(|shard| &shard.groups) {
+        *states.entry(group.state).or_default() += 1;
+    }
+    for (state, count) in states {
+        page.add(Family::Groups, &[state], count);
+    }
+    let transactions = transaction_metrics::add_totals(&mut page, &shard).await;
+    add_partitions(&mut page, &shard, &all).await;
+    transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;
+    add_clients(&mut page, &shard, &all).await;
+    page.finish()
+}
+
+fn add_requests(page: &mut Page, all: &[Figures]) {
+    let mut by_api = BTreeMap::<ApiKey, Requests>::new();
+    for (api, requests) in all.iter().flat_map(|shard| &shard.by_api) {
+        by_api.entry(*api).or_default().add(requests);
+    }
+    for (api, requests) in &by_api {
+        page.add_durations(Family::RequestDuration, &[api.name()], &requests.durations);
+        for (error, count) in &requests.errors {
+            page.add(Family::RequestErrors, &[api.name(), &format!("{error:?}")], count);
+        }
+    }
+    page.add(Family::Connections, &[], all.iter().map(|shard| shard.connections).sum::<u64>());
+    page.add(Family::Stalls, &[], all.iter().map(|shard| shard.stalls.turns).sum::<u64>());
+    let stalled = all.iter().map(|shard| shard.stalls.time.as_secs_f64());
+    page.add(Family::StalledSeconds, &[], stalled.sum::<f64>());
+}
+
+/// Partitions as one broker sees them.
+#[derive(Default)]
+struct Roles {
+    led: usize,
+    held: usize,
+    out_of_sync: usize,
+    below_min_isr: usize,
+    without_leader: usize,
+}
+
+impl Roles {
+    fn count(shard: &Shard, image: &ClusterImage) -> Self {
+        let (own, mut roles) = (shard.broker(), Self::default());
+        for topic in image.topics() {
+            for partition in &topic.partitions {
+                let (replicas, in_sync) = (partition.replicas.len(), partition.isr.len());
+                roles.held += usize::from(partition.is_on(own));
+                roles.without_leader += usize::from(partition.leader.is_none());
+                if partition.leader == Some(own) {
+                    roles.led += 1;
+                    roles.out_of_sync += replicas.saturating_sub(in_sync);
+                    let least = image.min_in_sync(topic, replicas);
+                    roles.below_min_isr += usize::from(in_sync < least);
+                }
+            }
+        }
+        roles
+    }
+}
+
+fn add_cluster(page: &mut Page, shard: &Shard) {
+    let image = shard.image.current();
+    let fenced = image.brokers().filter(|broker| broker.fenced).count();
+    page.add(Family::Brokers, &["live"], image.brokers().len() - fenced);
+    page.add(Family::Brokers, &["fenced"], fenced);
+    let is_active = shard.controller().quorum().active == Some(shard.broker());
+    page.add(Family::ActiveController, &[], u8::from(is_active));
+    page.add(Family::Healthy, &[], u8::from(health::problem(shard).is_none()));
+    let unreachable = shard.cluster.liveness.unreachable.borrow();
+    page.add(Family::Unreachable, &[], unreachable.iter().filter(|id| image.is_live(**id)).count());
+    let roles = Roles::count(shard, &image);
+    page.add(Family::Leaders, &[], roles.led);
+    page.add(Family::Replicas, &[], roles.held);
+    page.add(Family::OutOfSync, &[], roles.out_of_sync);
+    page.add(Family::BelowMinIsr, &[], roles.below_min_isr);
+    page.add(Family::WithoutLeader, &[], roles.without_leader);
+}
+
+fn add_faults(page: &mut Page, all: &[Figures]) {
+    use ReplicaFault::{Damaged, Full, Offline};
+    for (fault, label) in [(Damaged, "damaged"), (Full, "full"), (Offline, "offline")] {
+        let faults = all.iter().flat_map(|shard| &shard.faults);
+        page.add(Family::FaultyReplicas, &[label], faults.filter(|f| **f == fault).count());
+    }
+}
+
+fn add_directories(page: &mut Page, shard: &Shard, all: &[Figures]) {
+    let mut log_bytes = BTreeMap::<&Path, u64>::new();
+    for partition in all.iter().flat_map(|shard| &shard.partitions) {
+        if let Some(directory) = &partition.directory {
+            *log_bytes.entry(directory).or_default() += partition.bytes;
+        }
+    }
+    let log_dirs = shard.logs.dirs.borrow();
+    for (index, directory) in log_dirs.all().iter().enumerate() {
+        let path = directory.path.as_path();
+        let name = path.display().to_string();
+        let labels = [name.as_str()];
+        page.add(Family::DirectoryOnline, &labels, u8::from(log_dirs.is_online(index)));
+        page.add(Family::DirectoryBytes, &labels, log_bytes.get(path).copied().unwrap_or_default());
+        if let Ok(space) = shard.reactor.disk().space(path) {
+            page.add(Family::VolumeBytes, &labels, space.total_bytes);
+            page.add(Family::VolumeFreeBytes, &labels, space.free_bytes);
+        }
+        let here = all.iter().flat_map(|shard| &shard.directories);
+        let here: Vec<_> = here.filter(|(found, ..)| found == path).collect();
+        let journal = |count: fn(&JournalStats) -> u64| -> u64 {
+            here.iter().map(|(_, journal, _)| count(journal)).sum()
+        };
+        page.add(Family::JournalGroups, &labels, journal(|journal| journal.groups));
+        page.add(Family::JournalEntries, &labels, journal(|journal| journal.entries));
+        page.add(Family::JournalBytes, &labels, journal(|journal| journal.bytes));
+        page.add(Family::JournalWaits, &labels, journal(|journal| journal.waits_full));
+        let rounds = || here.iter().map(|(_, _, rounds)| rounds);
+        page.add(Family::Checkpoints, &labels, rounds().map(|rounds| rounds.rounds).sum::<u64>());
+        let syncs = rounds().map(|rounds| rounds.sync_time.as_secs_f64());
+        page.add(Family::CheckpointSeconds, &labels, syncs.sum::<f64>());
+        let longest = rounds().map(|rounds| rounds.sync_time_max).max().unwrap_or_default();
+        page.add(Family::CheckpointSecondsMax, &labels, longest.as_secs_f64());
+    }
+}
+
+async fn add_partitions(page: &mut Page, shard: &Shard, all: &[Figures]) {
+    let mut ends = BTreeMap::<(&str, i32), i64>::new();
+    for (row, partition) in all.iter().flat_map(|shard| &shard.partitions).enumerate() {
+        let (topic, index) = (&*partition.topic, partition.index.to_string());
+        page.add(Family::EndOffset, &[topic, &index], partition.end);
+        if let Some(lag) = partition.follower_lag {
+            page.add(Family::FollowerLag, &[topic, &index], lag);
+        }
+        page.add(Family::PartitionBytes, &[topic, &index], partition.bytes);
+        ends.insert((topic, partition.index), partition.end);
+        if row % ROWS_AT_ONCE == 0 {
+            shard.reactor.yield_now().await;
+        }
+    }
+    let groups = all.iter().flat_map(|shard| &shard.groups);
+    let offsets = groups.flat_map(|group| group.offsets.iter().map(move |offset| (group, offset)));
+    for (row, (group, (topic, index, offset))) in offsets.enumerate() {
+        let labels = [group.name.as_str(), topic, &index.to_string()];
+        page.add(Family::GroupOffset, &labels, offset);
+        if let Some(end) = ends.get(&(topic.as_str(), *index)) {
+            page.add(Family::GroupLag, &labels, (end - offset).max(0));
+        }
+        if row % ROWS_AT_ONCE == 0 {
+            shard.reactor.yield_now().await;
+        }
+    }
+}
+
+async fn add_clients(page: &mut Page, shard: &Shard, all: &[Figures]) {
+    let clients = all.iter().flat_map(|shard| &shard.clients);
+    let values = clients.flat_map(|client| client.values.iter().map(move |value| (client, value)));
+    for (row, (client, value)) in values.enumerate() {
+        let labels = [&*client.client_id, &*client.instance, &*value.metric, &*value.attributes];
+        page.add(Family::ClientMetric, &labels, value.number);
+        if row % ROWS_AT_ONCE == 0 {
+            shard.reactor.yield_now().await;
+        }
+    }
+}

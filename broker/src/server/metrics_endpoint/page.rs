@@ -1,0 +1,292 @@
+//! What the page has, and Prometheus' text format for it. docs/reference/metrics.md derives from the
+//! table here and from the counters of a shard.
+
+use std::fmt::{Display, Write};
+
+use crate::shard::metrics::{BUCKETS_US, Durations, Metrics};
+
+/// The page is no longer. Rows for single partitions, groups and clients come last and are left out
+/// first.
+const PAGE_BYTES_MAX: usize = 16 << 20;
+
+/// How Prometheus takes the values of a family.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Kind {
+    /// It only rises, and begins at 0 with the process.
+    Counter,
+    /// It rises and falls.
+    Gauge,
+    /// Counts by duration.
+    Histogram,
+}
+
+impl Kind {
+    /// Returns its name towards Prometheus.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Counter => "counter",
+            Self::Gauge => "gauge",
+            Self::Histogram => "histogram",
+        }
+    }
+}
+
+/// `families! { Family: kind, "name", ["label"], "meaning"; … }`
+macro_rules! families {
+    ($($family:ident: $kind:ident, $name:literal, [$($label:literal),*], $meaning:literal;)+) => {
+        /// Values of one name, which differ in their labels.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        pub(crate) enum Family {
+            $(#[doc = $meaning] $family,)+
+        }
+
+        impl Family {
+            /// All of them, in the order of the page.
+            const ALL: &[Self] = &[$(Self::$family,)+];
+
+            /// Returns its row of the table.
+            fn row(self) -> Row {
+                match self {
+                    $(Self::$family => Row {
+                        name: concat!("ringlane_", $name).into(),
+                        kind: Kind::$kind,
+                        labels: &[$($label),*],
+                        meaning: $meaning,
+                    },)+
+                }
+            }
+        }
+    };
+}
+
+families! {
+    RequestDuration: Histogram, "request_duration_seconds", ["api"], "Time from the last byte of a request to its answer. Fetches wait for records, joins for members.";
+    RequestErrors: Counter, "request_errors_total", ["api", "error"], "Error codes in answers.";
+    Connections: Gauge, "connections", [], "Connections of clients.";
+    Stalls: Counter, "stalls_total", [], "AppendOrder of a core that kept its other tasks waiting for 1 ms or more.";
+    StalledSeconds: Counter, "stalled_seconds_total", [], "What these turns took.";
+    Brokers: Gauge, "brokers", ["state"], "Registered brokers: live or fenced.";
+    ActiveController: Gauge, "active_controller", [], "1 on the active controller, else 0.";
+    Healthy: Gauge, "healthy", [], "1 while GET /health responds with 200, else 0.";
+    Unreachable: Gauge, "brokers_unreachable", [],
+        "Brokers that count as live, but that this broker cannot connect to.";
+    Leaders: Gauge, "partitions_led", [], "Partitions that this broker leads.";
+    Replicas: Gauge, "partitions_held", [], "Partitions that this broker has a replica of.";
+    OutOfSync: Gauge, "replicas_out_of_sync", [], "Replicas that are not in sync, of the partitions led here.";
+    BelowMinIsr: Gauge, "partitions_below_min_isr", [], "Partitions led here that refuse acks=all: too few replicas are in sync.";
+    WithoutLeader: Gauge, "partitions_without_leader", [], "Partitions of the cluster that nobody leads.";
+    OfflineLogs: Gauge, "logs_offline", [], "Logs of this broker that cannot be used. Its log says why.";
+    FaultyReplicas: Gauge, "replicas_faulty", ["fault"],
+        "Replicas here that are damaged, full or offline, in a cluster of several brokers.";
+    DirectoryOnline: Gauge, "log_directory_online", ["directory"], "1 for a log directory that works, else 0.";
+    DirectoryBytes: Gauge, "log_directory_bytes", ["directory"], "Bytes of the logs in a log directory.";
+    VolumeBytes: Gauge, "volume_bytes", ["directory"], "Size of the file system of a log directory.";
+    VolumeFreeBytes: Gauge, "volume_free_bytes", ["directory"], "What is free of it.";
+    JournalGroups: Counter, "journal_groups_total", ["directory"], "Writes to the journals: each acknowledges a group of batches.";
+    JournalEntries: Counter, "journal_entries_total", ["directory"], "Batches in them.";
+    JournalBytes: Counter, "journal_bytes_total", ["directory"], "Bytes of these writes.";
+    JournalWaits: Counter, "journal_full_total", ["directory"], "How often produces waited for a checkpoint because a journal was full.";
+    Checkpoints: Counter, "checkpoints_total", ["directory"], "Rounds of checkpoints.";
+    CheckpointSeconds: Counter, "checkpoint_sync_seconds_total", ["directory"], "What their syncs took.";
+    CheckpointSecondsMax: Gauge, "checkpoint_sync_seconds_max", ["directory"], "The longest of them since the start.";
+    Groups: Gauge, "groups", ["state"], "Consumer groups that this broker coordinates.";
+    OpenTransactions: Gauge, "transactions_open", [],
+        "Transactions coordinated here that are ongoing or wait for their markers.";
+    TransactionAge: Gauge, "transaction_age_seconds_max", [],
+        "Age of the oldest open transaction coordinated here.";
+    LateTransactions: Gauge, "partitions_with_late_transactions", [],
+        "Partitions led here with a transaction idle 5 minutes beyond transaction.max.timeout.ms.";
+    StableOffsetLag: Gauge, "last_stable_offset_lag_records", ["topic", "partition"],
+        "High watermark minus last stable offset of a partition led here.";
+    FollowerLag: Gauge, "follower_lag_records", ["topic", "partition"], "Records that the slowest replica of a partition led here lacks.";
+    EndOffset: Gauge, "partition_end_offset", ["topic", "partition"], "End of the visible records of a partition that this broker has a replica of.";
+    PartitionBytes: Gauge, "partition_bytes", ["topic", "partition"], "Size of its log here.";
+    GroupOffset: Gauge, "group_offset", ["group", "topic", "partition"], "Offset that a group has committed. On the group's coordinator.";
+    GroupLag: Gauge, "group_lag_records", ["group", "topic", "partition"], "Records behind that offset, where the coordinator has a replica of the partition.";
+    ClientMetric: Gauge, "client_metric", ["client_id", "instance", "metric", "attributes"], "What clients report of themselves, where a subscription asks for it (KIP-714).";
+    RowsLeftOut: Gauge, "rows_left_out", [], "Rows of partitions and groups that this page has no room for.";
+}
+
+/// A name on the page.
+struct Row {
+    /// With the prefix `ringlane_`.
+    name: String,
+    kind: Kind,
+    /// What tells its values apart.
+    labels: &'static [&'static str],
+    meaning: &'static str,
+}
+
+fn counter(name: &str, meaning: &'static str) -> Row {
+    Row { name: format!("ringlane_{name}_total"), kind: Kind::Counter, labels: &[], meaning }
+}
+
+/// The page as it is written: the values of a family stand together, whenever they come.
+pub(crate) struct Page {
+    counters: String,
+    families: Vec<String>,
+    bytes: usize,
+    left_out: usize,
+}
+
+impl Page {
+    /// Begins a page with the counters of all shards.
+    pub(crate) fn new(counters: impl Fn(&str) -> u64) -> Self {
+        let mut text = String::new();
+        for (name, meaning) in Metrics::COUNTERS {
+            let row = counter(name, meaning);
+            let _ = writeln!(text, "{}{} {}", head(&row), row.name, counters(name));
+        }
+        let families = vec![String::new(); Family::ALL.len()];
+        Self { counters: text, families, bytes: 0, left_out: 0 }
+    }
+
+    /// Adds a value; `labels` are those of the family, in order.
+    ///
+    /// # Panics
+    /// When there are more or fewer.
+    pub(crate) fn add(&mut self, family: Family, labels: &[&str], value: impl Display) {
+        self.add_row(family, "", labels, None, value);
+    }
+
+    /// Adds a histogram.
+    pub(crate) fn add_durations(&mut self, family: Family, labels: &[&str], durations: &Durations) {
+        let mut count = 0;
+        let bounds = BUCKETS_US.iter().map(|us| seconds(*us).to_string());
+        for (bound, more) in bounds.chain(["+Inf".into()]).zip(durations.buckets) {
+            count += more;
+            self.add_row(family, "_bucket", labels, Some(&bound), count);
+        }
+        self.add_row(family, "_sum", labels, None, durations.total.as_secs_f64());
+        self.add_row(family, "_count", labels, None, count);
+    }
+
+    fn add_row(
+        &mut self,
+        family: Family,
+        suffix: &str,
+        labels: &[&str],
+        bound: Option<&str>,
+        value: impl Display,
+    ) {
+        if self.bytes > PAGE_BYTES_MAX {
+            self.left_out += 1;
+            return;
+        }
+        let row = family.row();
+        assert_eq!(labels.len(), row.labels.len(), "{} has its labels", row.name);
+        let text = &mut self.families[family as usize];
+        let before = text.len();
+        text.push_str(&row.name);
+        text.push_str(suffix);
+        let named = row.labels.iter().copied().zip(labels.iter().copied());
+        for (index, (name, value)) in named.chain(bound.map(|bound| ("le", bound))).enumerate() {
+            text.push(if index == 0 { '{' } else { ',' });
+            let _ = write!(text, "{name}=\"{}\"", escaped(value));
+        }
+        if !labels.is_empty() || bound.is_some() {
+            text.push('}');
+        }
+        let _ = writeln!(text, " {value}");
+        self.bytes += text.len() - before;
+    }
+
+    /// Returns the text.
+    pub(crate) fn finish(mut self) -> String {
+        self.bytes = 0;
+        self.add(Family::RowsLeftOut, &[], self.left_out);
+        let mut text = self.counters;
+        for (family, values) in Family::ALL.iter().zip(self.families) {
+            if !values.is_empty() {
+                text.push_str(&head(&family.row()));
+                text.push_str(&values);
+            }
+        }
+        text
+    }
+}
+
+/// Returns the two lines above the values of a family.
+fn head(row: &Row) -> String {
+    let Row { name, kind, meaning, .. } = row;
+    format!("# HELP {name} {meaning}\n# TYPE {name} {}\n", kind.name())
+}
+
+fn seconds(us: u64) -> f64 {
+    us as f64 / 1e6
+}
+
+fn escaped(value: &str) -> String {
+    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_of_a_family_stand_together_under_their_meaning() {
+        let mut page = Page::new(|name| u64::from(name == "requests"));
+        page.add(Family::Brokers, &["live"], 2);
+        page.add(Family::Connections, &[], 7);
+        page.add(Family::Brokers, &["a \"b\"\\\n"], 1);
+        let text = page.finish();
+        assert!(
+            text.contains("# TYPE ringlane_requests_total counter\nringlane_requests_total 1\n")
+        );
+        let brokers = "# TYPE ringlane_brokers gauge\nringlane_brokers{state=\"live\"} 2\n\
+                       ringlane_brokers{state=\"a \\\"b\\\"\\\\\\n\"} 1\n";
+        assert!(text.contains(brokers), "{text}");
+        assert!(text.contains("\nringlane_connections 7\n"), "{text}");
+        assert!(!text.contains("ringlane_groups"), "no values, no family");
+    }
+
+    #[test]
+    fn the_buckets_of_a_histogram_add_up() {
+        let mut durations =
+            Durations { total: std::time::Duration::from_millis(3), ..Durations::default() };
+        (durations.buckets[0], durations.buckets[15]) = (2, 1);
+        let mut page = Page::new(|_| 0);
+        page.add_durations(Family::RequestDuration, &["Fetch"], &durations);
+        let text = page.finish();
+        for line in [
+            "_bucket{api=\"Fetch\",le=\"0.0001\"} 2",
+            "_bucket{api=\"Fetch\",le=\"10\"} 2",
+            "_bucket{api=\"Fetch\",le=\"+Inf\"} 3",
+            "_sum{api=\"Fetch\"} 0.003",
+            "_count{api=\"Fetch\"} 3",
+        ] {
+            assert!(
+                text.contains(&format!("\nringlane_request_duration_seconds{line}\n")),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_page_without_room_says_what_it_lacks() {
+        let mut page = Page::new(|_| 0);
+        let topic = "t".repeat(1 << 20);
+        for partition in 0..20 {
+            page.add(Family::PartitionBytes, &[&topic, &partition.to_string()], 0);
+        }
+        let text = page.finish();
+        assert!(text.len() < PAGE_BYTES_MAX + (2 << 20));
+        assert!(text.ends_with("\nringlane_rows_left_out 4\n"), "16 have room, and one more");
+    }
+
+    /// docs/reference/metrics.md has this table.
+    #[test]
+    fn the_manual_has_every_name() {
+        let mut rows = String::from("| name | type | labels | meaning |\n|---|---|---|---|\n");
+        let counters = Metrics::COUNTERS.iter().map(|(name, meaning)| counter(name, meaning));
+        let all = counters.chain(Family::ALL.iter().map(|family| family.row()));
+        for Row { name, kind, labels, meaning } in all {
+            let labels = if labels.is_empty() { "–".into() } else { labels.join(", ") };
+            let _ = writeln!(rows, "| `{name}` | {} | {labels} | {meaning} |", kind.name());
+        }
+        let page = include_str!("../../../../docs/reference/metrics.md");
+        let table = format!("<!-- metrics: begin -->\n\n{rows}\n<!-- metrics: end -->\n");
+        assert!(page.contains(&table), "the page needs this table:\n{table}");
+    }
+}

@@ -1,0 +1,47 @@
+//! A shard's state for its clients (`crate::connection`, `crate::apis`).
+
+pub(super) mod connections;
+pub(super) mod fetch_sessions;
+pub(super) mod quotas;
+pub(super) mod refused_producers;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use ringlane_reactor::Reactor;
+
+use super::limits::held_bytes_share;
+use super::memory::Ledger;
+use crate::client_metrics::Instances;
+use crate::config::BrokerConfig;
+
+use fetch_sessions::FetchSessions;
+use quotas::ClientQuotas;
+
+pub(crate) struct ClientsState {
+    pub(crate) connections: connections::Connections,
+    /// The memory that requests and responses occupy.
+    pub(crate) memory: Rc<Ledger>,
+    pub(crate) fetch_sessions: RefCell<FetchSessions>,
+    pub(crate) quotas: ClientQuotas,
+    /// The pushed metrics of the client instances that hash to this shard.
+    pub(crate) metrics: RefCell<Instances>,
+    /// Producers that have to retry their first batch.
+    pub(crate) refused_producers: refused_producers::RefusedProducers,
+}
+
+impl ClientsState {
+    pub(super) fn new(reactor: &Reactor, config: &BrokerConfig) -> Self {
+        let shards = reactor.shard_count();
+        let memory_bytes = held_bytes_share(config, shards);
+        let slots = config.max_incremental_fetch_session_cache_slots;
+        Self {
+            connections: Default::default(),
+            memory: Ledger::new(usize::try_from(memory_bytes).unwrap_or(usize::MAX)),
+            fetch_sessions: RefCell::new(FetchSessions::new(reactor.shard(), shards, slots)),
+            quotas: ClientQuotas::new(config),
+            metrics: RefCell::default(),
+            refused_producers: Default::default(),
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! What the cluster is told of this broker, and what it answered (`crate::cluster::liveness`).
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+
+use ringlane_controller::{BrokerId, BrokerRegistration};
+use ringlane_reactor::Notify;
+
+/// What a broker says about itself, on the controller's shard.
+#[derive(Default)]
+pub(crate) struct Liveness {
+    /// Its registration.
+    pub(crate) epoch: Cell<i64>,
+    /// What it registered with.
+    pub(crate) registration: RefCell<Option<BrokerRegistration>>,
+    /// The controller has heard of it since.
+    pub(crate) is_confirmed: Cell<bool>,
+    /// How often in a row the controller did not know it, though the image here does.
+    pub(crate) doubts: Cell<u32>,
+    /// How often it had to register again.
+    pub(crate) repetitions: Cell<u32>,
+    /// Its logs are open.
+    pub(crate) is_ready: Cell<bool>,
+    /// Others are to take over.
+    pub(crate) is_stopping: Cell<bool>,
+    /// Others have.
+    pub(crate) may_stop: Cell<bool>,
+    /// Why it must end.
+    pub(crate) replaced: RefCell<Option<String>>,
+    /// Rings when there is something to tell at once.
+    pub(crate) news: Notify,
+    /// Rings when the controller has answered.
+    pub(crate) answered: Notify,
+    /// Notifies when a controller with a majority has accepted a heartbeat.
+    pub(crate) renewed: Notify,
+    /// Why the last heartbeat failed, if it did.
+    pub(crate) heartbeat_error: RefCell<Option<String>>,
+    /// The other brokers whose probe connection is down.
+    pub(crate) unreachable: RefCell<BTreeSet<BrokerId>>,
+}
+
+impl Liveness {
+    /// Notes the registration of this process.
+    pub(crate) fn registered(&self, registration: BrokerRegistration, epoch: i64) {
+        self.epoch.set(epoch);
+        *self.registration.borrow_mut() = Some(registration);
+    }
+
+    /// Returns why the broker must end, if it must.
+    pub(crate) fn fatal(&self) -> Option<String> {
+        self.replaced.borrow().clone()
+    }
+}

@@ -1,0 +1,25 @@
+//! A shard's state for the controller and for other brokers (`crate::cluster`, `crate::peers`).
+
+pub(super) mod client;
+pub(super) mod isolation;
+pub(super) mod liveness;
+pub(super) mod producer_ids;
+pub(super) mod suspected;
+
+use std::cell::OnceCell;
+
+use ringlane_controller::Controller;
+
+#[derive(Default)]
+pub(crate) struct ClusterState {
+    /// Set on the controller's shard once the controller has started.
+    pub(super) controller: OnceCell<Controller>,
+    /// On the controller's shard: what this broker's heartbeats report.
+    pub(crate) liveness: liveness::Liveness,
+    pub(crate) suspected: suspected::Suspected,
+    /// Whether this broker is cut off from its cluster.
+    pub(crate) isolation: isolation::Isolation,
+    pub(crate) client: client::InterBrokerClient,
+    /// The block of producer ids that the controller gave this shard.
+    pub(crate) producer_ids: producer_ids::ProducerIds,
+}

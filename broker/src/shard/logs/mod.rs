@@ -1,0 +1,39 @@
+//! A shard's state for log directories, disk faults and compaction (`crate::logs`).
+
+pub(super) mod disks;
+pub(super) mod high_watermarks;
+pub(super) mod relocations;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use ringlane_storage::Cleaner;
+
+use super::log_dirs::LogDirs;
+use crate::partition::FullDisks;
+
+pub(crate) struct LogsState {
+    /// On the controller's shard: which log directory holds each log.
+    pub(crate) dirs: RefCell<LogDirs>,
+    /// Logs that are moving to another log directory.
+    pub(crate) relocations: relocations::Relocations,
+    pub(crate) saved_high_watermarks: high_watermarks::SavedHighWatermarks,
+    /// Log directories without space for new records.
+    pub(crate) full_disks: Rc<FullDisks>,
+    /// Replicas that had disk faults.
+    pub(crate) disks: disks::Disks,
+    pub(crate) cleaner: Cleaner,
+}
+
+impl LogsState {
+    pub(super) fn new(cleaner: Cleaner) -> Self {
+        Self {
+            dirs: RefCell::default(),
+            relocations: Default::default(),
+            saved_high_watermarks: Default::default(),
+            full_disks: Rc::default(),
+            disks: Default::default(),
+            cleaner,
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! What followers copy from the partitions that a shard leads.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use ringlane_batch::Offset;
+use ringlane_controller::BrokerId;
+
+use super::Header;
+use super::ready_queue::ReadyQueue;
+use crate::partition::{Observer, PartitionKey, Subscriber};
+
+/// Partitions by the broker, and its epoch, whose replica lacks committed records.
+pub(crate) type LostReplicas = BTreeMap<(BrokerId, i64), BTreeSet<PartitionKey>>;
+
+/// The streams of a shard to its followers.
+#[derive(Default)]
+pub(crate) struct Feeds {
+    next: Cell<u64>,
+    open: RefCell<BTreeMap<u64, Rc<Feed>>>,
+    /// To be reported to the controller.
+    pub(crate) lost: RefCell<LostReplicas>,
+}
+
+/// What one shard of a follower copies from this one.
+pub(crate) struct Feed {
+    pub(crate) follower: Subscriber,
+    /// The negotiated version of the inter-broker protocol.
+    pub(crate) version: u16,
+    pub(crate) subscriptions: RefCell<BTreeMap<PartitionKey, Subscription>>,
+    pub(crate) ready: Rc<ReadyQueue>,
+}
+
+/// A follower's subscription to one partition.
+#[derive(Clone, Copy)]
+pub(crate) struct Subscription {
+    pub(crate) header: Header,
+    pub(crate) state: State,
+    /// The follower is throttled, and wants no batches for now.
+    pub(crate) is_paused: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum State {
+    /// The follower is to be sent a rejection.
+    Rejected,
+    /// The follower is to be told to truncate to this offset, or to empty its log.
+    Accepted(Option<Offset>),
+    /// The follower truncates its log, and may start at this offset or before.
+    Aligning(Offset),
+    /// It has been sent the batches before `next`, and this high watermark and log start.
+    Sending { next: Offset, sent: Option<(Offset, Offset)> },
+}
+
+impl Feeds {
+    /// Opens a stream, and returns its number.
+    pub(crate) fn open(&self, broker: BrokerId, broker_epoch: i64, version: u16) -> u64 {
+        let stream = self.next.replace(self.next.get() + 1);
+        let follower = Subscriber { broker, broker_epoch, stream };
+        let feed =
+            Feed { follower, version, subscriptions: RefCell::default(), ready: Rc::default() };
+        self.open.borrow_mut().insert(stream, Rc::new(feed));
+        stream
+    }
+
+    /// Returns the stream of that number, while it is open.
+    pub(crate) fn find(&self, stream: u64) -> Option<Rc<Feed>> {
+        self.open.borrow().get(&stream).cloned()
+    }
+
+    /// Closes a stream, and returns it.
+    pub(crate) fn close(&self, stream: u64) -> Option<Rc<Feed>> {
+        self.open.borrow_mut().remove(&stream).inspect(|feed| feed.ready.wake())
+    }
+}
+
+impl Feed {
+    /// Replaces the subscription to a partition.
+    pub(crate) fn insert(&self, header: Header, state: State) {
+        let subscription = Subscription { header, state, is_paused: false };
+        self.subscriptions.borrow_mut().insert(header.key, subscription);
+        self.ready.mark_ready(header.key);
+    }
+
+    /// Changes a subscription, unless a newer one has replaced it.
+    pub(crate) fn change(&self, header: Header, change: impl FnOnce(&mut Subscription)) {
+        let mut all = self.subscriptions.borrow_mut();
+        if let Some(current) = all.get_mut(&header.key).filter(|known| known.header == header) {
+            change(current);
+        }
+    }
+
+    /// Returns whether no newer subscription has replaced that one.
+    pub(crate) fn is_current(&self, header: Header) -> bool {
+        self.subscriptions.borrow().get(&header.key).is_some_and(|known| known.header == header)
+    }
+}

@@ -1,0 +1,225 @@
+//! What a shard copies from the partitions that other brokers lead.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_batch::{LeaderEpoch, Offset};
+use ringlane_controller::{BrokerId, CoreIndex};
+use ringlane_reactor::Instant;
+
+use super::Header;
+use super::ready_queue::ReadyQueue;
+use crate::partition::{Ack, Observer, PartitionKey};
+
+/// The first wait after a rejection: the leader may not know of its election yet.
+const REJECTED_BACKOFF: Duration = Duration::from_millis(20);
+/// How often that wait doubles.
+const DOUBLINGS_MAX: u8 = 4;
+/// The wait after the follower's own log has failed.
+const FAILED_BACKOFF: Duration = Duration::from_secs(1);
+
+/// The core of a broker that leads partitions.
+pub(crate) type Source = (BrokerId, CoreIndex);
+
+/// The connections of a shard to leaders.
+#[derive(Default)]
+pub(crate) struct Followings(pub(crate) RefCell<BTreeMap<Source, Rc<Following>>>);
+
+/// What this shard copies from one core.
+#[derive(Default)]
+pub(crate) struct Following {
+    subscriptions: RefCell<BTreeMap<PartitionKey, Subscription>>,
+    pub(crate) ready: Rc<ReadyQueue>,
+    /// When each backoff ends.
+    retries: RefCell<BTreeSet<(Instant, PartitionKey)>>,
+    /// Rounds never repeat, also for a partition that was not wanted in between: the leader may
+    /// still be sending for an earlier one.
+    next_round: Cell<u32>,
+}
+
+/// This shard's subscription to one partition.
+#[derive(Clone, Copy)]
+pub(crate) struct Subscription {
+    pub(crate) header: Header,
+    pub(crate) state: State,
+    /// The last acknowledgement that was sent.
+    pub(crate) ack: Option<Ack>,
+    /// The leader was asked to pause.
+    pub(crate) is_paused: bool,
+    /// The leader's log start, as last received.
+    pub(crate) leader_start: Offset,
+    /// The durable log start, while a later one is being persisted.
+    pub(crate) trimming_from: Option<Offset>,
+    /// The log cannot be continued, so the follower subscribes as if it were empty.
+    pub(crate) must_reset: bool,
+    /// Base and next offset of a batch of the leader inside which this log ends.
+    pub(crate) overlap: Option<(Offset, Offset)>,
+    /// Rejections in a row.
+    pub(crate) rejections: u8,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum State {
+    /// The subscription is to be sent.
+    New,
+    /// The leader's response is awaited.
+    Subscribed,
+    /// The log is being truncated.
+    Aligning,
+    /// The leader is to be asked for the batches from this offset on.
+    Aligned(Offset),
+    /// The leader sends batches, and began at this offset.
+    Running(Offset),
+    /// The log has failed, and the leader is to be told.
+    Failed,
+    /// A new subscription follows at this time.
+    Backoff(Instant),
+    /// The leader knows that this replica is unfit.
+    Unfit,
+}
+
+impl Subscription {
+    fn new(header: Header) -> Self {
+        Self {
+            header,
+            state: State::New,
+            ack: None,
+            is_paused: false,
+            leader_start: Offset::ZERO,
+            trimming_from: None,
+            must_reset: false,
+            overlap: None,
+            rejections: 0,
+        }
+    }
+}
+
+impl Following {
+    /// Sets the partitions to copy, each in the epoch of its leader.
+    pub(crate) fn want(&self, wanted: BTreeMap<PartitionKey, LeaderEpoch>) {
+        let mut all = self.subscriptions.borrow_mut();
+        all.retain(|key, known| wanted.get(key) == Some(&known.header.leader_epoch));
+        for (key, leader_epoch) in wanted {
+            all.entry(key).or_insert_with(|| {
+                self.ready.mark_ready(key);
+                Subscription::new(Header { key, leader_epoch, round: self.next_round() })
+            });
+        }
+        self.ready.wake();
+    }
+
+    fn next_round(&self) -> u32 {
+        self.next_round.replace(self.next_round.get().wrapping_add(1))
+    }
+
+    /// Returns whether no partition is wanted from this source.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.subscriptions.borrow().is_empty()
+    }
+
+    /// Returns the current subscription to a partition.
+    pub(crate) fn find(&self, key: PartitionKey) -> Option<Subscription> {
+        self.subscriptions.borrow().get(&key).copied()
+    }
+
+    /// Returns the subscription of that header, unless it has ended.
+    pub(crate) fn current(&self, header: Header) -> Option<Subscription> {
+        self.find(header.key).filter(|known| known.header == header)
+    }
+
+    /// Changes a subscription, unless it has ended.
+    pub(crate) fn change(&self, header: Header, change: impl FnOnce(&mut Subscription)) {
+        let mut all = self.subscriptions.borrow_mut();
+        if let Some(current) = all.get_mut(&header.key).filter(|known| known.header == header) {
+            change(current);
+        }
+    }
+
+    /// Ends a subscription at once: whatever the leader has sent for it is ignored from here on.
+    /// Its successor starts in `state`.
+    pub(crate) fn end(&self, header: Header, state: State) {
+        self.change(header, |current| {
+            let Subscription { trimming_from, must_reset, overlap, rejections, .. } = *current;
+            let new = Subscription::new(Header { round: self.next_round(), ..header });
+            *current =
+                Subscription { state, trimming_from, must_reset, overlap, rejections, ..new };
+            if let State::Backoff(until) = state {
+                self.retries.borrow_mut().insert((until, header.key));
+            }
+            self.ready.mark_ready(header.key);
+        });
+    }
+
+    /// Ends all subscriptions, because their connection has ended.
+    pub(crate) fn end_all(&self) {
+        let all: Vec<_> = self.subscriptions.borrow().values().map(|one| one.header).collect();
+        all.into_iter().for_each(|header| self.end(header, State::New));
+    }
+
+    /// Ends a subscription that the leader has rejected.
+    pub(crate) fn back_off_rejected(&self, header: Header, now: Instant) {
+        let Some(Subscription { rejections, .. }) = self.current(header) else { return };
+        self.change(header, |current| current.rejections = DOUBLINGS_MAX.min(rejections + 1));
+        self.end(header, State::Backoff(now + REJECTED_BACKOFF * (1 << rejections)));
+    }
+
+    /// Ends a subscription after the leader was told that the log has failed.
+    pub(crate) fn back_off_failed(&self, header: Header, now: Instant) {
+        self.end(header, State::Backoff(now + FAILED_BACKOFF));
+    }
+
+    /// Returns when the next backoff ends.
+    pub(crate) fn next_retry(&self) -> Option<Instant> {
+        self.retries.borrow().first().map(|(until, _)| *until)
+    }
+
+    /// Renews the subscriptions whose backoff has ended.
+    pub(crate) fn retry_due(&self, now: Instant) {
+        while self.next_retry().is_some_and(|until| until <= now) {
+            let (until, key) = self.retries.borrow_mut().pop_first().expect("one is due");
+            if let Some(due) = self.find(key).filter(|due| due.state == State::Backoff(until)) {
+                self.end(due.header, State::New);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringlane_batch::{PartitionIndex, TopicId};
+
+    use super::*;
+
+    const KEY: PartitionKey = (TopicId([7; 16]), PartitionIndex(0));
+
+    fn want(following: &Following, is_wanted: bool) -> Option<Header> {
+        following.want(is_wanted.then_some((KEY, LeaderEpoch(3))).into_iter().collect());
+        following.find(KEY).map(|subscription| subscription.header)
+    }
+
+    #[test]
+    fn a_partition_that_is_wanted_again_gets_a_new_subscription() {
+        let following = Following::default();
+        let first = want(&following, true).expect("it is wanted");
+        assert_eq!(want(&following, true), Some(first), "nothing has changed");
+        assert_eq!(want(&following, false), None);
+        let again = want(&following, true).expect("it is wanted again");
+        assert_ne!(again, first, "the leader may still send for the first subscription");
+        following.end_all();
+        assert!(following.current(first).is_none() && following.current(again).is_none());
+    }
+
+    #[test]
+    fn a_subscription_ends_when_its_backoff_begins() {
+        let (following, now) = (Following::default(), Instant::from_nanos(1));
+        let header = want(&following, true).expect("it is wanted");
+        following.back_off_failed(header, now);
+        assert!(following.current(header).is_none(), "batches on their way are ignored");
+        for (waited, is_new) in [(FAILED_BACKOFF / 2, false), (FAILED_BACKOFF, true)] {
+            following.retry_due(now + waited);
+            assert_eq!(following.find(KEY).map(|next| next.state == State::New), Some(is_new));
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! A shard's state for transactions, as their coordinator and as a partition leader.
+
+pub(super) mod append_order;
+pub(super) mod joins;
+
+use crate::coordinator::Coordinators;
+use crate::transaction::Transactions;
+
+#[derive(Default)]
+pub(crate) struct TransactionsState {
+    /// One for each partition of `__transaction_state` that the shard leads.
+    pub(crate) coordinators: Coordinators<Transactions>,
+    /// Partitions that wait to be added to a transaction.
+    pub(crate) joins: joins::Joins,
+    pub(crate) append_order: append_order::AppendOrder,
+}

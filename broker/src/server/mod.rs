@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -131,6 +132,17 @@ impl Broker {
     /// # Errors
     /// On the controller's shard, why the broker did not start or did not stop in order.
     pub async fn run_shard(self, reactor: Reactor) -> io::Result<()> {
+        self.run_boxed(reactor).await
+    }
+
+    /// An `async fn` is compiled in each crate that awaits it. Behind this box, the broker's tasks
+    /// are compiled once, here.
+    #[inline(never)]
+    fn run_boxed(self, reactor: Reactor) -> Pin<Box<dyn Future<Output = io::Result<()>>>> {
+        Box::pin(self.run(reactor))
+    }
+
+    async fn run(self, reactor: Reactor) -> io::Result<()> {
         let shard = Shard::new(
             &reactor,
             self.config.clone(),

@@ -40,6 +40,7 @@ mod sync;
 mod threads;
 mod timer;
 mod uring;
+mod workers;
 
 pub use buffer::DirectBuffer;
 pub use cgroup::{ContainerLimits, container_limits};

@@ -16,6 +16,7 @@ use crate::side::Side;
 use crate::stalls::Stalls;
 use crate::stream::Stream;
 use crate::timer::{Elapsed, Sleep};
+use crate::workers::{BLOCKING, BLOCKING_THREADS_MAX, COMPUTE, Pool};
 
 /// A shard's reactor. Cheap to clone; stays on its shard (not `Send`).
 #[derive(Clone)]
@@ -135,6 +136,56 @@ impl Reactor {
             Side::Epoll(shard) => shard.random_u64(),
             Side::Sim(shard) => shard.random_u64(),
         }
+    }
+
+    /// Fills `bytes` from the kernel's secure generator, for nonces, salts and keys. In the
+    /// simulation they are a function of the seed.
+    ///
+    /// # Panics
+    /// If the kernel has no source of randomness.
+    pub fn fill_secure(&self, bytes: &mut [u8]) {
+        match &self.0 {
+            Side::Uring(_) | Side::Epoll(_) => {
+                getrandom::getrandom(bytes).expect("the kernel provides random bytes");
+            }
+            Side::Sim(shard) => bytes.fill_with(|| shard.random_u64() as u8),
+        }
+    }
+
+    /// Runs CPU-heavy `work`, such as a signature, on a thread of lower priority. The process has
+    /// at most one such thread for each shard. Dropping the future cancels work that has not begun.
+    ///
+    /// # Errors
+    /// No thread can be created.
+    pub async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        self.run_in(&COMPUTE, self.shard_count().into(), work).await
+    }
+
+    /// Like [`Reactor::compute`], for `work` that waits in a system call or a foreign library.
+    ///
+    /// # Errors
+    /// No thread can be created.
+    pub async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        self.run_in(&BLOCKING, BLOCKING_THREADS_MAX, work).await
+    }
+
+    async fn run_in<T: Send + 'static>(
+        &self,
+        pool: &'static Pool,
+        threads_max: usize,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        if let Side::Sim(_) = &self.0 {
+            self.yield_now().await;
+            return Ok(work());
+        }
+        pool.run(threads_max, work).await
     }
 
     /// What the shard's stall detector has counted since the start; nothing in the simulation, whose tasks take no time.

@@ -20,6 +20,8 @@ contract!(on 1:
     a_task_woken_during_its_last_poll_holds_nobody_up,
     the_current_reactor_is_this_one,
     tasks_start_tasks,
+    work_off_the_shard_returns_its_result,
+    secure_bytes_differ,
     random_numbers_differ,
     work_for_many_is_done_some_at_a_time,
 );
@@ -172,4 +174,15 @@ async fn random_numbers_differ(setting: Setting) {
     numbers.sort_unstable();
     numbers.dedup();
     assert_eq!(numbers.len(), 100);
+}
+
+async fn secure_bytes_differ(setting: Setting) {
+    let mut nonces = [[0; 17]; 2];
+    nonces.iter_mut().for_each(|nonce| setting.reactor.fill_secure(nonce));
+    assert_ne!(nonces[0], nonces[1]);
+}
+
+async fn work_off_the_shard_returns_its_result(setting: Setting) {
+    assert_eq!(setting.reactor.compute(|| 1).await.unwrap(), 1);
+    assert_eq!(setting.reactor.blocking(|| 2).await.unwrap(), 2);
 }

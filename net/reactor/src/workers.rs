@@ -1,0 +1,140 @@
+//! Threads for work that must not run on a shard. They start on demand and exit when idle.
+
+use std::collections::VecDeque;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crate::sync::oneshot;
+
+const IDLE_TIME: Duration = Duration::from_secs(5);
+
+/// For work that keeps a CPU busy. The lower priority leaves a shard on the same CPU three
+/// quarters of it.
+pub(crate) static COMPUTE: Pool = Pool::new("compute", 5);
+
+/// For calls that wait, so that they hold up no computation.
+pub(crate) static BLOCKING: Pool = Pool::new("blocking", 0);
+
+pub(crate) const BLOCKING_THREADS_MAX: usize = 16;
+
+pub(crate) struct Pool {
+    name: &'static str,
+    niceness: libc::c_int,
+    state: Mutex<State>,
+    queued: Condvar,
+}
+
+struct State {
+    threads: usize,
+    idle_threads: usize,
+    next_id: u64,
+    /// In the order of their ids.
+    jobs: VecDeque<(u64, Job)>,
+}
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// Withdraws a job that has not started, so the queue is no longer than the number of waiters.
+struct Ticket(&'static Pool, u64);
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        let mut state = self.0.lock();
+        if let Ok(index) = state.jobs.binary_search_by_key(&self.1, |(id, _)| *id) {
+            state.jobs.remove(index);
+        }
+    }
+}
+
+impl Pool {
+    const fn new(name: &'static str, niceness: libc::c_int) -> Self {
+        let state = State { threads: 0, idle_threads: 0, next_id: 0, jobs: VecDeque::new() };
+        Self { name, niceness, state: Mutex::new(state), queued: Condvar::new() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs `work` on one of at most `threads_max` threads. Its panic continues in the caller.
+    pub(crate) async fn run<T: Send + 'static>(
+        &'static self,
+        threads_max: usize,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        let (sender, receiver) = oneshot();
+        let job = move || drop(sender.send(catch_unwind(AssertUnwindSafe(work))));
+        let _ticket = self.submit(threads_max, Box::new(job))?;
+        let result = receiver.await.ok_or_else(|| io::Error::other("the work was abandoned"))?;
+        Ok(result.unwrap_or_else(|panic| resume_unwind(panic)))
+    }
+
+    fn submit(&'static self, threads_max: usize, job: Job) -> io::Result<Ticket> {
+        let mut state = self.lock();
+        if state.jobs.len() >= state.idle_threads && state.threads < threads_max {
+            match std::thread::Builder::new().name(self.name.to_owned()).spawn(|| self.work()) {
+                Ok(_) => state.threads += 1,
+                Err(error) if state.threads == 0 => return Err(error),
+                Err(_) => {}
+            }
+        }
+        let id = state.next_id;
+        state.next_id += 1;
+        state.jobs.push_back((id, job));
+        self.queued.notify_one();
+        Ok(Ticket(self, id))
+    }
+
+    fn work(&self) {
+        leave_the_shard(self.niceness);
+        let mut state = self.lock();
+        loop {
+            state.idle_threads += 1;
+            let waited = self.queued.wait_timeout_while(state, IDLE_TIME, |s| s.jobs.is_empty());
+            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            state.idle_threads -= 1;
+            let Some((_, job)) = state.jobs.pop_front() else { break };
+            drop(state);
+            job();
+            state = self.lock();
+        }
+        state.threads -= 1;
+    }
+}
+
+/// Replaces the single CPU that a new thread inherits from its shard with the main thread's CPUs.
+/// If the host refuses, the thread still works.
+fn leave_the_shard(niceness: libc::c_int) {
+    let mut cpus = crate::linux::cpu_set(&[]);
+    // SAFETY: the set is a local of the given size. On Linux, nice(2) affects only this thread.
+    unsafe {
+        if libc::sched_getaffinity(libc::getpid(), size_of_val(&cpus), &raw mut cpus) == 0 {
+            libc::sched_setaffinity(0, size_of_val(&cpus), &raw const cpus);
+        }
+        libc::nice(niceness);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+
+    use super::*;
+
+    #[test]
+    fn a_withdrawn_job_never_runs() {
+        static POOL: Pool = Pool::new("test", 0);
+        let (release, released) = channel::<()>();
+        let (report, reports) = channel();
+        let _busy = POOL.submit(1, Box::new(move || released.recv().unwrap())).unwrap();
+        let [first, _second] = [1, 2].map(|number| {
+            let report = report.clone();
+            POOL.submit(1, Box::new(move || report.send(number).unwrap())).unwrap()
+        });
+        drop(first);
+        release.send(()).unwrap();
+        assert_eq!(reports.recv(), Ok(2));
+    }
+}

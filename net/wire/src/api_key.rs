@@ -27,6 +27,8 @@ macro_rules! for_each_api {
             DescribeGroups = 15, 0..=6, flexible 5:
                 DescribeGroupsRequest<'_> => DescribeGroupsResponse<'a>;
             ListGroups = 16, 0..=5, flexible 3: ListGroupsRequest<'_> => ListGroupsResponse<'a>;
+            SaslHandshake = 17, 0..=1, flexible 2:
+                SaslHandshakeRequest<'_> => SaslHandshakeResponse<'a>;
             ApiVersions = 18, 0..=5, flexible 3: ApiVersionsRequest<'_> => ApiVersionsResponse<'a>;
             CreateTopics = 19, 2..=7, flexible 5: CreateTopicsRequest<'_> => CreateTopicsResponse<'a>;
             DeleteTopics = 20, 1..=6, flexible 4: DeleteTopicsRequest<'_> => DeleteTopicsResponse<'a>;
@@ -52,8 +54,18 @@ macro_rules! for_each_api {
                 AlterReplicaLogDirsRequest<'_> => AlterReplicaLogDirsResponse<'a>;
             DescribeLogDirs = 35, 1..=5, flexible 2:
                 DescribeLogDirsRequest<'_> => DescribeLogDirsResponse<'a>;
+            SaslAuthenticate = 36, 0..=2, flexible 2:
+                SaslAuthenticateRequest<'_> => SaslAuthenticateResponse<'a>;
             CreatePartitions = 37, 0..=3, flexible 2:
                 CreatePartitionsRequest<'_> => CreatePartitionsResponse<'a>;
+            CreateDelegationToken = 38, 1..=3, flexible 2:
+                CreateDelegationTokenRequest<'_> => CreateDelegationTokenResponse<'a>;
+            RenewDelegationToken = 39, 1..=2, flexible 2:
+                RenewDelegationTokenRequest<'_> => RenewDelegationTokenResponse;
+            ExpireDelegationToken = 40, 1..=2, flexible 2:
+                ExpireDelegationTokenRequest<'_> => ExpireDelegationTokenResponse;
+            DescribeDelegationToken = 41, 1..=3, flexible 2:
+                DescribeDelegationTokenRequest<'_> => DescribeDelegationTokenResponse<'a>;
             DeleteGroups = 42, 0..=3, flexible 2: DeleteGroupsRequest<'_> => DeleteGroupsResponse<'a>;
             ElectLeaders = 43, 0..=2, flexible 2: ElectLeadersRequest<'_> => ElectLeadersResponse<'a>;
             IncrementalAlterConfigs = 44, 0..=1, flexible 1:
@@ -70,6 +82,8 @@ macro_rules! for_each_api {
                 AlterClientQuotasRequest<'_> => AlterClientQuotasResponse<'a>;
             DescribeUserScramCredentials = 50, 0..=0, flexible 0:
                 DescribeUserScramCredentialsRequest<'_> => DescribeUserScramCredentialsResponse<'a>;
+            AlterUserScramCredentials = 51, 0..=0, flexible 0:
+                AlterUserScramCredentialsRequest<'_> => AlterUserScramCredentialsResponse<'a>;
             DescribeQuorum = 55, 0..=2, flexible 0:
                 DescribeQuorumRequest<'_> => DescribeQuorumResponse<'a>;
             UpdateFeatures = 57, 0..=2, flexible 0:

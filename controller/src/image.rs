@@ -10,7 +10,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::features::MetadataLevel;
 use crate::metadata::{LeaderEpochRecord, TopicIdRecord};
-use crate::record::{RecordKind, RecordValue, Records};
+use crate::record::{RecordKind, RecordTable, RecordValue, Records};
 use crate::topic_name;
 
 /// A broker's number (`node.id`), not negative.
@@ -263,6 +263,11 @@ impl ClusterImage {
     /// The metadata record of that kind and key.
     pub fn record(&self, kind: RecordKind, key: &[u8]) -> Option<&RecordValue> {
         self.records.get(kind, key)
+    }
+
+    /// The metadata records of one kind, to be compared with those of another image.
+    pub fn record_table(&self, kind: RecordKind) -> RecordTable {
+        self.records.table(kind)
     }
 
     /// The metadata records of one kind, in order of key.

@@ -51,7 +51,7 @@ pub use raft::{
     FormerMember, Heartbeat, HeartbeatReply, MemberContact, Quorum, QuorumDescription,
     RecoveryPlan, image_on_disk, quorum_generation,
 };
-pub use record::{RecordChange, RecordKind, RecordValue};
+pub use record::{RecordChange, RecordKind, RecordTable, RecordValue};
 pub use replica_fault::{FaultReport, LeaderTransfer, ReplicaFault, ReplicaRelease};
 pub use topic_name::validate as validate_topic_name;
 pub use transport::{Answer, CallError, Lane, Transport};

@@ -25,6 +25,10 @@ impl RecordKind {
     pub const REPLICA_FAULTS: Self = Self(10);
     /// By big-endian broker id: the id (16 bytes) and generation (u64) of each log directory.
     pub const DIRECTORY_GENERATIONS: Self = Self(11);
+    /// The `connection_creation_rate` of each IP address, by its text; the default has no text.
+    pub const CONNECTION_QUOTAS: Self = Self(19);
+    /// The key of each record is one ACL, and its value is empty.
+    pub const ACLS: Self = Self(20);
 }
 
 /// The value of a record.
@@ -79,6 +83,30 @@ impl RecordChange {
 
 type Table = BTreeMap<Arc<[u8]>, Arc<RecordValue>>;
 
+/// The records of one kind in one image. It lets a cache find what a later image has changed.
+#[derive(Clone, Debug, Default)]
+pub struct RecordTable(Option<Arc<Table>>);
+
+impl RecordTable {
+    /// Returns, in constant time, whether both share their records and so are equal.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.0.as_ref().map(Arc::as_ptr) == other.0.as_ref().map(Arc::as_ptr)
+    }
+
+    /// Returns the keys that `other` lacks, in order and in linear time.
+    pub fn keys_not_in<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a [u8]> {
+        let mut others = other.keys().peekable();
+        self.keys().filter(move |key| {
+            while others.next_if(|other| other < key).is_some() {}
+            others.next_if_eq(key).is_none()
+        })
+    }
+
+    fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.iter().flat_map(|table| table.keys()).map(|key| &**key)
+    }
+}
+
 /// All records of an image. Images share the tables that did not change.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Records {
@@ -89,6 +117,10 @@ pub(crate) struct Records {
 impl Records {
     pub(crate) fn get(&self, kind: RecordKind, key: &[u8]) -> Option<&RecordValue> {
         self.tables.get(&kind)?.get(key).map(Arc::as_ref)
+    }
+
+    pub(crate) fn table(&self, kind: RecordKind) -> RecordTable {
+        RecordTable(self.tables.get(&kind).cloned())
     }
 
     pub(crate) fn kinds(&self) -> impl Iterator<Item = RecordKind> {

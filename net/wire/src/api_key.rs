@@ -47,6 +47,12 @@ macro_rules! for_each_api {
                 WriteTxnMarkersRequest<'_> => WriteTxnMarkersResponse<'a>;
             TxnOffsetCommit = 28, 0..=6, flexible 3:
                 TxnOffsetCommitRequest<'_> => TxnOffsetCommitResponse<'a>;
+            DescribeAcls = 29, 1..=3, flexible 2:
+                DescribeAclsRequest<'_> => DescribeAclsResponse<'a>;
+            CreateAcls = 30, 1..=3, flexible 2:
+                CreateAclsRequest<'_> => CreateAclsResponse<'a>;
+            DeleteAcls = 31, 1..=3, flexible 2:
+                DeleteAclsRequest<'_> => DeleteAclsResponse<'a>;
             DescribeConfigs = 32, 1..=4, flexible 4:
                 DescribeConfigsRequest<'_> => DescribeConfigsResponse<'a>;
             AlterConfigs = 33, 0..=2, flexible 2: AlterConfigsRequest<'_> => AlterConfigsResponse<'a>;

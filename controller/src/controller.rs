@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -193,9 +194,22 @@ impl Controller {
         options: &Options,
         transport: Rc<dyn Transport>,
     ) -> Result<Self, ControllerError> {
-        let published = Published::default();
-        let node = Node::open(reactor, dir, options, transport, published.clone()).await?;
-        Ok(Self(Rc::new(Inner { reactor: reactor.clone(), node, published })))
+        Self::open_boxed(reactor, dir, options, transport).await
+    }
+
+    /// An `async fn` is compiled in each crate that awaits it. The box keeps openraft's tasks here.
+    #[inline(never)]
+    fn open_boxed<'a>(
+        reactor: &'a Reactor,
+        dir: &'a Path,
+        options: &'a Options,
+        transport: Rc<dyn Transport>,
+    ) -> Pin<Box<dyn Future<Output = Result<Self, ControllerError>> + 'a>> {
+        Box::pin(async move {
+            let published = Published::default();
+            let node = Node::open(reactor, dir, options, transport, published.clone()).await?;
+            Ok(Self(Rc::new(Inner { reactor: reactor.clone(), node, published })))
+        })
     }
 
     /// States what the node's other files say; call it before other nodes can connect. The node

@@ -79,7 +79,10 @@ impl Start {
         };
         let broker = Broker::new(config, listeners, shards, descriptors, on_ready)
             .with_log_filter(log_filter);
-        let outcome = run_shards(&shard_config, move |reactor| broker.clone().run_shard(reactor));
+        let outcome = run_shards(&shard_config, move |reactor| {
+            super::allocator::release_periodically(&reactor);
+            broker.clone().run_shard(reactor)
+        });
         outcome.map_err(|error| error.to_string())
     }
 

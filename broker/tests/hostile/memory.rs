@@ -10,7 +10,7 @@ use ringlane_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use ringlane_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use ringlane_wire::{Records, frame};
 
-use crate::broker::Broker;
+use crate::broker::{Broker, wait_until};
 use crate::raw::{Raw, assert_serves};
 use crate::topic_id;
 
@@ -52,6 +52,28 @@ fn claimed_frames_are_bounded_together() {
     }
     assert_serves(&broker.address);
     assert_grew_little(&broker, before_kib);
+}
+
+fn anonymous_mib(broker: &Broker) -> usize {
+    let path = format!("/proc/{}/status", broker.process_id());
+    let status = ringlane_reactor::read_to_string(path.as_ref()).expect("the broker runs");
+    let kib = status.split_whitespace().skip_while(|word| *word != "RssAnon:").nth(1);
+    kib.and_then(|kib| kib.parse::<usize>().ok()).expect("a number of KiB") / 1024
+}
+
+#[test]
+fn an_idle_broker_returns_the_memory_of_a_burst() {
+    let broker = Broker::start(&["ringlane.shards=1"]);
+    let before_mib = anonymous_mib(&broker);
+    assert!(before_mib < 12, "{before_mib} MiB after startup");
+    let mut incomplete = (MIB as i32).to_be_bytes().to_vec();
+    incomplete.resize(MIB, 0);
+    let clients: Vec<_> = (0..100).map(|_| Raw::send(&broker.address, &incomplete)).collect();
+    wait_until("the frames are in memory", || (anonymous_mib(&broker) >= 100).then_some(()));
+    drop(clients);
+    wait_until("the memory is returned", || {
+        (anonymous_mib(&broker) < before_mib + 10).then_some(())
+    });
 }
 
 fn produce_one_mib(address: &str) {

@@ -2,7 +2,7 @@
 //! shard, and until all others have had a turn.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -105,8 +105,17 @@ pub struct Notify(Rc<RefCell<Bell>>);
 struct Bell {
     rings: u64,
     next_waiter: u64,
-    /// In the order in which they came, so that they are woken in it.
-    waiting: BTreeMap<u64, Waker>,
+    /// Sorted by number, which is the order in which they came and are woken.
+    waiting: VecDeque<(u64, Waker)>,
+}
+
+/// A [`Notify`] retains room for this many waiters, so that the usual wait allocates nothing.
+const RETAINED_WAITERS: usize = 16;
+
+impl Bell {
+    fn position(&self, waiter: u64) -> Option<usize> {
+        self.waiting.binary_search_by_key(&waiter, |(number, _)| *number).ok()
+    }
 }
 
 impl Notify {
@@ -116,16 +125,27 @@ impl Notify {
     }
 
     /// Wakes everyone who waits now.
+    #[inline]
     pub fn notify_all(&self) {
-        let waiting = {
-            let mut bell = self.0.borrow_mut();
-            bell.rings += 1;
-            std::mem::take(&mut bell.waiting)
-        };
-        waiting.into_values().for_each(Waker::wake);
+        let mut bell = self.0.borrow_mut();
+        bell.rings += 1;
+        if !bell.waiting.is_empty() {
+            drop(bell);
+            self.wake_all();
+        }
+    }
+
+    fn wake_all(&self) {
+        let mut waiting = std::mem::take(&mut self.0.borrow_mut().waiting);
+        waiting.drain(..).for_each(|(_, waker)| waker.wake());
+        let mut bell = self.0.borrow_mut();
+        if bell.waiting.is_empty() && waiting.capacity() <= RETAINED_WAITERS {
+            bell.waiting = waiting;
+        }
     }
 
     /// Ready at the next ring after this call.
+    #[inline]
     pub fn notified(&self) -> Notified {
         Notified { bell: self.0.clone(), seen: self.0.borrow().rings, waiter: None }
     }
@@ -148,11 +168,13 @@ impl Future for Notified {
             this.waiter = None;
             return Poll::Ready(());
         }
-        let waiter = *this.waiter.get_or_insert_with(|| {
+        if let Some(position) = this.waiter.and_then(|waiter| bell.position(waiter)) {
+            bell.waiting[position].1.clone_from(cx.waker());
+        } else {
             bell.next_waiter += 1;
-            bell.next_waiter
-        });
-        bell.waiting.insert(waiter, cx.waker().clone());
+            let waiter = *this.waiter.insert(bell.next_waiter);
+            bell.waiting.push_back((waiter, cx.waker().clone()));
+        }
         Poll::Pending
     }
 }
@@ -160,8 +182,10 @@ impl Future for Notified {
 impl Drop for Notified {
     /// Leaves the bell, so that a bell that never rings does not remember everyone who ever waited.
     fn drop(&mut self) {
-        if let Some(waiter) = self.waiter {
-            self.bell.borrow_mut().waiting.remove(&waiter);
+        let Some(waiter) = self.waiter else { return };
+        let mut bell = self.bell.borrow_mut();
+        if let Some(position) = bell.position(waiter) {
+            bell.waiting.remove(position);
         }
     }
 }

@@ -8,10 +8,11 @@ use crate::error::{DecodeError, EncodeError};
 use crate::error_code::ErrorCode;
 use crate::header::{RequestHeader, ResponseHeader};
 use crate::message::{Decode, Message, Request};
+use crate::preallocation::Preallocation;
 use crate::reader::Reader;
 use crate::writer::Writer;
 
-/// A frame's buffer starts with at most this, whatever length is claimed, and then grows with what has arrived.
+/// Unless it is preallocated, a frame's buffer starts with at most this and grows as bytes arrive.
 const FIRST_ALLOCATION_BYTES_MAX: usize = 64 * 1024;
 
 /// Room that a frame of ours starts with.
@@ -27,12 +28,15 @@ pub struct FrameAssembler {
     length_filled: usize,
     /// The frame being received, once its length is known.
     frame: Option<PartialFrame>,
+    /// The length of the longest complete frame so far.
+    longest_bytes: usize,
 }
 
 #[derive(Debug)]
 struct PartialFrame {
     length: usize,
     bytes: Vec<u8>,
+    _preallocation: Option<Preallocation>,
 }
 
 /// Why a stream is not a sequence of frames; the peer is at fault.
@@ -81,7 +85,13 @@ impl FrameAssembler {
     /// An assembler for a new stream, which refuses frames of more than `max_bytes` (without the length).
     #[must_use]
     pub fn new(max_bytes: usize) -> FrameAssembler {
-        FrameAssembler { max_bytes, length_bytes: [0; 4], length_filled: 0, frame: None }
+        FrameAssembler {
+            max_bytes,
+            length_bytes: [0; 4],
+            length_filled: 0,
+            frame: None,
+            longest_bytes: 0,
+        }
     }
 
     /// Allows later frames to have up to `max_bytes`.
@@ -114,6 +124,7 @@ impl FrameAssembler {
                 frame.length,
                 "a frame never takes its successor's bytes"
             );
+            self.longest_bytes = self.longest_bytes.max(frame.length);
             out(Bytes::from(self.frame.take().expect("it is there").bytes));
         }
     }
@@ -141,8 +152,7 @@ impl FrameAssembler {
             return Ok(false);
         }
         let length = self.check_length()?;
-        let bytes = Vec::with_capacity(length.min(FIRST_ALLOCATION_BYTES_MAX));
-        self.frame = Some(PartialFrame { length, bytes });
+        self.frame = Some(PartialFrame::new(length, self.longest_bytes));
         self.length_filled = 0;
         Ok(true)
     }
@@ -165,6 +175,16 @@ const HTTP_METHODS: [&[u8; 4]; 9] =
     [b"GET ", b"HEAD", b"POST", b"PUT ", b"PATC", b"DELE", b"OPTI", b"CONN", b"PRI "];
 
 impl PartialFrame {
+    /// Growing a buffer copies it. So a peer that has completed a frame of at least half this
+    /// length gets the whole buffer at once, while the budget for that lasts.
+    fn new(length: usize, longest_bytes: usize) -> Self {
+        let is_plausible = length > FIRST_ALLOCATION_BYTES_MAX && length / 2 <= longest_bytes;
+        let preallocation = is_plausible.then(|| Preallocation::take(length)).flatten();
+        let capacity =
+            if preallocation.is_some() { length } else { length.min(FIRST_ALLOCATION_BYTES_MAX) };
+        Self { length, bytes: Vec::with_capacity(capacity), _preallocation: preallocation }
+    }
+
     /// Moves what the frame lacks, as far as it is there, from the front of `chunk`.
     fn append(&mut self, chunk: &mut &[u8]) {
         let missing = self.length - self.bytes.len();

@@ -72,6 +72,7 @@ pub mod field;
 pub mod frame;
 pub mod header;
 pub mod messages;
+mod preallocation;
 pub mod primitives;
 pub mod reader;
 pub mod records;

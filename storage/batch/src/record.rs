@@ -158,6 +158,7 @@ impl<'a> Records<'a> {
         Self { rest: Cursor::new(payload), frame, index: 0, is_over }
     }
 
+    #[inline(always)]
     fn read(&mut self) -> Result<Record<'a>, RecordFault> {
         if self.frame.count <= 0 {
             let is_empty = self.rest.is_empty();
@@ -180,7 +181,7 @@ impl<'a> Records<'a> {
 impl<'a> Iterator for Records<'a> {
     type Item = Result<Record<'a>, BatchError>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.is_over {
             return None;
@@ -191,7 +192,7 @@ impl<'a> Iterator for Records<'a> {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn read_record<'a>(
     payload: &mut Cursor<'a>,
     frame: &RecordFrame,
@@ -221,6 +222,7 @@ fn read_record<'a>(
     })
 }
 
+#[inline(always)]
 fn read_header<'a>(fields: &mut Cursor<'a>) -> Result<Header<'a>, RecordFault> {
     let key_len = fields.length()?;
     Ok(Header { key: fields.take(key_len)?, value: fields.nullable_bytes()? })

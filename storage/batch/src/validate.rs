@@ -204,11 +204,12 @@ pub fn validate_with<'a>(
     check_batch(&batch, limits)?;
     let codec = codec_of(&batch, limits)?;
     check_header(&batch)?;
-    let payload = decompressor
+    let max_timestamp = decompressor
         .decompress(codec, batch.payload(), limits.decompressed_bytes_max)
-        .map_err(undecodable)?;
-    let max_timestamp = check_records(&batch, payload, limits)?;
-    Ok(ValidBatch { view: batch, max_timestamp })
+        .map_err(undecodable)
+        .and_then(|payload| check_records(&batch, payload, limits));
+    decompressor.clear();
+    Ok(ValidBatch { view: batch, max_timestamp: max_timestamp? })
 }
 
 /// Returns the one batch of version 2 that the records of a produce since v3 must be.

@@ -18,7 +18,7 @@ impl<'a> Cursor<'a> {
         self.rest.is_empty()
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn take(&mut self, len: usize) -> Result<&'a [u8], RecordFault> {
         let (taken, rest) = self.rest.split_at_checked(len).ok_or(RecordFault::Length)?;
         self.rest = rest;
@@ -26,13 +26,13 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads a length or count that cannot be null.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn length(&mut self) -> Result<usize, RecordFault> {
         usize::try_from(self.varint()?).map_err(|_| RecordFault::Length)
     }
 
     /// Reads bytes with their length before them; a length of -1 means null.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn nullable_bytes(&mut self) -> Result<Option<&'a [u8]>, RecordFault> {
         match self.varint()? {
             -1 => Ok(None),
@@ -40,45 +40,48 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn varint(&mut self) -> Result<i32, RecordFault> {
         let raw = u32::try_from(self.unsigned(5)?).map_err(|_| RecordFault::Varint)?;
         Ok((raw >> 1) as i32 ^ -((raw & 1) as i32))
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn varlong(&mut self) -> Result<i64, RecordFault> {
         let raw = self.unsigned(10)?;
         Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
     }
 
     /// Reads a varint: seven bits a byte, lowest first, at most `len_max` bytes.
-    #[inline]
+    #[inline(always)]
     fn unsigned(&mut self, len_max: usize) -> Result<u64, RecordFault> {
-        if let Some((&byte, rest)) = self.rest.split_first()
-            && byte < 0x80
-        {
-            self.rest = rest;
-            return Ok(u64::from(byte));
-        }
-        self.unsigned_long(len_max)
+        // Nearly all lengths and deltas have one or two bytes.
+        let (value, rest) = match self.rest {
+            [low @ ..0x80, rest @ ..] => (u64::from(*low), rest),
+            [low, high @ ..0x80, rest @ ..] => {
+                (u64::from(low & 0x7f) | u64::from(*high) << 7, rest)
+            }
+            _ => Self::unsigned_long(self.rest, len_max)?,
+        };
+        self.rest = rest;
+        Ok(value)
     }
 
-    fn unsigned_long(&mut self, len_max: usize) -> Result<u64, RecordFault> {
+    /// Returns a varint and the bytes after it. Takes no cursor, which can thus stay in registers.
+    fn unsigned_long(bytes: &[u8], len_max: usize) -> Result<(u64, &[u8]), RecordFault> {
         let mut value = 0u64;
-        for (i, &byte) in self.rest.iter().take(len_max).enumerate() {
+        for (i, &byte) in bytes.iter().take(len_max).enumerate() {
             let bits = u64::from(byte & 0x7f);
             if i == 9 && bits > 1 {
                 return Err(RecordFault::Varint);
             }
             value |= bits << (7 * i);
             if byte < 0x80 {
-                self.rest = &self.rest[i + 1..];
-                return Ok(value);
+                return Ok((value, &bytes[i + 1..]));
             }
         }
         // There are no bytes left, or the value has too many bits.
-        Err(if self.rest.len() < len_max { RecordFault::Length } else { RecordFault::Varint })
+        Err(if bytes.len() < len_max { RecordFault::Length } else { RecordFault::Varint })
     }
 }
 

@@ -150,3 +150,21 @@ fn headers_of_unknown_requests_are_read() {
         }
     }
 }
+
+#[test]
+fn a_peer_that_sends_large_frames_gets_whole_buffers_within_a_budget() {
+    const LENGTH: usize = 1 << 20;
+    let (prefix, body) = ((LENGTH as u32).to_be_bytes(), vec![7; LENGTH]);
+    let at_second_frame = || {
+        let mut assembler = FrameAssembler::new(LENGTH);
+        for chunk in [&prefix[..], &body, &prefix] {
+            assembler.push(chunk, &mut drop).expect("valid frames");
+        }
+        assembler
+    };
+    let stalled: Vec<_> = (0..40).map(|_| at_second_frame()).collect();
+    let whole = stalled.iter().filter(|assembler| assembler.buffered_bytes() == LENGTH).count();
+    assert!((1..=crate::preallocation::BYTES_MAX / LENGTH).contains(&whole), "{whole} buffers");
+    drop(stalled);
+    assert_eq!(at_second_frame().buffered_bytes(), LENGTH, "the budget was returned");
+}

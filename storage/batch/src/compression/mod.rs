@@ -109,6 +109,12 @@ impl Decompressor {
         Self::default()
     }
 
+    /// Discards the last output, and frees the memory of a large one.
+    pub(crate) fn clear(&mut self) {
+        self.output.clear();
+        self.output.shrink_to(KEPT_BYTES);
+    }
+
     /// Returns the decompressed `input`, valid until the next call. With [`Codec::None`] it is
     /// `input` itself.
     ///
@@ -121,8 +127,7 @@ impl Decompressor {
         input: &'a [u8],
         limit_bytes: usize,
     ) -> Result<&'a [u8], BatchError> {
-        self.output.clear();
-        self.output.shrink_to(KEPT_BYTES);
+        self.clear();
         match codec {
             Codec::None if input.len() > limit_bytes => {
                 return Err(BatchError::TooLargeDecompressed(limit_bytes));

@@ -1,6 +1,7 @@
 //! A topic's identity (KIP-516): 128 bits, written as Kafka writes them, 22 characters of unpadded
 //! URL-safe base64.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
@@ -11,8 +12,23 @@ const TEXT_LEN: usize = 22;
 
 /// Identifies a topic for as long as it exists. A topic that is created again under the same name
 /// has another one (KIP-516).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TopicId(pub [u8; 16]);
+
+/// The order of the bytes. The derived one calls `memcmp` at each step of a partition's lookup.
+impl Ord for TopicId {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
+    }
+}
+
+impl PartialOrd for TopicId {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl TopicId {
     /// "No id". A request that names the topic instead has this.

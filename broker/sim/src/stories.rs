@@ -5,6 +5,7 @@ mod client_is_cut_off;
 mod clients_leave_a_slow_disk;
 mod clock_jumps_back;
 mod commit_waits_for_the_disk;
+mod consumer_with_an_idle_partition;
 mod cores_come_and_go;
 mod crash_during_topic_creation;
 mod disk_full;

@@ -12,6 +12,38 @@ use crate::shard::{Reply, Shard};
 /// The result for one partition.
 pub(super) type PartitionResult<R> = Result<R, ErrorCode>;
 
+/// Work items by the shard that owns them, in order of shard. Produce and Fetch submit
+/// their jobs themselves: a produce may bypass the router, and a fetch reuses its groups.
+pub(super) struct ByOwner<W> {
+    shards: Vec<(ShardId, Vec<W>)>,
+    /// The capacity for the first shard, which usually gets all items.
+    capacity: usize,
+}
+
+impl<W> ByOwner<W> {
+    pub(super) fn with_capacity(capacity: usize) -> Self {
+        Self { shards: Vec::new(), capacity }
+    }
+
+    pub(super) fn push(&mut self, owner: ShardId, work: W) {
+        let found = self.shards.binary_search_by_key(&owner, |(shard, _)| *shard);
+        let index = found.unwrap_or_else(|index| {
+            let items = Vec::with_capacity(std::mem::take(&mut self.capacity));
+            self.shards.insert(index, (owner, items));
+            index
+        });
+        self.shards[index].1.push(work);
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &W> {
+        self.shards.iter().flat_map(|(_, items)| items)
+    }
+
+    pub(super) fn into_iter(self) -> impl Iterator<Item = (ShardId, Vec<W>)> {
+        self.shards.into_iter()
+    }
+}
+
 /// The results of jobs that have been submitted.
 pub(super) struct Gather<R> {
     /// For each partition of the request: its shard, or why it has none.
@@ -31,15 +63,15 @@ where
     R: Send + 'static,
     F: Future<Output = Vec<PartitionResult<R>>> + 'static,
 {
-    let mut by_owner: BTreeMap<ShardId, Vec<W>> = BTreeMap::new();
+    let mut by_owner = ByOwner::with_capacity(0);
     let owners = items.into_iter().map(|item| {
         let (owner, work) = item?;
-        by_owner.entry(owner).or_default().push(work);
+        by_owner.push(owner, work);
         Ok(owner)
     });
     let owners = owners.collect();
-    let mut replies = Vec::with_capacity(by_owner.len());
-    for (owner, works) in by_owner {
+    let mut replies = Vec::with_capacity(by_owner.shards.len());
+    for (owner, works) in by_owner.shards {
         let job = job.clone();
         let job = move |shard: &Rc<Shard>| job(shard.clone(), works);
         replies.push((owner, shard.router.submit(shard, owner, job).await));

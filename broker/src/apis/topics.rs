@@ -122,26 +122,3 @@ fn is_suspended(shard: &Shard, key: PartitionKey) -> bool {
     let state = image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1));
     state.is_some_and(|state| shard.cluster.isolation.suspends(state))
 }
-
-/// Work items by the shard that owns them, in order of shard.
-pub(super) struct ByOwner<W>(std::collections::BTreeMap<ShardId, Vec<W>>);
-
-impl<W> Default for ByOwner<W> {
-    fn default() -> Self {
-        Self(Default::default())
-    }
-}
-
-impl<W> ByOwner<W> {
-    pub(super) fn push(&mut self, owner: ShardId, work: W) {
-        self.0.entry(owner).or_default().push(work);
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = &W> {
-        self.0.values().flatten()
-    }
-
-    pub(super) fn into_iter(self) -> impl Iterator<Item = (ShardId, Vec<W>)> {
-        self.0.into_iter()
-    }
-}

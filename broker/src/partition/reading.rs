@@ -71,24 +71,40 @@ pub(crate) struct ReadPoint {
     pub(crate) key: PartitionKey,
     offset: Offset,
     leader_epoch: LeaderEpoch,
-    high_watermark: Offset,
-    /// Only for a `read_committed` fetch.
-    last_stable: Option<Offset>,
-    /// The lower bound of [`Partition::visible_bytes`].
+    read_committed: bool,
+    pub(crate) log_start: Offset,
+    pub(crate) last_stable: Offset,
+    pub(crate) high_watermark: Offset,
+    pub(crate) log_end: Offset,
+    /// The lower bound of the visible bytes.
     visible_bytes: u64,
 }
 
 impl ReadPoint {
     /// Returns the current state, for a read from `offset`.
     pub(crate) fn new(partition: &Partition, offset: Offset, read_committed: bool) -> Self {
+        let (log, high_watermark) = (&partition.log, partition.high_watermark());
         Self {
             key: partition.key,
             offset,
             leader_epoch: partition.leader_epoch(),
-            high_watermark: partition.high_watermark().offset(),
-            last_stable: read_committed.then(|| partition.last_stable_offset().offset()),
-            visible_bytes: partition.visible_bytes().0,
+            read_committed,
+            log_start: log.log_start().offset(),
+            last_stable: log.last_stable_offset(high_watermark).offset(),
+            high_watermark: high_watermark.offset(),
+            log_end: log.log_end().offset(),
+            visible_bytes: partition.visible_bytes.get().least(),
         }
+    }
+
+    /// Returns the end of what the consumer could read.
+    fn readable_end(&self) -> Offset {
+        if self.read_committed { self.last_stable } else { self.high_watermark }
+    }
+
+    /// Returns whether there was nothing to read.
+    pub(crate) fn is_at_end(&self) -> bool {
+        self.offset >= self.readable_end()
     }
 
     /// Returns an upper bound of the bytes that have become readable since, or `None` if only
@@ -101,14 +117,19 @@ impl ReadPoint {
         if !is_same {
             return None;
         }
-        if let Some(last_stable) = self.last_stable {
-            if partition.last_stable_offset().offset() <= last_stable.max(self.offset) {
-                return Some(0);
-            }
-            // A marker has released records that `visible_bytes` already included.
-            if last_stable < self.high_watermark {
-                return None;
-            }
+        let readable_end = if self.read_committed {
+            partition.last_stable_offset().offset()
+        } else {
+            partition.high_watermark().offset()
+        };
+        // The bounds of the visible bytes differ while batches await their commit. That is no
+        // growth.
+        if readable_end <= self.readable_end().max(self.offset) {
+            return Some(0);
+        }
+        // A marker has released records that `visible_bytes` already included.
+        if self.readable_end() < self.high_watermark {
+            return None;
         }
         partition.visible_bytes().1.checked_sub(self.visible_bytes)
     }
@@ -126,6 +147,37 @@ impl Partition {
         }
     }
 
+    /// Returns the epoch and its end if a reader at `offset` has records of `last_epoch` that this
+    /// log never had (KIP-595).
+    pub(crate) fn diverging_epoch(
+        &self,
+        last_epoch: LeaderEpoch,
+        offset: Offset,
+    ) -> Option<(LeaderEpoch, Offset)> {
+        if last_epoch.0 < 0 {
+            return None;
+        }
+        let (epoch, end) = self.end_offset_for_epoch(last_epoch)?;
+        (epoch < last_epoch || end < offset).then_some((epoch, end))
+    }
+
+    /// Reads what was readable at `point`. For a `read_committed` consumer it also returns the
+    /// aborted transactions among the batches.
+    ///
+    /// # Errors
+    /// As `Log::read`.
+    pub(crate) async fn read_at(
+        &self,
+        point: &ReadPoint,
+        allowed: Allowed,
+    ) -> Result<(Read, Vec<AbortedTransaction>), ReadError> {
+        let (from, until) = (point.offset, point.readable_end());
+        if point.read_committed && from < until {
+            return Box::pin(self.read_committed(from, until, allowed)).await;
+        }
+        Ok((self.read(from, until, allowed).await?, Vec::new()))
+    }
+
     /// Reads for a consumer, up to `until`: the high watermark or the last stable offset.
     ///
     /// # Errors
@@ -136,7 +188,7 @@ impl Partition {
         until: Offset,
         allowed: Allowed,
     ) -> Result<Read, ReadError> {
-        let Allowed { bytes_max, at_least_one, span_bytes_min } = allowed;
+        let Allowed { bytes_max, at_least_one, .. } = allowed;
         let read = |batches, next_offset, has_more| Ok(Read { batches, next_offset, has_more });
         if from >= until {
             self.log.enable_batch_cache();
@@ -148,6 +200,18 @@ impl Partition {
         if let Some(fetched) = self.log.read_cached(from, bytes_max, until, at_least_one) {
             return read(Batches::Memory(fetched.batches), fetched.next_offset, false);
         }
+        // Boxed, so that a read from memory does not carry its state.
+        Box::pin(self.read_segment(from, until, allowed)).await
+    }
+
+    async fn read_segment(
+        &self,
+        from: Offset,
+        until: Offset,
+        allowed: Allowed,
+    ) -> Result<Read, ReadError> {
+        let Allowed { bytes_max, at_least_one, span_bytes_min } = allowed;
+        let read = |batches, next_offset, has_more| Ok(Read { batches, next_offset, has_more });
         if let Some(span) = self.log.span(from, span_bytes_min..=bytes_max, until).await {
             // It ends where it can, and what is behind that may be there for no longer wait.
             return read(Batches::File(span.range), span.next_offset, span.next_offset < until);
@@ -178,7 +242,7 @@ impl Partition {
         }
         let fetched = match self.log.read_cached(from, bytes_max, log_end, true) {
             Some(fetched) => fetched,
-            None => self.log.read_for_follower(from, bytes_max).await?,
+            None => Box::pin(self.log.read_for_follower(from, bytes_max)).await?,
         };
         if fetched.next_offset >= log_end {
             self.log.enable_batch_cache();

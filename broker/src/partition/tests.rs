@@ -51,6 +51,22 @@ fn what_is_on_disk_is_acknowledged() {
 }
 
 #[test]
+fn a_waiting_fetch_sees_no_growth_until_the_high_watermark_moves() {
+    run(|reactor| async move {
+        let (partition, first) = with_a_record_in_flight(&reactor).await;
+        partition.update(assignment(&state(2, 2), 2));
+        follower_acknowledges(&partition, first, &reactor);
+        partition.append(&mut record(), Origin::Client, 1).await.expect("appended");
+        let second = first.plus(1);
+        partition.acknowledged(second, LeaderEpoch(0), Acks::Leader).await.expect("durable");
+        let point = ReadPoint::new(&partition, first, false);
+        assert_eq!((point.high_watermark, point.growth(&partition)), (first, Some(0)));
+        follower_acknowledges(&partition, second, &reactor);
+        assert_eq!(point.growth(&partition), Some(record().len() as u64));
+    });
+}
+
+#[test]
 fn a_deleted_topic_is_not_a_failed_disk() {
     run(|reactor| async move {
         let (partition, end) = with_a_record_in_flight(&reactor).await;

@@ -52,7 +52,7 @@ pub(crate) use limits::cleaner_config;
 pub(crate) use logs::disks::Health;
 pub(crate) use logs::high_watermarks::HighWatermarks;
 pub(crate) use logs::relocations::Move;
-pub(crate) use router::{Job, MAILBOX_JOBS_MAX, Reply, run_jobs};
+pub(crate) use router::{Job, MAILBOX_JOBS_MAX, Reply, detach, run_jobs};
 pub(crate) use transactions::append_order::Turn;
 pub(crate) use transactions::joins::WaitingJoin;
 

@@ -168,7 +168,7 @@ async fn begin_here<T: Send + 'static>(
 }
 
 /// Awaits `work` in a task of its own, which holds on to `kept` until then.
-fn detach<T: Send + 'static>(
+pub(crate) fn detach<T: Send + 'static>(
     shard: &Shard,
     work: impl Future<Output = T> + 'static,
     kept: impl Sized + 'static,

@@ -147,6 +147,15 @@ fn a_fetch_that_waits_for_many_bytes_reads_once_more() {
     }
 }
 
+#[test]
+fn a_fetch_that_waited_reads_only_the_partitions_that_grew() {
+    let broker = start(1);
+    let mut connection = Raw::send(&broker.address, &fetch(1, MIB, i32::MAX));
+    produce(&broker.address, 1);
+    assert_eq!(fetched_bytes(&connection.answer().expect("a response")), batch().len());
+    assert!(counted(&broker, "partitions_read") <= PARTITIONS as usize + 1);
+}
+
 /// One byte more than there is: at the end of its time it is answered what there is.
 #[test]
 fn a_fetch_is_answered_what_there_is_when_its_time_is_over() {

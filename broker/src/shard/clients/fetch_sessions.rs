@@ -3,14 +3,21 @@
 //! has an id that no other shard gives. A fetch that reaches another shard does not find its
 //! session, and the client begins anew. Plain state over `now`.
 
+mod buffered;
+mod session;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::{Instant, ShardId};
-use ringlane_wire::messages::fetch::{FetchPartition, FetchRequest};
+use ringlane_wire::messages::fetch::FetchRequest;
 use ringlane_wire::{ErrorCode, Uuid};
+
+use buffered::BufferedPartitions;
+pub(crate) use session::{AskedPartition, FoundPartition};
+use session::{Name, SessionPartitions};
 
 /// How long a session is safe from larger ones after its beginning, and from any after its last use
 /// (Kafka's `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
@@ -25,35 +32,6 @@ const FIRST_EPOCH: i32 = 0;
 /// The epoch of a fetch that names all its partitions and wants no session.
 const NO_EPOCH: i32 = -1;
 
-/// How a client names a partition: by the topic's name, or by its id, and the index.
-type Name = (Rc<str>, Uuid, i32);
-
-/// What a client asks of one partition.
-#[derive(Clone, PartialEq, Debug)]
-pub(crate) struct AskedPartition {
-    /// Empty where the request has ids.
-    pub(crate) topic: Rc<str>,
-    /// Zero where the request has names.
-    pub(crate) topic_id: Uuid,
-    pub(crate) partition: FetchPartition,
-}
-
-impl AskedPartition {
-    fn name(&self) -> Name {
-        (self.topic.clone(), self.topic_id, self.partition.partition)
-    }
-}
-
-/// What an answer says of one partition.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct FoundPartition {
-    pub(crate) high_watermark: i64,
-    pub(crate) log_start_offset: i64,
-    pub(crate) has_records: bool,
-    /// There is something that the client must hear of each time, such as an error.
-    pub(crate) is_urgent: bool,
-}
-
 /// How a fetch uses a session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum SessionUse {
@@ -61,15 +39,18 @@ pub(crate) enum SessionUse {
     None,
     /// It begins one, if there is room.
     Begin { by_id: bool },
-    /// It is the fetch of that epoch.
-    Continue { id: i32, epoch: i32 },
+    /// It is the fetch of that epoch. `wait` replaces its `max_wait_ms`.
+    Continue { id: i32, epoch: i32, wait: Option<Duration> },
 }
 
-/// A partition of a session.
-struct KnownPartition {
-    asked: AskedPartition,
-    /// The high watermark and the log start that the client was told; -1 before.
-    told: (i64, i64),
+impl SessionUse {
+    /// Returns how long a fetch that allows `max_wait` waits for records.
+    pub(crate) fn limit_wait(self, max_wait: Duration) -> Duration {
+        match self {
+            Self::Continue { wait: Some(wait), .. } => wait,
+            _ => max_wait,
+        }
+    }
 }
 
 struct FetchSession {
@@ -78,62 +59,22 @@ struct FetchSession {
     epoch: i32,
     began: Instant,
     used: Instant,
-    /// In the order in which they are read.
-    partitions: BTreeMap<u64, KnownPartition>,
-    /// The place of each in that order.
-    places: BTreeMap<Name, u64>,
-    next_place: u64,
+    partitions: SessionPartitions,
+    buffered: BufferedPartitions,
 }
 
 impl FetchSession {
-    fn new(by_id: bool, now: Instant) -> Self {
-        Self {
-            by_id,
-            epoch: epoch_after(FIRST_EPOCH),
-            began: now,
-            used: now,
-            partitions: BTreeMap::new(),
-            places: BTreeMap::new(),
-            next_place: 0,
-        }
+    fn new(by_id: bool, partitions: SessionPartitions, now: Instant) -> Box<Self> {
+        let (epoch, buffered) = (epoch_after(FIRST_EPOCH), BufferedPartitions::default());
+        Box::new(Self { by_id, epoch, began: now, used: now, partitions, buffered })
     }
 
-    /// Adds a partition, or takes over what is asked of it now.
-    fn ask(&mut self, asked: AskedPartition) {
-        if let Some(place) = self.places.get(&asked.name()) {
-            let known = self.partitions.get_mut(place).expect("each place has a partition");
-            known.asked = asked;
-            return;
-        }
-        self.put_last(KnownPartition { asked, told: (-1, -1) });
-    }
-
-    fn put_last(&mut self, known: KnownPartition) {
-        self.places.insert(known.asked.name(), self.next_place);
-        self.partitions.insert(self.next_place, known);
-        self.next_place += 1;
-    }
-
-    fn forget(&mut self, name: &Name) {
-        if let Some(place) = self.places.remove(name) {
-            self.partitions.remove(&place);
-        }
-    }
-
-    /// Notes what was found in a partition. Returns whether that is news to the client. A partition
-    /// that had records goes behind the others, so that each has its turn.
-    fn tell(&mut self, name: &Name, found: FoundPartition) -> bool {
-        let Some(place) = self.places.get(name).copied() else { return false };
-        let mut known = self.partitions.remove(&place).expect("each place has a partition");
-        let told = (found.high_watermark, found.log_start_offset);
-        let is_news = found.has_records || found.is_urgent || known.told != told;
-        known.told = told;
-        if found.has_records {
-            self.put_last(known);
-        } else {
-            self.partitions.insert(place, known);
-        }
-        is_news
+    /// Applies the changes of an incremental fetch.
+    fn apply(&mut self, asked: &[AskedPartition], forgotten: &[Name], now: Instant) {
+        let added = asked.iter().filter(|asked| self.partitions.insert(asked)).count();
+        let removed = forgotten.iter().filter_map(|name| self.partitions.remove(name));
+        self.buffered.update(added, removed.filter(|last| last.has_records).count(), now);
+        (self.epoch, self.used) = (epoch_after(self.epoch), now);
     }
 }
 
@@ -143,7 +84,7 @@ pub(crate) struct FetchSessions {
     ids: Range<i32>,
     sessions_max: usize,
     /// While a session is in here, neither its last use nor the number of its partitions changes.
-    sessions: BTreeMap<i32, FetchSession>,
+    sessions: BTreeMap<i32, Box<FetchSession>>,
     by_use: BTreeSet<(Instant, i32)>,
     /// By the number of partitions, without sessions that are still safe from larger ones.
     by_size: BTreeSet<(usize, i32)>,
@@ -198,18 +139,17 @@ impl FetchSessions {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
         let mut session = self.remove(id).expect("the session was just found");
-        asked.iter().for_each(|asked| session.ask(asked.clone()));
-        forgotten_partitions(request).iter().for_each(|name| session.forget(name));
-        if session.partitions.is_empty() {
+        session.apply(&asked, &forgotten_partitions(request), now);
+        if session.partitions.len() == 0 {
             return Ok((SessionUse::None, asked));
         }
         if self.partition_count + session.partitions.len() > self.partitions_max {
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
-        (session.epoch, session.used) = (epoch_after(epoch), now);
-        let all = session.partitions.values().map(|known| known.asked.clone()).collect();
+        let max_wait = Duration::from_millis(request.max_wait_ms.max(0) as u64);
+        let (wait, all) = (session.buffered.next_wait(max_wait, now), session.partitions.asked());
         self.insert(id, session);
-        Ok((SessionUse::Continue { id, epoch }, all))
+        Ok((SessionUse::Continue { id, epoch, wait }, all))
     }
 
     /// Ends a fetch, which found that in each partition. Returns the id of its session, 0 for none,
@@ -224,21 +164,20 @@ impl FetchSessions {
         now: Instant,
         lot: u64,
     ) -> Result<(i32, Vec<bool>), ErrorCode> {
-        let all = vec![true; partitions.len()];
+        let all = || vec![true; partitions.len()];
         let (id, epoch) = match session {
-            SessionUse::None => return Ok((0, all)),
+            SessionUse::None => return Ok((0, all())),
             SessionUse::Begin { by_id } => {
                 let id = self.create(by_id, partitions, now, lot);
-                return Ok((id.unwrap_or(0), all));
+                return Ok((id.unwrap_or(0), all()));
             }
-            SessionUse::Continue { id, epoch } => (id, epoch),
+            SessionUse::Continue { id, epoch, .. } => (id, epoch),
         };
         let session = self.sessions.get_mut(&id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         if session.epoch != epoch_after(epoch) {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
-        let news = partitions.iter().map(|(asked, found)| session.tell(&asked.name(), *found));
-        Ok((id, news.collect()))
+        Ok((id, session.partitions.update(partitions)))
     }
 
     /// Keeps a new session and returns its id, if there is room.
@@ -252,11 +191,7 @@ impl FetchSessions {
         if partitions.is_empty() || !self.make_room(partitions.len(), now) {
             return None;
         }
-        let mut session = FetchSession::new(by_id, now);
-        for (asked, found) in partitions {
-            session.ask(asked.clone());
-            session.tell(&asked.name(), *found);
-        }
+        let session = FetchSession::new(by_id, SessionPartitions::of(partitions), now);
         let id = self.free_id(lot);
         self.insert(id, session);
         Some(id)
@@ -291,7 +226,7 @@ impl FetchSessions {
         free.expect("a shard has more ids than sessions")
     }
 
-    fn insert(&mut self, id: i32, session: FetchSession) {
+    fn insert(&mut self, id: i32, session: Box<FetchSession>) {
         let size = session.partitions.len();
         self.by_use.insert((session.used, id));
         if session.used - session.began > SAFE {
@@ -301,7 +236,7 @@ impl FetchSessions {
         self.sessions.insert(id, session);
     }
 
-    fn remove(&mut self, id: i32) -> Option<FetchSession> {
+    fn remove(&mut self, id: i32) -> Option<Box<FetchSession>> {
         let session = self.sessions.remove(&id)?;
         let size = session.partitions.len();
         self.by_use.remove(&(session.used, id));
@@ -335,7 +270,7 @@ fn forgotten_partitions(request: &FetchRequest) -> Vec<Name> {
     let mut all = Vec::new();
     for topic in &request.forgotten_topics_data {
         let name: Rc<str> = topic.topic.into();
-        all.extend(topic.partitions.iter().map(|index| (name.clone(), topic.topic_id, *index)));
+        all.extend(topic.partitions.iter().map(|index| (*index, topic.topic_id, name.clone())));
     }
     all
 }

@@ -8,6 +8,7 @@ pub(super) mod refused_producers;
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use ringlane_batch::Decompressor;
 use ringlane_reactor::Reactor;
 
 use super::limits::held_bytes_share;
@@ -28,6 +29,8 @@ pub(crate) struct ClientsState {
     pub(crate) metrics: RefCell<Instances>,
     /// Producers that have to retry their first batch.
     pub(crate) refused_producers: refused_producers::RefusedProducers,
+    /// For validating compressed batches. Creating one for each batch is expensive.
+    pub(crate) decompressor: RefCell<Decompressor>,
 }
 
 impl ClientsState {
@@ -41,6 +44,7 @@ impl ClientsState {
             fetch_sessions: RefCell::new(FetchSessions::new(reactor.shard(), shards, slots)),
             quotas: ClientQuotas::new(config),
             metrics: RefCell::default(),
+            decompressor: RefCell::default(),
             refused_producers: Default::default(),
         }
     }

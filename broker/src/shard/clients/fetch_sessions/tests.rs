@@ -1,6 +1,6 @@
 //! Sessions as clients use them, one fetch after another.
 
-use ringlane_wire::messages::fetch::{FetchTopic, ForgottenTopic};
+use ringlane_wire::messages::fetch::{FetchPartition, FetchTopic, ForgottenTopic};
 
 use super::*;
 

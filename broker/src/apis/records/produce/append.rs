@@ -1,0 +1,221 @@
+//! Validates a producer's batch and appends it, on the shard that leads its partition.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use ringlane_batch::{
+    BatchError, BatchView, Compression, Decompressor, LeaderEpoch, Limits, TimestampMs, recompress,
+    validate_with,
+};
+use ringlane_storage::{AppendError, Appended, Origin, TransactionVersion, Verification};
+use ringlane_wire::ErrorCode;
+
+use super::result::ProduceResult;
+use crate::apis::transactions::join_transaction::{Joining, join};
+use crate::apis::{errors, topics};
+use crate::group::Producer;
+use crate::partition::{Partition, PartitionKey};
+use crate::shard::{Shard, Turn};
+
+/// `acks=all`. The other values are 0 and 1.
+pub(super) const ACKS_ALL: i16 = -1;
+
+/// One partition's records on their way to its shard, and their place in the response.
+pub(super) struct PartitionAppend {
+    pub(super) slot: usize,
+    pub(super) key: PartitionKey,
+    pub(super) records: BytesMut,
+    /// The producer's first batch was refused a moment ago.
+    pub(super) follows_refusal: bool,
+}
+
+/// How the request asked for its records to be treated.
+#[derive(Clone)]
+pub(super) struct AppendOptions {
+    pub(super) acks: i16,
+    /// Whose transaction the records belong to.
+    pub(super) transactional_id: Option<Arc<str>>,
+    /// The broker adds partitions to the transaction (KIP-890).
+    pub(super) joins_transactions: bool,
+    /// How long it may take until other replicas have the records.
+    pub(super) timeout: Duration,
+    /// KIP-110.
+    pub(super) allows_zstd: bool,
+}
+
+/// A batch that is in the log, and not yet acknowledged.
+pub(super) struct AppendedBatch {
+    pub(super) partition: Rc<Partition>,
+    pub(super) epoch: LeaderEpoch,
+    pub(super) appended: Appended,
+}
+
+/// Appends the batch. Batches enter a log in the order in which these futures are first polled.
+pub(super) async fn append(
+    shard: Rc<Shard>,
+    mut work: PartitionAppend,
+    options: AppendOptions,
+) -> Result<AppendedBatch, ProduceResult> {
+    let result = try_append(&shard, &mut work, &options).await;
+    if result.as_ref().is_err_and(|error| error.error_code.is_retriable()) {
+        let target = (Some(work.key.0), work.key.1);
+        shard.clients.refused_producers.insert(&shard.reactor, target, &work.records);
+    }
+    result
+}
+
+async fn try_append(
+    shard: &Rc<Shard>,
+    work: &mut PartitionAppend,
+    options: &AppendOptions,
+) -> Result<AppendedBatch, ProduceResult> {
+    let partition = topics::led(shard, work.key, LeaderEpoch::NONE.0)?;
+    let config = partition.config();
+    if options.acks == ACKS_ALL && !partition.has_enough_in_sync() {
+        return Err(ErrorCode::NOT_ENOUGH_REPLICAS.into());
+    }
+    let limits = Limits {
+        timestamp_type: config.message_timestamp_type,
+        is_compacted: config.cleanup_policy.compact,
+        now: TimestampMs(shard.reactor.wall_clock_ms()),
+        timestamp_before_max_ms: config.message_timestamp_before_max_ms,
+        timestamp_after_max_ms: config.message_timestamp_after_max_ms,
+        allows_zstd: options.allows_zstd,
+        ..Limits::new(config.max_message_bytes as usize)
+    };
+    let batch =
+        validate_with(&work.records, &limits, &mut shard.clients.decompressor.borrow_mut())?;
+    let (origin, _turn) = if batch.is_transactional() {
+        Box::pin(join_transaction(shard, &partition, &batch, options)).await?
+    } else {
+        (Origin::Client, None)
+    };
+    check_order(shard, &partition, work, &batch)?;
+    // Levels do not matter where the codec is the topic's.
+    let wanted = config.compression().filter(|wanted| batch.codec() != Ok(wanted.codec));
+    batch.correction().apply(&mut work.records);
+    if let Some(wanted) = wanted {
+        work.records = compressed(&work.records, wanted, &limits)?;
+    }
+    let now_ms = shard.reactor.wall_clock_ms();
+    let epoch = partition.leader_epoch();
+    let appended = match partition.append(&mut work.records, origin, now_ms).await {
+        Ok(appended) => appended,
+        // A retry waits for its original, which may not be durable yet.
+        Err(AppendError::Duplicate(original)) => original,
+        Err(error) => return Err(append_error(&partition, &error)),
+    };
+    shard.metrics.batches_appended.increment();
+    Ok(AppendedBatch { partition, epoch, appended })
+}
+
+fn append_error(partition: &Partition, error: &AppendError) -> ProduceResult {
+    match error {
+        // The log was closed while the append waited, and no disk is at fault.
+        AppendError::Offline(_) if partition.is_gone() => {
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.into()
+        }
+        AppendError::Offline(_) if partition.is_stopping() => {
+            ErrorCode::NOT_LEADER_OR_FOLLOWER.into()
+        }
+        _ => {
+            let code = errors::of_append(error).unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR);
+            ProduceResult::error(code, Some(error.to_string()))
+        }
+    }
+}
+
+/// Refuses a batch that would overtake its producer's first one. Either the connection's shard or
+/// this one may have refused that. Once the log knows the producer, it checks sequences itself.
+fn check_order(
+    shard: &Shard,
+    partition: &Partition,
+    work: &PartitionAppend,
+    batch: &BatchView<'_>,
+) -> Result<(), ProduceResult> {
+    let follows_refusal = work.follows_refusal
+        || shard.clients.refused_producers.precede(&shard.reactor, work.key, &work.records);
+    if !follows_refusal || partition.knows_producer(batch.producer_id()) {
+        return Ok(());
+    }
+    // Every client retries this code with the same sequence, and at the same leader.
+    let message = "The producer's first batch was refused and must be retried before this one.";
+    Err(ProduceResult::error(ErrorCode::NOT_ENOUGH_REPLICAS, Some(message.into())))
+}
+
+/// Has the coordinator confirm a transaction before its first record is appended, so that no late
+/// one begins a transaction that nobody ends. The producer's later batches wait behind this one.
+async fn join_transaction<'a>(
+    shard: &'a Rc<Shard>,
+    partition: &Partition,
+    batch: &BatchView<'_>,
+    options: &AppendOptions,
+) -> Result<(Origin, Option<Turn<'a>>), ProduceResult> {
+    let transactional_id = options.transactional_id.as_deref();
+    let transactional_id =
+        transactional_id.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
+    let producer = Producer { id: batch.producer_id(), epoch: batch.producer_epoch() };
+    let version =
+        if options.joins_transactions { TransactionVersion::V2 } else { TransactionVersion::V1 };
+    let turn = Some(shard.transactions.append_order.take(partition.key, producer.id).await);
+    let sequence = batch.base_sequence();
+    let begun = partition.begin_verification(producer, sequence, version);
+    let Verification::Needed(guard) = begun else { return Ok((Origin::Client, turn)) };
+    if !options.joins_transactions && !shard.config.transaction_partition_verification_enable {
+        return Ok((Origin::Verified(guard), turn));
+    }
+    let joining = Joining {
+        transactional_id,
+        producer,
+        topic: &partition.topic,
+        index: partition.key.1,
+        adds: options.joins_transactions,
+    };
+    // Boxed, because it is several times as large as what every other batch needs.
+    match Box::pin(join(shard, &joining)).await {
+        Ok(()) => Ok((Origin::Verified(guard), turn)),
+        // Older clients would not send the records again. This code does not make them look for
+        // another leader either.
+        Err(
+            error_code @ (ErrorCode::CONCURRENT_TRANSACTIONS
+            | ErrorCode::NETWORK_EXCEPTION
+            | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
+            | ErrorCode::COORDINATOR_NOT_AVAILABLE
+            | ErrorCode::NOT_COORDINATOR),
+        ) => Err(ProduceResult::error(
+            ErrorCode::NOT_ENOUGH_REPLICAS,
+            Some(format!(
+                "Unable to verify the partition has been added to the transaction. \
+                 Underlying error: {error_code}"
+            )),
+        )),
+        Err(error_code) => Err(error_code.into()),
+    }
+}
+
+/// Returns the batch with its records compressed as the topic wants them (`LogValidator`).
+fn compressed(
+    batch: &[u8],
+    wanted: Compression,
+    limits: &Limits,
+) -> Result<BytesMut, ProduceResult> {
+    let invalid = |error: BatchError| {
+        ProduceResult::error(ErrorCode::INVALID_RECORD, Some(error.to_string()))
+    };
+    let view = BatchView::parse(batch).map_err(invalid)?;
+    let decompressed_max = limits.decompressed_bytes_max;
+    let bytes = recompress(&view, wanted, &mut Decompressor::new(), decompressed_max);
+    let bytes = bytes.map_err(invalid)?;
+    if bytes.len() > limits.max_message_bytes {
+        let text = format!(
+            "The record batch is {} bytes after compression.type, \
+             the maximum configured value is {}.",
+            bytes.len(),
+            limits.max_message_bytes
+        );
+        return Err(ProduceResult::error(ErrorCode::MESSAGE_TOO_LARGE, Some(text)));
+    }
+    Ok(bytes.into())
+}

@@ -1,0 +1,91 @@
+//! Produce: record batches in, offsets out (KIP-98, KIP-467, KIP-516, KIP-896).
+//!
+//! Every batch is validated and appended on its partition's shard, in the order of the connection's
+//! requests. Then the request waits, overlapping with others, until its batches may be
+//! acknowledged. The batches are stamped inside their frame, which is freed before the wait.
+
+mod acknowledgement;
+mod append;
+mod progress;
+mod response;
+mod result;
+mod routing;
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ringlane_reactor::ShardId;
+use ringlane_wire::messages::produce::ProduceRequest;
+
+use crate::apis::{Handled, Request, Started};
+use crate::quota::QuotaKind;
+use crate::shard::{Reply, Shard, detach};
+use append::{AppendOptions, PartitionAppend};
+use progress::Appends;
+use response::RequestedTopic;
+use result::ProduceResult;
+
+/// The first version whose clients leave it to the broker to add partitions to their transactions.
+const JOINS_TRANSACTIONS_FROM: i16 = 12;
+
+/// The first version that allows zstd (KIP-110).
+const ZSTD_FROM: i16 = 7;
+
+/// The part of a request that one shard appends.
+enum Submitted {
+    /// The connection itself waits for the acknowledgements, which saves a task.
+    Inline(Appends),
+    Task(Reply<Vec<(usize, ProduceResult)>>),
+}
+
+pub(crate) async fn handle(mut request: Request) -> Handled {
+    let message: ProduceRequest = request.decode()?;
+    let options = AppendOptions {
+        acks: message.acks,
+        transactional_id: message.transactional_id.map(Arc::from),
+        joins_transactions: request.version >= JOINS_TRANSACTIONS_FROM,
+        timeout: Duration::from_millis(message.timeout_ms.max(0) as u64),
+        allows_zstd: request.version >= ZSTD_FROM,
+    };
+    let topics: Vec<_> = message.topic_data.iter().map(RequestedTopic::of).collect();
+    let (mut results, routes) = routing::route_all(&request, &message);
+    let frame = request.take_frame();
+    let (request_bytes, acks) = (frame.len(), options.acks);
+    let mut submitted = Vec::new();
+    for (owner, batches) in routing::split_frame(&request.shard, frame, routes).into_iter() {
+        submitted.push(submit(&request, owner, batches, options.clone()).await);
+    }
+    Ok(Started::Waiting(Box::pin(async move {
+        for part in submitted {
+            let finished = match part {
+                Submitted::Inline(appends) => appends.finish().await,
+                Submitted::Task(reply) => reply.await,
+            };
+            finished.into_iter().for_each(|(slot, result)| results[slot] = Some(result));
+        }
+        request.charge(QuotaKind::ProducerBytes, request_bytes).await;
+        response::build(&request, acks, &topics, results)
+    })))
+}
+
+/// Starts to append `batches` on their shard. The request's bytes stay counted until the last
+/// append ends, even if the client has left.
+async fn submit(
+    request: &Request,
+    owner: ShardId,
+    batches: Vec<PartitionAppend>,
+    options: AppendOptions,
+) -> Submitted {
+    let (shard, memory) = (&request.shard, request.held.clone());
+    if owner != shard.reactor.shard() {
+        let job = move |shard: &Rc<Shard>| Appends::start(shard, batches, options).finish();
+        return Submitted::Task(shard.router.submit_keeping(shard, owner, job, memory).await);
+    }
+    let appends = Appends::start(shard, batches, options);
+    if appends.needs_task() {
+        Submitted::Task(detach(shard, appends.finish(), memory))
+    } else {
+        Submitted::Inline(appends)
+    }
+}

@@ -1,0 +1,187 @@
+//! Reads the partitions of one shard for a consumer, within a limit of bytes. Knows nothing of
+//! requests, sessions or waiting.
+
+use std::rc::Rc;
+
+use ringlane_batch::{LeaderEpoch, Offset};
+use ringlane_controller::BrokerId;
+use ringlane_storage::ReadError;
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::fetch::AbortedTransaction;
+
+use crate::apis::{errors, topics};
+use crate::partition::{Allowed, Batches, Partition, PartitionKey, Read, ReadPoint};
+use crate::shard::Shard;
+
+/// Lets other tasks run after this many copied and checked bytes.
+const TURN_BYTES: usize = 256 * 1024;
+
+/// What a consumer asks of one partition.
+#[derive(Clone, Copy)]
+pub(super) struct PartitionRead {
+    /// The position of the partition in its request.
+    pub(super) slot: usize,
+    pub(super) key: PartitionKey,
+    pub(super) current_leader_epoch: i32,
+    pub(super) last_fetched_epoch: i32,
+    pub(super) offset: Offset,
+    pub(super) max_bytes: usize,
+    /// Whether a follower may answer, too (KIP-392).
+    pub(super) from_any_replica: bool,
+    /// Records of open and aborted transactions are left out.
+    pub(super) read_committed: bool,
+}
+
+/// What applies to all partitions of a read.
+#[derive(Clone)]
+pub(super) struct ReadOptions {
+    pub(super) bytes_max: usize,
+    /// Batches of at least this many bytes may be returned as a range of their file.
+    pub(super) zero_copy_bytes_min: usize,
+    /// The brokers in the consumer's rack. It is redirected to one that has its offset.
+    pub(super) near: Vec<BrokerId>,
+}
+
+/// The result of reading one partition.
+pub(super) struct ReadResult {
+    /// The state that was read. `None` after an error.
+    pub(super) seen: Option<ReadPoint>,
+    pub(super) error_code: ErrorCode,
+    pub(super) high_watermark: i64,
+    pub(super) last_stable_offset: i64,
+    pub(super) log_start_offset: i64,
+    pub(super) diverging: Option<(i32, i64)>,
+    /// The broker from which the consumer is to read instead (KIP-392).
+    pub(super) nearest: Option<BrokerId>,
+    /// The transactions among the batches that were aborted, for a `read_committed` consumer.
+    pub(super) aborted: Option<Vec<AbortedTransaction>>,
+    pub(super) batches: Batches,
+    /// Whether more is visible, which only another read gives: of a later segment, or behind what
+    /// is sent from the file.
+    pub(super) has_more: bool,
+}
+
+impl From<ErrorCode> for ReadResult {
+    fn from(error_code: ErrorCode) -> Self {
+        Self {
+            seen: None,
+            error_code,
+            high_watermark: -1,
+            last_stable_offset: -1,
+            log_start_offset: -1,
+            diverging: None,
+            nearest: None,
+            aborted: None,
+            batches: Batches::default(),
+            has_more: false,
+        }
+    }
+}
+
+impl ReadResult {
+    /// Returns whether the response must be sent at once, however few bytes it has.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.is_error_or_redirect() || self.has_more
+    }
+
+    /// Returns whether the consumer cannot continue at this offset on this broker.
+    pub(super) fn is_error_or_redirect(&self) -> bool {
+        self.error_code != ErrorCode::NONE || self.diverging.is_some() || self.nearest.is_some()
+    }
+}
+
+/// Reads partitions of this shard in order. Returns the slot and the result of each.
+pub(super) async fn read_partitions(
+    shard: Rc<Shard>,
+    reads: Vec<PartitionRead>,
+    options: ReadOptions,
+) -> Vec<(usize, ReadResult)> {
+    let mut results = Vec::with_capacity(reads.len());
+    let (mut read_bytes, mut turn_bytes) = (0, 0);
+    for wanted in &reads {
+        if turn_bytes >= TURN_BYTES {
+            turn_bytes = 0;
+            shard.reactor.yield_now().await;
+        }
+        shard.metrics.partitions_read.increment();
+        let allowed = Allowed {
+            bytes_max: wanted.max_bytes.min(options.bytes_max.saturating_sub(read_bytes)),
+            // KIP-74: the first batch of the response is sent whatever its size.
+            at_least_one: read_bytes == 0,
+            span_bytes_min: options.zero_copy_bytes_min,
+        };
+        let find = if wanted.from_any_replica { topics::held } else { topics::led };
+        let result = match find(&shard, wanted.key, wanted.current_leader_epoch) {
+            Ok(partition) => read_partition(&partition, wanted, &options.near, allowed).await,
+            Err(error_code) => error_code.into(),
+        };
+        turn_bytes += result.batches.memory_bytes();
+        read_bytes += result.batches.len();
+        results.push((wanted.slot, result));
+    }
+    results
+}
+
+async fn read_partition(
+    partition: &Partition,
+    wanted: &PartitionRead,
+    near: &[BrokerId],
+    allowed: Allowed,
+) -> ReadResult {
+    let point = ReadPoint::new(partition, wanted.offset, wanted.read_committed);
+    let mut result = ReadResult {
+        seen: Some(point),
+        high_watermark: point.high_watermark.0,
+        last_stable_offset: point.last_stable.0,
+        log_start_offset: point.log_start.0,
+        nearest: partition.nearest(near, wanted.offset),
+        ..ReadResult::from(ErrorCode::NONE)
+    };
+    if result.nearest.is_some() {
+        return result;
+    }
+    let last_epoch = LeaderEpoch(wanted.last_fetched_epoch);
+    if let Some((epoch, end)) = partition.diverging_epoch(last_epoch, wanted.offset) {
+        return ReadResult { diverging: Some((epoch.0, end.0)), ..result };
+    }
+    if let Err(error_code) = check_offset(partition, &point, wanted.offset) {
+        return error_code.into();
+    }
+    let (Read { batches, has_more, .. }, aborted) = match partition.read_at(&point, allowed).await {
+        Ok(read) => read,
+        Err(error) => return error_code_of(partition, &error).into(),
+    };
+    let aborted = aborted.into_iter().map(|aborted| AbortedTransaction {
+        producer_id: aborted.producer_id.0,
+        first_offset: aborted.first_offset.0,
+    });
+    result.aborted = wanted.read_committed.then(|| aborted.collect());
+    ReadResult { batches, has_more, ..result }
+}
+
+fn check_offset(partition: &Partition, point: &ReadPoint, offset: Offset) -> Result<(), ErrorCode> {
+    // The leader has more than this follower, so the consumer must fetch there.
+    let is_ahead = offset > point.log_end && !partition.leads();
+    // An earlier leader may have had a higher high watermark. An empty response would look like
+    // the end of the log.
+    if is_ahead || offset >= point.high_watermark && partition.is_undecided() {
+        return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
+    }
+    if offset > point.log_end || offset < point.log_start {
+        return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
+    }
+    Ok(())
+}
+
+fn error_code_of(partition: &Partition, error: &ReadError) -> ErrorCode {
+    match error {
+        ReadError::OffsetOutOfRange { .. } => return ErrorCode::OFFSET_OUT_OF_RANGE,
+        // The log has reported it once, and consumers retry without end.
+        ReadError::Damaged(_) => {}
+        _ => {
+            let (topic, partition) = (&partition.topic, partition.key.1.0);
+            tracing::error!(%topic, partition, "cannot read: {error}");
+        }
+    }
+    errors::of_read(error)
+}

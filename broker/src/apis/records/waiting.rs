@@ -1,0 +1,136 @@
+//! Waits until partitions, on any shards, have enough new bytes for a consumer. It reads no log,
+//! and examines a partition again only after that partition has changed.
+
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use ringlane_reactor::{Instant, ShardId, oneshot};
+
+use crate::partition::{Changed, Partition, ReadPoint};
+use crate::race::{Either, first_of, race};
+use crate::shard::Shard;
+
+/// How the partitions of one shard have grown since they were read.
+pub(super) struct Growth {
+    pub(super) shard: ShardId,
+    /// An upper bound of the new bytes.
+    bytes: u64,
+    /// For each read point, whether another read would still return nothing.
+    pub(super) is_idle: Vec<bool>,
+}
+
+/// Waits until the partitions may have `missing_bytes` more than at their read `points`. Returns
+/// the growth that ended the wait. Returns `None` at the deadline, or after a change that only a
+/// read can interpret, such as a new leader.
+pub(super) async fn wait_for_bytes(
+    shard: &Rc<Shard>,
+    points: &[(ShardId, Vec<ReadPoint>)],
+    missing_bytes: u64,
+    deadline: Instant,
+) -> Option<Growth> {
+    match points {
+        // The usual case, because each core is a node to clients. It needs no task or channel.
+        [(owner, points)] if *owner == shard.reactor.shard() => {
+            wait_here(shard, points, missing_bytes, deadline).await
+        }
+        _ => Box::pin(wait_on_shards(shard, points, missing_bytes, deadline)).await,
+    }
+}
+
+async fn wait_on_shards(
+    shard: &Rc<Shard>,
+    points: &[(ShardId, Vec<ReadPoint>)],
+    missing_bytes: u64,
+    deadline: Instant,
+) -> Option<Growth> {
+    let mut grown_bytes = vec![0; points.len()];
+    let mut left_bytes = missing_bytes;
+    loop {
+        // When all shards together have the rest, at least one of them has its part.
+        let part = left_bytes.div_ceil(points.len() as u64);
+        let targets = grown_bytes.iter().map(|grown| grown + part);
+        let (index, growth) = first_growth(shard, points, targets, deadline).await?;
+        grown_bytes[index] = growth.bytes;
+        left_bytes = missing_bytes.saturating_sub(grown_bytes.iter().sum());
+        if left_bytes == 0 {
+            return Some(growth);
+        }
+    }
+}
+
+/// Returns the index and the growth of the first shard that reaches its target.
+async fn first_growth(
+    shard: &Rc<Shard>,
+    points: &[(ShardId, Vec<ReadPoint>)],
+    targets: impl Iterator<Item = u64>,
+    deadline: Instant,
+) -> Option<(usize, Growth)> {
+    let mut replies = Vec::with_capacity(points.len());
+    // Dropping this future drops the senders, which ends the waits on the other shards.
+    let mut cancellations = Vec::with_capacity(points.len());
+    for (index, ((owner, points), target)) in points.iter().cloned().zip(targets).enumerate() {
+        let (sender, cancelled) = oneshot::<()>();
+        cancellations.push(sender);
+        let job = move |shard: &Rc<Shard>| {
+            let shard = shard.clone();
+            async move {
+                match race(wait_here(&shard, &points, target, deadline), cancelled).await {
+                    Either::First(growth) => growth.map(|growth| (index, growth)),
+                    Either::Second(_) => None,
+                }
+            }
+        };
+        replies.push(shard.router.submit(shard, owner, job).await);
+    }
+    first_of(replies).await
+}
+
+/// Like [`wait_for_bytes`], for partitions of this shard.
+async fn wait_here(
+    shard: &Shard,
+    points: &[ReadPoint],
+    target_bytes: u64,
+    deadline: Instant,
+) -> Option<Growth> {
+    let mut watches = Vec::with_capacity(points.len());
+    for point in points {
+        watches.push(Watch::new(shard.partitions.find(point.key)?, point)?);
+    }
+    let grown = poll_fn(|cx| {
+        match watches.iter_mut().map(|watch| watch.poll_bytes(cx)).sum::<Option<u64>>() {
+            Some(bytes) if bytes < target_bytes => Poll::Pending,
+            bytes => Poll::Ready(bytes),
+        }
+    });
+    let Either::First(Some(bytes)) = race(grown, shard.reactor.sleep_until(deadline)).await else {
+        return None;
+    };
+    let is_idle = watches.iter().map(|watch| watch.bytes == 0 && watch.point.is_at_end());
+    Some(Growth { shard: shard.reactor.shard(), bytes, is_idle: is_idle.collect() })
+}
+
+/// Tracks the growth of one partition.
+struct Watch<'a> {
+    partition: Rc<Partition>,
+    point: &'a ReadPoint,
+    changed: Changed,
+    bytes: u64,
+}
+
+impl<'a> Watch<'a> {
+    fn new(partition: Rc<Partition>, point: &'a ReadPoint) -> Option<Self> {
+        let (changed, bytes) = (partition.changed(), point.growth(&partition)?);
+        Some(Self { partition, point, changed, bytes })
+    }
+
+    /// Returns [`ReadPoint::growth`], and wakes the task at the next change.
+    fn poll_bytes(&mut self, cx: &mut Context<'_>) -> Option<u64> {
+        while Pin::new(&mut self.changed).poll(cx).is_ready() {
+            self.changed = self.partition.changed();
+            self.bytes = self.point.growth(&self.partition)?;
+        }
+        Some(self.bytes)
+    }
+}

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::Reactor;
+use ringlane_transport::Dialer;
 use ringlane_wire::messages::{FindCoordinatorRequest, MetadataRequest};
 use ringlane_wire::{ApiKey, ErrorCode, Request};
 
@@ -45,7 +46,15 @@ impl Client {
     /// `Invalid` for a bad address; `Connect` and what else a first exchange ends in, once every bootstrap address was
     /// tried, and again until the bootstrap timeout.
     pub async fn connect(reactor: &Reactor, config: ClientConfig) -> Result<Self, Error> {
-        let client = Self::new(reactor, config);
+        Self::connect_with(reactor, config, Dialer::default()).await
+    }
+
+    /// Like [`Self::connect`], with the TLS and SASL of `dialer`.
+    ///
+    /// # Errors
+    /// As [`Self::connect`] and [`Connection::open_with`].
+    pub async fn connect_with(reactor: &Reactor, config: ClientConfig, dialer: Dialer) -> Result<Self, Error> {
+        let client = Self::new_with(reactor, config, dialer);
         let mut retry = client.retry(client.config().bootstrap_timeout);
         loop {
             match client.refresh(&[]).await {
@@ -57,8 +66,13 @@ impl Client {
 
     /// A client that connects when it is first used.
     pub fn new(reactor: &Reactor, config: ClientConfig) -> Self {
+        Self::new_with(reactor, config, Dialer::default())
+    }
+
+    /// Like [`Self::new`], with the TLS and SASL of `dialer`.
+    pub fn new_with(reactor: &Reactor, config: ClientConfig, dialer: Dialer) -> Self {
         let config = Rc::new(config);
-        let pool = Pool::new(reactor, config.clone());
+        let pool = Pool::new(reactor, config.clone(), dialer);
         let (metadata, trouble) = (RefCell::default(), Trouble::default());
         Self(Rc::new(Hub { reactor: reactor.clone(), config, pool, metadata, trouble }))
     }
@@ -66,6 +80,11 @@ impl Client {
     /// The reactor it lives on.
     pub fn reactor(&self) -> &Reactor {
         &self.0.reactor
+    }
+
+    /// What secures its connections.
+    pub fn dialer(&self) -> &Dialer {
+        &self.0.pool.dialer
     }
 
     /// Its settings.

@@ -7,6 +7,7 @@
 mod negotiate;
 mod pending;
 mod pump;
+mod security;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -14,7 +15,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Instant, Notify, OneshotSender, Queue, Reactor, Stream, Task, oneshot};
+use ringlane_reactor::{Instant, Notify, OneshotSender, Queue, Reactor, Task, oneshot};
+use ringlane_transport::{Dialer, Stream};
 use ringlane_wire::frame::encode_request;
 use ringlane_wire::{ApiKey, Request};
 
@@ -48,6 +50,7 @@ struct Shared {
     client_id: String,
     request_timeout: Duration,
     stream: Stream,
+    dialer: Dialer,
     state: RefCell<State>,
     /// Rings when `outgoing` is no longer empty, and when the connection ends.
     to_write: Notify,
@@ -89,6 +92,14 @@ impl Connection {
         address: &str,
         config: &ClientConfig,
     ) -> Result<Self, Error> {
+        Self::open_with(reactor, address, config, &Dialer::default()).await
+    }
+
+    /// Like [`Self::open`], with the TLS and SASL of `dialer`. An expiring session is renewed.
+    ///
+    /// # Errors
+    /// As [`Self::open`]; `Protocol` if TLS fails; `Refused` if the login does.
+    pub async fn open_with(reactor: &Reactor, address: &str, config: &ClientConfig, dialer: &Dialer) -> Result<Self, Error> {
         let name: Rc<str> = address.into();
         let (host, port) = split_address(address)?;
         let failed = |reason: String| Error::Connect { address: name.clone(), reason };
@@ -112,13 +123,15 @@ impl Connection {
                 break;
             }
         }
-        let stream = connected?;
+        let stream = dialer.secure(reactor, connected?, host, timeout).await;
+let stream = stream.map_err(|error| security::convert(&name, error))?;
         let shared = Rc::new(Shared {
             reactor: reactor.clone(),
             address: name,
             client_id: config.client_id.clone(),
             request_timeout: config.request_timeout,
             stream,
+dialer: dialer.clone(),
             state: RefCell::default(),
             to_write: Notify::new(),
             written: Notify::new(),

@@ -50,7 +50,7 @@ pub enum Error {
         /// How long it was waited for.
         after: Duration,
     },
-    /// A broker's bytes are not the Kafka protocol.
+    /// A broker's bytes are not the Kafka protocol, or [TLS failed](Error::is_tls_failure).
     Protocol {
         /// `host:port` of the broker.
         address: Rc<str>,
@@ -117,6 +117,11 @@ impl Error {
         }
     }
 
+    /// Whether one side rejected the other's certificate or TLS settings.
+    pub fn is_tls_failure(&self) -> bool {
+        matches!(self, Self::Protocol { reason, .. } if reason.starts_with("TLS handshake failed"))
+    }
+
     /// Whether nobody was reached at all.
     pub(crate) fn is_unreachable(&self) -> bool {
         matches!(self, Self::Connect { .. } | Self::Resolve { .. } | Self::Advertised { .. })
@@ -160,6 +165,9 @@ impl fmt::Display for Error {
             }
             Self::TimedOut { address, api_key, after } => {
                 write!(f, "{address} did not answer {} within {after:?}", api_key.name())
+            }
+            Self::Protocol { address, reason } if self.is_tls_failure() => {
+                write!(f, "{address}: {reason}")
             }
             Self::Protocol { address, reason } => {
                 write!(f, "{address} does not speak the Kafka protocol: {reason}")

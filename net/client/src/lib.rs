@@ -64,3 +64,4 @@ pub use producer::{
     murmur2,
 };
 pub use race::{Either, race};
+pub use ringlane_transport::{Dialer, Properties, SecurityProtocol};

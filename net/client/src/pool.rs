@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlane_reactor::{Instant, Notify, Reactor};
+use ringlane_transport::Dialer;
 
 use crate::backoff::pause;
 use crate::config::ClientConfig;
@@ -33,6 +34,7 @@ type Key = (Purpose, Rc<str>);
 pub(crate) struct Pool {
     reactor: Reactor,
     config: Rc<ClientConfig>,
+    pub(crate) dialer: Dialer,
     slots: RefCell<BTreeMap<Key, Rc<Slot>>>,
 }
 
@@ -58,8 +60,8 @@ impl Drop for Attempt<'_> {
 }
 
 impl Pool {
-    pub(crate) fn new(reactor: &Reactor, config: Rc<ClientConfig>) -> Self {
-        Self { reactor: reactor.clone(), config, slots: RefCell::default() }
+    pub(crate) fn new(reactor: &Reactor, config: Rc<ClientConfig>, dialer: Dialer) -> Self {
+        Self { reactor: reactor.clone(), config, dialer, slots: RefCell::default() }
     }
 
     /// The connection to `address` that is there and alive.
@@ -99,7 +101,7 @@ impl Pool {
         let config = &self.config;
         let pause =
             pause(attempt, config.backoff_min, config.backoff_max, self.reactor.random_u64());
-        let outcome = Connection::open(&self.reactor, address, config).await;
+        let outcome = Connection::open_with(&self.reactor, address, config, &self.dialer).await;
         slot.not_before.set(self.reactor.now() + pause);
         slot.failures.set(if outcome.is_ok() { 0 } else { attempt.saturating_add(1) });
         if let Ok(connection) = &outcome {

@@ -2,14 +2,16 @@
 
 use std::rc::Rc;
 
+use ringlane_transport::explain_frame_error;
 use ringlane_wire::FrameAssembler;
 use ringlane_wire::frame::correlation_id;
 
-use super::Shared;
+use super::{Shared, security};
 use crate::error::Error;
 
 /// Writes everything that is queued with one send, again and again: requests started in one turn leave together.
 pub(super) async fn write(shared: Rc<Shared>) {
+    let mut login_at = shared.stream.reauthenticate_at();
     loop {
         let more = shared.to_write.notified();
         let (parts, count) = {
@@ -22,6 +24,12 @@ pub(super) async fn write(shared: Rc<Shared>) {
         if parts.is_empty() {
             more.await;
             continue;
+        }
+        if login_at.is_some_and(|at| shared.reactor.now() >= at) {
+            login_at = match security::reauthenticate(&shared).await {
+                Ok(next) => next,
+                Err(error) => return shared.close_with(error),
+            };
         }
         if let Err(error) = shared.stream.write_all(parts).await {
             return shared.close(format!("writing failed: {error}"));
@@ -40,13 +48,13 @@ pub(super) async fn read(shared: Rc<Shared>, frame_bytes_max: usize) {
     let mut assembler = FrameAssembler::new(frame_bytes_max);
     let mut frames = Vec::new();
     loop {
-        let chunk = match shared.stream.read().await {
-            Ok(chunk) if chunk.is_empty() => return shared.close("the broker closed it".into()),
-            Ok(chunk) => chunk,
-            Err(error) => return shared.close(format!("reading failed: {error}")),
+        let read = shared.stream.read_frames(&mut assembler, |frame| frames.push(frame)).await;
+        let pushed = match read.map_err(std::io::Error::downcast) {
+            Ok((0, _)) => return shared.close("the broker closed it".into()),
+            Ok((_, pushed)) => pushed,
+            Err(Ok(error)) => return shared.close_with(security::convert(&shared.address, error)),
+            Err(Err(error)) => return shared.close(format!("reading failed: {error}")),
         };
-        let pushed = assembler.push(&chunk, &mut |frame| frames.push(frame));
-        drop(chunk);
         for frame in frames.drain(..) {
             let id = correlation_id(&frame).ok();
             let waiting = id.and_then(|id| shared.state.borrow_mut().waiting.remove(&id));
@@ -57,7 +65,7 @@ pub(super) async fn read(shared: Rc<Shared>, frame_bytes_max: usize) {
             let _ = waiting.answer.send(frame);
         }
         if let Err(error) = pushed {
-            return not_the_protocol(&shared, &error.to_string());
+            return not_the_protocol(&shared, &explain_frame_error(&error).to_string());
         }
     }
 }

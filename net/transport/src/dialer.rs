@@ -1,0 +1,153 @@
+//! Opens connections: TCP, then TLS and a SASL login as the security protocol requires.
+
+use std::cell::RefCell;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ringlane_properties::Properties;
+use ringlane_reactor::{Instant, Reactor, Stream as Socket};
+
+use crate::credentials::Credentials;
+use crate::error::Error;
+use crate::login;
+use crate::protocol::SecurityProtocol;
+use crate::stores::TlsSource;
+use crate::stream::Stream;
+use crate::tls::{self, TlsContext, TlsRole};
+
+/// A client's security settings, ready for use on one shard. The default is plaintext. Clones are
+/// cheap and share their state.
+#[derive(Clone, Default)]
+pub struct Dialer {
+    tls: Option<Rc<RefCell<TlsContext>>>,
+    credentials: Option<Rc<Credentials>>,
+}
+
+impl Dialer {
+    /// Loads Kafka's client properties: `security.protocol`, `ssl.*` and `sasl.*`.
+    ///
+    /// # Errors
+    /// [`Error::Settings`] names the setting at fault.
+    pub async fn for_client(reactor: &Reactor, properties: &Properties) -> Result<Self, Error> {
+        let key = "security.protocol";
+        let protocol = properties.non_empty(key).map(str::parse::<SecurityProtocol>).transpose();
+        let protocol = protocol.map_err(|problem| properties.error(key, problem))?;
+        Self::load(reactor, protocol.unwrap_or_default(), properties).await
+    }
+
+    /// Like [`Dialer::for_client`], with the given protocol.
+    ///
+    /// # Errors
+    /// [`Error::Settings`] names the setting at fault.
+    pub async fn load(
+        reactor: &Reactor,
+        protocol: SecurityProtocol,
+        properties: &Properties,
+    ) -> Result<Self, Error> {
+        let mut dialer = Self::default();
+        if protocol.has_tls() {
+            let source = TlsSource::read(reactor, properties).await?;
+            dialer = dialer.with_tls(TlsContext::build(reactor, source, TlsRole::Client).await?);
+        }
+        if protocol.has_sasl() {
+            dialer = dialer.with_sasl(reactor, properties).await?;
+        }
+        Ok(dialer)
+    }
+
+    /// Adds TLS.
+    #[must_use]
+    pub fn with_tls(self, context: TlsContext) -> Self {
+        Self { tls: Some(Rc::new(RefCell::new(context))), ..self }
+    }
+
+    /// Adds a login with the `sasl.*` settings of `properties`.
+    ///
+    /// # Errors
+    /// [`Error::Settings`] names the setting at fault.
+    pub async fn with_sasl(self, reactor: &Reactor, properties: &Properties) -> Result<Self, Error> {
+        let credentials = Box::pin(Credentials::load(reactor, properties)).await;
+        let credentials = credentials.map_err(|error| Error::Settings(error.to_string()))?;
+        Ok(Self { credentials: Some(Rc::new(credentials)), ..self })
+    }
+
+    /// Uses `context` for new connections, if this dialer has TLS.
+    pub fn set_context(&self, context: TlsContext) {
+        if let Some(tls) = &self.tls {
+            tls.replace(context);
+        }
+    }
+
+    /// The protocol of its connections.
+    pub fn protocol(&self) -> SecurityProtocol {
+        match (&self.tls, &self.credentials) {
+            (None, None) => SecurityProtocol::Plaintext,
+            (Some(_), None) => SecurityProtocol::Ssl,
+            (None, Some(_)) => SecurityProtocol::SaslPlaintext,
+            (Some(_), Some(_)) => SecurityProtocol::SaslSsl,
+        }
+    }
+
+    /// Connects to the first address of `host` that responds, and secures the connection.
+    /// `timeout` applies to each step.
+    ///
+    /// # Errors
+    /// As getaddrinfo(3), connect(2) and [`Dialer::secure`].
+    pub async fn connect(
+        &self,
+        reactor: &Reactor,
+        host: &str,
+        port: u16,
+        timeout: Duration,
+    ) -> Result<Stream, Error> {
+        let socket = crate::tcp::connect(reactor, host, port, timeout, timeout).await?;
+        self.secure(reactor, socket, host, timeout).await
+    }
+
+    /// Performs the TLS handshake and the login on a new `socket` to `host`.
+    ///
+    /// # Errors
+    /// [`Error::Tls`] and [`Error::Login`] are rejections. After [`Error::Io`] a retry may succeed.
+    pub async fn secure(
+        &self,
+        reactor: &Reactor,
+        socket: Socket,
+        host: &str,
+        timeout: Duration,
+    ) -> Result<Stream, Error> {
+        if !self.protocol().is_secured() {
+            return Ok(socket.into());
+        }
+        let secure = Box::pin(async {
+            let context = self.tls.as_ref().map(|tls| tls.borrow().clone());
+            let mut stream = match context {
+                Some(context) => tls::connect(reactor, &context, socket, host).await?,
+                None => socket.into(),
+            };
+            let exchange = async |request| login::round_trip(&stream, request).await;
+            stream.reauthenticate_at = self.log_in(reactor, host, exchange).await?;
+            Ok(stream)
+        });
+        crate::tcp::within(reactor, timeout, "authentication", secure).await
+    }
+
+    /// Logs in on an open connection to `host`, which renews its session (KIP-368). Returns when
+    /// to do so again. No other request may be sent meanwhile.
+    ///
+    /// `exchange` sends a request frame and returns the response frame without its length. Both
+    /// have [`crate::LOGIN_CORRELATION_ID`].
+    ///
+    /// # Errors
+    /// As [`Dialer::secure`].
+    pub async fn log_in(
+        &self,
+        reactor: &Reactor,
+        host: &str,
+        exchange: impl AsyncFnMut(Vec<Bytes>) -> io::Result<Bytes>,
+    ) -> Result<Option<Instant>, Error> {
+        let Some(credentials) = &self.credentials else { return Ok(None) };
+        Box::pin(login::log_in(reactor, credentials, host, exchange)).await
+    }
+}

@@ -1,0 +1,72 @@
+//! Pairs a store's private key with its certificate, and puts the chain in order.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use pkcs5::der::asn1::{AnyRef, BitStringRef};
+use pkcs5::der::{Encode, Tag, TagNumber};
+use rustls::crypto::ring::sign::any_supported_type;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SigningKey};
+use x509_parser::certificate::X509Certificate;
+
+use super::contents::{Contents, StoreError, sequence};
+use crate::certificate::parse;
+
+type Parsed<'a> = (&'a CertificateDer<'static>, X509Certificate<'a>);
+
+/// Of several certificates with a key, chooses one that is no CA and expires last.
+pub(super) fn choose(contents: &Contents) -> Result<CertifiedKey, StoreError> {
+    let first_key = contents.keys.first().ok_or(StoreError::NoKey)?;
+    let all = contents.certificates.iter().map(|der| Some((der, parse(der)?)));
+    let mut all: Vec<Parsed<'_>> =
+        all.collect::<Option<_>>().ok_or(StoreError::Malformed("X.509"))?;
+    all.sort_by_key(|(_, it)| (it.is_ca(), Reverse(it.validity().not_after.timestamp())));
+    for leaf in &all {
+        if let Some(key) = contents.keys.iter().find_map(|key| key_of(&leaf.1, key)) {
+            return Ok(CertifiedKey::new(chain(leaf, &all), key));
+        }
+    }
+    any_supported_type(first_key).map_err(|_| StoreError::KeyType)?;
+    Err(StoreError::KeyMismatch)
+}
+
+/// Loads `key` if it belongs to `certificate`.
+fn key_of(
+    certificate: &X509Certificate<'_>,
+    key: &PrivateKeyDer<'_>,
+) -> Option<Arc<dyn SigningKey>> {
+    let public = certificate.public_key();
+    let completed = || any_supported_type(&with_point(key, &public.subject_public_key.data)?).ok();
+    let key = any_supported_type(key).ok().or_else(completed)?;
+    let is_match = *key.public_key()? == *public.raw;
+    is_match.then_some(key)
+}
+
+/// Adds the public point to an ECPrivateKey (RFC 5915). Java omits it; ring requires and checks it.
+fn with_point(key: &PrivateKeyDer<'_>, point: &[u8]) -> Option<PrivateKeyDer<'static>> {
+    let inner = match key {
+        PrivateKeyDer::Pkcs8(_) => sequence(key.secret_der())?.get(2)?.value(),
+        _ => key.secret_der(),
+    };
+    let point = BitStringRef::from_bytes(point).ok()?.to_der().ok()?;
+    let tag = Tag::ContextSpecific { constructed: true, number: TagNumber(1) };
+    let mut fields = sequence(inner)?;
+    fields.truncate(2);
+    fields.push(AnyRef::new(tag, &point).ok()?);
+    Some(PrivateKeyDer::Sec1(fields.to_der().ok()?.into()))
+}
+
+/// Returns `leaf` and all its possible issuers. A cross-signed CA appears more than once.
+fn chain(leaf: &Parsed<'_>, all: &[Parsed<'_>]) -> Vec<CertificateDer<'static>> {
+    let (mut chain, mut issuers) = (vec![leaf.0.clone()], vec![leaf.1.issuer().as_raw()]);
+    while let Some(issuer) = issuers.pop() {
+        for (der, certificate) in all {
+            if certificate.subject().as_raw() == issuer && !chain.contains(der) {
+                chain.push((*der).clone());
+                issuers.push(certificate.issuer().as_raw());
+            }
+        }
+    }
+    chain
+}

@@ -1,0 +1,11 @@
+//! Key stores and trust stores. PEM, PKCS#12 and JKS are recognised by their content.
+
+mod contents;
+mod encrypted;
+mod identity;
+mod jks;
+mod pem;
+mod pkcs12;
+mod source;
+
+pub use source::TlsSource;

@@ -1,0 +1,59 @@
+//! The server side of TLS for one listener on one shard.
+
+use std::cell::RefCell;
+
+use ringlane_reactor::{Reactor, Stream as Socket};
+
+use super::context::TlsContext;
+use super::handshake::complete;
+use super::turns::Turns;
+use crate::certificate::CertificateSummary;
+use crate::error::Error;
+use crate::stream::Stream;
+
+/// Turns accepted sockets into TLS streams.
+pub struct Acceptor {
+    context: RefCell<TlsContext>,
+    turns: Turns,
+}
+
+/// A connection whose TLS handshake is complete.
+#[non_exhaustive]
+pub struct Accepted {
+    /// The encrypted stream.
+    pub stream: Stream,
+    /// The subject of the client's verified certificate, if it sent one.
+    pub subject: Option<String>,
+}
+
+impl Acceptor {
+    /// `context` must have been built for [`crate::TlsRole::Server`].
+    pub fn new(context: TlsContext) -> Self {
+        Self { context: RefCell::new(context), turns: Turns::default() }
+    }
+
+    /// The context for new connections.
+    pub fn context(&self) -> TlsContext {
+        self.context.borrow().clone()
+    }
+
+    /// Uses `context` for new connections. Open ones are not affected.
+    pub fn set_context(&self, context: TlsContext) {
+        self.context.replace(context);
+    }
+
+    /// Performs the handshake. Its bytes are bounded; the caller has to bound its time.
+    ///
+    /// # Errors
+    /// [`Error::Tls`] if either side rejects the other; [`Error::Io`] if the client leaves.
+    pub async fn accept(&self, reactor: &Reactor, socket: Socket) -> Result<Accepted, Error> {
+        let connection = Box::new(self.context().server_connection(reactor.wall_clock_ms())?);
+        let (connection, early) = complete(reactor, &socket, connection, &self.turns).await?;
+        let malformed = || Error::Tls("the peer's certificate is malformed".into());
+        let subject = match connection.peer_certificates() {
+            Some([leaf, ..]) => Some(CertificateSummary::of(leaf).ok_or_else(malformed)?.subject),
+            _ => None,
+        };
+        Ok(Accepted { stream: Stream::encrypted(socket, connection, early), subject })
+    }
+}

@@ -1,0 +1,63 @@
+//! Limits how many handshakes of one listener wait for a worker thread, so that a crowd of clients
+//! delays neither other listeners nor this node's own connections. The oldest connection goes
+//! first: under overload some handshakes finish, instead of all timing out half done.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+
+use ringlane_reactor::Notify;
+
+/// Enough to keep a worker busy while the shard does something else.
+const AT_ONCE: usize = 8;
+
+#[derive(Default)]
+pub(super) struct Turns {
+    next_ticket: Cell<u64>,
+    queue: RefCell<BTreeMap<u64, Notify>>,
+}
+
+/// A place in the queue, given up on drop.
+pub(super) struct Turn<'a>(&'a Turns, u64);
+
+impl Turns {
+    /// Returns a connection's rank for all steps of its handshake.
+    pub(super) fn ticket(&self) -> u64 {
+        self.next_ticket.replace(self.next_ticket.get() + 1)
+    }
+
+    pub(super) async fn wait(&self, ticket: u64) -> Turn<'_> {
+        let (turn, advanced) = (Turn(self, ticket), Notify::new());
+        self.queue.borrow_mut().insert(ticket, advanced.clone());
+        while self.queue.borrow().range(..ticket).nth(AT_ONCE - 1).is_some() {
+            advanced.notified().await;
+        }
+        turn
+    }
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        self.0.queue.borrow_mut().remove(&self.1);
+        let next = self.0.queue.borrow().values().nth(AT_ONCE - 1).cloned();
+        next.inspect(Notify::notify_all);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Poll, Waker};
+
+    use super::*;
+
+    #[test]
+    fn the_oldest_waiting_connection_gets_the_next_turn() {
+        let (turns, mut cx) = (Turns::default(), Context::from_waker(Waker::noop()));
+        let start = |_| Box::pin(turns.wait(turns.ticket())).as_mut().poll(&mut cx);
+        let mut running: Vec<_> = (0..AT_ONCE).map(start).collect();
+        assert!(running.iter().all(Poll::is_ready));
+        let [mut old, mut new] = [(); 2].map(|()| Box::pin(turns.wait(turns.ticket())));
+        assert!(new.as_mut().poll(&mut cx).is_pending() && old.as_mut().poll(&mut cx).is_pending());
+        running.pop();
+        assert!(new.as_mut().poll(&mut cx).is_pending() && old.as_mut().poll(&mut cx).is_ready());
+    }
+}

@@ -29,6 +29,12 @@ impl RecordKind {
     pub const CONNECTION_QUOTAS: Self = Self(19);
     /// The key of each record is one ACL, and its value is empty.
     pub const ACLS: Self = Self(20);
+    /// SCRAM credentials, by the mechanism's number (one byte) and the user name.
+    pub const SCRAM_CREDENTIALS: Self = Self(21);
+    /// With the same keys: empty markers of the credentials that came from a node's settings.
+    pub const INITIAL_SCRAM_USERS: Self = Self(22);
+    /// Delegation tokens, by the SHA-256 of their HMAC.
+    pub const DELEGATION_TOKENS: Self = Self(23);
 }
 
 /// The value of a record.

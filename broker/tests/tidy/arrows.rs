@@ -10,6 +10,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-batch", &[]),
     ("ringlane-reactor", &[]),
     ("ringlane-wire", &[]),
+    ("ringlane-sasl", &["reactor"]),
     ("ringlane-storage", &["batch", "reactor"]),
     ("ringlane-tuning", &["reactor"]),
     ("ringlane-client", &["wire", "batch", "reactor"]),

@@ -17,6 +17,7 @@ mod direct;
 mod epoll;
 mod executor;
 mod file;
+pub mod gssapi;
 mod host;
 mod linux;
 mod listener;

@@ -1,0 +1,12 @@
+//! OAUTHBEARER (RFC 7628) with signed JSON Web Tokens (KIP-768).
+
+mod jwks;
+mod jwt;
+mod message;
+
+pub use jwks::KeySet;
+pub use jwt::{Claims, Validator, unverified_expiry_ms};
+pub use message::{Message, client_message};
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -53,7 +53,11 @@ impl Client {
     ///
     /// # Errors
     /// As [`Self::connect`] and [`Connection::open_with`].
-    pub async fn connect_with(reactor: &Reactor, config: ClientConfig, dialer: Dialer) -> Result<Self, Error> {
+    pub async fn connect_with(
+        reactor: &Reactor,
+        config: ClientConfig,
+        dialer: Dialer,
+    ) -> Result<Self, Error> {
         let client = Self::new_with(reactor, config, dialer);
         let mut retry = client.retry(client.config().bootstrap_timeout);
         loop {

@@ -99,7 +99,12 @@ impl Connection {
     ///
     /// # Errors
     /// As [`Self::open`]; `Protocol` if TLS fails; `Refused` if the login does.
-    pub async fn open_with(reactor: &Reactor, address: &str, config: &ClientConfig, dialer: &Dialer) -> Result<Self, Error> {
+    pub async fn open_with(
+        reactor: &Reactor,
+        address: &str,
+        config: &ClientConfig,
+        dialer: &Dialer,
+    ) -> Result<Self, Error> {
         let name: Rc<str> = address.into();
         let (host, port) = split_address(address)?;
         let failed = |reason: String| Error::Connect { address: name.clone(), reason };
@@ -124,14 +129,14 @@ impl Connection {
             }
         }
         let stream = dialer.secure(reactor, connected?, host, timeout).await;
-let stream = stream.map_err(|error| security::convert(&name, error))?;
+        let stream = stream.map_err(|error| security::convert(&name, error))?;
         let shared = Rc::new(Shared {
             reactor: reactor.clone(),
             address: name,
             client_id: config.client_id.clone(),
             request_timeout: config.request_timeout,
             stream,
-dialer: dialer.clone(),
+            dialer: dialer.clone(),
             state: RefCell::default(),
             to_write: Notify::new(),
             written: Notify::new(),

@@ -67,7 +67,11 @@ impl Dialer {
     ///
     /// # Errors
     /// [`Error::Settings`] names the setting at fault.
-    pub async fn with_sasl(self, reactor: &Reactor, properties: &Properties) -> Result<Self, Error> {
+    pub async fn with_sasl(
+        self,
+        reactor: &Reactor,
+        properties: &Properties,
+    ) -> Result<Self, Error> {
         let credentials = Box::pin(Credentials::load(reactor, properties)).await;
         let credentials = credentials.map_err(|error| Error::Settings(error.to_string()))?;
         Ok(Self { credentials: Some(Rc::new(credentials)), ..self })

@@ -186,7 +186,10 @@ mod tests {
         for (rules, user) in [
             ("DEFAULT", Some(name)),
             ("RULE:^CN=(.*?),.*$/$1/L,DEFAULT", Some("billing")),
-            ("RULE:CN=Billing/x/ ,\n RULE:^CN=(\\w+),OU=a\\/b,O=(.*)/$2_$1/U", Some("SHOP_BILLING")),
+            (
+                "RULE:CN=Billing/x/ ,\n RULE:^CN=(\\w+),OU=a\\/b,O=(.*)/$2_$1/U",
+                Some("SHOP_BILLING"),
+            ),
             ("RULE:^CN=(?<user>[\\w.]+)\\,.*/${user}\\$$12$7/", Some("Billing$Billing2$7")),
             ("RULE:.*/x/", Some("xx")),
             ("RULE:^\\QCN=B.lling\\E.*/x/", None),

@@ -1,0 +1,15 @@
+//! Kafka's properties files, for brokers (`server.properties`) and clients (`--command-config`).
+//!
+//! A value remembers where it was given, so that errors can name the line. No `Debug` output and
+//! no error of this crate contains a secret.
+
+mod properties;
+mod property;
+mod providers;
+mod secret;
+mod syntax;
+
+pub use properties::Properties;
+pub use property::{Property, PropertyError};
+pub use providers::Providers;
+pub use secret::{HIDDEN, Secret, is_secret};

@@ -1,0 +1,73 @@
+//! One key and value, with the place where the operator gave it.
+
+use std::fmt;
+
+use crate::secret::{HIDDEN, has_secret_setting, has_url_credentials, is_secret};
+use crate::syntax;
+
+/// A setting that is unreadable or invalid. The text names its place and contains no secret.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct PropertyError(pub(crate) String);
+
+/// One line of a properties file, or one argument.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Property {
+    /// `FILE:LINE` or the name of a flag. Empty for a value that a program set.
+    pub place: String,
+    /// The key as it was written.
+    pub key: String,
+    /// The value.
+    pub value: String,
+    /// The value as it was written, if a config provider has replaced part of it.
+    pub(crate) unresolved: Option<String>,
+}
+
+impl Property {
+    /// A value that was given at `place`.
+    pub fn new(place: impl Into<String>, key: impl Into<String>, value: impl Into<String>) -> Self {
+        Self { place: place.into(), key: key.into(), value: value.into(), unresolved: None }
+    }
+
+    /// Parses the `content` of the file `name`, in order. Config providers are not applied.
+    ///
+    /// # Errors
+    /// The first line with an unknown encoding or a malformed escape.
+    pub fn parse_all(name: &str, content: &[u8]) -> Result<Vec<Self>, PropertyError> {
+        let entries = syntax::decode(content).and_then(|text| syntax::parse(&text));
+        let entries = entries.map_err(|fault| {
+            PropertyError(format!("{name}:{}: the line {}", fault.line, fault.problem))
+        })?;
+        let placed = |entry: syntax::Entry| {
+            Self::new(format!("{name}:{}", entry.line), entry.key, entry.value)
+        };
+        Ok(entries.into_iter().map(placed).collect())
+    }
+
+    /// Whether the value must not be shown, because of its key or its content.
+    pub fn is_sensitive(&self) -> bool {
+        is_secret(&self.key) || has_secret_setting(&self.value) || has_url_credentials(&self.value)
+    }
+
+    /// Returns the error `PLACE: KEY=VALUE: problem`.
+    pub fn error(&self, problem: impl fmt::Display) -> PropertyError {
+        if !is_secret(&self.key) && has_secret_setting(&self.value) {
+            // `problem` may quote the value.
+            return PropertyError(format!(
+                "{self:?}: the value is invalid and contains a secret: check for a backslash at \
+                 the end of the line"
+            ));
+        }
+        PropertyError(format!("{self:?}: {problem}"))
+    }
+}
+
+impl fmt::Debug for Property {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.place.is_empty() {
+            write!(f, "{}: ", self.place)?;
+        }
+        let written = self.unresolved.as_deref().unwrap_or(&self.value);
+        write!(f, "{}={}", self.key, if self.is_sensitive() { HIDDEN } else { written })
+    }
+}

@@ -1,0 +1,8 @@
+//! Stores from openssl and keytool, used for handshakes in the simulation.
+#![expect(clippy::disallowed_methods, reason = "reads what other programs wrote")]
+
+mod certificates;
+mod pki;
+mod stores;
+mod streams;
+mod world;

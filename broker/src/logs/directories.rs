@@ -197,7 +197,7 @@ impl LogDirectories {
             }
         }
         self.leave_failed(shard);
-        self.refuse_moved(shard);
+        self.refuse_moved(shard, image);
         self.check(shard)?;
         if let Some(known) = shard.logs.disks.image_at_startup.take() {
             shard.logs.dirs.borrow_mut().note_new(shard.broker(), &known, image);
@@ -240,8 +240,15 @@ impl LogDirectories {
 
     /// Leaves out logs that were moved away from the journal that has records of them. Those are
     /// kept, for when the log is back.
-    fn refuse_moved(&mut self, shard: &Shard) {
-        let moved = moved(&self.open);
+    ///
+    /// A replica that cannot be elected is opened, because replication brings the records back.
+    fn refuse_moved(&mut self, shard: &Shard, image: &ClusterImage) {
+        let mut moved = moved(&self.open);
+        moved.retain(|(id, index), _| {
+            let state = image.topic_by_id(*id).and_then(|topic| topic.partition(*index));
+            let mut electable = state.iter().flat_map(|state| state.isr.iter().chain(&state.elr));
+            electable.clone().next().is_none() || electable.any(|broker| *broker == shard.broker())
+        });
         for (key, reason) in &moved {
             error!("{reason}");
             shard.logs.dirs.borrow_mut().note_elsewhere(*key);

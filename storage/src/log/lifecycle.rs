@@ -190,8 +190,9 @@ impl Log {
 
 /// Removes the directory of a log that was forgotten.
 async fn remove(manager: &LogManager, dir: &Path, key: LogKey) -> Result<(), StorageError> {
-    let deleted = give_up_name(manager, dir).await?;
+    // First: a salvage file that outlived its log would keep the next log of that key offline.
     remove_salvaged(manager, key).await;
+    let deleted = give_up_name(manager, dir).await?;
     remove_later(manager, deleted);
     Ok(())
 }

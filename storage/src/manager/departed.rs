@@ -4,13 +4,14 @@
 //!
 //! An empty file beside the journals tells every shard the last number:
 //! `<topic id>-<partition>.<number>.left`. It goes when a checkpoint has freed the old entries.
+//! At startup it shows that a log of the same name in another directory does not need them.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use ringlane_reactor::OpenOptions;
+use ringlane_reactor::{DirEntry, OpenOptions};
 
 use super::LogManager;
 use crate::checkpoint::log_part::{is_journaled, last_sequence};
@@ -57,7 +58,16 @@ pub(crate) async fn forget_departing(log: &Log) {
     match manager.0.disk.open(&file, OpenOptions::CREATE_EMPTY).await {
         Ok(_) => manager.0.departed.0.borrow_mut().push(DepartedLog { file, groups_end }),
         // A full disk must not keep the log from being deleted.
-        Err(error) => tracing::warn!("cannot create {}: {error}", file.display()),
+        Err(error) => return tracing::warn!("cannot create {}: {error}", file.display()),
+    }
+    sync_journal_directory(&manager).await;
+}
+
+/// Makes the traces of a deletion durable. A failure must not keep the log from being deleted.
+pub(super) async fn sync_journal_directory(manager: &LogManager) {
+    let dir = journal_directory(&manager.0.directory);
+    if let Err(error) = manager.0.disk.sync_dir(&dir).await {
+        tracing::warn!("cannot sync {}: {error}", dir.display());
     }
 }
 
@@ -103,12 +113,17 @@ pub(crate) async fn last_entries(
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(BTreeMap::new()),
         names => names.map_err(StorageError::io("list", &dir))?,
     };
+    Ok(last_entries_in(&names))
+}
+
+/// Returns the last entry of each deleted log, from the listing of a journal directory.
+pub(crate) fn last_entries_in(names: &[DirEntry]) -> BTreeMap<LogKey, u64> {
     let mut last_entries = BTreeMap::new();
     for (key, last_entry) in names.iter().filter_map(|entry| parse_name(&entry.name)) {
         let known: &mut u64 = last_entries.entry(key).or_default();
         *known = last_entry.max(*known);
     }
-    Ok(last_entries)
+    last_entries
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use super::LogManager;
+use super::departed::sync_journal_directory;
 use crate::recovery::salvage;
 use crate::types::LogKey;
 
@@ -18,7 +19,7 @@ pub(crate) struct Removals {
     running: Cell<bool>,
 }
 
-/// Removes the salvage file of a log that is gone.
+/// Removes the salvage file of a deleted log, durably.
 pub(crate) async fn remove_salvaged(manager: &LogManager, key: LogKey) {
     let path = salvage::path(&manager.0.directory, key);
     match manager.0.disk.remove_file(&path).await {
@@ -26,7 +27,8 @@ pub(crate) async fn remove_salvaged(manager: &LogManager, key: LogKey) {
             let path = path.display();
             tracing::warn!("{path}, of a log that was deleted, stays: {error}");
         }
-        _ => {}
+        Err(_) => {}
+        Ok(()) => sync_journal_directory(manager).await,
     }
 }
 

@@ -98,6 +98,8 @@ pub struct Recovered {
     /// Logs that have more in the journals than their records cover, and whose directories are not
     /// here. Each with its last entry.
     unplaced: BTreeMap<LogKey, u64>,
+    /// Logs that the broker deleted or moved away, each with its last entry.
+    departed: BTreeMap<LogKey, u64>,
     /// Why no log of the directory can be trusted.
     pub(super) damaged: Option<String>,
     /// The operator has seen the loss, and wants to go on without the records.
@@ -126,6 +128,7 @@ impl Recovered {
             let read = ShardCheckpoint::read(disk, &path(directory, shard), shard).await?;
             recovered.take_checkpoint(shard, read);
         }
+        recovered.departed = departed::last_entries_in(&names);
         for entry in &names {
             if entry.name.ends_with(".kept.tmp") || departed::parse_name(&entry.name).is_some() {
                 recovered.leftovers.push(dir.join(&entry.name));
@@ -225,10 +228,13 @@ impl Recovered {
         self.salvaged.get(&key).filter(|_| !self.superseded.contains(&key))
     }
 
-    /// Returns logs whose replayed entries had no place: they were deleted, left out, or moved away
-    /// after a crash.
+    /// Returns the logs that have journal entries but no directory here, such as those that were
+    /// moved by hand after a crash. Entries of logs that the broker removed itself do not count.
     pub fn unplaced(&self) -> impl Iterator<Item = LogKey> {
-        self.unplaced.keys().copied()
+        self.unplaced.iter().filter_map(|(key, last)| {
+            let is_needed = self.departed.get(key) < Some(last) || self.salvaged.contains_key(key);
+            is_needed.then_some(*key)
+        })
     }
 
     /// Returns the number of the log's last journal entry, also if it is not served. `None` for an

@@ -211,16 +211,16 @@ fn a_deleted_log_is_gone_before_its_files_are() {
         for n in 0..40 {
             append(&log, batch(n)).await;
         }
-        let deleted = async || {
-            let left = names(&reactor, Path::new(DATA)).await;
-            assert!(!left.contains(&"orders-0".to_owned()), "{left:?}");
-            left.iter().any(|name| name.starts_with("orders-0.") && name.ends_with("-delete"))
-        };
         log.delete().await.unwrap();
-        assert!(deleted().await, "its files are there under another name");
-        reactor.sleep(Duration::from_secs(60)).await;
-        assert!(!deleted().await, "and go");
     });
+    // A listing by the process itself would race with the removal.
+    let has_deleted = |files: Vec<String>| {
+        assert!(!files.iter().any(|path| path.contains("/orders-0/")), "{files:?}");
+        files.iter().any(|path| path.contains("/orders-0.") && path.contains("-delete/"))
+    };
+    assert!(has_deleted(simulation.files(host)), "its files are there under another name");
+    simulation.run_for(Duration::from_secs(60));
+    assert!(!has_deleted(simulation.files(host)), "and go");
 }
 
 #[test]

@@ -233,3 +233,28 @@ fn a_round_that_began_before_says_nothing_of_the_new_log() {
         });
     });
 }
+
+#[test]
+fn only_a_log_that_vanished_has_unplaced_entries() {
+    for (seed, is_deleted) in (0..10).flat_map(|seed| [(seed, true), (seed, false)]) {
+        let (mut simulation, host) = world(Options::seed(seed));
+        simulation.create_dir(host, "/data").expect("an empty disk");
+        simulation.block_on(host, move |reactor| async move {
+            let log = create(&reactor, small()).await;
+            append(&log, batch(1)).await;
+            durable(&log).await;
+            if is_deleted {
+                log.delete().await.expect("a good disk");
+            }
+        });
+        simulation.crash(host, CrashKind::Power);
+        let unplaced = simulation.block_on(host, |reactor| async move {
+            let data = Path::new(DATA);
+            let mut recovered = Recovered::read(&reactor.disk(), data).await.expect("a good disk");
+            let replayed = replay(&reactor, data, &recovered, &[], 0, 3).await;
+            recovered.merge(replayed.expect("a good disk"));
+            recovered.unplaced().count()
+        });
+        assert_eq!(unplaced, usize::from(!is_deleted), "seed {seed}");
+    }
+}

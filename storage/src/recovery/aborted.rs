@@ -14,6 +14,7 @@ use super::start::read_snapshot;
 use crate::error::StorageError;
 use crate::kafka_files::names::FileKind;
 use crate::log::aborted::AbortedTransactions;
+use crate::log::cleaning;
 use crate::producer_state::ProducerState;
 use crate::segment::IndexEntry;
 use crate::segment::scan::{Found, SegmentScan};
@@ -74,10 +75,20 @@ impl<'a> IndexRecovery<'a> {
                 self.cut(base, wanted).await?;
                 recorded
             }
+            _ if scanned_from.is_none() && self.is_compacted(base).await => {
+                (len.unwrap_or(0) / ENTRY_BYTES) as u32
+            }
             _ => self.rebuild(listing, base, scanned_from).await?,
         };
         self.aborted.take_over(base, count);
         Ok(())
+    }
+
+    /// Returns whether the cleaner has rewritten the segment at `base`. It replaces the index
+    /// without waiting for a checkpoint, so the recorded count may be outdated. No aborted record
+    /// is left that a missing entry could expose.
+    async fn is_compacted(&self, base: Offset) -> bool {
+        cleaning::read_checkpoint(self.disk, self.dir).await.is_some_and(|end| base < end)
     }
 
     /// Cuts an index to `len` bytes. An empty one is removed.

@@ -13,8 +13,8 @@
 //!    files are removed. So are the old transaction indexes, unless a new one takes the place of the
 //!    first.
 //!
-//! A crash may leave an old transaction index beside the new segment. That does no harm, as no
-//! record of an aborted transaction is left there.
+//! A start that completes a swap removes the transaction index, which may be the old one. An entry
+//! that outlived its marker would hide the producer's later transactions.
 //!
 //! Kafka gives a `.swap` up when it finds a `.cleaned` at or below its base. Ringlane does not. The
 //! remains of an earlier round could otherwise undo a swap whose old segments are gone.
@@ -155,6 +155,7 @@ async fn complete(disk: &Disk, dir: &Path, base: Offset, names: &[DirEntry]) -> 
     for entry in names.iter().filter(|entry| is_old(&entry.name)) {
         remove(disk, &dir.join(&entry.name)).await?;
     }
+    remove(disk, &FileKind::TransactionIndex.path(dir, base)).await?;
     for kind in SEGMENT_KINDS {
         if kind == FileKind::Segment {
             disk.sync_dir(dir).await?;

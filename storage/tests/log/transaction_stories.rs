@@ -8,6 +8,7 @@ use ringlane_batch::{
     BatchBuilder, BatchFields, Codec, EndMarker, HighWatermark, Offset, ProducerEpoch, ProducerId,
     Sequence, TimestampMs, batches,
 };
+use ringlane_reactor::sim::{CrashKind, Options};
 use ringlane_reactor::{OpenOptions, Reactor};
 use ringlane_storage::{
     AppendError, Cleanable, Cleaner, CleanerConfig, CompactionConfig, Log, LogConfig, Origin,
@@ -221,15 +222,19 @@ fn compacted() -> LogConfig {
 /// Compacts often enough to remove aborted records, then their index entry, then their marker.
 async fn compact_fully(reactor: &Reactor, log: &Log) {
     for _ in 0..4 {
-        for _ in 0..8 {
-            let appended = log.append_and_cache(&mut batch(1), EPOCH, Origin::Client, 0).await;
-            appended.expect("the log takes it");
-        }
-        log.checkpoint().await.expect("a good disk");
-        let cleanable = Cleanable { log: log.clone(), last_stable: log.log_end().offset() };
-        let cleaner = Cleaner::new(reactor, CleanerConfig::default());
-        cleaner.clean_dirtiest(vec![cleanable]).await.expect("it is due");
+        compact_once(reactor, log).await;
     }
+}
+
+async fn compact_once(reactor: &Reactor, log: &Log) {
+    for _ in 0..8 {
+        let appended = log.append_and_cache(&mut batch(1), EPOCH, Origin::Client, 0).await;
+        appended.expect("the log takes it");
+    }
+    log.checkpoint().await.expect("a good disk");
+    let cleanable = Cleanable { log: log.clone(), last_stable: log.log_end().offset() };
+    let cleaner = Cleaner::new(reactor, CleanerConfig::default());
+    cleaner.clean_dirtiest(vec![cleanable]).await.expect("it is due");
 }
 
 /// Aborts a transaction at offsets 0 and 1, and commits another of the same producer.
@@ -277,5 +282,39 @@ fn a_marker_stays_for_a_follower_and_its_purge_is_remembered() {
         log.close().await.expect("a good disk");
         let log = open(&reactor, compacted()).await;
         assert_eq!([log.compacted_end(), log.purged_end()], [Offset(0); 2]);
+    });
+}
+
+/// A rebuild would read the segments, where the aborted records are gone, and find fewer entries.
+#[test]
+fn indexes_that_were_compacted_after_the_last_checkpoint_are_not_rebuilt() {
+    let (mut simulation, host) = world(Options::seed(1));
+    simulation.create_dir(host, "/data").expect("an empty disk");
+    let before = simulation.block_on(host, |reactor| async move {
+        let log = create(&reactor, compacted()).await;
+        abort_many(&log).await;
+        // The cleaner merges the segments, so that the first index gets all entries.
+        log.set_config(LogConfig { segment_bytes: 1 << 20, ..compacted() });
+        compact_once(&reactor, &log).await;
+        aborted(&log).await
+    });
+    simulation.crash(host, CrashKind::Power);
+    let after = simulation
+        .block_on(host, |reactor| async move { aborted(&open(&reactor, compacted()).await).await });
+    assert_eq!((before.len(), after), (30, before));
+}
+
+#[test]
+fn an_interrupted_swap_leaves_no_entry_without_its_marker() {
+    run(|reactor| async move {
+        let (log, disk) = (create(&reactor, compacted()).await, reactor.disk());
+        abort_then_commit(&log).await;
+        let old_index = disk.read(&index(0), 1000).await.expect("it is there");
+        compact_fully(&reactor, &log).await;
+        log.close().await.expect("a good disk");
+        let [segment, swap] = ["log", "log.swap"].map(|end| index(0).with_extension(end));
+        disk.rename(&segment, &swap).await.expect("a good disk");
+        disk.replace(&index(0), &old_index).await.expect("a good disk");
+        assert_eq!(aborted(&open(&reactor, compacted()).await).await.len(), 0);
     });
 }

@@ -31,7 +31,7 @@ use crate::producer_state::ProducerState;
 use crate::segment::batch::Batch;
 use crate::segment::swap::{self, SEGMENT_KINDS};
 use crate::segment::walk::{BatchWalk, WalkStep};
-use crate::segment::{Files, Segment, can_hold};
+use crate::segment::{Files, IndexEntry, OffsetEntry, Segment, TimeEntry, can_hold};
 
 /// The scan reads this much at once.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -297,9 +297,6 @@ impl Recovery<'_> {
                 if listing.has_entries_of(&start)
                     && start.tail_follows(&files).await.map_err(failed())? =>
             {
-                let (offsets, timestamps) = start.entries_bytes();
-                files.offset_index.set_len(offsets).map_err(failed())?;
-                files.time_index.set_len(timestamps).map_err(failed())?;
                 start.resume(&mut segment);
             }
             start => {
@@ -314,6 +311,7 @@ impl Recovery<'_> {
         let file_len = files.log.len().map_err(failed())?;
         let before = segment.len;
         let fault = self.scan(&mut segment, &files, file_len).await.map_err(failed())?;
+        trim_indexes(&mut segment, &files).map_err(failed())?;
         self.indexes.write(base).await.map_err(failed())?;
         self.report.scanned_bytes += segment.len - before;
         if let Some(fault) = fault {
@@ -464,6 +462,27 @@ impl Recovery<'_> {
         };
         Ok((loaded, self.report))
     }
+}
+
+/// Removes the index entries that a crash left after those that `segment` has written. The scan has
+/// usually found as many again, so they are overwritten: a truncation would free their block, and
+/// make ext4 write the file out when it is closed.
+fn trim_indexes(segment: &mut Segment, files: &Files) -> std::io::Result<()> {
+    let lens = [files.offset_index.len()?, files.time_index.len()?];
+    let written = |segment: &Segment| {
+        let offsets = u64::from(segment.offset_index.flushed()) * OffsetEntry::LEN as u64;
+        [offsets, u64::from(segment.time_index.flushed()) * TimeEntry::LEN as u64]
+    };
+    if lens != written(segment) {
+        // On a full disk the entries stay in memory.
+        _ = segment.flush_indexes();
+    }
+    for (file, len) in [&files.offset_index, &files.time_index].into_iter().zip(written(segment)) {
+        if file.len()? > len {
+            file.set_len(len)?;
+        }
+    }
+    Ok(())
 }
 
 /// Removes the segments that end at `start` or before, and the producer snapshots before the first

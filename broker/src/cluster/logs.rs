@@ -201,17 +201,18 @@ async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterIm
         core(image, key)
             .is_none_or(|now| now != own && may_have_moved && core(before, key) == Some(own))
     };
-    for topic in before.topics() {
-        let now = image.topic_by_id(topic.id);
-        if !now.is_some_and(|now| Arc::ptr_eq(now, topic)) {
-            remove_offline(shard, topic, &is_gone).await;
-        }
-    }
+    // Before any wait: a later image may bring a replica back, and let it join the ISR.
     let removed = shard.partitions.remove(is_gone);
     for partition in &removed {
         roles::resign(shard, partition);
         shard.logs.relocations.cancel(partition.key);
         partition.end();
+    }
+    for topic in before.topics() {
+        let now = image.topic_by_id(topic.id);
+        if !now.is_some_and(|now| Arc::ptr_eq(now, topic)) {
+            remove_offline(shard, topic, &is_gone).await;
+        }
     }
     let has_removed = !removed.is_empty();
     shard.reactor.for_each(Queue::Client, AT_ONCE_MAX, removed, delete).await;

@@ -48,7 +48,8 @@ fn alter(
     // A leader sends an unchanged ISR to fence an earlier request whose result it does not know.
     let bump = i32::from(image.metadata_level() >= MetadataLevel::V2);
     let partition_epoch = partition.partition_epoch + bump;
-    let state = settled.unwrap_or_else(|| Partition { partition_epoch, ..partition.clone() });
+    let mut state = settled.unwrap_or_else(|| Partition { partition_epoch, ..partition.clone() });
+    reassignment::fence_removed(image, partition, &mut state);
     let answer = IsrState {
         leader: state.leader,
         leader_epoch: state.leader_epoch,

@@ -49,9 +49,21 @@ fn reassign(
     if is_v2 && leader.is_none() {
         settled = elections::reconsider(id, &settled, &electorate, rules).unwrap_or(settled);
     }
+    fence_removed(image, partition, &mut settled);
     loads.replace(&partition.replicas, &settled.replicas);
     elections::put(image, id, settled);
     Ok(())
+}
+
+/// Starts a new leader epoch when a replica is removed, as Kafka does. If its broker were added
+/// again, it could otherwise join the ISR before it learns of the removal, and then delete the log.
+pub(super) fn fence_removed(image: &ClusterImage, before: &Partition, after: &mut Partition) {
+    let has_removed = before.replicas.iter().any(|replica| !after.is_on(replica.broker));
+    // Without a leader, the next election starts one.
+    let continues = after.leader.is_some() && after.leader_epoch == before.leader_epoch;
+    if has_removed && continues && image.metadata_level() >= MetadataLevel::V2 {
+        after.leader_epoch.0 += 1;
+    }
 }
 
 /// Returns the replicas that the partition shall end up with.

@@ -52,15 +52,22 @@ async fn reassign_some(
 ) -> Result<(), Failure> {
     let target = (!rng.one_in(6)).then_some(replicas);
     let partitions = client.partitions().await?;
-    let chosen = partitions.iter().filter(|_| rng.one_in(4));
+    let chosen: Vec<_> = partitions.iter().filter(|_| rng.one_in(4)).collect();
     let assignments: Vec<Assignment<'_>> =
-        chosen.map(|one| (one.topic.as_str(), one.partition, target.clone())).collect();
+        chosen.iter().map(|one| (one.topic.as_str(), one.partition, target.clone())).collect();
     if assignments.is_empty() {
         return Ok(());
     }
     tracing::info!(?assignments, "reassigning");
     admin::reassign(client, &assignments).await?;
     coverage::count(Fault::Reassignment);
+    if rng.one_in(3) {
+        // Replicas return while their brokers still delete them, or have not seen them leave.
+        pause(client, rng, 100).await;
+        let back = chosen.iter().rev();
+        let back = back.map(|one| (one.topic.as_str(), one.partition, Some(one.replicas.clone())));
+        admin::reassign(client, &back.collect::<Vec<_>>()).await?;
+    }
     if rng.one_in(2) {
         admin::elect_preferred_leaders(client).await?;
     }

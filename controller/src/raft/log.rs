@@ -227,31 +227,53 @@ impl LogStore {
     }
 }
 
-/// Writes what is queued, in order, until the log is closed.
+/// Writes what is queued, in order, until the log is closed. After an error nothing more is
+/// written: a later vote or entry would claim what the disk lacks.
 async fn write_queued(log: Rc<Inner>) {
+    let mut result = Ok(());
     loop {
         let queued = log.queued.notified();
         let write = log.queue.borrow_mut().pop_front();
         match write {
-            Some(Write::Append(group, flushed)) => append_queued(&log, group, flushed).await,
-            Some(Write::Cut(group, how, done)) => {
-                let _ = done.send(match how {
-                    CutHow::Append => log.file.append(&group).await,
-                    CutHow::Rewrite => log.file.rewrite(&group).await,
-                });
-            }
-            Some(Write::Vote(ballot, done)) => {
-                let _ = done.send(save_vote(&log, ballot).await);
-            }
-            Some(Write::ReserveVote) => log.vote_file.reserve().await,
+            Some(write) if result.is_ok() => result = write.perform(&log).await,
+            Some(Write::Append(_, flushed)) => flushed.io_completed(copy_of(&result)),
+            Some(Write::Cut(.., done) | Write::Vote(_, done)) => _ = done.send(copy_of(&result)),
+            Some(Write::ReserveVote) => {}
             None if log.is_closed.get() => return,
             None => queued.await,
         }
     }
 }
 
+impl Write {
+    /// Writes the change, and also reports the result to openraft.
+    async fn perform(self, log: &Inner) -> io::Result<()> {
+        let (result, done) = match self {
+            Self::Append(group, flushed) => return append_queued(log, group, flushed).await,
+            Self::Cut(group, CutHow::Append, done) => (log.file.append(&group).await, done),
+            Self::Cut(group, CutHow::Rewrite, done) => (log.file.rewrite(&group).await, done),
+            Self::Vote(ballot, done) => (save_vote(log, ballot).await, done),
+            Self::ReserveVote => {
+                log.vote_file.reserve().await;
+                return Ok(());
+            }
+        };
+        _ = done.send(copy_of(&result));
+        result
+    }
+}
+
+/// An `io::Error` cannot be cloned, but its kind and message can.
+fn copy_of(result: &io::Result<()>) -> io::Result<()> {
+    result.as_ref().copied().map_err(|error| io::Error::new(error.kind(), error.to_string()))
+}
+
 /// Writes a group with all that are queued right behind it, as one.
-async fn append_queued(log: &Inner, mut group: LogGroup, flushed: IOFlushed<TypeConfig>) {
+async fn append_queued(
+    log: &Inner,
+    mut group: LogGroup,
+    flushed: IOFlushed<TypeConfig>,
+) -> io::Result<()> {
     let mut waiting = vec![flushed];
     loop {
         let next = log.queue.borrow_mut().pop_front();
@@ -269,11 +291,8 @@ async fn append_queued(log: &Inner, mut group: LogGroup, flushed: IOFlushed<Type
     if let (Ok(()), Some(vote)) = (&result, log.vote.get().filter(|vote| !vote.has_entries)) {
         result = save_vote(log, vote.ballot).await;
     }
-    for flushed in waiting {
-        // An error cannot be cloned; its words can.
-        let told = result.as_ref().map(|&()| ());
-        flushed.io_completed(told.map_err(|error| io::Error::new(error.kind(), error.to_string())));
-    }
+    waiting.into_iter().for_each(|flushed| flushed.io_completed(copy_of(&result)));
+    result
 }
 
 async fn save_vote(log: &Inner, ballot: Ballot) -> io::Result<()> {

@@ -77,8 +77,9 @@ pub(crate) async fn join(
     // Before any election: this directory may be of another cluster, or from before a recovery.
     let survey = Survey::take(node, quorum).await?;
     survey.check(node, quorum, false).await?;
-    node.0.raft.runtime_config().elect(true);
-    if node.is_only_voter() || (*quorum == Quorum::Alone && is_new) {
+    let must_reach = missed_voters(&survey).filter(|_| node.is_only_voter());
+    node.0.raft.runtime_config().elect(must_reach.is_none());
+    if (node.is_only_voter() && must_reach.is_none()) || (*quorum == Quorum::Alone && is_new) {
         node.lead_alone().await?;
         if let Err(error) = voters::record_address(node, node.0.id, &node.0.member).await {
             tracing::warn!("the cluster keeps the old address of this controller: {error}");
@@ -86,7 +87,10 @@ pub(crate) async fn join(
     } else {
         let is_named = is_controller && quorum.names(node.0.member.node);
         let wants_vote = is_named && first_join::begin(node, is_new).await?;
-        Joining { node, quorum, is_controller, wants_vote, refusal: None }.run(survey).await?;
+        let joining =
+            Joining { node, quorum, is_controller, wants_vote, must_reach, refusal: None };
+        joining.run(survey).await?;
+        node.0.raft.runtime_config().elect(true);
         first_join::complete(node).await?;
     }
     node.wait_for_space();
@@ -94,6 +98,16 @@ pub(crate) async fn join(
     let upkeep = upkeep::run(Rc::downgrade(&node.0), quorum.clone());
     node.0.reactor.spawn(Queue::Controller, upkeep).detach();
     Ok(())
+}
+
+/// Returns the highest index beyond this node's log that a quorum with other voters has committed.
+/// A single voter was then restored from a copy, and would fork the log if it elected itself.
+fn missed_voters(survey: &Survey) -> Option<u64> {
+    let own = &survey.own;
+    let peers = survey.peers.iter().filter(|peer| {
+        peer.status.members.iter().any(|member| member.votes && member.id != own.greeting.id)
+    });
+    peers.map(|peer| peer.status.committed).max().filter(|at| Some(*at) > own.status.last_index)
 }
 
 async fn found_alone(node: &Node) -> Result<(), ControllerError> {
@@ -114,6 +128,8 @@ struct Joining<'a> {
     quorum: &'a Quorum,
     is_controller: bool,
     wants_vote: bool,
+    /// Until the log reaches this index, its voters are outdated and must hold no election.
+    must_reach: Option<u64>,
     /// Why the last request to join failed.
     refusal: Option<String>,
 }
@@ -151,9 +167,13 @@ impl Joining<'_> {
             && (!self.wants_vote || membership.voter_ids().any(|id| id == node.0.id))
     }
 
+    fn has_caught_up(&self) -> bool {
+        self.node.last_log_id().map(|last| last.index) >= self.must_reach
+    }
+
     async fn is_member(&self) -> bool {
         let node = self.node;
-        match node.confirmed_active().filter(|_| self.is_admitted()) {
+        match node.confirmed_active().filter(|_| self.is_admitted() && self.has_caught_up()) {
             Some((id, _)) if id == node.0.id => {
                 node.0.raft.ensure_linearizable(openraft::ReadPolicy::ReadIndex).await.is_ok()
             }
@@ -175,7 +195,7 @@ impl Joining<'_> {
         let mut reported = survey.peers.iter().filter_map(|peer| peer.greeting.active.as_ref());
         if let Some((id, member)) = reported.find(|(id, _)| *id != node.0.id) {
             self.ask_to_join(*id, member).await;
-        } else if self.is_first_candidate(survey) {
+        } else if self.has_caught_up() && self.is_first_candidate(survey) {
             let is_cold_start = survey.peers.iter().all(|peer| !peer.status.is_serving);
             election::campaign(node, is_cold_start).await?;
         }

@@ -40,7 +40,11 @@ pub(super) struct Nemesis {
     failing: BTreeSet<i32>,
     /// Brokers that have met EIO, which takes logs offline until a restart.
     need_restart: BTreeSet<i32>,
-    backups: BTreeMap<i32, Backup>,
+    /// Brokers whose disk failed during startup. A directory that cannot be recovered, even for
+    /// lack of space, is offline until a restart.
+    started_badly: BTreeSet<i32>,
+    /// Each with whether its node may have been the only voter.
+    backups: BTreeMap<i32, (Backup, bool)>,
     /// A segment was damaged, and may not be repaired yet.
     has_damage: bool,
     /// The controllers that may have lost their votes.
@@ -58,6 +62,7 @@ impl Nemesis {
             has_lost_power: false,
             failing: BTreeSet::new(),
             need_restart: BTreeSet::new(),
+            started_badly: BTreeSet::new(),
             backups: BTreeMap::new(),
             has_damage: false,
             removed_voters: BTreeSet::new(),
@@ -198,9 +203,20 @@ impl Nemesis {
             self.oracle.power_went();
         }
         self.brokers.boot(node);
-        if !self.failing.contains(&node) {
+        if self.failing.contains(&node) {
+            self.note_failing_startup(node);
+        } else {
+            self.started_badly.remove(&node);
             self.brokers.member_mut(node).may_fail = false;
             self.need_restart.remove(&node);
+        }
+    }
+
+    /// A broker with one directory exits instead.
+    fn note_failing_startup(&mut self, node: i32) {
+        let member = self.brokers.member(node);
+        if member.has_second && !member.is_ready() {
+            self.started_badly.insert(node);
         }
     }
 
@@ -233,7 +249,7 @@ impl Nemesis {
             self.brokers.simulation.set_lookup_delay(&network::name(node), Duration::ZERO);
             self.brokers.set_disk_latency(node, DiskFaults::default().latency_max);
         }
-        for node in self.need_restart.clone() {
+        for node in &self.need_restart | &self.started_badly {
             self.brokers.stop_or_kill(node, STOP_PATIENCE);
         }
         self.restart_failed();

@@ -10,8 +10,8 @@ use super::{
     SEEDS, TOPIC, all, assert_equal_replicas, create, describe_quorum, insist, put, wait_for_error,
 };
 use crate::client::TopicSpec;
-use crate::several::Brokers;
 use crate::several::backups::Backup;
+use crate::several::{Brokers, operator};
 
 fn recover(brokers: &mut Brokers, node: i32) {
     let host = brokers.member(node).host;
@@ -190,4 +190,23 @@ fn restored_voters_issue_no_producer_id_twice() {
     brokers.nodes().zip(backups).for_each(|(node, backup)| backup.restore(&mut brokers, node));
     brokers.start();
     assert!(producer_id(&mut brokers) > forgotten);
+}
+
+#[test]
+fn a_copy_of_a_single_voter_follows_the_quorum_that_has_grown_since() {
+    for seed in SEEDS {
+        let mut brokers = Brokers::serving(seed);
+        for node in [2, 3] {
+            assert!((0..5).any(|_| operator::try_set_voter(&mut brokers, node, false).is_ok()));
+        }
+        let backup = Backup::take(&brokers, 1);
+        operator::restore_voters(&mut brokers);
+        create(&mut brokers, 3);
+        put(&mut brokers, "one");
+        brokers.stop([1]);
+        backup.restore(&mut brokers, 1);
+        brokers.start();
+        assert_eq!(brokers.wait_in_sync().len(), 1, "seed {seed}");
+        assert_eq!(all(&mut brokers), ["one"], "seed {seed}");
+    }
 }

@@ -43,14 +43,23 @@ impl Nemesis {
 
     /// Restores the broker's first backup of this run.
     pub(super) fn restore(&mut self, node: i32) {
-        self.backups.entry(node).or_insert_with(|| Backup::take(&self.brokers, node));
+        let mut others = self.brokers.nodes().filter(|other| *other != node);
+        let votes_alone = others.all(|other| self.removed_voters.contains(&other));
+        self.backups
+            .entry(node)
+            .or_insert_with(|| (Backup::take(&self.brokers, node), votes_alone));
         self.pause();
         self.with_redundancy(|this| {
             this.end_process(node);
             this.lose_page_cache();
             tracing::info!(node, "restoring a backup");
-            this.backups[&node].restore(&mut this.brokers, node);
+            let (backup, votes_alone) = &this.backups[&node];
+            backup.restore(&mut this.brokers, node);
             this.brokers.wait_without(node);
+            if *votes_alone {
+                // Only a node that it reaches at startup can tell it that it is no majority.
+                this.brokers.start();
+            }
         });
     }
 
@@ -118,6 +127,7 @@ impl Nemesis {
         simulation.set_disk_faults(host, faults);
         self.brokers.member_mut(node).may_fail = true;
         self.failing.insert(node);
+        self.note_failing_startup(node);
         if fault == Fault::IoError {
             self.need_restart.insert(node);
         }

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-/// One sentence that says what to do.
+/// Why a broker did not start, as one sentence with the remedy.
 #[derive(Debug)]
-pub(crate) struct StartError(String);
+pub struct StartError(String);
 
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

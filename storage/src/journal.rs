@@ -27,6 +27,8 @@ use files::JournalFiles;
 use format::Payload;
 use group::OpenGroup;
 
+#[allow(deprecated, reason = "keeps released names")]
+pub use crate::deprecated::{Client, Room, Seat};
 pub use config::{JournalConfig, JournalError, JournalStats};
 pub use format::{
     BLOCK_BYTES, ENTRY_HEADER_BYTES, Entry, EntryHead, EntryKind, Fault, GROUP_HEADER_BYTES,

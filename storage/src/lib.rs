@@ -10,6 +10,7 @@
 mod checkpoint;
 mod compaction;
 mod config;
+mod deprecated;
 mod error;
 mod fifo_mutex;
 pub mod inspect;
@@ -29,6 +30,8 @@ mod write_buffer;
 pub use checkpoint::rounds::RoundStats;
 pub use compaction::{Cleanable, Cleaned, Cleaner};
 pub use config::{CleanerConfig, CompactionConfig, LogConfig, LogManagerConfig, WriteBufferConfig};
+#[allow(deprecated, reason = "keeps released names")]
+pub use deprecated::{Acknowledgeable, HeldConfig, KeptLog, LOGS_PREFETCHED, keep, replay_kept};
 pub use error::{AppendError, ReadError, StorageError};
 pub use kafka_files::high_watermarks::{read_high_watermarks, write_high_watermarks};
 pub use kafka_files::meta_properties::MetaProperties;

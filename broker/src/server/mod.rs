@@ -38,12 +38,17 @@ use crate::replication;
 use crate::shard::descriptors::Descriptors;
 use crate::shard::loggers::LogFilter;
 use crate::shard::{self, CONTROLLER_SHARD, Job, MAILBOX_JOBS_MAX, Shard};
-use crate::start_error::{StartError, failed};
+use crate::start_error::failed;
 
 mod closing;
+mod deprecated;
 mod metrics;
 mod metrics_endpoint;
 mod transaction_metrics;
+
+pub use crate::start_error::StartError;
+#[allow(deprecated, reason = "keeps released names")]
+pub use deprecated::Addresses;
 
 use closing::close_logs;
 

@@ -72,7 +72,8 @@ fn spread(sources: &[Source]) -> BTreeMap<String, usize> {
         }
     }
     let mut spread = BTreeMap::new();
-    for source in sources {
+    // Deprecated methods only forward to their replacements.
+    for source in sources.iter().filter(|source| !source.path.ends_with("/deprecated.rs")) {
         for name in implemented(&source.production) {
             let files = declaring.get(&(root(&source.path), name.clone()));
             if let Some(home) = files.and_then(|files| home(&source.path, files)) {

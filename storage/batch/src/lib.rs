@@ -5,6 +5,7 @@
 mod batch;
 mod builder;
 mod compression;
+mod deprecated;
 mod error;
 mod marker;
 mod record;

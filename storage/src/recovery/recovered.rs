@@ -245,6 +245,12 @@ impl Recovered {
         recorded.max(replayed).max(self.unplaced.get(&key).copied())
     }
 
+    /// Returns how many logs a checkpoint or a journal names.
+    pub fn log_count(&self) -> usize {
+        let only_replayed = self.replayed.keys().filter(|key| !self.records.contains_key(key));
+        self.records.len() + only_replayed.count()
+    }
+
     /// Returns whether the log has lived in the directory, by the checkpoints, journals and salvage
     /// files.
     pub fn knows(&self, key: LogKey) -> bool {

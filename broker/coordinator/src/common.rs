@@ -8,7 +8,7 @@ use ringlane_reactor::Instant;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RequestToken(pub u64);
 
-/// Both clocks at the moment of a request: deadlines live on the monotonic one, records carry the other.
+/// The time of a request. Deadlines use the monotonic clock, and records the wall clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Now {
     /// The shard's monotonic clock.
@@ -35,16 +35,14 @@ pub struct Record {
     pub value: Option<Bytes>,
 }
 
-/// Why records did not get into `__consumer_offsets`, as the shell reports it with [`Groups::appended`].
-///
-/// [`Groups::appended`]: crate::group::Groups::appended
+/// Why records were not appended to a coordinator's internal topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AppendError {
     /// This broker no longer leads the partition, or its log is offline.
     NotLeader,
     /// Not replicated in time, or too few in-sync replicas.
     Unavailable,
-    /// The batch is over the topic's `max.message.bytes`, or a field over what the record format holds.
+    /// The batch exceeds `max.message.bytes`, or a field exceeds the limit of its format.
     TooLarge,
     /// The log knows a newer epoch of the transaction's producer.
     InvalidProducerEpoch,

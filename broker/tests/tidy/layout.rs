@@ -52,6 +52,28 @@ fn the_top_level_holds_what_is_agreed() {
 }
 
 #[test]
+fn the_broker_has_few_loose_files() {
+    let paths = tree::sources().into_iter().map(|source| source.path);
+    let is_loose =
+        |path: &String| path.rsplit_once('/').is_some_and(|(dir, _)| dir == "broker/src");
+    let loose: Vec<String> = paths.filter(is_loose).collect();
+    assert!((2..=6).contains(&loose.len()), "move some into their subsystem: {loose:?}");
+}
+
+#[test]
+fn handlers_do_not_reach_into_a_partitions_log() {
+    let mut problems = Vec::new();
+    for source in tree::sources().iter().filter(|file| file.path.starts_with("broker/src/apis/")) {
+        let code: String = source.production.split_whitespace().collect();
+        // A coordinator's `log` is its state log, which hides the partition in turn.
+        if code.replace("coordinator.log.", "").contains(".log.") {
+            problems.push(format!("{}: add a method to `Partition` instead", source.path));
+        }
+    }
+    assert_none(problems);
+}
+
+#[test]
 fn no_file_names_a_folder_of_the_machine() {
     assert_none(tree::texts().iter().flat_map(|(path, text)| path_problems(path, text)).collect());
 }

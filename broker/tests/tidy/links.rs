@@ -68,6 +68,20 @@ fn links_lead_somewhere() {
 }
 
 #[test]
+fn source_files_that_the_manual_names_exist() {
+    let (sources, mut problems) = (tree::sources(), Vec::new());
+    for (path, text) in tree::texts().iter().filter(|(path, _)| path.ends_with(".md")) {
+        let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"/_-.".contains(c));
+        for name in words.filter(|word| word.ends_with(".rs") && !word.starts_with(['/', '.'])) {
+            if !sources.iter().any(|source| Path::new(&source.path).ends_with(name)) {
+                problems.push(format!("{path}: there is no {name}"));
+            }
+        }
+    }
+    assert_none(problems);
+}
+
+#[test]
 fn broken_links_are_found() {
     let text = "# One Thing, `two`\n[a](Cargo.toml) [b](gone.md) `[c](code)`\n```\n[d](code)\n```\n[e](#one-thing-two)";
     let targets: Vec<String> = links(text).into_iter().map(|(_, target)| target).collect();

@@ -15,6 +15,7 @@ mod sizes;
 mod sleeps;
 mod source;
 mod tree;
+mod width;
 
 /// Fails with every problem on a line of its own: one run shows all there is to mend.
 fn assert_none(problems: Vec<String>) {

@@ -78,7 +78,7 @@ impl Follower {
         };
         if matches!(alignment, Alignment::Reset { .. }) && log.start < log.end {
             let (topic, partition) = (&partition.topic, header.key.1.0);
-            info!(%topic, partition, "this replica cannot catch up, and copies the whole log again");
+            info!(%topic, partition, "this replica cannot catch up, and copies the log again");
         }
         if let Err(error) = partition.align(alignment).await {
             return self.fail(header, &partition, Cause::TruncateFailed, &error);

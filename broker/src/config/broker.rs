@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use ringlane_batch::TimestampType;
+use ringlane_properties::Properties;
 use ringlane_reactor::Driver;
 
 use super::cluster::{roles, servers, voters};
@@ -11,6 +12,7 @@ use super::policy::{
     CleanupPolicy, CompressionType, ThrottledReplicas, gzip_level, replica_selector,
     unlimited_or_at_least_one,
 };
+use super::security;
 use super::table::settings;
 use super::value::{Endpoints, above_zero, any, not_empty, only_plaintext, within};
 
@@ -18,7 +20,10 @@ const MIB: i32 = 1024 * 1024;
 
 settings! {
     /// Every setting of a broker.
-    BrokerConfig();
+    BrokerConfig() {
+        /// The [security settings](super::SECURITY_SETTINGS) that were given, without defaults.
+        security: Properties, security::set
+    };
     fixed node_id: i32 = 1, "node.id", within(0, 999_999),
         "The id of this node, unique in its cluster.";
     fixed process_roles: String = String::new(), "process.roles", roles,
@@ -302,6 +307,43 @@ impl BrokerConfig {
             "" => self.log_directories().swap_remove(0),
             path => PathBuf::from(path),
         }
+    }
+
+    /// The security settings of a listener: `listener.name.NAME.KEY` replaces `KEY`.
+    pub fn listener_properties(&self, listener: &str) -> Properties {
+        self.security.with_overrides(&format!("listener.name.{}.", listener.to_ascii_lowercase()))
+    }
+
+    /// Like [`Self::listener_properties`], and `listener.name.NAME.MECHANISM.KEY` replaces both.
+    pub fn mechanism_properties(&self, listener: &str, mechanism: &str) -> Properties {
+        let prefix = format!("listener.name.{listener}.{mechanism}.").to_ascii_lowercase();
+        self.listener_properties(listener).with_overrides(&prefix)
+    }
+
+    /// Whether ACLs are enforced.
+    pub fn has_authorizer(&self) -> bool {
+        let class = self.security.get("authorizer.class.name");
+        class.is_some_and(|class| security::AUTHORIZERS.contains(&class))
+    }
+
+    /// The principals of `super.users`, each as `TYPE:NAME`.
+    pub fn super_users(&self) -> Vec<&str> {
+        security::principals(self.security.get("super.users").unwrap_or_default()).collect()
+    }
+
+    /// The value of `allow.everyone.if.no.acl.found`.
+    pub fn allows_everyone_if_no_acl_found(&self) -> bool {
+        self.security.boolean("allow.everyone.if.no.acl.found") == Ok(Some(true))
+    }
+
+    /// Whether this node serves a listener with TLS or SASL.
+    pub fn has_secured_listener(&self) -> bool {
+        let map = self.listener_security_protocol_map.to_ascii_uppercase();
+        let served = self.served_listeners();
+        map.split(',').filter_map(|pair| pair.split_once(':')).any(|(name, protocol)| {
+            protocol.trim() != "PLAINTEXT"
+                && served.iter().any(|served| served.endpoint.name == name.trim())
+        })
     }
 }
 

@@ -4,53 +4,45 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use ringlane_properties::{HIDDEN, Property, PropertyError, Providers, is_secret};
+
 use super::load::ConfigError;
 use super::other_keys::{self, Known};
-use super::properties::{Entry, Fault};
+use super::security::is_security_key;
+
+const ARGUMENT: &str = "--set";
 
 /// A value, and where it was given.
 #[derive(Clone, Debug)]
 pub(super) struct Given {
-    /// A file's line, or `--set`.
-    place: String,
-    /// The name as it was written.
-    key: String,
-    value: String,
-    is_argument: bool,
+    pub(super) property: Property,
+    /// Why a config provider could not supply the value.
+    pub(super) unresolved: Option<PropertyError>,
 }
 
 impl Given {
-    /// Those of a file.
-    pub(super) fn of_file(name: &str, entries: Vec<Entry>) -> impl Iterator<Item = Self> {
-        entries.into_iter().map(move |Entry { line, key, value }| Self {
-            place: format!("{name}:{line}"),
-            key,
-            value,
-            is_argument: false,
-        })
-    }
-
-    /// The one of `--set argument`.
-    ///
-    /// # Errors
-    /// When it is not of the form `key=value`.
-    pub(super) fn of_argument(argument: &str) -> Result<Self, ConfigError> {
-        let (key, value) = argument.split_once('=').ok_or_else(|| {
-            ConfigError(format!("--set {argument}: must be of the form key=value"))
-        })?;
-        let (key, value) = (key.trim().to_owned(), value.trim().to_owned());
-        Ok(Self { place: "--set".into(), key, value, is_argument: true })
-    }
-
     /// Returns the error that says where the value stands and what is wrong with it.
     pub(super) fn fault(&self, problem: &str) -> ConfigError {
-        ConfigError(format!("{}: {}={}: {problem}", self.place, self.key, self.value))
+        self.unresolved.clone().unwrap_or_else(|| self.property.error(problem)).into()
     }
 }
 
-/// Returns the error for a line of the file `name`.
-pub(super) fn unreadable(name: &str, fault: &Fault) -> ConfigError {
-    ConfigError(format!("{name}:{}: the line {}", fault.line, fault.problem))
+/// Parses the `key=value` of `--set`.
+pub(super) fn parse_argument(argument: &str) -> Result<Property, ConfigError> {
+    let (key, value) = argument.split_once('=').ok_or_else(|| {
+        let shown = if is_secret(argument) { HIDDEN } else { argument };
+        ConfigError(format!("{ARGUMENT} {shown}: must be of the form key=value"))
+    })?;
+    Ok(Property::new(ARGUMENT, key.trim(), value.trim()))
+}
+
+/// Applies the config providers, and drops their declarations.
+pub(super) fn resolve(all: Vec<Property>) -> Vec<Given> {
+    let providers = Providers::declared_in(&all);
+    let settings = all.into_iter().filter(|property| !Providers::is_declaration(&property.key));
+    settings
+        .map(|mut property| Given { unresolved: providers.resolve(&mut property).err(), property })
+        .collect()
 }
 
 /// The value of a setting that wins over the others that were given for it.
@@ -68,16 +60,17 @@ pub(super) struct Chosen {
 impl Chosen {
     fn new(name: &str, given: Given, unit_ms: i64) -> Result<Self, ConfigError> {
         let value = match unit_ms {
-            0 => given.value.clone(),
+            0 => given.property.value.clone(),
             _ => in_milliseconds(&given, unit_ms)?,
         };
-        let is_own_name = given.key == name;
+        let is_own_name = given.property.key == name;
         Ok(Self { given, value, unit_ms, is_own_name })
     }
 
     fn wins_over(&self, other: &Self) -> bool {
-        let rank =
-            |chosen: &Self| (chosen.given.is_argument, Reverse(chosen.unit_ms), chosen.is_own_name);
+        let rank = |chosen: &Self| {
+            (chosen.given.property.place == ARGUMENT, Reverse(chosen.unit_ms), chosen.is_own_name)
+        };
         // Of the same name the later one counts.
         rank(self) >= rank(other)
     }
@@ -86,28 +79,43 @@ impl Chosen {
 /// Any negative number of hours or minutes is no bound, as Kafka has it.
 fn in_milliseconds(given: &Given, unit_ms: i64) -> Result<String, ConfigError> {
     let most = i64::MAX / unit_ms;
-    match given.value.parse::<i64>() {
+    match given.property.value.parse::<i64>() {
         Ok(number) if number <= most => Ok(number.saturating_mul(unit_ms).max(-1).to_string()),
         _ => Err(given.fault(&format!("must be a whole number up to {most}"))),
     }
 }
 
-/// Returns the warning for a name that is known and does nothing.
-fn without_effect(given: &Given, reason: &str) -> String {
-    let Given { place, key, .. } = given;
-    format!("{place}: {key} has no effect: {reason}")
+/// Whether an unknown key may be part of a secret: the rest of a value whose line lacks its
+/// backslash, or a password whose equals sign is missing.
+fn may_be_secret(property: &Property, follows_secret: bool) -> bool {
+    let Property { key, value, .. } = property;
+    let is_name = key.contains('.')
+        && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    let is_setting = is_name && !value.trim_matches('=').is_empty();
+    !is_setting && (follows_secret || is_secret(key))
 }
 
-/// Returns the value of each setting that was given one, and a warning for each name that has no effect.
+/// The given values, sorted by what they are for.
+pub(super) struct Choice {
+    /// The value of each row of the broker's table that was given one.
+    pub(super) chosen: BTreeMap<&'static str, Chosen>,
+    /// The security settings, in order.
+    pub(super) security: Vec<Given>,
+    /// One for each key that has no effect.
+    pub(super) warnings: Vec<String>,
+}
+
+/// Chooses the value of each setting.
 ///
 /// # Errors
-/// The first number of hours or minutes that is none.
-pub(super) fn choose(
-    all: impl Iterator<Item = Given>,
-) -> Result<(BTreeMap<&'static str, Chosen>, Vec<String>), ConfigError> {
+/// The first invalid number of hours or minutes.
+pub(super) fn choose(all: Vec<Given>) -> Result<Choice, ConfigError> {
     let (mut chosen, mut warnings) = (BTreeMap::<_, Chosen>::new(), Vec::new());
+    let (mut security, mut follows_secret) = (Vec::new(), false);
     for given in all {
-        let (place, key) = (&given.place, &given.key);
+        let Property { place, key, .. } = &given.property;
+        let is_hidden = may_be_secret(&given.property, follows_secret);
+        follows_secret = is_hidden || given.property.is_sensitive();
         let known = other_keys::find(key).or_else(|| {
             let known = other_keys::find(&key.to_ascii_lowercase())?;
             warnings.push(format!("{place}: {key} is read as {}", key.to_ascii_lowercase()));
@@ -117,7 +125,18 @@ pub(super) fn choose(
             Some(Known::Setting(name)) => (name, 0),
             Some(Known::InUnits(name, unit_ms)) => (name, unit_ms),
             Some(Known::WithoutEffect(reason)) => {
-                warnings.push(without_effect(&given, reason));
+                warnings.push(format!("{place}: {key} has no effect: {reason}"));
+                continue;
+            }
+            None if is_security_key(key) => {
+                security.push(given);
+                continue;
+            }
+            None if is_hidden => {
+                warnings.push(format!(
+                    "{place}: this line is ignored, and not shown because it may be part of a \
+                     secret: check for a missing = or a missing backslash on the line before"
+                ));
                 continue;
             }
             None => {
@@ -130,5 +149,5 @@ pub(super) fn choose(
             chosen.insert(name, new);
         }
     }
-    Ok((chosen, warnings))
+    Ok(Choice { chosen, security, warnings })
 }

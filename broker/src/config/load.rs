@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use ringlane_properties::{Property, PropertyError};
+
 use super::broker::BrokerConfig;
-use super::given::{Chosen, Given, choose, unreadable};
-use super::{cluster, listeners, properties};
+use super::given::{Choice, Chosen, Given, choose, parse_argument, resolve};
+use super::{cluster, listeners, security};
 
 /// The settings, and what the operator should know about how they came to be.
 #[derive(Debug)]
@@ -31,24 +33,29 @@ impl fmt::Display for ConfigError {
 
 impl std::error::Error for ConfigError {}
 
+impl From<PropertyError> for ConfigError {
+    fn from(error: PropertyError) -> Self {
+        Self(error.to_string())
+    }
+}
+
 /// The settings that a file (its name and content) and `key=value` arguments make; arguments win.
+/// Config providers read files and the environment, so neither may come from the network.
 ///
 /// # Errors
 /// The first value that cannot be.
 pub fn load(file: Option<(&str, &[u8])>, arguments: &[String]) -> Result<Loaded, ConfigError> {
     let (mut all, mut empty) = (Vec::new(), None);
     if let Some((name, content)) = file {
-        let entries = properties::decode(content).and_then(|text| properties::parse(&text));
-        let entries = entries.map_err(|fault| unreadable(name, &fault))?;
-        if entries.is_empty() {
+        all = Property::parse_all(name, content)?;
+        if all.is_empty() {
             empty = Some(format!("{name} has no settings in it: the defaults hold"));
         }
-        all.extend(Given::of_file(name, entries));
     }
     for argument in arguments {
-        all.push(Given::of_argument(argument)?);
+        all.push(parse_argument(argument)?);
     }
-    let (given, mut warnings) = choose(all.into_iter())?;
+    let Choice { chosen: given, security, mut warnings } = choose(resolve(all))?;
     let mut config = BrokerConfig::defaults();
     for (name, chosen) in &given {
         match config.set(name, &chosen.value) {
@@ -60,12 +67,41 @@ pub fn load(file: Option<(&str, &[u8])>, arguments: &[String]) -> Result<Loaded,
     }
     let fault = |name: &str, problem: &str| fault(&given, name, problem);
     warnings.extend(empty);
+    warnings.extend(apply_security(&mut config, security, &given)?);
     warnings.extend(listeners::check(&config, &fault)?);
     cluster::check(&config, &fault)?;
     check_between_brokers(&given, &fault)?;
     check_log_dirs(&config, &fault)?;
     check_compaction_lags(&config, &fault)?;
     Ok(Loaded { config, warnings, given })
+}
+
+/// Fills in the security settings and returns warnings. Values that cannot be honoured or resolved
+/// are errors only on a node with a secured listener.
+fn apply_security(
+    config: &mut BrokerConfig,
+    given: Vec<Given>,
+    others: &BTreeMap<&'static str, Chosen>,
+) -> Result<Vec<String>, ConfigError> {
+    let is_listener = |name: &str| {
+        let dialed = config.controller_listener_names.split(',');
+        let mut dialed = dialed.chain([config.inter_broker_listener_name.as_str()]);
+        config.served_listeners().iter().any(|served| served.endpoint.name == name)
+            || dialed.any(|other| other.trim().eq_ignore_ascii_case(name))
+    };
+    let given = given.into_iter().map(|given| (given.property, given.unresolved));
+    let security::Collected { properties, errors, mut warnings } =
+        security::collect(given, is_listener);
+    config.security = properties;
+    let unresolved = others.values().filter_map(|chosen| chosen.given.unresolved.as_ref());
+    let all: Vec<_> = errors.iter().chain(unresolved.clone()).map(ToString::to_string).collect();
+    if config.has_secured_listener() && !all.is_empty() {
+        return Err(ConfigError(all.join("\n")));
+    }
+    let ignored = "it is ignored, because no listener is secured";
+    warnings.extend(errors.iter().map(|error| format!("{error}; {ignored}")));
+    warnings.extend(unresolved.map(|error| format!("{error}; the value is used as written")));
+    Ok(warnings)
 }
 
 /// Returns the error that says where a setting was given its value, and what is wrong with it.

@@ -75,10 +75,6 @@ const NOT_BUILT_YET: &[&str] = &[
     "group.share.",
     "group.streams.",
     "group.coordinator.",
-    "ssl.",
-    "sasl.",
-    "security.",
-    "authorizer.",
     "metric",
     "kafka.metrics.",
     "offsets.commit.",
@@ -86,6 +82,4 @@ const NOT_BUILT_YET: &[&str] = &[
     "offsets.retention.check",
     "offsets.topic.",
     "remote.log.",
-    "delegation.token.",
-    "principal.builder",
 ];

@@ -1,0 +1,48 @@
+//! Checks the value of one security setting. No problem quotes the value.
+
+use ringlane_properties::Properties;
+
+use super::keys::security_setting;
+use super::table::Allowed;
+
+/// An empty value is always allowed: it resets a setting for one listener.
+pub(super) fn check(allowed: Allowed, value: &str) -> Result<(), String> {
+    let is_one_of = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(value));
+    let java = "Ringlane cannot load Java classes: remove this setting, or set it to";
+    Err(match allowed {
+        _ if value.is_empty() => return Ok(()),
+        Allowed::Boolean if !is_one_of(&["true", "false"]) => "must be true or false".into(),
+        Allowed::AtLeast(least) if !value.parse().is_ok_and(|number: i64| number >= least) => {
+            format!("must be a whole number of at least {least}")
+        }
+        Allowed::OneOf(words) if !is_one_of(words) => {
+            format!("must be {} or empty", words.join(", "))
+        }
+        Allowed::Class(classes) if !classes.contains(&value) => {
+            format!("Ringlane cannot load Java classes: use the built-in {}", classes[0])
+        }
+        Allowed::KafkaClass if !value.starts_with("org.apache.kafka.common.security.") => {
+            format!("{java} one of Kafka's own classes")
+        }
+        Allowed::Principals if !principals(value).all(|entry| entry.contains(':')) => {
+            "must be principals separated by semicolons, such as User:admin;User:node".into()
+        }
+        _ => return Ok(()),
+    })
+}
+
+/// The entries of `super.users`.
+pub(in crate::config) fn principals(value: &str) -> impl Iterator<Item = &str> {
+    value.split(';').map(str::trim).filter(|entry| !entry.is_empty())
+}
+
+/// Implements `BrokerConfig::set` for security settings.
+pub(in crate::config) fn set(
+    security: &mut Properties,
+    key: &str,
+    value: &str,
+) -> Result<(), Option<String>> {
+    check(security_setting(key).ok_or(None)?.allowed, value)?;
+    security.insert(key, value);
+    Ok(())
+}

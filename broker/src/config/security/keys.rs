@@ -1,0 +1,135 @@
+//! Recognises the keys of security settings, with or without `listener.name.NAME[.MECHANISM].`.
+
+use super::table::{SECURITY_SETTINGS, SecuritySetting};
+
+const LISTENER_PREFIX: &str = "listener.name.";
+
+/// Prefixes of the settings that a listener can override.
+const PER_LISTENER: &[&str] =
+    &["ringlane.ssl.", "ringlane.sasl.", "ringlane.security.", "ssl.", "sasl.", "principal."];
+
+const MECHANISMS: &[&str] = &["plain", "scram-sha-256", "scram-sha-512", "oauthbearer", "gssapi"];
+
+const NOT_JAVA: &str = "TLS is implemented by rustls, not by a Java provider";
+const RENEWAL: &str = "credentials are renewed when a login needs them";
+const CLIENTS: &str = "it is a setting of clients";
+
+/// Kafka's settings that can be ignored without admitting anyone. A final dot marks a prefix.
+const WITHOUT_EFFECT: &[(&str, &str)] = &[
+    ("ssl.provider", NOT_JAVA),
+    ("ssl.keymanager.algorithm", NOT_JAVA),
+    ("ssl.trustmanager.algorithm", NOT_JAVA),
+    ("ssl.secure.random.implementation", NOT_JAVA),
+    ("sasl.kerberos.kinit.cmd", RENEWAL),
+    ("sasl.kerberos.ticket.", RENEWAL),
+    ("sasl.kerberos.min.time.before.relogin", RENEWAL),
+    ("sasl.login.refresh.", RENEWAL),
+    ("sasl.login.retry.", RENEWAL),
+    ("sasl.oauthbearer.scope.claim.name", "ACLs apply to a token's subject, not to its scope"),
+    ("sasl.mechanism", CLIENTS),
+    ("security.protocol", CLIENTS),
+    ("early.start.listeners", "super.users can always connect as nodes during startup"),
+];
+
+/// Kafka's settings that are neither implemented nor safe to ignore.
+const UNSUPPORTED: &[(&str, &str)] = &[
+    ("security.providers", "Ringlane cannot load Java security providers: remove this setting"),
+    ("create.topic.policy.class.name", "Ringlane cannot load Java policies: use ACLs instead"),
+    ("alter.config.policy.class.name", "Ringlane cannot load Java policies: use ACLs instead"),
+    (
+        "sasl.oauthbearer.assertion.",
+        "assertions are not supported: set sasl.oauthbearer.client.credentials.client.id and \
+         .client.secret instead",
+    ),
+];
+
+/// A key differs from a setting's name by at most this many characters to count as a typo.
+const TYPO_DISTANCE_MAX: usize = 2;
+
+/// What a key means for security.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Meaning {
+    Setting(&'static SecuritySetting),
+    /// With the reason.
+    WithoutEffect(&'static str),
+    /// With the cause and the remedy.
+    Unsupported(&'static str),
+    /// Nearly the name of this setting.
+    Misspelled(&'static str),
+}
+
+/// A parsed key.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Key<'a> {
+    /// `listener.name.NAME[.MECHANISM].`, or empty.
+    pub(super) prefix: &'a str,
+    pub(super) meaning: Meaning,
+}
+
+impl<'a> Key<'a> {
+    /// Parses a key in lower case. `None` if it has nothing to do with security.
+    pub(super) fn parse(key: &'a str) -> Option<Self> {
+        let split = |meaning: fn(&str) -> Option<Meaning>| {
+            name_starts(key)
+                .into_iter()
+                .find_map(|at| Some(Self { prefix: &key[..at], meaning: meaning(&key[at..])? }))
+        };
+        let parsed = split(exact).or_else(|| split(misspelled))?;
+        match parsed.meaning {
+            Meaning::Setting(row) if !parsed.prefix.is_empty() && !is_per_listener(row) => {
+                let problem = "this setting applies to all listeners: remove the prefix";
+                Some(Self { meaning: Meaning::Unsupported(problem), ..parsed })
+            }
+            _ => Some(parsed),
+        }
+    }
+
+    /// The listener that the prefix names, in upper case.
+    pub(super) fn listener(&self) -> Option<String> {
+        let scope = self.prefix.strip_prefix(LISTENER_PREFIX)?.strip_suffix('.')?;
+        let split = scope.rsplit_once('.').filter(|(_, last)| MECHANISMS.contains(last));
+        Some(split.map_or(scope, |(listener, _)| listener).to_ascii_uppercase())
+    }
+}
+
+/// Where the setting's own name may start. A listener can be called `ssl`, or contain dots.
+fn name_starts(key: &str) -> Vec<usize> {
+    match key.strip_prefix(LISTENER_PREFIX) {
+        Some(rest) => rest.match_indices('.').map(|it| LISTENER_PREFIX.len() + it.0 + 1).collect(),
+        None => vec![0],
+    }
+}
+
+fn is_per_listener(row: &SecuritySetting) -> bool {
+    let name = row.setting.name;
+    name.starts_with("connection") || PER_LISTENER.iter().any(|prefix| name.starts_with(prefix))
+}
+
+fn exact(name: &str) -> Option<Meaning> {
+    // The name before KIP-681.
+    let name = name.replace("delegation.token.master.key", "delegation.token.secret.key");
+    let find = |table: &[(&str, &'static str)]| {
+        let matches = |key: &str| name == key || (key.ends_with('.') && name.starts_with(key));
+        table.iter().find(|row| matches(row.0)).map(|row| row.1)
+    };
+    let row = SECURITY_SETTINGS.iter().find(|row| row.setting.name == name);
+    row.map(Meaning::Setting)
+        .or_else(|| find(WITHOUT_EFFECT).map(Meaning::WithoutEffect))
+        .or_else(|| find(UNSUPPORTED).map(Meaning::Unsupported))
+}
+
+fn misspelled(name: &str) -> Option<Meaning> {
+    let names = SECURITY_SETTINGS.iter().map(|row| row.setting.name);
+    let mut similar = names.filter(|known| known.len().abs_diff(name.len()) <= TYPO_DISTANCE_MAX);
+    similar
+        .find(|known| strsim::osa_distance(known, name) <= TYPO_DISTANCE_MAX)
+        .map(Meaning::Misspelled)
+}
+
+/// Returns the row for `key`, which may have a listener's prefix.
+pub(crate) fn security_setting(key: &str) -> Option<&'static SecuritySetting> {
+    match Key::parse(key)?.meaning {
+        Meaning::Setting(row) => Some(row),
+        _ => None,
+    }
+}

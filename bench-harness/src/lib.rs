@@ -8,10 +8,12 @@
 mod brokers;
 pub mod cli;
 pub mod compare;
+pub mod extras;
 pub mod generator;
 pub mod history;
 pub mod host;
 pub mod machine;
+mod openmessaging;
 pub mod output;
 pub mod page;
 pub mod paper;

@@ -54,6 +54,27 @@ impl Sample {
         let voluntary_switches = (!switches.is_empty()).then(|| switches.iter().sum());
         Some(Self { voluntary_switches, ..sample })
     }
+
+    /// The sum over several processes. `None` if one of them cannot be sampled.
+    pub(crate) async fn take_sum(reactor: &Reactor, pids: &[u32], whole: bool) -> Option<Self> {
+        let mut samples = Vec::new();
+        for &pid in pids {
+            let sample =
+                if whole { Self::take_whole(reactor, pid).await } else { Self::take(reactor, pid) };
+            samples.push(sample?);
+        }
+        Some(Self {
+            at: samples.first()?.at,
+            cpu: CpuTime {
+                user: samples.iter().map(|sample| sample.cpu.user).sum(),
+                system: samples.iter().map(|sample| sample.cpu.system).sum(),
+            },
+            rss_kib: samples.iter().map(|sample| sample.rss_kib).sum(),
+            disk_write_bytes: samples.iter().map(|sample| sample.disk_write_bytes).sum(),
+            disk_read_bytes: samples.iter().map(|sample| sample.disk_read_bytes).sum(),
+            voluntary_switches: samples.iter().map(|sample| sample.voluntary_switches).sum(),
+        })
+    }
 }
 
 fn read(pid: u32, file: &str) -> Option<String> {

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use clap::{Args, Command};
 use serde::{Deserialize, Serialize};
 
+use crate::extras::Extras;
 use crate::schedule::Arrival;
 use crate::units::{Rate, Size, Span};
 use crate::workload::{Acknowledge, Compression, Durability, Keys, RecordSize};
@@ -115,12 +116,24 @@ impl Settings {
     /// # Errors
     /// A sentence: it is no TOML, a key is unknown (and which one may be meant), or a value is none.
     pub fn read(text: &str) -> Result<Self, String> {
-        let known = Self::keys();
+        Self::parse(text, &Self::keys::<Self>())
+    }
+
+    /// Like [`Self::read`], for a file that may also have the keys of [`Extras`].
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub fn read_with_extras(text: &str) -> Result<(Self, Extras), String> {
+        let known = [Self::keys::<Self>(), Self::keys::<Extras>()].concat();
+        Ok((Self::parse(text, &known)?, Self::parse(text, &known)?))
+    }
+
+    fn parse<T: serde::de::DeserializeOwned>(text: &str, known: &[String]) -> Result<T, String> {
         let mut text = text.to_owned();
         for (key, place) in keys_in(&text)? {
             if !known.contains(&key.to_ascii_lowercase()) {
                 let line = text[..place.start].matches('\n').count() + 1;
-                return Err(format!("line {line}: {}", unknown(&key, &known)));
+                return Err(format!("line {line}: {}", unknown(&key, known)));
             }
             // `Rate` is `rate`; where both are given, TOML refuses the second.
             let lower = text[place.clone()].to_ascii_lowercase();
@@ -135,8 +148,8 @@ impl Settings {
     }
 
     /// The keys of a scenario file: the names of the flags.
-    fn keys() -> Vec<String> {
-        let command = Self::augment_args(Command::new(""));
+    fn keys<T: Args>() -> Vec<String> {
+        let command = T::augment_args(Command::new(""));
         command.get_arguments().filter_map(|flag| flag.get_long().map(str::to_owned)).collect()
     }
 

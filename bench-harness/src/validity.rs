@@ -253,6 +253,12 @@ pub(crate) fn blames_the_generator(sentence: &str) -> bool {
     sentence.contains("the generator ")
 }
 
+/// Whether a sentence of a judgement points to other work on the host.
+pub(crate) fn blames_a_disturbance(sentence: &str) -> bool {
+    let signs = ["was behind its schedule", "the hypervisor took", "the wall clock was set"];
+    signs.iter().any(|sign| sentence.contains(sign))
+}
+
 /// Whether a sentence of a judgement says that the run was too short: another one like it is no longer.
 pub(crate) fn blames_the_duration(sentence: &str) -> bool {
     sentence.contains("samples are too few")

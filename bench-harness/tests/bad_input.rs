@@ -103,6 +103,19 @@ fn what_nobody_can_send_or_read_is_refused() {
 }
 
 #[test]
+fn a_cluster_that_cannot_be_started_is_refused() {
+    let scratch = Scratch::new("clusters");
+    let cases: [(&[&str], &str); 2] = [
+        (&["--replicas", "3"], "3 replicas need --brokers 3"),
+        (&["--brokers", "3", "--target", "mine:disk=true $PORT"], "`run --replicas`"),
+    ];
+    for (flags, part) in cases {
+        let output = bench().args(["compare", "--out", &scratch.out()]).args(flags).output();
+        assert_says(&output.expect("the program"), 2, &[part]);
+    }
+}
+
+#[test]
 fn a_history_that_is_none_is_named_and_an_empty_one_says_how_to_begin() {
     let scratch = Scratch::new("history");
     let broken = scratch.file("history.jsonl", "{\"commit\": 1}\n");

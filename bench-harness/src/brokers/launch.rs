@@ -71,7 +71,15 @@ pub(crate) fn launch(
     let ends: Vec<&str> = ends.iter().map(String::as_str).collect();
     let guard = Guard::new(&ends)?;
     let process: Box<dyn Any> = Box::new((running, beside, guard));
-    Ok(Broker { name, address: format!("127.0.0.1:{port}"), pid, start_s, declared: None, process })
+    Ok(Broker {
+        name,
+        address: format!("127.0.0.1:{port}"),
+        pid,
+        other_pids: Vec::new(),
+        start_s,
+        declared: None,
+        process,
+    })
 }
 
 /// What `program` says when asked for its version, in one piece.

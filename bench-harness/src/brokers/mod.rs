@@ -2,6 +2,7 @@
 //! brokers are started, pinned, looked at and ended here, while no shard of ours runs.
 #![expect(clippy::disallowed_methods, reason = "processes are no business of a reactor")]
 
+mod cluster;
 mod commit;
 mod external;
 mod guard;
@@ -87,6 +88,15 @@ impl Kind {
         }
     }
 
+    /// Its durability with default settings.
+    pub(crate) fn default_durability(&self) -> Durability {
+        match self {
+            Self::Ringlane => Durability::Disk,
+            Self::Kafka => Durability::PageCache,
+            Self::External(external) => external.durability,
+        }
+    }
+
     /// Looks for what nobody but the user can install. Quick: whoever lacks it learns so before anything is built.
     ///
     /// # Errors
@@ -134,6 +144,23 @@ impl Kind {
         }
     }
 
+    /// Like [`Self::start`], for a cluster of `count` nodes that divide `cpus` among them.
+    pub(crate) fn start_cluster(
+        &self,
+        count: u16,
+        directory: &Path,
+        cpus: &[usize],
+        settings: &[&str],
+    ) -> Result<Broker, String> {
+        let settings = [settings, &[DELETE_SOON]].concat();
+        let layout = cluster::Layout::new(count, directory, cpus, &settings)?;
+        match self {
+            Self::Ringlane => layout.start(ringlane::name(), ringlane::start_node),
+            Self::Kafka => layout.start(stock_kafka::name(), stock_kafka::start_node),
+            Self::External(_) => Err(format!("{} cannot be started as a cluster", self.name())),
+        }
+    }
+
     /// The settings with which retention runs all the time: once a second, from the start.
     pub(crate) fn busy_retention(&self) -> &'static [&'static str] {
         match self {
@@ -155,6 +182,8 @@ pub(crate) struct Broker {
     pub(crate) address: String,
     /// Its process.
     pub(crate) pid: u32,
+    /// The processes of the other nodes, if it is a cluster.
+    pub(crate) other_pids: Vec<u32>,
     /// How long it took from its start until it served, in seconds.
     pub(crate) start_s: f64,
     /// Where acknowledged records are, where its user says so and not the broker.

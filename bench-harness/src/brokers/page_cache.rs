@@ -5,17 +5,19 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Drops the `.log` files of `topic` in the log directories of the process `pid`, synced before: what is dirty stays.
+/// Syncs and drops the `.log` files of `topic` in the log directories of the processes `pids`.
 ///
 /// # Errors
 /// A sentence: the process is not on this host or not ours to look at, or a file could not be dropped.
-pub(crate) fn drop_from_page_cache(pid: Option<u32>, topic: &str) -> Result<(), String> {
+pub(crate) fn drop_from_page_cache(pids: &[u32], topic: &str) -> Result<(), String> {
     let advice = "run it on the target's host and as its user, or leave `cold` out";
-    let pid = pid.ok_or_else(|| {
-        format!("the page cache is the target's, and it is not on this host: {advice}")
-    })?;
-    let files: Vec<PathBuf> =
-        directories(pid).iter().flat_map(|directory| logs(directory, topic)).collect();
+    if pids.is_empty() {
+        return Err(format!(
+            "the page cache is the target's, and it is not on this host: {advice}"
+        ));
+    }
+    let directories = pids.iter().flat_map(|&pid| directories(pid));
+    let files: Vec<PathBuf> = directories.flat_map(|directory| logs(&directory, topic)).collect();
     if files.is_empty() {
         return Err(format!("no file of {topic} is found in the target's directories: {advice}"));
     }
@@ -80,12 +82,12 @@ mod tests {
         fs::create_dir_all(root.join("history-of-others-3")).expect("a directory");
         assert_eq!(logs(&root, "history"), std::slice::from_ref(&segment));
         let lock = fs::File::create(root.join(".lock")).expect("a file");
-        let own = Some(std::process::id());
+        let own = &[std::process::id()];
         assert_eq!(drop_from_page_cache(own, "history"), Ok(()));
         assert_eq!(fs::read(&segment).expect("still there").len(), 1 << 16);
         let missing = drop_from_page_cache(own, "nothing").expect_err("no such topic");
         assert!(missing.contains("no file of nothing"), "{missing}");
-        assert!(drop_from_page_cache(None, "history").is_err());
+        assert!(drop_from_page_cache(&[], "history").is_err());
         drop(lock);
         fs::remove_dir_all(&root).expect("ours");
     }

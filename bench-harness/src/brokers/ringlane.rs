@@ -1,13 +1,15 @@
 //! `ringlane` of this build: the binary beside our own, built when it is not there.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
+use super::cluster::{Layout, Node};
 use super::guard::Guard;
+use super::launch::pinned;
 use super::{Broker, Running, cpu_list, end_of, free_ports};
 
 /// Where the binary of this build is.
@@ -48,6 +50,48 @@ pub(super) fn prepare() -> Result<(), String> {
     }
 }
 
+pub(super) fn name() -> String {
+    format!("ringlane {}", env!("CARGO_PKG_VERSION"))
+}
+
+/// Kills a node when dropped. In a clean shutdown, the last nodes would wait for a quorum.
+struct Killed(Child);
+
+impl Drop for Killed {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+pub(super) fn start_node(layout: &Layout<'_>, id: u16) -> Result<Node, String> {
+    let failed = |error: std::io::Error| format!("ringlane did not start: {error}");
+    let directory = layout.directory.join(id.to_string());
+    fs::create_dir_all(&directory).map_err(failed)?;
+    let controller = |id: u16| format!("127.0.0.1:{}", layout.port(id) + 1);
+    let voters: Vec<_> = (1..=layout.count).map(|id| format!("{id}@{}", controller(id))).collect();
+    let (log, port) = (directory.join("ringlane.log"), layout.port(id));
+    let own = [
+        format!("node.id={id}"),
+        format!("controller.quorum.voters={}", voters.join(",")),
+        format!("listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://{}", controller(id)),
+        format!("log.dirs={}", directory.join("data").display()),
+        "controller.listener.names=CONTROLLER".into(),
+        "ringlane.metrics.listener=".into(),
+    ];
+    let child = pinned(&binary()?.to_string_lossy(), layout.cpus(id))
+        .arg("start")
+        .args(own.iter().chain(&layout.settings).flat_map(|setting| ["--set", setting]))
+        .stdout(Stdio::null())
+        .stderr(File::create(&log).map_err(failed)?)
+        .process_group(0)
+        .spawn();
+    let child = Killed(child.map_err(failed)?);
+    let pid = child.0.id();
+    let guard = Guard::new(&["kill", "-KILL", &pid.to_string()])?;
+    Ok(Node { pid, log, process: Box::new((child, guard)) })
+}
+
 pub(super) fn start(directory: &Path, cpus: &[usize], settings: &[&str]) -> Result<Broker, String> {
     let (log, port) = (directory.join("ringlane.log"), free_ports(1)?);
     let failed = |reason: String| format!("ringlane did not start: {reason}");
@@ -75,9 +119,10 @@ pub(super) fn start(directory: &Path, cpus: &[usize], settings: &[&str]) -> Resu
     let address = line.trim().strip_prefix("ringlane ready on ");
     match (read, address) {
         (Ok(_), Some(address)) => Ok(Broker {
-            name: format!("ringlane {}", env!("CARGO_PKG_VERSION")),
+            name: name(),
             address: address.to_owned(),
             pid: running.pid(),
+            other_pids: Vec::new(),
             start_s: began.elapsed().as_secs_f64(),
             declared: None,
             process: Box::new((running, guard)),

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
+use super::cluster::{Layout, Node};
 use super::guard::Guard;
 use super::{Broker, cpu_list, end_of, free_ports};
 
@@ -16,13 +17,14 @@ const POM: &str = include_str!("../../../broker/tests/clients/kafka-tools/pom.xm
 /// The least Java that this Kafka runs on.
 const JAVA_MIN: u32 = 17;
 
-/// Ends the node in this directory when dropped.
+/// Kills the node in this directory when dropped. Its data is discarded, and in a clean shutdown
+/// the last nodes of a cluster would wait for a quorum.
 pub(super) struct Running(PathBuf);
 
 impl Drop for Running {
     fn drop(&mut self) {
         let mut down = script("down");
-        down.arg("--dir").arg(&self.0).stdout(Stdio::null());
+        down.args(["--kill", "--dir"]).arg(&self.0).stdout(Stdio::null());
         let _ = down.status();
     }
 }
@@ -81,6 +83,27 @@ fn java_version(text: &str) -> Option<u32> {
     }
 }
 
+pub(super) fn name() -> String {
+    format!("kafka {}", version())
+}
+
+pub(super) fn start_node(layout: &Layout<'_>, id: u16) -> Result<Node, String> {
+    let directory = layout.directory.join(id.to_string());
+    let guard = Guard::new(&[SCRIPT, "down", "--kill", "--dir", &directory.to_string_lossy()])?;
+    let running = Running(directory.clone());
+    let output = script("up")
+        .args(["--node", &format!("{id}/{}", layout.count), "--cpus", &cpu_list(layout.cpus(id))])
+        .args(["--port", &layout.port(1).to_string(), "--dir"])
+        .arg(layout.directory)
+        .args(&layout.settings)
+        .output()
+        .map_err(|error| format!("{SCRIPT} cannot be run: {error}"))?;
+    let pid = fs::read_to_string(directory.join("pid")).unwrap_or_default();
+    let said = String::from_utf8_lossy(&output.stderr);
+    let pid = pid.trim().parse().map_err(|_| format!("Kafka did not start: {}", said.trim()))?;
+    Ok(Node { pid, log: directory.join("server.log"), process: Box::new((running, guard)) })
+}
+
 pub(super) fn start(directory: &Path, cpus: &[usize], settings: &[&str]) -> Result<Broker, String> {
     // The second port is the controller's.
     let port = free_ports(2)?;
@@ -96,9 +119,10 @@ pub(super) fn start(directory: &Path, cpus: &[usize], settings: &[&str]) -> Resu
     let pid = pid.and_then(|text| text.trim().parse().ok());
     match (output.status.success(), pid) {
         (true, Some(pid)) => Ok(Broker {
-            name: format!("kafka {}", version()),
+            name: name(),
             address: format!("127.0.0.1:{port}"),
             pid,
+            other_pids: Vec::new(),
             start_s: began.elapsed().as_secs_f64(),
             declared: None,
             process: Box::new((running, guard)),

@@ -8,36 +8,40 @@ use clap::Args;
 use ringlane_reactor::allowed_cpus;
 
 use super::failure::Failure;
-use super::run::{PICTURE, load, load_settings, print_json, read_sample};
+use super::run::{PICTURE, print_json, read_sample};
+use super::scenario::{Load, complete};
 use crate::brokers::Kind;
-use crate::compare::{self, Comparison, End, Level, Placement, Plan, summary};
+use crate::compare::{
+    self, Comparison, Defaults, End, Level, Placement, Plan, closed_loop, summary_with,
+};
 use crate::output;
-use crate::page::{page, page_png, pictures};
+use crate::page::{headline_pictures, page_png_with, page_with, pictures};
 use crate::report::Colors;
+use crate::scenario::Scenario;
 use crate::settings::Settings;
 use crate::terminal::thousands;
-use crate::units::Span;
+use crate::units::{Rate, Size, Span};
 use crate::workload::Durability;
 
 /// Start Ringlane and stock Apache Kafka on this host and measure them side by side.
 ///
-/// Ringlane is the one of this build; Kafka is fetched with Maven when it is not there and needs Java 17. Both are pinned
-/// to the same CPUs, warmed up until their CPU for a record has stopped falling, and measured in turns with the same scenario, once for each durability: `page-cache` (an
-/// acknowledged record is in memory, Kafka's default) and `disk` (it is on disk, Ringlane's default; Kafka with
-/// flush.messages=1). Figures of unequal durability are never set side by side. Before each turn the disk does what the
-/// last one left to it.
+/// Ringlane is the one of this build. Kafka is fetched with Maven if needed, and needs Java 17.
+/// Both are pinned to the same CPUs, warmed up until their CPU per record stops falling, and
+/// measured in turns at each durability: `page-cache` (Kafka's default) and `disk` (Ringlane's
+/// default; Kafka with flush.messages=1). The result leads with each broker's default, then
+/// compares them at equal durability. A turn that the host disturbed is repeated.
 ///
-/// Without --quick and without a rate it climbs: 1,000 records a second, 3,000, 10,000, 30,000 ... up to the first rate that one
-/// of them does not sustain, twice over; then it goes between, to a rate near the highest that both sustain, or until --within
-/// is over.
+/// Without --quick and without a rate, each broker climbs to its own limit: 1,000 records a
+/// second, 3,000, 10,000 and so on until a rate fails, then rates in between.
 ///
 /// The result is a directory: `index.html`, a page that needs nothing else, `summary.md` and pictures (SVG) for a README,
 /// `compare.json` with the ratios, and for each durability, rate and broker what `run` writes, over all rounds and for each
 /// round. What was measured is there also when it is interrupted.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  ringlane-bench compare --quick --out quick          about two minutes; then open quick/index.html
-  ringlane-bench compare --out full                   every rate that both sustain: up to an hour
+  ringlane-bench compare --quick --out quick          three minutes; open quick/index.html
+  ringlane-bench compare --out full                   each broker to its limit: up to an hour
+  ringlane-bench compare --brokers 3 --defaults --workload workload.yaml --out replicated
   ringlane-bench compare --within 15m --rounds 2 --duration 10s --out shorter
   ringlane-bench compare --rate 20k --durability disk --rounds 3 --out durable
 
@@ -45,23 +49,33 @@ Another broker is started by a command that the shell runs; it listens on 127.0.
 started when something listens there. Its durability is your word (page-cache or disk):
   ringlane-bench compare --quick --target ringlane --target 'mine:page-cache=my-broker --listen 127.0.0.1:$PORT --data $DIR' --out mine")]
 pub(super) struct Compare {
-    /// Two short rounds, to be seen within three minutes.
+    /// Two short rounds, about three minutes on an idle host.
     #[arg(long)]
     quick: bool,
     /// Which brokers, in this order: `ringlane`, `kafka`, or `NAME:DURABILITY=COMMAND` for any other; by default the first two.
     #[arg(long = "target", value_name = "BROKER")]
     targets: Vec<Kind>,
-    /// A scenario file (TOML); flags win over it.
-    #[arg(long, value_name = "FILE")]
-    scenario: Option<PathBuf>,
+    /// Start clusters of this many brokers, with up to 3 replicas and min.insync.replicas=2.
+    #[arg(long, value_name = "COUNT", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=9))]
+    brokers: u16,
+    /// Measure each broker only at its default durability, in half of the time.
+    #[arg(long, conflicts_with = "durability")]
+    defaults: bool,
+    /// Climb from this rate, also if the scenario file has one [default: 1000]
+    #[arg(long, value_name = "RATE", conflicts_with_all = ["rate", "quick"])]
+    from: Option<Rate>,
+    /// The longest that each broker is warmed up before the first round [default: 2min, quick: 40s]
+    #[arg(long, value_name = "TIME")]
+    preheat: Option<Span>,
     /// The directory for the result; what is there of an earlier one is replaced.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
     /// How often each broker is measured at each rate [default: 3, with a rate: 5, quick: 2]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
     rounds: Option<u16>,
-    /// How long it may take [default: 1h, quick: 3min]: a rate that would not be over by then is not begun, but the first of each durability
-    /// always is; a round that was not valid is measured once more as long as there is time.
+    /// The time after which no higher rate starts and no turn is repeated [default: 1h, quick:
+    /// 10min]
     #[arg(long, value_name = "TIME")]
     within: Option<Span>,
     /// What `compare.json` holds on standard output, instead of a table.
@@ -74,36 +88,46 @@ pub(super) struct Compare {
     #[arg(long, short)]
     quiet: bool,
     #[command(flatten)]
-    settings: Settings,
+    load: Load,
 }
 
 /// How long a comparison may take.
 const WITHIN: Span = Span(Duration::from_secs(60 * 60));
-const QUICK_WITHIN: Span = Span(Duration::from_secs(3 * 60));
+const QUICK_WITHIN: Span = Span(Duration::from_secs(10 * 60));
 
 /// How long each broker may take to get warm.
 const WARM_UP_MAX: Span = Span(Duration::from_secs(2 * 60));
 const QUICK_WARM_UP_MAX: Span = Span(Duration::from_secs(40));
 
+/// The headline's closed loop is short, because it fills the disk at full speed.
+const FLAT_OUT_MAX: Duration = Duration::from_secs(10);
+const QUICK_FLAT_OUT_MAX: Duration = Duration::from_secs(4);
+
+const fn seconds(seconds: u64) -> Span {
+    Span(Duration::from_secs(seconds))
+}
+
 impl Compare {
     pub(super) fn run(self) -> Result<(), Failure> {
         let (png, is_json) = (self.png, self.json);
         let plan = self.plan()?;
-        let comparison = compare::run(&plan).map_err(Failure::Failed)?;
-        match is_json {
-            true => print_json(&comparison),
-            false => print!("{}", table(&comparison, Colors(io::stdout().is_terminal()))),
+        let report = compare::run(&plan).map_err(Failure::Failed)?;
+        let (comparison, defaults) = (&report.comparison, &report.defaults);
+        if is_json {
+            print_json(&report);
+        } else {
+            let colors = Colors(io::stdout().is_terminal());
+            print!("{}{}", table(comparison, colors), headline(defaults));
         }
-        let json = serde_json::to_vec_pretty(&comparison).expect("plain values");
         let mut files = vec![
-            ("compare.json".into(), json),
-            ("index.html".into(), page(&comparison).into_bytes()),
-            ("summary.md".into(), summary(&comparison).into_bytes()),
+            ("compare.json".into(), serde_json::to_vec_pretty(&report).expect("plain values")),
+            ("index.html".into(), page_with(comparison, defaults).into_bytes()),
+            ("summary.md".into(), summary_with(comparison, defaults).into_bytes()),
         ];
-        files.extend(pictures(&comparison));
+        files.extend(pictures(comparison).into_iter().chain(headline_pictures(defaults)));
         output::write(&plan.out, files).map_err(Failure::Failed)?;
         if png {
-            let picture = page_png(&comparison).map_err(Failure::Failed)?;
+            let picture = page_png_with(comparison, defaults).map_err(Failure::Failed)?;
             output::write(&plan.out, vec![(PICTURE.into(), picture)]).map_err(Failure::Failed)?;
         }
         if !is_json {
@@ -122,44 +146,104 @@ impl Compare {
     }
 
     fn plan(self) -> Result<Plan, Failure> {
-        let seconds = |seconds| Some(Span(Duration::from_secs(seconds)));
-        let file = load_settings(self.scenario.as_deref())?;
-        let given = self.settings.or(file);
+        let over_workload = if self.quick { self.pace(false).0 } else { Settings::default() };
+        let mut file = self.load.read(over_workload, self.quiet)?;
+        if file.seeks_rate || self.from.is_some() {
+            file.settings.rate = None;
+        }
+        file.extras.replicas = self.replicas(file.extras.replicas)?;
+        let (given, kinds) = (file.settings, self.kinds()?);
         let is_ladder = !self.quick && given.rate.is_none();
+        let (defaults, rounds) = self.pace(is_ladder);
+        let rounds = self.rounds.map_or(rounds, usize::from);
+        let scenario = complete(given.clone().or(defaults), &file.extras)?;
+        let (within, warm_up_max) =
+            if self.quick { (QUICK_WITHIN, QUICK_WARM_UP_MAX) } else { (WITHIN, WARM_UP_MAX) };
+        let both = vec![Durability::PageCache, Durability::Disk];
+        Ok(Plan {
+            levels: if self.defaults { both } else { levels(&kinds, scenario.durability)? },
+            kinds,
+            only_defaults: self.defaults,
+            brokers: self.brokers,
+            rate: (!is_ladder).then_some(scenario.rate),
+            first_rate: self.first_rate()?,
+            flat_out: given.rate.is_none().then(|| self.flat_out(&given, &scenario, rounds)),
+            within: self.within.unwrap_or(within),
+            command: command(),
+            rounds,
+            warm_up_max: self.preheat.unwrap_or(warm_up_max),
+            sample: read_sample(&scenario)?,
+            scenario,
+            extras: file.extras,
+            placement: Placement::of_clusters(&allowed_cpus(), self.brokers),
+            out: self.out,
+            quiet: self.quiet,
+        })
+    }
+
+    /// The default times of a turn, and the default number of rounds.
+    fn pace(&self, is_ladder: bool) -> (Settings, usize) {
         let (warm_up, duration, rounds) = match (self.quick, is_ladder) {
-            (true, _) => (2, 10, 2),
+            (true, _) => (1, 10, 2),
             (false, true) => (5, 20, 3),
             (false, false) => (10, 60, 5),
         };
-        let defaults = Settings {
-            warm_up: seconds(warm_up),
-            duration: seconds(duration),
+        let settings = Settings {
+            warm_up: Some(seconds(warm_up)),
+            duration: Some(seconds(duration)),
+            // Several cold JVMs on few cores take long over their first topic.
+            patience: (self.brokers > 1).then_some(seconds(30)),
             ..Settings::default()
         };
-        let scenario = load(given.or(defaults), None)?;
+        (settings, rounds)
+    }
+
+    /// The closed loop for the highest rate, with large batches unless the user chose a size.
+    fn flat_out(&self, given: &Settings, scenario: &Scenario, rounds: usize) -> (Scenario, usize) {
+        let (longest, rounds) =
+            if self.quick { (QUICK_FLAT_OUT_MAX, 1) } else { (FLAT_OUT_MAX, rounds) };
+        let scenario = Scenario {
+            batch_size: given.batch_size.unwrap_or(Size(512 << 10)),
+            linger: given.linger.unwrap_or(Span(Duration::from_millis(5))),
+            ..closed_loop(scenario, seconds(1), Span(scenario.duration.0.min(longest)))
+        };
+        (scenario, rounds)
+    }
+
+    fn kinds(&self) -> Result<Vec<Kind>, Failure> {
         let kinds = match self.targets.len() {
             0 => vec![Kind::Ringlane, Kind::Kafka],
-            _ => self.targets,
+            _ => self.targets.clone(),
         };
         if kinds.len() > 2 || (kinds.len() == 2 && kinds[0].name() == kinds[1].name()) {
             return Err(Failure::Usage("--target: name each broker once".into()));
         }
-        let levels = levels(&kinds, scenario.durability)?;
-        let sample = read_sample(&scenario)?;
-        Ok(Plan {
-            kinds,
-            levels,
-            rate: (!is_ladder).then_some(scenario.rate),
-            within: self.within.unwrap_or(if self.quick { QUICK_WITHIN } else { WITHIN }),
-            command: command(),
-            rounds: self.rounds.map_or(rounds, usize::from),
-            warm_up_max: if self.quick { QUICK_WARM_UP_MAX } else { WARM_UP_MAX },
-            scenario,
-            sample,
-            placement: Placement::of(&allowed_cpus()),
-            out: self.out,
-            quiet: self.quiet,
-        })
+        if self.brokers > 1 && kinds.iter().any(|kind| kind.declared().is_some()) {
+            return Err(Failure::Usage(
+                "--brokers starts only ringlane and kafka: start another cluster yourself, and \
+                 measure it with `run --replicas`"
+                    .into(),
+            ));
+        }
+        Ok(kinds)
+    }
+
+    fn replicas(&self, given: Option<i16>) -> Result<Option<i16>, Failure> {
+        let brokers = self.brokers as i16;
+        match given {
+            Some(count) if count > brokers => {
+                Err(Failure::Usage(format!("{count} replicas need --brokers {count}")))
+            }
+            _ => Ok(given.or((brokers > 1).then_some(brokers.min(3)))),
+        }
+    }
+
+    fn first_rate(&self) -> Result<Option<f64>, Failure> {
+        match self.from {
+            Some(Rate::Max) => Err(Failure::Usage("--from needs a number, not max".into())),
+            Some(Rate::PerSecond(rate)) => Ok(Some(rate)),
+            None => Ok(None),
+        }
     }
 }
 
@@ -175,7 +259,9 @@ fn levels(kinds: &[Kind], asked: Durability) -> Result<Vec<Durability>, Failure>
     let levels: Vec<Durability> = asked.into_iter().filter(can).collect();
     match levels.is_empty() {
         true => Err(Failure::Usage(
-            "--target: the brokers do not promise the same durability, and figures of unequal durability are never set side by side".into(),
+            "--target: the brokers do not promise the same durability; --defaults compares each \
+             at its own"
+                .into(),
         )),
         false => Ok(levels),
     }
@@ -188,6 +274,18 @@ fn command() -> String {
         false => word,
     });
     std::iter::once("ringlane-bench".to_owned()).chain(words).collect::<Vec<_>>().join(" ")
+}
+
+/// The headline as text. It is printed last, where a terminal shows it.
+fn headline(defaults: &Defaults) -> String {
+    if defaults.common().is_none() {
+        return String::new();
+    }
+    let mut text = format!("\nWith default settings, {}.\n", defaults.promises());
+    for [figure, first, second, ahead] in defaults.table() {
+        text.push_str(&format!("  {figure:<38}{first:>21}{second:>21}   {ahead}\n"));
+    }
+    text
 }
 
 /// The ratios as text.
@@ -214,6 +312,9 @@ fn table(comparison: &Comparison, colors: Colors) -> String {
                 "  {:<20}{first:>20}{second:>20}   ratio (lowest-highest)\n",
                 ""
             ));
+        }
+        if let [name] = names.as_slice() {
+            text.push_str(&format!("  {name:>40}\n"));
         }
         for (figure, value) in level.figures_alone() {
             text.push_str(&format!("  {figure:<20}{value:>20}\n"));

@@ -6,6 +6,7 @@ mod failure;
 mod history;
 mod paper;
 mod run;
+mod scenario;
 mod sweep;
 
 use std::process::ExitCode;

@@ -1,23 +1,26 @@
 //! `ringlane-bench run`: one scenario against one target.
 
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
+use ringlane_properties::Properties;
 use ringlane_reactor::{allowed_cpus, resolve};
 
 use super::failure::Failure;
+use super::scenario::{Load, complete};
 use crate::brokers::{is_local, listening_pid, read_file};
-use crate::generator::{Job, addresses, measure};
+use crate::generator::{Job, Options, addresses, measure_with};
 use crate::host::HostFacts;
 use crate::output;
 use crate::page::{run_page, run_png};
 use crate::report::{Colors, report};
 use crate::result::RunResult;
 use crate::scenario::Scenario;
-use crate::scenario_file::decode;
 use crate::settings::Settings;
 use crate::terminal::Live;
+use crate::units::Rate;
 
 /// Measure one target with one scenario.
 ///
@@ -33,6 +36,8 @@ use crate::terminal::Live;
   ringlane-bench run --target 127.0.0.1:9092 --rate max --batch-size 128KiB --linger 5ms --out flat-out
   ringlane-bench run --target 127.0.0.1:9092 --rate 5000 --linger 5ms --transaction-duration 100ms --out transactions
   ringlane-bench run --target 127.0.0.1:9092 --scenario steady/scenario.toml --out again
+  ringlane-bench run --target 127.0.0.1:9092 --replicas 3 --workload workload.yaml --out replicated
+  ringlane-bench run --target localhost:9092 --command-config admin.properties --out secured
 
 Reading the table: p99 is the latency that 99 records in a hundred stayed below. \"produce\" ends with the
 acknowledgement, \"end to end\" when a reader has the record; \"fetch\" is what a reader waited for an answer with records,
@@ -49,9 +54,9 @@ pub(super) struct Target {
     /// Brokers of the cluster to measure: the first that answers serves, and tells of the others.
     #[arg(long, value_name = "HOST:PORT,...")]
     target: String,
-    /// A scenario file (TOML); flags win over it.
+    /// Kafka client properties for TLS and SASL: security.protocol, ssl.* and sasl.*.
     #[arg(long, value_name = "FILE")]
-    scenario: Option<PathBuf>,
+    command_config: Option<PathBuf>,
     /// The directory for the result; what is there of an earlier one is replaced.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
@@ -59,6 +64,8 @@ pub(super) struct Target {
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     cpus: Vec<usize>,
     /// The broker's process, to sample its CPU and memory; found by its port when it is on this host.
+    ///
+    /// With --replicas, the costs of all local brokers in --target are summed.
     #[arg(long, value_name = "PID")]
     server_pid: Option<u32>,
     /// The result as JSON on standard output, instead of a table.
@@ -71,7 +78,7 @@ pub(super) struct Target {
     #[arg(long, short)]
     quiet: bool,
     #[command(flatten)]
-    settings: Settings,
+    load: Load,
 }
 
 /// The name of a picture of the page's curves.
@@ -79,25 +86,40 @@ pub(super) const PICTURE: &str = "curves.png";
 
 impl Target {
     /// The job, and the directory for its result, which holds the scenario then.
-    pub(super) fn job(&self) -> Result<(Job, PathBuf), Failure> {
-        let scenario = load(self.settings.clone(), self.scenario.as_deref())?;
+    /// `seek_from` replaces the rate of a workload that asks for the highest sustainable one.
+    pub(super) fn job(&self, seek_from: Rate) -> Result<(Job, Options, PathBuf), Failure> {
+        let mut file = self.load.read(Settings::default(), self.quiet)?;
+        if file.seeks_rate {
+            file.settings.rate = Some(seek_from);
+        }
+        let (extras, scenario) = (file.extras, complete(file.settings, &file.extras)?);
+        let client = self.command_config.as_deref().map(Properties::read).transpose();
+        let client =
+            client.map_err(|error| Failure::Usage(format!("--command-config: {error}")))?;
         let cpus = check_cpus(self.cpus.clone())?;
         let server_pid = self.server_pid.or_else(|| pid_of(&self.target));
+        let mut options =
+            Options { extras, client: client.unwrap_or_default(), ..Options::default() };
+        if extras.replicas.is_some() && self.server_pid.is_none() {
+            let pids: BTreeSet<u32> = addresses(&self.target).filter_map(pid_of).collect();
+            options.other_pids.extend(pids.into_iter().filter(|pid| Some(*pid) != server_pid));
+        }
         let sample = read_sample(&scenario)?;
         let live = if self.quiet { Live::quiet() } else { Live::new(&self.target) };
-        let text = scenario.write().into_bytes();
+        let text = extras.write_with(&scenario).into_bytes();
         output::write(&self.out, vec![("scenario.toml".into(), text)]).map_err(Failure::Failed)?;
         let target = self.target.clone();
-        Ok((Job { target, scenario, sample, cpus, server_pid, live }, self.out.clone()))
+        Ok((Job { target, scenario, sample, cpus, server_pid, live }, options, self.out.clone()))
     }
 }
 
 impl Run {
     pub(super) fn run(self) -> Result<(), Failure> {
-        let (job, directory) = self.target.job()?;
+        let (job, options, directory) = self.target.job(Rate::Max)?;
         let host = HostFacts::read(&directory);
-        let measured = measure(&job).map_err(Failure::Failed)?;
-        let result = RunResult::new(&job.target, &job, &measured, host);
+        let measured = measure_with(&job, &options).map_err(Failure::Failed)?;
+        let mut result = RunResult::new(&job.target, &job, &measured, host);
+        options.extras.add_to(&mut result.scenario);
         match self.target.json {
             true => print_json(&result),
             false => {
@@ -128,29 +150,6 @@ pub(super) fn print_json(result: &impl serde::Serialize) {
     println!("{}", serde_json::to_string_pretty(result).expect("plain values"));
 }
 
-/// The scenario of a file, if there is one, below the flags.
-pub(super) fn load(flags: Settings, file: Option<&Path>) -> Result<Scenario, Failure> {
-    Scenario::new(flags.or(load_settings(file)?)).map_err(Failure::Usage)
-}
-
-/// The settings of a scenario file, if there is one.
-pub(super) fn load_settings(file: Option<&Path>) -> Result<Settings, Failure> {
-    let Some(path) = file else { return Ok(Settings::default()) };
-    let bytes = read_file(path, SCENARIO_BYTES_MAX).map_err(|error| {
-        Failure::Usage(format!("the scenario {} cannot be read: {error}", path.display()))
-    })?;
-    let settings = decode(&bytes).and_then(|text| Settings::read(&text));
-    match settings {
-        // What a failed export leaves would otherwise measure the defaults.
-        Ok(settings) if settings == Settings::default() => {
-            Err(Failure::Usage(format!("{} holds no setting", path.display())))
-        }
-        Ok(settings) => Ok(settings),
-        Err(error) => Err(Failure::Usage(format!("{}: {error}", path.display()))),
-    }
-}
-
-const SCENARIO_BYTES_MAX: usize = 1 << 20;
 const SAMPLE_BYTES_MAX: usize = 1 << 30;
 
 /// The content of the scenario's sample file.

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::failure::Failure;
 use super::run::{PICTURE, Target, print_json};
-use crate::generator::{Measured, measure};
+use crate::generator::{Measured, measure_with};
 use crate::host::HostFacts;
 use crate::output;
 use crate::page::{sweep_page, sweep_png};
@@ -59,7 +59,7 @@ struct Step {
 
 impl Sweep {
     pub(super) fn run(self) -> Result<(), Failure> {
-        let (mut job, out) = self.target.job()?;
+        let (mut job, options, out) = self.target.job(Rate::PerSecond(1000.0))?;
         let Rate::PerSecond(start) = job.scenario.rate else {
             return Err(Failure::Usage("a sweep needs a rate to start from, not max".into()));
         };
@@ -69,8 +69,9 @@ impl Sweep {
         let mut steps = Vec::new();
         while let Some(rate) = search.next_rate() {
             job.scenario.rate = Rate::PerSecond(rate);
-            let measured = measure(&job).map_err(Failure::Failed)?;
-            let result = RunResult::new(&job.target, &job, &measured, HostFacts::read(&out));
+            let measured = measure_with(&job, &options).map_err(Failure::Failed)?;
+            let mut result = RunResult::new(&job.target, &job, &measured, HostFacts::read(&out));
+            options.extras.add_to(&mut result.scenario);
             let step = self.step(rate, bound_us, &result);
             write_step(&out, rate, &result, &measured)?;
             search.tried(step.holds);

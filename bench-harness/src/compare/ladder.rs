@@ -1,6 +1,5 @@
-//! Which rates a comparison tries at one durability. Pure: it says which is next, and is told whether both brokers held it. It
-//! climbs in large steps to the first rate that does not hold, then goes between, so that a rate near the highest is found in
-//! few runs, wherever it lies.
+//! Chooses the rates for one broker at one durability. It climbs in large steps until a rate fails,
+//! then bisects, so that few runs find a rate near the limit.
 //!
 //! Invariant: what held is below what failed.
 
@@ -9,23 +8,38 @@ use crate::units::Span;
 use crate::validity::blames_the_generator;
 
 /// The steps of the climb, in records a second.
-const STEPS: [f64; 7] = [1e3, 3e3, 1e4, 3e4, 1e5, 3e5, 1e6];
+const STEPS: [f64; 9] = [1e3, 3e3, 1e4, 3e4, 1e5, 3e5, 1e6, 3e6, 1e7];
 
 /// A rate that held is near enough to one that did not when the latter is at most so many times the former.
 const NEAR: f64 = 1.4;
 
-/// See the file's head.
+/// The state of one climb.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Ladder {
+    first: Option<f64>,
     held: Option<f64>,
     failed: Option<f64>,
 }
 
+/// The next rate, with the indexes of the ladders that try it. All ladders take their large steps
+/// before any bisects, so that a time limit favours no broker.
+pub(super) fn next_step(ladders: &[Ladder]) -> Option<(f64, Vec<usize>)> {
+    let gap = |ladder: &Ladder| ladder.failed.unwrap_or(f64::INFINITY) / ladder.held.unwrap_or(1.0);
+    let unfinished = ladders.iter().filter(|ladder| ladder.next_rate().is_some());
+    let rate = unfinished.max_by(|one, other| gap(one).total_cmp(&gap(other)))?.next_rate()?;
+    Some((rate, (0..ladders.len()).filter(|&at| ladders[at].next_rate() == Some(rate)).collect()))
+}
+
 impl Ladder {
+    /// A climb from `first`, or from the lowest step.
+    pub(super) fn starting_at(first: Option<f64>) -> Self {
+        Self { first, ..Self::default() }
+    }
+
     /// The rate to try; none when there is nothing more to be found.
     pub(super) fn next_rate(&self) -> Option<f64> {
         match (self.held, self.failed) {
-            (None, None) => STEPS.first().copied(),
+            (None, None) => self.first.or(Some(STEPS[0])),
             // Nothing below the first step is of interest.
             (None, Some(_)) => None,
             (Some(held), None) => STEPS.into_iter().find(|step| *step > held),
@@ -118,6 +132,18 @@ mod tests {
     }
 
     #[test]
+    fn each_broker_climbs_to_its_own_limit() {
+        let (limits, mut ladders) = ([2e5, 2e4], [Ladder::starting_at(Some(1e4)); 2]);
+        let mut steps = Vec::new();
+        while let Some((rate, climbers)) = next_step(&ladders) {
+            climbers.iter().for_each(|&at| ladders[at].tried(rate <= limits[at]));
+            steps.push((rate, climbers.len()));
+        }
+        assert_eq!(steps[..4], [(1e4, 2), (3e4, 2), (1e5, 1), (3e5, 1)]);
+        assert_eq!(ladders.map(|ladder| ladder.highest()), [Some(17e4), Some(17e3)]);
+    }
+
+    #[test]
     fn a_rate_near_the_limit_is_found_in_few_runs() {
         for limit in (10..10_000).map(|hundreds| f64::from(hundreds) * 100.0) {
             let (tried, ladder) = climb(limit);
@@ -131,7 +157,7 @@ mod tests {
     fn it_ends_at_the_highest_step_and_where_the_first_fails() {
         let (tried, ladder) = climb(f64::INFINITY);
         assert_eq!(tried, STEPS);
-        assert_eq!((ladder.held, ladder.failed), (Some(1e6), None));
+        assert_eq!((ladder.held, ladder.failed), (Some(1e7), None));
         let (tried, ladder) = climb(500.0);
         assert_eq!(tried, [1e3]);
         assert_eq!((ladder.held, ladder.failed), (None, Some(1e3)));
@@ -153,7 +179,10 @@ mod tests {
             "{sentence}"
         );
         let (_, all) = climb(f64::INFINITY);
-        assert_eq!(all.sentence(None, None), "1,000,000 records/s held, the highest that is tried");
+        assert_eq!(
+            all.sentence(None, None),
+            "10,000,000 records/s held, the highest that is tried"
+        );
         assert!(
             all.sentence(None, minute)
                 .ends_with("higher rates were not tried, since the time (60s) was up")

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::Ratio;
 use crate::result::RunResult;
-use crate::terminal::micros;
+use crate::terminal::{micros, thousands};
 
 /// The comparison at one durability and rate.
 #[derive(Clone, Debug, Serialize)]
@@ -29,9 +29,15 @@ impl Level {
         self.sides.iter().find_map(RunResult::problem)
     }
 
-    /// Whether records were lost, doubled, changed or out of order, which no rate excuses.
-    pub(super) fn is_faulty(&self, was_stopped: bool) -> bool {
-        self.sides.iter().any(|side| side.records.is_faulty(was_stopped))
+    /// The rate in records a second, unless the loop is closed.
+    pub(super) fn asked_per_s(&self) -> Option<f64> {
+        self.sides.first()?.rates.asked_per_s
+    }
+
+    /// The load in words.
+    pub(crate) fn load(&self) -> String {
+        let at = |rate| format!("at {} records/s", thousands(rate));
+        self.asked_per_s().map_or_else(|| "flat out".into(), at)
     }
 
     /// Whether its figures may be used, or show no more than where a ladder ended.

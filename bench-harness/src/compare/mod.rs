@@ -1,12 +1,14 @@
-//! Two brokers, one scenario, side by side: both started here, pinned to the same CPUs, warmed up, measured in turns A B A B
-//! at equal durability, so that what disturbs the host disturbs both.
+//! Two brokers or clusters side by side. Both are started here, pinned to the same CPUs, warmed up
+//! and measured in turns, so that a disturbance of the host affects both.
 
 mod climb;
+mod defaults;
 mod ladder;
 mod level;
 mod pool;
 mod ratios;
 mod summary;
+mod turns;
 mod warm;
 
 use std::path::{Path, PathBuf};
@@ -16,7 +18,8 @@ use ringlane_reactor::termination_requested;
 use serde::{Deserialize, Serialize};
 
 use crate::brokers::{Broker, Kind, Stopwatch, remove};
-use crate::generator::{Job, Measured, measure};
+use crate::extras::Extras;
+use crate::generator::{Job, Measured, Options, measure_with};
 use crate::host::HostFacts;
 use crate::output;
 use crate::result::{RunResult, server_use};
@@ -27,14 +30,13 @@ use crate::units::{Rate, Size, Span};
 use crate::validity::acknowledged_in_window;
 use crate::workload::Durability;
 
-use climb::Measurement;
-
+pub(crate) use defaults::{DEFAULT, Defaults, Limit};
 pub use level::Level;
 pub(crate) use pool::pool;
 pub use ratios::Ratio;
 pub(crate) use ratios::in_a_line;
-pub(crate) use summary::picture;
 pub use summary::summary;
+pub(crate) use summary::{picture, summary_with};
 pub use warm::WarmUp;
 
 /// How long the load of a warm-up is measured before it is judged.
@@ -45,8 +47,16 @@ const WARM_UP_TURN: Span = Span(Duration::from_secs(3));
 pub(crate) struct Plan {
     pub(crate) kinds: Vec<Kind>,
     pub(crate) levels: Vec<Durability>,
-    /// The only one; none to climb to the highest that all brokers hold.
+    /// Whether each broker is measured only at its default durability.
+    pub(crate) only_defaults: bool,
+    /// The number of nodes of each kind.
+    pub(crate) brokers: u16,
+    /// The only rate. Without it, each broker climbs to its limit.
     pub(crate) rate: Option<Rate>,
+    /// Where the climb starts, in records a second.
+    pub(crate) first_rate: Option<f64>,
+    /// The headline's closed loop, and its number of rounds.
+    pub(crate) flat_out: Option<(Scenario, usize)>,
     /// No rate but the first is begun, and no round repeated, when it would not be over by then.
     pub(crate) within: Span,
     /// What was typed to get this.
@@ -55,6 +65,7 @@ pub(crate) struct Plan {
     /// How long each broker is warmed up at most, before the first round.
     pub(crate) warm_up_max: Span,
     pub(crate) scenario: Scenario,
+    pub(crate) extras: Extras,
     pub(crate) sample: Option<Vec<u8>>,
     pub(crate) placement: Placement,
     pub(crate) out: PathBuf,
@@ -91,6 +102,19 @@ impl Placement {
         };
         Self { brokers: brokers.to_vec(), generator: generator.to_vec(), sentence }
     }
+
+    /// Like [`Self::of`], for clusters of `count` brokers.
+    pub(crate) fn of_clusters(cpus: &[usize], count: u16) -> Self {
+        let mut placement = Self::of(cpus);
+        if count > 1 {
+            let sentence = placement.sentence.replace("both brokers", "all brokers");
+            placement.sentence = format!(
+                "clusters of {count} brokers on one disk, with their CPU, memory and disk writes \
+                 summed; {sentence}"
+            );
+        }
+        placement
+    }
 }
 
 fn list(cpus: &[usize]) -> String {
@@ -120,6 +144,43 @@ pub struct Comparison {
     pub ends: Vec<End>,
 }
 
+impl Comparison {
+    /// The names of the brokers that have results, in the order of `--target`.
+    pub(crate) fn targets(&self) -> Vec<&str> {
+        let sides = self.levels.iter().flat_map(|level| &level.sides);
+        let mut names = Vec::new();
+        for name in sides.map(|side| side.target.as_str()) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        names.sort_by_key(|name| self.warm_ups.iter().position(|it| it.target == *name));
+        names
+    }
+}
+
+/// The content of `compare.json`.
+#[derive(Debug, Serialize)]
+pub(crate) struct Report {
+    #[serde(flatten)]
+    pub(crate) comparison: Comparison,
+    /// The number of nodes of each kind.
+    pub(crate) brokers: u16,
+    pub(crate) defaults: Defaults,
+}
+
+impl Report {
+    /// Sorts the levels by durability and rate, and judges the whole.
+    fn finish(&mut self, stopped: Option<String>) {
+        let comparison = &mut self.comparison;
+        for levels in [&mut comparison.levels, &mut self.defaults.levels] {
+            levels.sort_by_key(|it| (it.durability == "disk", it.asked_per_s().map(f64::to_bits)));
+        }
+        comparison.valid = stopped.is_none() && comparison.levels.iter().all(Level::is_usable);
+        comparison.stopped = stopped;
+    }
+}
+
 /// Where a ladder of rates ended.
 #[derive(Clone, Debug, Serialize)]
 pub struct End {
@@ -136,7 +197,7 @@ pub(crate) type Run = (RunResult, Measured);
 ///
 /// # Errors
 /// A sentence, when nothing could be measured.
-pub(crate) fn run(plan: &Plan) -> Result<Comparison, String> {
+pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
     // From here on a request to end is not lost, whether a shard runs to hear it or not.
     interrupted()?;
     let since = Stopwatch::start();
@@ -151,11 +212,11 @@ pub(crate) fn run(plan: &Plan) -> Result<Comparison, String> {
     }
     let work = plan.out.join("brokers");
     plan.remove_earlier();
-    let text = plan.scenario.write().into_bytes();
+    let text = plan.extras.write_with(&plan.scenario).into_bytes();
     output::write(&plan.out, vec![("scenario.toml".into(), text)])?;
     let host = HostFacts::read(&plan.out);
     let outcome = start(plan, &work).map(|brokers| {
-        let mut comparison = Comparison {
+        let comparison = Comparison {
             valid: false,
             stopped: None,
             rounds: plan.rounds,
@@ -166,11 +227,12 @@ pub(crate) fn run(plan: &Plan) -> Result<Comparison, String> {
             levels: Vec::new(),
             ends: Vec::new(),
         };
-        let measurement = Measurement { plan, brokers: &brokers, host: &host, since };
-        comparison.stopped = measurement.run(&mut comparison).err();
-        comparison.valid =
-            comparison.stopped.is_none() && comparison.levels.iter().all(Level::is_usable);
-        comparison
+        let mut report =
+            Report { comparison, brokers: plan.brokers, defaults: Defaults::default() };
+        let runner = turns::Runner { plan, host: &host, since };
+        let stopped = climb::run(&runner, &brokers, &mut report).err();
+        report.finish(stopped);
+        report
     });
     remove(&work);
     outcome
@@ -189,7 +251,12 @@ fn start(plan: &Plan, work: &Path) -> Result<Vec<Broker>, String> {
     let start = |kind: &Kind| {
         plan.say(&format!("starting {} ...", kind.name()));
         let retention = if plan.scenario.retention.0 > 0 { kind.busy_retention() } else { &[] };
-        kind.start(&work.join(kind.name()), &plan.placement.brokers, retention)
+        let (directory, cpus) = (work.join(kind.name()), &plan.placement.brokers);
+        if plan.brokers == 1 {
+            return kind.start(&directory, cpus, retention);
+        }
+        let min_isr = format!("min.insync.replicas={}", plan.extras.replicas.unwrap_or(1).min(2));
+        kind.start_cluster(plan.brokers, &directory, cpus, &[retention, &[&min_isr]].concat())
     };
     let brokers: Result<Vec<Broker>, String> = plan.kinds.iter().map(start).collect();
     interrupted()?;
@@ -200,7 +267,7 @@ fn start(plan: &Plan, work: &Path) -> Result<Vec<Broker>, String> {
     Ok(brokers)
 }
 
-/// Figures of unequal durability are never set side by side.
+/// Checks that the sides of a level have the durability that its heading claims.
 fn refuse_unequal(sides: &[RunResult]) -> Result<(), String> {
     let first = &sides[0];
     let Some(other) = sides.iter().find(|side| side.durability != first.durability) else {
@@ -210,6 +277,23 @@ fn refuse_unequal(sides: &[RunResult]) -> Result<(), String> {
         "{} acknowledges from {} and {} from {}: this would compare different promises",
         first.target, first.durability, other.target, other.durability
     ))
+}
+
+/// Returns `scenario` as a closed loop in which all readers are at the tail.
+pub(crate) fn closed_loop(scenario: &Scenario, warm_up: Span, duration: Span) -> Scenario {
+    Scenario {
+        rate: Rate::Max,
+        arrival: Arrival::Constant,
+        warm_up,
+        duration,
+        backlog: Span(Duration::ZERO),
+        late_readers: 0,
+        history: Size(0),
+        history_readers: 0,
+        cold: false,
+        retention: Size(0),
+        ..scenario.clone()
+    }
 }
 
 impl Plan {
@@ -239,41 +323,37 @@ impl Plan {
         remove(&self.out.join("brokers"));
     }
 
-    fn job(&self, broker: &Broker, durability: Durability, rate: Rate, name: &str) -> Job {
+    fn job(
+        &self,
+        broker: &Broker,
+        durability: Durability,
+        scenario: &Scenario,
+        name: &str,
+    ) -> (Job, Options) {
         // A broker of which it is declared is not told.
         let durability = broker.declared.map_or(durability, |_| Durability::Target);
-        Job {
+        let job = Job {
             target: broker.address.clone(),
-            scenario: Scenario { durability, rate, ..self.scenario.clone() },
+            scenario: Scenario { durability, ..scenario.clone() },
             sample: self.sample.clone(),
             cpus: self.placement.generator.clone(),
             server_pid: Some(broker.pid),
             live: if self.quiet { Live::quiet() } else { Live::only_on_terminal(name) },
-        }
+        };
+        let other_pids = broker.other_pids.clone();
+        (job, Options { extras: self.extras, other_pids, ..Options::default() })
     }
 
     /// Loads `broker` as fast as it takes records, until it is warm or the time is over.
     fn warm_up(&self, broker: &Broker) -> Result<WarmUp, String> {
         self.say(&format!("warming up {} ...", broker.name));
         let name = format!("{} warm-up", broker.name);
-        let mut job = self.job(broker, Durability::PageCache, Rate::Max, &name);
-        job.scenario = Scenario {
-            arrival: Arrival::Constant,
-            warm_up: Span(Duration::ZERO),
-            duration: WARM_UP_TURN,
-            // What it reads then is what it was just sent.
-            backlog: Span(Duration::ZERO),
-            late_readers: 0,
-            history: Size(0),
-            history_readers: 0,
-            cold: false,
-            retention: Size(0),
-            ..job.scenario
-        };
+        let scenario = closed_loop(&self.scenario, Span(Duration::ZERO), WARM_UP_TURN);
+        let (job, options) = self.job(broker, Durability::PageCache, &scenario, &name);
         let (since, mut warm_up) = (Stopwatch::start(), WarmUp::new(&broker.name));
         while !warm_up.has_settled && since.elapsed() < self.warm_up_max.0 {
-            let measured =
-                measure(&job).map_err(|sentence| format!("{}: {sentence}", broker.name))?;
+            let measured = measure_with(&job, &options)
+                .map_err(|sentence| format!("{}: {sentence}", broker.name))?;
             if let Some(stopped) = measured.stopped {
                 return Err(format!("{}: {stopped}", broker.name));
             }

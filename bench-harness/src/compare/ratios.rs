@@ -58,7 +58,7 @@ fn figures() -> Vec<(String, &'static str, Pick)> {
 }
 
 /// The ratios of two brokers' runs; none unless there are two that have runs.
-pub(super) fn ratios(runs: &[Vec<Run>]) -> Vec<Ratio> {
+pub(super) fn ratios(runs: &[&[Run]]) -> Vec<Ratio> {
     let [first, second] = runs else { return Vec::new() };
     let ratio = |(figure, unit, pick): (String, &'static str, Pick)| {
         let values = |runs: &[Run]| -> Vec<f64> {
@@ -89,6 +89,12 @@ fn show(value: f64, unit: &str) -> String {
         "1/record" => format!("{value:.2} /record"),
         unit => format!("{} {unit}", thousands(value)),
     }
+}
+
+/// One figure of a result, with its unit.
+pub(super) fn shown(side: &RunResult, figure: &str) -> Option<String> {
+    let (_, unit, pick) = figures().into_iter().find(|(name, ..)| name == figure)?;
+    Some(show(pick(side)?, unit))
 }
 
 impl Level {

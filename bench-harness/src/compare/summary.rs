@@ -2,8 +2,9 @@
 
 use std::fmt::Write;
 
-use super::{Comparison, Level, Ratio};
+use super::{Comparison, Defaults, Level, Ratio, ratios};
 use crate::page::date;
+use crate::result::RunResult;
 use crate::terminal::thousands;
 use crate::units::Rate;
 
@@ -13,32 +14,21 @@ const LADDER: [&str; 5] =
 
 /// The text.
 pub fn summary(comparison: &Comparison) -> String {
+    summary_with(comparison, &Defaults::default())
+}
+
+/// The text, led by the brokers' defaults.
+pub(crate) fn summary_with(comparison: &Comparison, defaults: &Defaults) -> String {
     let Some(side) = comparison.levels.first().and_then(|level| level.sides.first()) else {
         return "Nothing was measured.\n".into();
     };
-    let names: Vec<&str> =
-        comparison.levels[0].sides.iter().map(|side| side.target.as_str()).collect();
-    let setting = |name: &str| side.scenario[name].as_str().unwrap_or("?").to_owned();
-    let mut text = format!(
-        "# {}\n\n`{}`, {}.\n\nOn {}; {}. Records of {} over {} partitions; {} rounds of {} in turns at each rate, each after the \
-         disk had done what the last one left to it. Latency counts from the moment at which a record was meant to be sent; every acknowledged record was read back and verified.\n",
-        names.join(" beside "),
-        comparison.command,
-        date(side.started_ms),
-        comparison.host.sentence(),
-        comparison.placement.sentence,
-        setting("record-size"),
-        side.scenario["partitions"],
-        comparison.rounds,
-        setting("duration"),
-    );
-    for warm_up in &comparison.warm_ups {
-        let _ = write!(text, "\n{}.\n", capitalized(&warm_up.sentence()));
-    }
+    let mut text = format!("# {}\n", comparison.targets().join(" beside "));
     if let Some(stopped) = &comparison.stopped {
         let _ = write!(text, "\n**It ended early**: {stopped}.\n");
     }
+    headline(defaults, &mut text);
     for levels in comparison.levels.chunk_by(|one, other| one.durability == other.durability) {
+        let names: Vec<&str> = levels[0].sides.iter().map(|side| side.target.as_str()).collect();
         let durability = &levels[0].durability;
         let _ =
             write!(text, "\n## Durability {durability}\n\n![]({}.svg)\n\n", picture(durability));
@@ -57,7 +47,43 @@ pub fn summary(comparison: &Comparison) -> String {
         }
         problems(levels, &mut text);
     }
+    method(comparison, side, &mut text);
     text
+}
+
+fn headline(defaults: &Defaults, text: &mut String) {
+    let table = defaults.table();
+    let Some((header, rows)) = table.split_first() else { return };
+    let _ = writeln!(text, "\nWith default settings, {}.\n", defaults.promises());
+    let _ = writeln!(text, "| {} |\n|---|---|---|---|", header.join(" | "));
+    for row in rows {
+        let _ = writeln!(text, "| {} |", row.join(" | "));
+    }
+    text.push_str("\n![](defaults-latency.svg)\n");
+    for note in defaults.notes() {
+        let _ = writeln!(text, "\n{}.", capitalized(&note));
+    }
+}
+
+fn method(comparison: &Comparison, side: &RunResult, text: &mut String) {
+    let setting = |name: &str| side.scenario[name].as_str().unwrap_or("?");
+    let _ = writeln!(
+        text,
+        "\n## Method\n\n`{}`, {}.\n\nOn {}; {}. Records of {} over {} partitions; {} × {} at each \
+         rate, in turns, with the disk synced between them. Latency counts from the moment at \
+         which a record was due. Every acknowledged record was read back and verified.",
+        comparison.command,
+        date(side.started_ms),
+        comparison.host.sentence(),
+        comparison.placement.sentence,
+        setting("record-size"),
+        side.scenario["partitions"],
+        comparison.rounds,
+        setting("duration"),
+    );
+    for warm_up in &comparison.warm_ups {
+        let _ = write!(text, "\n{}.\n", capitalized(&warm_up.sentence()));
+    }
 }
 
 /// The name of a durability's picture.
@@ -97,11 +123,18 @@ fn ladder(levels: &[Level], names: &[&str], text: &mut String) {
     );
     for level in levels {
         let find = |figure: &str| level.ratios.iter().find(|ratio| ratio.figure == figure);
-        let both =
-            |ratio: &Ratio| format!("{} / {}", ratio.show(ratio.first), ratio.show(ratio.second));
-        let cells = LADDER.map(|figure| find(figure).map_or_else(|| "–".into(), both));
-        let spread = find("produce p99").map_or_else(|| "–".into(), Ratio::spread);
-        let mark = if level.is_limit { " (not held)" } else { "" };
+        let cell = |figure: &str, name: &str| {
+            let side = level.sides.iter().find(|side| side.target == name);
+            side.and_then(|side| ratios::shown(side, figure)).unwrap_or_else(|| "–".into())
+        };
+        let cells = LADDER.map(|figure| {
+            names.iter().map(|name| cell(figure, name)).collect::<Vec<_>>().join(" / ")
+        });
+        let spread = find("produce p99")
+            .filter(|_| !level.is_limit)
+            .map_or_else(|| "–".into(), Ratio::spread);
+        let failed = level.sides.iter().filter(|side| level.is_limit && !side.valid);
+        let mark: String = failed.map(|side| format!(" (not held by {})", side.target)).collect();
         let _ = writeln!(text, "| {}{mark} | {} | {spread} |", rate(level), cells.join(" | "));
     }
 }

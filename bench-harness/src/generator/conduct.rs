@@ -6,17 +6,16 @@ use std::rc::Rc;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use ringlane_client::Client;
 use ringlane_reactor::{Instant, Mailbox, Queue, Reactor, Sender, Task, read_to_string};
 
 use super::breakdown::Breakdown;
 use super::drain::Drain;
 use super::plan::Times;
-use super::send::client_config;
 use super::setup::{Prepared, prepare};
+use super::shard_job::ShardJob;
 use super::tally::{Counts, Interval};
 use super::worker::{End, INTERVAL, Order, Report};
-use super::{Job, Measured, Snapshot};
+use super::{Measured, Snapshot};
 use crate::brokers::{Window, drop_from_page_cache};
 use crate::proc::HostCpu;
 use crate::record::Stream;
@@ -39,7 +38,7 @@ type Inbox = Mailbox<(u16, Report)>;
 /// # Errors
 /// As [`super::measure`].
 pub(super) async fn run(
-    job: &Job,
+    job: &ShardJob,
     reactor: &Reactor,
     inbox: Inbox,
     to_self: Sender<(u16, Report)>,
@@ -78,7 +77,7 @@ async fn tell_all(orders: &[Sender<Order>], order: impl Fn() -> Order) {
 }
 
 async fn measure(
-    job: &Job,
+    job: &ShardJob,
     reactor: &Reactor,
     inbox: &Inbox,
     orders: &[Sender<Order>],
@@ -97,7 +96,7 @@ async fn measure(
     prepared.wait_for_groups(job).await?;
     if job.scenario.cold {
         let topic = prepared.run.history.as_deref().expect("cold is a history");
-        drop_from_page_cache(job.server_pid, topic)?;
+        drop_from_page_cache(&job.server_pids, topic)?;
     }
     let times = Times::new(reactor.now() + START_DELAY, &job.scenario);
     tell_all(orders, || Order::Start(times)).await;
@@ -161,7 +160,7 @@ enum State {
 }
 
 impl Watch {
-    fn new(job: &Job, times: Times) -> Self {
+    fn new(job: &ShardJob, times: Times) -> Self {
         Self {
             times,
             patience: job.scenario.patience.0,
@@ -200,7 +199,7 @@ impl Watch {
     /// Why it was stopped, if it was.
     async fn until_over(
         &mut self,
-        job: &Job,
+        job: &ShardJob,
         reactor: &Reactor,
         inbox: &Inbox,
         board: &RefCell<Vec<Counts>>,
@@ -285,8 +284,8 @@ impl Watch {
 }
 
 /// What a new connection to the target meets.
-async fn why_silent(job: &Job, reactor: &Reactor) -> String {
-    match Client::connect(reactor, client_config(job, "probe")).await {
+async fn why_silent(job: &ShardJob, reactor: &Reactor) -> String {
+    match job.connect(reactor, "probe").await {
         Ok(_) => {
             "; it still takes connections: its log may tell why, and --patience gives it longer"
                 .into()
@@ -354,7 +353,7 @@ fn faults(readers: u32, ends: &[End]) -> Faults {
 /// Takes the snapshots: at the start of the measured time, each second, and at its end.
 struct Sampler {
     reactor: Reactor,
-    server_pid: Option<u32>,
+    server_pids: Vec<u32>,
     board: Rc<RefCell<Vec<Counts>>>,
     snapshots: Rc<RefCell<Vec<Snapshot>>>,
     times: Times,
@@ -363,14 +362,14 @@ struct Sampler {
 
 impl Sampler {
     fn start(
-        job: &Job,
+        job: &ShardJob,
         reactor: &Reactor,
         times: Times,
         board: Rc<RefCell<Vec<Counts>>>,
     ) -> Rc<Self> {
         let sampler = Rc::new(Self {
             reactor: reactor.clone(),
-            server_pid: job.server_pid,
+            server_pids: job.server_pids.clone(),
             board,
             snapshots: Rc::default(),
             times,
@@ -395,11 +394,7 @@ impl Sampler {
     async fn take(&self, whole: bool) {
         let at = self.reactor.now();
         let counts = Counts::sum(&*self.board.borrow());
-        let server = match (self.server_pid, whole) {
-            (Some(pid), true) => Sample::take_whole(&self.reactor, pid).await,
-            (Some(pid), false) => Sample::take(&self.reactor, pid),
-            (None, _) => None,
-        };
+        let server = Sample::take_sum(&self.reactor, &self.server_pids, whole).await;
         let host = read_to_string("/proc/stat".as_ref()).ok();
         let snapshot = Snapshot {
             at,

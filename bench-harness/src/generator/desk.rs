@@ -34,7 +34,7 @@ impl Desk {
             Some(sample) => Body::sample(sample.clone()),
             None => Body::random(run.id),
         };
-        let placer = Placer::new(&senders.job.scenario, run.id);
+        let placer = Placer::new(&senders.job.scenario, senders.job.client_sets(), run.id);
         let (body, unblocked_at) = (RefCell::new(body), Cell::default());
         Self { senders: senders.clone(), run, times, placer, body, unblocked_at }
     }

@@ -6,14 +6,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_client::{Client, Consumer, Error, Fetched, Producer, ProducerConfig, ProducerRecord};
+use ringlane_client::{Consumer, Error, Fetched, Producer, ProducerConfig, ProducerRecord};
 use ringlane_reactor::{Instant, Queue, Reactor, Rng, Task};
 
-use super::Job;
 use super::drain::Drain;
 use super::plan::Run;
 use super::read::{RETRY_PAUSE, assigned};
-use super::send::client_config;
+use super::shard_job::ShardJob;
 use super::tally::Tally;
 use crate::record::{Body, Stamp, read, write};
 
@@ -34,7 +33,7 @@ pub(super) struct History {
 impl History {
     /// Stores this shard's partitions, and connects its readers of what it and the others store.
     pub(super) async fn store(
-        job: &Job,
+        job: &ShardJob,
         reactor: &Reactor,
         run: &Run,
         tally: &Tally,
@@ -57,11 +56,11 @@ impl History {
         Ok((own, consumers))
     }
 
-    async fn store_in(&self, job: &Job, topic: &str) -> Result<(), Error> {
+    async fn store_in(&self, job: &ShardJob, topic: &str) -> Result<(), Error> {
         let (shard, shards) = (self.reactor.shard().0, self.reactor.shard_count());
         let is_own = |partition: &u32| partition % u32::from(shards) == u32::from(shard);
         let partitions: Vec<u32> = (0..job.scenario.partitions).filter(is_own).collect();
-        let client = Client::connect(&self.reactor, client_config(job, "history")).await?;
+        let client = job.connect(&self.reactor, "history").await?;
         let config = ProducerConfig {
             codec: job.scenario.compression.0,
             linger: LINGER,

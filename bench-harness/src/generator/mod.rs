@@ -11,6 +11,7 @@ mod plan;
 mod read;
 mod send;
 mod setup;
+mod shard_job;
 mod tally;
 mod transact;
 mod worker;
@@ -19,9 +20,11 @@ use std::io;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use ringlane_properties::Properties;
 use ringlane_reactor::{Instant, Mesh, Queue, Reactor, ShardConfig, ShardId, run_shards};
 
 use crate::brokers::{Sleeper, Window};
+use crate::extras::Extras;
 use crate::percentiles::Latencies;
 use crate::proc::HostCpu;
 use crate::scenario::Scenario;
@@ -50,6 +53,18 @@ pub struct Job {
     pub server_pid: Option<u32>,
     /// Progress on standard error.
     pub live: Live,
+}
+
+/// The optional parts of a [`Job`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// Further settings of the scenario.
+    pub extras: Extras,
+    /// Kafka's client properties for TLS and SASL.
+    pub client: Properties,
+    /// The target's other brokers on this host. Their costs are added to those of `server_pid`.
+    pub other_pids: Vec<u32>,
 }
 
 /// Returns the addresses in a target: spaces around them and empty places do not count, as in Kafka's clients.
@@ -121,6 +136,14 @@ const UNREAD_BYTES_MAX: usize = 2 << 20;
 /// # Errors
 /// A sentence, when nothing was measured: the target cannot be reached or prepared, or no shard can be had.
 pub fn measure(job: &Job) -> Result<Measured, String> {
+    measure_with(job, &Options::default())
+}
+
+/// Like [`measure`], with options.
+///
+/// # Errors
+/// As [`measure`].
+pub fn measure_with(job: &Job, options: &Options) -> Result<Measured, String> {
     let mut config = match job.cpus.is_empty() {
         true => ShardConfig::single(),
         false => ShardConfig::on(job.cpus.clone()),
@@ -131,6 +154,7 @@ pub fn measure(job: &Job) -> Result<Measured, String> {
     let shards = u16::try_from(config.cpus.len()).map_err(|_| "too many CPUs".to_owned())?;
     let (mut ensemble, outcome) = Ensemble::new(job.clone(), shards);
     let (sleeper, window) = Sleeper::start();
+    ensemble.options = options.clone();
     ensemble.sleeper = Some(window);
     let ended = run_shards(&config, move |reactor| ensemble.clone().run_shard(reactor));
     let pauses = sleeper.end();
@@ -160,6 +184,7 @@ impl Measured {
 #[derive(Clone)]
 pub struct Ensemble {
     job: Job,
+    options: Options,
     orders: Mesh<worker::Order>,
     reports: Mesh<(u16, worker::Report)>,
     outcome: mpsc::Sender<Result<Measured, String>>,
@@ -173,15 +198,23 @@ impl Ensemble {
         let orders = Mesh::new(shards, MAILBOX_CAPACITY);
         let reports = Mesh::new(1, MAILBOX_CAPACITY);
         let (sender, outcome) = mpsc::channel();
-        (Self { job, orders, reports, outcome: sender, sleeper: None }, outcome)
+        let options = Options::default();
+        (Self { job, options, orders, reports, outcome: sender, sleeper: None }, outcome)
+    }
+
+    /// Sets the job's options.
+    #[must_use]
+    pub fn with_options(self, options: Options) -> Self {
+        Self { options, ..self }
     }
 
     /// Runs the part of the reactor's shard.
     ///
     /// # Errors
-    /// None: what fails is told in the outcome.
+    /// The client properties are invalid. Other failures are reported in the outcome.
     pub async fn run_shard(self, reactor: Reactor) -> io::Result<()> {
-        let Self { job, orders, reports, outcome, sleeper } = self;
+        let Self { job, options, orders, reports, outcome, sleeper } = self;
+        let job = shard_job::ShardJob::new(&reactor, job, options).await?;
         let (shard, first) = (reactor.shard(), ShardId(0));
         let to_conductor = reports.sender(first);
         let worker =

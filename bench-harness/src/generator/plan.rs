@@ -96,24 +96,28 @@ pub(super) struct Placer {
     topics: u64,
     partitions: u64,
     producers: u64,
+    /// 1, or the number of topics if each has its own producers.
+    client_sets: u64,
     keys: KeyPicker,
 }
 
 impl Placer {
-    pub(super) fn new(scenario: &Scenario, seed: u64) -> Self {
+    pub(super) fn new(scenario: &Scenario, client_sets: u32, seed: u64) -> Self {
         Self {
             seed,
             record_size: scenario.record_size,
             topics: u64::from(scenario.topics),
             partitions: u64::from(scenario.partitions),
             producers: u64::from(scenario.producers),
+            client_sets: u64::from(client_sets),
             keys: KeyPicker::new(scenario.keys),
         }
     }
 
     /// Who sends the record with this number in the schedule: each producer takes a turn through all partitions.
     pub(super) fn producer(&self, number: u64) -> u32 {
-        (number / (self.topics * self.partitions) % self.producers) as u32
+        let in_set = number / (self.topics * self.partitions) % self.producers;
+        (number % self.client_sets * self.producers + in_set) as u32
     }
 
     /// The rest of it.
@@ -135,7 +139,7 @@ impl Placer {
 
     pub(super) fn stream(&self, place: &Place) -> Stream {
         let partition = u64::from(place.topic) * self.partitions + u64::from(place.partition);
-        let stream = partition * self.producers + u64::from(place.producer);
+        let stream = partition * self.producers + u64::from(place.producer) % self.producers;
         Stream::try_from(stream).expect("a scenario's streams have numbers")
     }
 }
@@ -160,7 +164,7 @@ mod tests {
 
     fn placer(text: &str) -> Placer {
         let settings = Settings::read(text).expect("settings");
-        Placer::new(&Scenario::new(settings).expect("a scenario"), 1)
+        Placer::new(&Scenario::new(settings).expect("a scenario"), 1, 1)
     }
 
     #[test]
@@ -173,6 +177,15 @@ mod tests {
             streams.insert(placer.stream(&place));
         }
         assert_eq!(streams, (0..12).collect());
+    }
+
+    #[test]
+    fn producers_of_one_topic_send_to_no_other() {
+        let placer = Placer { client_sets: 2, ..placer("topics = 2\nproducers = 3") };
+        let places: Vec<Place> = (0..24).map(|number| placer.place(number)).collect();
+        assert!(places.iter().all(|place| place.producer / 3 == place.topic));
+        let streams: BTreeSet<_> = places.iter().map(|place| placer.stream(place)).collect();
+        assert_eq!(streams, (0..24).collect());
     }
 
     #[test]

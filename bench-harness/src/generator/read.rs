@@ -6,15 +6,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_client::{
-    Client, Consumer, ConsumerConfig, Either, Error, Fetched, GroupConfig, GroupConsumer,
-    Isolation, OffsetReset, Position, race,
+    Consumer, ConsumerConfig, Either, Error, Fetched, GroupConfig, GroupConsumer, Isolation,
+    OffsetReset, Position, race,
 };
 use ringlane_reactor::{Instant, Notify, Queue, Reactor, Task};
 
-use super::Job;
 use super::drain::Drain;
 use super::plan::{Run, Times};
-use super::send::client_config;
+use super::shard_job::ShardJob;
 use super::tally::Tally;
 use crate::record::{Stream, read};
 use crate::verify::Check;
@@ -59,7 +58,7 @@ pub(super) struct Connected {
 impl Readers {
     /// Connects the readers of this shard, and has its members join their groups.
     pub(super) async fn connect(
-        job: &Job,
+        job: &ShardJob,
         reactor: &Reactor,
         run: &Run,
         tally: &Tally,
@@ -87,14 +86,16 @@ impl Readers {
         }
         let (shard, shards) = (u32::from(reactor.shard().0), u32::from(reactor.shard_count()));
         let mut members = Vec::new();
-        for group in 0..scenario.groups {
+        for group in 0..job.group_count() {
             for _ in (0..scenario.consumers).filter(|member| (group + member) % shards == shard) {
-                let client = Client::connect(reactor, client_config(job, "member")).await?;
-                let topics = run.topics.iter().map(String::as_str);
+                let client = job.connect(reactor, "member").await?;
+                let topics = job.topics_of(group / scenario.groups, &run.topics);
+                let topics = topics.iter().map(String::as_str);
                 let mut config = GroupConfig::new(&run.group(group), topics);
                 config.consumer = consumer_config(job);
                 let member = GroupConsumer::new(&client, config);
-                let task = own.clone().be_member(scenario.readers + group, member);
+                let task =
+                    own.clone().be_member(scenario.readers + group % scenario.groups, member);
                 members.push(reactor.spawn(Queue::Client, task));
             }
         }
@@ -214,7 +215,7 @@ impl Readers {
 /// A consumer of this shard's share of the partitions, from their start; none where it has no share. Readers with different
 /// numbers find theirs on different shards.
 pub(super) async fn assigned<'a>(
-    job: &Job,
+    job: &ShardJob,
     reactor: &Reactor,
     number: u32,
     topics: impl Iterator<Item = &'a str>,
@@ -225,7 +226,7 @@ pub(super) async fn assigned<'a>(
     if partitions.is_empty() {
         return Ok(None);
     }
-    let client = Client::connect(reactor, client_config(job, "reader")).await?;
+    let client = job.connect(reactor, "reader").await?;
     let mut consumer = Consumer::new(&client, consumer_config(job));
     let mut places = Vec::new();
     for topic in topics {
@@ -237,7 +238,7 @@ pub(super) async fn assigned<'a>(
     Ok(Some(consumer))
 }
 
-fn consumer_config(job: &Job) -> ConsumerConfig {
+fn consumer_config(job: &ShardJob) -> ConsumerConfig {
     let isolation = match job.scenario.has_transactions() {
         true => Isolation::ReadCommitted,
         false => Isolation::ReadUncommitted,

@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_client::{Client, ClientConfig, Error, Producer, ProducerConfig};
+use ringlane_client::{Error, Producer, ProducerConfig};
 use ringlane_reactor::Reactor;
 
 use super::desk::Desk;
 use super::outgoing::Outgoing;
 use super::plan::{Run, Times};
+use super::shard_job::ShardJob;
 use super::tally::Tally;
 use super::transact::Lanes;
-use super::{Job, addresses};
 use crate::record::Stream;
 use crate::schedule::Schedule;
 use crate::units::Rate;
@@ -36,7 +36,7 @@ const CATCH_UP: Duration = Duration::from_secs(1);
 
 /// The sending part of a shard.
 pub(super) struct Senders {
-    pub(super) job: Rc<Job>,
+    pub(super) job: Rc<ShardJob>,
     pub(super) reactor: Reactor,
     pub(super) tally: Tally,
     /// By the producer's number.
@@ -47,16 +47,17 @@ pub(super) struct Senders {
 impl Senders {
     /// Connects the producers of this shard.
     pub(super) async fn connect(
-        job: Rc<Job>,
+        job: Rc<ShardJob>,
         reactor: &Reactor,
         run: &Run,
         tally: &Tally,
     ) -> Result<Rc<Self>, Error> {
         let mut producers = BTreeMap::new();
         let (shard, shards) = (u32::from(reactor.shard().0), u32::from(reactor.shard_count()));
-        for number in (0..job.scenario.producers).filter(|number| number % shards == shard) {
-            let client = Client::connect(reactor, client_config(&job, "producer")).await?;
-            for topic in &run.topics {
+        let per_set = job.scenario.producers;
+        for number in (0..per_set * job.client_sets()).filter(|number| number % shards == shard) {
+            let client = job.connect(reactor, "producer").await?;
+            for topic in job.topics_of(number / per_set, &run.topics) {
                 client.topic(topic).await?;
             }
             let producer = Producer::new(&client, producer_config(&job, run, number));
@@ -156,16 +157,7 @@ impl Senders {
     }
 }
 
-/// The settings of a client of this run.
-pub(super) fn client_config(job: &Job, role: &str) -> ClientConfig {
-    let mut config = ClientConfig::new(addresses(&job.target));
-    config.client_id = format!("ringlane-bench-{role}");
-    config.connect_timeout = job.scenario.patience.0;
-    config.retry_timeout = job.scenario.patience.0;
-    config
-}
-
-fn producer_config(job: &Job, run: &Run, number: u32) -> ProducerConfig {
+fn producer_config(job: &ShardJob, run: &Run, number: u32) -> ProducerConfig {
     let scenario = &job.scenario;
     let transaction = scenario.transaction_duration.0;
     ProducerConfig {

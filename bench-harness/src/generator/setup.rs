@@ -7,10 +7,10 @@ use ringlane_client::{Admin, Client, ConfigEntry, ConfigResource, Error, NewTopi
 use ringlane_reactor::Reactor;
 use ringlane_wire::ApiKey;
 
+use super::addresses;
 use super::breakdown::Layout;
 use super::plan::Run;
-use super::send::client_config;
-use super::{Job, addresses};
+use super::shard_job::ShardJob;
 use crate::workload::Durability;
 
 /// A target that is ready.
@@ -35,7 +35,7 @@ const NEVER: &str = "9223372036854775807";
 ///
 /// # Errors
 /// A sentence.
-pub(super) async fn prepare(job: &Job, reactor: &Reactor) -> Result<Prepared, String> {
+pub(super) async fn prepare(job: &ShardJob, reactor: &Reactor) -> Result<Prepared, String> {
     let (client, bootstrap) = reach(job, reactor).await?;
     if job.scenario.has_transactions() {
         check_transactions(&client).await?;
@@ -63,12 +63,10 @@ pub(super) async fn prepare(job: &Job, reactor: &Reactor) -> Result<Prepared, St
 ///
 /// # Errors
 /// A sentence, where none does.
-async fn reach(job: &Job, reactor: &Reactor) -> Result<(Client, String), String> {
+async fn reach(job: &ShardJob, reactor: &Reactor) -> Result<(Client, String), String> {
     let mut refusals = Vec::new();
     for address in addresses(&job.target) {
-        let mut config = client_config(job, "setup");
-        config.bootstrap = vec![address.to_owned()];
-        match Client::connect(reactor, config).await {
+        match job.connect_to(reactor, address, "setup").await {
             Ok(client) => return Ok((client, address.to_owned())),
             Err(error) => refusals.push(error),
         }
@@ -102,7 +100,7 @@ fn unreachable(error: &Error) -> String {
             format!("{error}; start a broker there, or name another with --target HOST:PORT")
         }
         Error::Protocol { .. } => {
-            format!("{error}; --target must name a broker's plaintext listener")
+            format!("{error}; --target must name a plaintext listener, or add --command-config")
         }
         _ => error.to_string(),
     }
@@ -146,7 +144,7 @@ fn durability(settings: &[ConfigEntry]) -> Option<Durability> {
 }
 
 impl Prepared {
-    async fn create_topics(&self, job: &Job) -> Result<(), String> {
+    async fn create_topics(&self, job: &ShardJob) -> Result<(), String> {
         let configs = topic_settings(job.scenario.durability, self.is_ringlane);
         let mut trimmed = configs.clone();
         if job.scenario.retention.0 > 0 {
@@ -156,6 +154,7 @@ impl Prepared {
         let history = self.run.history.iter().map(|name| (name, &configs));
         for (name, configs) in topics.chain(history) {
             let mut topic = NewTopic::new(name, job.scenario.partitions as i32);
+            topic.replication_factor = job.extras.replicas;
             topic.configs.clone_from(configs);
             let created = self.admin.create_topic(&topic).await;
             created.map_err(|error| format!("the topic of the run cannot be created: {error}"))?;
@@ -163,7 +162,7 @@ impl Prepared {
         Ok(())
     }
 
-    async fn finish(&mut self, job: &Job) -> Result<(), String> {
+    async fn finish(&mut self, job: &ShardJob) -> Result<(), String> {
         self.wait_for_leaders(job).await?;
         self.run.layout = Arc::new(self.layout());
         let resource = ConfigResource::Topic(self.run.topics[0].clone());
@@ -177,7 +176,7 @@ impl Prepared {
         Err(format!("durability {asked} was asked for, but the target says {told} of the topic"))
     }
 
-    async fn wait_for_leaders(&self, job: &Job) -> Result<(), String> {
+    async fn wait_for_leaders(&self, job: &ShardJob) -> Result<(), String> {
         let reactor = self.client.reactor();
         let deadline = reactor.now() + job.scenario.patience.0;
         let names: Vec<&str> =
@@ -221,11 +220,11 @@ impl Prepared {
     ///
     /// # Errors
     /// A sentence, when that takes longer than the scenario's patience.
-    pub(super) async fn wait_for_groups(&self, job: &Job) -> Result<(), String> {
+    pub(super) async fn wait_for_groups(&self, job: &ShardJob) -> Result<(), String> {
         let scenario = &job.scenario;
         let reactor = self.client.reactor();
         let deadline = reactor.now() + scenario.patience.0;
-        for group in (0..scenario.groups).map(|number| self.run.group(number)) {
+        for group in (0..job.group_count()).map(|number| self.run.group(number)) {
             loop {
                 let described = self.admin.describe_group(&group).await;
                 let why = match described {
@@ -234,7 +233,7 @@ impl Prepared {
                         let assigned = assigned.map(|(_, of)| of.len() as u64).sum::<u64>();
                         let members = group.members.len();
                         if members == scenario.consumers as usize
-                            && assigned == scenario.partition_count()
+                            && assigned * u64::from(job.client_sets()) == scenario.partition_count()
                         {
                             break;
                         }
@@ -255,7 +254,7 @@ impl Prepared {
     }
 
     /// Records that retention has deleted; none where the target does not tell.
-    pub(super) async fn deleted_records(&self, job: &Job) -> Option<u64> {
+    pub(super) async fn deleted_records(&self, job: &ShardJob) -> Option<u64> {
         let wanted: Vec<(i32, Position)> = (0..job.scenario.partitions)
             .map(|partition| (partition as i32, Position::Earliest))
             .collect();
@@ -268,13 +267,13 @@ impl Prepared {
     }
 
     /// Deletes the topics and groups, as far as the target still answers.
-    pub(super) async fn clean_up(&self, job: &Job) {
+    pub(super) async fn clean_up(&self, job: &ShardJob) {
         for topic in self.run.topics.iter().chain(&self.run.history) {
             if self.admin.delete_topic(topic).await.is_err() {
                 return;
             }
         }
-        for group in 0..job.scenario.groups {
+        for group in 0..job.group_count() {
             // It may still have a member that the coordinator has not missed yet.
             let _ = self.admin.delete_group(&self.run.group(group)).await;
         }

@@ -8,13 +8,13 @@ use std::time::Duration;
 use ringlane_client::{Consumer, Error};
 use ringlane_reactor::{Instant, Mailbox, Queue, Reactor, Sender, Task, read_to_string};
 
-use super::Job;
 use super::breakdown::Breakdown;
 use super::drain::Drain;
 use super::history::History;
 use super::plan::{Run, Times};
 use super::read::{Connected, Readers};
 use super::send::Senders;
+use super::shard_job::ShardJob;
 use super::tally::{Counts, Interval, Tally};
 use crate::proc::{CpuTime, cpu_time};
 use crate::record::Stream;
@@ -70,7 +70,7 @@ pub(super) struct End {
 
 /// What the tasks of a shard share.
 struct Worker {
-    job: Rc<Job>,
+    job: Rc<ShardJob>,
     reactor: Reactor,
     tally: Tally,
     reports: Sender<(u16, Report)>,
@@ -87,14 +87,15 @@ struct Parts {
 
 /// Runs a shard's part.
 pub(super) async fn run(
-    job: Job,
+    mut job: ShardJob,
     reactor: Reactor,
     orders: Mailbox<Order>,
     reports: Sender<(u16, Report)>,
 ) -> io::Result<()> {
     let Order::Prepare(run) = orders.receive().await else { return Ok(()) };
     let tally = Tally::new(Breakdown::new(run.layout.clone()));
-    let job = Rc::new(Job { target: run.bootstrap.clone(), ..job });
+    job.target.clone_from(&run.bootstrap);
+    let job = Rc::new(job);
     let worker = Worker { job, reactor, tally, reports };
     let Parts { senders, readers, connected, history, history_consumers } =
         match worker.connect(&run).await {

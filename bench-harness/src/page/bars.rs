@@ -1,61 +1,102 @@
-//! What each broker cost, as bars: CPU time a record and memory.
+//! Bar charts with one bar for each broker.
 
 use std::fmt::Write;
 
 use super::text::escape;
 use crate::compare::Level;
 use crate::result::RunResult;
+use crate::terminal::thousands;
 
-/// A figure: its title, unit, digits behind the point, and where it is.
-type Figure = (&'static str, &'static str, usize, fn(&RunResult) -> Option<f64>);
+/// A figure of a result.
+pub(super) struct Figure {
+    title: &'static str,
+    pick: fn(&RunResult) -> Option<f64>,
+    show: fn(f64) -> String,
+}
 
-const FIGURES: [Figure; 2] = [
-    ("CPU time of the broker a record", "µs", 1, |side| side.server.cpu_us_per_record),
-    ("Memory of the broker", "MiB", 0, |side| side.server.rss_mib),
-];
+pub(super) const RATE: Figure = Figure {
+    title: "Throughput",
+    pick: |side| Some(side.rates.acknowledged_per_s),
+    show: |rate| format!("{} records/s", thousands(rate)),
+};
+pub(super) const DISK: Figure = Figure {
+    title: "Bytes to disk per record",
+    pick: |side| side.server.disk_bytes_per_record,
+    show: |bytes| format!("{} bytes", thousands(bytes)),
+};
+pub(super) const CPU: Figure = Figure {
+    title: "Broker CPU time per record",
+    pick: |side| side.server.cpu_us_per_record,
+    show: |us| format!("{us:.1} µs"),
+};
+pub(super) const MEMORY: Figure = Figure {
+    title: "Broker memory",
+    pick: |side| side.server.rss_mib,
+    show: |mib| format!("{} MiB", thousands(mib)),
+};
+
+/// Bars that share a title and a scale.
+pub(super) struct Group {
+    pub(super) title: String,
+    pub(super) bars: Vec<Bar>,
+}
+
+pub(super) struct Bar {
+    pub(super) name: String,
+    pub(super) value: Option<f64>,
+    pub(super) label: String,
+}
 
 const WIDTH: f64 = 900.0;
 const BAR_LEFT: f64 = 150.0;
-const BAR_WIDTH_MAX: f64 = 600.0;
+const BAR_WIDTH_MAX: f64 = 570.0;
 const ROW: f64 = 30.0;
 
-/// The figures of a level.
-pub(super) fn costs(level: &Level) -> String {
-    let height = FIGURES.len() as f64 * (34.0 + ROW * level.sides.len() as f64) + 8.0;
-    let mut svg = format!(
-        "<figure>\n<svg viewBox=\"0 0 {WIDTH} {height}\" role=\"img\" aria-label=\"CPU and memory of the brokers\">\n"
-    );
-    let mut y = 18.0;
-    for figure in FIGURES {
-        draw(&figure, level, y, &mut svg);
-        y += 34.0 + ROW * level.sides.len() as f64;
+impl Figure {
+    /// This figure for each side of `level`.
+    pub(super) fn under_load(&self, level: &Level) -> Group {
+        let bar = |side: &RunResult| {
+            let value = (self.pick)(side);
+            let label = value.map_or_else(|| "not reported by the kernel".into(), self.show);
+            Bar { name: side.target.clone(), value, label }
+        };
+        let title = format!("{}, {}", self.title, level.load());
+        Group { title, bars: level.sides.iter().map(bar).collect() }
     }
-    svg.push_str("</svg>\n</figure>\n");
-    svg
 }
 
-fn draw((title, unit, digits, pick): &Figure, level: &Level, top: f64, svg: &mut String) {
+/// What the brokers of a level cost.
+pub(super) fn costs(level: &Level) -> String {
+    draw("CPU and memory of the brokers", &[CPU, MEMORY].map(|figure| figure.under_load(level)))
+}
+
+/// One figure with `groups` below each other.
+pub(super) fn draw(description: &str, groups: &[Group]) -> String {
+    let (mut body, mut height) = (String::new(), 8.0);
+    for group in groups {
+        draw_group(group, height + 10.0, &mut body);
+        height += 40.0 + ROW * group.bars.len() as f64;
+    }
+    format!(
+        "<figure>\n<svg viewBox=\"0 0 {WIDTH} {height}\" role=\"img\" \
+         aria-label=\"{description}\">\n{body}</svg>\n</figure>\n"
+    )
+}
+
+fn draw_group(Group { title, bars }: &Group, top: f64, svg: &mut String) {
     let _ = writeln!(svg, "<text class=\"title\" x=\"0\" y=\"{top:.1}\">{title}</text>");
-    let values: Vec<f64> = level.sides.iter().filter_map(pick).collect();
-    let most = values.iter().copied().fold(f64::MIN_POSITIVE, f64::max);
-    for (number, side) in level.sides.iter().enumerate() {
+    let most = bars.iter().filter_map(|bar| bar.value).fold(f64::MIN_POSITIVE, f64::max);
+    for (number, Bar { name, value, label }) in bars.iter().enumerate() {
         let y = top + 14.0 + ROW * number as f64;
-        let value = pick(side);
         let width = value.map_or(0.0, |value| (value / most * BAR_WIDTH_MAX).max(1.0));
-        let label = value.map_or_else(
-            || "the kernel does not tell".to_owned(),
-            |value| format!("{value:.digits$} {unit}"),
-        );
+        let (name_x, label_x, text_y) = (BAR_LEFT - 10.0, BAR_LEFT + width + 8.0, y + 15.0);
         let _ = writeln!(
             svg,
-            "<text class=\"label end\" x=\"{:.1}\" y=\"{:.1}\">{}</text>\
-             <rect class=\"bar bar-{number}\" x=\"{BAR_LEFT}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"20\"/>\
-             <text class=\"label\" x=\"{:.1}\" y=\"{:.1}\">{label}</text>",
-            BAR_LEFT - 10.0,
-            y + 15.0,
-            escape(&side.target),
-            BAR_LEFT + width + 8.0,
-            y + 15.0,
+            "<text class=\"label end\" x=\"{name_x:.1}\" y=\"{text_y:.1}\">{}</text>\
+             <rect class=\"bar bar-{number}\" x=\"{BAR_LEFT}\" y=\"{y:.1}\" \
+             width=\"{width:.1}\" height=\"20\"/>\
+             <text class=\"label\" x=\"{label_x:.1}\" y=\"{text_y:.1}\">{label}</text>",
+            escape(name),
         );
     }
 }

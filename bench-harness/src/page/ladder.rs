@@ -3,7 +3,7 @@
 use super::chart::{Chart, Line};
 use super::text::escape;
 use super::{detail, heading};
-use crate::compare::{Comparison, Level};
+use crate::compare::{Comparison, DEFAULT, Level};
 use crate::result::RunResult;
 use crate::terminal::{micros, thousands};
 use crate::units::Rate;
@@ -18,7 +18,7 @@ pub(super) fn ladder(levels: &[Level], comparison: &Comparison) -> String {
     html.push_str(&p99(levels));
     html.push_str(&table(levels));
     for level in levels {
-        let verdict = if level.is_limit { ", which did not hold" } else { "" };
+        let verdict = if level.is_limit { ", above a broker's limit" } else { "" };
         html.push_str(&format!(
             "<details>\n<summary>{} records a second in detail{verdict}</summary>\n{}</details>\n",
             rate(level),
@@ -38,20 +38,27 @@ fn chart(levels: &[Level], what: &str, of: fn(&RunResult) -> f64) -> String {
         Ok(Rate::PerSecond(rate)) => rate.log10(),
         _ => 0.0,
     };
-    let line = |number: usize, side: &RunResult| Line {
+    let line = |side: &RunResult| Line {
         name: side.target.clone(),
         points: levels
             .iter()
-            .filter_map(|level| Some((at(level), of(level.sides.get(number)?))))
+            .filter_map(|level| {
+                let own = level.sides.iter().find(|other| other.target == side.target)?;
+                Some((at(level), of(own)))
+            })
             .collect(),
     };
     let sides = &levels[0].sides;
+    let mode = match levels[0].durability.as_str() {
+        DEFAULT => "default settings".to_owned(),
+        durability => format!("durability {durability}"),
+    };
     Chart {
-        title: &format!("Produce latency by rate: the {what}, durability {}", levels[0].durability),
+        title: &format!("Produce latency by rate: the {what}, {mode}"),
         x_label: "records a second that were asked for",
         x_ticks: levels.iter().map(|level| (at(level), rate(level))).collect(),
         is_continuous: true,
-        lines: sides.iter().enumerate().map(|(number, side)| line(number, side)).collect(),
+        lines: sides.iter().map(line).collect(),
     }
     .draw()
 }

@@ -2,6 +2,7 @@
 
 mod bars;
 mod chart;
+mod headline;
 mod history;
 mod ladder;
 mod paper;
@@ -12,7 +13,7 @@ mod run;
 mod text;
 mod trend;
 
-use crate::compare::{Comparison, Level};
+use crate::compare::{Comparison, Defaults, Level};
 use crate::result::{Point, RunResult};
 use crate::terminal::{micros, thousands};
 
@@ -21,6 +22,7 @@ use text::escape;
 
 pub use history::history_page;
 pub use paper::{page as paper_page, paper_pictures};
+pub(crate) use pictures::headline_pictures;
 pub use pictures::pictures;
 pub(crate) use text::date;
 
@@ -33,11 +35,17 @@ type Curve = fn(&RunResult) -> &Vec<Point>;
 
 /// The page.
 pub fn page(comparison: &Comparison) -> String {
+    page_with(comparison, &Defaults::default())
+}
+
+/// The page: the brokers' defaults, then each durability, then the method.
+pub(crate) fn page_with(comparison: &Comparison, defaults: &Defaults) -> String {
     let mut body = String::new();
     let title = title(comparison);
     body.push_str(&format!("<h1>{}</h1>\n", escape(&title)));
-    body.push_str(&introduction(comparison));
+    body.push_str(&subtitle(comparison));
     body.push_str(&problems(comparison));
+    body.push_str(&headline::section(defaults));
     for levels in comparison.levels.chunk_by(|one, other| one.durability == other.durability) {
         match levels {
             [level] => body.push_str(&section(level)),
@@ -50,10 +58,7 @@ pub fn page(comparison: &Comparison) -> String {
 
 /// What a comparison is called.
 fn title(comparison: &Comparison) -> String {
-    let first = comparison.levels.first();
-    let names: Vec<&str> = first
-        .map_or_else(Vec::new, |level| level.sides.iter().map(|s| s.target.as_str()).collect());
-    match names.as_slice() {
+    match comparison.targets().as_slice() {
         [one, other] => format!("{one} beside {other}"),
         [one] => (*one).to_owned(),
         _ => "Nothing was measured".to_owned(),
@@ -65,6 +70,18 @@ fn title(comparison: &Comparison) -> String {
 /// # Errors
 /// A sentence: no font, or nothing was measured.
 pub fn page_png(comparison: &Comparison) -> Result<Vec<u8>, String> {
+    page_png_with(comparison, &Defaults::default())
+}
+
+/// The headline's figures as PNG, or those of each durability if there is no headline.
+pub(crate) fn page_png_with(
+    comparison: &Comparison,
+    defaults: &Defaults,
+) -> Result<Vec<u8>, String> {
+    let headline: Vec<String> = headline::figures(defaults).into_iter().map(|it| it.1).collect();
+    if !headline.is_empty() {
+        return png::png(&format!("{}, default settings", title(comparison)), &headline);
+    }
     let levels = comparison.levels.chunk_by(|one, other| one.durability == other.durability);
     let figures = levels.flat_map(|levels| match levels {
         [level] => {
@@ -137,6 +154,21 @@ fn document(title: &str, body: &str) -> String {
     )
 }
 
+/// The load in one line.
+fn subtitle(comparison: &Comparison) -> String {
+    let Some(side) = comparison.levels.first().and_then(|level| level.sides.first()) else {
+        return String::new();
+    };
+    let count = |key: &str| side.scenario[key].as_u64().unwrap_or(1);
+    format!(
+        "<p>Records of {}, {} partitions, replication factor {}. \
+         <a href=\"#method\">Method</a></p>\n",
+        escape(side.scenario["record-size"].as_str().unwrap_or("?")),
+        count("topics") * count("partitions"),
+        count("replicas"),
+    )
+}
+
 fn introduction(comparison: &Comparison) -> String {
     let Some(side) = comparison.levels.first().and_then(|level| level.sides.first()) else {
         return String::new();
@@ -155,7 +187,7 @@ fn introduction(comparison: &Comparison) -> String {
     };
     let setting = |name: &str| side.scenario[name].as_str().unwrap_or("?").to_owned();
     format!(
-        "<p class=\"lead\">Each broker was sent {load}, {} each, over {} partitions, in {} rounds that took turns, on {}. \
+        "<p>Each broker was sent {load}, {} each, over {} partitions, in {} rounds that took turns, on {}. \
          {}.</p>\n<p>Latency counts from the moment at which a record was <em>meant</em> to be sent, so a broker that \
          stalls delays every record of that time. Every record that was acknowledged was read back and verified.</p>\n{}",
         escape(&setting("record-size")),
@@ -354,18 +386,19 @@ fn facts(comparison: &Comparison) -> String {
         let name = format!("measured once more, {}, {} records/s", level.durability, level.rate);
         rows.extend(level.repeated.iter().map(|round| (name.clone(), round.clone())));
         for side in &level.sides {
-            let name = format!("{}, {}", side.target, level.durability);
+            let name = format!("{}, {}, {}/s", side.target, level.durability, level.rate);
             rows.extend(side.warnings.iter().map(|note| (name.clone(), note.clone())));
         }
     }
     format!(
-        "<section>\n<h2>Where and how</h2>\n{}{}\
-         <p>Measured with ringlane-bench {}; <code>scenario.toml</code> beside this page repeats it: \
-         <code>ringlane-bench compare --scenario scenario.toml --rounds {} --out again</code>. The latency logs \
-         (<code>.hlog</code>) are HDR interval logs of version 2, in ns.</p>\n</section>\n",
+        "<section>\n<h2 id=\"method\">Method</h2>\n{}{}{}\
+         <p>Measured with ringlane-bench {}: <code>{}</code>. The load is in \
+         <code>scenario.toml</code> beside this page. The latency logs (<code>.hlog</code>) are \
+         HDR interval logs of version 2, in ns.</p>\n</section>\n",
+        introduction(comparison),
         parts::facts_table(&rows),
         parts::findings(&comparison.host),
         env!("CARGO_PKG_VERSION"),
-        comparison.rounds,
+        escape(&comparison.command),
     )
 }

@@ -1,7 +1,7 @@
 //! Charts of the page as files of their own: SVG that carries its style, for a README.
 
-use super::{STYLE, curve_chart, ladder};
-use crate::compare::{Comparison, picture};
+use super::{STYLE, curve_chart, headline, ladder};
+use crate::compare::{Comparison, Defaults, picture};
 use crate::output::Named;
 
 /// A picture for each durability: the 99th percentile by rate, or the percentiles where there is one rate.
@@ -19,6 +19,14 @@ pub fn pictures(comparison: &Comparison) -> Vec<Named> {
         Some((format!("{}.svg", picture(&levels[0].durability)), svg.into_bytes()))
     };
     levels.filter_map(draw).collect()
+}
+
+/// The headline's figures.
+pub(crate) fn headline_pictures(defaults: &Defaults) -> Vec<Named> {
+    let draw = |(name, figure): (&str, String)| {
+        Some((format!("defaults-{name}.svg"), standalone(&figure)?.into_bytes()))
+    };
+    headline::figures(defaults).into_iter().filter_map(draw).collect()
 }
 
 /// The SVG in a figure, with what it needs to stand alone; none where there was nothing to draw.

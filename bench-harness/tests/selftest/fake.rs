@@ -63,6 +63,8 @@ pub(crate) struct Fake {
     pub(crate) coordinator: Option<Coordinator>,
     /// With their partitions.
     pub(crate) topics: Vec<(String, i32)>,
+    /// The replication factor that each topic was created with.
+    pub(crate) replicas: Vec<i16>,
     pub(crate) logs: BTreeMap<Place, Vec<Bytes>>,
     pub(crate) held: Option<Bytes>,
     pub(crate) requests: usize,
@@ -202,6 +204,7 @@ impl Fake {
             ApiKey::CreateTopics => {
                 let request: CreateTopicsRequest<'_> = read(&mut body, version);
                 let topic = &request.topics[0];
+                self.replicas.push(topic.replication_factor);
                 self.topics.push((topic.name.to_owned(), topic.num_partitions));
                 let result = CreatableTopicResult { name: topic.name, ..Default::default() };
                 let response = CreateTopicsResponse { topics: vec![result], ..Default::default() };

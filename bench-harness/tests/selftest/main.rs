@@ -46,7 +46,10 @@ fn run_at(
     settings: &str,
     shards: u16,
 ) -> Result<Measured, String> {
-    let scenario = Settings::read(settings).and_then(Scenario::new).expect("a scenario");
+    let (settings, extras) = Settings::read_with_extras(settings).expect("settings");
+    let scenario = Scenario::new(settings).expect("a scenario");
+    let mut options = ringlane_bench::generator::Options::default();
+    options.extras = extras;
     let job = Job {
         target: target.to_owned(),
         scenario,
@@ -66,6 +69,7 @@ fn run_at(
         simulation.run_for(Duration::from_millis(1));
     }
     let (ensemble, outcome) = Ensemble::new(job, shards);
+    let ensemble = ensemble.with_options(options);
     simulation.start(bench, move |reactor| ensemble.clone().run_shard(reactor));
     let limit = Duration::from_secs(600);
     assert!(simulation.run_until(|sim| !sim.is_running(bench), limit), "the run ends");

@@ -105,3 +105,13 @@ fn a_group_reads_every_record_once_whoever_its_members_are() {
         assert_eq!(groups.committed.values().sum::<i64>(), 1600);
     }
 }
+
+#[test]
+fn replicated_topics_can_each_have_their_own_producers_and_groups() {
+    let fake: Shared = Rc::new(Fake { groups: Groups::of(1), ..fake() }.into());
+    let own = "topics = 3\nproducers = 2\ngroups = 2\nper-topic = true\nreplicas = 3";
+    let measured = run_on(&fake, &format!("{SPARSE}{own}"), 2).expect("a measurement");
+    assert_eq!((measured.counts.consumed.measured, measured.faults), (1600, Faults::default()));
+    assert_eq!(fake.borrow().replicas, [3, 3, 3]);
+    assert_eq!(fake.borrow().groups.deleted.len(), 6);
+}

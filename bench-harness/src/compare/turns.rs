@@ -1,0 +1,181 @@
+//! Measures one load: the brokers take turns, and an invalid turn is repeated.
+
+use std::time::Duration;
+
+use ringlane_reactor::termination_requested;
+
+use super::{Plan, Run, ratios};
+use crate::brokers::{Broker, Stopwatch, settle_disk};
+use crate::generator::measure_with;
+use crate::host::HostFacts;
+use crate::output;
+use crate::result::RunResult;
+use crate::scenario::Scenario;
+use crate::validity::{blames_a_disturbance, blames_the_duration};
+use crate::workload::Durability;
+
+/// The time of a turn beyond its load: settling the disk, creating topics, verifying.
+const OVERHEAD: Duration = Duration::from_secs(3);
+
+/// How often a turn is repeated if the host disturbed it.
+const DISTURBED_REPEATS_MAX: usize = 4;
+
+/// A broker that acknowledges less than this share of a rate is overloaded, not unlucky.
+const OVERLOADED_SHARE: f64 = 0.8;
+
+/// A broker at one durability.
+#[derive(Clone, Copy)]
+pub(super) struct Series<'a> {
+    pub(super) broker: &'a Broker,
+    pub(super) durability: Durability,
+    /// Whether it is part of the headline.
+    pub(super) is_default: bool,
+}
+
+/// Why a load is measured.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Purpose {
+    /// The only rate, or the first of a climb. It must be valid.
+    Base,
+    /// A higher rate of a climb. If it is invalid, it marks the broker's limit.
+    Higher,
+    /// The headline's closed loop. Its results go only into `compare.json`.
+    FlatOut,
+}
+
+/// A load that several series are measured with.
+#[derive(Clone, Debug)]
+pub(super) struct Step {
+    pub(super) scenario: Scenario,
+    pub(super) rounds: usize,
+    pub(super) purpose: Purpose,
+}
+
+impl Step {
+    /// The estimated time for `turns` turns.
+    pub(super) fn length(&self, turns: usize) -> Duration {
+        (self.scenario.warm_up.0 + self.scenario.duration.0 + OVERHEAD) * turns as u32
+    }
+}
+
+/// The runs of one series in one step.
+pub(super) struct Turns<'a> {
+    pub(super) series: Series<'a>,
+    pub(super) runs: Vec<Run>,
+    /// The discarded turns, each with the reason.
+    pub(super) repeated: Vec<String>,
+}
+
+impl Turns<'_> {
+    /// Why one of the runs is invalid.
+    pub(super) fn problem(&self) -> Option<String> {
+        self.runs.iter().find_map(|(result, _)| result.problem())
+    }
+
+    /// Whether records were lost, duplicated, changed or reordered, which no rate excuses.
+    pub(super) fn is_faulty(&self) -> bool {
+        self.runs.iter().any(|(result, run)| result.records.is_faulty(run.stopped.is_some()))
+    }
+}
+
+/// Runs the steps of a plan.
+pub(super) struct Runner<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) host: &'a HostFacts,
+    pub(super) since: Stopwatch,
+}
+
+impl Runner<'_> {
+    /// Whether something of this length ends within the plan's time.
+    pub(super) fn has_time_for(&self, length: Duration) -> bool {
+        self.since.elapsed() + length <= self.plan.within.0
+    }
+
+    /// Fills `all` with runs. They remain if a later one fails.
+    pub(super) fn measure(&self, step: &Step, all: &mut [Turns<'_>]) -> Result<(), String> {
+        let mut turns_left = step.rounds * all.len();
+        for _ in 0..step.rounds {
+            for turns in all.iter_mut() {
+                // Above a broker's limit, more rounds would show the same.
+                if step.purpose != Purpose::Higher || turns.problem().is_none() {
+                    self.take_turn(step, turns, turns_left)?;
+                }
+                turns_left -= 1;
+            }
+        }
+        Ok(())
+    }
+
+    fn take_turn(&self, step: &Step, turns: &mut Turns<'_>, left: usize) -> Result<(), String> {
+        let (round, mut repeats) = (turns.runs.len() + 1, 0);
+        let mut run = self.run(step, turns.series, round, repeats)?;
+        while let Some(problem) = run.0.problem()
+            && may_be_chance(&run)
+            && repeats < repeats_max(step.purpose, &problem)
+            && self.has_time_for(step.length(left))
+        {
+            self.plan.say(&format!("round {round}/{} once more: {problem}", step.rounds));
+            turns.repeated.push(format!("round {round}, in which {problem}"));
+            repeats += 1;
+            run = self.run(step, turns.series, round, repeats)?;
+        }
+        // A broker that stalls at a higher rate has only shown its limit.
+        let is_fatal = step.purpose != Purpose::Higher || termination_requested();
+        let stopped = run.1.stopped.clone().filter(|_| is_fatal);
+        turns.runs.push(run);
+        stopped.map_or(Ok(()), |why| Err(format!("{}: {why}", turns.series.broker.name)))
+    }
+
+    fn run(
+        &self,
+        step: &Step,
+        Series { broker, durability, .. }: Series<'_>,
+        round: usize,
+        repeats: usize,
+    ) -> Result<Run, String> {
+        let (plan, rate, target) = (self.plan, step.scenario.rate, &broker.name);
+        let mode = durability.to_string();
+        let name = format!("{mode:<10} {rate}/s round {round}/{} {target:<14}", step.rounds);
+        let (job, options) = plan.job(broker, durability, &step.scenario, &name);
+        settle_disk(&plan.out)?;
+        let measured = measure_with(&job, &options).map_err(|why| format!("{target}: {why}"))?;
+        let mut result = RunResult::new(target, &job, &measured, self.host.clone());
+        plan.extras.add_to(&mut result.scenario);
+        if let Some(declared) = broker.declared {
+            result.durability = declared.to_string();
+        }
+        plan.say(&format!("{name}  {}", ratios::in_a_line(&result)));
+        if step.purpose != Purpose::FlatOut {
+            let folder = format!("round-{round}{}", "-again".repeat(repeats));
+            let directory = plan.side(durability, rate, target).join(folder);
+            output::write(&directory, output::files(&result, &measured))?;
+        }
+        Ok((result, measured))
+    }
+}
+
+/// Whether an invalid run might be valid the next time. Lost records must not be measured away.
+fn may_be_chance((result, measured): &Run) -> bool {
+    let asked = result.rates.asked_per_s.unwrap_or(0.0);
+    let is_overloaded = result.rates.acknowledged_per_s < OVERLOADED_SHARE * asked
+        && !result.invalid.iter().all(|problem| blames_a_disturbance(problem));
+    measured.stopped.is_none() && !result.records.is_faulty(false) && !is_overloaded
+}
+
+/// How often a turn with this problem is repeated.
+fn repeats_max(purpose: Purpose, problem: &str) -> usize {
+    if purpose != Purpose::Higher && blames_a_disturbance(problem) {
+        return DISTURBED_REPEATS_MAX;
+    }
+    usize::from(!blames_the_duration(problem))
+}
+
+#[test]
+fn a_disturbed_turn_is_repeated_more_often_than_a_slow_one() {
+    let late = "kafka: the generator was behind its schedule";
+    assert_eq!(repeats_max(Purpose::Base, late), DISTURBED_REPEATS_MAX);
+    assert_eq!(repeats_max(Purpose::Base, "the hypervisor took 9 %"), DISTURBED_REPEATS_MAX);
+    assert_eq!(repeats_max(Purpose::Higher, late), 1);
+    assert_eq!(repeats_max(Purpose::Base, "the target does not sustain the rate"), 1);
+    assert_eq!(repeats_max(Purpose::Base, "10 samples are too few"), 0);
+}

@@ -1,5 +1,6 @@
 //! APIs of consumer groups and their offsets, with their error codes and calls to a coordinator.
 
+mod commits;
 pub(super) mod delete_groups;
 pub(super) mod describe_groups;
 pub(super) mod heartbeat;

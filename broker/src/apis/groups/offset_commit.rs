@@ -1,20 +1,14 @@
 //! OffsetCommit (KIP-211, KIP-320, KIP-1043): answered when the offsets are stored, and not before.
 
-use std::rc::Rc;
-
-use ringlane_batch::{PartitionIndex, TopicId};
-use ringlane_controller::ClusterImage;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+    OffsetCommitRequest, OffsetCommitResponse, OffsetCommitResponsePartition,
+    OffsetCommitResponseTopic,
 };
 
+use super::commits::{Commit, validate_and_store};
 use crate::apis::{Handled, Request, groups};
-use crate::group::{
-    Answer, CommitOutcome, CommitPartition, CommitRequest, Generation, Groups, RequestToken,
-};
-use crate::shard::Shard;
+use crate::group::{Answer, CommitPartition, CommitRequest, Generation, Groups, RequestToken};
 
 /// The first version that names topics by id (KIP-848).
 const TOPIC_IDS_FROM: i16 = 10;
@@ -22,24 +16,10 @@ const TOPIC_IDS_FROM: i16 = 10;
 const DEFAULT_RETENTION: i64 = -1;
 
 pub(crate) async fn handle(request: Request) -> Handled {
-    let shard = request.shard.clone();
     let message: OffsetCommitRequest = request.decode()?;
-    let image = shard.image.current();
-    // Offsets of partitions that do not exist are refused one by one; the others go to the coordinator.
-    let mut codes: Vec<Result<(), ErrorCode>> = Vec::new();
-    let mut partitions = Vec::new();
-    for topic in &message.topics {
-        for partition in &topic.partitions {
-            let commit = commit_partition(&image, request.version, topic, partition);
-            codes.push(commit.map(|commit| partitions.push(commit)));
-        }
-    }
-    let outcomes = commit(&shard, &request, &message, partitions).await;
-    let mut stored = outcomes.into_iter();
-    let mut codes = codes.into_iter().map(|code| match code {
-        Ok(()) => stored.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
-        Err(code) => code,
-    });
+    let store = async |partitions| commit(&request, &message, partitions).await;
+    let commits = commits(&message, request.version);
+    let mut codes = validate_and_store(&request, commits, store).await.into_iter();
     let topics = message.topics.iter().map(|topic| OffsetCommitResponseTopic {
         name: topic.name,
         topic_id: topic.topic_id,
@@ -57,39 +37,27 @@ pub(crate) async fn handle(request: Request) -> Handled {
     request.answer(&OffsetCommitResponse { topics, ..Default::default() })
 }
 
-fn commit_partition(
-    image: &ClusterImage,
+fn commits<'a>(
+    message: &'a OffsetCommitRequest<'_>,
     version: i16,
-    topic: &OffsetCommitRequestTopic,
-    partition: &OffsetCommitRequestPartition,
-) -> Result<CommitPartition, ErrorCode> {
-    let found = match version >= TOPIC_IDS_FROM {
-        true => image.topic_by_id(TopicId(topic.topic_id.0)).ok_or(ErrorCode::UNKNOWN_TOPIC_ID),
-        false => image.topic(topic.name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-    }?;
-    let index = PartitionIndex(partition.partition_index);
-    found.partition(index).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-    let epoch = partition.committed_leader_epoch;
-    Ok(CommitPartition {
-        topic: found.name.clone(),
-        partition: partition.partition_index,
-        offset: partition.committed_offset,
-        leader_epoch: (epoch >= 0).then_some(epoch),
-        metadata: partition.committed_metadata.map(str::to_owned),
+) -> impl Iterator<Item = Commit<'a>> {
+    message.topics.iter().flat_map(move |topic| {
+        topic.partitions.iter().map(move |partition| Commit {
+            topic: topic.name,
+            topic_id: (version >= TOPIC_IDS_FROM).then_some(topic.topic_id),
+            partition: partition.partition_index,
+            offset: partition.committed_offset,
+            leader_epoch: partition.committed_leader_epoch,
+            metadata: partition.committed_metadata,
+        })
     })
 }
 
-/// What became of each partition that was given to the coordinator, in order.
 async fn commit(
-    shard: &Rc<Shard>,
     request: &Request,
     message: &OffsetCommitRequest<'_>,
     partitions: Vec<CommitPartition>,
-) -> Vec<ErrorCode> {
-    let count = partitions.len();
-    if count == 0 {
-        return Vec::new();
-    }
+) -> Result<Answer, ErrorCode> {
     let retention_ms = message.retention_time_ms;
     let asked = CommitRequest {
         // The coordinator gives the real one.
@@ -104,12 +72,5 @@ async fn commit(
     let act =
         move |groups: &mut Groups, token, now| groups.commit(CommitRequest { token, ..asked }, now);
     // The offsets wait for the disk with the coordinator, though the client may leave.
-    let answer = groups::ask_keeping(shard, message.group_id, act, request.held.clone());
-    let of = |outcome: &CommitOutcome| groups::code_of(outcome.error);
-    match answer.await {
-        Ok(Answer::Commit(_, Ok(outcomes))) => outcomes.iter().map(of).collect(),
-        Ok(Answer::Commit(_, Err(error))) => vec![groups::code(error); count],
-        Ok(_) => vec![ErrorCode::UNKNOWN_SERVER_ERROR; count],
-        Err(error_code) => vec![error_code; count],
-    }
+    groups::ask_keeping(&request.shard, message.group_id, act, request.held.clone()).await
 }

@@ -2,15 +2,14 @@
 
 use std::rc::Rc;
 
-use ringlane_batch::{PartitionIndex, TopicId};
-use ringlane_controller::ClusterImage;
 use ringlane_storage::TransactionVersion;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::txn_offset_commit::{
-    TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
-    TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+    TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
 };
 
+use super::commits::{Commit, validate_and_store};
 use crate::apis::transactions::join_transaction::{Joining, join};
 use crate::apis::{Handled, Request, coordinators, error_versions, groups, transactions};
 use crate::coordinator::{Coordinator, OFFSETS_TOPIC};
@@ -26,21 +25,9 @@ const TOPIC_IDS_FROM: i16 = 6;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: TxnOffsetCommitRequest = request.decode()?;
-    let image = request.shard.image.current();
-    let mut codes: Vec<Result<(), ErrorCode>> = Vec::new();
-    let mut partitions = Vec::new();
-    for topic in &message.topics {
-        for partition in &topic.partitions {
-            let commit = commit_partition(&image, request.version, topic, partition);
-            codes.push(commit.map(|commit| partitions.push(commit)));
-        }
-    }
-    let outcomes = commit(&request, &message, partitions).await;
-    let mut stored = outcomes.into_iter();
-    let mut codes = codes.into_iter().map(|code| match code {
-        Ok(()) => stored.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
-        Err(code) => code,
-    });
+    let store = async |partitions| commit(&request, &message, partitions).await;
+    let commits = commits(&message, request.version);
+    let mut codes = validate_and_store(&request, commits, store).await.into_iter();
     let topics = message.topics.iter().map(|topic| TxnOffsetCommitResponseTopic {
         name: topic.name,
         topic_id: topic.topic_id,
@@ -58,38 +45,27 @@ pub(crate) async fn handle(request: Request) -> Handled {
     request.answer(&TxnOffsetCommitResponse { topics, ..Default::default() })
 }
 
-fn commit_partition(
-    image: &ClusterImage,
+fn commits<'a>(
+    message: &'a TxnOffsetCommitRequest<'_>,
     version: i16,
-    topic: &TxnOffsetCommitRequestTopic,
-    partition: &TxnOffsetCommitRequestPartition,
-) -> Result<CommitPartition, ErrorCode> {
-    let found = match version >= TOPIC_IDS_FROM {
-        true => image.topic_by_id(TopicId(topic.topic_id.0)).ok_or(ErrorCode::UNKNOWN_TOPIC_ID),
-        false => image.topic(topic.name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-    }?;
-    let index = PartitionIndex(partition.partition_index);
-    found.partition(index).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-    let epoch = partition.committed_leader_epoch;
-    Ok(CommitPartition {
-        topic: found.name.clone(),
-        partition: partition.partition_index,
-        offset: partition.committed_offset,
-        leader_epoch: (epoch >= 0).then_some(epoch),
-        metadata: partition.committed_metadata.map(str::to_owned),
+) -> impl Iterator<Item = Commit<'a>> {
+    message.topics.iter().flat_map(move |topic| {
+        topic.partitions.iter().map(move |partition| Commit {
+            topic: topic.name,
+            topic_id: (version >= TOPIC_IDS_FROM).then_some(topic.topic_id),
+            partition: partition.partition_index,
+            offset: partition.committed_offset,
+            leader_epoch: partition.committed_leader_epoch,
+            metadata: partition.committed_metadata,
+        })
     })
 }
 
-/// What became of each partition that was given to the coordinator, in order.
 async fn commit(
     request: &Request,
     message: &TxnOffsetCommitRequest<'_>,
     partitions: Vec<CommitPartition>,
-) -> Vec<ErrorCode> {
-    let count = partitions.len();
-    if count == 0 {
-        return Vec::new();
-    }
+) -> Result<Answer, ErrorCode> {
     let producer = transactions::producer(message.producer_id, message.producer_epoch);
     let asked = CommitRequest {
         // The coordinator gives the real one.
@@ -107,16 +83,7 @@ async fn commit(
     };
     // The offsets wait for the disk with the coordinator, though the client may leave.
     let shard = &request.shard;
-    let answer =
-        coordinators::call(shard, groups::of, message.group_id, job, request.held.clone()).await;
-    match answer {
-        Ok(Answer::Commit(_, Ok(outcomes))) => {
-            outcomes.iter().map(|outcome| groups::code_of(outcome.error)).collect()
-        }
-        Ok(Answer::Commit(_, Err(error))) => vec![groups::code(error); count],
-        Ok(_) => vec![ErrorCode::UNKNOWN_SERVER_ERROR; count],
-        Err(error_code) => vec![error_code; count],
-    }
+    coordinators::call(shard, groups::of, message.group_id, job, request.held.clone()).await
 }
 
 /// Commits on the group's shard. The first commit of a transaction needs its coordinator's word.

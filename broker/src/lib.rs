@@ -17,6 +17,7 @@ mod peers;
 pub mod quota;
 mod race;
 mod replication;
+pub mod security;
 pub mod server;
 mod shard;
 mod start_error;

@@ -4,6 +4,11 @@ use ringlane_controller::CommandError;
 use ringlane_storage::{AppendError, ReadError};
 use ringlane_wire::ErrorCode;
 
+/// Returns `code` with Kafka's standard message.
+pub(super) fn with_message(code: ErrorCode) -> (ErrorCode, String) {
+    (code, code.message().to_owned())
+}
+
 /// The code of a refused command.
 pub(super) fn of_command(error: &CommandError) -> ErrorCode {
     match error {

@@ -3,6 +3,7 @@
 //!
 //! To add an API: its messages in `net/wire`, its handler in the folder of its subject, its row below.
 
+mod access;
 mod admin;
 mod coordinators;
 mod discovery;
@@ -10,10 +11,11 @@ mod error_versions;
 mod errors;
 mod groups;
 mod isolated;
-mod operations;
+mod metadata_records;
 mod peer;
 mod records;
 mod scatter;
+mod security;
 mod telemetry;
 mod throttle;
 mod topics;
@@ -30,6 +32,7 @@ use ringlane_reactor::Part;
 use ringlane_wire::header::decode_request_header;
 use ringlane_wire::{ApiKey, Decode, DecodeError, EncodeError, Message, Reader, frame};
 
+use crate::security::{Operation, ResourceType, Session};
 use crate::shard::Shard;
 use crate::shard::memory::MemoryReservation;
 
@@ -42,69 +45,97 @@ type LocalFuture<T> = Pin<Box<dyn Future<Output = T>>>;
 pub struct Api {
     /// Key, name and versions.
     pub key: ApiKey,
+    /// Every permission that its handler checks. Empty if anyone may call it.
+    pub permissions: &'static [(Operation, ResourceType)],
+    /// Whether its changes go to the audit log.
+    pub is_audited: bool,
     handle: fn(Request) -> LocalFuture<Handled>,
 }
 
+/// A row is `Key => handler, [permissions]`, and ends in `audited` if the API administers anything.
+/// The list cannot be omitted or empty: an API without checks says `[anyone]`.
 macro_rules! apis {
-    ($($key:ident => $subject:ident::$module:ident;)+) => {
+    (@permissions [anyone]) => { &[] };
+    (@permissions [$($operation:ident $resource:ident),+]) => {
+        &[$((Operation::$operation, ResourceType::$resource)),+]
+    };
+    (@is_audited) => { false };
+    (@is_audited audited) => { true };
+    ($($key:ident => $subject:ident::$module:ident, $permissions:tt $($audited:ident)?;)+) => {
         /// Every API that is served, by key.
-        pub const TABLE: &[Api] = &[
-            $(Api { key: ApiKey::$key, handle: |request| Box::pin($subject::$module::handle(request)) },)+
-        ];
+        pub const TABLE: &[Api] = &[$(Api {
+            key: ApiKey::$key,
+            permissions: apis!(@permissions $permissions),
+            is_audited: apis!(@is_audited $($audited)?),
+            handle: |request| Box::pin($subject::$module::handle(request)),
+        },)+];
     };
 }
 
 apis! {
-    Produce => records::produce;
-    Fetch => records::fetch;
-    ListOffsets => records::list_offsets;
-    Metadata => discovery::metadata;
-    OffsetCommit => groups::offset_commit;
-    OffsetFetch => groups::offset_fetch;
-    FindCoordinator => discovery::find_coordinator;
-    JoinGroup => groups::join_group;
-    Heartbeat => groups::heartbeat;
-    LeaveGroup => groups::leave_group;
-    SyncGroup => groups::sync_group;
-    DescribeGroups => groups::describe_groups;
-    ListGroups => groups::list_groups;
-    ApiVersions => discovery::api_versions;
-    CreateTopics => admin::create_topics;
-    DeleteTopics => admin::delete_topics;
-    DeleteRecords => records::delete_records;
-    InitProducerId => transactions::init_producer_id;
-    OffsetForLeaderEpoch => records::offset_for_leader_epoch;
-    AddPartitionsToTxn => transactions::add_partitions_to_txn;
-    AddOffsetsToTxn => transactions::add_offsets_to_txn;
-    EndTxn => transactions::end_txn;
-    WriteTxnMarkers => transactions::write_txn_markers;
-    TxnOffsetCommit => groups::txn_offset_commit;
-    DescribeConfigs => admin::describe_configs;
-    AlterConfigs => admin::alter_configs;
-    AlterReplicaLogDirs => admin::alter_replica_log_dirs;
-    DescribeLogDirs => admin::describe_log_dirs;
-    CreatePartitions => admin::create_partitions;
-    DeleteGroups => groups::delete_groups;
-    ElectLeaders => admin::elect_leaders;
-    IncrementalAlterConfigs => admin::incremental_alter_configs;
-    AlterPartitionReassignments => admin::alter_partition_reassignments;
-    ListPartitionReassignments => admin::list_partition_reassignments;
-    OffsetDelete => groups::offset_delete;
-    DescribeClientQuotas => admin::describe_client_quotas;
-    AlterClientQuotas => admin::alter_client_quotas;
-    DescribeQuorum => admin::describe_quorum;
-    UpdateFeatures => admin::update_features;
-    DescribeCluster => discovery::describe_cluster;
-    DescribeProducers => transactions::describe_producers;
-    UnregisterBroker => admin::unregister_broker;
-    DescribeTransactions => transactions::describe_transactions;
-    ListTransactions => transactions::list_transactions;
-    GetTelemetrySubscriptions => telemetry::get_telemetry_subscriptions;
-    PushTelemetry => telemetry::push_telemetry;
-    ListConfigResources => admin::list_config_resources;
-    DescribeTopicPartitions => discovery::describe_topic_partitions;
-    AddRaftVoter => admin::add_raft_voter;
-    RemoveRaftVoter => admin::remove_raft_voter;
+    Produce => records::produce, [Write Topic, Write TransactionalId];
+    Fetch => records::fetch, [Read Topic, ClusterAction Cluster];
+    ListOffsets => records::list_offsets, [Describe Topic];
+    Metadata => discovery::metadata,
+        [Describe Topic, Create Topic, Create Cluster, Describe Cluster] audited;
+    OffsetCommit => groups::offset_commit, [Read Group, Read Topic];
+    OffsetFetch => groups::offset_fetch, [Describe Group, Describe Topic];
+    FindCoordinator => discovery::find_coordinator, [Describe Group, Describe TransactionalId];
+    JoinGroup => groups::join_group, [Read Group];
+    Heartbeat => groups::heartbeat, [Read Group];
+    LeaveGroup => groups::leave_group, [Read Group];
+    SyncGroup => groups::sync_group, [Read Group];
+    DescribeGroups => groups::describe_groups, [Describe Group];
+    ListGroups => groups::list_groups, [Describe Cluster, Describe Group];
+    ApiVersions => discovery::api_versions, [anyone];
+    CreateTopics => admin::create_topics,
+        [Create Cluster, Create Topic, DescribeConfigs Topic] audited;
+    DeleteTopics => admin::delete_topics, [Delete Cluster, Delete Topic, Describe Topic] audited;
+    DeleteRecords => records::delete_records, [Delete Topic] audited;
+    InitProducerId => transactions::init_producer_id,
+        [Write TransactionalId, Write Topic, IdempotentWrite Cluster];
+    OffsetForLeaderEpoch => records::offset_for_leader_epoch,
+        [Describe Topic, ClusterAction Cluster];
+    AddPartitionsToTxn => transactions::add_partitions_to_txn,
+        [Write TransactionalId, Write Topic, ClusterAction Cluster];
+    AddOffsetsToTxn => transactions::add_offsets_to_txn, [Write TransactionalId, Read Group];
+    EndTxn => transactions::end_txn, [Write TransactionalId];
+    WriteTxnMarkers => transactions::write_txn_markers,
+        [ClusterAction Cluster, Alter Cluster] audited;
+    TxnOffsetCommit => groups::txn_offset_commit, [Write TransactionalId, Read Group, Read Topic];
+    DescribeAcls => security::describe_acls, [Describe Cluster];
+    CreateAcls => security::create_acls, [Alter Cluster] audited;
+    DeleteAcls => security::delete_acls, [Alter Cluster] audited;
+    DescribeConfigs => admin::describe_configs,
+        [DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster];
+    AlterConfigs => admin::alter_configs,
+        [AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster] audited;
+    AlterReplicaLogDirs => admin::alter_replica_log_dirs, [Alter Cluster] audited;
+    DescribeLogDirs => admin::describe_log_dirs, [Describe Cluster];
+    CreatePartitions => admin::create_partitions, [Alter Topic] audited;
+    DeleteGroups => groups::delete_groups, [Delete Group] audited;
+    ElectLeaders => admin::elect_leaders, [Alter Cluster] audited;
+    IncrementalAlterConfigs => admin::incremental_alter_configs,
+        [AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster] audited;
+    AlterPartitionReassignments => admin::alter_partition_reassignments, [Alter Cluster] audited;
+    ListPartitionReassignments => admin::list_partition_reassignments, [Describe Cluster];
+    OffsetDelete => groups::offset_delete, [Delete Group, Read Topic] audited;
+    DescribeClientQuotas => admin::describe_client_quotas, [DescribeConfigs Cluster];
+    AlterClientQuotas => admin::alter_client_quotas, [AlterConfigs Cluster] audited;
+    DescribeQuorum => admin::describe_quorum, [Describe Cluster];
+    UpdateFeatures => admin::update_features, [Alter Cluster] audited;
+    DescribeCluster => discovery::describe_cluster, [Describe Cluster, Alter Cluster];
+    DescribeProducers => transactions::describe_producers, [Read Topic];
+    UnregisterBroker => admin::unregister_broker, [Alter Cluster] audited;
+    DescribeTransactions => transactions::describe_transactions,
+        [Describe TransactionalId, Describe Topic];
+    ListTransactions => transactions::list_transactions, [Describe TransactionalId];
+    GetTelemetrySubscriptions => telemetry::get_telemetry_subscriptions, [anyone];
+    PushTelemetry => telemetry::push_telemetry, [anyone];
+    ListConfigResources => admin::list_config_resources, [DescribeConfigs Cluster];
+    DescribeTopicPartitions => discovery::describe_topic_partitions, [Describe Topic];
+    AddRaftVoter => admin::add_raft_voter, [Alter Cluster] audited;
+    RemoveRaftVoter => admin::remove_raft_voter, [Alter Cluster] audited;
 }
 
 /// What a connection does with a request's outcome.
@@ -177,10 +208,11 @@ pub(crate) struct Request {
     pub(crate) version: i16,
     /// What the client calls itself.
     pub(crate) client_id: String,
-    /// The address that the client connected from.
-    pub(crate) client_host: String,
+    /// Who sent it.
+    pub(crate) session: Rc<Session>,
     /// The listener that it reached: clients are told the addresses of the same one.
     pub(crate) listener: Rc<str>,
+    api: &'static Api,
     peer: Rc<Peer>,
     throttle: Throttle,
     correlation_id: i32,
@@ -252,18 +284,25 @@ pub(crate) async fn start(
     held: &Rc<MemoryReservation>,
     frame: Bytes,
 ) -> Result<Started, String> {
-    let mut request = parse(shard, client, held, frame)?;
+    let request = parse(shard, client, held, frame)?;
     shard.metrics.requests.increment();
     if !request.key.versions().contains(&request.version) {
         return unsupported_version(&request);
     }
-    let api = TABLE.iter().find(|api| api.key == request.key);
-    let api = api.ok_or_else(|| format!("the API {} is not served", request.key.name()))?;
-    let Some(stopwatch) = request.stopwatch() else {
-        return (api.handle)(request).await.map_err(|refusal| refusal.0);
+    let handled = if request.api.is_audited && shard.audit.is_enabled() {
+        access::uncancellable(&shard.reactor, Box::pin(run(request))).await
+    } else {
+        run(request).await
     };
+    handled.map_err(|refusal| refusal.0)
+}
+
+/// Runs the handler, and measures its time if the client has a quota for that.
+async fn run(mut request: Request) -> Handled {
+    let handle = request.api.handle;
+    let Some(stopwatch) = request.stopwatch() else { return handle(request).await };
     request.throttle.stopwatch = Some(stopwatch.clone());
-    let started = stopwatch.measure((api.handle)(request)).await.map_err(|refusal| refusal.0)?;
+    let started = stopwatch.measure(handle(request)).await?;
     Ok(match started {
         Started::Waiting(rest) => {
             Started::Waiting(Box::pin(async move { stopwatch.measure(rest).await }))
@@ -285,14 +324,16 @@ fn parse(
     let body_start = frame.len() - reader.remaining();
     let client_id = header.client_id.unwrap_or_default().to_owned();
     let (version, correlation_id) = (header.api_version, header.correlation_id);
-    let client_host = format!("/{}", client.peer.address.ip());
+    let api = TABLE.iter().find(|api| api.key == key);
+    let api = api.ok_or_else(|| format!("the API {} is not served", key.name()))?;
     Ok(Request {
         shard: shard.clone(),
         held: held.clone(),
         key,
         version,
         client_id,
-        client_host,
+        session: client.peer.session(),
+        api,
         listener: client.listener.clone(),
         peer: client.peer.clone(),
         throttle: Throttle::default(),

@@ -2,12 +2,16 @@
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
+use std::rc::Rc;
 
 use ringlane_reactor::Instant;
+
+use crate::security::Session;
 
 /// The client at the other end of a connection.
 pub(crate) struct Peer {
     pub(crate) address: SocketAddr,
+    session: RefCell<Rc<Session>>,
     /// When its next request may be taken up, if it has used more than its quota.
     pub(crate) paused_until: Cell<Option<Instant>>,
     /// The end of the pause that its last request earned under `request_percentage`.
@@ -27,13 +31,24 @@ pub(super) struct Software {
 
 impl Peer {
     /// Returns a client that has said nothing yet.
-    pub(crate) fn new(address: SocketAddr) -> Self {
+    pub(crate) fn new(address: SocketAddr, listener: Rc<str>) -> Self {
         Self {
             address,
+            session: RefCell::new(Rc::new(Session::anonymous(address, listener))),
             paused_until: Cell::default(),
             has_stale_metadata: Cell::default(),
             over_quota_until: Cell::default(),
             software: RefCell::default(),
         }
+    }
+
+    /// Returns who the client is now.
+    pub(crate) fn session(&self) -> Rc<Session> {
+        self.session.borrow().clone()
+    }
+
+    /// Sets the identity of the requests that begin from now on.
+    pub(crate) fn set_session(&self, session: Session) {
+        self.session.replace(Rc::new(session));
     }
 }

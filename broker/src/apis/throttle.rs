@@ -12,6 +12,7 @@ use ringlane_wire::{ApiKey, ErrorCode};
 
 use super::Request;
 use crate::quota::{Allowance, QuotaKind, Usage, percentage};
+use crate::security::{Operation, Resource};
 use crate::shard::{Shard, home_of};
 
 /// How quotas treat one request.
@@ -63,14 +64,15 @@ fn is_of_brokers(api: ApiKey, version: i16) -> bool {
 impl Request {
     /// Returns a stopwatch if the client's request time is limited.
     pub(super) fn stopwatch(&self) -> Option<Rc<Stopwatch>> {
-        let is_limited = !is_of_brokers(self.key, self.version)
-            && self.allowance(QuotaKind::RequestPercentage).is_some();
+        let is_broker = is_of_brokers(self.key, self.version)
+            && self.is_allowed(Operation::ClusterAction, Resource::CLUSTER);
+        let is_limited = !is_broker && self.allowance(QuotaKind::RequestPercentage).is_some();
         is_limited.then(|| Stopwatch::new(self.shard.reactor.clone()))
     }
 
     fn allowance(&self, kind: QuotaKind) -> Option<Allowance> {
         let image = self.shard.image.current();
-        self.shard.clients.quotas.find(&image, kind, &self.client_id)
+        self.shard.clients.quotas.find(&image, kind, self.session.principal.name(), &self.client_id)
     }
 
     fn pause(&self, pause: Duration) {

@@ -8,8 +8,10 @@ use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::ShardId;
 use ringlane_wire::{ErrorCode, Uuid};
 
+use super::Request;
 use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::partition::{Partition, PartitionKey};
+use crate::security::Resource;
 use crate::shard::Shard;
 
 /// Whether clients may not write to it.
@@ -39,6 +41,21 @@ pub(super) fn named(
         ..BY_ID_FROM => find(image, name, Uuid::ZERO),
         // Also of the zero id, which no topic has.
         _ => image.topic_by_id(TopicId(id.0)).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_ID),
+    }
+}
+
+/// Requires `operation` on a result of [`named`]. A name is checked even if no topic has it, so
+/// that the error does not reveal which exist. An unknown id has no name to check.
+pub(super) fn authorize(
+    request: &Request,
+    operation: Operation,
+    name: &str,
+    found: &Result<Arc<Topic>, ErrorCode>,
+) -> Result<(), ErrorCode> {
+    match found {
+        Ok(topic) => request.require(operation, Resource::topic(&topic.name)),
+        Err(ErrorCode::UNKNOWN_TOPIC_ID) => Ok(()),
+        Err(_) => request.require(operation, Resource::topic(name)),
     }
 }
 

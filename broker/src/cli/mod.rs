@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+mod acl;
 mod allocator;
 mod cluster;
 mod connect;
@@ -36,6 +37,7 @@ enum Command {
     Produce(produce::Produce),
     Consume(consume::Consume),
     Group(group::Group),
+    Acl(acl::Acls),
     Cluster(cluster::Cluster),
     Log(log::Log),
     Tune(tune::Tune),
@@ -50,6 +52,7 @@ pub(crate) fn run() -> ExitCode {
         Command::Produce(produce) => produce.run(),
         Command::Consume(consume) => consume.run(),
         Command::Group(group) => group.run(),
+        Command::Acl(acls) => acls.run(),
         Command::Cluster(cluster) => cluster.run(),
         Command::Log(log) => log.run(),
         Command::Tune(tune) => tune.run(),

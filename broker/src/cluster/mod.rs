@@ -46,7 +46,9 @@ pub(crate) async fn publish(shard: Rc<Shard>) {
             changed.await;
             continue;
         }
+        let acls = shard.authorizer.refresh(&image);
         let take = move |shard: &Rc<Shard>| {
+            shard.authorizer.install(&acls);
             roles::take_roles(shard, &image);
             std::future::ready(())
         };

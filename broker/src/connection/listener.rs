@@ -42,6 +42,9 @@ fn welcome(shard: &Rc<Shard>, stream: Stream, listener: Rc<str>) {
     let task_shard = shard.clone();
     let task = async move {
         let _seat = seat;
+        if !connection::rate::admit(&task_shard, stream.peer(), &listener).await {
+            return stream.shutdown();
+        }
         if is_bounded {
             serve_bounded(task_shard, stream, listener).await;
         } else {

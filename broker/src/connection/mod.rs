@@ -5,6 +5,7 @@
 
 pub(crate) mod listener;
 mod peer;
+mod rate;
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -75,9 +76,9 @@ pub(crate) async fn run(shard: Rc<Shard>, stream: Stream, listener: Rc<str>) {
     let connection = Rc::new(Connection {
         shard: shard.clone(),
         stream,
-        listener,
+        listener: listener.clone(),
         account,
-        peer: Rc::new(Peer::new(peer)),
+        peer: Rc::new(Peer::new(peer, listener)),
         answers: RefCell::default(),
         pushed: Notify::new(),
         popped: Notify::new(),

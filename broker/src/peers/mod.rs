@@ -10,6 +10,7 @@
 //!
 //! `docs/internals/network.md` has the formats and the timeouts.
 
+mod authorization;
 mod handshake;
 mod hello;
 mod link;
@@ -24,6 +25,7 @@ use ringlane_controller::{ClusterImage, CoreIndex, Endpoint};
 
 use crate::config::BrokerConfig;
 
+pub(crate) use authorization::{authorize_node, node_revoked};
 pub(crate) use handshake::{accept, connect};
 pub(crate) use hello::{Purpose, is_preamble};
 pub(crate) use link::Link;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::accounts::Account;
 
-/// Kafka's names for what has quotas. Those of `ip` are not supported.
+/// Kafka's names for what has quotas.
 pub const USER: &str = "user";
 /// See [`USER`].
 pub const CLIENT_ID: &str = "client-id";

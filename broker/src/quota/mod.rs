@@ -11,6 +11,7 @@
 
 mod accounts;
 mod bucket;
+pub(crate) mod connections;
 mod limits;
 mod rate;
 mod stored;

@@ -49,6 +49,7 @@ struct Figures {
     by_api: Vec<(ApiKey, Requests)>,
     connections: u64,
     stalls: Stalls,
+    audit_drops: u64,
     offline_logs: usize,
     faults: Vec<ReplicaFault>,
     directories: Vec<(PathBuf, JournalStats, RoundStats)>,
@@ -111,6 +112,7 @@ fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
         by_api: shard.metrics.by_api(),
         connections: shard.metrics.connections(),
         stalls: shard.reactor.stalls(),
+        audit_drops: shard.audit.dropped_count(),
         offline_logs,
         faults: shard
             .logs
@@ -185,6 +187,7 @@ fn add_requests(page: &mut Page, all: &[Figures]) {
         }
     }
     page.add(Family::Connections, &[], all.iter().map(|shard| shard.connections).sum::<u64>());
+    page.add(Family::AuditDrops, &[], all.iter().map(|shard| shard.audit_drops).sum::<u64>());
     page.add(Family::Stalls, &[], all.iter().map(|shard| shard.stalls.turns).sum::<u64>());
     let stalled = all.iter().map(|shard| shard.stalls.time.as_secs_f64());
     page.add(Family::StalledSeconds, &[], stalled.sum::<f64>());

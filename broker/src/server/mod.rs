@@ -40,6 +40,7 @@ use crate::shard::loggers::LogFilter;
 use crate::shard::{self, CONTROLLER_SHARD, Job, MAILBOX_JOBS_MAX, Shard};
 use crate::start_error::failed;
 
+mod audit_log;
 mod closing;
 mod deprecated;
 mod metrics;
@@ -161,7 +162,7 @@ impl Broker {
             shard.lifecycle.ending.notified().await;
             return Ok(());
         }
-        let outcome = self.lead(&shard).await;
+        let outcome = audit_log::record_during(&shard, Box::pin(self.lead(&shard))).await;
         let end = |shard: &Rc<Shard>| {
             // This job's answer must leave before the shard does.
             let shard = shard.clone();
@@ -226,6 +227,10 @@ impl Broker {
         if !shard.config.is_broker() {
             if !is_cluster {
                 self.open_doors(shard).await?;
+            }
+            if shard.authorizer.is_enabled() || shard.config.has_secured_listener() {
+                // Stored ACLs and credentials may be outdated. Brokers catch up by registering.
+                catch_up(shard, &controller).await?;
             }
             let mut tasks = vec![upgrade, rebalance, publish()];
             shard.image.wait_for_logs(controller.image().version()).await;

@@ -33,6 +33,10 @@ impl Gate {
         self.opened.notify_all();
     }
 
+    pub(crate) fn is_open(&self) -> bool {
+        self.is_open.get()
+    }
+
     /// Waits until it is open.
     pub(crate) async fn pass(&self) {
         while !self.is_open.get() {

@@ -57,6 +57,9 @@ macro_rules! counters {
 counters! {
     connections_refused, "Connections closed because of what the client sent, or of a bound on connections.";
     connections_closed, "Connections closed for being idle or in the way at the memory bound.";
+    connections_throttled, "Connections closed because of connection_creation_rate.";
+    authorization_denials, "Accesses that the authorizer denied.";
+    audit_write_errors, "Failed writes of the audit log.";
     bytes_received, "Bytes from clients.";
     bytes_sent, "Bytes to clients.";
     bytes_spliced, "Of these, records that went from file to socket without a copy.";

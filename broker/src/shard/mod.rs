@@ -29,6 +29,7 @@ use tracing::warn;
 use crate::config::{BrokerConfig, stored_names};
 use crate::coordinator::Coordinators;
 use crate::group::Groups;
+use crate::security::{Audit, Authorizer};
 
 use clients::ClientsState;
 use cluster::ClusterState;
@@ -75,6 +76,8 @@ pub(crate) struct Shard {
     pub(crate) image: Published,
     pub(crate) cluster: ClusterState,
     pub(crate) clients: ClientsState,
+    pub(crate) authorizer: Authorizer,
+    pub(crate) audit: Audit,
     /// The replicas that this shard owns.
     pub(crate) partitions: Partitions,
     pub(crate) logs: LogsState,
@@ -104,6 +107,8 @@ impl Shard {
             lifecycle: Lifecycle::default(),
             cluster: ClusterState::default(),
             clients: ClientsState::new(reactor, &config),
+            authorizer: Authorizer::new(&config),
+            audit: Audit::new(reactor, &config),
             partitions: Partitions::default(),
             logs: LogsState::new(Cleaner::new(reactor, cleaner_config(&config, shards))),
             replication: ReplicationState::default(),

@@ -52,6 +52,9 @@ pub(crate) fn kind_of(key: ApiKey) -> Kind {
         ApiKey::DeleteRecords => m::delete_records::DeleteRecordsRequest::KIND,
         ApiKey::InitProducerId => m::init_producer_id::InitProducerIdRequest::KIND,
         ApiKey::AddPartitionsToTxn => m::add_partitions_to_txn::AddPartitionsToTxnRequest::KIND,
+        ApiKey::DescribeAcls => m::DescribeAclsRequest::KIND,
+        ApiKey::CreateAcls => m::CreateAclsRequest::KIND,
+        ApiKey::DeleteAcls => m::DeleteAclsRequest::KIND,
         ApiKey::EndTxn => m::end_txn::EndTxnRequest::KIND,
         ApiKey::OffsetForLeaderEpoch => {
             m::offset_for_leader_epoch::OffsetForLeaderEpochRequest::KIND

@@ -5,9 +5,11 @@ use std::time::Duration;
 use ringlane_controller::{Endpoint, Member};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
+use serde_json::json;
 
 use super::quorum;
-use crate::apis::{Handled, Request};
+use crate::apis::{Handled, Request, errors};
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: AddRaftVoterRequest = request.decode()?;
@@ -16,6 +18,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         Ok(()) => (ErrorCode::NONE, None),
         Err((code, text)) => (*code, Some(text.as_str())),
     };
+    request.audit(Resource::CLUSTER, error_code, || json!({ "voter": message.voter_id }));
     request.answer(&AddRaftVoterResponse { throttle_time_ms: 0, error_code, error_message })
 }
 
@@ -23,6 +26,7 @@ async fn add(
     request: &Request,
     message: &AddRaftVoterRequest<'_>,
 ) -> Result<(), (ErrorCode, String)> {
+    request.require(Operation::Alter, Resource::CLUSTER).map_err(errors::with_message)?;
     let shard = &request.shard;
     let (node, directory) = (message.voter_id, message.voter_directory_id);
     let image = shard.image.current();

@@ -1,16 +1,20 @@
-//! AlterClientQuotas (KIP-546): sets and removes quotas of users and client ids.
+//! AlterClientQuotas (KIP-546): sets and removes quotas of users, client ids and IP addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ringlane_controller::{Command, ConfigAlteration, ConfigChange, ConfigResource, Outcome};
+use ringlane_controller::{
+    Command, ConfigAlteration, ConfigChange, ConfigResource, Outcome, RecordChange,
+};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, EntityData, EntryData, OpData, response,
 };
+use serde_json::json;
 
-use crate::apis::{Handled, Request};
+use crate::apis::{Handled, Request, errors, metadata_records};
 use crate::cluster;
-use crate::quota::{self, CLIENT_ID, IP, QuotaEntity, QuotaKind, QuotaName, USER};
+use crate::quota::{self, CLIENT_ID, IP, QuotaEntity, QuotaKind, QuotaName, USER, connections};
+use crate::security::{Operation, Resource};
 
 /// An entity as the request names it: types and names, `None` for the default.
 type Named<'a> = BTreeMap<&'a str, Option<&'a str>>;
@@ -19,21 +23,13 @@ type Fate = Result<(), (ErrorCode, String)>;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: AlterClientQuotasRequest = request.decode()?;
-    let mut fates: BTreeMap<Named, Fate> = BTreeMap::new();
-    let mut changes = Vec::new();
-    for entry in &message.entries {
-        let named = named(&entry.entity);
-        let fate = match fates.contains_key(&named) {
-            true => Err("The request names this entity more than once.".to_owned()),
-            false => changes_of(&named, entry).map(|of_entry| changes.extend(of_entry)),
-        };
-        fates.insert(named, fate.map_err(|text| (ErrorCode::INVALID_REQUEST, text)));
-    }
-    if !message.validate_only && !changes.is_empty() && !carry(&request, changes).await {
-        let text = "the controller cannot decide".to_owned();
-        let undecided = Err((ErrorCode::COORDINATOR_NOT_AVAILABLE, text));
-        fates.values_mut().filter(|fate| fate.is_ok()).for_each(|fate| *fate = undecided.clone());
-    }
+    let fates = match request.require(Operation::AlterConfigs, Resource::CLUSTER) {
+        Ok(()) => alter(&request, &message).await,
+        Err(error_code) => {
+            let denied = Err(errors::with_message(error_code));
+            message.entries.iter().map(|entry| (named(&entry.entity), denied.clone())).collect()
+        }
+    };
     let entries = fates.iter().map(|(named, fate)| {
         let (error_code, error_message) = match fate {
             Ok(()) => (ErrorCode::NONE, None),
@@ -48,12 +44,76 @@ pub(crate) async fn handle(request: Request) -> Handled {
     request.answer(&AlterClientQuotasResponse { entries: entries.collect(), ..Default::default() })
 }
 
-/// Returns whether the changes are in force.
-async fn carry(request: &Request, changes: Vec<ConfigChange>) -> bool {
+async fn alter<'a>(
+    request: &Request,
+    message: &AlterClientQuotasRequest<'a>,
+) -> BTreeMap<Named<'a>, Fate> {
+    let (mut seen, mut checked) = (BTreeSet::new(), Vec::new());
+    let (mut settings, mut records) = (Vec::new(), Vec::new());
+    for entry in &message.entries {
+        let named = named(&entry.entity);
+        let result = if !seen.insert(named.clone()) {
+            Err("The request names this entity more than once.".to_owned())
+        } else if named.contains_key(IP) {
+            ip_changes(&named, entry).map(|changes| records.extend(changes))
+        } else {
+            changes_of(&named, entry).map(|changes| settings.extend(changes))
+        };
+        checked.push((named, result.map_err(|text| (ErrorCode::INVALID_REQUEST, text))));
+    }
+    if !message.validate_only {
+        let of_clients = store(request, settings).await;
+        let of_ips = if records.is_empty() {
+            Ok(())
+        } else {
+            metadata_records::alter(request, records).await
+        };
+        for (entry, (named, result)) in message.entries.iter().zip(&mut checked) {
+            let stored = if named.contains_key(IP) { &of_ips } else { &of_clients };
+            *result = result.clone().and(stored.clone());
+            audit(request, entry, result);
+        }
+    }
+    checked.into_iter().collect()
+}
+
+fn audit(request: &Request, entry: &EntryData, result: &Fate) {
+    let code = result.as_ref().err().map_or(ErrorCode::NONE, |(code, _)| *code);
+    let part = |part: &EntityData| json!({ "type": part.entity_type, "name": part.entity_name });
+    let quota = |op: &OpData| json!({ "name": op.key, "value": (!op.remove).then_some(op.value) });
+    request.audit(Resource::CLUSTER, code, || {
+        let entity: Vec<_> = entry.entity.iter().map(part).collect();
+        json!({ "entity": entity, "quotas": entry.ops.iter().map(quota).collect::<Vec<_>>() })
+    });
+}
+
+async fn store(request: &Request, changes: Vec<ConfigChange>) -> Fate {
+    if changes.is_empty() {
+        return Ok(());
+    }
     let alteration = ConfigAlteration { resource: ConfigResource::Broker(None), changes };
-    let command = Command::AlterConfigs(vec![alteration]);
-    let outcome = cluster::submit(&request.shard, command).await;
-    matches!(outcome, Ok(Outcome::ConfigsAltered(results)) if results.iter().all(Result::is_ok))
+    match cluster::submit(&request.shard, Command::AlterConfigs(vec![alteration])).await {
+        Ok(Outcome::ConfigsAltered(results)) if results.iter().all(Result::is_ok) => Ok(()),
+        _ => Err((ErrorCode::COORDINATOR_NOT_AVAILABLE, "the controller cannot decide".to_owned())),
+    }
+}
+
+fn ip_changes(named: &Named, entry: &EntryData) -> Result<Option<RecordChange>, String> {
+    if named.len() > 1 {
+        return Err("An ip entity cannot be combined with a user or a client-id.".to_owned());
+    }
+    let mut change = None;
+    for op in &entry.ops {
+        if op.key == connections::NAME {
+            let limit = (!op.remove).then_some(op.value);
+            if change.replace(connections::change(named[IP], limit)?).is_some() {
+                return Err(format!("Duplicate quota key {}", op.key));
+            }
+        } else if !op.remove {
+            return Err(format!("Invalid configuration key {}", op.key));
+        }
+    }
+    Ok(change)
 }
 
 fn named<'a>(entity: &[EntityData<'a>]) -> Named<'a> {
@@ -95,11 +155,6 @@ fn entity(named: &Named) -> Result<QuotaEntity, String> {
         match entity_type {
             USER => entity.user = Some(name),
             CLIENT_ID => entity.client_id = Some(name),
-            IP => {
-                let text =
-                    "Quotas of ip are not supported: max.connections.per.ip bounds connections";
-                return Err(text.to_owned());
-            }
             other => return Err(format!("Unhandled client quota entity type: {other}")),
         }
     }

@@ -9,10 +9,12 @@ use ringlane_wire::messages::alter_partition_reassignments::{
 use ringlane_wire::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
+use serde_json::json;
 
 use crate::apis::errors::{self, Fate};
 use crate::apis::{Handled, Request};
 use crate::cluster::{self, nodes};
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: AlterPartitionReassignmentsRequest = request.decode()?;
@@ -21,12 +23,19 @@ pub(crate) async fn handle(request: Request) -> Handled {
         let partitions = topic.partitions.iter();
         partitions.map(|partition| reassignment(&image, topic.name, partition))
     });
-    let fates =
-        reassign(&request, message.allow_replication_factor_change, reassignments.collect()).await;
+    let denial = request.require(Operation::Alter, Resource::CLUSTER).err();
+    let may_change_replication = message.allow_replication_factor_change;
+    let fates = match denial {
+        Some(error_code) => vec![(error_code, None); reassignments.count()],
+        None => reassign(&request, may_change_replication, reassignments.collect()).await,
+    };
     let mut fates = fates.iter();
     let responses = message.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             let (error_code, text) = fates.next().expect("every partition has its fate");
+            let (index, replicas) = (partition.partition_index, &partition.replicas);
+            let details = || json!({ "partition": index, "replicas": replicas });
+            request.audit(Resource::topic(topic.name), *error_code, details);
             ReassignablePartitionResponse {
                 partition_index: partition.partition_index,
                 error_code: *error_code,
@@ -37,7 +46,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
     });
     request.answer(&AlterPartitionReassignmentsResponse {
         allow_replication_factor_change: message.allow_replication_factor_change,
-        error_message: None,
+        error_code: denial.unwrap_or(ErrorCode::NONE),
+        error_message: denial.map(ErrorCode::message),
         responses: responses.collect(),
         ..Default::default()
     })

@@ -12,11 +12,13 @@ use ringlane_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
 };
+use serde_json::json;
 
 use super::describe_log_dirs::absolute;
 use crate::apis::{Handled, Request};
 use crate::logs::relocation::{self, Immovable};
 use crate::partition::PartitionKey;
+use crate::security::{Operation, Resource};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) async fn handle(request: Request) -> Handled {
@@ -26,8 +28,10 @@ pub(crate) async fn handle(request: Request) -> Handled {
         for topic in &dir.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for &partition_index in &topic.partitions {
-                let altered = alter(&request.shard, dir.path, topic.name, partition_index).await;
+                let altered = alter(&request, dir.path, topic.name, partition_index).await;
                 let error_code = altered.err().unwrap_or(ErrorCode::NONE);
+                let details = || json!({ "partition": partition_index, "directory": dir.path });
+                request.audit(Resource::topic(topic.name), error_code, details);
                 partitions.push(AlterReplicaLogDirPartitionResult { partition_index, error_code });
             }
             results.push(AlterReplicaLogDirTopicResult { topic_name: topic.name, partitions });
@@ -38,12 +42,13 @@ pub(crate) async fn handle(request: Request) -> Handled {
 
 /// The order of the checks is Kafka's (`ReplicaManager.alterReplicaLogDirs`).
 async fn alter(
-    shard: &Rc<Shard>,
+    request: &Request,
     path: &str,
     topic: &str,
     partition: i32,
 ) -> Result<(), ErrorCode> {
-    let index = PartitionIndex(partition);
+    request.require(Operation::Alter, Resource::CLUSTER)?;
+    let (shard, index) = (&request.shard, PartitionIndex(partition));
     if !can_have_copy(topic, index) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 
 use ringlane_controller::ClusterImage;
+use ringlane_wire::ErrorCode;
+use serde_json::{Value, json};
 
 use crate::cluster::nodes;
 use crate::config::{BrokerConfig, LEGACY_TOPIC_KEYS, Setting, TopicConfig, broker_synonym};
+use crate::security::Resource;
 use crate::shard::Shard;
 
 /// Where a value comes from, as DescribeConfigs v1+ numbers it.
@@ -32,6 +35,23 @@ pub(crate) const TOPIC: i8 = 2;
 pub(crate) const BROKER: i8 = 4;
 pub(crate) const BROKER_LOGGER: i8 = 8;
 pub(crate) const CLIENT_METRICS: i8 = 16;
+pub(super) const GROUP: i8 = 32;
+
+/// Returns the resource whose ACLs protect these settings.
+pub(super) fn acl_resource(resource_type: i8, name: &str) -> Resource<'_> {
+    match resource_type {
+        TOPIC => Resource::topic(name),
+        GROUP => Resource::group(name),
+        _ => Resource::CLUSTER,
+    }
+}
+
+/// Describes a changed setting for the audit log. A rejected value is omitted, too: it may be a
+/// secret under a misspelt name.
+pub(super) fn audited(name: &str, value: Option<&str>, result: ErrorCode) -> Value {
+    let value = value.filter(|_| result.is_none() && !ringlane_properties::is_secret(name));
+    json!({ "name": name, "value": value })
+}
 
 /// Whether the resource's name is that of this broker, or of one of its cores, which clients take for brokers.
 pub(crate) fn is_own_name(shard: &Shard, image: &ClusterImage, name: &str) -> bool {

@@ -8,10 +8,12 @@ use ringlane_wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
     CreatePartitionsTopicResult,
 };
+use serde_json::json;
 
 use crate::apis::errors::{self, Fate};
 use crate::apis::{Handled, Request};
 use crate::cluster::{self, Mode, nodes};
+use crate::security::{Operation, Resource};
 
 /// The first version whose clients know THROTTLING_QUOTA_EXCEEDED (KIP-599).
 const THROTTLED_FROM: i16 = 3;
@@ -28,7 +30,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let mut refused: Vec<Option<Fate>> = Vec::with_capacity(by_name.len());
     for topics in by_name.values() {
         let charged = match topics[..] {
-            [topic] => charge(&request, &image, topic).await.map(|()| topic),
+            [topic] => admit(&request, &image, topic).await.map(|()| topic),
             _ => Err((ErrorCode::INVALID_REQUEST, "Duplicate topic name.".to_owned())),
         };
         refused.push(match charged {
@@ -47,16 +49,22 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let fates: Vec<Fate> = fates.collect();
     let results = by_name.keys().zip(&fates).map(|(&name, (error_code, text))| {
         let (error_code, error_message) = (*error_code, text.as_deref());
+        if mode == Mode::Carry {
+            let details = || json!({ "partitions": by_name[name][0].count });
+            request.audit(Resource::topic(name), error_code, details);
+        }
         CreatePartitionsTopicResult { name, error_code, error_message }
     });
     request.answer(&CreatePartitionsResponse { results: results.collect(), ..Default::default() })
 }
 
-async fn charge(
+/// Checks the permission and the quota.
+async fn admit(
     request: &Request,
     image: &ClusterImage,
     topic: &CreatePartitionsTopic<'_>,
 ) -> Result<(), (ErrorCode, String)> {
+    request.require(Operation::Alter, Resource::topic(topic.name)).map_err(errors::with_message)?;
     let present = image.topic(topic.name).map(|topic| topic.partitions.len());
     let wanted = usize::try_from(topic.count).unwrap_or(0);
     match wanted.saturating_sub(present.unwrap_or(wanted)) {

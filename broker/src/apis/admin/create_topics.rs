@@ -9,12 +9,14 @@ use ringlane_wire::messages::create_topics::{
     CreateTopicsRequest, CreateTopicsResponse,
 };
 use ringlane_wire::{ErrorCode, Uuid};
+use serde_json::json;
 
 use super::configs::{self, Entry};
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::topic_creation::{self, Wish};
 use crate::cluster::{Mode, nodes};
 use crate::config::{BrokerConfig, TopicConfig};
+use crate::security::{Operation, Resource};
 
 /// The first version whose clients know THROTTLING_QUOTA_EXCEEDED (KIP-599).
 const THROTTLED_FROM: i16 = 6;
@@ -59,8 +61,44 @@ pub(crate) async fn handle(request: Request) -> Handled {
             *fate = created.next();
         }
     }
-    let topics = topics.iter().zip(&fates).map(|(topic, fate)| result(topic.name, fate));
+    let topics = topics.iter().zip(&fates).map(|(topic, fate)| {
+        let result = result(topic.name, fate);
+        if mode == Mode::Carry {
+            audit(&request, topic, &result);
+        }
+        hide_configs(&request, result)
+    });
     request.answer(&CreateTopicsResponse { topics: topics.collect(), ..Default::default() })
+}
+
+fn audit(request: &Request, topic: &CreatableTopic, result: &CreatableTopicResult) {
+    let code = result.error_code;
+    request.audit(Resource::topic(topic.name), code, || {
+        let configs = topic.configs.iter().map(|it| configs::audited(it.name, it.value, code));
+        json!({
+            "partitions": result.num_partitions,
+            "replication_factor": result.replication_factor,
+            "configs": configs.collect::<Vec<_>>(),
+        })
+    });
+}
+
+/// KIP-525: the response describes the new topic only to a principal that may read its settings.
+fn hide_configs<'a>(
+    request: &Request,
+    result: CreatableTopicResult<'a>,
+) -> CreatableTopicResult<'a> {
+    let topic = Resource::topic(result.name);
+    if !result.error_code.is_none() || request.is_allowed(Operation::DescribeConfigs, topic) {
+        return result;
+    }
+    CreatableTopicResult {
+        name: result.name,
+        topic_id: result.topic_id,
+        error_message: None,
+        topic_config_error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ..Default::default()
+    }
 }
 
 /// A topic that exists costs nothing: some clients ask for theirs at each start.
@@ -86,6 +124,9 @@ fn wish(
         let text = format!("Creation of internal topic {} is prohibited.", topic.name);
         return Err((ErrorCode::INVALID_REQUEST, text));
     }
+    request
+        .require_on_cluster_or_topic(Operation::Create, topic.name)
+        .map_err(errors::with_message)?;
     let shard = &request.shard;
     let image = shard.image.current();
     let mut configs = BTreeMap::new();

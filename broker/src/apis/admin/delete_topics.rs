@@ -8,9 +8,11 @@ use ringlane_wire::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse,
 };
 use ringlane_wire::{ErrorCode, Uuid};
+use serde_json::json;
 
 use crate::apis::{Handled, Request, errors};
 use crate::cluster;
+use crate::security::{Operation, Resource};
 
 /// The first version whose clients know that deletion can be disabled.
 const DISABLED_FROM: i16 = 3;
@@ -40,12 +42,12 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let shard = request.shard.clone();
     let message: DeleteTopicsRequest = request.decode()?;
     let image = shard.image.current();
-    let mut asked = asked_of(&image, &message);
+    let mut asked = asked_of(&request, &image, &message);
     if asked.iter().any(Asked::is_unknown) {
         // Another broker may have created it, and the image here may be old. This changes nothing,
         // and is in force here after all that came before it.
         match cluster::submit(&shard, Command::DeleteTopics(Vec::new())).await {
-            Ok(_) => asked = asked_of(&shard.image.current(), &message),
+            Ok(_) => asked = asked_of(&request, &shard.image.current(), &message),
             Err(_) => asked.iter_mut().filter(|asked| asked.is_unknown()).for_each(|asked| {
                 asked.fate = refuse(ErrorCode::COORDINATOR_NOT_AVAILABLE, UNDECIDED);
             }),
@@ -74,6 +76,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
             Err((code, text)) => (*code, Some(text.as_str())),
         };
         let name = asked.name.as_deref();
+        let details = || json!({ "topic_id": asked.id.to_string() });
+        request.audit(Resource::topic(name.unwrap_or_default()), error_code, details);
         DeletableTopicResult { name, topic_id: asked.id, error_code, error_message }
     });
     request.answer(&DeleteTopicsResponse { responses: responses.collect(), ..Default::default() })
@@ -85,7 +89,7 @@ fn refuse(code: ErrorCode, text: &str) -> Fate {
 
 /// Returns each requested topic once. A topic that is named twice is not deleted, as the client may
 /// have meant another one (`ControllerApis.deleteTopics`).
-fn asked_of(image: &ClusterImage, message: &DeleteTopicsRequest) -> Vec<Asked> {
+fn asked_of(request: &Request, image: &ClusterImage, message: &DeleteTopicsRequest) -> Vec<Asked> {
     let by_name = message.topic_names.iter().map(|name| (Some(*name), Uuid::ZERO));
     let by_state = message.topics.iter().map(|topic| (topic.name, topic.topic_id));
     let mut times_named = BTreeMap::new();
@@ -95,7 +99,7 @@ fn asked_of(image: &ClusterImage, message: &DeleteTopicsRequest) -> Vec<Asked> {
     let mut asked: Vec<Asked> = Vec::with_capacity(times_named.len());
     let mut found = BTreeMap::new();
     for ((name, id), times) in times_named {
-        let topic = find(image, name, id, times);
+        let topic = authorize(request, name, id, find(image, name, id, times));
         let before = topic.fate.as_ref().ok().and_then(|id| found.insert(*id, asked.len()));
         match before {
             Some(before) => {
@@ -106,6 +110,24 @@ fn asked_of(image: &ClusterImage, message: &DeleteTopicsRequest) -> Vec<Asked> {
         }
     }
     asked
+}
+
+/// Denies a deletion, unless the principal may delete on the cluster or the topic. Without Describe
+/// it learns neither whether `name` exists nor which topic has `id`.
+fn authorize(request: &Request, name: Option<&str>, id: Uuid, found: Asked) -> Asked {
+    let is_invalid = found.fate.is_err() && !found.is_unknown();
+    if is_invalid || request.is_allowed(Operation::Delete, Resource::CLUSTER) {
+        return found;
+    }
+    let Some(topic) = found.name.as_deref().map(Resource::topic) else { return found };
+    let denied = || Err(errors::with_message(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+    if !request.authorize(Operation::Describe, topic) {
+        return Asked { name: name.map(str::to_owned), id, fate: denied() };
+    }
+    if found.is_unknown() || request.authorize(Operation::Delete, topic) {
+        return found;
+    }
+    Asked { name: found.name, id, fate: denied() }
 }
 
 fn find(image: &ClusterImage, name: Option<&str>, id: Uuid, times: usize) -> Asked {

@@ -1,15 +1,17 @@
-//! DescribeClientQuotas (KIP-546): the quotas of users and client ids.
+//! DescribeClientQuotas (KIP-546): the quotas of users, client ids and IP addresses.
 
 use std::collections::BTreeMap;
 
+use ringlane_controller::ClusterImage;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
     EntryData, ValueData,
 };
 
-use crate::apis::{Handled, Request};
-use crate::quota::{CLIENT_ID, IP, QuotaEntity, QuotaName, USER};
+use crate::apis::{Handled, Request, errors};
+use crate::quota::{CLIENT_ID, IP, QuotaEntity, QuotaName, USER, connections};
+use crate::security::{Operation, Resource};
 
 /// How a component is compared.
 const EXACT: i8 = 0;
@@ -21,7 +23,10 @@ type Filter = BTreeMap<&'static str, Option<QuotaName>>;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: DescribeClientQuotasRequest = request.decode()?;
-    let filter = match filter(&message.components) {
+    let authorized = request
+        .require(Operation::DescribeConfigs, Resource::CLUSTER)
+        .map_err(errors::with_message);
+    let filter = match authorized.and_then(|()| filter(&message.components)) {
         Ok(filter) => filter,
         Err((error_code, text)) => {
             return request.answer(&DescribeClientQuotasResponse {
@@ -32,7 +37,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
             });
         }
     };
-    let quotas = request.shard.clients.quotas.of(&request.shard.image.current());
+    let image = request.shard.image.current();
+    let quotas = request.shard.clients.quotas.of(&image);
     let all = quotas.by_entity().into_iter();
     let found = all.filter(|(entity, _)| matches(entity, &filter, message.strict));
     let entries = found.map(|(entity, limits)| EntryData {
@@ -44,9 +50,22 @@ pub(crate) async fn handle(request: Request) -> Handled {
     });
     request.answer(&DescribeClientQuotasResponse {
         error_message: None,
-        entries: Some(entries.collect()),
+        entries: Some(entries.chain(ip_entries(&image, &filter, message.strict)).collect()),
         ..Default::default()
     })
+}
+
+fn ip_entries<'a>(image: &'a ClusterImage, filter: &Filter, strict: bool) -> Vec<EntryData<'a>> {
+    let found = connections::all(image).filter(|(name, _)| match filter.get(IP) {
+        Some(Some(wanted)) => connections::key(wanted.specified()) == connections::key(*name),
+        Some(None) => true,
+        None => filter.is_empty() && !strict,
+    });
+    let entries = found.map(|(entity_name, value)| EntryData {
+        entity: vec![EntityData { entity_type: IP, entity_name }],
+        values: vec![ValueData { key: connections::NAME, value }],
+    });
+    entries.collect()
 }
 
 fn data<'a>(entity_type: &'a str, name: &'a QuotaName) -> EntityData<'a> {

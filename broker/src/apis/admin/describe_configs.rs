@@ -11,16 +11,16 @@ use ringlane_wire::messages::describe_configs::{
 use super::broker_loggers;
 use super::configs::{self, BROKER, BROKER_LOGGER, CLIENT_METRICS, Entry, Source, TOPIC};
 use crate::apis::telemetry::client_metrics;
-use crate::apis::{Handled, Request};
+use crate::apis::{Handled, Request, errors};
 use crate::cluster::topic_creation;
-use crate::shard::Shard;
+use crate::security::Operation;
 
 type Described = Result<Vec<Entry>, (ErrorCode, String)>;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: DescribeConfigsRequest = request.decode()?;
     let described: Vec<Described> =
-        message.resources.iter().map(|resource| describe(&request.shard, resource)).collect();
+        message.resources.iter().map(|resource| describe(&request, resource)).collect();
     let results = message.resources.iter().zip(&described).map(|(resource, described)| {
         let (error_code, error_message) = match described {
             Ok(_) => (ErrorCode::NONE, None),
@@ -41,7 +41,10 @@ pub(crate) async fn handle(request: Request) -> Handled {
     request.answer(&DescribeConfigsResponse { results: results.collect(), ..Default::default() })
 }
 
-fn describe(shard: &Shard, resource: &DescribeConfigsResource) -> Described {
+fn describe(request: &Request, resource: &DescribeConfigsResource) -> Described {
+    let protected = configs::acl_resource(resource.resource_type, resource.resource_name);
+    request.require(Operation::DescribeConfigs, protected).map_err(errors::with_message)?;
+    let shard = &request.shard;
     let image = shard.image.current();
     let settings = shard.settings(&image);
     let name = resource.resource_name;

@@ -13,6 +13,7 @@ use ringlane_wire::messages::describe_log_dirs::{
 };
 
 use crate::apis::{Handled, Request};
+use crate::security::{Operation, Resource};
 use crate::shard::{CONTROLLER_SHARD, Move, Shard};
 
 /// A log that a shard has open, or a copy that is to replace it.
@@ -28,6 +29,9 @@ struct Found {
 pub(crate) async fn handle(request: Request) -> Handled {
     let shard = request.shard.clone();
     let message: DescribeLogDirsRequest = request.decode()?;
+    if let Err(error_code) = request.require(Operation::Describe, Resource::CLUSTER) {
+        return request.answer(&DescribeLogDirsResponse { error_code, ..Default::default() });
+    }
     let asked = asked(&message);
     let directories = shard.router.call(&shard, CONTROLLER_SHARD, directories).await;
     let logs = |shard: &Rc<Shard>| std::future::ready(logs_here(shard));

@@ -13,6 +13,7 @@ use ringlane_wire::{ErrorCode, Uuid};
 
 use super::quorum;
 use crate::apis::{Handled, Request};
+use crate::security::{Operation, Resource};
 
 /// The topic by which Kafka's clients ask for the metadata log. It has one partition.
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -25,6 +26,13 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: DescribeQuorumRequest = request.decode()?;
+    if let Err(error_code) = request.require(Operation::Describe, Resource::CLUSTER) {
+        return request.answer(&DescribeQuorumResponse {
+            error_code,
+            error_message: Some(error_code.message()),
+            ..Default::default()
+        });
+    }
     if !is_for_metadata(&message) {
         return request.answer(&unknown_topics(&message));
     }

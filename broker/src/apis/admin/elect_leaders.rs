@@ -11,10 +11,12 @@ use ringlane_wire::messages::elect_leaders::{
     PartitionResult, ReplicaElectionResult, TopicPartitions,
 };
 use ringlane_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
+use serde_json::json;
 
 use crate::apis::errors::{self, Fate};
 use crate::apis::{Handled, Request};
 use crate::cluster;
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// Types of elections.
@@ -33,9 +35,12 @@ struct Ballot<'a> {
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: ElectLeadersRequest = request.decode()?;
+    if let Err(error_code) = request.require(Operation::Alter, Resource::CLUSTER) {
+        return request.answer(&refusal(&request, &message, error_code, error_code.message()));
+    }
     if ![PREFERRED, UNCLEAN].contains(&message.election_type) {
         let text = format!("Unknown election type {}", message.election_type);
-        return request.answer(&refusal(&message, &text));
+        return request.answer(&refusal(&request, &message, ErrorCode::INVALID_REQUEST, &text));
     }
     let unclean = message.election_type == UNCLEAN;
     let image = request.shard.image.current();
@@ -49,6 +54,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
         let partitions = ballot.partitions.iter().map(|(partition_id, _)| {
             let (error_code, text) = fates.next().expect("every partition has its fate");
             let (partition_id, error_code) = (*partition_id, *error_code);
+            let details = || json!({ "partition": partition_id, "unclean": unclean });
+            request.audit(Resource::topic(ballot.topic), error_code, details);
             PartitionResult { partition_id, error_code, error_message: text.as_deref() }
         });
         // Who asks for all is not told of those that need no election.
@@ -65,9 +72,13 @@ pub(crate) async fn handle(request: Request) -> Handled {
     })
 }
 
-/// Answers every partition with INVALID_REQUEST.
-fn refusal<'a>(message: &ElectLeadersRequest<'a>, text: &'a str) -> ElectLeadersResponse<'a> {
-    let error_code = ErrorCode::INVALID_REQUEST;
+/// Returns a response in which every partition has the same error.
+fn refusal<'a>(
+    request: &Request,
+    message: &ElectLeadersRequest<'a>,
+    error_code: ErrorCode,
+    text: &'a str,
+) -> ElectLeadersResponse<'a> {
     let results = message.topic_partitions.iter().flatten().map(|topic| {
         let result = |&partition_id: &i32| PartitionResult {
             partition_id,
@@ -78,6 +89,8 @@ fn refusal<'a>(message: &ElectLeadersRequest<'a>, text: &'a str) -> ElectLeaders
         ReplicaElectionResult { topic: topic.topic, partition_result }
     });
     let replica_election_results = results.collect();
+    // Version 0 has no error of the whole request.
+    let error_code = if request.version == 0 { ErrorCode::NONE } else { error_code };
     ElectLeadersResponse { throttle_time_ms: 0, error_code, replica_election_results }
 }
 

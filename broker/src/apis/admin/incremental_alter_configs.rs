@@ -12,6 +12,7 @@ use ringlane_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig,
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
+use serde_json::json;
 
 use super::broker_loggers;
 use super::configs::{self, BROKER, BROKER_LOGGER, CLIENT_METRICS, TOPIC};
@@ -19,6 +20,7 @@ use crate::apis::telemetry::client_metrics;
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::{self, Mode, topic_creation};
 use crate::config::{BrokerConfig, TopicConfig, Type};
+use crate::security::Operation;
 use crate::shard::Shard;
 
 /// What to do with a key.
@@ -42,9 +44,12 @@ pub(crate) async fn handle(request: Request) -> Handled {
         *times_named.entry((resource.resource_type, resource.resource_name)).or_insert(0) += 1;
     }
     for resource in &message.resources {
+        let protected = configs::acl_resource(resource.resource_type, resource.resource_name);
         if times_named[&(resource.resource_type, resource.resource_name)] > 1 {
             let text = "Each resource must appear at most once.".to_owned();
             fates.push(Some(Err((ErrorCode::INVALID_REQUEST, text))));
+        } else if let Err(error_code) = request.require(Operation::AlterConfigs, protected) {
+            fates.push(Some(Err(errors::with_message(error_code))));
         } else if resource.resource_type == BROKER_LOGGER {
             fates.push(Some(broker_loggers::alter(&shard, resource, message.validate_only)));
         } else {
@@ -71,6 +76,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
             Ok(()) => (ErrorCode::NONE, None),
             Err((code, text)) => (*code, Some(text.as_str())),
         };
+        if mode == Mode::Carry {
+            audit(&request, resource, error_code);
+        }
         let (resource_type, resource_name) = (resource.resource_type, resource.resource_name);
         AlterConfigsResourceResponse { error_code, error_message, resource_type, resource_name }
     });
@@ -78,6 +86,27 @@ pub(crate) async fn handle(request: Request) -> Handled {
         responses: responses.collect(),
         ..Default::default()
     })
+}
+
+fn audit(request: &Request, resource: &AlterConfigsResource, result: ErrorCode) {
+    let (kind, name) = (resource.resource_type, resource.resource_name);
+    let changes = resource.configs.iter().map(|config| {
+        let value = config.value.filter(|_| config.config_operation != DELETE);
+        let mut change = configs::audited(config.name, value, result);
+        let names = ["set", "delete", "append", "subtract"];
+        change["operation"] = json!(names.get(config.config_operation as usize));
+        change
+    });
+    let entity = match kind {
+        TOPIC => "topic",
+        BROKER => "broker",
+        BROKER_LOGGER => "broker-logger",
+        CLIENT_METRICS => "client-metrics",
+        _ => "other",
+    };
+    request.audit(configs::acl_resource(kind, name), result, || {
+json!({ "entity_type": entity, "entity_name": name, "configs": Vec::from_iter(changes) })
+});
 }
 
 /// What becomes of each alteration; nothing where the controller cannot decide.

@@ -5,11 +5,10 @@ use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::list_config_resources::ConfigResource;
 use ringlane_wire::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 
-use super::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, TOPIC};
+use super::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::apis::{Handled, Request};
 use crate::client_metrics::subscriptions_in;
-
-const GROUP: i8 = 32;
+use crate::security::{Operation, Resource};
 
 /// The types that a version may ask for.
 fn known_types(version: i16) -> &'static [i8] {
@@ -21,6 +20,9 @@ fn known_types(version: i16) -> &'static [i8] {
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: ListConfigResourcesRequest = request.decode()?;
+    if let Err(error_code) = request.require(Operation::DescribeConfigs, Resource::CLUSTER) {
+        return request.answer(&ListConfigResourcesResponse { error_code, ..Default::default() });
+    }
     let known = known_types(request.version);
     if !message.resource_types.iter().all(|asked| known.contains(asked)) {
         let error_code = ErrorCode::UNSUPPORTED_VERSION;

@@ -11,9 +11,17 @@ use ringlane_wire::messages::{
 };
 
 use crate::apis::{Handled, Request};
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: ListPartitionReassignmentsRequest = request.decode()?;
+    if let Err(error_code) = request.require(Operation::Describe, Resource::CLUSTER) {
+        return request.answer(&ListPartitionReassignmentsResponse {
+            error_code,
+            error_message: Some(error_code.message()),
+            ..Default::default()
+        });
+    }
     let image = request.shard.image.current();
     let topics = match &message.topics {
         None => image

@@ -3,9 +3,11 @@
 use ringlane_controller::Member;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+use serde_json::json;
 
 use super::quorum;
-use crate::apis::{Handled, Request};
+use crate::apis::{Handled, Request, errors};
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: RemoveRaftVoterRequest = request.decode()?;
@@ -14,6 +16,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         Ok(()) => (ErrorCode::NONE, None),
         Err((code, text)) => (*code, Some(text.as_str())),
     };
+    request.audit(Resource::CLUSTER, error_code, || json!({ "voter": message.voter_id }));
     request.answer(&RemoveRaftVoterResponse { throttle_time_ms: 0, error_code, error_message })
 }
 
@@ -21,6 +24,7 @@ async fn remove(
     request: &Request,
     message: &RemoveRaftVoterRequest<'_>,
 ) -> Result<(), (ErrorCode, String)> {
+    request.require(Operation::Alter, Resource::CLUSTER).map_err(errors::with_message)?;
     let shard = &request.shard;
     let (node, directory) = (message.voter_id, message.voter_directory_id);
     let image = shard.image.current();

@@ -3,12 +3,21 @@
 use ringlane_controller::{BrokerId, Command, Outcome};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use serde_json::json;
 
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::{self, nodes};
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: UnregisterBrokerRequest = request.decode()?;
+    if let Err(error_code) = request.require(Operation::Alter, Resource::CLUSTER) {
+        return request.answer(&UnregisterBrokerResponse {
+            error_code,
+            error_message: Some(error_code.message()),
+            ..Default::default()
+        });
+    }
     let image = request.shard.image.current();
     let broker = nodes::broker_of(&image, message.broker_id).unwrap_or(BrokerId(message.broker_id));
     let outcome = cluster::submit(&request.shard, Command::UnregisterBroker { broker }).await;
@@ -17,6 +26,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         Ok(Outcome::Refused(error)) => (errors::of_command(&error), Some(error.to_string())),
         _ => (ErrorCode::COORDINATOR_NOT_AVAILABLE, None),
     };
+    request.audit(Resource::CLUSTER, error_code, || json!({ "broker": broker.0 }));
     let error_message = error_message.as_deref();
     request.answer(&UnregisterBrokerResponse { throttle_time_ms: 0, error_code, error_message })
 }

@@ -10,10 +10,12 @@ use ringlane_controller::{
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::update_features::{FeatureUpdateKey, UpdatableFeatureResult};
 use ringlane_wire::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+use serde_json::json;
 
 use crate::apis::errors::{self, Fate};
 use crate::apis::{Handled, Request};
 use crate::cluster::{self, features};
+use crate::security::{Operation, Resource};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// Types of updates: only upwards, or downwards with or without loss.
@@ -24,6 +26,10 @@ const UNSAFE_DOWNGRADE: i8 = 3;
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: UpdateFeaturesRequest = request.decode()?;
     let (error_code, text) = update(&request, &message).await;
+    for update in message.feature_updates.iter().filter(|_| !message.validate_only) {
+        let details = || json!({ "feature": update.feature, "level": update.max_version_level });
+        request.audit(Resource::CLUSTER, error_code, details);
+    }
     let error_message = text.as_deref();
     let results = message.feature_updates.iter().filter(|_| error_code.is_none());
     let results = results.map(|update| UpdatableFeatureResult {
@@ -41,6 +47,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
 }
 
 async fn update(request: &Request, message: &UpdateFeaturesRequest<'_>) -> Fate {
+    if let Err(error_code) = request.require(Operation::Alter, Resource::CLUSTER) {
+        return (error_code, Some(error_code.message().to_owned()));
+    }
     let shard = &request.shard;
     let updates = message.feature_updates.iter();
     let levels: BTreeMap<String, i16> =

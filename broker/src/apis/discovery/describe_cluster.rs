@@ -8,8 +8,9 @@ use ringlane_wire::messages::describe_cluster::{
 };
 
 use crate::apis::admin::quorum;
-use crate::apis::{Handled, Request, operations};
+use crate::apis::{Handled, Request, errors};
 use crate::cluster::nodes;
+use crate::security::{Operation, Resource};
 
 /// KIP-919: what the request asks for, and what the listener is for.
 const BROKERS: i8 = 1;
@@ -20,7 +21,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let quorum = quorum::state(&request.shard).await;
     let image = request.shard.image.current();
     let listener = &*request.listener;
-    let checked = check_endpoint_type(&quorum, &image, listener, message.endpoint_type);
+    let checked = check_endpoint_type(&quorum, &image, listener, message.endpoint_type)
+        .and_then(|()| authorize(&request, message.endpoint_type));
     if let Err((error_code, text)) = checked {
         return request.answer(&DescribeClusterResponse {
             error_code,
@@ -37,12 +39,20 @@ pub(crate) async fn handle(request: Request) -> Handled {
         cluster_id: image.cluster_id(),
         controller_id,
         brokers,
-        cluster_authorized_operations: operations::if_asked(
+        cluster_authorized_operations: request.authorized_operations(
             message.include_cluster_authorized_operations,
-            operations::ON_CLUSTER,
+            Resource::CLUSTER,
         ),
         ..Default::default()
     })
+}
+
+/// KIP-919: anyone may list the brokers, but only administrators the controllers.
+fn authorize(request: &Request, endpoint_type: i8) -> Result<(), (ErrorCode, String)> {
+    if endpoint_type == BROKERS {
+        return Ok(());
+    }
+    request.require(Operation::Alter, Resource::CLUSTER).map_err(errors::with_message)
 }
 
 /// Refuses who asks a listener of brokers for controllers, and the other way round. A broker that is

@@ -10,8 +10,9 @@ use ringlane_wire::messages::describe_topic_partitions::{
 };
 use ringlane_wire::{ErrorCode, Uuid};
 
-use crate::apis::{Handled, Request, operations, topics};
+use crate::apis::{Handled, Request, topics};
 use crate::cluster::{nodes, topic_creation};
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: DescribeTopicPartitionsRequest = request.decode()?;
@@ -26,7 +27,19 @@ pub(crate) async fn handle(request: Request) -> Handled {
     };
     let limit = request.shard.config.max_request_partition_size_limit;
     let limit = message.response_partition_limit.min(limit).max(1) as usize;
-    let (topics, next_cursor) = page(&image, names, message.cursor.as_ref(), limit);
+    let is_listing = message.topics.is_empty();
+    let check = if is_listing { Request::is_allowed } else { Request::authorize };
+    // Before paging, because a cursor names the next topic.
+    let (visible, denied): (BTreeSet<_>, _) = names
+        .into_iter()
+        .partition(|name| check(&request, Operation::Describe, Resource::topic(name)));
+    let (mut topics, next_cursor) = page(&image, visible, message.cursor.as_ref(), limit);
+    for topic in &mut topics {
+        let resource = Resource::topic(topic.name.unwrap_or_default());
+        topic.topic_authorized_operations = request.authorized_operations(true, resource);
+    }
+    let denied = denied.into_iter().filter(|_| !is_listing);
+    topics.extend(denied.map(|name| refused(name, ErrorCode::TOPIC_AUTHORIZATION_FAILED)));
     request.answer(&DescribeTopicPartitionsResponse { topics, next_cursor, ..Default::default() })
 }
 
@@ -65,7 +78,6 @@ fn page<'a>(
         let Some(topic) = image.topic(topic_name) else {
             answered.push(DescribeTopicPartitionsResponseTopic {
                 is_internal: topics::is_internal(topic_name),
-                topic_authorized_operations: operations::ON_TOPIC,
                 ..refused(topic_name, missing(topic_name))
             });
             continue;
@@ -82,7 +94,6 @@ fn page<'a>(
             topic_id: Uuid(topic.id.0),
             is_internal: topics::is_internal(topic_name),
             partitions,
-            topic_authorized_operations: operations::ON_TOPIC,
             ..Default::default()
         });
         if (next as usize) < topic.partitions.len() {

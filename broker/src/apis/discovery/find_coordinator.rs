@@ -9,6 +9,7 @@ use ringlane_wire::messages::find_coordinator::{
 use crate::apis::{Handled, Request, coordinators, isolated};
 use crate::cluster::nodes;
 use crate::coordinator::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::security::{Operation, Resource};
 
 /// Key types; share groups (2) are not built yet.
 const GROUP: i8 = 0;
@@ -46,12 +47,15 @@ pub(crate) async fn handle(request: Request) -> Handled {
 /// partitions to themselves may keep their offsets under it.
 async fn find(request: &Request, key_type: i8, key: &str) -> Result<Place, ErrorCode> {
     let shard = &request.shard;
-    let topic = match key_type {
-        GROUP => OFFSETS_TOPIC,
-        TRANSACTION if key.is_empty() => return Err(ErrorCode::INVALID_REQUEST),
-        TRANSACTION => TRANSACTIONS_TOPIC,
+    let (topic, resource) = match key_type {
+        GROUP => (OFFSETS_TOPIC, Resource::group(key)),
+        TRANSACTION => (TRANSACTIONS_TOPIC, Resource::transactional_id(key)),
         _ => return Err(ErrorCode::INVALID_REQUEST),
     };
+    request.require(Operation::Describe, resource)?;
+    if key_type == TRANSACTION && key.is_empty() {
+        return Err(ErrorCode::INVALID_REQUEST);
+    }
     coordinators::ensure_topic(shard, topic).await;
     let image = shard.image.current();
     let index = coordinator::partition_of(&image, topic, key)?;

@@ -9,9 +9,11 @@ use ringlane_wire::messages::metadata::{
     MetadataResponsePartition, MetadataResponseTopic,
 };
 use ringlane_wire::{ErrorCode, Uuid};
+use serde_json::json;
 
-use crate::apis::{Handled, Request, errors, isolated, operations, topics};
+use crate::apis::{Handled, Request, errors, isolated, topics};
 use crate::cluster::{nodes, topic_creation};
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// KIP-516: the first version in which topics are asked for by id. The two before it have the id in their form, and Kafka
@@ -25,24 +27,28 @@ pub(crate) async fn handle(request: Request) -> Handled {
         return request.answer(&by_topic_id_refused(&message));
     }
     isolated::limit_lookups(&request)?;
-    let refused = create_missing(&shard, &message).await;
+    let refused = create_missing(&request, &message).await;
     shard.cluster.suspected.wait_for_elections(&shard).await;
     let image = shard.image.current();
     let mut topics = match &message.topics {
         // Version 0 has no null: an empty list asks for all topics.
-        None => all_topics(&image),
-        Some(asked) if asked.is_empty() && request.version == 0 => all_topics(&image),
+        None => all_topics(&request, &image),
+        Some(asked) if asked.is_empty() && request.version == 0 => all_topics(&request, &image),
         Some(asked) => {
             // A topic is answered once, however often it is named.
             let mut named = BTreeSet::new();
             let asked = asked.iter().filter(|asked| named.insert((asked.name, asked.topic_id)));
-            asked.map(|asked| asked_topic(&image, asked, &refused)).collect()
+            asked.map(|asked| asked_topic(&request, &image, asked, &refused)).collect()
         }
     };
     for topic in &mut topics {
         isolated::hide_leaders(&shard, &image, topic);
-        topic.topic_authorized_operations =
-            operations::if_asked(message.include_topic_authorized_operations, operations::ON_TOPIC);
+        let is_denied = topic.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+        let is_requested = message.include_topic_authorized_operations && !is_denied;
+        if let Some(name) = topic.name {
+            topic.topic_authorized_operations =
+                request.authorized_operations(is_requested, Resource::topic(name));
+        }
     }
     let brokers = nodes::all(&image, &request.listener);
     let brokers = brokers.into_iter().map(|node| MetadataResponseBroker {
@@ -56,9 +62,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
         cluster_id: Some(image.cluster_id()),
         controller_id: shard.broker().0,
         topics,
-        cluster_authorized_operations: operations::if_asked(
+        cluster_authorized_operations: request.authorized_operations(
             message.include_cluster_authorized_operations,
-            operations::ON_CLUSTER,
+            Resource::CLUSTER,
         ),
         ..Default::default()
     })
@@ -80,34 +86,58 @@ fn by_topic_id_refused<'a>(message: &MetadataRequest<'a>) -> MetadataResponse<'a
 
 /// Creates the topics that are asked for by name and missing; the names that were refused, and why.
 async fn create_missing(
-    shard: &Rc<Shard>,
+    request: &Request,
     message: &MetadataRequest<'_>,
 ) -> BTreeMap<String, ErrorCode> {
-    let image = shard.image.current();
-    let names = message.topics.iter().flatten().filter(|asked| asked.topic_id.is_zero());
-    let names: BTreeSet<&str> = names.filter_map(|asked| asked.name).collect();
-    let missing: Vec<String> = names
-        .into_iter()
-        .filter(|name| image.topic(name).is_none() && !topic_creation::is_controllers_name(name))
-        .map(str::to_owned)
-        .collect();
-    let allowed = message.allow_auto_topic_creation && shard.config.auto_create_topics_enable;
-    if missing.is_empty() || !allowed {
-        return BTreeMap::new();
+    let (mut creatable, mut refused) = (Vec::new(), BTreeMap::new());
+    if !message.allow_auto_topic_creation || !request.shard.config.auto_create_topics_enable {
+        return refused;
     }
-    let Ok(outcome) = topic_creation::create_with_defaults(shard, &missing).await else {
-        return missing.into_iter().map(|name| (name, ErrorCode::LEADER_NOT_AVAILABLE)).collect();
-    };
-    let Outcome::TopicsCreated(results) = outcome else { return BTreeMap::new() };
-    let results = missing.into_iter().zip(results);
-    results.filter_map(|(name, result)| Some((name, errors::of_command(&result.err()?)))).collect()
+    let image = request.shard.image.current();
+    let names = message.topics.iter().flatten().filter(|asked| asked.topic_id.is_zero());
+    let missing: BTreeSet<&str> = names
+        .filter_map(|asked| asked.name)
+        .filter(|name| image.topic(name).is_none() && !topic_creation::is_controllers_name(name))
+        .filter(|name| request.is_allowed(Operation::Describe, Resource::topic(name)))
+        .collect();
+    for name in missing {
+        match request.require_on_cluster_or_topic(Operation::Create, name) {
+            Ok(()) => creatable.push(name.to_owned()),
+            Err(error_code) => _ = refused.insert(name.to_owned(), error_code),
+        }
+    }
+    for (error_code, name) in create(&request.shard, &creatable).await.into_iter().zip(creatable) {
+        request.audit(Resource::topic(&name), error_code, || json!({ "auto_created": true }));
+        if !error_code.is_none() {
+            refused.insert(name, error_code);
+        }
+    }
+    refused
 }
 
-fn all_topics(image: &ClusterImage) -> Vec<MetadataResponseTopic<'_>> {
-    image.topics().map(|topic| describe(image, topic)).collect()
+/// Returns the result for each topic.
+async fn create(shard: &Rc<Shard>, names: &[String]) -> Vec<ErrorCode> {
+    if names.is_empty() {
+        return Vec::new();
+    }
+    match topic_creation::create_with_defaults(shard, names).await {
+        Ok(Outcome::TopicsCreated(results)) => {
+            let errors = results.iter().map(|result| result.as_ref().err());
+            errors.map(|error| error.map_or(ErrorCode::NONE, errors::of_command)).collect()
+        }
+        Ok(_) => Vec::new(),
+        Err(_) => vec![ErrorCode::LEADER_NOT_AVAILABLE; names.len()],
+    }
+}
+
+fn all_topics<'a>(request: &Request, image: &'a ClusterImage) -> Vec<MetadataResponseTopic<'a>> {
+    let is_visible = |name: &str| request.is_allowed(Operation::Describe, Resource::topic(name));
+    let visible = image.topics().filter(|topic| is_visible(&topic.name));
+    visible.map(|topic| describe(image, topic)).collect()
 }
 
 fn asked_topic<'a>(
+    request: &Request,
     image: &'a ClusterImage,
     asked: &MetadataRequestTopic<'a>,
     refused: &BTreeMap<String, ErrorCode>,
@@ -118,10 +148,15 @@ fn asked_topic<'a>(
     } else {
         image.topic_by_id(ringlane_batch::TopicId(asked.topic_id.0))
     };
-    if let Some(topic) = found {
+    // A denial does not reveal whether the name exists, nor which name has the id.
+    let known = found.map(|topic| topic.name.as_str()).or(asked.topic_id.is_zero().then_some(name));
+    let is_denied =
+        known.is_some_and(|name| !request.authorize(Operation::Describe, Resource::topic(name)));
+    if let Some(topic) = found.filter(|_| !is_denied) {
         return describe(image, topic);
     }
     let error_code = match refused.get(name) {
+        _ if is_denied => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         // Another client created it in the meantime: it is there at the next look.
         Some(&ErrorCode::TOPIC_ALREADY_EXISTS) => ErrorCode::LEADER_NOT_AVAILABLE,
         Some(&code) => code,

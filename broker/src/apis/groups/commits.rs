@@ -7,6 +7,7 @@ use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::apis::{Request, groups};
 use crate::group::{Answer, CommitPartition};
+use crate::security::{Operation, Resource};
 
 /// One offset of a request.
 pub(super) struct Commit<'a> {
@@ -20,13 +21,16 @@ pub(super) struct Commit<'a> {
 }
 
 /// Passes the valid commits to `store`. Returns an error code for each commit, in order.
+/// An error in `authorized` concerns the whole request, and so every commit.
 pub(super) async fn validate_and_store<'a>(
     request: &Request,
+    authorized: Result<(), ErrorCode>,
     commits: impl Iterator<Item = Commit<'a>>,
     store: impl AsyncFnOnce(Vec<CommitPartition>) -> Result<Answer, ErrorCode>,
 ) -> Vec<ErrorCode> {
     let (image, mut valid) = (request.shard.image.current(), Vec::new());
-    let validated = commits.map(|commit| validate(&image, &commit));
+    let validated =
+        commits.map(|commit| authorized.and_then(|()| validate(request, &image, &commit)));
     let errors: Vec<_> = validated.map(|commit| commit.map(|it| valid.push(it)).err()).collect();
     let count = valid.len();
     let stored = if count == 0 { Vec::new() } else { codes(store(valid).await, count) };
@@ -35,11 +39,16 @@ pub(super) async fn validate_and_store<'a>(
     codes.map(|code| code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR)).collect()
 }
 
-fn validate(image: &ClusterImage, commit: &Commit<'_>) -> Result<CommitPartition, ErrorCode> {
+fn validate(
+    request: &Request,
+    image: &ClusterImage,
+    commit: &Commit<'_>,
+) -> Result<CommitPartition, ErrorCode> {
     let topic = match commit.topic_id {
         Some(id) => &image.topic_by_id(TopicId(id.0)).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name,
         None => commit.topic,
     };
+    request.require(Operation::Read, Resource::topic(topic))?;
     let index = PartitionIndex(commit.partition);
     image.partition(topic, index).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
     Ok(CommitPartition {

@@ -6,9 +6,11 @@ use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
+use serde_json::json;
 
 use crate::apis::{Handled, Request, groups};
 use crate::group::Answer;
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: DeleteGroupsRequest = request.decode()?;
@@ -17,12 +19,16 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let mut results = Vec::with_capacity(message.groups_names.len());
     for group_id in message.groups_names.iter().filter(|group_id| seen.insert(**group_id)) {
         let error_code = delete(&request, group_id).await;
+        request.audit(Resource::group(group_id), error_code, || json!({}));
         results.push(DeletableGroupResult { group_id, error_code, ..Default::default() });
     }
     request.answer(&DeleteGroupsResponse { results, ..Default::default() })
 }
 
 async fn delete(request: &Request, group_id: &str) -> ErrorCode {
+    if let Err(error_code) = request.require(Operation::Delete, Resource::group(group_id)) {
+        return error_code;
+    }
     let name = group_id.to_owned();
     let answer = groups::ask(&request.shard, group_id, move |groups, token, now| {
         groups.delete(token, &name, now)

@@ -5,8 +5,9 @@ use ringlane_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
 
-use crate::apis::{Handled, Request, groups, operations};
+use crate::apis::{Handled, Request, groups};
 use crate::group::{self, Effects};
+use crate::security::{Operation, Resource};
 
 type Found = Result<Option<group::DescribedGroup>, ErrorCode>;
 
@@ -14,6 +15,10 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let message: DescribeGroupsRequest = request.decode()?;
     let mut found: Vec<Found> = Vec::with_capacity(message.groups.len());
     for group_id in &message.groups {
+        if let Err(error_code) = request.require(Operation::Describe, Resource::group(group_id)) {
+            found.push(Err(error_code));
+            continue;
+        }
         let name = (*group_id).to_owned();
         let described = groups::with(&request.shard, group_id, move |groups, _| {
             (groups.describe(&name), Effects::default())
@@ -21,12 +26,12 @@ pub(crate) async fn handle(request: Request) -> Handled {
         found.push(described.await);
     }
     let groups = message.groups.iter().zip(&found);
-    let operations =
-        operations::if_asked(message.include_authorized_operations, operations::ON_GROUP);
+    let wants_operations = message.include_authorized_operations;
     let groups = groups.map(|(group_id, found)| {
         let mut group = describe(request.version, group_id, found);
         if group.error_code == ErrorCode::NONE {
-            group.authorized_operations = operations;
+            group.authorized_operations =
+                request.authorized_operations(wants_operations, Resource::group(group_id));
         }
         group
     });

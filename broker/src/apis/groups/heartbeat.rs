@@ -5,9 +5,13 @@ use ringlane_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
 use crate::apis::{Handled, Request, groups};
 use crate::group::{self, Effects, Generation};
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: HeartbeatRequest = request.decode()?;
+    if let Err(error_code) = request.require(Operation::Read, Resource::group(message.group_id)) {
+        return request.answer(&HeartbeatResponse { error_code, ..Default::default() });
+    }
     let asked = group::HeartbeatRequest {
         group_id: message.group_id.to_owned(),
         identity: groups::identity(message.member_id, message.group_instance_id),

@@ -7,10 +7,15 @@ use ringlane_wire::messages::join_group::{
 
 use crate::apis::{Handled, Request, Started, groups};
 use crate::group::{Answer, JoinRequest, Joined, Protocol, RequestToken, new_member_id};
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let asked = {
         let message: JoinGroupRequest = request.decode()?;
+        if let Err(error_code) = request.require(Operation::Read, Resource::group(message.group_id))
+        {
+            return Ok(Started::done(refuse(&request, error_code, "")));
+        }
         join_request(&request, &message)
     };
     Ok(Started::Waiting(Box::pin(async move {
@@ -43,7 +48,7 @@ fn join_request(request: &Request, message: &JoinGroupRequest) -> JoinRequest {
         identity: groups::identity(message.member_id, message.group_instance_id),
         new_member_id: new_member_id(&request.client_id, message.group_instance_id, random),
         client_id: request.client_id.clone(),
-        client_host: request.client_host.clone(),
+        client_host: format!("/{}", request.session.address.ip()),
         session_timeout_ms: message.session_timeout_ms,
         // Version 0 knows one timeout only (KIP-62).
         rebalance_timeout_ms: match request.version {

@@ -4,9 +4,13 @@ use ringlane_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse
 
 use crate::apis::{Handled, Request, groups};
 use crate::group::{LeaveOutcome, LeaveRequest};
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: LeaveGroupRequest = request.decode()?;
+    if let Err(error_code) = request.require(Operation::Read, Resource::group(message.group_id)) {
+        return request.answer(&LeaveGroupResponse { error_code, ..Default::default() });
+    }
     let members = match request.version {
         0..=2 => vec![groups::identity(message.member_id, None)],
         _ => {

@@ -7,6 +7,7 @@ use ringlane_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse
 
 use crate::apis::{Handled, Request};
 use crate::group::{self, Effects};
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 type Listed = Result<Vec<group::ListedGroup>, ErrorCode>;
@@ -24,7 +25,11 @@ pub(crate) async fn handle(request: Request) -> Handled {
             return request.answer(&ListGroupsResponse { error_code, ..Default::default() });
         }
     };
-    let groups = by_shard.iter().flatten().map(|group| ListedGroup {
+    let sees_all = request.is_allowed(Operation::Describe, Resource::CLUSTER);
+    let visible = by_shard.iter().flatten().filter(|group| {
+        sees_all || request.is_allowed(Operation::Describe, Resource::group(&group.group_id))
+    });
+    let groups = visible.map(|group| ListedGroup {
         group_id: &group.group_id,
         protocol_type: &group.protocol_type,
         group_state: group.state.as_str(),

@@ -9,6 +9,7 @@ use ringlane_wire::messages::offset_commit::{
 use super::commits::{Commit, validate_and_store};
 use crate::apis::{Handled, Request, groups};
 use crate::group::{Answer, CommitPartition, CommitRequest, Generation, Groups, RequestToken};
+use crate::security::{Operation, Resource};
 
 /// The first version that names topics by id (KIP-848).
 const TOPIC_IDS_FROM: i16 = 10;
@@ -17,9 +18,10 @@ const DEFAULT_RETENTION: i64 = -1;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: OffsetCommitRequest = request.decode()?;
+    let authorized = request.require(Operation::Read, Resource::group(message.group_id));
     let store = async |partitions| commit(&request, &message, partitions).await;
     let commits = commits(&message, request.version);
-    let mut codes = validate_and_store(&request, commits, store).await.into_iter();
+    let mut codes = validate_and_store(&request, authorized, commits, store).await.into_iter();
     let topics = message.topics.iter().map(|topic| OffsetCommitResponseTopic {
         name: topic.name,
         topic_id: topic.topic_id,

@@ -6,38 +6,55 @@ use ringlane_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
 };
+use serde_json::json;
 
 use crate::apis::{Handled, Request, groups};
 use crate::group::Answer;
+use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: OffsetDeleteRequest = request.decode()?;
-    let image = request.shard.image.current();
-    let exists = |topic: &str, index| image.partition(topic, PartitionIndex(index)).is_some();
-    let named = message.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|partition| (topic.name, partition.partition_index))
-    });
-    let known = named.filter(|(topic, index)| exists(topic, *index));
-    let known = known.map(|(topic, index)| (topic.to_owned(), index)).collect();
-    let mut outcomes = match delete(&request, message.group_id, known).await {
-        Ok(outcomes) => outcomes.into_iter(),
+    let deleted = delete_valid(&request, &message).await;
+    let mut codes = match deleted {
+        Ok(codes) => codes.into_iter(),
         Err(error_code) => {
+            request.audit(Resource::group(message.group_id), error_code, || json!({}));
             return request.answer(&OffsetDeleteResponse { error_code, ..Default::default() });
         }
     };
     let topics = message.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|partition| {
+        let partitions = topic.partitions.iter().zip(&mut codes).map(|(partition, error_code)| {
             let partition_index = partition.partition_index;
-            let error_code = match exists(topic.name, partition_index) {
-                true => outcomes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
-                false => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            };
+            let details = || json!({ "topic": topic.name, "partition": partition_index });
+            request.audit(Resource::group(message.group_id), error_code, details);
             OffsetDeleteResponsePartition { partition_index, error_code }
         });
         OffsetDeleteResponseTopic { name: topic.name, partitions: partitions.collect() }
     });
     let topics = topics.collect();
     request.answer(&OffsetDeleteResponse { topics, ..Default::default() })
+}
+
+/// Deletes the offsets of the partitions that pass validation. Returns a code for every partition.
+async fn delete_valid(
+    request: &Request,
+    message: &OffsetDeleteRequest<'_>,
+) -> Result<Vec<ErrorCode>, ErrorCode> {
+    request.require(Operation::Delete, Resource::group(message.group_id))?;
+    let image = request.shard.image.current();
+    let named = message.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| (topic.name, partition.partition_index))
+    });
+    let validated = named.map(|(topic, index)| {
+        request.require(Operation::Read, Resource::topic(topic))?;
+        let found = image.partition(topic, PartitionIndex(index));
+        found.map(|_| (topic.to_owned(), index)).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+    });
+    let validated: Vec<_> = validated.collect();
+    let valid = validated.iter().flatten().cloned().collect();
+    let mut deleted = delete(request, message.group_id, valid).await?.into_iter();
+    let codes = validated.into_iter().map(|partition| partition.err().or_else(|| deleted.next()));
+    Ok(codes.map(|code| code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR)).collect())
 }
 
 /// Returns what became of each partition, in order.

@@ -14,6 +14,7 @@ use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::apis::{Handled, Request, groups};
 use crate::group::{Effects, Groups};
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// The first version with an error for the group as a whole.
@@ -72,7 +73,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
             let named = topics.iter().map(|topic| by_name(topic.name, &topic.partition_indexes));
             named.collect()
         });
-        let mut fetched = fetch(&shard, message.group_id, wanted, require_stable).await;
+        let mut fetched =
+            fetch_authorized(&request, message.group_id, wanted, require_stable).await;
         if request.version < GROUP_ERROR_FROM && fetched.error_code != ErrorCode::NONE {
             fetched.topics = error_of_each(&message, fetched.error_code);
         }
@@ -88,7 +90,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
             });
             resolved.collect()
         });
-        let mut fetched = fetch(&shard, group.group_id, wanted, require_stable).await;
+        let mut fetched = fetch_authorized(&request, group.group_id, wanted, require_stable).await;
         if uses_ids && group.topics.is_none() {
             add_ids(&image, &mut fetched.topics);
         }
@@ -122,6 +124,27 @@ fn add_ids(image: &ClusterImage, topics: &mut Vec<StoredTopic>) {
         topic.id = found.map_or(Uuid::ZERO, |found| Uuid(found.id.0));
         found.is_some()
     });
+}
+
+/// A topic that the principal may not describe gets an error if it was named, and is hidden if not.
+async fn fetch_authorized(
+    request: &Request,
+    group_id: &str,
+    mut wanted: Option<Vec<WantedTopic>>,
+    require_stable: bool,
+) -> Fetched {
+    if let Err(error_code) = request.require(Operation::Describe, Resource::group(group_id)) {
+        return Fetched { group_id: group_id.to_owned(), error_code, topics: Vec::new() };
+    }
+    for topic in wanted.iter_mut().flatten().filter(|topic| topic.error_code.is_none()) {
+        let authorized = request.require(Operation::Describe, Resource::topic(&topic.name));
+        topic.error_code = authorized.err().unwrap_or(ErrorCode::NONE);
+    }
+    let are_named = wanted.is_some();
+    let mut fetched = fetch(&request.shard, group_id, wanted, require_stable).await;
+    let is_visible = |name: &str| request.is_allowed(Operation::Describe, Resource::topic(name));
+    fetched.topics.retain(|topic| are_named || is_visible(&topic.name));
+    fetched
 }
 
 async fn fetch(

@@ -5,6 +5,7 @@ use ringlane_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
 use crate::apis::{Handled, Request, Started, groups};
 use crate::group::{Answer, Generation, RequestToken, SyncRequest};
+use crate::security::{Operation, Resource};
 
 /// The first version in which a member must say its protocol (KIP-559).
 const PROTOCOL_FROM: i16 = 5;
@@ -15,6 +16,10 @@ pub(crate) async fn handle(request: Request) -> Handled {
         let names_protocol = message.protocol_type.is_some() && message.protocol_name.is_some();
         if request.version >= PROTOCOL_FROM && !names_protocol {
             return request.answer(&refusal(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+        }
+        if let Err(error_code) = request.require(Operation::Read, Resource::group(message.group_id))
+        {
+            return request.answer(&refusal(error_code));
         }
         sync_request(&request, &message)
     };

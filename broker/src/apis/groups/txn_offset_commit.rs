@@ -16,6 +16,7 @@ use crate::coordinator::{Coordinator, OFFSETS_TOPIC};
 use crate::group::{
     Answer, CommitPartition, CommitRequest, Generation, Groups, Producer, RequestToken,
 };
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// The first version whose clients leave it to the broker to add the group to the transaction.
@@ -25,9 +26,12 @@ const TOPIC_IDS_FROM: i16 = 6;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: TxnOffsetCommitRequest = request.decode()?;
+    let authorized = request
+        .require(Operation::Write, Resource::transactional_id(message.transactional_id))
+        .and_then(|()| request.require(Operation::Read, Resource::group(message.group_id)));
     let store = async |partitions| commit(&request, &message, partitions).await;
     let commits = commits(&message, request.version);
-    let mut codes = validate_and_store(&request, commits, store).await.into_iter();
+    let mut codes = validate_and_store(&request, authorized, commits, store).await.into_iter();
     let topics = message.topics.iter().map(|topic| TxnOffsetCommitResponseTopic {
         name: topic.name,
         topic_id: topic.topic_id,

@@ -13,10 +13,12 @@ use ringlane_wire::messages::delete_records::{
     DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse,
     DeleteRecordsTopicResult,
 };
+use serde_json::json;
 
 use crate::apis::scatter::{PartitionResult, scatter};
 use crate::apis::{Handled, Request, Started, topics};
 use crate::partition::{Partition, PartitionKey};
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// Asks for all that is visible to go.
@@ -37,7 +39,7 @@ type Deleted = PartitionResult<i64>;
 pub(crate) async fn handle(request: Request) -> Handled {
     let shard = request.shard.clone();
     let message: DeleteRecordsRequest = request.decode()?;
-    let works = locate_all(&shard, &message, &shard.image.current());
+    let works = locate_all(&request, &message, &shard.image.current());
     let timeout = Duration::from_millis(u64::try_from(message.timeout_ms).unwrap_or(0));
     let job = move |shard, works| delete_here(shard, works, timeout);
     let gather = scatter(&shard, works, job).await;
@@ -47,17 +49,31 @@ pub(crate) async fn handle(request: Request) -> Handled {
         let Ok(message) = request.decode::<DeleteRecordsRequest>() else {
             return crate::apis::Answer::Close("a request decodes once and not again".into());
         };
+        audit(&request, &message, &slots);
         request.answer_later(&answer(&message, &slots))
     })))
 }
 
+fn audit(request: &Request, message: &DeleteRecordsRequest, results: &[Deleted]) {
+    let mut results = results.iter();
+    for topic in &message.topics {
+        for (asked, result) in topic.partitions.iter().zip(&mut results) {
+            let (offset, code) = (result.unwrap_or(asked.offset), result.err());
+            let details = || json!({ "partition": asked.partition_index, "offset": offset });
+            request.audit(Resource::topic(topic.name), code.unwrap_or(ErrorCode::NONE), details);
+        }
+    }
+}
+
 fn locate_all(
-    shard: &Shard,
+    request: &Request,
     message: &DeleteRecordsRequest,
     image: &ClusterImage,
 ) -> Vec<PartitionResult<(ShardId, Work)>> {
+    let shard = &request.shard;
     let works = message.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|asked| {
+            request.require(Operation::Delete, Resource::topic(topic.name))?;
             let (owner, key) = topics::locate(shard, image, topic.name, asked.partition_index)?;
             if topics::is_internal(topic.name) {
                 return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);

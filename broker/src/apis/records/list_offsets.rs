@@ -17,6 +17,7 @@ use ringlane_wire::messages::list_offsets::{
 use crate::apis::scatter::{PartitionResult, scatter};
 use crate::apis::{Handled, Request, error_versions, errors, topics};
 use crate::partition::PartitionKey;
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// What a negative timestamp asks for.
@@ -63,6 +64,7 @@ fn locate_all(
         *times_asked.entry((topic, asked.partition_index)).or_insert(0) += 1;
     }
     let works = all.map(|(topic, asked)| {
+        request.require(Operation::Describe, Resource::topic(topic))?;
         if times_asked[&(topic, asked.partition_index)] > 1 {
             return Err(ErrorCode::INVALID_REQUEST);
         }

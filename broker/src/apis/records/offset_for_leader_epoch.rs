@@ -10,14 +10,19 @@ use ringlane_wire::messages::offset_for_leader_epoch::{
 
 use crate::apis::{Handled, Request, scatter, topics};
 use crate::partition::PartitionKey;
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let shard = request.shard.clone();
     let message: OffsetForLeaderEpochRequest = request.decode()?;
+    let is_broker = request.is_allowed(Operation::ClusterAction, Resource::CLUSTER);
     let image = shard.image.current();
     let works = message.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|asked| {
+            if !is_broker {
+                request.require(Operation::Describe, Resource::topic(topic.topic))?;
+            }
             let (owner, key) = topics::locate(&shard, &image, topic.topic, asked.partition)?;
             Ok((owner, (key, asked.clone())))
         })

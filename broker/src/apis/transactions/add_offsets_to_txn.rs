@@ -8,6 +8,7 @@ use ringlane_wire::messages::add_offsets_to_txn::{
 use crate::apis::{Handled, Request, coordinators, error_versions, transactions};
 use crate::coordinator::{OFFSETS_TOPIC, partition_of};
 use crate::group::RequestToken;
+use crate::security::{Operation, Resource};
 use crate::transaction::{AddRequest, TransactionVersion};
 
 pub(crate) async fn handle(request: Request) -> Handled {
@@ -20,6 +21,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
 }
 
 async fn add(request: &Request, message: &AddOffsetsToTxnRequest<'_>) -> Result<(), ErrorCode> {
+    request.require(Operation::Write, Resource::transactional_id(message.transactional_id))?;
+    request.require(Operation::Read, Resource::group(message.group_id))?;
     let shard = &request.shard;
     // Clients look for the group coordinator only after this request.
     coordinators::ensure_topic(shard, OFFSETS_TOPIC).await;

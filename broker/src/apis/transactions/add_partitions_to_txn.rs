@@ -1,6 +1,7 @@
 //! AddPartitionsToTxn (KIP-98): partitions that a transaction is about to write to. Other brokers send
 //! versions 4 and later, to add a partition or only to check it (KIP-890).
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use ringlane_batch::PartitionIndex;
@@ -11,8 +12,9 @@ use ringlane_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
 };
 
-use crate::apis::{Handled, Request, Started, error_versions, transactions};
+use crate::apis::{Handled, Request, Started, error_versions, topics, transactions};
 use crate::group::{Producer, RequestToken};
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 use crate::transaction::{AddRequest, Partitions, TransactionVersion};
 
@@ -46,6 +48,12 @@ async fn respond<'a>(
     let shard = &request.shard;
     if request.version < BROKERS_FROM {
         let (id, topics) = (message.v3_and_below_transactional_id, &message.v3_and_below_topics);
+        if let Some(results_by_topic_v3_and_below) = denial(request, id, topics) {
+            return AddPartitionsToTxnResponse {
+                results_by_topic_v3_and_below,
+                ..Default::default()
+            };
+        }
         let (producer_id, epoch) =
             (message.v3_and_below_producer_id, message.v3_and_below_producer_epoch);
         let producer = transactions::producer(producer_id, epoch);
@@ -57,6 +65,9 @@ async fn respond<'a>(
             }),
             ..Default::default()
         };
+    }
+    if let Err(error_code) = request.require(Operation::ClusterAction, Resource::CLUSTER) {
+        return AddPartitionsToTxnResponse { error_code, ..Default::default() };
     }
     let mut results_by_transaction = Vec::with_capacity(message.transactions.len());
     for transaction in &message.transactions {
@@ -76,6 +87,30 @@ async fn respond<'a>(
             .push(AddPartitionsToTxnResult { transactional_id: id, topic_results });
     }
     AddPartitionsToTxnResponse { results_by_transaction, ..Default::default() }
+}
+
+/// Returns the results for a producer that lacks any permission. Nothing is added then.
+fn denial<'a>(
+    request: &Request,
+    id: &str,
+    named: &[AddPartitionsToTxnTopic<'a>],
+) -> Option<Vec<AddPartitionsToTxnTopicResult<'a>>> {
+    if !request.shard.authorizer.is_enabled() {
+        return None;
+    }
+    if let Err(error_code) = request.require(Operation::Write, Resource::transactional_id(id)) {
+        return Some(results(named, |_, _| error_code));
+    }
+    let denied = named.iter().map(|topic| topic.name).filter(|name| {
+        topics::is_internal(name) || !request.authorize(Operation::Write, Resource::topic(name))
+    });
+    let (denied, image) = (denied.collect::<BTreeSet<_>>(), request.shard.image.current());
+    let code = |topic: &str, index| match image.partition(topic, index) {
+        _ if denied.contains(topic) => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        Some(_) => ErrorCode::OPERATION_NOT_ATTEMPTED,
+    };
+    (!denied.is_empty()).then(|| results(named, code))
 }
 
 /// Adds all partitions or none. Returns what to say of each.

@@ -10,6 +10,7 @@ use ringlane_wire::messages::describe_producers::{
 };
 
 use crate::apis::{Handled, Request, scatter, topics};
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 pub(crate) async fn handle(request: Request) -> Handled {
@@ -17,6 +18,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let (shard, image) = (&request.shard, request.shard.image.current());
     let keys = message.topics.iter().flat_map(|topic| {
         topic.partition_indexes.iter().map(|&index| {
+            request.require(Operation::Read, Resource::topic(topic.name))?;
             let topic = image.topic(topic.name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
             Ok((topics::holder(shard, topic, index)?, (topic.id, PartitionIndex(index))))
         })

@@ -6,6 +6,7 @@ use ringlane_wire::messages::describe_transactions::{
 };
 
 use crate::apis::{Handled, Request, coordinators, transactions};
+use crate::security::{Operation, Resource};
 use crate::transaction::{DescribedTransaction, Effects, Transactions};
 
 pub(crate) async fn handle(request: Request) -> Handled {
@@ -15,7 +16,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         all.push((*id, describe(&request, id).await));
     }
     let states = all.iter().map(|(id, described)| match described {
-        Ok(described) => state(id, described),
+        Ok(described) => state(&request, id, described),
         Err(error_code) => {
             TransactionState { error_code: *error_code, transactional_id: id, ..Default::default() }
         }
@@ -25,14 +26,21 @@ pub(crate) async fn handle(request: Request) -> Handled {
 }
 
 async fn describe(request: &Request, id: &str) -> Result<DescribedTransaction, ErrorCode> {
+    request.require(Operation::Describe, Resource::transactional_id(id))?;
     let name = id.to_owned();
     let act = move |found: &mut Transactions, _| (found.describe(&name), Effects::default());
     let described = coordinators::with(&request.shard, transactions::of, id, act).await?;
     described.map_err(transactions::code)
 }
 
-fn state<'a>(id: &'a str, described: &'a DescribedTransaction) -> TransactionState<'a> {
-    let topics = described.partitions.topics().map(|(topic, partitions)| TopicData {
+fn state<'a>(
+    request: &Request,
+    id: &'a str,
+    described: &'a DescribedTransaction,
+) -> TransactionState<'a> {
+    let is_visible = |topic| request.is_allowed(Operation::Describe, Resource::topic(topic));
+    let visible = described.partitions.topics().filter(|(topic, _)| is_visible(*topic));
+    let topics = visible.map(|(topic, partitions)| TopicData {
         topic,
         partitions: partitions.map(|index| index.0).collect(),
     });

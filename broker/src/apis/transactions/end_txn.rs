@@ -6,6 +6,7 @@ use ringlane_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use crate::apis::{Handled, Request, error_versions, transactions};
 use crate::group::{Producer, RequestToken};
+use crate::security::{Operation, Resource};
 use crate::transaction::{Answer, EndRequest, TransactionResult, TransactionVersion, Transactions};
 
 /// The first version whose clients take another epoch for the next transaction.
@@ -27,6 +28,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
 }
 
 async fn end(request: &Request, message: &EndTxnRequest<'_>) -> Result<Producer, ErrorCode> {
+    request.require(Operation::Write, Resource::transactional_id(message.transactional_id))?;
     let wanted = EndRequest {
         token: RequestToken(0),
         transactional_id: message.transactional_id.to_owned(),

@@ -7,10 +7,14 @@ use ringlane_wire::messages::init_producer_id::{InitProducerIdRequest, InitProdu
 use crate::apis::{Handled, Request, error_versions, transactions};
 use crate::cluster::producer_ids;
 use crate::group::{Producer, RequestToken};
+use crate::security::{Operation, Resource};
 use crate::transaction::{Answer, InitRequest, Transactions};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: InitProducerIdRequest = request.decode()?;
+    if let Err(error_code) = authorize(&request, message.transactional_id) {
+        return refuse(&request, error_code);
+    }
     // KIP-360: a producer knows both its id and its epoch, or neither.
     let is_half_known = (message.producer_id == -1) != (message.producer_epoch == -1);
     if is_half_known || message.transactional_id == Some("") {
@@ -30,6 +34,15 @@ pub(crate) async fn handle(request: Request) -> Handled {
             ..Default::default()
         }),
         Err(error_code) => refuse(&request, error_versions::known(&request, error_code)),
+    }
+}
+
+fn authorize(request: &Request, transactional_id: Option<&str>) -> Result<(), ErrorCode> {
+    match transactional_id {
+        Some(id) => request.require(Operation::Write, Resource::transactional_id(id)),
+        // KIP-679: producers are idempotent by default, so that needs no permission of its own.
+        None if request.shard.authorizer.may_write_any_topic(&request.session) => Ok(()),
+        None => request.require(Operation::IdempotentWrite, Resource::CLUSTER),
     }
 }
 

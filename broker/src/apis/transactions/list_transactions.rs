@@ -10,6 +10,7 @@ use ringlane_wire::messages::list_transactions::{
 };
 
 use crate::apis::{Handled, Request};
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 use crate::transaction::{Effects, ListFilter, ListedTransaction};
 
@@ -46,7 +47,10 @@ pub(crate) async fn handle(request: Request) -> Handled {
         Ok(by_shard) => by_shard,
         Err(error_code) => return refuse(error_code),
     };
-    let transaction_states = by_shard.iter().flatten().map(|listed| TransactionState {
+    let is_visible =
+        |id: &str| request.is_allowed(Operation::Describe, Resource::transactional_id(id));
+    let visible = by_shard.iter().flatten().filter(|listed| is_visible(&listed.transactional_id));
+    let transaction_states = visible.map(|listed| TransactionState {
         transactional_id: &listed.transactional_id,
         producer_id: listed.producer_id.0,
         transaction_state: listed.state.as_str(),

@@ -8,14 +8,27 @@ use ringlane_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
+use serde_json::json;
 
 use crate::apis::{Answer, Handled, Request, Started, transactions};
 use crate::markers::{self, Marker};
+use crate::security::{Operation, Resource};
+
+/// The client id of the inter-broker client.
+const BROKER_CLIENT_ID: &str = "ringlane";
 
 /// Starts all appends in order. Their replication overlaps, also with that of later requests.
 pub(crate) async fn handle(request: Request) -> Handled {
+    let message: WriteTxnMarkersRequest = request.decode()?;
+    if !request.is_allowed(Operation::Alter, Resource::CLUSTER)
+        && let Err(error_code) = request.require(Operation::ClusterAction, Resource::CLUSTER)
+    {
+        let mut codes = std::iter::repeat(error_code);
+        let markers = message.markers.iter().map(|marker| result(marker, &mut codes)).collect();
+        return request.answer(&WriteTxnMarkersResponse { markers });
+    }
     let mut replies = Vec::new();
-    for message in &request.decode::<WriteTxnMarkersRequest<'_>>()?.markers {
+    for message in &message.markers {
         let marker = marker(message);
         for topic in &message.topics {
             for index in topic.partition_indexes.iter().copied().map(PartitionIndex) {
@@ -33,8 +46,29 @@ pub(crate) async fn handle(request: Request) -> Handled {
         };
         let mut codes = codes.into_iter();
         let markers = message.markers.iter().map(|marker| result(marker, &mut codes)).collect();
-        request.answer_later(&WriteTxnMarkersResponse { markers })
+        let response = WriteTxnMarkersResponse { markers };
+        audit(&request, &message, &response);
+        request.answer_later(&response)
     })))
+}
+
+/// Records the markers of administrators. Those of coordinators are routine.
+fn audit(request: &Request, message: &WriteTxnMarkersRequest, response: &WriteTxnMarkersResponse) {
+    if request.client_id == BROKER_CLIENT_ID
+        && request.is_allowed(Operation::ClusterAction, Resource::CLUSTER)
+    {
+        return;
+    }
+    for (marker, result) in message.markers.iter().zip(&response.markers) {
+        let (id, commit) = (marker.producer_id, marker.transaction_result);
+        for topic in &result.topics {
+            for partition in &topic.partitions {
+                let index = partition.partition_index;
+                let details = || json!({ "partition": index, "producer_id": id, "commit": commit });
+                request.audit(Resource::topic(topic.name), partition.error_code, details);
+            }
+        }
+    }
 }
 
 fn marker(message: &WritableTxnMarker<'_>) -> Marker {

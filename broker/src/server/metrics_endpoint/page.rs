@@ -63,6 +63,8 @@ families! {
     RequestDuration: Histogram, "request_duration_seconds", ["api"], "Time from the last byte of a request to its answer. Fetches wait for records, joins for members.";
     RequestErrors: Counter, "request_errors_total", ["api", "error"], "Error codes in answers.";
     Connections: Gauge, "connections", [], "Connections of clients.";
+    AuditDrops: Counter, "audit_events_dropped_total", [],
+        "Audit events that were lost because their queue was full.";
     Stalls: Counter, "stalls_total", [], "AppendOrder of a core that kept its other tasks waiting for 1 ms or more.";
     StalledSeconds: Counter, "stalled_seconds_total", [], "What these turns took.";
     Brokers: Gauge, "brokers", ["state"], "Registered brokers: live or fenced.";

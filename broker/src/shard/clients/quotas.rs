@@ -10,15 +10,15 @@ use ringlane_controller::ClusterImage;
 use ringlane_reactor::ShardId;
 
 use crate::config::BrokerConfig;
+use crate::quota::connections::ConnectionRates;
 use crate::quota::{Allowance, QuotaKind, Quotas, Usage, Windows, quotas_in};
-
-/// Every client: none logs in.
-const USER: &str = "ANONYMOUS";
 
 /// See the module.
 pub(crate) struct ClientQuotas {
     /// Of the accounts that are counted here.
     pub(crate) usage: Usage,
+    /// Of the addresses that are counted here.
+    pub(crate) connection_rates: RefCell<ConnectionRates>,
     /// What the image of that version says.
     known: RefCell<(u64, Rc<Quotas>)>,
 }
@@ -34,7 +34,11 @@ impl ClientQuotas {
             config.controller_quota_window_num,
             config.controller_quota_window_size_seconds,
         );
-        Self { usage: Usage::new(requests, mutations), known: RefCell::default() }
+        Self {
+            usage: Usage::new(requests, mutations),
+            connection_rates: RefCell::new(ConnectionRates::new(requests)),
+            known: RefCell::default(),
+        }
     }
 
     /// Returns the quotas that `image` has.
@@ -51,9 +55,10 @@ impl ClientQuotas {
         &self,
         image: &ClusterImage,
         kind: QuotaKind,
+        user: &str,
         client_id: &str,
     ) -> Option<Allowance> {
-        self.of(image).find(kind, USER, client_id)
+        self.of(image).find(kind, user, client_id)
     }
 }
 

@@ -39,6 +39,8 @@ struct Fetch {
     options: ReadOptions,
     deadline: Instant,
     bytes_min: usize,
+    /// The generation of the ACLs under which it was authorized.
+    acl_generation: u64,
     /// The bytes in `results`, on the connection's account.
     memory: Option<MemoryReservation>,
 }
@@ -72,6 +74,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         options,
         deadline: now + session.limit_wait(max_wait),
         bytes_min: message.min_bytes.max(0) as usize,
+        acl_generation: shard.authorizer.generation(),
         memory: None,
         request,
     };
@@ -86,6 +89,9 @@ fn zero_copy_bytes_min(request: &Request) -> usize {
 impl Fetch {
     async fn run(mut self) -> Answer {
         self.fill().await;
+        if self.acl_generation != self.request.shard.authorizer.generation() {
+            routing::reauthorize(&self.request, &self.asked, &mut self.results);
+        }
         if self.request.charge_fetch(self.sum(Batches::len)).await {
             self.results.clear();
         }

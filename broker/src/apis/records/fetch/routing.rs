@@ -13,6 +13,7 @@ use crate::apis::scatter::ByOwner;
 use crate::apis::{Request, topics};
 use crate::cluster::nodes;
 use crate::config::RACK_AWARE_SELECTOR;
+use crate::security::{Operation, Resource};
 use crate::shard::AskedPartition;
 
 /// From this version on consumers may read from followers (KIP-392).
@@ -31,7 +32,7 @@ pub(super) fn route_all(
     let mut results = Vec::with_capacity(asked.len());
     let mut reads = ByOwner::with_capacity(asked.len());
     for partitions in asked.chunk_by(AskedPartition::has_topic_of) {
-        let topic = find_topic(request, image, &partitions[0]);
+        let topic = find_topic(request, message, image, &partitions[0]);
         for AskedPartition { partition, .. } in partitions {
             let topic = topic.as_deref().map_err(|error_code| *error_code);
             let slot = results.len();
@@ -46,10 +47,33 @@ pub(super) fn route_all(
 /// Returns the topic, or the error for all its partitions.
 fn find_topic(
     request: &Request,
+    message: &FetchRequest,
     image: &ClusterImage,
     asked: &AskedPartition,
 ) -> Result<Arc<Topic>, ErrorCode> {
-    topics::named(image, request.version, &asked.topic, asked.topic_id)
+    let topic = topics::named(image, request.version, &asked.topic, asked.topic_id);
+    if !is_replica(message) {
+        topics::authorize(request, Operation::Read, &asked.topic, &topic)?;
+    } else if !request.authorize(Operation::ClusterAction, Resource::CLUSTER) {
+        return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    }
+    topic
+}
+
+/// Checks a fetch again whose ACLs changed while it waited. It may have waited for days, and must
+/// not return what was written after a revocation.
+pub(super) fn reauthorize(request: &Request, asked: &[AskedPartition], results: &mut [ReadResult]) {
+    let message: FetchRequest = request.decode().expect("the request has decoded before");
+    let image = request.shard.image.current();
+    for (asked, result) in asked.iter().zip(results) {
+        if let Err(error_code) = find_topic(request, &message, &image, asked) {
+            *result = error_code.into();
+        }
+    }
+}
+
+fn is_replica(message: &FetchRequest) -> bool {
+    message.replica_id >= 0 || message.replica_state.replica_id >= 0
 }
 
 fn route(
@@ -87,8 +111,7 @@ pub(super) fn brokers_near(
     image: &ClusterImage,
 ) -> Vec<BrokerId> {
     let is_rack_aware = request.shard.config.replica_selector_class == RACK_AWARE_SELECTOR;
-    let is_replica = message.replica_id >= 0 || message.replica_state.replica_id >= 0;
-    if !is_rack_aware || is_replica || message.rack_id.is_empty() {
+    if !is_rack_aware || is_replica(message) || message.rack_id.is_empty() {
         return Vec::new();
     }
     let near = image.brokers().filter(|broker| {

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use ringlane_batch::PartitionIndex;
+use ringlane_batch::{BatchView, PartitionIndex};
 use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::ShardId;
 use ringlane_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -15,6 +15,7 @@ use super::result::ProduceResult;
 use crate::apis::scatter::ByOwner;
 use crate::apis::{Request, topics};
 use crate::partition::PartitionKey;
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// Where the records of a partition are in the frame, and where they go.
@@ -33,8 +34,9 @@ pub(super) fn route_all(
     let (shard, image) = (&request.shard, request.shard.image.current());
     let count = message.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
     let (mut results, mut routes) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    let authorized = authorize_transaction(request, message);
     for data in &message.topic_data {
-        let topic = find_topic(request, message, data, &image);
+        let topic = authorized.and_then(|()| find_topic(request, message, data, &image));
         let topic = topic.as_deref().map_err(|error_code| *error_code);
         for partition in &data.partition_data {
             let routed = topic.and_then(|topic| route(request, topic, partition, results.len()));
@@ -51,6 +53,21 @@ pub(super) fn route_all(
     (results, routes)
 }
 
+/// A transactional batch needs Write on the transactional id. This is the only check before the
+/// broker adds the batch's partition to the transaction in its own name (KIP-890).
+fn authorize_transaction(request: &Request, message: &ProduceRequest) -> Result<(), ErrorCode> {
+    let is_transactional = |partition: &PartitionProduceData| {
+        let Some(Records::Borrowed(bytes)) = &partition.records else { return false };
+        BatchView::parse(bytes).is_ok_and(|batch| batch.is_transactional())
+    };
+    let mut partitions = message.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    if !request.shard.authorizer.is_enabled() || !partitions.any(is_transactional) {
+        return Ok(());
+    }
+    let id = message.transactional_id.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
+    request.require(Operation::Write, Resource::transactional_id(id))
+}
+
 /// Returns the topic if the request may write to it, or the error for all its partitions.
 fn find_topic(
     request: &Request,
@@ -58,10 +75,12 @@ fn find_topic(
     data: &TopicProduceData,
     image: &ClusterImage,
 ) -> Result<Arc<Topic>, ErrorCode> {
+    let topic = topics::named(image, request.version, data.name, data.topic_id);
+    topics::authorize(request, Operation::Write, data.name, &topic)?;
     if !(ACKS_ALL..=1).contains(&message.acks) {
         return Err(ErrorCode::INVALID_REQUIRED_ACKS);
     }
-    let topic = topics::named(image, request.version, data.name, data.topic_id)?;
+    let topic = topic?;
     if topics::is_internal(&topic.name) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }

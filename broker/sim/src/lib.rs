@@ -11,6 +11,7 @@ mod cleanup;
 pub mod client;
 pub mod cluster;
 pub mod coverage;
+mod credentials;
 pub mod faults;
 pub mod invariants;
 pub mod oracle;

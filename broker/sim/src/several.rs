@@ -14,6 +14,7 @@ pub mod network;
 mod one_leader_in_an_epoch;
 mod operator;
 mod replicas_are_equal;
+mod secured;
 pub mod seeds;
 #[cfg(test)]
 mod stories;

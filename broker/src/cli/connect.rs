@@ -1,10 +1,11 @@
 //! What every client command has: which cluster it talks to, and the shard that it runs on.
 
 use std::io;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use ringlane_client::{Client, ClientConfig};
+use ringlane_client::{Client, ClientConfig, Dialer, Properties};
 use ringlane_reactor::{Queue, Reactor, ShardConfig, run_shards};
 
 use super::failure::Failure;
@@ -29,6 +30,42 @@ pub(crate) struct Connect {
     /// How long the cluster may take before the command gives up, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
     timeout: u64,
+    #[command(flatten)]
+    security: CommandConfig,
+}
+
+/// How to connect to a secured listener.
+#[derive(Args, Clone)]
+pub(crate) struct CommandConfig {
+    /// Kafka client properties for a secured listener: security.protocol, ssl.* and sasl.*.
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<PathBuf>,
+}
+
+impl CommandConfig {
+    fn read(&self) -> Result<Properties, String> {
+        let read = self.command_config.as_deref().map(Properties::read).transpose();
+        Ok(read.map_err(|error| format!("--command-config: {error}"))?.unwrap_or_default())
+    }
+
+    /// Loads the file's stores and credentials. Without a file, connections are plaintext.
+    pub(crate) async fn dialer(&self, reactor: &Reactor) -> Result<Dialer, String> {
+        Dialer::for_client(reactor, &self.read()?).await.map_err(|error| error.to_string())
+    }
+
+    async fn connect(
+        &self,
+        reactor: &Reactor,
+        mut config: ClientConfig,
+    ) -> Result<Client, Failure> {
+        let properties = self.read()?;
+        if let Some(id) = properties.non_empty("client.id") {
+            config.client_id = id.to_owned();
+        }
+        let dialer = Dialer::for_client(reactor, &properties).await;
+        Ok(Client::connect_with(reactor, config, dialer.map_err(|error| error.to_string())?)
+            .await?)
+    }
 }
 
 impl Connect {
@@ -71,11 +108,11 @@ impl Connect {
     {
         let mut config = self.config();
         change(&mut config);
+        let security = self.security.clone();
         let main = move |reactor: Reactor| {
-            let (config, command) = (config.clone(), command.clone());
+            let (config, command, security) = (config.clone(), command.clone(), security.clone());
             async move {
-                let client = Client::connect(&reactor, config).await.map_err(Failure::from);
-                let outcome = match client {
+                let outcome = match security.connect(&reactor, config).await {
                     Ok(client) => {
                         let telling = tell_of_trouble(client.clone());
                         let _telling = reactor.spawn(Queue::Background, telling);

@@ -101,9 +101,10 @@ fn advice(error: &Error) -> &'static str {
         Error::Advertised { .. } => {
             "; start that broker if it is down, else set its advertised.listeners to an address that can be reached from here"
         }
-        Error::Protocol { .. } => "; --bootstrap must name a broker's plaintext listener",
+        _ if error.is_tls_failure() => " (see --command-config)",
+        Error::Protocol { .. } => "; --bootstrap must name a broker's listener",
         Error::Disconnected { .. } => {
-            "; the broker's log says why; a listener for TLS or SASL ends it, too: name a plaintext one"
+            "; the broker's log says why; a listener for TLS or SASL needs --command-config FILE"
         }
         Error::TimedOut { api_key: ApiKey::ApiVersions, .. } => {
             "; perhaps no Kafka broker listens there: name another with --bootstrap HOST:PORT"
@@ -152,11 +153,14 @@ fn advice_on(code: ErrorCode) -> &'static str {
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL => {
             "; the group's members divide partitions in another way: choose another --group"
         }
+        ErrorCode::SASL_AUTHENTICATION_FAILED | ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
+            "; check sasl.mechanism and sasl.jaas.config in --command-config"
+        }
         ErrorCode::KAFKA_STORAGE_ERROR => "; a disk of the broker fails or is full: see its log",
         ErrorCode::TOPIC_AUTHORIZATION_FAILED
         | ErrorCode::GROUP_AUTHORIZATION_FAILED
         | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-            "; this command does not log in: have the cluster allow it to User:ANONYMOUS"
+            "; add an ACL for the user of --command-config, or without one for User:ANONYMOUS"
         }
         _ => "",
     }

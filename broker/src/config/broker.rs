@@ -14,7 +14,7 @@ use super::policy::{
 };
 use super::security;
 use super::table::settings;
-use super::value::{Endpoints, above_zero, any, not_empty, only_plaintext, within};
+use super::value::{Endpoints, above_zero, any, not_empty, security_protocol, within};
 
 const MIB: i32 = 1024 * 1024;
 
@@ -40,12 +40,13 @@ settings! {
     fixed advertised_listeners: Endpoints = Endpoints::default(), "advertised.listeners", any,
         "The addresses given to clients and other brokers, if they differ from listeners.";
     fixed listener_security_protocol_map: String = "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT".into(), "listener.security.protocol.map", any,
-        "The security protocol of each listener, as comma-separated NAME:PROTOCOL pairs. Only \
-         PLAINTEXT is supported.";
+        "The security protocol of each listener, as comma-separated NAME:PROTOCOL pairs. The \
+         protocols are PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL.";
     fixed inter_broker_listener_name: String = String::new(), "inter.broker.listener.name", any,
-        "The listener used for traffic between brokers. If unset: the first client listener.";
-    fixed security_inter_broker_protocol: String = "PLAINTEXT".into(), "security.inter.broker.protocol", only_plaintext,
-        "The security protocol between brokers. Only PLAINTEXT is supported.";
+        "The listener used for traffic between brokers. If unset: the first with \
+         security.inter.broker.protocol, or else the first client listener.";
+    fixed security_inter_broker_protocol: String = "PLAINTEXT".into(), "security.inter.broker.protocol", security_protocol,
+        "Selects the inter-broker listener by its protocol, instead of by its name.";
     fixed log_dirs: String = "ringlane-data".into(), "log.dirs", not_empty,
         "Comma-separated data directories, one per disk (KIP-112).";
     fixed metadata_log_dir: String = String::new(), "metadata.log.dir", any,
@@ -179,7 +180,8 @@ settings! {
         "Give each shard its own port, after the listener's, so that clients connect directly to \
          the core that owns a partition.";
     fixed controller_listener_names: String = String::new(), "controller.listener.names", any,
-        "Comma-separated names of the controller listeners. They are not advertised to clients.";
+        "Comma-separated names of the controller listeners. Nodes connect to the first. They are \
+         not advertised to clients.";
     fixed metrics_listener: String = "127.0.0.1:9404".into(), "ringlane.metrics.listener", metrics_listener,
         "HTTP address for /metrics and /health: ADDRESS:PORT, or :PORT for all interfaces. Empty \
          disables both. If the port is in use, the broker starts without them.";

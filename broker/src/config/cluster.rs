@@ -285,7 +285,8 @@ mod tests {
                 "inter.broker.listener.name=PLAINTEXT\nsecurity.inter.broker.protocol=PLAINTEXT",
                 "remove one of them",
             ),
-            ("security.inter.broker.protocol=SSL", "must be PLAINTEXT"),
+            ("security.inter.broker.protocol=TLS", "must be PLAINTEXT"),
+            ("security.inter.broker.protocol=SSL", "add one for SSL"),
         ] {
             let error = read(file).expect_err(file);
             assert!(error.contains(said), "{file}: {error}");

@@ -1,6 +1,8 @@
 //! The listeners to open, for clients and for controllers, each with what it speaks and the address
 //! that others are told.
 
+use ringlane_transport::SecurityProtocol;
+
 use super::broker::BrokerConfig;
 use super::load::ConfigError;
 use super::value::{Endpoint, PLAINTEXT};
@@ -23,7 +25,7 @@ impl BrokerConfig {
         let serve = |endpoint: &Endpoint| {
             let mut advertised = self.advertised_listeners.0.iter();
             let advertised = advertised.find(|advertised| advertised.name == endpoint.name);
-            let is_controllers = self.is_controllers(&endpoint.name);
+            let is_controllers = self.is_controller_listener(&endpoint.name);
             Served { endpoint: endpoint.clone(), advertised: advertised.cloned(), is_controllers }
         };
         let (controllers, clients): (Vec<Served>, Vec<Served>) =
@@ -47,14 +49,62 @@ impl BrokerConfig {
     pub fn inter_broker_listener(&self) -> String {
         match self.inter_broker_listener_name.trim() {
             name if !name.is_empty() && self.is_broker() => name.to_ascii_uppercase(),
-            _ => self.served_listeners().swap_remove(0).endpoint.name,
+            _ => {
+                let protocol = self.inter_broker_protocol();
+                let rank = |Served { endpoint, is_controllers, .. }: &Served| {
+                    let is_namesake = protocol.is_secured() && endpoint.name == protocol.name();
+                    let is_other = self.security_protocol(&endpoint.name) != protocol;
+                    (*is_controllers, self.is_broker().then_some((is_other, !is_namesake)))
+                };
+                let best = self.served_listeners().into_iter().min_by_key(rank);
+                best.expect("a node has a listener").endpoint.name
+            }
         }
     }
 
+    fn inter_broker_protocol(&self) -> SecurityProtocol {
+        self.security_inter_broker_protocol.parse().unwrap_or_default()
+    }
+
+    /// Returns the protocol of `listener` by `listener.security.protocol.map`.
+    pub fn security_protocol(&self, listener: &str) -> SecurityProtocol {
+        self.mapped_protocol(listener).and_then(|name| name.parse().ok()).unwrap_or_default()
+    }
+
+    fn mapped_protocol(&self, listener: &str) -> Option<&str> {
+        let pairs = self.listener_security_protocol_map.split(',');
+        let mut pairs = pairs.filter_map(|pair| pair.split_once(':'));
+        Some(pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case(listener))?.1.trim())
+    }
+
+    fn controller_listeners(&self) -> impl Iterator<Item = &str> {
+        self.controller_listener_names.split(',').map(str::trim).filter(|name| !name.is_empty())
+    }
+
     /// Whether the listener `name` is one of `controller.listener.names`.
-    fn is_controllers(&self, name: &str) -> bool {
-        let mut names = self.controller_listener_names.split(',');
-        names.any(|controller| controller.trim().eq_ignore_ascii_case(name))
+    pub(crate) fn is_controller_listener(&self, name: &str) -> bool {
+        self.controller_listeners().any(|controller| controller.eq_ignore_ascii_case(name))
+    }
+
+    /// Returns the listeners that nodes dial: those of controllers, then the inter-broker one.
+    pub(crate) fn node_listeners(&self) -> Vec<String> {
+        let controllers = self.controller_listeners().map(str::to_ascii_uppercase);
+        controllers.chain(self.is_broker().then(|| self.inter_broker_listener())).collect()
+    }
+
+    /// Whether Raft may use `listener`. Once all controller listeners are secured, only they do.
+    pub(crate) fn carries_raft(&self, listener: &str) -> bool {
+        self.is_controller_listener(listener)
+            || self.controller_listeners().next().is_none()
+            || self.controller_listeners().any(|name| !self.security_protocol(name).is_secured())
+    }
+
+    /// Whether another node's `listener` may be dialed without TLS or SASL. A node whose own
+    /// traffic is secured does not guess so for a name that it does not serve.
+    pub(crate) fn may_dial_in_plaintext(&self, listener: &str) -> bool {
+        let is_open = |name: &str| !self.security_protocol(name).is_secured();
+        let is_served = self.listeners.0.iter().any(|own| own.name == listener);
+        is_open(listener) && (is_served || self.node_listeners().iter().any(|name| is_open(name)))
     }
 }
 
@@ -79,9 +129,7 @@ pub(super) fn check(
             "listeners has none for clients, only the controller's: the broker listens on {host}:{port}"
         ));
     }
-    for served in &served {
-        check_protocol(config, served, fault)?;
-    }
+    check_protocols(config, &served, fault)?;
     check_apart(&served).map_err(|problem| fault("listeners", &problem))?;
     check_advertised(config, &served).map_err(|problem| fault("advertised.listeners", &problem))?;
     check_between_brokers(config, &served)
@@ -105,31 +153,34 @@ fn check_between_brokers(config: &BrokerConfig, served: &[Served]) -> Result<(),
     })
 }
 
-fn check_protocol(
+/// No listener becomes plaintext by an omission or a typo.
+fn check_protocols(
     config: &BrokerConfig,
-    served: &Served,
+    served: &[Served],
     fault: &impl Fn(&str, &str) -> ConfigError,
 ) -> Result<(), ConfigError> {
-    let name = &served.endpoint.name;
-    let map = config.listener_security_protocol_map.to_ascii_uppercase();
-    let mut protocols = map.split(',').filter_map(|pair| pair.split_once(':'));
-    let protocol = protocols.find(|(listener, _)| listener.trim() == name.as_str());
-    match protocol.map(|(_, protocol)| protocol.trim()) {
-        Some(PLAINTEXT) => Ok(()),
-        None if name == PLAINTEXT || served.is_controllers => Ok(()),
-        Some(protocol) => Err(fault(
-            "listeners",
-            &format!(
-                "the listener {name} speaks {protocol}, and only PLAINTEXT is served by this version (TLS and SASL are not built yet)"
-            ),
-        )),
-        None => Err(fault(
-            "listeners",
-            &format!(
-                "listener.security.protocol.map does not say what the listener {name} speaks: add {name}:PLAINTEXT to it"
-            ),
-        )),
+    let map = "listener.security.protocol.map";
+    let names = served.iter().map(|served| served.endpoint.name.as_str());
+    let names: Vec<&str> = names.chain(config.controller_listeners()).collect();
+    let is_secured = names.iter().any(|name| config.security_protocol(name).is_secured());
+    for name in names {
+        match config.mapped_protocol(name).map(str::parse::<SecurityProtocol>) {
+            Some(Ok(_)) => {}
+            Some(Err(allowed)) => return Err(fault(map, &format!("{name} {allowed}"))),
+            None if name == PLAINTEXT || (config.is_controller_listener(name) && !is_secured) => {}
+            None => {
+                let remedy = format!("add {name}:PLAINTEXT, {name}:SSL or {name}:SASL_SSL to it");
+                return Err(fault("listeners", &format!("{map} lacks {name}: {remedy}")));
+            }
+        }
     }
+    let wanted = config.inter_broker_protocol();
+    let found = config.security_protocol(&config.inter_broker_listener());
+    if config.is_broker() && wanted.is_secured() && found != wanted {
+        let problem = format!("the inter-broker listener uses {found}: add one for {wanted}");
+        return Err(fault("security.inter.broker.protocol", &problem));
+    }
+    Ok(())
 }
 
 /// As Kafka: each has a name and a port of its own; IPv4 and IPv6 may share a port.
@@ -160,7 +211,7 @@ fn check_advertised(config: &BrokerConfig, served: &[Served]) -> Result<(), Stri
     let names: Vec<&str> = served.iter().map(|served| served.endpoint.name.as_str()).collect();
     for Endpoint { name, .. } in &config.advertised_listeners.0 {
         let is_listed = config.listeners.0.iter().any(|listener| listener.name == *name);
-        if !names.contains(&name.as_str()) && !is_listed && !config.is_controllers(name) {
+        if !names.contains(&name.as_str()) && !is_listed && !config.is_controller_listener(name) {
             return Err(format!(
                 "there is no listener {name}: listeners has {}; use the same names in both",
                 names.join(", ")
@@ -219,11 +270,20 @@ mod tests {
     }
 
     #[test]
-    fn controllers_speak_plaintext_and_need_a_listener() {
+    fn the_inter_broker_protocol_selects_a_listener() {
+        let listener = |more: &str| {
+            let file = format!("listeners=SASL_SSL://:1,PLAINTEXT://:2,SSL://:3\n{more}");
+            read(&file).expect("good settings").config.inter_broker_listener()
+        };
+        assert_eq!(listener(""), "PLAINTEXT");
+        assert_eq!(listener("security.inter.broker.protocol=ssl"), "SSL");
+    }
+
+    #[test]
+    fn controllers_need_a_listener_and_beside_tls_a_protocol() {
         let names = "controller.listener.names=CONTROLLER\n";
-        let map = "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\n";
-        let said = error(&format!("{names}{map}listeners=PLAINTEXT://:9092,CONTROLLER://:9093"));
-        assert!(said.contains("CONTROLLER speaks SSL"), "{said}");
+        let said = error(&format!("{names}listeners=SSL://:9092,CONTROLLER://:9093"));
+        assert!(said.contains("lacks CONTROLLER"), "{said}");
         let said = error(&format!("{names}process.roles=controller"));
         assert!(said.contains("a controller needs a listener"), "{said}");
     }
@@ -254,8 +314,8 @@ mod tests {
             said.starts_with("f:2: listeners=") && said.contains("add CLIENTS:PLAINTEXT"),
             "{said}"
         );
-        let said = error("listeners=SSL://:9093");
-        assert!(said.contains("speaks SSL") && said.contains("only PLAINTEXT"), "{said}");
+        let said = error("listeners=A://:9093\nlistener.security.protocol.map=A:TLS");
+        assert!(said.starts_with("f:2: ") && said.contains("A must be PLAINTEXT, SSL"), "{said}");
         let map = "listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT\n";
         let said = error(&format!("{map}listeners=A://:1,A://:2"));
         assert!(said.contains("two listeners called A"), "{said}");

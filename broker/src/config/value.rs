@@ -201,12 +201,9 @@ pub(crate) fn above_zero(value: &f64) -> Result<(), String> {
 /// What is served. TLS and SASL are not built yet.
 pub(super) const PLAINTEXT: &str = "PLAINTEXT";
 
-/// The only protocol there is: a check for the rows of a settings table.
-pub(super) fn only_plaintext(value: &str) -> Result<(), String> {
-    if value.eq_ignore_ascii_case(PLAINTEXT) {
-        return Ok(());
-    }
-    Err("must be PLAINTEXT: TLS and SASL are not built yet".into())
+/// One of the four security protocols: a check for the rows of a settings table.
+pub(super) fn security_protocol(value: &str) -> Result<(), String> {
+    value.parse::<ringlane_transport::SecurityProtocol>().map(drop).map_err(str::to_owned)
 }
 
 /// At least one element: a check for the rows of a settings table.

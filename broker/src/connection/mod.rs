@@ -3,19 +3,21 @@
 //! successors. Fetch, JoinGroup and SyncGroup are only decoded by then: they look for records, or ask the group, once they
 //! are at the front of the queue of answers.
 
+mod admission;
 pub(crate) mod listener;
 mod peer;
 mod rate;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::rc::Rc;
 use std::task::Poll;
 
 use bytes::Bytes;
-use ringlane_reactor::{Notify, Part, Queue, Stream};
+use ringlane_reactor::{Notify, Part, Queue, Stream as Socket};
+use ringlane_transport::Stream;
 use ringlane_wire::frame::FrameAssembler;
 use tracing::{debug, info};
 
@@ -25,6 +27,8 @@ use crate::race::{Either, race};
 use crate::shard::Shard;
 use crate::shard::memory::{Account, MemoryReservation};
 use crate::shard::metrics::Measured;
+use admission::{LOGIN_TIMEOUT, LoginLimits};
+use authentication::{Authentication, Step};
 
 /// One send takes answers that are ready until it has this much.
 const SEND_BYTES: usize = 256 * 1024;
@@ -58,6 +62,8 @@ struct Connection {
     pushed: Notify,
     popped: Notify,
     refused: RefCell<Option<String>>,
+    /// Until the SASL login is complete.
+    login_limits: Cell<Option<LoginLimits>>,
 }
 
 /// An answer that is on its way, and the bytes of its request, which are held until then, or longer by work that goes on
@@ -68,9 +74,22 @@ struct Pending {
     _request: Rc<MemoryReservation>,
 }
 
-/// Serves `stream`, which came to `listener`, until it ends.
-pub(crate) async fn run(shard: Rc<Shard>, stream: Stream, listener: Rc<str>) {
-    let peer = stream.peer();
+/// Serves `socket`, which came to `listener`, until it ends.
+pub(crate) async fn run(shard: Rc<Shard>, socket: Socket, listener: Rc<str>) {
+    let client = Rc::new(Peer::new(socket.peer(), listener.clone()));
+    let protocol = shard.config.security_protocol(&listener);
+    let limits = protocol.is_secured().then(|| LoginLimits::new(&shard, &listener));
+    let stream = match limits.filter(|_| protocol.has_tls()) {
+        Some(limits) => Box::pin(admission::accept_tls(&shard, socket, &client, limits)).await,
+        None => Some(socket.into()),
+    };
+    if let Some(stream) = stream {
+        serve(shard, stream, client, limits.filter(|_| protocol.has_sasl())).await;
+    }
+}
+
+async fn serve(shard: Rc<Shard>, stream: Stream, client: Rc<Peer>, limits: Option<LoginLimits>) {
+    let (peer, listener) = (stream.peer(), client.session().listener.clone());
     let counted = shard.metrics.connect();
     let account = shard.clients.memory.open(shard.reactor.now());
     let connection = Rc::new(Connection {
@@ -78,7 +97,8 @@ pub(crate) async fn run(shard: Rc<Shard>, stream: Stream, listener: Rc<str>) {
         stream,
         listener: listener.clone(),
         account,
-        peer: Rc::new(Peer::new(peer, listener)),
+        peer: client,
+        login_limits: Cell::new(limits),
         answers: RefCell::default(),
         pushed: Notify::new(),
         popped: Notify::new(),
@@ -87,6 +107,9 @@ pub(crate) async fn run(shard: Rc<Shard>, stream: Stream, listener: Rc<str>) {
     // Dropped with this function, and with it whatever the client still waits for.
     let writer = shard.reactor.spawn(Queue::Client, write_answers(connection.clone()));
     let told_to_close = race(connection.account.evicted(), writer);
+    let _timer = limits.map(|limits| {
+        shard.reactor.spawn(Queue::Client, time_out_login(connection.clone(), limits))
+    });
     let end = match race(read_requests(&connection), told_to_close).await {
         Either::First(end) => end,
         Either::Second(Either::First(())) => End::Closed,
@@ -99,12 +122,12 @@ pub(crate) async fn run(shard: Rc<Shard>, stream: Stream, listener: Rc<str>) {
         End::Peer(preamble, link) => {
             drop(counted);
             // Boxed, because a client's connection needs a fifth of its memory.
-            let serving = peer::serve(shard, peer, &preamble, *link);
+            let serving = peer::serve(shard, connection.peer.session(), &preamble, *link);
             return Box::pin(serving).await;
         }
         end => end,
     };
-    connection.stream.shutdown();
+    connection.stream.close(&shard.reactor).await;
     let refused = connection.refused.take();
     match (end, refused) {
         (End::Refused(reason), _) | (_, Some(reason)) => {
@@ -122,41 +145,95 @@ pub(crate) async fn run(shard: Rc<Shard>, stream: Stream, listener: Rc<str>) {
     }
 }
 
+async fn time_out_login(connection: Rc<Connection>, limits: LoginLimits) {
+    connection.shard.reactor.sleep_until(limits.deadline).await;
+    if connection.login_limits.get().is_some() {
+        connection.refused.replace(Some(format!("no SASL login within {LOGIN_TIMEOUT}")));
+        connection.stream.shutdown();
+        // Ends the writer, and with it a reader that waits for something other than the socket.
+        connection.pushed.notify_all();
+    }
+}
+
 async fn read_requests(connection: &Rc<Connection>) -> End {
-    let shard = &connection.shard;
-    let mut assembler = FrameAssembler::new(shard.config.socket_request_max_bytes as usize);
+    let (shard, stream) = (&connection.shard, &connection.stream);
+    let bytes_max = shard.config.socket_request_max_bytes as usize;
+    let mut assembler = FrameAssembler::new(bytes_max);
     let mut frames: VecDeque<Bytes> = VecDeque::new();
     let mut received = connection.account.take(0);
+    let mut sasl = (connection.login_limits.get())
+        .map(|_| Box::new(Authentication::new(shard, &connection.listener, &connection.peer)));
     let mut is_first = true;
     loop {
         connection.account.wait_to_read(&shard.reactor).await;
-        let chunk = match connection.stream.read().await {
-            Ok(chunk) if !chunk.is_empty() => chunk,
-            Ok(_) | Err(_) => return End::Gone,
-        };
+        let limits = connection.login_limits.get();
+        assembler.set_max_bytes(limits.map_or(bytes_max, |limits| limits.frame_bytes));
+        let read = stream.read_frames(&mut assembler, |frame| frames.push_back(frame)).await;
+        let Ok((len @ 1.., framed)) = read else { return End::Gone };
         connection.account.progressed(shard.reactor.now());
-        shard.metrics.bytes_received.add(chunk.len() as u64);
-        received.grow(chunk.len());
-        if let Err(error) = assembler.push(&chunk, &mut |frame| frames.push_back(frame)) {
+        shard.metrics.bytes_received.add(len as u64);
+        received.grow(len);
+        if let Err(error) = framed {
             return End::Refused(error.to_string());
         }
-        drop(chunk);
         connection.account.set_receiving(!assembler.is_at_boundary());
         while let Some(frame) = frames.pop_front() {
-            if std::mem::take(&mut is_first) {
-                if is_preamble(&frame) {
-                    let stream = connection.stream.clone();
-                    return End::Peer(frame, Box::new(Link::resume(stream, assembler, frames)));
-                }
-                shard.lifecycle.serving_gate.pass().await;
-            }
             // The four bytes of its length came with it.
             drop(received.split(4));
             let request = received.split(frame.len());
+            if let Some(sasl) = &mut sasl
+                && !authenticate(connection, sasl, &frame).await
+            {
+                continue;
+            }
+            if std::mem::take(&mut is_first) {
+                if is_preamble(&frame) && connection.login_limits.get().is_none() {
+                    let link = Link::resume(stream.clone(), assembler, frames);
+                    return End::Peer(frame, Box::new(link));
+                }
+                shard.lifecycle.serving_gate.pass().await;
+            }
             if let Err(reason) = begin(connection, frame, request).await {
                 return End::Refused(reason);
             }
         }
+    }
+}
+
+/// Shows `frame` to the SASL state machine. Returns whether it is a request to serve.
+async fn authenticate(connection: &Connection, sasl: &mut Authentication, frame: &Bytes) -> bool {
+    let shard = &connection.shard;
+    let (response, failure) = match sasl.on_frame(frame).await {
+        Step::Pass => return true,
+        Step::Respond(response) => (response, None),
+        Step::Fail { response, reason } => (response, Some(reason)),
+    };
+    let queue = |answer, frame: &[u8]| {
+        let started = Started::Done(Cell::new(Some(answer)));
+        let measured = shard.metrics.begin(frame, shard.reactor.now());
+        let _request = Rc::new(connection.account.take(0));
+        connection.answers.borrow_mut().push_back(Pending { started, measured, _request });
+        connection.pushed.notify_all();
+    };
+    wait_for_room(connection).await;
+    if !response.is_empty() {
+        queue(Answer::Send(response.into_iter().map(Part::from).collect()), frame);
+    }
+    if let Some(reason) = failure {
+        queue(Answer::Close(reason), &[]);
+        // The writer ends the connection once it has sent the response.
+        return pending().await;
+    }
+    if sasl.is_authenticated() {
+        connection.login_limits.set(None);
+    }
+    false
+}
+
+async fn wait_for_room(connection: &Connection) {
+    let requests_max = connection.shard.config.connection_requests_max as usize;
+    while connection.answers.borrow().len() >= requests_max {
+        connection.popped.notified().await;
     }
 }
 
@@ -167,11 +244,7 @@ async fn begin(
     held: MemoryReservation,
 ) -> Result<(), String> {
     let held = Rc::new(held);
-    while connection.answers.borrow().len()
-        >= connection.shard.config.connection_requests_max as usize
-    {
-        connection.popped.notified().await;
-    }
+    wait_for_room(connection).await;
     let shard = &connection.shard;
     if let Some(until) = connection.peer.paused_until.take() {
         shard.reactor.sleep_until(until).await;
@@ -186,34 +259,35 @@ async fn begin(
 
 async fn write_answers(connection: Rc<Connection>) {
     loop {
-        let parts = match next_answers(&connection).await {
-            Ok(parts) => parts,
-            Err(reason) => {
-                *connection.refused.borrow_mut() = Some(reason);
-                return connection.stream.shutdown();
-            }
-        };
-        if send(&connection, parts).await.is_err() {
+        let mut parts = Vec::new();
+        let next = next_answers(&connection, &mut parts).await;
+        // Responses before a close are still sent: the last one may say why.
+        let sent = send(&connection, parts).await;
+        if let Err(reason) = next {
+            connection.refused.replace(Some(reason));
+            return;
+        }
+        if sent.is_err() {
             return connection.stream.shutdown();
         }
     }
 }
 
 /// Every answer that is ready at the front of the queue, at least one: they leave in one vectored send.
-async fn next_answers(connection: &Connection) -> Result<Vec<Part>, String> {
+async fn next_answers(connection: &Connection, parts: &mut Vec<Part>) -> Result<(), String> {
     loop {
         let pushed = connection.pushed.notified();
         let front = connection.answers.borrow_mut().pop_front();
         let Some(mut front) = front else {
+            connection.refused.take().map_or(Ok(()), Err)?;
             pushed.await;
             continue;
         };
-        let mut parts = Vec::new();
         let answer = poll_fn(|cx| front.started.poll(cx)).await;
-        take(connection, front, answer, &mut parts)?;
-        add_ready(connection, &mut parts).await?;
+        take(connection, front, answer, parts)?;
+        add_ready(connection, parts).await?;
         if !parts.is_empty() {
-            return Ok(parts);
+            return Ok(());
         }
     }
 }

@@ -1,18 +1,31 @@
 //! Completes the handshake of another broker's connection and hands it to its service.
 
 use std::io::ErrorKind;
-use std::net::SocketAddr;
 use std::rc::Rc;
 
 use tracing::{debug, info, warn};
 
-use crate::peers::{Link, Purpose, accept, answer_witness, serve_controller};
+use crate::peers::{
+    Link, Purpose, accept, answer_witness, authorize_node, call_back, node_revoked,
+    serve_controller,
+};
+use crate::race::race;
 use crate::replication;
+use crate::security::Session;
 use crate::shard::Shard;
 
-/// Serves a connection from `peer` that began with `preamble`, until it ends.
-pub(super) async fn serve(shard: Rc<Shard>, peer: SocketAddr, preamble: &[u8], mut link: Link) {
-    match accept(&shard, preamble, &mut link).await {
+/// Serves a connection that began with `preamble`, while its principal has ClusterAction.
+pub(super) async fn serve(shard: Rc<Shard>, session: Rc<Session>, preamble: &[u8], link: Link) {
+    if let Err(reason) = authorize_node(&shard, &session).await {
+        return warn!(peer = %session.address.ip(), "handshake failed: {reason}");
+    }
+    race(dispatch(shard.clone(), &session, preamble, link), node_revoked(&shard, &session)).await;
+}
+
+async fn dispatch(shard: Rc<Shard>, session: &Session, preamble: &[u8], mut link: Link) {
+    let peer = session.address;
+    match accept(&shard, session, preamble, &mut link).await {
+        Ok(Purpose::Callback(lane)) => call_back(shard, lane, link).await,
         Ok(Purpose::Controller(_)) => serve_controller(shard, link).await,
         Ok(Purpose::Replication(core)) => replication::serve(shard, core, link).await,
         Ok(Purpose::Probe) => while link.next().await.is_ok() {},

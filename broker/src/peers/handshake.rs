@@ -1,14 +1,18 @@
-//! Opens and accepts inter-broker connections: name lookup, TCP connect and the handshake.
+//! Opens and accepts inter-broker connections: name lookup, TCP, TLS and SASL, then the handshake.
 
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::{BrokerId, Endpoint};
-use ringlane_reactor::{Reactor, Stream};
+use ringlane_reactor::Reactor;
+use ringlane_transport::Dialer;
+use ringlane_transport::tcp::{self, within};
 
 use super::hello::{Hello, Preamble, Purpose, VERSION_1_RESPONSE, VERSIONS, negotiate};
 use super::link::Link;
+use super::listeners::check_listener;
+use crate::security::Session;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// Long enough for a resolver to fall back to its third name server.
@@ -16,6 +20,9 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// For each address of a name.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// For TLS and SASL together, which may wait for a token endpoint or a KDC.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -31,7 +38,8 @@ pub(crate) async fn connect(
     expected: Option<BrokerId>,
 ) -> io::Result<Link> {
     let own = own_hello(shard, purpose).await;
-    dial(&shard.reactor, endpoint, &own, expected).await
+    let dialer = shard.transport.dialer(&shard.config, &endpoint.listener)?;
+    dial(&shard.reactor, &dialer, endpoint, &own, expected).await
 }
 
 /// Completes the handshake of a connection whose first frame was `preamble`.
@@ -40,10 +48,15 @@ pub(crate) async fn connect(
 /// `PermissionDenied` if the peer must not talk to this node; `InvalidData`; those of the link.
 pub(crate) async fn accept(
     shard: &Rc<Shard>,
+    session: &Session,
     preamble: &[u8],
     link: &mut Link,
 ) -> io::Result<Purpose> {
-    respond(&shard.reactor, preamble, link, async |purpose| own_hello(shard, purpose).await).await
+    let admit = async |purpose| {
+        check_listener(shard, session, purpose).await.map_err(rejected)?;
+        Ok(own_hello(shard, purpose).await)
+    };
+    respond(&shard.reactor, preamble, link, admit).await
 }
 
 /// Returns this node's identity. The controller's shard learns it before the others do.
@@ -64,18 +77,21 @@ async fn own_hello(shard: &Rc<Shard>, purpose: Purpose) -> Hello {
 /// Like [`connect`], for a caller that introduces itself as `own`.
 pub(super) async fn dial(
     reactor: &Reactor,
+    dialer: &Dialer,
     endpoint: &Endpoint,
     own: &Hello,
     expected: Option<BrokerId>,
 ) -> io::Result<Link> {
-    let stream = open(reactor, endpoint).await?;
+    let Endpoint { host, port, .. } = endpoint;
+    let socket = tcp::connect(reactor, host, *port, LOOKUP_TIMEOUT, CONNECT_TIMEOUT).await?;
+    let stream = dialer.secure(reactor, socket, host, LOGIN_TIMEOUT).await?;
     let address = stream.peer();
     let mut link = Link::new(stream);
     let handshake = async move {
         link.send(&[Preamble::HelloFollows.encode()]).await?;
         link.send(&[own.encode()]).await?;
-        let response = link.next().await?;
-        if response == VERSION_1_RESPONSE {
+        let response = link.next().await.map_err(explain_close)?;
+        if response == VERSION_1_RESPONSE && !dialer.protocol().is_secured() {
             let old = Link::new(reactor.connect(address).await?);
             // A second response proves that the old process was not replaced in between.
             link.send(&[own.encode()]).await?;
@@ -95,47 +111,31 @@ pub(super) async fn dial(
     within(reactor, HANDSHAKE_TIMEOUT, "the handshake", handshake).await
 }
 
-/// The accepting side of [`dial`].
+/// The accepting side of [`dial`]. `own` may reject the purpose.
 pub(super) async fn respond(
     reactor: &Reactor,
     preamble: &[u8],
     link: &mut Link,
-    own: impl AsyncFnOnce(Purpose) -> Hello,
+    own: impl AsyncFnOnce(Purpose) -> io::Result<Hello>,
 ) -> io::Result<Purpose> {
     if let Preamble::Version1(purpose) = Preamble::decode(preamble).ok_or_else(malformed)? {
-        return Ok(purpose);
+        return own(purpose).await.map(|_| purpose);
     }
     let request = within(reactor, HANDSHAKE_TIMEOUT, "the handshake", link.next()).await?;
     let peer = Hello::decode(&request).ok_or_else(malformed)?;
-    let own = own(peer.purpose).await;
+    let own = own(peer.purpose).await?;
     // A peer that is rejected gets the response, too, so that it can report the cause.
     link.send(&[own.encode()]).await?;
     link.upgrade(reactor, negotiate(&own, &peer).map_err(rejected)?);
     Ok(peer.purpose)
 }
 
-/// Looks the name up and tries its addresses in order. Fails with the error of the last one.
-async fn open(reactor: &Reactor, endpoint: &Endpoint) -> io::Result<Stream> {
-    let lookup = reactor.resolve(&endpoint.host, endpoint.port);
-    let mut connected = Err(io::Error::other("the name has no address"));
-    for address in within(reactor, LOOKUP_TIMEOUT, "the name lookup", lookup).await? {
-        connected = within(reactor, CONNECT_TIMEOUT, "connecting", reactor.connect(address)).await;
-        if connected.is_ok() {
-            break;
-        }
+fn explain_close(error: io::Error) -> io::Error {
+    if !matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) {
+        return error;
     }
-    connected
-}
-
-async fn within<T>(
-    reactor: &Reactor,
-    timeout: Duration,
-    step: &str,
-    future: impl Future<Output = io::Result<T>>,
-) -> io::Result<T> {
-    reactor.timeout(timeout, future).await.unwrap_or_else(|_| {
-        Err(io::Error::new(io::ErrorKind::TimedOut, format!("{step} timed out after {timeout:?}")))
-    })
+    let hint = "if it runs, its log says why; check the security protocol and super.users";
+    io::Error::new(error.kind(), format!("the peer closed the connection in the handshake: {hint}"))
 }
 
 fn rejected(reason: String) -> io::Error {

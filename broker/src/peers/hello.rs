@@ -32,6 +32,8 @@ pub(crate) enum Purpose {
     Probe,
     /// The peer asks whether this broker, too, is refused by another.
     Witness,
+    /// A broker lets the controller that it dialed send the requests.
+    Callback(Lane),
 }
 
 impl Purpose {
@@ -43,6 +45,9 @@ impl Purpose {
             Self::Replication(core) => (3, core.0),
             Self::Probe => (4, 0),
             Self::Witness => (5, 0),
+            Self::Callback(Lane::Log) => (6, 0),
+            Self::Callback(Lane::Control) => (7, 0),
+            Self::Callback(Lane::Snapshot) => (8, 0),
         };
         let [high, low] = core.to_be_bytes();
         [code, high, low]
@@ -57,6 +62,9 @@ impl Purpose {
             3 => Self::Replication(CoreIndex(u16::from_be_bytes([high, low]))),
             4 => Self::Probe,
             5 => Self::Witness,
+            6 => Self::Callback(Lane::Log),
+            7 => Self::Callback(Lane::Control),
+            8 => Self::Callback(Lane::Snapshot),
             _ => return None,
         })
     }

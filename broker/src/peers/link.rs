@@ -7,7 +7,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Notify, Queue, Reactor, Stream, Task};
+use ringlane_reactor::{Notify, Queue, Reactor, Task};
+use ringlane_transport::Stream;
 use ringlane_wire::FrameAssembler;
 
 use crate::race::race;
@@ -48,8 +49,8 @@ struct Shared {
 
 impl Link {
     /// Wraps a new connection, before its handshake.
-    pub(super) fn new(stream: Stream) -> Self {
-        Self::resume(stream, FrameAssembler::new(MESSAGE_BYTES_MAX), VecDeque::new())
+    pub(super) fn new(stream: impl Into<Stream>) -> Self {
+        Self::resume(stream.into(), FrameAssembler::new(MESSAGE_BYTES_MAX), VecDeque::new())
     }
 
     /// Wraps a connection from which `received` and a part of the next frame were already read.
@@ -106,22 +107,24 @@ impl Link {
             if let Some(message) = self.received.borrow_mut().pop_front() {
                 return Ok(message);
             }
-            self.shared.silent_intervals.set(Some(0));
-            let chunk = self.shared.stream.read().await;
-            self.shared.silent_intervals.set(None);
-            let chunk = chunk.map_err(|error| self.shared.cause(error))?;
-            if chunk.is_empty() {
-                let closed = "the peer closed the connection";
-                return Err(self
-                    .shared
-                    .cause(io::Error::new(io::ErrorKind::UnexpectedEof, closed)));
-            }
             let mut keep = |frame: Bytes| {
                 if !frame.is_empty() {
                     self.received.borrow_mut().push_back(frame);
                 }
             };
-            let pushed = self.assembler.borrow_mut().push(&chunk, &mut keep);
+            let mut pushed = Ok(());
+            let push = |bytes: &[u8]| {
+                pushed = pushed.and_then(|()| self.assembler.borrow_mut().push(bytes, &mut keep));
+            };
+            self.shared.silent_intervals.set(Some(0));
+            let read = self.shared.stream.read_with(push).await;
+            self.shared.silent_intervals.set(None);
+            if read.map_err(|error| self.shared.cause(error))? == 0 {
+                let closed = "the peer closed the connection";
+                return Err(self
+                    .shared
+                    .cause(io::Error::new(io::ErrorKind::UnexpectedEof, closed)));
+            }
             pushed.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         }
     }

@@ -4,6 +4,7 @@
 //! | purpose | messages |
 //! |---|---|
 //! | controllers, three lanes (`transport.rs`) | number u64, then a request or a response |
+//! | callback, three lanes (`callback.rs`) | the address of the caller, then as above, reversed |
 //! | replication (`crate::replication`) | subscriptions, batches and acknowledgements |
 //! | probe (`watch.rs`) | none: the open connection shows that the process lives |
 //! | witness (`witness.rs`) | a broker's id; the response says whether it is down, or fenced |
@@ -11,9 +12,11 @@
 //! `docs/internals/network.md` has the formats and the timeouts.
 
 mod authorization;
+mod callback;
 mod handshake;
 mod hello;
 mod link;
+mod listeners;
 mod outbox;
 #[cfg(test)]
 mod tests;
@@ -26,9 +29,11 @@ use ringlane_controller::{ClusterImage, CoreIndex, Endpoint};
 use crate::config::BrokerConfig;
 
 pub(crate) use authorization::{authorize_node, node_revoked};
+pub(crate) use callback::{NodeLinks, call_back};
 pub(crate) use handshake::{accept, connect};
 pub(crate) use hello::{Purpose, is_preamble};
 pub(crate) use link::Link;
+pub(crate) use listeners::declared_listener;
 pub(crate) use transport::{Links, serve_controller};
 pub(crate) use watch::watch;
 pub(crate) use witness::{Standing, answer_witness, ask_standing};
@@ -46,5 +51,7 @@ pub(crate) fn endpoint<'a>(
     let own = cores.find(|own| Some(own.core) == core && own.endpoint.listener == listener);
     let mut shared = broker.endpoints.iter();
     let shared = shared.find(|endpoint| endpoint.listener == listener);
-    own.map(|own| &own.endpoint).or(shared).or(broker.endpoints.first())
+    // Traffic that is meant to be secured never falls back to another listener.
+    let fallback = || broker.endpoints.first().filter(|_| declared_listener(config).is_none());
+    own.map(|own| &own.endpoint).or(shared).or_else(fallback)
 }

@@ -58,7 +58,7 @@ where
 /// A node of cluster "a" that echoes messages.
 async fn current_node(reactor: Reactor, mut link: Link) -> io::Result<()> {
     let preamble = link.next().await?;
-    respond(&reactor, &preamble, &mut link, async |purpose| hello("a", purpose)).await?;
+    respond(&reactor, &preamble, &mut link, async |purpose| Ok(hello("a", purpose))).await?;
     loop {
         link.send(&[link.next().await?]).await?;
     }
@@ -79,7 +79,7 @@ async fn old_node(_: Reactor, link: Link) -> io::Result<()> {
 
 async fn connect(reactor: Reactor, own: Hello) -> io::Result<Link> {
     let endpoint = Endpoint { listener: "PLAINTEXT".into(), host: "server".into(), port: 9092 };
-    dial(&reactor, &endpoint, &own, Some(BrokerId(1))).await
+    dial(&reactor, &ringlane_transport::Dialer::default(), &endpoint, &own, Some(BrokerId(1))).await
 }
 
 async fn echo(link: &Link) -> io::Result<()> {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Buf;
 use ringlane_controller::{Answer, CallError, Endpoint, Lane, Transport};
 use ringlane_reactor::{OneshotSender, Queue, Reactor, oneshot};
+use ringlane_transport::Dialer;
 
 use super::handshake::dial;
 use super::hello::{Hello, Purpose};
@@ -20,6 +21,8 @@ use crate::shard::{CONTROLLER_SHARD, Shard};
 
 type Key = (String, u16, Lane);
 
+type ChooseDialer = Box<dyn Fn(&Endpoint) -> io::Result<Dialer>>;
+
 /// Receives a response, or why the connection ended.
 type Caller = OneshotSender<Result<Vec<u8>, String>>;
 
@@ -28,6 +31,7 @@ pub(crate) struct Links(Rc<Inner>);
 
 struct Inner {
     reactor: Reactor,
+    dialer: ChooseDialer,
     open: RefCell<BTreeMap<Key, Rc<Channel>>>,
 }
 
@@ -53,8 +57,17 @@ impl Drop for Call {
 }
 
 impl Links {
-    pub(crate) fn new(reactor: &Reactor) -> Self {
-        Self(Rc::new(Inner { reactor: reactor.clone(), open: RefCell::default() }))
+    pub(crate) fn new(
+        reactor: &Reactor,
+        dialer: impl Fn(&Endpoint) -> io::Result<Dialer> + 'static,
+    ) -> Self {
+        let (reactor, dialer) = (reactor.clone(), Box::new(dialer));
+        Self(Rc::new(Inner { reactor, dialer, open: RefCell::default() }))
+    }
+
+    /// Performs a handshake with the controller at `endpoint`, and closes the connection.
+    pub(crate) async fn probe(&self, endpoint: &Endpoint) -> io::Result<()> {
+        self.0.connect(endpoint, Lane::Control).await.map(drop)
     }
 
     /// Returns the channel for `lane` to `endpoint`, and starts to connect if there is none.
@@ -72,9 +85,7 @@ impl Links {
                 Err(error) => error,
             };
             inner.open.borrow_mut().remove(&key);
-            for caller in running.callers.take().into_values() {
-                let _ = caller.send(Err(format!("{endpoint}: {error}")));
-            }
+            running.fail(&format!("{endpoint}: {error}"));
         };
         self.0.reactor.spawn(Queue::Controller, run).detach();
         channel
@@ -88,7 +99,7 @@ impl Inner {
         // Controllers check the cluster id in every message instead: after a mismatch they need
         // the response to decide which of the two nodes exits.
         let own = Hello::anonymous(Purpose::Controller(lane));
-        dial(&self.reactor, endpoint, &own, None).await
+        dial(&self.reactor, &(self.dialer)(endpoint)?, endpoint, &own, None).await
     }
 }
 
@@ -129,8 +140,15 @@ impl Channel {
         })
     }
 
+    /// Tells all waiting callers why the connection ended.
+    pub(super) fn fail(&self, reason: &str) {
+        for caller in self.callers.take().into_values() {
+            let _ = caller.send(Err(reason.to_owned()));
+        }
+    }
+
     /// Carries requests and responses. Returns why the connection ended.
-    async fn run(&self, link: &Link) -> io::Error {
+    pub(super) async fn run(&self, link: &Link) -> io::Error {
         match race(self.outbox.write_to(link), self.read(link)).await {
             Either::First(error) | Either::Second(error) => error,
         }

@@ -12,7 +12,7 @@ use ringlane_storage::journal::JournalStats;
 use ringlane_wire::ApiKey;
 
 use super::metrics_endpoint::{self, Body, Family, Page, Route};
-use super::transaction_metrics;
+use super::{tls_metrics, transaction_metrics};
 use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
 use crate::group::Effects;
@@ -168,6 +168,7 @@ async fn page(shard: Rc<Shard>) -> String {
     for (state, count) in states {
         page.add(Family::Groups, &[state], count);
     }
+    tls_metrics::add(&mut page, &shard);
     let transactions = transaction_metrics::add_totals(&mut page, &shard).await;
     add_partitions(&mut page, &shard, &all).await;
     transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;

@@ -21,6 +21,7 @@ use ringlane_controller::{
 };
 use ringlane_reactor::{AddressReservation, Mesh, Queue, Reactor, Task};
 use ringlane_storage::LogDirectory;
+use ringlane_transport::Dialer;
 use tracing::{info, warn};
 
 use crate::cluster::liveness::{self, waiting};
@@ -32,7 +33,7 @@ use crate::logs::disks::{self, generations};
 use crate::logs::metadata_dir::{self, refuse_a_new_place};
 use crate::logs::{compaction, full_disk, high_watermarks, relocation, retention, scrub};
 use crate::markers::effects;
-use crate::peers::{self, Links};
+use crate::peers::{self, Links, NodeLinks};
 use crate::race::{Either, race};
 use crate::replication;
 use crate::shard::descriptors::Descriptors;
@@ -45,7 +46,9 @@ mod closing;
 mod deprecated;
 mod metrics;
 mod metrics_endpoint;
+mod tls_metrics;
 mod transaction_metrics;
+mod transport;
 
 pub use crate::start_error::StartError;
 #[allow(deprecated, reason = "keeps released names")]
@@ -177,6 +180,8 @@ impl Broker {
 
     /// The part of the controller's shard: start everything, wait for the end, stop everything.
     async fn lead(&self, shard: &Rc<Shard>) -> Result<(), StartError> {
+        let hosts = self.listeners.iter().map(|at| (at.name.clone(), at.advertised_host.clone()));
+        let _reloading = Box::pin(transport::start(shard, hosts)).await.map_err(failed)?;
         let preparing = race(Box::pin(self.prepare(shard)), metadata_dir::exclusion(shard));
         let started = match race(preparing, shard.reactor.terminated()).await {
             Either::First(Either::First(started)) => started?,
@@ -294,7 +299,7 @@ impl Broker {
         let options = self.options(shard, directory, own_id.clone());
         let path = metadata.join(ringlane_controller::DIRECTORY_NAME);
         let open = async || {
-            let links = Rc::new(Links::new(&shard.reactor));
+            let links = Rc::new(NodeLinks::new(shard, options.member.endpoints.first()));
             let opened = Controller::open(&shard.reactor, &path, &options, links).await;
             opened.inspect(|opened| opened.advertise(features::advertised(config))).map_err(failed)
         };
@@ -331,13 +336,8 @@ impl Broker {
 
     fn options(&self, shard: &Shard, directory: [u8; 16], cluster_id: String) -> Options {
         let config = &shard.config;
-        let served = config.served_listeners();
-        let is_controllers = |at: &&ListenerAddresses| {
-            served.iter().any(|s| s.is_controllers && s.endpoint.name == at.name)
-        };
-        let between = config.inter_broker_listener();
-        let own = self.listeners.iter().find(is_controllers);
-        let own = own.or(self.listeners.iter().find(|at| at.name == between));
+        let find = |name: &String| self.listeners.iter().find(|at| at.name == *name);
+        let own = config.node_listeners().iter().find_map(find);
         let endpoints = own.iter().map(|at| at.endpoint(at.advertised_port)).collect();
         Options {
             member: Member { node: config.node_id, directory, endpoints },
@@ -368,6 +368,7 @@ impl Broker {
             ["min.insync.replicas", "unclean.leader.election.enable", "ringlane.durable"];
         let began = if is_clean { AFTER_STOP } else { AFTER_CRASH };
         let began = (BEGAN.to_owned(), began.to_owned());
+        let declared = [began].into_iter().chain(peers::declared_listener(config));
         let registration = BrokerRegistration {
             broker: shard.broker(),
             core_count: shard.reactor.shard_count(),
@@ -376,7 +377,7 @@ impl Broker {
             rack: (!config.broker_rack.is_empty()).then(|| config.broker_rack.clone()),
             fenced,
             is_clean,
-            settings: deciding.into_iter().filter_map(setting).chain([began]).collect(),
+            settings: deciding.into_iter().filter_map(setting).chain(declared).collect(),
         };
         let command = Command::RegisterBroker(registration.clone());
         let registered = insist(shard, controller, command);
@@ -405,7 +406,33 @@ impl Broker {
 
 /// Returns connections to controllers, for commands that run without a broker.
 pub fn controller_transport(reactor: &Reactor) -> impl ringlane_controller::Transport + use<> {
-    Links::new(reactor)
+    secured_controller_transport(reactor, Dialer::default())
+}
+
+/// Like [`controller_transport`], with the TLS and SASL of `dialer`.
+pub fn secured_controller_transport(
+    reactor: &Reactor,
+    dialer: Dialer,
+) -> impl ringlane_controller::Transport + use<> {
+    Links::new(reactor, move |_| Ok(dialer.clone()))
+}
+
+/// Returns the error if a process listens at `endpoint` but rejects a controller's handshake.
+pub async fn controller_rejection(
+    reactor: &Reactor,
+    dialer: Dialer,
+    endpoint: &Endpoint,
+) -> Option<io::Error> {
+    use io::ErrorKind as Kind;
+    let error = Links::new(reactor, move |_| Ok(dialer.clone())).probe(endpoint).await.err()?;
+    let rejections = [
+        Kind::PermissionDenied,
+        Kind::InvalidData,
+        Kind::UnexpectedEof,
+        Kind::ConnectionReset,
+        Kind::BrokenPipe,
+    ];
+    rejections.contains(&error.kind()).then_some(error)
 }
 
 /// Returns a random id, in the form that Kafka gives it.

@@ -60,6 +60,8 @@ counters! {
     connections_throttled, "Connections closed because of connection_creation_rate.";
     authorization_denials, "Accesses that the authorizer denied.";
     audit_write_errors, "Failed writes of the audit log.";
+    tls_handshakes, "TLS connections accepted.";
+    tls_handshake_failures, "TLS handshakes of clients that were rejected or timed out.";
     bytes_received, "Bytes from clients.";
     bytes_sent, "Bytes to clients.";
     bytes_spliced, "Of these, records that went from file to socket without a copy.";

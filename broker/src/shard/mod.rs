@@ -17,6 +17,7 @@ mod published;
 pub(crate) mod replication;
 mod router;
 mod transactions;
+mod transport;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -43,6 +44,7 @@ use published::Published;
 use replication::ReplicationState;
 use router::Router;
 use transactions::TransactionsState;
+use transport::Transport;
 
 pub(crate) use clients::connections::ConnectionPermit;
 pub(crate) use clients::fetch_sessions::{AskedPartition, FoundPartition, SessionUse};
@@ -56,6 +58,7 @@ pub(crate) use logs::relocations::Move;
 pub(crate) use router::{Job, MAILBOX_JOBS_MAX, Reply, detach, run_jobs};
 pub(crate) use transactions::append_order::Turn;
 pub(crate) use transactions::joins::WaitingJoin;
+pub(crate) use transport::{CallbackRoute, TlsStatus};
 
 /// The shard that runs the controller and speaks for the broker.
 pub(crate) const CONTROLLER_SHARD: ShardId = ShardId(0);
@@ -85,6 +88,8 @@ pub(crate) struct Shard {
     /// One group coordinator for each partition of `__consumer_offsets` that the shard leads.
     pub(crate) groups: Coordinators<Groups>,
     pub(crate) transactions: TransactionsState,
+    /// The TLS keys and the logins of the listeners.
+    pub(crate) transport: Transport,
     pub(crate) metrics: Metrics,
 }
 
@@ -114,6 +119,7 @@ impl Shard {
             replication: ReplicationState::default(),
             groups: Coordinators::default(),
             transactions: TransactionsState::default(),
+            transport: Transport::default(),
             metrics: Metrics::default(),
             config,
         })

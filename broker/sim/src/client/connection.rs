@@ -7,7 +7,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Reactor, Stream};
+use ringlane_reactor::Reactor;
+use ringlane_transport::Stream;
 use ringlane_wire::frame::{correlation_id, decode_response, encode_request};
 use ringlane_wire::{ApiKey, FrameAssembler, Request};
 
@@ -67,6 +68,8 @@ impl Connection {
     pub async fn open(reactor: &Reactor, broker: SocketAddr) -> io::Result<Self> {
         let stream = reactor.timeout(PATIENCE, reactor.connect(broker)).await;
         let stream = stream.map_err(|_| io::ErrorKind::TimedOut)??;
+        let dialer = crate::credentials::dialer(reactor, broker.port()).await?;
+        let stream = dialer.secure(reactor, stream, &broker.ip().to_string(), PATIENCE).await?;
         Ok(Self {
             reactor: reactor.clone(),
             stream,

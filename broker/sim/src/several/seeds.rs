@@ -11,6 +11,7 @@ use std::time::Duration;
 use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, Options};
 
+use super::secured::Security;
 use super::{
     Brokers, images_are_equal, network, one_leader_in_an_epoch, operator, replicas_are_equal,
     watcher,
@@ -121,6 +122,9 @@ fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -
     }
     if rng.one_in(2) {
         brokers.set("replica.lag.time.max.ms=3000");
+    }
+    if let Some(security) = Security::of_seed(options.seed) {
+        security.apply(&mut brokers);
     }
     brokers
 }

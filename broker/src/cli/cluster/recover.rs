@@ -3,11 +3,14 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ringlane::server::{controller_rejection, secured_controller_transport};
+use ringlane_client::Dialer;
 use ringlane_controller::{BrokerId, DIRECTORY_NAME, FormerMember, RecoveryPlan};
 use ringlane_reactor::Reactor;
 use ringlane_storage::{LogDirectory, StorageError, inspect, partition_directory_name};
 use serde_json::{Value, json};
 
+use crate::cli::connect::CommandConfig;
 use crate::cli::failure::Failure;
 use crate::cli::log::on_shard;
 use crate::cli::output::{Table, list, print, print_json};
@@ -38,6 +41,11 @@ Examples:
 pub(super) struct Recover {
     /// The node's metadata.log.dir, or else the first of its log.dirs.
     dir: PathBuf,
+    #[command(flatten)]
+    security: CommandConfig,
+    /// Count a voter as lost even if a process at its address rejects this command's connection.
+    #[arg(long)]
+    ignore_rejections: bool,
     /// Rebuild the quorum. Refused while the old one can still elect a controller.
     #[arg(long)]
     execute: bool,
@@ -75,7 +83,11 @@ impl Recover {
         };
         let plan = RecoveryPlan::read(&disk, &self.dir.join(DIRECTORY_NAME), meta.node_id).await;
         let mut plan = plan.map_err(|error| error.to_string())?;
-        plan.probe(&reactor, &ringlane::server::controller_transport(&reactor)).await;
+        let dialer = self.security.dialer(&reactor).await?;
+        plan.probe(&reactor, &secured_controller_transport(&reactor, dialer.clone())).await;
+        if !self.ignore_rejections {
+            check_rejections(&reactor, &dialer, &plan).await?;
+        }
         if self.execute {
             if plan.has_quorum() {
                 return Err(not_needed(&plan).into());
@@ -91,6 +103,24 @@ impl Recover {
         }
         print(risks(&plan) + &next_steps(&plan, self.execute))
     }
+}
+
+/// A secured voter that rejects this command is running, and must not be taken for lost.
+async fn check_rejections(
+    reactor: &Reactor,
+    dialer: &Dialer,
+    plan: &RecoveryPlan,
+) -> Result<(), String> {
+    let silent = plan.others.iter().filter(|other| other.votes && !other.is_running);
+    for endpoint in silent.filter_map(|other| other.member.endpoints.first()) {
+        if let Some(error) = controller_rejection(reactor, dialer.clone(), endpoint).await {
+            return Err(format!(
+                "the voter at {endpoint} may be running ({error}); give a node's credentials for \
+                 its listener with --command-config, or use --ignore-rejections"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn not_needed(plan: &RecoveryPlan) -> String {

@@ -29,7 +29,8 @@ pub(super) async fn survey(client: &Client) -> Result<State, Error> {
     }
     let live = state.cluster.brokers.iter().filter(|broker| !broker.is_fenced);
     for broker in live.filter(|broker| !state.unreachable.contains(&broker.id)) {
-        let other = Client::new(client.reactor(), probe_config(broker));
+        let other =
+            Client::new_with(client.reactor(), probe_config(broker), client.dialer().clone());
         if cluster::quorum(&other).await.is_ok_and(|quorum| quorum.active.is_some())
             && let Ok(newer) = look(&other).await
             && newer.cluster.id == state.cluster.id
@@ -73,9 +74,10 @@ fn probe_config(broker: &BrokerDescription) -> ClientConfig {
 /// Returns the brokers that count as live but do not respond at their advertised address.
 async fn unreachable(client: &Client, brokers: &[BrokerDescription]) -> BTreeSet<NodeId> {
     let live = brokers.iter().filter(|broker| !broker.is_fenced).cloned().collect();
-    let reactor = client.reactor().clone();
+    let (reactor, dialer) = (client.reactor().clone(), client.dialer().clone());
     let probe = async move |broker: BrokerDescription| {
-        let opened = Connection::open(&reactor, &broker.address, &probe_config(&broker)).await;
+        let opened =
+            Connection::open_with(&reactor, &broker.address, &probe_config(&broker), &dialer).await;
         opened.is_err().then_some(broker.id)
     };
     let probed = client.reactor().for_each(Queue::Client, PROBES_AT_ONCE, live, probe).await;

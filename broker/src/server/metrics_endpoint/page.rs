@@ -98,6 +98,12 @@ families! {
         "Age of the oldest open transaction coordinated here.";
     LateTransactions: Gauge, "partitions_with_late_transactions", [],
         "Partitions led here with a transaction idle 5 minutes beyond transaction.max.timeout.ms.";
+    CertificateExpiry: Gauge, "tls_certificate_expiry_timestamp_seconds", ["listener"],
+        "When the certificate in use expires, in Unix time.";
+    TrustStoreExpiry: Gauge, "tls_truststore_expiry_timestamp_seconds", ["listener"],
+        "When the first certificate of the trust store expires, in Unix time.";
+    TlsReloadFailing: Gauge, "tls_reload_failing", ["listener"],
+        "1 while a changed key store or trust store is rejected and the old one stays in use.";
     StableOffsetLag: Gauge, "last_stable_offset_lag_records", ["topic", "partition"],
         "High watermark minus last stable offset of a partition led here.";
     FollowerLag: Gauge, "follower_lag_records", ["topic", "partition"], "Records that the slowest replica of a partition led here lacks.";

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_client::{Answer, ClientConfig, Connection, Error};
+use ringlane_client::{Answer, ClientConfig, Connection, Dialer, Error};
 use ringlane_controller::{BrokerId, Endpoint};
 use ringlane_reactor::{Notify, Queue, Reactor};
 use ringlane_wire::Request;
@@ -60,7 +60,7 @@ impl InterBrokerClient {
         let address =
             if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         let address: Rc<str> = address.into();
-        let slot = self.slot(shard, (broker, address.clone()));
+        let slot = self.slot(shard, (broker, address.clone()), &endpoint.listener);
         if Rc::strong_count(&slot) > REQUESTS_MAX {
             return Err(Error::Connect { address, reason: "too many requests are waiting".into() });
         }
@@ -74,7 +74,7 @@ impl InterBrokerClient {
     }
 
     /// Connects in a task of its own, so that a slow name lookup outlasts an impatient caller.
-    fn slot(&self, shard: &Shard, target: Target) -> Rc<Slot> {
+    fn slot(&self, shard: &Shard, target: Target, listener: &str) -> Rc<Slot> {
         if let Some(slot) = self.slots.borrow().get(&target).filter(|slot| !slot.has_failed()) {
             return slot.clone();
         }
@@ -82,8 +82,12 @@ impl InterBrokerClient {
         self.slots.borrow_mut().insert(target.clone(), slot.clone());
         let (reactor, slots, own) = (shard.reactor.clone(), self.slots.clone(), slot.clone());
         let cluster_id = shard.image.current().cluster_id().to_owned();
+        let dialer = shard.transport.dialer(&shard.config, listener);
         let run = async move {
-            let opened = open(&reactor, &target, &cluster_id).await;
+            let opened = match dialer {
+                Ok(dialer) => open(&reactor, &dialer, &target, &cluster_id).await,
+                Err(error) => Err(Error::Connect { address: target.1, reason: error.to_string() }),
+            };
             let opened = own.connection.get_or_init(|| opened);
             own.opened.notify_all();
             if let Ok(connection) = opened {
@@ -116,14 +120,19 @@ impl Slot {
 }
 
 /// Connects, and checks that the address still belongs to that broker of this cluster.
-async fn open(reactor: &Reactor, target: &Target, cluster_id: &str) -> Result<Connection, Error> {
+async fn open(
+    reactor: &Reactor,
+    dialer: &Dialer,
+    target: &Target,
+    cluster_id: &str,
+) -> Result<Connection, Error> {
     let (broker, address) = target;
     let config = ClientConfig {
         connect_timeout: CONNECT_TIMEOUT,
         request_timeout: RESPONSE_TIMEOUT,
         ..ClientConfig::new([&**address])
     };
-    let connection = Connection::open(reactor, address, &config).await?;
+    let connection = Connection::open_with(reactor, address, &config, dialer).await?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
     let frame = connection.call(&request).await?;
     let response = frame.decode::<MetadataRequest<'_>>()?;

@@ -83,6 +83,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
 
 /// Returns from how many bytes on the batches of a partition are sent straight from their file.
 fn zero_copy_bytes_min(request: &Request) -> usize {
+    if request.shard.transport.is_encrypted(&request.session.listener) {
+        return usize::MAX;
+    }
     usize::try_from(request.shard.config.fetch_zero_copy_min_bytes).unwrap_or(usize::MAX)
 }
 

@@ -1,0 +1,221 @@
+//! Connections that a broker opens so that the controllers can send it requests.
+//!
+//! Raft pushes the metadata log to every node. In Kafka brokers pull it, so the settings of a
+//! dedicated controller have no credentials for the brokers' listeners. A secured broker that is no
+//! controller therefore dials each controller, names its own advertised address, and then serves
+//! requests on that connection.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::io;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use ringlane_controller::{Answer, CallError, Endpoint, Lane, Transport};
+use ringlane_reactor::{Instant, OneshotReceiver, Queue, Reactor, Task, oneshot};
+use tracing::debug;
+
+use super::handshake::dial;
+use super::hello::{Hello, Purpose};
+use super::link::Link;
+use super::transport::{Channel, Links, serve_controller};
+use crate::shard::{CONTROLLER_SHARD, CallbackRoute, Shard};
+
+const RETRY_MIN: Duration = Duration::from_millis(20);
+const RETRY_MAX: Duration = Duration::from_millis(500);
+const VOTERS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a broker stays connected to an address that is no voter's and that it does not use.
+const UNUSED_MAX: Duration = Duration::from_secs(60);
+
+const ADDRESS_BYTES_MAX: usize = 1024;
+
+/// A node's transport for Raft: over a broker's own connection if there is one, else by dialing.
+pub(crate) struct NodeLinks {
+    shard: Weak<Shard>,
+    dialed: Links,
+    /// Resolves once the latest call is queued on its connection's shard. Keeps calls in order.
+    latest: Cell<Option<OneshotReceiver<()>>>,
+    offers: Option<(Rc<Offers>, Task<()>)>,
+}
+
+impl NodeLinks {
+    /// `own` is this node's address in the Raft membership.
+    pub(crate) fn new(shard: &Rc<Shard>, own: Option<&Endpoint>) -> Self {
+        let (config, weak) = (&shard.config, Rc::downgrade(shard));
+        let is_secured = |name: &String| config.security_protocol(name).is_secured();
+        let calls_back = !config.is_controller() && config.node_listeners().iter().any(is_secured);
+        let offers = own.filter(|_| calls_back).map(|own| {
+            let offers = Rc::new(Offers { own: own.to_string(), open: RefCell::default() });
+            let following = offers.clone().follow_voters(shard.clone());
+            (offers, shard.reactor.spawn(Queue::Controller, following))
+        });
+        let dialed = Links::new(&shard.reactor, move |endpoint| {
+            let shard = weak.upgrade().ok_or(io::ErrorKind::ConnectionAborted)?;
+            if !shard.config.carries_raft(&endpoint.listener) {
+                return Err(io::Error::other("the node has no connection to this controller"));
+            }
+            shard.transport.dialer(&shard.config, &endpoint.listener)
+        });
+        Self { shard: Rc::downgrade(shard), dialed, latest: Cell::default(), offers }
+    }
+}
+
+impl Transport for NodeLinks {
+    fn call(&self, endpoint: &Endpoint, lane: Lane, message: Vec<u8>, timeout: Duration) -> Answer {
+        let Some(shard) = self.shard.upgrade() else { return closed() };
+        if let Some((offers, _)) = &self.offers {
+            offers.keep(&shard, endpoint);
+        }
+        let Some(route) = find_route(&shard, endpoint, lane) else {
+            return self.dialed.call(endpoint, lane, message, timeout);
+        };
+        let ((queued, latest), (caller, response)) = (oneshot(), oneshot());
+        let (earlier, endpoint) = (self.latest.replace(Some(latest)), endpoint.clone());
+        let send = move |shard: &Rc<Shard>| {
+            let connection = shard.transport.callbacks.local.borrow().get(&route.id).cloned();
+            connection.map_or_else(closed, |it| it.call(&endpoint, lane, message, timeout))
+        };
+        let reactor = shard.reactor.clone();
+        let relay = async move {
+            if let Some(earlier) = earlier {
+                earlier.await;
+            }
+            let reply = shard.router.submit(&shard, route.shard, send).await;
+            drop(queued);
+            // The caller may have stopped waiting.
+            let _ = caller.send(reply.await);
+        };
+        reactor.spawn(Queue::Controller, relay).detach();
+        Box::pin(async move {
+            let response = reactor.timeout(timeout, response).await.ok().flatten();
+            response
+                .ok_or_else(|| CallError::Unanswered(format!("no response within {timeout:?}")))?
+        })
+    }
+}
+
+fn closed() -> Answer {
+    Box::pin(std::future::ready(Err(CallError::Unreachable("the connection has closed".into()))))
+}
+
+fn find_route(shard: &Shard, endpoint: &Endpoint, lane: Lane) -> Option<CallbackRoute> {
+    let routes = shard.transport.callbacks.routes.borrow();
+    let address = (!routes.is_empty()).then(|| endpoint.to_string())?;
+    routes.iter().rfind(|route| route.lane == lane && route.address == address).cloned()
+}
+
+/// A broker's connections to the controllers, by their addresses.
+struct Offers {
+    own: String,
+    open: RefCell<BTreeMap<String, Offer>>,
+}
+
+struct Offer {
+    used_at: Instant,
+    _lanes: [Task<()>; 3],
+}
+
+impl Offers {
+    fn keep(&self, shard: &Rc<Shard>, controller: &Endpoint) {
+        let (address, used_at) = (controller.to_string(), shard.reactor.now());
+        if let Some(offer) = self.open.borrow_mut().get_mut(&address) {
+            offer.used_at = used_at;
+            return;
+        }
+        let _lanes = [Lane::Control, Lane::Log, Lane::Snapshot].map(|lane| {
+            let serving = offer(shard.clone(), controller.clone(), lane, self.own.clone());
+            shard.reactor.spawn(Queue::Controller, serving)
+        });
+        self.open.borrow_mut().insert(address, Offer { used_at, _lanes });
+    }
+
+    /// Any voter may become the active controller.
+    async fn follow_voters(self: Rc<Self>, shard: Rc<Shard>) {
+        loop {
+            shard.reactor.sleep(VOTERS_INTERVAL).await;
+            let Some(controller) = shard.controller_if_running() else { continue };
+            for voter in controller.quorum().members.iter().filter(|member| member.votes) {
+                voter.member.endpoints.first().inspect(|endpoint| self.keep(&shard, endpoint));
+            }
+            let now = shard.reactor.now();
+            self.open.borrow_mut().retain(|_, offer| now < offer.used_at + UNUSED_MAX);
+        }
+    }
+}
+
+/// Stays connected to `controller`, and serves its requests.
+async fn offer(shard: Rc<Shard>, controller: Endpoint, lane: Lane, own: String) {
+    while shard.controller_if_running().is_none() {
+        shard.reactor.sleep(RETRY_MIN).await;
+    }
+    let mut pause = RETRY_MIN;
+    loop {
+        let connect = async {
+            let dialer = shard.transport.dialer(&shard.config, &controller.listener)?;
+            let hello = Hello::anonymous(Purpose::Callback(lane));
+            let link = dial(&shard.reactor, &dialer, &controller, &hello, None).await?;
+            link.send(&[own.clone().into()]).await.map(|()| link)
+        };
+        match connect.await {
+            Ok(link) => {
+                serve_controller(shard.clone(), link).await;
+                pause = RETRY_MIN;
+            }
+            // This broker's own requests fail for the same reason, and report it.
+            Err(error) => debug!("cannot connect to the controller at {controller}: {error}"),
+        }
+        shard.reactor.sleep(pause).await;
+        pause = RETRY_MAX.min(pause * 2);
+    }
+}
+
+/// Sends this controller's requests over a broker's connection until that ends.
+pub(crate) async fn call_back(shard: Rc<Shard>, lane: Lane, link: Link) {
+    let Some(address) = link.next().await.ok().filter(|it| it.len() <= ADDRESS_BYTES_MAX) else {
+        return;
+    };
+    let callbacks = &shard.transport.callbacks;
+    let id = callbacks.next_id.replace(callbacks.next_id.get() + 1);
+    let address = String::from_utf8_lossy(&address).into_owned();
+    let route = CallbackRoute { address, lane, shard: shard.reactor.shard(), id };
+    let channel = Rc::new(Channel::default());
+    // The route is removed by a task of its own, because this future may be cancelled.
+    let (_open, ended) = oneshot();
+    let routing = route_until(shard.clone(), route, channel.clone(), ended);
+    shard.reactor.spawn(Queue::Controller, routing).detach();
+    channel.run(&link).await;
+}
+
+async fn route_until(
+    shard: Rc<Shard>,
+    route: CallbackRoute,
+    channel: Rc<Channel>,
+    ended: OneshotReceiver<()>,
+) {
+    let local = &shard.transport.callbacks.local;
+    local.borrow_mut().insert(route.id, Rc::new(Accepted(shard.reactor.clone(), channel.clone())));
+    let set = |is_open: bool| {
+        let route = route.clone();
+        shard.router.call(&shard, CONTROLLER_SHARD, move |shard: &Rc<Shard>| {
+            let mut routes = shard.transport.callbacks.routes.borrow_mut();
+            routes.retain(|other| *other != route);
+            routes.extend(is_open.then_some(route));
+            std::future::ready(())
+        })
+    };
+    set(true).await;
+    ended.await;
+    local.borrow_mut().remove(&route.id);
+    channel.fail(&format!("{}: the connection has closed", route.address));
+    set(false).await;
+}
+
+/// The calling end of an accepted connection.
+struct Accepted(Reactor, Rc<Channel>);
+
+impl Transport for Accepted {
+    fn call(&self, _: &Endpoint, _: Lane, message: Vec<u8>, timeout: Duration) -> Answer {
+        self.1.clone().call(self.0.clone(), message, timeout)
+    }
+}

@@ -1,0 +1,71 @@
+//! Loads the keys and the login of each secured listener at startup, and gives them to all shards.
+
+mod keys;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use ringlane_controller::Quorum;
+use ringlane_reactor::{Queue, Task};
+use ringlane_transport::{Dialer, TlsContext};
+
+use crate::security::sasl::client_properties;
+use crate::shard::Shard;
+use keys::Keys;
+
+/// Prepares the listeners that this node serves, given with their advertised hosts, and the
+/// controller listeners that it dials. Returns the tasks that load renewed files.
+pub(crate) async fn start(
+    shard: &Rc<Shard>,
+    served: impl Iterator<Item = (String, String)>,
+) -> Result<Vec<Task<()>>, String> {
+    let config = &shard.config;
+    let dialed =
+        if config.quorum() == Quorum::Alone { Vec::new() } else { config.node_listeners() };
+    let mut hosts: BTreeMap<_, _> = dialed.iter().map(|name| (name.clone(), None)).collect();
+    hosts.extend(served.map(|(name, host)| (name, Some(host))));
+    hosts.retain(|name, _| config.security_protocol(name).is_secured());
+    let mut watched = Vec::new();
+    for (name, host) in hosts {
+        let of_listener = |problem: String| format!("listener {name}: {problem}");
+        let mut context = None;
+        if config.security_protocol(&name).has_tls() {
+            let keys = Keys::load(shard, &name, host).await.map_err(of_listener)?;
+            context = Some(keys.context.clone());
+            watched.push(keys);
+        }
+        let listener = name.clone();
+        let job = move |shard: &Rc<Shard>| add(shard.clone(), listener.clone(), context.clone());
+        let problem = shard.router.call_all(shard, job).await.into_iter().flatten().next();
+        if let Some(problem) = problem.filter(|_| dialed.contains(&name)) {
+            return Err(of_listener(problem));
+        }
+    }
+    let watch = |keys: Keys| shard.reactor.spawn(Queue::Background, keys.watch(shard.clone()));
+    Ok(watched.into_iter().map(watch).collect())
+}
+
+/// Returns why this node cannot dial the listener, if it cannot.
+async fn add(shard: Rc<Shard>, listener: String, context: Option<TlsContext>) -> Option<String> {
+    let dialer = dialer(&shard, &listener, context.clone()).await;
+    shard.transport.add(&listener, context, dialer.clone());
+    dialer.err()
+}
+
+async fn dialer(shard: &Shard, listener: &str, tls: Option<TlsContext>) -> Result<Dialer, String> {
+    let config = &shard.config;
+    let dialer = tls.map(|context| Dialer::default().with_tls(context)).unwrap_or_default();
+    if !config.security_protocol(listener).has_sasl() {
+        return Ok(dialer);
+    }
+    let key = if config.is_controller_listener(listener) {
+        "sasl.mechanism.controller.protocol"
+    } else {
+        "sasl.mechanism.inter.broker.protocol"
+    };
+    let mechanism = config.security.non_empty(key).unwrap_or("GSSAPI");
+    let failed =
+        |cause: String| format!("cannot log in to other nodes ({key}={mechanism}): {cause}");
+    let properties = client_properties(config, listener, mechanism).map_err(failed)?;
+    dialer.with_sasl(&shard.reactor, &properties).await.map_err(|error| failed(error.to_string()))
+}

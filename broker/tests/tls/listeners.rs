@@ -1,0 +1,136 @@
+//! One broker with a listener for each security protocol.
+
+use std::fs::File;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::process::Stdio;
+use std::time::Duration;
+
+use crate::broker::{Launch, wait_until};
+use crate::ports::free_ports;
+use crate::site::{AUTHORIZER, PLAIN, STORES, Site, logged, wait_for_log};
+
+const PROTOCOLS: [&str; 4] = ["SSL", "SASL_SSL", "SASL_PLAINTEXT", "PLAINTEXT"];
+
+/// The first frames of a controller, and of a follower.
+const CONTROLLER: &[u8] = b"\0\0\0\x06\x7fR\x01\x01\0\0";
+const FOLLOWER: &[u8] = b"\0\0\0\x06\x7fR\x01\x03\0\0";
+
+fn start(site: &Site, more: &str) -> Launch {
+    let listeners = PROTOCOLS.map(|name| format!("{name}://127.0.0.1:0")).join(",");
+    let settings = format!(
+        "{STORES}listeners={listeners}
+         sasl.enabled.mechanisms=PLAIN
+         listener.name.sasl_ssl.plain.sasl.jaas.config={PLAIN} user_alice=tulip;
+         listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN} user_alice=tulip;
+         {more}"
+    );
+    site.start(&settings).0
+}
+
+fn address(node: &Launch, listener: &str) -> String {
+    logged(node, &format!(" {listener} listens on "))
+}
+
+/// Sends `bytes`, and waits until the broker closes the connection for `cause`.
+fn assert_closed(node: &Launch, listener: &str, bytes: &[u8], cause: &str) {
+    let mut stream = TcpStream::connect(address(node, listener)).expect("it listens");
+    stream.set_read_timeout(Some(Duration::from_secs(30))).expect("a socket");
+    stream.write_all(bytes).expect("it reads");
+    stream.read_to_end(&mut Vec::new()).expect("it closes");
+    wait_for_log(node, cause);
+}
+
+#[test]
+fn records_travel_over_every_protocol_and_core_endpoint() {
+    let site = Site::new();
+    let spacing = std::thread::available_parallelism().map_or(64, |cpus| cpus.get() as u16) + 1;
+    let ports = (free_ports(4 * spacing)..).step_by(spacing.into());
+    let urls = PROTOCOLS.iter().zip(ports).map(|(name, port)| format!("{name}://127.0.0.1:{port}"));
+    let urls = urls.collect::<Vec<_>>().join(",");
+    // Without the batch cache, a plaintext fetch sends ranges of files.
+    let more = format!("listeners={urls}\nringlane.core.endpoints=true\nringlane.tail.bytes=0");
+    let node = start(&site, &more);
+    let lines = site.pki.run("seq -f %0999g 2000 | tee lines");
+    for name in PROTOCOLS {
+        let at = address(&node, name);
+        site.run(&at, name, &format!("topic create {name} --partitions 1")).unwrap();
+        let mut produce = site.command(&at, name, &format!("produce {name}"));
+        produce.stdin(File::open(site.pki.0.join("lines")).unwrap());
+        assert!(produce.output().unwrap().status.success());
+        assert!(
+            site.run(&at, name, &format!("consume {name} --from earliest -e")).unwrap() == lines
+        );
+    }
+}
+
+#[test]
+fn a_command_that_is_rejected_says_why() {
+    let site = Site::new();
+    site.pki.run("ca other; issue stranger other /CN=alice");
+    let node = start(&site, "");
+    let wrong = format!("sasl.jaas.config={PLAIN} username=alice password=rose;");
+    for (listener, setting, cause) in [
+        ("SSL", "security.protocol=PLAINTEXT", "the listener requires TLS"),
+        ("SSL", "security.protocol=SASL_SSL", "does not use SASL"),
+        ("SSL", "ssl.truststore.location=other.crt", "not signed by a trusted CA"),
+        ("SSL", "ssl.keystore.location=", "requires a client certificate"),
+        ("SSL", "ssl.keystore.location=stranger.pem", "does not trust this side's certificate"),
+        ("SSL", "ssl.keystore.location=nowhere", "client:7: ssl.keystore.location=nowhere"),
+        ("PLAINTEXT", "security.protocol=SSL", "check that this listener uses SSL"),
+        ("SASL_SSL", "security.protocol=SSL", "--command-config"),
+        ("SASL_SSL", &wrong, "SASL_AUTHENTICATION_FAILED"),
+    ] {
+        site.write_client("client", &format!("security.protocol={listener}\n{setting}"));
+        let error = site.run(&address(&node, listener), "client", "topic list").unwrap_err();
+        assert!(error.contains(cause), "{setting}: {error}");
+    }
+    wait_for_log(&node, "the peer does not use TLS");
+    site.write_client("client", "security.protocol=SASL_SSL\nssl.keystore.location=");
+    site.run(&address(&node, "SASL_SSL"), "client", "topic list").expect("needs no certificate");
+}
+
+#[test]
+fn the_mapped_subject_is_the_principal() {
+    let site = Site::new();
+    site.pki.run("issue bob ca /O=Shop/CN=bob");
+    let rules = "ssl.principal.mapping.rules=RULE:^CN=(.*),O=Shop$/$1/U";
+    let node = start(&site, &format!("{AUTHORIZER}\nsuper.users=User:ALICE\n{rules}"));
+    let create = |user: &str| {
+        site.write_client("client", &format!("ssl.keystore.location={user}.pem"));
+        site.run(&address(&node, "SSL"), "client", &format!("topic create {user}"))
+    };
+    create("alice").unwrap();
+    assert!(create("bob").unwrap_err().contains("AUTHORIZATION_FAILED"));
+    create("node").unwrap_err();
+    wait_for_log(&node, "no rule of ssl.principal.mapping.rules");
+    assert_closed(&node, "PLAINTEXT", CONTROLLER, "User:ANONYMOUS lacks ClusterAction");
+}
+
+#[test]
+fn before_its_login_a_connection_gets_little_time_few_bytes_and_no_handshake() {
+    let site = Site::new();
+    let more = "ringlane.security.login.timeout.ms=1000\ninter.broker.listener.name=SSL";
+    let node = start(&site, more);
+    assert_closed(&node, "SSL", b"\x16\x03", "TLS handshake failed: not complete within");
+    assert_closed(&node, "SASL_PLAINTEXT", CONTROLLER, "SASL");
+    assert!(!node.log().contains("no SASL login within"));
+    assert_closed(&node, "SASL_PLAINTEXT", b"\0\0", "no SASL login within");
+    assert_closed(&node, "SASL_PLAINTEXT", b"\0\x08\0\x01", "over the limit of 524288");
+    assert_closed(&node, "PLAINTEXT", FOLLOWER, "nodes must use the listener SSL");
+}
+
+#[test]
+fn a_command_renews_its_session_on_the_same_connection() {
+    let site = Site::new();
+    let node = start(&site, "connections.max.reauth.ms=2000");
+    let at = address(&node, "SASL_SSL");
+    site.run(&at, "SASL_SSL", "topic create t").unwrap();
+    let mut producer = site.command(&at, "SASL_SSL", "produce t");
+    let mut producer = producer.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    wait_until("it has logged in again twice", || {
+        writeln!(producer.stdin.as_ref()?, "record").unwrap();
+        (crate::renewal::metric(&node, "sasl_reauthentications_total") >= 2).then_some(())
+    });
+    assert!(producer.wait().unwrap().success());
+}

@@ -87,6 +87,7 @@ apis! {
     SyncGroup => groups::sync_group, [Read Group];
     DescribeGroups => groups::describe_groups, [Describe Group];
     ListGroups => groups::list_groups, [Describe Cluster, Describe Group];
+    SaslHandshake => security::sasl_handshake, [anyone];
     ApiVersions => discovery::api_versions, [anyone];
     CreateTopics => admin::create_topics,
         [Create Cluster, Create Topic, DescribeConfigs Topic] audited;
@@ -112,7 +113,13 @@ apis! {
         [AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster] audited;
     AlterReplicaLogDirs => admin::alter_replica_log_dirs, [Alter Cluster] audited;
     DescribeLogDirs => admin::describe_log_dirs, [Describe Cluster];
+    SaslAuthenticate => security::sasl_authenticate, [anyone];
     CreatePartitions => admin::create_partitions, [Alter Topic] audited;
+    CreateDelegationToken => security::create_delegation_token, [CreateTokens User] audited;
+    RenewDelegationToken => security::renew_delegation_token, [anyone] audited;
+    ExpireDelegationToken => security::expire_delegation_token, [anyone] audited;
+    DescribeDelegationToken => security::describe_delegation_token,
+        [Describe DelegationToken, DescribeTokens User];
     DeleteGroups => groups::delete_groups, [Delete Group] audited;
     ElectLeaders => admin::elect_leaders, [Alter Cluster] audited;
     IncrementalAlterConfigs => admin::incremental_alter_configs,
@@ -122,6 +129,8 @@ apis! {
     OffsetDelete => groups::offset_delete, [Delete Group, Read Topic] audited;
     DescribeClientQuotas => admin::describe_client_quotas, [DescribeConfigs Cluster];
     AlterClientQuotas => admin::alter_client_quotas, [AlterConfigs Cluster] audited;
+    DescribeUserScramCredentials => security::describe_user_scram_credentials, [Describe Cluster];
+    AlterUserScramCredentials => security::alter_user_scram_credentials, [Alter Cluster] audited;
     DescribeQuorum => admin::describe_quorum, [Describe Cluster];
     UpdateFeatures => admin::update_features, [Alter Cluster] audited;
     DescribeCluster => discovery::describe_cluster, [Describe Cluster, Alter Cluster];

@@ -21,6 +21,7 @@ mod start;
 mod topic;
 mod topic_name;
 mod tune;
+mod user;
 
 /// An event log that any Kafka client uses unmodified: io_uring, one shard a core, durable by default.
 #[derive(Parser)]
@@ -38,6 +39,7 @@ enum Command {
     Consume(consume::Consume),
     Group(group::Group),
     Acl(acl::Acls),
+    User(user::User),
     Cluster(cluster::Cluster),
     Log(log::Log),
     Tune(tune::Tune),
@@ -53,6 +55,7 @@ pub(crate) fn run() -> ExitCode {
         Command::Consume(consume) => consume.run(),
         Command::Group(group) => group.run(),
         Command::Acl(acls) => acls.run(),
+        Command::User(user) => user.run(),
         Command::Cluster(cluster) => cluster.run(),
         Command::Log(log) => log.run(),
         Command::Tune(tune) => tune.run(),

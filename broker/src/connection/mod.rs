@@ -4,6 +4,7 @@
 //! are at the front of the queue of answers.
 
 mod admission;
+mod authentication;
 pub(crate) mod listener;
 mod peer;
 mod rate;

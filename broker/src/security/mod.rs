@@ -5,6 +5,7 @@ pub(crate) mod audit;
 mod authorizer;
 mod principal;
 mod resource;
+pub(crate) mod sasl;
 
 pub use acl::{Acl, AclFilter, InvalidAcl, PatternFilter, WILDCARD};
 pub(crate) use audit::Audit;

@@ -24,6 +24,7 @@ use ringlane_storage::LogDirectory;
 use ringlane_transport::Dialer;
 use tracing::{info, warn};
 
+use crate::cluster::credentials;
 use crate::cluster::liveness::{self, waiting};
 use crate::cluster::{self, features, preferred_leaders};
 use crate::config::BrokerConfig;
@@ -180,6 +181,7 @@ impl Broker {
 
     /// The part of the controller's shard: start everything, wait for the end, stop everything.
     async fn lead(&self, shard: &Rc<Shard>) -> Result<(), StartError> {
+        credentials::load(shard).await.map_err(failed)?;
         let hosts = self.listeners.iter().map(|at| (at.name.clone(), at.advertised_host.clone()));
         let _reloading = Box::pin(transport::start(shard, hosts)).await.map_err(failed)?;
         let preparing = race(Box::pin(self.prepare(shard)), metadata_dir::exclusion(shard));
@@ -224,6 +226,8 @@ impl Broker {
     async fn prepare(&self, shard: &Rc<Shard>) -> Result<Started, StartError> {
         let (mut directories, controller, is_cluster) = self.join(shard).await?;
         features::upgrade_at_startup(shard).await;
+        credentials::store_initial_users(shard).await;
+        let upkeep = shard.reactor.spawn(Queue::Background, credentials::maintain(shard.clone()));
         let upgrade =
             shard.reactor.spawn(Queue::Controller, features::finish_upgrade(shard.clone()));
         let rebalance =
@@ -237,7 +241,7 @@ impl Broker {
                 // Stored ACLs and credentials may be outdated. Brokers catch up by registering.
                 catch_up(shard, &controller).await?;
             }
-            let mut tasks = vec![upgrade, rebalance, publish()];
+            let mut tasks = vec![upgrade, upkeep, rebalance, publish()];
             shard.image.wait_for_logs(controller.image().version()).await;
             open_gates(shard).await;
             tasks.push(shard.reactor.spawn(Queue::Background, metrics::serve(shard.clone())));
@@ -251,7 +255,7 @@ impl Broker {
         waiting::on_disks(shard, "to recover the logs", directories.recover(shard, &image)).await?;
         high_watermarks::restore(shard, &directories.paths()).await;
         directories.tell(shard).await;
-        let mut tasks = vec![upgrade, rebalance, publish()];
+        let mut tasks = vec![upgrade, upkeep, rebalance, publish()];
         let opened = shard.image.wait_for_logs(controller.image().version());
         waiting::on_disks(shard, "to open the logs", opened).await;
         // First: the journals say to the next start that all losses of before are known.

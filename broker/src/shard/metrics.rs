@@ -72,6 +72,11 @@ counters! {
     damaged_ranges_found, "Damaged ranges of logs that the scrubber found.";
     damaged_ranges_repaired, "Damaged ranges that were repaired from another replica.";
     logs_replaced, "Faulty logs that were deleted, to be replicated again.";
+    sasl_logins, "Successful first SASL logins of connections.";
+    sasl_logins_failed, "Failed first SASL logins of connections.";
+    sasl_reauthentications, "Successful SASL re-authentications.";
+    sasl_reauthentications_failed, "Failed SASL re-authentications.";
+    sasl_sessions_expired, "Connections closed because their SASL session had expired.";
 }
 
 impl Metrics {

@@ -30,6 +30,7 @@ use tracing::warn;
 use crate::config::{BrokerConfig, stored_names};
 use crate::coordinator::Coordinators;
 use crate::group::Groups;
+use crate::security::sasl::Sasl;
 use crate::security::{Audit, Authorizer};
 
 use clients::ClientsState;
@@ -81,6 +82,8 @@ pub(crate) struct Shard {
     pub(crate) clients: ClientsState,
     pub(crate) authorizer: Authorizer,
     pub(crate) audit: Audit,
+    /// What SASL logins are checked against.
+    pub(crate) sasl: Sasl,
     /// The replicas that this shard owns.
     pub(crate) partitions: Partitions,
     pub(crate) logs: LogsState,
@@ -113,6 +116,7 @@ impl Shard {
             cluster: ClusterState::default(),
             clients: ClientsState::new(reactor, &config),
             authorizer: Authorizer::new(&config),
+            sasl: Sasl::default(),
             audit: Audit::new(reactor, &config),
             partitions: Partitions::default(),
             logs: LogsState::new(Cleaner::new(reactor, cleaner_config(&config, shards))),

@@ -93,6 +93,13 @@ pub(crate) fn kind_of(key: ApiKey) -> Kind {
             m::describe_client_quotas::DescribeClientQuotasRequest::KIND
         }
         ApiKey::AlterClientQuotas => m::alter_client_quotas::AlterClientQuotasRequest::KIND,
+        ApiKey::SaslHandshake => m::SaslHandshakeRequest::KIND,
+        ApiKey::SaslAuthenticate => m::SaslAuthenticateRequest::KIND,
+        ApiKey::CreateDelegationToken => m::CreateDelegationTokenRequest::KIND,
+        ApiKey::RenewDelegationToken => m::RenewDelegationTokenRequest::KIND,
+        ApiKey::ExpireDelegationToken => m::ExpireDelegationTokenRequest::KIND,
+        ApiKey::DescribeDelegationToken => m::DescribeDelegationTokenRequest::KIND,
+        ApiKey::AlterUserScramCredentials => m::AlterUserScramCredentialsRequest::KIND,
         ApiKey::DescribeUserScramCredentials => {
             m::describe_user_scram_credentials::DescribeUserScramCredentialsRequest::KIND
         }

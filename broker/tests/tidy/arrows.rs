@@ -15,7 +15,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-tuning", &["reactor"]),
     ("ringlane-properties", &["reactor"]),
     ("ringlane-transport", &["sasl", "properties", "wire", "reactor"]),
-    ("ringlane-client", &["transport", "wire", "batch", "reactor"]),
+    ("ringlane-client", &["transport", "sasl", "wire", "batch", "reactor"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),
     (

@@ -3,12 +3,14 @@
 mod configs;
 mod groups;
 mod topics;
+mod users;
 
 use crate::client::Client;
 
 pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
 pub use groups::{GroupDescription, GroupListing, GroupMember, GroupOffset};
 pub use topics::{CreatedTopic, NewTopic};
+pub use users::{ScramCredential, ScramUsers};
 
 /// How long a broker may take to carry out a change, in ms.
 const CHANGE_TIMEOUT_MS: i32 = 30_000;

@@ -28,6 +28,7 @@ mod replica_returns;
 mod replication_errors;
 mod restored_directory;
 mod rolling_restart;
+mod sasl;
 mod secured_listeners;
 mod transaction_markers;
 mod wrong_directory;

@@ -9,7 +9,7 @@ use ringlane_controller::Quorum;
 use ringlane_reactor::{Queue, Task};
 use ringlane_transport::{Dialer, TlsContext};
 
-use crate::security::sasl::client_properties;
+use crate::security::sasl::{client_properties, own_mechanism_setting};
 use crate::shard::Shard;
 use keys::Keys;
 
@@ -58,11 +58,7 @@ async fn dialer(shard: &Shard, listener: &str, tls: Option<TlsContext>) -> Resul
     if !config.security_protocol(listener).has_sasl() {
         return Ok(dialer);
     }
-    let key = if config.is_controller_listener(listener) {
-        "sasl.mechanism.controller.protocol"
-    } else {
-        "sasl.mechanism.inter.broker.protocol"
-    };
+    let key = own_mechanism_setting(config, listener);
     let mechanism = config.security.non_empty(key).unwrap_or("GSSAPI");
     let failed =
         |cause: String| format!("cannot log in to other nodes ({key}={mechanism}): {cause}");

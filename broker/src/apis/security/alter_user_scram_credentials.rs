@@ -1,0 +1,134 @@
+//! AlterUserScramCredentials (KIP-554): sets and deletes credentials. The client salts passwords.
+//! One user's changes succeed or fail together.
+
+use std::collections::BTreeMap;
+
+use ringlane_controller::{ClusterImage, RecordChange};
+use ringlane_sasl::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+    AlterUserScramCredentialsResult, ScramCredentialUpsertion,
+};
+use serde_json::{Value, json};
+
+use super::credentials::{catch_up, commit};
+use crate::apis::{Handled, Request};
+use crate::security::sasl::users;
+use crate::security::{Operation, Principal, Resource};
+
+/// For a user name and for a salt.
+const FIELD_BYTES_MAX: usize = 1024;
+
+/// Keeps one Raft entry small.
+const USERS_PER_COMMAND: usize = 200;
+
+type Refusal = (ErrorCode, Option<&'static str>);
+
+/// A change of one credential.
+struct Alteration<'a> {
+    mechanism: i8,
+    /// `None` deletes it.
+    upsertion: Option<&'a ScramCredentialUpsertion<'a>>,
+}
+
+pub(in crate::apis) async fn handle(request: Request) -> Handled {
+    let message: AlterUserScramCredentialsRequest = request.decode()?;
+    let is_allowed = request.authorize(Operation::Alter, Resource::CLUSTER);
+    let mut state = if is_allowed { Ok(()) } else { Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) };
+    if is_allowed && !message.deletions.is_empty() {
+        state = catch_up(&request).await;
+    }
+    let mut results = Vec::new();
+    for chunk in by_user(&message).chunks(USERS_PER_COMMAND) {
+        let image = request.shard.image.current();
+        let plans = chunk.iter().map(|(user, alterations)| {
+            state.map_err(|code| (code, None)).and_then(|()| plan(&image, user, alterations))
+        });
+        let plans: Vec<_> = plans.collect();
+        let changes: Vec<_> = plans.iter().flatten().flatten().cloned().collect();
+        if !changes.is_empty() {
+            state = commit(&request, changes).await;
+        }
+        for ((user, alterations), plan) in chunk.iter().zip(plans) {
+            let committed = (state.err().unwrap_or(ErrorCode::NONE), None);
+            let (error_code, error_message) = plan.err().unwrap_or(committed);
+            if is_allowed {
+                let principal = Principal::user(user);
+                request
+                    .audit(Resource::user(principal.as_str()), error_code, || details(alterations));
+            }
+            results.push(AlterUserScramCredentialsResult { user, error_code, error_message });
+        }
+    }
+    request.answer(&AlterUserScramCredentialsResponse { throttle_time_ms: 0, results })
+}
+
+fn by_user<'a>(
+    message: &'a AlterUserScramCredentialsRequest<'a>,
+) -> Vec<(&'a str, Vec<Alteration<'a>>)> {
+    let deletions = message.deletions.iter().map(|one| (one.name, one.mechanism, None));
+    let upsertions = message.upsertions.iter().map(|one| (one.name, one.mechanism, Some(one)));
+    let mut users = BTreeMap::<_, Vec<_>>::new();
+    for (user, mechanism, upsertion) in deletions.chain(upsertions) {
+        users.entry(user).or_default().push(Alteration { mechanism, upsertion });
+    }
+    users.into_iter().collect()
+}
+
+/// Accepts one change per mechanism, as KIP-554 specifies and Kafka did with ZooKeeper. With KRaft
+/// it accepts only one per user, which breaks scripts that set both mechanisms at once.
+fn plan(
+    image: &ClusterImage,
+    user: &str,
+    alterations: &[Alteration<'_>],
+) -> Result<Vec<RecordChange>, Refusal> {
+    const UNKNOWN: Refusal =
+        (ErrorCode::UNSUPPORTED_SASL_MECHANISM, Some("Unknown SCRAM mechanism."));
+    if !(1..=FIELD_BYTES_MAX).contains(&user.len()) {
+        return Err(unacceptable("A user name must have 1 to 1024 bytes."));
+    }
+    let mut changes = BTreeMap::new();
+    for Alteration { mechanism, upsertion } in alterations {
+        let hash = Hash::from_code(*mechanism).ok_or(UNKNOWN)?;
+        if changes.contains_key(&hash) || upsertion.is_some() != alterations[0].upsertion.is_some()
+        {
+            let message = "One request may set or delete a user's credentials, each of them once.";
+            return Err((ErrorCode::DUPLICATE_RESOURCE, Some(message)));
+        }
+        let change = match upsertion {
+            Some(upsertion) => users::put(user, hash, credential(hash, upsertion)?),
+            None if users::credential(image, user, hash).is_some() => users::delete(user, hash),
+            None => {
+                return Err((ErrorCode::RESOURCE_NOT_FOUND, Some("The credential does not exist.")));
+            }
+        };
+        changes.insert(hash, change);
+    }
+    Ok(changes.into_values().collect())
+}
+
+fn credential(hash: Hash, upsertion: &ScramCredentialUpsertion<'_>) -> Result<Credential, Refusal> {
+    let iterations = upsertion.iterations.cast_unsigned();
+    if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations) {
+        return Err(unacceptable("Iterations must be between 4096 and 16384."));
+    }
+    let fields = [upsertion.salt, upsertion.salted_password];
+    if !fields.iter().all(|field| (1..=FIELD_BYTES_MAX).contains(&field.len())) {
+        return Err(unacceptable("A salt and a salted password must have 1 to 1024 bytes."));
+    }
+    Ok(Credential::new(hash, upsertion.salted_password, upsertion.salt, iterations))
+}
+
+fn unacceptable(message: &'static str) -> Refusal {
+    (ErrorCode::UNACCEPTABLE_CREDENTIAL, Some(message))
+}
+
+fn details(alterations: &[Alteration<'_>]) -> Value {
+    let names = |is_set: bool| -> Vec<&str> {
+        let selected = alterations.iter().filter(|one| one.upsertion.is_some() == is_set);
+        let hashes = selected.filter_map(|one| Hash::from_code(one.mechanism));
+        hashes.take(Hash::ALL.len()).map(Hash::mechanism_name).collect()
+    };
+    json!({"set": names(true), "deleted": names(false)})
+}

@@ -1,0 +1,88 @@
+//! What SASL logins are checked against: each listener's mechanisms, SCRAM users and delegation
+//! tokens. `connection/authentication.rs` runs the logins.
+
+mod initial_users;
+mod jaas;
+mod jwks;
+mod listener;
+pub(crate) mod tokens;
+pub(crate) mod users;
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use ringlane_properties::PropertyError;
+use ringlane_reactor::Reactor;
+
+use crate::config::BrokerConfig;
+
+use initial_users::InitialUsers;
+pub(crate) use jaas::{client_properties, own_mechanism_setting};
+use jwks::KeySource;
+pub(crate) use listener::{Enabled, Kerberos, Listener, Verifier};
+use tokens::Tokens;
+
+/// A shard's SASL state. It is loaded once, before the listeners open.
+#[derive(Default)]
+pub(crate) struct Sasl(OnceCell<Loaded>);
+
+struct Loaded {
+    listeners: BTreeMap<String, Rc<Listener>>,
+    key_sources: BTreeMap<String, KeySource>,
+    initial_users: InitialUsers,
+    tokens: Option<Tokens>,
+}
+
+impl Sasl {
+    /// Reads the settings and the files that they name. Only one shard `fetches_keys`, so that
+    /// an identity provider gets one request per listener instead of one per core.
+    ///
+    /// # Errors
+    /// The first setting that cannot be honoured.
+    pub(crate) async fn load(
+        &self,
+        reactor: &Reactor,
+        config: &BrokerConfig,
+        fetches_keys: bool,
+    ) -> Result<(), PropertyError> {
+        let (mut listeners, mut key_sources) = (BTreeMap::new(), BTreeMap::new());
+        let names = config.served_listeners().into_iter().map(|served| served.endpoint.name);
+        for name in names.filter(|name| config.security_protocol(name).has_sasl()) {
+            let listener = Listener::load(reactor, config, &name).await?;
+            if fetches_keys && listener.has_oauth() {
+                key_sources.insert(name.clone(), KeySource::start(reactor, config, &name).await?);
+            }
+            listeners.insert(name, Rc::new(listener));
+        }
+        let initial_users = InitialUsers::load(reactor, config)?;
+        let tokens =
+            if config.has_secured_listener() { Tokens::load(&config.security)? } else { None };
+        let loaded = Loaded { listeners, key_sources, initial_users, tokens };
+        assert!(self.0.set(loaded).is_ok(), "SASL is loaded once");
+        Ok(())
+    }
+
+    /// Returns the mechanisms of a listener: none, unless it uses SASL.
+    pub(crate) fn listener(&self, name: &str) -> Rc<Listener> {
+        self.loaded().listeners.get(name).cloned().unwrap_or_default()
+    }
+
+    /// Returns a listener's JWKS, on the shard that fetches it.
+    pub(crate) fn key_source(&self, listener: &str) -> Option<&KeySource> {
+        self.loaded().key_sources.get(listener)
+    }
+
+    pub(crate) fn initial_users(&self) -> &InitialUsers {
+        &self.loaded().initial_users
+    }
+
+    /// Returns `None` if delegation tokens are disabled.
+    pub(crate) fn tokens(&self) -> Option<&Tokens> {
+        self.loaded().tokens.as_ref()
+    }
+
+    fn loaded(&self) -> &Loaded {
+        self.0.get().expect("SASL is loaded before the listeners open")
+    }
+}

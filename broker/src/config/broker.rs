@@ -340,12 +340,9 @@ impl BrokerConfig {
 
     /// Whether this node serves a listener with TLS or SASL.
     pub fn has_secured_listener(&self) -> bool {
-        let map = self.listener_security_protocol_map.to_ascii_uppercase();
-        let served = self.served_listeners();
-        map.split(',').filter_map(|pair| pair.split_once(':')).any(|(name, protocol)| {
-            protocol.trim() != "PLAINTEXT"
-                && served.iter().any(|served| served.endpoint.name == name.trim())
-        })
+        let served = self.served_listeners().into_iter().map(|served| served.endpoint.name);
+        let dialed = self.controller_listeners().map(str::to_owned);
+        served.chain(dialed).any(|name| self.security_protocol(&name).is_secured())
     }
 }
 

@@ -77,7 +77,7 @@ impl BrokerConfig {
         Some(pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case(listener))?.1.trim())
     }
 
-    fn controller_listeners(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn controller_listeners(&self) -> impl Iterator<Item = &str> {
         self.controller_listener_names.split(',').map(str::trim).filter(|name| !name.is_empty())
     }
 

@@ -96,7 +96,7 @@ async fn serve(shard: Rc<Shard>, stream: Stream, client: Rc<Peer>, limits: Optio
     let connection = Rc::new(Connection {
         shard: shard.clone(),
         stream,
-        listener: listener.clone(),
+        listener,
         account,
         peer: client,
         login_limits: Cell::new(limits),

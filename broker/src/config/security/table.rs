@@ -90,9 +90,10 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
     "ssl.cipher.suites" = "", List, "The cipher suites, by IANA name. Empty allows all supported.";
     "ssl.endpoint.identification.algorithm" = "https", OneOf(&["https"]),
         "https checks another node's host name against its certificate. Empty disables the check.";
-    "ssl.allow.dn.changes" = "false", Boolean,
-        "Accept a renewed certificate with another distinguished name.";
-    "ssl.allow.san.changes" = "false", Boolean,
+    "ssl.allow.dn.changes" = "", Boolean,
+        "Accept a renewed certificate with another distinguished name. If unset: yes, unless an \
+         authorizer would take this node for another principal.";
+    "ssl.allow.san.changes" = "true", Boolean,
         "Accept a renewed certificate that lacks some of the old subject alternative names.";
     "ssl.engine.factory.class" = "", Class(&[ENGINE_FACTORY]), "Only Kafka's default is supported.";
     "ringlane.ssl.reload.interval.ms" = "5000", AtLeast(1),

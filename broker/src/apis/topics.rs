@@ -11,7 +11,7 @@ use ringlane_wire::{ErrorCode, Uuid};
 use super::Request;
 use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::partition::{Partition, PartitionKey};
-use crate::security::Resource;
+use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// Whether clients may not write to it.

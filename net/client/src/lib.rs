@@ -6,7 +6,7 @@
 //!
 //! ```no_run
 //! use ringlane_client::{
-//!     Admin, Client, ClientConfig, Consumer, ConsumerConfig, NewTopic, ScramCredential, ScramUsers, Position, Producer,
+//!     Admin, Client, ClientConfig, Consumer, ConsumerConfig, NewTopic, ScramCredential, ScramUsers, ScramCredential, ScramUsers, Position, Producer,
 //!     ProducerConfig, ProducerRecord,
 //! };
 //! use ringlane_reactor::Reactor;
@@ -48,7 +48,7 @@ mod versions;
 
 pub use admin::{
     Admin, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, CreatedTopic, GroupDescription,
-    GroupListing, GroupMember, GroupOffset, NewTopic,
+    GroupListing, GroupMember, GroupOffset, NewTopic, ScramCredential, ScramUsers,
 };
 pub use answer::Answer;
 pub use client::Client;

@@ -100,7 +100,10 @@ fn plan(
             Some(upsertion) => users::put(user, hash, credential(hash, upsertion)?),
             None if users::credential(image, user, hash).is_some() => users::delete(user, hash),
             None => {
-                return Err((ErrorCode::RESOURCE_NOT_FOUND, Some("The credential does not exist.")));
+                return Err((
+                    ErrorCode::RESOURCE_NOT_FOUND,
+                    Some("The credential does not exist."),
+                ));
             }
         };
         changes.insert(hash, change);

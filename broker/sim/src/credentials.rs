@@ -1,6 +1,6 @@
 //! Keys and passwords of secured runs. A client knows a listener's protocol by its port.
 //!
-//! The keys differ from process to process, but Ed25519 keeps all lengths the same, so seeds replay.
+//! Each process has its own keys, but Ed25519 keeps all lengths the same, so seeds replay.
 
 use std::io;
 use std::sync::LazyLock;

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::io;
 
 use crate::config::{Driver, ShardConfig};
-use crate::linux::keep_freed_memory;
+use crate::linux::{allow_huge_pages_outside_heap, keep_freed_memory};
 use crate::reactor::Reactor;
 use crate::side::Side;
 use crate::sim::{HostId, Simulation, Stopped};
@@ -25,6 +25,7 @@ where
     F: Future<Output = io::Result<()>> + 'static,
 {
     keep_freed_memory();
+    allow_huge_pages_outside_heap();
     match config.driver.unwrap_or_else(Driver::of_this_host) {
         Driver::IoUring => {
             uring::run_shards(config, move |shard| main(Reactor(Side::Uring(shard))))

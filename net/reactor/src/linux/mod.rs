@@ -4,6 +4,7 @@
 mod file;
 mod file_systems;
 mod give_way;
+mod huge_pages;
 mod in_place;
 pub(crate) mod message;
 mod process;
@@ -18,6 +19,7 @@ pub(crate) use file::{
 };
 pub(crate) use file_systems::{FileSystems, directory};
 pub(crate) use give_way::give_way;
+pub(crate) use huge_pages::allow_huge_pages_outside_heap;
 pub(crate) use process::{
     cpu_set, keep_freed_memory, monotonic, run_on, seed, thread_id, wall_clock_ms,
 };

@@ -20,6 +20,13 @@ const FLAG_INDEPENDENT_BLOCKS: u8 = 0x20;
 /// The high bit of a block's length says that the block is stored as it is.
 const STORED: u32 = 0x8000_0000;
 
+/// The header that Java and librdkafka write: independent blocks of 64 KiB, without checksums or a
+/// content size. The last byte is the header's own checksum.
+const PLAIN_HEADER: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
+const PLAIN_BLOCK_BYTES: usize = 64 << 10;
+/// One byte of a block yields at most this many.
+const EXPANSION_MAX: usize = 255;
+
 const DAMAGED: &str = "damaged lz4 frame";
 
 /// The level that means the fast compressor, as in Kafka. Every other level is the high
@@ -65,7 +72,41 @@ pub(super) fn decompress(
     limit_bytes: usize,
 ) -> Result<(), BatchError> {
     check_frame(input)?;
-    super::read_bounded(FrameDecoder::new(input), output, limit_bytes, DAMAGED)
+    match input.strip_prefix(&PLAIN_HEADER) {
+        Some(blocks) => decompress_plain(blocks, output, limit_bytes),
+        None => super::read_bounded(FrameDecoder::new(input), output, limit_bytes, DAMAGED),
+    }
+}
+
+/// Decompresses straight into `output`. `FrameDecoder` would copy both its input and its output.
+fn decompress_plain(
+    mut blocks: &[u8],
+    output: &mut Vec<u8>,
+    limit_bytes: usize,
+) -> Result<(), BatchError> {
+    let damaged = || BatchError::Compression(DAMAGED);
+    while output.len() <= limit_bytes {
+        let (word, rest) = blocks.split_first_chunk().ok_or_else(damaged)?;
+        let word = u32::from_le_bytes(*word);
+        if word == 0 {
+            return Ok(());
+        }
+        let (len, start) = ((word & !STORED) as usize, output.len());
+        let block = rest.get(..len).filter(|_| len <= PLAIN_BLOCK_BYTES).ok_or_else(damaged)?;
+        blocks = &rest[len..];
+        if word & STORED == 0 {
+            output.resize(start + PLAIN_BLOCK_BYTES.min(len * EXPANSION_MAX), 0);
+            let written = lz4_flex::block::decompress_into(block, &mut output[start..]);
+            output.truncate(start + written.map_err(|_| damaged())?);
+        } else {
+            output.extend_from_slice(block);
+        }
+        if output.len() == start {
+            // Decoders take an empty block for the end of the data.
+            return Ok(());
+        }
+    }
+    Err(BatchError::TooLargeDecompressed(limit_bytes))
 }
 
 /// Walks the frame's skeleton: supported flags, every block whole, an end mark, nothing behind it.

@@ -83,6 +83,21 @@ fn several_members_or_frames_are_one_payload() {
 }
 
 #[test]
+fn plain_lz4_frames_decode_as_with_the_library_whichever_byte_is_damaged() {
+    let whole = compressed(Codec::Lz4, &b"0123456789".repeat(7_000));
+    assert_eq!(whole[4..7], [0x60, 0x40, 0x82]);
+    for position in 7..whole.len() {
+        let (mut frame, mut expected) = (whole.clone(), Vec::new());
+        frame[position] ^= 0x11;
+        if let Ok(output) = decompressed(Codec::Lz4, &frame, 1 << 20) {
+            let mut decoder = lz4_flex::frame::FrameDecoder::new(&frame[..]);
+            std::io::Read::read_to_end(&mut decoder, &mut expected).expect("a valid frame");
+            assert!(output == expected, "byte {position}");
+        }
+    }
+}
+
+#[test]
 fn lz4_that_java_cannot_read_is_refused() {
     let text = b"0123456789".repeat(20_000);
     let info = lz4_flex::frame::FrameInfo::new().block_mode(lz4_flex::frame::BlockMode::Linked);

@@ -26,11 +26,10 @@ const fn powers() -> [u32; DIGITS] {
 const fn multiply(a: u32, b: u32) -> u32 {
     let (mut rest, mut multiple, mut product) = (a, b, 0);
     while rest != 0 {
-        if rest & ONE != 0 {
-            product ^= multiple;
-        }
+        // Masks instead of branches, which no processor can predict here.
+        product ^= multiple & (rest / ONE).wrapping_neg();
         rest <<= 1;
-        multiple = if multiple & 1 == 0 { multiple >> 1 } else { (multiple >> 1) ^ POLYNOMIAL };
+        multiple = (multiple >> 1) ^ (POLYNOMIAL & (multiple & 1).wrapping_neg());
     }
     product
 }
@@ -38,14 +37,14 @@ const fn multiply(a: u32, b: u32) -> u32 {
 /// Returns the CRC-32C of two byte strings in a row. `second` is that of the latter, which has
 /// `second_bytes` bytes.
 pub(super) fn join(first: u32, second: u32, second_bytes: usize) -> u32 {
-    let (mut shift, mut digit, mut rest) = (ONE, 3, second_bytes);
+    let (mut shifted, mut digit, mut rest) = (first, 3, second_bytes);
     while rest != 0 {
         if rest & 1 != 0 {
-            shift = multiply(shift, POWERS[digit]);
+            shifted = multiply(shifted, POWERS[digit]);
         }
         (digit, rest) = (digit + 1, rest >> 1);
     }
-    multiply(shift, first) ^ second
+    shifted ^ second
 }
 
 #[cfg(test)]

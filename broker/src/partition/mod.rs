@@ -505,11 +505,10 @@ impl Partition {
     }
 
     fn tell_observers(&self) {
-        if self.observers.borrow().is_empty() {
-            return;
-        }
-        let observers: Vec<_> = self.observers.borrow().iter().filter_map(Weak::upgrade).collect();
-        observers.iter().for_each(|observer| observer.mark_ready(self.key));
+        // By index, so that the list is neither copied nor borrowed during a call.
+        let observers =
+            (0..).map_while(|index: usize| self.observers.borrow().get(index).map(Weak::upgrade));
+        observers.flatten().for_each(|observer| observer.mark_ready(self.key));
     }
 
     /// Wakes the requests whose wait has ended.

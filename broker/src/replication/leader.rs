@@ -64,7 +64,11 @@ async fn receive(shard: &Rc<Shard>, owner: ShardId, stream: u64, link: &Link) {
 async fn send(shard: &Rc<Shard>, owner: ShardId, stream: u64, link: &Link) {
     loop {
         let next = move |shard: &Rc<Shard>| next_frame(shard.clone(), stream);
-        let Some(parts) = shard.router.call(shard, owner, next).await else { return };
+        // On this shard the router would spawn a task for each frame.
+        let is_local = owner == shard.reactor.shard();
+        let parts =
+            if is_local { next(shard).await } else { shard.router.call(shard, owner, next).await };
+        let Some(parts) = parts else { return };
         if link.send(&parts).await.is_err() {
             return;
         }

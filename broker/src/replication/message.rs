@@ -59,12 +59,16 @@ pub(super) struct Position {
 pub(super) enum LeaderMessage {
     Align(Align),
     /// Whole batches, perhaps none.
-    Batches(Position, Bytes),
+    Batches(Position, BytesMut),
     /// The subscription has ended. The follower may subscribe again.
     Reject,
 }
 
+/// Room for a usual message, so that its buffer does not grow field by field.
+const MESSAGE_BYTES: usize = 64;
+
 fn put_header(header: Header, kind: u8, bytes: &mut BytesMut) {
+    bytes.reserve(MESSAGE_BYTES);
     bytes.put_u8(kind);
     bytes.put_slice(&header.key.0.0);
     bytes.put_i32(header.key.1.0);
@@ -81,7 +85,8 @@ fn put_since_v2(offset: Option<Offset>, version: u16, bytes: &mut BytesMut) {
 
 /// Reads the fields of a frame. Each method returns `None` when the frame is malformed.
 struct Reader {
-    frame: Bytes,
+    /// Mutable, so that batches can be appended without a copy.
+    frame: BytesMut,
     version: u16,
 }
 
@@ -174,14 +179,14 @@ impl Introduction {
 impl FollowerMessage {
     /// Returns all messages of a frame; `None` when it is malformed.
     pub(super) fn decode_all(frame: Bytes, version: u16) -> Option<Vec<(Header, Self)>> {
-        Reader { frame, version }.messages(Reader::follower_message)
+        Reader { frame: frame.into(), version }.messages(Reader::follower_message)
     }
 }
 
 impl LeaderMessage {
     /// Returns all messages of a frame; `None` when it is malformed.
     pub(super) fn decode_all(frame: Bytes, version: u16) -> Option<Vec<(Header, Self)>> {
-        Reader { frame, version }.messages(Reader::leader_message)
+        Reader { frame: frame.into(), version }.messages(Reader::leader_message)
     }
 }
 
@@ -336,7 +341,7 @@ mod tests {
             let all = vec![
                 (header(1), LeaderMessage::Align(Align { truncate_to, log_start, purged_end })),
                 (header(1), LeaderMessage::Batches(position, "onetwo".into())),
-                (header(2), LeaderMessage::Batches(position, Bytes::new())),
+                (header(2), LeaderMessage::Batches(position, BytesMut::new())),
                 (header(3), LeaderMessage::Reject),
             ];
             let len = frame.len();

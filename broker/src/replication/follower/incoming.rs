@@ -4,8 +4,7 @@
 use std::fmt::Display;
 use std::rc::Rc;
 
-use bytes::Bytes;
-use ringlane_batch::{LogEndOffset, Offset, batches};
+use ringlane_batch::{BatchView, LogEndOffset, Offset};
 use ringlane_reactor::Queue;
 use ringlane_storage::{AppendError, Origin};
 use tracing::{info, warn};
@@ -30,9 +29,9 @@ impl Follower {
                 let align = self.clone().align(header, partition, align, version);
                 self.shard.reactor.spawn(Queue::Replication, align).detach();
             }
-            (LeaderMessage::Batches(position, records), State::Running(from)) => {
+            (LeaderMessage::Batches(position, mut records), State::Running(from)) => {
                 let appended = match check_position(position, from, partition.log.log_end()) {
-                    Ok(()) => self.append(header, &partition, &records).await,
+                    Ok(()) => self.append(header, &partition, &mut records).await,
                     Err(error) => Err(error),
                 };
                 match appended {
@@ -111,14 +110,15 @@ impl Follower {
         &self,
         header: Header,
         partition: &Partition,
-        records: &Bytes,
+        mut records: &mut [u8],
     ) -> Result<(), AppendError> {
         let reactor = &self.shard.reactor;
         // Counted first: the append wakes the task that looks at the throttle.
         if self.is_throttled(partition) {
             self.shard.replication.throttles.received.take(records.len(), reactor.now());
         }
-        for batch in batches(records).take_while(|_| follows(partition, header)) {
+        while !records.is_empty() && follows(partition, header) {
+            let batch = BatchView::parse(records);
             let batch = batch.map_err(|error| AppendError::Malformed(error.to_string()))?;
             if !batch.crc_is_valid() {
                 return Err(AppendError::Malformed("its checksum does not match".to_owned()));
@@ -132,14 +132,16 @@ impl Follower {
             }
             if end < base && batch.leader_epoch() > log.latest_epoch() {
                 // The epoch may have begun inside the gap, which a later comparison must know.
-                let noted = log.inherit_compaction(base, Offset::ZERO).await;
+                let noted = Box::pin(log.inherit_compaction(base, Offset::ZERO)).await;
                 noted.map_err(|error| AppendError::Offline(error.to_string()))?;
                 if !follows(partition, header) {
                     break;
                 }
             }
-            let mut bytes = batch.as_bytes().to_vec();
-            partition.append(&mut bytes, Origin::Replication, reactor.wall_clock_ms()).await?;
+            let len = batch.len();
+            let (bytes, rest) = records.split_at_mut(len);
+            records = rest;
+            partition.append(bytes, Origin::Replication, reactor.wall_clock_ms()).await?;
         }
         Ok(())
     }

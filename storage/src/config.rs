@@ -153,6 +153,49 @@ impl Default for WriteBufferConfig {
     }
 }
 
+/// How batches that bypass the journal reach their segment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SegmentWriter {
+    /// Through the page cache.
+    #[default]
+    Cached,
+    /// With `O_DIRECT`, as far as memory, free space and the file system allow.
+    Direct,
+    /// Like `Direct`, but through the page cache for a log whose readers lag.
+    Adaptive,
+}
+
+/// When and how durable logs bypass the journal (docs/decisions.md, 10).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WriteOnceConfig {
+    /// A batch bypasses the journal if, with it, this many bytes of its log are not durable yet.
+    /// `u64::MAX`: never.
+    pub pending_bytes_min: u64,
+    /// Appends wait while more bytes of their log than this wait for a sync.
+    pub pending_bytes_max: u64,
+    /// How such batches are written.
+    pub writer: SegmentWriter,
+    /// Memory for the newest batches of the direct writer. Half of it may be unwritten. Aligned
+    /// buffers take up to half as much again.
+    pub direct_memory_bytes: u64,
+    /// The size of one direct write. It is rounded up to whole blocks.
+    pub direct_write_bytes: usize,
+}
+
+impl Default for WriteOnceConfig {
+    fn default() -> Self {
+        Self {
+            pending_bytes_min: 256 << 10,
+            pending_bytes_max: 32 << 20,
+            writer: SegmentWriter::default(),
+            direct_memory_bytes: 64 << 20,
+            direct_write_bytes: 2 << 20,
+        }
+    }
+}
+
 /// How one log is compacted.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CompactionConfig {

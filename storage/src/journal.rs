@@ -1,5 +1,7 @@
-//! The shard's journal. Every durable append is written to it, in groups, before it is
-//! acknowledged. Read in this order: the bytes (`format.rs`), the writer (here, `group.rs`,
+//! The shard's journal. Every durable append, or the sync of its segment, is recorded in it before
+//! it is acknowledged.
+//!
+//! Read in this order: the bytes (`format.rs`), the writer (here, `group.rs`,
 //! `commit.rs`, `files.rs`), and the reader of a start (`scan.rs`).
 //!
 //! Knows logs by topic id, partition and their own sequence only; what an entry means is theirs.
@@ -36,7 +38,7 @@ pub use format::{
     entry_bytes, parse_group,
 };
 pub use group::GroupSlot;
-pub(crate) use late_writes::wait_for_late_writes;
+pub(crate) use late_writes::{wait_for_late_writes, wait_for_lock};
 pub use names::{ShardJournal, journals, remove_journal};
 pub(crate) use names::{journal_directory, journal_files};
 pub use scan::{Damage, Extent, Group, Reader};
@@ -206,6 +208,13 @@ impl Journal {
             }
             self.0.changed.notified().await;
         }
+    }
+
+    /// Returns whether [`Journal::reserve`] would succeed, perhaps after a wait.
+    pub(crate) fn can_take(&self, payload_bytes: usize) -> bool {
+        let state = self.0.state.borrow();
+        let bytes = GroupBuilder::least_bytes(0) + entry_bytes(payload_bytes);
+        state.check_open().is_ok() && bytes <= state.files.group_bytes_max()
     }
 
     /// Adds an entry to the open group, in the reserved space, and returns the group's mark. Starts

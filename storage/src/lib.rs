@@ -5,11 +5,13 @@
 //! Read it in the order of the data. [`Log::append`] (`log/append.rs`) writes a batch to the active
 //! segment (`segment/writer.rs`) and to the shard's [`journal`], which makes it durable. A round of
 //! checkpoints (`checkpoint/rounds.rs`) syncs the segments, so that the journal can be recycled.
+//! Large appends bypass the journal (`log/route.rs`), and sync their segment (`log/sync.rs`).
 //! [`Log::read`] (`log/read.rs`) returns the batch. After a crash, `recovery/` finds it again.
 
 mod checkpoint;
 mod compaction;
 mod config;
+mod counted;
 mod deprecated;
 mod error;
 mod fifo_mutex;
@@ -29,7 +31,10 @@ mod write_buffer;
 
 pub use checkpoint::rounds::RoundStats;
 pub use compaction::{Cleanable, Cleaned, Cleaner};
-pub use config::{CleanerConfig, CompactionConfig, LogConfig, LogManagerConfig, WriteBufferConfig};
+pub use config::{
+    CleanerConfig, CompactionConfig, LogConfig, LogManagerConfig, SegmentWriter, WriteBufferConfig,
+    WriteOnceConfig,
+};
 #[allow(deprecated, reason = "keeps released names")]
 pub use deprecated::{Acknowledgeable, HeldConfig, KeptLog, LOGS_PREFETCHED, keep, replay_kept};
 pub use error::{AppendError, ReadError, StorageError};
@@ -44,6 +49,7 @@ pub use log::{
 pub use log_directory::{ClaimedDirectory, Found, LogDirectory, PartitionDirectory};
 pub use manager::LogManager;
 pub use manager::faults::LogFaults;
+pub use manager::write_once::WriteOnceStats;
 pub use producer_state::ProducerEntry;
 pub use producer_state::verification::{Verification, VerificationGuard};
 pub use recovery::load::RecoveryReport;

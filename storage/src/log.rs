@@ -6,6 +6,7 @@ mod append;
 pub(crate) mod batch_cache;
 pub(crate) mod cleaning;
 pub(crate) mod compacted;
+mod direct;
 pub(crate) mod durability;
 mod lifecycle;
 pub(crate) mod patch;
@@ -14,7 +15,9 @@ pub(crate) mod relocation;
 pub(crate) mod replace;
 mod restart;
 pub(crate) mod retention;
+mod route;
 pub(crate) mod state;
+pub(crate) mod sync;
 pub(crate) mod transactions;
 mod truncate;
 
@@ -41,8 +44,8 @@ use crate::types::{
     AbortedTransaction, Appended, DamagedRange, LogKey, OpenTransaction, TransactionVersion,
 };
 use batch_cache::BatchCache;
-use durability::register_if_wanted;
 use state::LogState;
+use sync::register_if_wanted;
 
 pub use append::Origin;
 pub use lifecycle::NewLog;

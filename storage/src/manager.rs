@@ -13,6 +13,7 @@ pub(crate) mod faults;
 pub(crate) mod file_clock;
 pub(crate) mod removals;
 pub(crate) mod write_buffers;
+pub(crate) mod write_once;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,13 +26,13 @@ use ringlane_reactor::{Disk, Notify, Queue, Reactor};
 use crate::checkpoint::rounds::Rounds;
 use crate::checkpoint::shard_file::{CheckpointRecord, ShardCheckpoint};
 use crate::checkpoint::unwritable::{self, Unwritable, forget_unwritable, needs_whole_journal};
-use crate::config::LogManagerConfig;
+use crate::config::{LogManagerConfig, WriteOnceConfig};
 use crate::error::StorageError;
 use crate::fifo_mutex::FifoGuard;
 use crate::journal::{Extent, Journal, JournalStats, journal_directory};
 use crate::log::batch_cache::CacheBudget;
-use crate::log::durability::GroupSync;
 use crate::log::read::span::SpansOut;
+use crate::log::sync::GroupSync;
 use crate::log::{Log, LogShared};
 use crate::recovery::recovered::Recovered;
 use crate::types::LogKey;
@@ -41,6 +42,7 @@ use faults::{Faults, LogFaults};
 use file_clock::FileClock;
 use removals::Removals;
 use write_buffers::WriteBuffers;
+use write_once::{WriteOnce, WriteOnceStats};
 
 /// How many logs are closed at a time. They share rounds of checkpoints.
 const CLOSED_AT_ONCE_MAX: usize = 1024;
@@ -69,6 +71,7 @@ pub(crate) struct ManagerShared {
     pub(crate) logs: RefCell<BTreeMap<LogKey, Weak<LogShared>>>,
     pub(crate) rounds: Rounds,
     pub(crate) write_buffers: WriteBuffers,
+    pub(crate) write_once: WriteOnce,
     pub(crate) file_clock: FileClock,
     pub(crate) removals: Removals,
     pub(crate) departed: Departed,
@@ -91,6 +94,17 @@ impl LogManager {
         recovered: Arc<Recovered>,
         config: LogManagerConfig,
     ) -> Self {
+        Self::with_write_once(reactor, directory, recovered, config, WriteOnceConfig::default())
+    }
+
+    /// Like [`LogManager::new`], with other settings for appends that bypass the journal.
+    pub fn with_write_once(
+        reactor: &Reactor,
+        directory: &Path,
+        recovered: Arc<Recovered>,
+        config: LogManagerConfig,
+        write_once: WriteOnceConfig,
+    ) -> Self {
         let shard = reactor.shard().0;
         let found = recovered.journal(shard);
         let journal_id = found.and_then(|journal| journal.id);
@@ -100,7 +114,9 @@ impl LogManager {
         let moved = records.keys().copied().collect();
         let extent = found.map_or_else(Extent::default, |journal| journal.extent);
         let shards = recovered.shards();
-        let checkpoint = ShardCheckpoint { journal_id, first_group, extent, shards, records };
+        let has_sync_entries = found.is_some_and(|journal| journal.has_sync_entries);
+        let checkpoint =
+            ShardCheckpoint { journal_id, first_group, extent, shards, has_sync_entries, records };
         Self(Rc::new(ManagerShared {
             reactor: reactor.clone(),
             disk: reactor.disk(),
@@ -108,6 +124,7 @@ impl LogManager {
             file_clock: FileClock::new(config.open_logs_max),
             spans_out: SpansOut::new(config.open_logs_max),
             write_buffers: WriteBuffers::new(config.write_buffers),
+            write_once: WriteOnce::new(write_once),
             batch_caches: CacheBudget::new(config.batch_cache_bytes_max),
             directory: directory.to_path_buf(),
             shard,
@@ -177,6 +194,7 @@ impl LogManager {
             checkpoint.first_group = next_group;
             // The files are changed at will now.
             (checkpoint.extent, checkpoint.shards) = (Extent::default(), 0);
+            checkpoint.has_sync_entries = false;
             let moved = self.0.moved.take();
             checkpoint.records.retain(|key, _| !moved.contains(key));
             (checkpoint.journal_id, next_group)
@@ -222,6 +240,11 @@ impl LogManager {
         self.0.journal.get().map(Journal::stats).unwrap_or_default()
     }
 
+    /// Returns the counters of the appends that bypassed the journal.
+    pub fn write_once_stats(&self) -> WriteOnceStats {
+        self.0.write_once.stats()
+    }
+
     /// Closes the logs that are still open, ends the journal and closes its files. Some logs may
     /// have been created during the stop. Returns whether the next start finds everything in the
     /// logs: it need not read the journal then.
@@ -260,6 +283,8 @@ impl LogManager {
         let is_recorded = {
             let mut checkpoint = self.0.checkpoint.borrow_mut();
             (checkpoint.extent, checkpoint.shards) = (Extent::default(), 0);
+            // An older release may open the directory again.
+            checkpoint.has_sync_entries = false;
             std::mem::replace(&mut checkpoint.first_group, next_group) == next_group
         };
         match self.write_checkpoint_file().await {

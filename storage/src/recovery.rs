@@ -7,6 +7,7 @@ pub(crate) mod load;
 pub(crate) mod loss;
 pub(crate) mod missing;
 pub(crate) mod plan;
+pub(crate) mod proof;
 pub(crate) mod recovered;
 pub(crate) mod refused;
 pub(crate) mod replay;

@@ -3,6 +3,8 @@
 //! finds batches in it.
 
 pub(crate) mod batch;
+pub(crate) mod cold_reads;
+mod direct_queue;
 pub(crate) mod entries;
 mod index;
 mod offset_index;
@@ -25,6 +27,7 @@ use crate::types::DamagedRange;
 use crate::write_buffer::{SpareMemory, WriteBuffer};
 
 pub use batch::Batch;
+pub(crate) use direct_queue::DirectQueue;
 pub(crate) use index::{Index, IndexEntry, last as last_entry};
 pub(crate) use offset_index::{OffsetEntry, can_hold, last_where};
 pub(crate) use reader::{
@@ -34,7 +37,7 @@ pub(crate) use reader::{
 pub use scan::{Damage, Found, SegmentScan};
 pub(crate) use time_index::{TimeEntry, below as timestamps_below, older_than};
 pub(crate) use transaction_index::TransactionIndex;
-pub(crate) use writer::{RollLimits, Writeback};
+pub(crate) use writer::{DirectWrite, RollLimits, Writeback};
 
 /// The open files of a segment. Clones share the descriptors.
 #[derive(Clone)]
@@ -76,6 +79,8 @@ pub(crate) struct Segment {
     pub(crate) len: u64,
     /// The last of them, which the file does not have yet.
     write_buffer: WriteBuffer,
+    /// The same for batches that bypass the journal. One of the two is always empty.
+    direct_queue: DirectQueue,
     /// Memory for the next buffer.
     spare: Option<SpareMemory>,
     pub(crate) offset_index: Index<OffsetEntry>,
@@ -97,7 +102,7 @@ pub(crate) struct Segment {
     pub(crate) roll_jitter_seed: u64,
     bytes_since_index_entry: u64,
     /// The write-back of everything before it was asked for.
-    writeout_end: u64,
+    writeout_end: u32,
     /// Space up to here is reserved: see `write_buffer/reserve.rs`.
     reserved: u64,
     /// Open while the segment is appended to, and while index entries wait in memory.
@@ -113,6 +118,7 @@ impl Segment {
             base,
             len: 0,
             write_buffer: WriteBuffer::default(),
+            direct_queue: DirectQueue::default(),
             spare: None,
             offset_index: Index::new(0, Vec::new()),
             time_index: Index::new(0, Vec::new()),
@@ -142,6 +148,7 @@ impl Segment {
             base,
             len,
             write_buffer: WriteBuffer::default(),
+            direct_queue: DirectQueue::default(),
             spare: None,
             offset_index: Index::new(offset_entries, Vec::new()),
             time_index: Index::new(time_entries, Vec::new()),
@@ -169,7 +176,7 @@ impl Segment {
     ) {
         assert!(self.len == 0 && self.offset_index.len() == 0, "only a fresh segment resumes");
         self.len = len;
-        self.writeout_end = len;
+        self.writeout_end = u32::try_from(len).unwrap_or(u32::MAX);
         (self.offset_index, self.time_index) = indexes;
         self.first_timestamp = first_timestamp;
         self.max_timestamp = max_timestamp;
@@ -250,6 +257,8 @@ impl Segment {
             end: Offset(i64::MAX),
             len: self.len,
             write_buffer: self.write_buffer.clone(),
+            direct_queue: self.direct_queue.clone(),
+            is_complete: false,
             buffered_from: self.file_len(),
             floor: 0,
             offset_entries: if self.trusts_indexes() { self.offset_index.flushed() } else { 0 },

@@ -6,8 +6,10 @@ mod measure;
 mod profile;
 mod samples;
 mod text;
+mod writers;
 
 pub use choose::{BufferedWrites, Durability, JournalSizes};
 pub use measure::{Bounds, Measured, Progress, measure};
 pub use profile::{DiskProfile, FILE, parse};
 pub use samples::Latency;
+pub use writers::SegmentWriters;

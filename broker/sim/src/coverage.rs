@@ -18,6 +18,9 @@ use crate::faults::Fault;
 
 /// The target of the events that error branches of replication emit.
 const REPLICATION_ERRORS: &str = "ringlane::replication::errors";
+/// The target of the events of appends that bypass the journal, and their steps.
+const WRITE_ONCE: &str = "ringlane_storage::write_once";
+const WRITE_ONCE_STEPS: [&str; 3] = ["direct-write", "sync-entry", "sync-entry-recovered"];
 
 /// Something that a client has observed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
@@ -35,6 +38,7 @@ pub(crate) enum Counter {
     Fault(Fault),
     Client(Event),
     Replication(String),
+    Storage(String),
 }
 
 impl From<Fault> for Counter {
@@ -55,6 +59,7 @@ impl fmt::Display for Counter {
             Self::Fault(fault) => ("fault", fault.to_possible_value()),
             Self::Client(event) => ("client", event.to_possible_value()),
             Self::Replication(cause) => return write!(f, "replication: {cause}"),
+            Self::Storage(step) => return write!(f, "storage: {step}"),
         };
         write!(f, "{group}: {}", value.ok_or(fmt::Error)?.get_name())
     }
@@ -83,7 +88,9 @@ impl Coverage {
     /// Installs the process's tracing subscriber, which counts replication errors. Does nothing
     /// if there is one already.
     pub fn install() {
-        let filter = Targets::new().with_target(REPLICATION_ERRORS, Level::TRACE);
+        let filter = Targets::new()
+            .with_target(REPLICATION_ERRORS, Level::TRACE)
+            .with_target(WRITE_ONCE, Level::TRACE);
         let subscriber = tracing_subscriber::registry().with(CauseCounter).with(filter);
         _ = tracing::subscriber::set_global_default(subscriber);
     }
@@ -94,8 +101,9 @@ impl Coverage {
         let events = Event::value_variants().iter().copied().map(Counter::Client);
         let causes = REPLICATION_ERROR_CAUSES.iter();
         let causes = causes.map(|cause| Counter::Replication((*cause).to_owned()));
+        let steps = WRITE_ONCE_STEPS.map(|step| Counter::Storage(step.to_owned()));
         let mut counts = COUNTS.take();
-        for counter in faults.chain(events).chain(causes) {
+        for counter in faults.chain(events).chain(causes).chain(steps) {
             counts.entry(counter).or_default();
         }
         Self(counts)
@@ -114,7 +122,7 @@ impl fmt::Display for Coverage {
     }
 }
 
-/// Counts events by their field `cause`.
+/// Counts events by their field `cause` or `step`.
 struct CauseCounter;
 
 impl<S: Subscriber> Layer<S> for CauseCounter {
@@ -127,6 +135,8 @@ impl Visit for CauseCounter {
     fn record_str(&mut self, field: &Field, value: &str) {
         if field.name() == "cause" {
             count(Counter::Replication(value.to_owned()));
+        } else if field.name() == "step" {
+            count(Counter::Storage(value.to_owned()));
         }
     }
 

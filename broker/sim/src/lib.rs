@@ -23,3 +23,4 @@ mod stories;
 mod tests;
 pub mod transactions;
 pub mod workload;
+mod writing;

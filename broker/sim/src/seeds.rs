@@ -14,7 +14,8 @@ use crate::audit::audit;
 use crate::cluster::Cluster;
 use crate::invariants::bounded;
 use crate::transactions::Shop;
-use crate::workload::{Plan, Work, move_logs};
+use crate::workload::{Habits, Plan, Work, move_logs};
+use crate::writing::Writing;
 
 /// What a run came to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -141,7 +142,10 @@ pub fn run(seed: u64) -> Outcome {
     let settings: &[&str] = if directories.is_some() { &["log.dirs=/data,/second"] } else { &[] };
     let mut cluster = Cluster::new(options, shards, settings);
     draw_reading(seed).into_iter().for_each(|setting| cluster.set(setting));
-    let (work, clients) = Plan::draw(&mut rng).start(&mut cluster);
+    let Writing { settings, padding_bytes_max } = Writing::of_seed(seed);
+    settings.iter().for_each(|setting| cluster.set(setting));
+    let habits = Habits { padding_bytes_max, ..Habits::default() };
+    let (work, clients) = Plan::draw(&mut rng).start_with(&mut cluster, habits);
     let shop = Shop::open(&mut cluster, &work, 1, seed);
     if let Some(directories) = directories {
         // Of its own: what the seed means for the rest stays what it was.

@@ -56,6 +56,21 @@ pub(crate) struct Habits {
     pub(crate) uses_names: bool,
     /// Whether even a partition with one replica may get another leader.
     pub(crate) expects_reassignments: bool,
+    /// The longest key with which producers enlarge some batches.
+    pub(crate) padding_bytes_max: u64,
+}
+
+impl Default for Habits {
+    fn default() -> Self {
+        Self {
+            producer_pause_ms: 30,
+            slowness: 1,
+            follows_hints: false,
+            uses_names: false,
+            expects_reassignments: false,
+            padding_bytes_max: 0,
+        }
+    }
 }
 
 /// What the clients of one run share.
@@ -102,14 +117,7 @@ impl Plan {
 
     /// Starts the clients, each on a host of its own; those hosts.
     pub fn start(&self, world: &mut impl World) -> (Work, Vec<HostId>) {
-        let habits = Habits {
-            producer_pause_ms: 30,
-            slowness: 1,
-            follows_hints: false,
-            uses_names: false,
-            expects_reassignments: false,
-        };
-        self.start_with(world, habits)
+        self.start_with(world, Habits::default())
     }
 
     pub(crate) fn start_with(&self, world: &mut impl World, habits: Habits) -> (Work, Vec<HostId>) {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use ringlane_batch::TimestampType;
 use ringlane_properties::Properties;
 use ringlane_reactor::Driver;
+use ringlane_storage::SegmentWriter;
 
 use super::cluster::{roles, servers, voters};
 use super::policy::{
@@ -165,6 +166,17 @@ settings! {
     fixed journal_files: i32 = 4, "ringlane.journal.files", within(2, 1024),
         "Number of journal files per shard and log directory. When all are full, produces wait for \
          a checkpoint.";
+    fixed journal_bypass_bytes: i32 = 256 * 1024, "ringlane.journal.bypass.bytes",
+        within(-1, i32::MAX),
+        "A partition with this many bytes waiting for the disk writes them once, to its segment, \
+         instead of also to the journal. -1 sends everything through the journal.";
+    fixed segment_writer: SegmentWriter = SegmentWriter::Adaptive, "ringlane.segment.writer", any,
+        "How batches that bypass the journal are written: direct (O_DIRECT), cached (page cache), \
+         or adaptive, which is direct except for partitions whose readers lag.";
+    fixed segment_direct_bytes: i64 = 64 * MIB as i64, "ringlane.segment.direct.bytes",
+        within(0, i64::MAX),
+        "Memory for the newest directly written batches, which serves consumers and followers, per \
+         shard and log directory.";
     fixed scrub_bytes_per_second: i64 = 10 * MIB as i64, "ringlane.scrub.bytes.per.second", within(0, i64::MAX),
         "Maximum bytes per second that each shard reads in the background to find corrupt batches. \
          0 disables this scrubber.";

@@ -31,6 +31,7 @@ const BOUNDS: &[Bound] = &[
     bound("fetch.max.bytes", 8, true, 2 << 20),
     bound("log.cleaner.dedupe.buffer.size", 8, false, 1 << 20),
     bound("ringlane.tail.bytes", 16, true, 0),
+    bound("ringlane.segment.direct.bytes", 16, true, 0),
     bound("ringlane.receive.buffer.bytes", 32, true, 65_536),
 ];
 

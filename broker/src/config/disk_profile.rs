@@ -1,13 +1,16 @@
 //! The journal sizes that `ringlane tune disk` has chosen for the data directories: they stand in for the defaults, and what an
 //! operator sets wins. A file that cannot be used is a warning, never a reason not to start.
 
-use ringlane_tuning::disk;
+use ringlane_storage::SegmentWriter;
+use ringlane_tuning::disk::{self, SegmentWriters};
 
 use super::BrokerConfig;
 use super::load::Loaded;
+use super::value::Value;
 
 const FILE_BYTES: &str = "ringlane.journal.file.bytes";
 const FILES: &str = "ringlane.journal.files";
+const WRITER: &str = "ringlane.segment.writer";
 
 impl Loaded {
     /// Takes the journal sizes from the texts of the data directories' `ringlane-disk.toml`, each with its place; `Err` where
@@ -20,11 +23,13 @@ impl Loaded {
     ) -> Vec<String> {
         let (mut sizes, mut places) = (None, Vec::new());
         for (place, text) in found {
+            let writer = text.as_deref().ok().and_then(SegmentWriters::parse_choice);
             let measured = text.and_then(|text| disk::parse(&text));
             match measured.and_then(|measured| self.allowed(measured).map(|_| measured)) {
                 Ok((bytes, files)) => {
                     let (least, fewest) = sizes.unwrap_or((bytes, files));
                     sizes = Some((bytes.min(least), files.min(fewest)));
+if let Some(writer) = writer { self.take_writer(&place, &writer); }
                     places.push(place);
                 }
                 Err(why) => self.warnings.push(format!(
@@ -38,6 +43,19 @@ impl Loaded {
         self.config = config;
         let are_given = [FILE_BYTES, FILES].iter().all(|key| self.given.contains_key(*key));
         if are_given { Vec::new() } else { places }
+    }
+
+    /// Takes the segment writer of the profile at `place`. One disk that needs `cached` decides.
+    fn take_writer(&mut self, place: &str, name: &str) {
+        let is_decided =
+            self.given.contains_key(WRITER) || self.config.segment_writer == SegmentWriter::Cached;
+        match SegmentWriter::parse(name) {
+            Ok(_) if is_decided => {}
+            Ok(writer) => self.config.segment_writer = writer,
+            Err(why) => {
+                self.warnings.push(format!("{place}: segments.writer is ignored: it {why}"))
+            }
+        }
     }
 
     /// The settings with these sizes where they are not given. Both or neither: one alone was not chosen for the other's default.
@@ -80,6 +98,17 @@ mod tests {
         assert!(take(&mut loaded, Ok(profile("33554432", "6"))));
         assert_eq!(sizes(&loaded), (32 << 20, 6));
         assert_eq!(loaded.warnings, [""; 0]);
+    }
+
+    #[test]
+    fn the_measured_writer_counts_unless_one_is_set() {
+        let text = profile("33554432", "6") + "[segments]\nwriter = \"cached\"\n";
+        let direct = vec![format!("{}=direct", super::WRITER)];
+        for (arguments, expected) in [(Vec::new(), "cached"), (direct, "direct")] {
+            let mut loaded = load(None, &arguments).expect("good");
+            take(&mut loaded, Ok(text.clone()));
+            assert_eq!(loaded.config.show(super::WRITER).as_deref(), Some(expected));
+        }
     }
 
     #[test]

@@ -16,6 +16,7 @@ pub(crate) mod stored_names;
 pub(crate) mod table;
 mod topic;
 pub(crate) mod value;
+mod write_once;
 
 pub use broker::BrokerConfig;
 pub(crate) use container::HELD_BYTES_MAX;
@@ -28,3 +29,4 @@ pub use table::Setting;
 pub(crate) use topic::LEGACY_TOPIC_KEYS;
 pub use topic::{TopicConfig, broker_synonym};
 pub use value::{Endpoint, Type};
+pub(crate) use write_once::write_once_config;

@@ -21,6 +21,7 @@ use super::disks::inventory::{self, Withdrawal};
 use super::misnamed::{is_missing, logs_in, take_misnamed};
 use super::misplaced::moved;
 use super::recovery::{FoundDirectory, OpenDirectory, everywhere};
+use crate::config::write_once_config;
 use crate::shard::log_dirs::LogDirs;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 use crate::start_error::{StartError, failed};
@@ -435,9 +436,11 @@ fn has_partition(found: &Found, name: &(String, PartitionIndex)) -> bool {
 /// Begins to use a shard's part of every directory, and to watch it.
 fn take_up(shard: &Rc<Shard>, open: &[FoundDirectory]) -> BTreeMap<usize, LogManager> {
     let config = manager_config(shard, open.len());
+    let write_once = write_once_config(&shard.config);
     let logs = open.iter().map(|open| {
         let (recovered, config) = (open.recovered.clone(), config.clone());
-        let logs = LogManager::new(&shard.reactor, &open.path, recovered, config);
+        let logs =
+            LogManager::with_write_once(&shard.reactor, &open.path, recovered, config, write_once);
         logs.keep_records(&open.refused);
         let watch = watch(shard.clone(), open.index, logs.clone());
         shard.reactor.spawn(Queue::Background, watch).detach();

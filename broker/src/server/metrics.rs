@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use ringlane_controller::{ClusterImage, ReplicaFault};
 use ringlane_reactor::Stalls;
-use ringlane_storage::RoundStats;
 use ringlane_storage::journal::JournalStats;
+use ringlane_storage::{RoundStats, WriteOnceStats};
 use ringlane_wire::ApiKey;
 
 use super::metrics_endpoint::{self, Body, Family, Page, Route};
@@ -52,7 +52,7 @@ struct Figures {
     audit_drops: u64,
     offline_logs: usize,
     faults: Vec<ReplicaFault>,
-    directories: Vec<(PathBuf, JournalStats, RoundStats)>,
+    directories: Vec<(PathBuf, JournalStats, RoundStats, WriteOnceStats)>,
     partitions: Vec<PartitionFigures>,
     groups: Vec<GroupFigures>,
     clients: Vec<ClientFigures>,
@@ -97,7 +97,12 @@ fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
     let directories = shard.config.is_broker().then(|| partitions.directories());
     let offline_logs = if shard.config.is_broker() { partitions.offline().len() } else { 0 };
     let directory = |(_, logs): (usize, &ringlane_storage::LogManager)| {
-        (logs.directory().to_path_buf(), logs.journal_stats(), logs.round_stats())
+        (
+            logs.directory().to_path_buf(),
+            logs.journal_stats(),
+            logs.round_stats(),
+            logs.write_once_stats(),
+        )
     };
     let partition = |partition: Rc<crate::partition::Partition>| PartitionFigures {
         topic: partition.topic.clone(),
@@ -271,13 +276,17 @@ fn add_directories(page: &mut Page, shard: &Shard, all: &[Figures]) {
         let here = all.iter().flat_map(|shard| &shard.directories);
         let here: Vec<_> = here.filter(|(found, ..)| found == path).collect();
         let journal = |count: fn(&JournalStats) -> u64| -> u64 {
-            here.iter().map(|(_, journal, _)| count(journal)).sum()
+            here.iter().map(|(_, journal, ..)| count(journal)).sum()
         };
         page.add(Family::JournalGroups, &labels, journal(|journal| journal.groups));
         page.add(Family::JournalEntries, &labels, journal(|journal| journal.entries));
         page.add(Family::JournalBytes, &labels, journal(|journal| journal.bytes));
         page.add(Family::JournalWaits, &labels, journal(|journal| journal.waits_full));
-        let rounds = || here.iter().map(|(_, _, rounds)| rounds);
+        let once = || here.iter().map(|(.., once)| once);
+        page.add(Family::BypassedBytes, &labels, once().map(|once| once.bytes).sum::<u64>());
+        page.add(Family::DirectBytes, &labels, once().map(|once| once.direct_bytes).sum::<u64>());
+        page.add(Family::SegmentSyncs, &labels, once().map(|once| once.syncs).sum::<u64>());
+        let rounds = || here.iter().map(|(_, _, rounds, _)| rounds);
         page.add(Family::Checkpoints, &labels, rounds().map(|rounds| rounds.rounds).sum::<u64>());
         let syncs = rounds().map(|rounds| rounds.sync_time.as_secs_f64());
         page.add(Family::CheckpointSeconds, &labels, syncs.sum::<f64>());

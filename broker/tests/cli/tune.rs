@@ -119,6 +119,7 @@ fn a_measured_disk_gives_a_broker_its_journal_sizes() {
     assert_eq!(measured.code, Some(0), "{}", measured.stderr);
     let text = String::from_utf8(measured.stdout).expect("text");
     assert!(text.contains("durable writes") && text.contains("journal of each"), "{text}");
+    assert!(text.contains("segment writer: "), "{text}");
     let left: Vec<_> = fs::read_dir(&data).expect("the data directory").flatten().collect();
     assert_eq!(left.len(), 1, "the profile, and nothing else: {left:?}");
 

@@ -1,5 +1,7 @@
 //! The rounds: load, kill, damage, starts that are killed too, a start, an audit.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Instant;
@@ -18,6 +20,11 @@ use crate::random::Random;
 /// After so many rounds the topics are deleted, and new ones made: an audit reads all there is.
 const ROUNDS_OF_A_GENERATION: u64 = 8;
 
+/// The pending bytes from which a log bypasses the journal, and its writer, for round after round.
+/// Their number is odd, so that each meets every kind of damage.
+const WRITING: [(i64, &str); 5] =
+    [(8000, "direct"), (-1, "cached"), (8000, "cached"), (0, "adaptive"), (262_144, "adaptive")];
+
 /// See the module.
 pub(crate) struct Rounds<'a> {
     directory: &'a Directory,
@@ -26,6 +33,8 @@ pub(crate) struct Rounds<'a> {
     port: u16,
     shards: u64,
     generation: u64,
+    /// The element of [`WRITING`] for the next start.
+    writing: usize,
     ends: Ends,
     launch: Option<Launch>,
     address: String,
@@ -34,9 +43,20 @@ pub(crate) struct Rounds<'a> {
 impl<'a> Rounds<'a> {
     pub(crate) fn new(directory: &'a Directory, seed: u64) -> Self {
         let ledger = Arc::new(Ledger::default());
-        let (random, port) = (Random(seed), free_ports(1));
+        let (random, port) = (Random(seed), free_ports(2));
         let (ends, launch, address) = (Ends::new(), None, String::new());
-        Self { directory, random, ledger, port, shards: 2, generation: 0, ends, launch, address }
+        Self {
+            directory,
+            random,
+            ledger,
+            port,
+            shards: 2,
+            generation: 0,
+            writing: 0,
+            ends,
+            launch,
+            address,
+        }
     }
 
     /// One round, on what the one before left.
@@ -63,6 +83,7 @@ impl<'a> Rounds<'a> {
             self.launch.as_mut().expect("a broker that runs").address();
             (self.ledger.acknowledgements() >= kill_at).then_some(())
         });
+        wait_until("the round's writer is used", || self.has_used_writer().then_some(()));
         let is_clean = self.random.one_in(8);
         self.end_process(is_clean);
         // Half of the producers are told of a broken connection, and go on after the start.
@@ -76,6 +97,7 @@ impl<'a> Rounds<'a> {
             _ => None,
         };
         let (told, killed_starts) = self.damage_and_kill_starts(mode, is_clean);
+        self.writing = (self.writing + 1) % WRITING.len();
         self.shards = 1 + (self.shards + self.random.below(2)) % 3;
         self.start();
         let was_delivered = load.is_some();
@@ -96,6 +118,20 @@ impl<'a> Rounds<'a> {
             self.ends.values().sum::<i64>(),
             began.elapsed().as_millis(),
         );
+    }
+
+    /// Returns whether the metrics show the path that this round is meant to test.
+    fn has_used_writer(&self) -> bool {
+        let counter = match WRITING[self.writing] {
+            (_, "direct") => "ringlane_segment_direct_bytes_total",
+            (0..=8000, _) => "ringlane_segment_syncs_total",
+            _ => "ringlane_journal_entries_total",
+        };
+        let mut stream = TcpStream::connect(("127.0.0.1", self.port + 1)).expect("it listens");
+        stream.write_all(b"GET /metrics HTTP/1.1\r\nConnection: close\r\n\r\n").expect("sent");
+        let mut page = String::new();
+        stream.read_to_string(&mut page).expect("the metrics");
+        page.lines().any(|line| line.starts_with(counter) && !line.ends_with(" 0"))
     }
 
     /// New topics in the place of those there were.
@@ -122,7 +158,14 @@ impl<'a> Rounds<'a> {
         let data = format!("log.dirs={}", self.directory.path("data").display());
         let listener = format!("listeners=PLAINTEXT://127.0.0.1:{}", self.port);
         let shards = format!("ringlane.shards={}", self.shards);
+        let (bytes, writer) = WRITING[self.writing];
+        let bypass = format!("ringlane.journal.bypass.bytes={bytes}");
+        let writer = format!("ringlane.segment.writer={writer}");
+        let metrics = format!("ringlane.metrics.listener=127.0.0.1:{}", self.port + 1);
         let settings = [
+            &bypass,
+            &writer,
+            &metrics,
             &data,
             &listener,
             &shards,

@@ -24,6 +24,12 @@ impl DirectBuffer {
         Self(AlignedBytes::new(len).into())
     }
 
+    /// An unregistered one in huge pages, if `len` is a multiple of 2 MiB and the host has them.
+    /// The device then gets a large write in one piece instead of one for each page.
+    pub fn contiguous(len: usize) -> Self {
+        Self(AlignedBytes::contiguous(len).into())
+    }
+
     /// Whether writes from it spare the kernel the mapping of its pages. That depends on the host
     /// (RLIMIT_MEMLOCK) and on the number of other buffers; everything works without.
     pub fn is_registered(&self) -> bool {

@@ -332,6 +332,17 @@ impl File {
         either!(&self.0, FileSide, file => file.start_write_back(offset, len));
     }
 
+    /// Asks for the clean pages of a range to leave the page cache, without waiting
+    /// (posix_fadvise(2) with POSIX_FADV_DONTNEED). A hint: the file's content does not change.
+    pub fn drop_cached(&self, offset: u64, len: u64) {
+        match &self.0 {
+            FileSide::Uring(file) if len > 0 => file.drop_cached(offset, len),
+            FileSide::Epoll(file) if len > 0 => file.drop_cached(offset, len),
+            // The simulation draws at each read whether its pages are cached.
+            _ => {}
+        }
+    }
+
     /// Cuts or extends the file to `len` bytes. What was reserved behind is given back, unless the file becomes longer.
     ///
     /// # Errors

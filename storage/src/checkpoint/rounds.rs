@@ -150,6 +150,9 @@ impl LogManager {
                 };
                 let Some(inner) = weak.upgrade() else { return };
                 inner.file_clock.close_idle(&reactor).await;
+                if !rung {
+                    inner.write_once.shrink_if_idle();
+                }
                 if let Some(reason) = inner.journal.get().and_then(Journal::failed) {
                     return LogManager(inner).take_offline(&reason);
                 }
@@ -194,6 +197,7 @@ impl LogManager {
         }
         let mark = self.0.journal.get().map(|journal| journal.mark());
         self.0.rounds.bytes.set(0);
+        self.0.write_once.round_began();
         let dirty = self.take_dirty();
         let probes = self.0.rounds.probes.replace(false);
         // Entries of deleted logs still fill the journal.
@@ -303,6 +307,7 @@ impl LogManager {
             journal.trim(mark);
         }
         remove_departed(self, forgotten);
+        self.0.write_once.round_succeeded();
         Ok(())
     }
 
@@ -364,10 +369,15 @@ impl LogManager {
     pub(crate) async fn write_checkpoint_file(&self) -> Result<(), StorageError> {
         let _guard = self.0.rounds.files_mutex.lock().await;
         let bytes = self.0.checkpoint.borrow().encode(self.0.shard);
+        // Before the journal is open, the version describes the journal of the previous run.
+        let announces =
+            self.0.checkpoint.borrow().has_sync_entries && self.0.journal.get().is_some();
         let path = path(&self.0.directory, self.0.shard);
         // This also works without a free inode: rounds are what frees the journal.
         let written = self.0.disk.replace_and_keep_spare(&path, &bytes).await;
-        written.map_err(StorageError::io("write", &path))
+        written.map_err(StorageError::io("write", &path))?;
+        self.0.write_once.set_announced(announces);
+        Ok(())
     }
 }
 

@@ -30,6 +30,9 @@ use crate::segment::{IndexEntry, OffsetEntry, TimeEntry};
 use crate::types::LogKey;
 
 const MAGIC: u32 = u32::from_be_bytes(*b"RLCK");
+/// The same layout, beside a journal that may hold sync entries. Releases that do not know these
+/// would take them for a torn group, so they must not start.
+const VERSION_WITH_SYNC_ENTRIES: i16 = 5;
 const VERSION: i16 = 4;
 /// Without transaction indexes.
 const VERSION_WITHOUT_TRANSACTIONS: i16 = 3;
@@ -88,6 +91,8 @@ pub(crate) struct ShardCheckpoint {
     pub(crate) extent: Extent,
     /// How many shards have a file like this, from 0 on. 0: none is needed.
     pub(crate) shards: u16,
+    /// Batches may have bypassed the journal since it was opened.
+    pub(crate) has_sync_entries: bool,
     /// Shared with what the start found.
     pub(crate) records: BTreeMap<LogKey, Arc<CheckpointRecord>>,
 }
@@ -122,7 +127,7 @@ impl ShardCheckpoint {
         let mut bytes = Vec::with_capacity(64 + self.records.len() * 160);
         bytes.put_u32(MAGIC);
         bytes.put_u32(0);
-        bytes.put_i16(VERSION);
+        bytes.put_i16(if self.has_sync_entries { VERSION_WITH_SYNC_ENTRIES } else { VERSION });
         bytes.put_u16(shard);
         bytes.put_u64(self.journal_id);
         bytes.put_u64(self.first_group);
@@ -158,7 +163,7 @@ impl ShardCheckpoint {
         shard: u16,
     ) -> Result<Result<Self, &'static str>, bytes::TryGetError> {
         let version = rest.try_get_i16()?;
-        if !(VERSION_WITHOUT_ENTRIES..=VERSION).contains(&version) {
+        if !(VERSION_WITHOUT_ENTRIES..=VERSION_WITH_SYNC_ENTRIES).contains(&version) {
             return Ok(Err(
                 "the version of the file is not known: it was written by a newer ringlane",
             ));
@@ -182,8 +187,11 @@ impl ShardCheckpoint {
                 Err(reason) => return Ok(Err(reason)),
             }
         }
+        let has_sync_entries = version == VERSION_WITH_SYNC_ENTRIES;
         match rest.is_empty() && records.len() == count as usize {
-            true => Ok(Ok(Self { journal_id, first_group, extent, shards, records })),
+            true => {
+                Ok(Ok(Self { journal_id, first_group, extent, shards, has_sync_entries, records }))
+            }
             false => Ok(Err("the count of logs does not match")),
         }
     }
@@ -340,7 +348,14 @@ mod tests {
         let key = |n| (TopicId([n; 16]), PartitionIndex(i32::from(n)));
         let records = BTreeMap::from([(key(1), record.into()), (key(2), idle.into())]);
         let extent = Extent { files: 4, file_bytes: 1 << 20, last_group: 1300 };
-        ShardCheckpoint { journal_id: 77, first_group: 1234, extent, shards: 5, records }
+        ShardCheckpoint {
+            journal_id: 77,
+            first_group: 1234,
+            extent,
+            shards: 5,
+            has_sync_entries: false,
+            records,
+        }
     }
 
     #[test]

@@ -23,7 +23,7 @@ use crate::log::aborted::find_aborted_between;
 use crate::log::compacted::Compacted;
 use crate::log::replace::{Replacement, last_batches, purge_limit, replace_segments, still_has};
 use crate::segment::swap::{self, CLEANED};
-use crate::segment::{Files, Located, Segment, SegmentView, Source, locate};
+use crate::segment::{DirectQueue, Files, Located, Segment, SegmentView, Source, locate};
 use crate::write_buffer::WriteBuffer;
 
 /// How many bytes are written between two syncs, so that the last sync has little left to do.
@@ -193,6 +193,8 @@ impl Round<'_> {
             return Ok(Some((files, 0)));
         }
         let source = Source {
+            direct_queue: DirectQueue::default(),
+            is_complete: true,
             files: files.clone(),
             base: segment.base,
             end: segment.end,

@@ -96,7 +96,7 @@ impl<'a> ExpectedRecovery<'a> {
         if self.is_offline() && base >= reach.base {
             return Remedy::Offline;
         }
-        if (base, position) < (reach.base, reach.position) {
+        if (base, position) < (reach.base, reach.checked_from) {
             return Remedy::Restore;
         }
         match is_tail || first < reach.log_end_offset {

@@ -105,6 +105,8 @@ impl RecoveryTarget for Overlays {
 /// How far a log would be whole.
 pub(super) struct Walked {
     pub(super) end: Offset,
+    /// The segment and the byte where it would end.
+    pub(super) place: (Offset, u64),
     /// Data that was on disk and is missing.
     pub(super) problem: Option<String>,
 }
@@ -163,7 +165,8 @@ impl Overlay {
         start: Start,
         progress: &dyn Fn(u64),
     ) -> Result<Walked, StorageError> {
-        let mut walked = Walked { end: start.offset, problem: None };
+        let mut walked =
+            Walked { end: start.offset, place: (start.base, start.position), problem: None };
         if start.position > 0 && !bases.contains(&start.base) {
             let path = FileKind::Segment.path(dir, start.base);
             walked.problem = Some(format!("{}: {}", path.display(), shortness(0, start.position)));
@@ -229,6 +232,7 @@ impl Overlay {
                 _ => break,
             }
         }
+        walked.place = (base, position);
         Ok(())
     }
 }

@@ -50,10 +50,10 @@ pub struct LogRecovery {
 /// How far a start would come with a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reach {
-    /// The segment in which the check of the batches begins: the one in the shard's checkpoint,
-    /// else the first.
+    /// The last segment that is known to be synced: the one in the journal's last sync entry or in
+    /// the shard's checkpoint, else the first.
     pub file: PathBuf,
-    /// How many bytes of it are known to be synced. The check begins behind them.
+    /// How many bytes of it are known to be synced.
     pub position: u64,
     /// Every record before it is known to be synced.
     pub recovery_point: Offset,
@@ -63,8 +63,9 @@ pub struct Reach {
     pub journal_bytes: u64,
     /// The recorded start of the log, if its first segments are gone and nothing deleted them.
     pub start_lost: Option<Offset>,
-    /// The base offset of the segment in `file`.
+    /// The segment and the byte where the check of the batches begins.
     pub(super) base: Offset,
+    pub(super) checked_from: u64,
     /// Where the log would start.
     pub(super) log_start: Offset,
     /// The base offset of the first segment that would stay.
@@ -261,9 +262,12 @@ async fn follow(
         _ => (0, 0),
     };
     let walked = overlay.end(disk, dir, &bases, start, progress).await?;
+    let synced = found.proof.and_then(|proof| proof.synced_after(start.offset.max(log_start)));
+    let loss = synced.and_then(|synced| synced.loss(walked.place.0, walked.place.1));
     let reach = Reach {
-        file: FileKind::Segment.path(dir, start.base),
-        position: start.position,
+        file: FileKind::Segment.path(dir, synced.map_or(start.base, |synced| synced.base)),
+        position: synced.map_or(start.position, |synced| synced.position),
+        checked_from: start.position,
         recovery_point: start.offset,
         // A log that lost the data behind its start goes on from there.
         log_end_offset: walked.end.max(log_start),
@@ -284,7 +288,7 @@ async fn follow(
         partition: partition.partition,
         topic_id: Some(topic_id),
         reach: Some(reach),
-        problem: refused.or(missing.map(str::to_string)).or(walked.problem),
+        problem: refused.or(missing.map(str::to_string)).or(walked.problem).or(loss),
     })
 }
 

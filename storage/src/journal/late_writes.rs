@@ -51,7 +51,12 @@ pub(crate) async fn wait_for_late_writes(
     Ok(())
 }
 
-async fn wait_for_lock(reactor: &Reactor, file: &DirectFile, path: &Path) -> io::Result<()> {
+/// Waits until no direct write of an earlier broker is on its way to `file`.
+pub(crate) async fn wait_for_lock(
+    reactor: &Reactor,
+    file: &DirectFile,
+    path: &Path,
+) -> io::Result<()> {
     let mut next_word = reactor.now() + PROGRESS_INTERVAL;
     loop {
         match file.try_lock() {

@@ -1,5 +1,5 @@
 //! Appends batches: admits a batch, rolls the segment if it does not fit, stamps it, and writes or
-//! buffers it. Only rolling may suspend.
+//! buffers it.
 
 use std::io;
 use std::rc::Rc;
@@ -12,8 +12,10 @@ use ringlane_reactor::OpenOptions;
 
 use super::Log;
 use super::aborted::{note_entry, open_index, write_entry};
-use super::durability::{arm_flush_timer, register_if_wanted};
+use super::direct::wait_for_direct_write;
+use super::route::{Route, prepare_route};
 use super::state::LogState;
+use super::sync::{arm_flush_timer, register_if_wanted};
 use crate::checkpoint::log_part::mark_dirty;
 use crate::error::{AppendError, is_shortage, is_storage_full};
 use crate::journal::{
@@ -21,6 +23,7 @@ use crate::journal::{
 };
 use crate::kafka_files::names::FileKind;
 use crate::kafka_files::producer_snapshot;
+use crate::manager::write_once::count_bypass;
 use crate::producer_state::Verdict;
 use crate::producer_state::verification::VerificationGuard;
 use crate::segment::{Files, RollLimits, Segment, Writeback};
@@ -59,13 +62,35 @@ impl Origin {
 pub(crate) struct Buffering {
     /// The log is among those that wait for their buffer to be flushed.
     is_queued_for_flush: bool,
-    /// A kernel worker writes the buffer.
+    /// A kernel worker writes the buffer, or the direct writer its queue.
     has_writeback: bool,
+    /// How many more bytes avoid the direct writer, because a reader lagged.
+    cached_bytes: u32,
 }
 
 impl Buffering {
     pub(crate) fn has_writeback(&self) -> bool {
         self.has_writeback
+    }
+
+    pub(super) fn set_writeback(&mut self, is_running: bool) {
+        assert_ne!(self.has_writeback, is_running, "a log has one background write at a time");
+        self.has_writeback = is_running;
+    }
+
+    pub(super) fn prefers_cache(&self) -> bool {
+        self.cached_bytes > 0
+    }
+
+    pub(super) fn prefer_cache_for(&mut self, bytes: u64) {
+        self.cached_bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+    }
+
+    /// Returns whether the next batch, of `len` bytes, should avoid the direct writer.
+    pub(super) fn spend_cached_bytes(&mut self, len: u64) -> bool {
+        let prefers_cache = self.prefers_cache();
+        self.prefer_cache_for(u64::from(self.cached_bytes).saturating_sub(len));
+        prefers_cache
     }
 }
 
@@ -80,9 +105,8 @@ struct Admitted {
 impl Log {
     /// Appends one validated batch, and stamps it in place. It must be whole, of version 2, with
     /// the right CRC and countable records. `epoch` is that of the leader fetched from for
-    /// [`Origin::Replication`], and else the leader's own. Ready at its first poll, except in three
-    /// cases. A segment has to be rolled, an earlier append waits for that, or the time slice is
-    /// used up.
+    /// [`Origin::Replication`], and else the leader's own. Ready at its first poll, unless a segment
+    /// has to be rolled, the disk is behind, an earlier append waits, or the time slice is used up.
     ///
     /// # Errors
     /// See [`AppendError`]. The log is then unchanged.
@@ -125,30 +149,20 @@ impl Log {
         }
         let admitted = self.0.state.borrow().admit(batch, epoch, origin, now_ms)?;
         if admitted.must_roll {
-            self.roll(now_ms).await?;
+            // Rare steps are boxed, because every append copies this future.
+            Box::pin(self.roll(now_ms)).await?;
         }
         let aborted = match admitted.aborts {
             None => None,
-            Some(entry) => match open_index(self).await {
+            Some(entry) => match Box::pin(open_index(self)).await {
                 Ok(file) => Some((entry, file)),
                 Err(error) => return Err(self.offline_if_it_says_so(error)),
             },
         };
-        let mut reservation = self.reserve(batch.len()).await?;
-        // Open files last: they may be closed while we wait for journal space.
-        self.open_active().await?;
-        while reservation.is_none() && self.0.state.borrow().config.durable {
-            // Switched on while the files were opened.
-            reservation = self.reserve(batch.len()).await?;
-            self.open_active().await?;
-        }
+        let (route, reservation) = self.prepare(batch.len()).await?;
         // From here on nothing waits. The segment, the journal and the log's memory change
         // together.
-        let can_buffer = self.0.state.borrow().can_buffer(batch.len());
-        let buffered = can_buffer && self.0.manager().spend_buffer_allowance(batch.len() as u64);
-        if buffered {
-            self.lend_spare_memory();
-        }
+        let (bypasses, is_cached) = (route.bypasses_journal(), matches!(route, Route::Cached));
         let written = self.change(|state| -> Result<_, AppendError> {
             if epoch < state.fence {
                 let (found, current) = (epoch, state.fence);
@@ -157,7 +171,7 @@ impl Log {
             if let Some((entry, file)) = &aborted {
                 write_entry(state, file, entry)?;
             }
-            let written = state.write(batch, epoch, origin, now_ms, buffered)?;
+            let written = state.write(batch, epoch, origin, now_ms, route)?;
             if let Some((entry, _)) = aborted {
                 note_entry(state, entry);
             }
@@ -182,8 +196,42 @@ impl Log {
             }
         }
         mark_dirty(self);
-        self.0.manager().appended(batch.len(), head.is_some());
+        self.0.manager().appended(batch.len(), head.is_some() || is_cached);
+        if bypasses {
+            count_bypass(&self.0.manager(), batch.len());
+        }
         Ok(appended)
+    }
+
+    /// Waits for all that a batch of `len` bytes needs: its route, journal space and open files.
+    async fn prepare(
+        &self,
+        len: usize,
+    ) -> Result<(Route, Option<(Journal, Reservation)>), AppendError> {
+        let route = prepare_route(self, len).await.map_err(|error| self.failed_flush(&error))?;
+        if route.bypasses_journal() {
+            self.open_active().await?;
+            return Ok((route, None));
+        }
+        let mut reservation = self.reserve(len).await?;
+        // Open files last: they may be closed while we wait for journal space.
+        self.open_active().await?;
+        while reservation.is_none() && self.0.state.borrow().config.durable {
+            // Switched on while the files were opened.
+            reservation = self.reserve(len).await?;
+            self.open_active().await?;
+        }
+        let can_buffer = self.0.state.borrow().can_buffer(len);
+        if can_buffer && self.0.manager().spend_buffer_allowance(len as u64) {
+            self.lend_spare_memory();
+            return Ok((Route::Buffered, reservation));
+        }
+        Ok((route, reservation))
+    }
+
+    fn failed_flush(&self, error: &io::Error) -> AppendError {
+        let error = self.0.state.borrow().failed_write(error);
+        self.offline_if_it_says_so(error)
     }
 
     /// Takes the log offline if `error` is [`AppendError::Offline`]. Returns `error`.
@@ -196,14 +244,13 @@ impl Log {
 
     /// Opens the active segment if it was closed while idle.
     async fn open_active(&self) -> Result<(), AppendError> {
-        let (dir, base) = {
-            let mut state = self.0.state.borrow_mut();
-            state.open_files.touch();
-            if state.active().files.is_some() {
-                return Ok(());
-            }
-            (state.dir.clone(), state.active().base)
-        };
+        self.0.state.borrow_mut().open_files.touch();
+        let is_open = self.0.state.borrow().active().files.is_some();
+        if is_open { Ok(()) } else { Box::pin(self.reopen_active()).await }
+    }
+
+    async fn reopen_active(&self) -> Result<(), AppendError> {
+        let (dir, base) = (self.directory(), self.0.state.borrow().active().base);
         let manager = self.0.manager();
         let _guard = manager.lock_for_opening().await;
         // With these options the ring opens existing files at once. Creating a file needs a worker.
@@ -247,10 +294,8 @@ impl Log {
 
     /// Completes the active segment and opens the next at the log's end.
     pub(crate) async fn roll(&self, now_ms: i64) -> Result<(), AppendError> {
-        if let Err(error) = self.flush_buffer() {
-            let error = self.0.state.borrow().failed_write(&error);
-            return Err(self.offline_if_it_says_so(error));
-        }
+        wait_for_direct_write(self).await;
+        self.flush_buffer().map_err(|error| self.failed_flush(&error))?;
         let (dir, base) = {
             let mut state = self.0.state.borrow_mut();
             // From here on a name may be on disk, and no append may pass it.
@@ -440,7 +485,7 @@ impl LogState {
         epoch: LeaderEpoch,
         origin: Origin,
         now_ms: i64,
-        buffered: bool,
+        route: Route,
     ) -> Result<(Appended, Option<EntryHead>), AppendError> {
         if let Some(reason) = self.offline_reason() {
             return Err(AppendError::Offline(reason.to_string()));
@@ -454,11 +499,12 @@ impl LogState {
         }
         let view = parse(batch)?;
         let (segment_base, position) = (self.active().base, self.active().len);
-        if let Err(error) = self.add(&view, buffered) {
+        let bypasses = route.bypasses_journal();
+        if let Err(error) = self.add(&view, route) {
             return Err(self.failed_write(&error));
         }
         self.note_appended(&view, now_ms);
-        let head = self.journal_head(view.base_offset(), segment_base, position);
+        let head = self.journal_head(&view, segment_base, position, bypasses);
         self.active_mut()
             .flush_indexes_if_long()
             .or_else(ignore_full)
@@ -468,19 +514,24 @@ impl LogState {
     }
 
     /// Returns the journal's entry for the batch that was just appended. `None` on a log that is
-    /// not durable.
+    /// not durable, or if the batch `bypasses` the journal.
     fn journal_head(
         &mut self,
-        base_offset: Offset,
+        batch: &BatchView<'_>,
         segment_base: Offset,
         position: u64,
+        bypasses: bool,
     ) -> Option<EntryHead> {
-        let end = self.offsets().end.offset();
+        let (base_offset, end) = (batch.base_offset(), batch.next_offset());
         if !self.config.durable {
             self.durability.add_unjournaled(base_offset, end, self.config.flush_messages);
             return None;
         }
-        let log_sequence = self.durability.add_entry(end);
+        if bypasses {
+            self.durability.add_bypassing(end, batch.len());
+            return None;
+        }
+        let log_sequence = self.durability.add_entry(end, batch.len());
         let (topic_id, partition) = self.key;
         Some(EntryHead {
             kind: EntryKind::Batch,
@@ -551,11 +602,13 @@ impl LogState {
     }
 
     /// Adds a stamped batch to the active segment: to the buffer, or to the file.
-    pub(crate) fn add(&mut self, batch: &BatchView<'_>, buffered: bool) -> io::Result<()> {
+    fn add(&mut self, batch: &BatchView<'_>, route: Route) -> io::Result<()> {
         let interval = self.config.index_interval_bytes;
         let segment = self.active_mut();
-        if !buffered {
-            return segment.append(batch, interval);
+        match route {
+            Route::Plain | Route::Cached => return segment.append(batch, interval),
+            Route::Direct(counted) => return segment.append_queued(batch, interval, counted),
+            Route::Buffered => {}
         }
         if segment.buffered_bytes() + batch.len() as u64 > BUFFERED_BYTES_MAX {
             segment.flush_buffer()?;
@@ -650,7 +703,10 @@ impl Log {
     /// Writes the buffer where nobody waits for it. On a full device it stays in the buffer. The
     /// next append and the next round try again. If a round fails, it leaves the journal as it is.
     pub(crate) fn flush_or_go_offline(&self) {
-        self.offline_unless_written(&self.flush_buffer());
+        // The direct queue is left to the sync that is due.
+        if self.buffered_bytes() > 0 {
+            self.offline_unless_written(&self.flush_buffer());
+        }
     }
 
     fn offline_unless_written(&self, written: &io::Result<()>) {

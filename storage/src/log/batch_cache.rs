@@ -1,6 +1,7 @@
 //! Caches the newest batches of a log in memory, for consumers that keep up. They need no file, no
 //! copy and no second checksum. The cache exists only while it is read, and has one bound for all
-//! logs of a shard.
+//! logs of a shard. Batches of the direct writer are always cached, under a bound of their own,
+//! because the page cache does not have them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -11,30 +12,12 @@ use ringlane_batch::{LeaderEpoch, Offset};
 
 use super::read::Fetched;
 use super::{Log, LogShared, Origin};
+use crate::counted::Counted;
 use crate::error::AppendError;
 use crate::types::Appended;
 
 /// Memory for each cached batch besides its bytes. It is the larger part for many small batches.
 const OVERHEAD_BYTES: u64 = 128;
-
-/// Memory that counts until this is dropped.
-struct Counted {
-    total: Rc<Cell<u64>>,
-    bytes: u64,
-}
-
-impl Counted {
-    fn new(total: &Rc<Cell<u64>>, bytes: u64) -> Self {
-        total.set(total.get() + bytes);
-        Self { total: total.clone(), bytes }
-    }
-}
-
-impl Drop for Counted {
-    fn drop(&mut self) {
-        self.total.set(self.total.get() - self.bytes);
-    }
-}
 
 struct CachedBatch {
     base: Offset,
@@ -108,18 +91,25 @@ pub(crate) async fn append_and_cache(
 
 /// Adds the batch that was appended last, if the cache is in use.
 fn cache(log: &Log, batch: &[u8], appended: &Appended) {
+    let queued = log.0.state.borrow().active().direct_queue().last();
+    if queued.is_some() {
+        enable_batch_cache(log);
+    }
     let Some(mut batch_cache) = log.0.batch_cache.take() else { return };
     if batch_cache.truncations != log.0.state.borrow().truncation.count() {
         return;
     }
     let cost = batch.len() as u64 + OVERHEAD_BYTES;
-    let counted = Counted::new(&log.0.manager().0.batch_caches.bytes, cost);
+    let manager = log.0.manager();
+    let budget =
+        if queued.is_some() { &manager.0.write_once.tail } else { &manager.0.batch_caches };
+    let counted = Counted::new(&budget.bytes, cost);
     let (base, next) = (appended.base_offset, appended.last_offset.plus(1));
     // A copy: the batch may be a part of a request, and would keep all of that.
-    let batch = Bytes::copy_from_slice(batch);
+    let batch = queued.unwrap_or_else(|| Bytes::copy_from_slice(batch));
     batch_cache.push(CachedBatch { base, next, batch, _counted: counted });
     log.0.batch_cache.replace(Some(batch_cache));
-    log.0.manager().0.batch_caches.add(log, base);
+    budget.add(log, base);
 }
 
 /// See [`Log::enable_batch_cache`].
@@ -162,20 +152,20 @@ pub(crate) fn evict_before(log: &Log, end: Offset) {
     }
 }
 
-/// Evicts the batch at `base`, if it is the oldest one cached. Drops the whole cache if that batch
-/// was never read: the reader has gone or falls behind.
-fn evict_oldest(log: &Log, base: Offset) {
+/// Evicts the batches up to the one at `base`, if that is cached. With `needs_reader`, drops the
+/// whole cache if that batch was never read: the reader has gone or falls behind.
+fn evict_through(log: &Log, base: Offset, needs_reader: bool) {
     let mut batch_cache = log.0.batch_cache.borrow_mut();
     let Some(kept) = batch_cache.as_mut() else { return };
-    let Some(oldest) = kept.batches.front().filter(|oldest| oldest.base == base) else {
-        return;
-    };
+    let mut older = kept.batches.iter().take_while(|cached| cached.base <= base);
+    let Some(index) = older.position(|cached| cached.base == base) else { return };
+    let is_unread = kept.read_to < kept.batches[index].next;
     // Drop the whole cache with its last batch, to free what a burst allocated. The next waiting
     // reader enables it again.
-    if kept.read_to < oldest.next || kept.batches.len() == 1 {
+    if needs_reader && is_unread || kept.batches.len() == index + 1 {
         *batch_cache = None;
     } else {
-        kept.batches.pop_front();
+        kept.batches.drain(..=index);
     }
 }
 
@@ -183,6 +173,8 @@ fn evict_oldest(log: &Log, base: Offset) {
 /// whichever log it is of.
 pub(crate) struct CacheBudget {
     bytes_max: u64,
+    /// Caching costs a copy, which only a reader that keeps up repays.
+    needs_reader: bool,
     bytes: Rc<Cell<u64>>,
     /// The log and offset of each batch, in the order of the appends. Some are not cached any more.
     batches: RefCell<VecDeque<(Weak<LogShared>, Offset)>>,
@@ -190,7 +182,20 @@ pub(crate) struct CacheBudget {
 
 impl CacheBudget {
     pub(crate) fn new(bytes_max: u64) -> Self {
-        Self { bytes_max, bytes: Rc::default(), batches: RefCell::default() }
+        Self { bytes_max, needs_reader: true, bytes: Rc::default(), batches: RefCell::default() }
+    }
+
+    pub(crate) fn for_direct_writes(bytes_max: u64) -> Self {
+        Self { needs_reader: false, ..Self::new(bytes_max) }
+    }
+
+    /// Evicts all batches that count against this bound.
+    pub(crate) fn clear(&self) {
+        for (log, base) in self.batches.take() {
+            if let Some(log) = log.upgrade() {
+                evict_through(&Log(log), base, self.needs_reader);
+            }
+        }
     }
 
     /// Notes that `log` caches the batch at `base`, and evicts the oldest batches where all logs
@@ -201,7 +206,7 @@ impl CacheBudget {
             let oldest = self.batches.borrow_mut().pop_front();
             let Some((log, base)) = oldest else { return };
             if let Some(log) = log.upgrade() {
-                evict_oldest(&Log(log), base);
+                evict_through(&Log(log), base, self.needs_reader);
             }
         }
     }

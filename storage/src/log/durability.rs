@@ -1,23 +1,24 @@
-//! Tracks which part of a log is durable. Two things prove it: a journal group that was written,
-//! and a sync of the segments. The sync is a checkpoint round's or the log's own.
+//! Tracks which part of a log is durable.
 //!
-//! The journal proves only what it holds. A log that was not durable for a while has batches in no
-//! journal. Until a sync covers those, groups written behind them prove nothing.
+//! The durable end passes a batch only if recovery would find it and every batch before it. There
+//! are three proofs:
+//!
+//! - A checkpoint proves everything before its recovery point.
+//! - A sync of the segments proves everything before the end that the log had when it began. Where
+//!   batches bypass the journal, it counts once the journal holds a *sync entry* for it. Without
+//!   that entry, recovery could not tell lost batches from a torn tail.
+//! - A batch in a durable journal group proves itself, and nothing else. It counts only when all
+//!   batches that are in no journal are proven.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::VecDeque;
-use std::io;
-use std::path::PathBuf;
-use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{DurableEndOffset, LogEndOffset, Offset};
-use ringlane_reactor::{Queue, Reactor, Task};
 
-use super::read::files_of;
 use super::state::LogState;
 use super::{Log, LogShared};
-use crate::error::{StorageError, is_not_begun};
+use crate::error::StorageError;
 use crate::journal::{DurabilityListener, GroupSlot};
 
 /// How long to wait before a sync is tried again that found no free descriptor.
@@ -33,13 +34,24 @@ struct FlushDue {
     end: Offset,
 }
 
+/// An entry that the journal has taken and not yet made durable.
+struct InFlight {
+    entry: u64,
+    /// The end of its batch, or of what its sync covered.
+    end: Offset,
+    /// [`Durability::appended_bytes`] at that end.
+    appended_bytes: u32,
+    is_sync: bool,
+}
+
 /// The proof of one log's durable end, and the entries that are not proven yet.
 pub(crate) struct Durability {
     /// The number of the log's last journal entry, whichever shard's journal it is in.
     last_entry: u64,
-    /// Entries that the journal has taken and not yet made durable: their number, and the log's end
-    /// behind them.
-    in_flight: VecDeque<(u64, Offset)>,
+    in_flight: VecDeque<InFlight>,
+    /// Counts the bytes of durable appends, and those that are proven. Both wrap around.
+    appended_bytes: u32,
+    proven_bytes: u32,
     last_durable_entry: u64,
     /// Every batch from here on is in the journal.
     journal_from: Offset,
@@ -48,9 +60,11 @@ pub(crate) struct Durability {
     /// Records since the last sync, of a log that is not durable.
     unflushed_records: u64,
     flush_due: Option<FlushDue>,
-    is_flush_timer_armed: bool,
+    pub(super) is_flush_timer_armed: bool,
     /// The log waits in the group of syncs that fills now.
-    is_sync_registered: bool,
+    pub(super) is_sync_registered: bool,
+    /// The log adds no sync entries: see [`super::sync::without_sync_entries`].
+    pub(super) is_paused: bool,
     /// Counts the changes of names in the directory, and how many of them are durable.
     names_changed: u64,
     names_synced: u64,
@@ -61,6 +75,8 @@ impl Durability {
         Self {
             last_entry: 0,
             in_flight: VecDeque::new(),
+            appended_bytes: 0,
+            proven_bytes: 0,
             last_durable_entry: 0,
             journal_from: Offset::ZERO,
             journaled_to: Offset::ZERO,
@@ -68,6 +84,7 @@ impl Durability {
             flush_due: None,
             is_flush_timer_armed: false,
             is_sync_registered: false,
+            is_paused: false,
             names_changed: 0,
             names_synced: 0,
         }
@@ -81,6 +98,7 @@ impl Durability {
         self.names_changed += 1;
         (self.last_entry, self.last_durable_entry) = (last_entry, last_entry);
         self.in_flight.clear();
+        self.proven_bytes = self.appended_bytes;
         self.cut_flush(end);
         // Recovered batches that are not synced are in no journal, or soon in none.
         (self.journal_from, self.journaled_to) = (end, Offset::ZERO);
@@ -109,11 +127,55 @@ impl Durability {
         self.last_entry
     }
 
-    /// Returns the number of the journal entry for a batch that ends at `end`.
-    pub(crate) fn add_entry(&mut self, end: Offset) -> u64 {
-        let entry = self.next_entry();
-        self.in_flight.push_back((entry, end));
+    /// Returns the number of the journal entry for a batch of `len` bytes that ends at `end`.
+    pub(crate) fn add_entry(&mut self, end: Offset, len: usize) -> u64 {
+        self.appended_bytes = self.appended_bytes.wrapping_add(len as u32);
+        let (entry, appended_bytes) = (self.next_entry(), self.appended_bytes);
+        self.in_flight.push_back(InFlight { entry, end, appended_bytes, is_sync: false });
         entry
+    }
+
+    /// Notes a batch of a durable log that only a sync will prove.
+    pub(super) fn add_bypassing(&mut self, end: Offset, len: usize) {
+        self.appended_bytes = self.appended_bytes.wrapping_add(len as u32);
+        self.journal_from = end;
+    }
+
+    /// Returns the number of the journal entry for a completed sync. The log had `end` and
+    /// `appended_bytes` when it began.
+    pub(super) fn add_sync_entry(&mut self, end: Offset, appended_bytes: u32) -> u64 {
+        let entry = self.next_entry();
+        self.in_flight.push_back(InFlight { entry, end, appended_bytes, is_sync: true });
+        entry
+    }
+
+    pub(super) fn appended_bytes(&self) -> u32 {
+        self.appended_bytes
+    }
+
+    /// Returns about how many appended bytes are not durable. It only steers the route of batches.
+    pub(super) fn pending_bytes(&self) -> u64 {
+        u64::from(self.appended_bytes.wrapping_sub(self.proven_bytes))
+    }
+
+    /// Returns the end of what needs no further sync, in a log that is durable up to `durable`.
+    pub(super) fn synced_end(&self, durable: Offset) -> Offset {
+        let newest = self.in_flight.iter().rev().find(|entry| entry.is_sync);
+        newest.map_or(durable, |entry| entry.end.max(durable))
+    }
+
+    /// Returns whether `flush.messages` or `flush.ms` asks for a sync beyond `synced`.
+    pub(super) fn is_flush_due(&self, synced: Offset) -> bool {
+        self.flush_due.is_some_and(|due| due.end > synced)
+    }
+
+    /// Asks for a sync up to `end` that no request waits for.
+    pub(super) fn flush_soon(&mut self, end: Offset) {
+        self.flush_due.get_or_insert(FlushDue { from: Offset(i64::MAX), end });
+    }
+
+    pub(super) fn are_names_synced(&self) -> bool {
+        self.names_synced >= self.names_changed
     }
 
     /// Notes a batch that is in no journal, and has a sync come due after `flush_messages` records.
@@ -162,14 +224,25 @@ impl Durability {
         self.in_flight.shrink_to_fit();
     }
 
-    /// Notes that the journal holds every entry up to `entry` durably.
-    fn journaled(&mut self, entry: u64) {
+    /// Notes that the journal holds every entry up to `entry` durably. Returns the end that sync
+    /// entries among them prove.
+    fn journaled(&mut self, entry: u64) -> Option<Offset> {
         assert!(entry <= self.last_entry, "no entry is durable before it is made");
         self.last_durable_entry = self.last_durable_entry.max(entry);
-        while let Some((_, end)) = self.in_flight.front().filter(|(number, _)| *number <= entry) {
-            self.journaled_to = self.journaled_to.max(*end);
+        let mut synced = None;
+        while let Some(done) = self.in_flight.front().filter(|done| done.entry <= entry) {
+            if done.is_sync {
+                synced = synced.max(Some(done.end));
+            } else {
+                self.journaled_to = self.journaled_to.max(done.end);
+            }
+            let left = self.appended_bytes.wrapping_sub(done.appended_bytes);
+            if u64::from(left) < self.pending_bytes() {
+                self.proven_bytes = done.appended_bytes;
+            }
             self.in_flight.pop_front();
         }
+        synced
     }
 
     /// Notes that everything before `durable` is synced.
@@ -180,60 +253,15 @@ impl Durability {
     }
 }
 
-/// What one sync of a log covers. It is taken when the sync begins, so that later appends are not
-/// claimed.
-struct Sync {
-    /// The segments with unsynced bytes.
-    bases: Vec<Offset>,
-    /// The log's directory, when names in it are not durable.
-    directory: Option<PathBuf>,
-    end: LogEndOffset,
-    names_changed: u64,
-    truncations: u64,
-}
-
-impl Sync {
-    fn begin(state: &LogState) -> Self {
-        let durable = state.offsets().durable.offset();
-        let is_behind = durable < state.offsets().end.offset();
-        let first = state.segment_index(durable);
-        // A segment that ends there is synced too. If a torn tail was cut off it, nothing after it
-        // may be durable before.
-        let first = match state.segments[first].base == durable {
-            true => first.saturating_sub(1),
-            false => first,
-        };
-        let bases = state.segments[first..].iter().map(|segment| segment.base);
-        let Durability { names_changed, names_synced, .. } = state.durability;
-        Self {
-            bases: if is_behind { bases.collect() } else { Vec::new() },
-            directory: (names_synced < names_changed).then(|| state.dir.clone()),
-            end: state.offsets().end,
-            names_changed,
-            truncations: state.truncation.count(),
-        }
-    }
-
-    /// Returns whether the log was closed or truncated since the sync began. The sync then proves
-    /// nothing.
-    fn is_stale(&self, state: &LogState) -> bool {
-        state.is_closed() || self.truncations != state.truncation.count()
-    }
-
-    fn finish(&self, state: &mut LogState) {
-        if !self.is_stale(state) {
-            state.durability.names_synced(self.names_changed);
-            move_durable_end(state, self.end);
-        }
-    }
-}
-
 /// Moves the durable end to `end`: everything before it is synced, as are the names.
 pub(crate) fn move_durable_end(state: &mut LogState, end: LogEndOffset) {
     let end = DurableEndOffset::at(end.offset());
     state.move_offsets(|offsets| offsets.durable = offsets.durable.max(end));
     count_journal(state);
     state.durability.synced(state.offsets().durable.offset());
+    if state.offsets().durable.offset() == state.offsets().end.offset() {
+        state.durability.proven_bytes = state.durability.appended_bytes;
+    }
 }
 
 /// Moves the durable end as far as the journal proves it.
@@ -242,14 +270,6 @@ fn count_journal(state: &mut LogState) {
     if state.durability.is_proven_from(state.offsets().durable.offset()) {
         state.move_offsets(|offsets| offsets.durable = offsets.durable.max(journaled));
     }
-}
-
-/// Returns whether the log needs a sync of its own. A durable log does when some batch is in no
-/// journal. Another log does when `flush.messages` or `flush.ms` has come due.
-fn wants_sync(state: &LogState) -> bool {
-    let is_proven = state.durability.is_proven_from(state.offsets().durable.offset());
-    let has_gap = state.config.durable && !is_proven;
-    state.offline_reason().is_none() && (has_gap || state.durability.flush_due.is_some())
 }
 
 impl DurabilityListener for LogShared {
@@ -263,27 +283,16 @@ impl DurabilityListener for LogShared {
             if state.is_closed() {
                 return;
             }
-            state.durability.journaled(log_sequence);
-            count_journal(&mut state);
+            match state.durability.journaled(log_sequence) {
+                Some(synced) => move_durable_end(&mut state, LogEndOffset::at(synced)),
+                None => count_journal(&mut state),
+            }
         }
         self.notify_durable();
     }
 
     fn journal_failed(&self, reason: &str) {
         self.go_offline_with_directory(reason);
-    }
-}
-
-/// Asks for a sync of the log's own if its state calls for one.
-pub(crate) fn register_if_wanted(log: &Log) {
-    let register = {
-        let mut state = log.0.state.borrow_mut();
-        let register = wants_sync(&state) && !state.durability.is_sync_registered;
-        state.durability.is_sync_registered |= register;
-        register
-    };
-    if register {
-        log.0.manager().0.sync.register(log);
     }
 }
 
@@ -301,164 +310,5 @@ pub(crate) async fn wait_until_journaled(log: &Log, entry: u64) -> Result<(), St
             return Err(StorageError::Offline(reason));
         }
         changed.await;
-    }
-}
-
-/// Has the log synced `flush.ms` after the first append that nothing made durable.
-pub(crate) fn arm_flush_timer(log: &Log) {
-    let after = {
-        let mut state = log.0.state.borrow_mut();
-        let wanted = !state.config.durable && !state.durability.is_flush_timer_armed;
-        let after = state.config.flush_interval().filter(|_| wanted);
-        state.durability.is_flush_timer_armed |= after.is_some();
-        after
-    };
-    let Some(after) = after else { return };
-    spawn_later(log, after, |log| {
-        {
-            let mut state = log.0.state.borrow_mut();
-            let (durable, end) = (state.offsets().durable.offset(), state.offsets().end.offset());
-            state.durability.is_flush_timer_armed = false;
-            if durable < end {
-                // No request waits for it.
-                let due = FlushDue { from: Offset(i64::MAX), end };
-                state.durability.flush_due.get_or_insert(due);
-            }
-        }
-        register_if_wanted(log);
-    });
-}
-
-/// Calls `act` after a while, if the log is still used then.
-fn spawn_later(log: &Log, after: Duration, act: impl FnOnce(&Log) + 'static) {
-    let (weak, reactor) = (Rc::downgrade(&log.0), log.0.reactor.clone());
-    let acting = async move {
-        reactor.sleep(after).await;
-        if let Some(log) = weak.upgrade().map(Log) {
-            act(&log);
-        }
-    };
-    log.0.reactor.spawn(Queue::Background, acting).detach();
-}
-
-/// Syncs the log once, for the shard's group of syncs.
-async fn sync_log(log: &Log) {
-    // A sync proves what the file has, and no more.
-    log.flush_or_go_offline();
-    let sync = {
-        let mut state = log.0.state.borrow_mut();
-        state.durability.is_sync_registered = false;
-        if !wants_sync(&state) || state.active().buffered_bytes() > 0 {
-            return;
-        }
-        Sync::begin(&state)
-    };
-    match execute(log, &sync).await {
-        Ok(()) => {
-            sync.finish(&mut log.0.state.borrow_mut());
-            log.0.notify_durable();
-            register_if_wanted(log);
-        }
-        // The directory of a deleted log is gone, and a truncation removes segments. Those of an
-        // open log stay.
-        Err(_) if sync.is_stale(&log.0.state.borrow()) => {}
-        // Nothing was synced that the kernel could call clean.
-        Err(error) if is_not_begun(&error) => {
-            spawn_later(log, DESCRIPTORS_INTERVAL, register_if_wanted);
-        }
-        // Never retried: the kernel may have dropped the bytes and call the next sync a success
-        // (fsyncgate).
-        Err(error) => log.go_offline(&format!("cannot sync: {error}")),
-    }
-}
-
-async fn execute(log: &Log, sync: &Sync) -> io::Result<()> {
-    if let Some(directory) = &sync.directory {
-        log.0.disk.sync_dir(directory).await?;
-    }
-    for base in &sync.bases {
-        if let Err(error) = sync_segment(log, *base).await {
-            let segments = &log.0.state.borrow().segments;
-            if segments.binary_search_by_key(base, |segment| segment.base).is_ok() {
-                return Err(error);
-            }
-            // The segment lies before the log's start by now, and its file may be gone.
-        }
-    }
-    Ok(())
-}
-
-async fn sync_segment(log: &Log, base: Offset) -> io::Result<()> {
-    files_of(log, base).await?.log.sync_data().await
-}
-
-/// Syncs logs that are not in the journal, in groups. While one group is synced, the next one
-/// gathers.
-///
-/// Contract: a log calls `register` at most once until its sync begins. Its durable end then moves
-/// to what was appended when the sync began. A failed sync takes the log offline for good. At most
-/// one group is in flight.
-///
-/// One for each shard; cheap to clone.
-#[derive(Clone)]
-pub(crate) struct GroupSync(Rc<Groups>);
-
-struct Groups {
-    reactor: Reactor,
-    concurrent_max: usize,
-    /// Logs that the group in flight does not cover.
-    filling: RefCell<Vec<Log>>,
-    is_syncing: Cell<bool>,
-}
-
-impl GroupSync {
-    /// Returns the grouped syncs of `reactor`'s shard, with at most `concurrent_max` files at a
-    /// time.
-    pub(crate) fn new(reactor: &Reactor, concurrent_max: usize) -> Self {
-        assert!(concurrent_max > 0, "a group needs at least one sync at a time");
-        Self(Rc::new(Groups {
-            reactor: reactor.clone(),
-            concurrent_max,
-            filling: RefCell::default(),
-            is_syncing: Cell::new(false),
-        }))
-    }
-
-    /// Puts `log` into the next group.
-    fn register(&self, log: &Log) {
-        self.0.filling.borrow_mut().push(log.clone());
-        if !self.0.is_syncing.replace(true) {
-            let this = self.clone();
-            self.0.reactor.spawn(Queue::Client, async move { this.run_groups().await }).detach();
-        }
-    }
-
-    async fn run_groups(&self) {
-        loop {
-            let group = std::mem::take(&mut *self.0.filling.borrow_mut());
-            if group.is_empty() {
-                self.0.is_syncing.set(false);
-                return;
-            }
-            self.sync_group(group).await;
-        }
-    }
-
-    async fn sync_group(&self, group: Vec<Log>) {
-        if let [log] = &group[..] {
-            return sync_log(log).await;
-        }
-        let mut running: VecDeque<Task<()>> = VecDeque::new();
-        for log in group {
-            if running.len() == self.0.concurrent_max {
-                running.pop_front().expect("the bound is above zero").await;
-            }
-            running.push_back(
-                self.0.reactor.spawn(Queue::Client, async move { sync_log(&log).await }),
-            );
-        }
-        for task in running {
-            task.await;
-        }
     }
 }

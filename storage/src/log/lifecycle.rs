@@ -74,7 +74,7 @@ impl Log {
         }
         let found = manager.0.recovered.log(key);
         let now_ms = reactor.wall_clock_ms();
-        let (loaded, report) = load(disk, dir, &config, now_ms, &found).await?;
+        let (loaded, report) = load(reactor, dir, &config, now_ms, &found).await?;
         check(&report).await.map_err(|reason| StorageError::corrupt(dir, reason))?;
         report.log_if_notable(dir);
         let log = Self::of(manager, LogState::new(dir.to_path_buf(), key, config, loaded));
@@ -127,6 +127,8 @@ impl Log {
     pub async fn close(&self) -> Result<Offset, StorageError> {
         let _files_guard = self.0.files_mutex.lock().await;
         let _append_guard = self.0.append_mutex.lock().await;
+        // The last record must cover every entry of the log.
+        self.0.state.borrow_mut().durability.is_paused = true;
         self.0.state.borrow_mut().checkpoint.close();
         let offline = self.is_offline();
         // A running round may not have written the log's record yet.

@@ -15,6 +15,7 @@ use ringlane_batch::{LogEndOffset, Offset, batches};
 use ringlane_reactor::OpenOptions;
 
 use super::Log;
+use super::route::note_file_read;
 use crate::error::ReadError;
 use crate::kafka_files::names::FileKind;
 use crate::segment::{Files, ReadRequest, Source, is_index_fault};
@@ -140,6 +141,7 @@ pub(crate) async fn read(
                 at = next_offset;
             }
             Some((Trusted::Batches(bytes, next_offset), _)) => {
+                note_file_read(log, from);
                 return Ok(Fetched { batches: vec![bytes], next_offset, log_end });
             }
             // A segment ends where the next one begins, so a batch is missing.
@@ -247,7 +249,8 @@ fn source_of(log: &Log, base: Offset, files: Files, offset: Offset) -> Option<So
     let state = log.0.state.borrow();
     let index = state.segments.binary_search_by_key(&base, |segment| segment.base).ok()?;
     let end = state.segment_end(index);
-    Some(Source { end, ..state.segments[index].source(files, offset) })
+    let is_complete = index + 1 < state.segments.len();
+    Some(Source { end, is_complete, ..state.segments[index].source(files, offset) })
 }
 
 /// Returns the files of the segment at `base`, where they are open.

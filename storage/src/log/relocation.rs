@@ -22,6 +22,7 @@ use super::durability::{DESCRIPTORS_INTERVAL, move_durable_end, wait_until_journ
 use super::lifecycle::give_up_name;
 use super::replace::{pause_cleaning, sync_names};
 use super::state::LogState;
+use super::sync::without_sync_entries;
 use super::truncate::copy_bytes;
 use crate::checkpoint::log_part::{
     UnwrittenSnapshots, checkpoint_log, last_sequence, mark_clean, mark_dirty, whole_record,
@@ -313,10 +314,15 @@ impl Relocation {
     }
 
     /// Copies the last part while appends wait, and continues the log in its new directory.
-    async fn switch(&self, mut copied: Copied<'_>) -> Result<(), Stop> {
+    async fn switch(&self, copied: Copied<'_>) -> Result<(), Stop> {
         let log = &self.log;
         let _files_guard = log.0.files_mutex.lock().await;
         let _append_guard = log.0.append_mutex.lock().await;
+        without_sync_entries(log, self.switch_locked(copied)).await
+    }
+
+    async fn switch_locked(&self, mut copied: Copied<'_>) -> Result<(), Stop> {
+        let log = &self.log;
         copied.pace = None;
         self.check(&copied)?;
         let last_entry = last_sequence(log);

@@ -11,6 +11,7 @@ use super::durability::{DESCRIPTORS_INTERVAL, wait_until_journaled};
 use super::replace::sync_names;
 use super::retention::{Removed, remove_files};
 use super::state::Loaded;
+use super::sync::without_sync_entries;
 use super::truncate::checkpoint_when_there_is_room;
 use super::{Log, compacted};
 use crate::error::{StorageError, is_shortage};
@@ -69,6 +70,10 @@ async fn remove_other_segments(log: &Log) -> Result<(), StorageError> {
 
 /// Replaces the log by an empty one at `offset`. The caller holds both mutexes.
 async fn restart(log: &Log, offset: Offset) -> Result<(), StorageError> {
+    without_sync_entries(log, replace_with_empty(log, offset)).await
+}
+
+async fn replace_with_empty(log: &Log, offset: Offset) -> Result<(), StorageError> {
     if let Err(error) = prepare(log, offset).await {
         if !error.is_shortage() {
             log.go_offline(&error.to_string());

@@ -152,10 +152,7 @@ impl LogState {
     /// Takes over the result of a recovery, at the start or after a truncation.
     pub(crate) fn replace_with(&mut self, loaded: Loaded) {
         assert!(!loaded.segments.is_empty(), "a log has an active segment");
-        assert!(
-            self.segments.iter().all(|segment| segment.buffered_bytes() == 0),
-            "nothing buffered is lost"
-        );
+        assert!(self.segments.iter().all(Segment::is_written), "nothing buffered is lost");
         self.segments = loaded.segments;
         self.segments.shrink_to_fit();
         self.producers = loaded.producers;
@@ -175,7 +172,7 @@ impl LogState {
     /// Returns the end of what may be acknowledged. Of a durable log that is the durable end. Of
     /// another it is the log end, except when `flush.messages` has come due.
     pub(crate) fn acknowledgeable_end(&self) -> Offset {
-        if self.config.durable || self.active().buffered_bytes() > 0 {
+        if self.config.durable || !self.active().is_written() {
             return self.offsets.durable.offset();
         }
         self.durability.acknowledgeable_end(self.offsets.end.offset())
@@ -262,7 +259,7 @@ impl LogState {
         self.status == Status::Open
             && !is_waiting
             && recovery_point.offset() == end.offset()
-            && self.active().buffered_bytes() == 0
+            && self.active().is_written()
             && !self.active().index_entries_wait()
     }
 

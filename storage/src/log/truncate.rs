@@ -20,6 +20,7 @@ use super::Log;
 use super::cleaning::lower_checkpoint;
 use super::durability::wait_until_journaled;
 use super::state::LogState;
+use super::sync::without_sync_entries;
 use crate::checkpoint::log_part::{checkpoint_log, mark_dirty};
 use crate::checkpoint::shard_file::CheckpointRecord;
 use crate::error::StorageError;
@@ -98,6 +99,10 @@ pub(crate) async fn truncate_to(log: &Log, offset: Offset) -> Result<LogEndOffse
     if offset >= log.log_end().offset() {
         return Ok(log.log_end());
     }
+    without_sync_entries(log, truncate_locked(log, offset)).await
+}
+
+async fn truncate_locked(log: &Log, offset: Offset) -> Result<LogEndOffset, StorageError> {
     let prepared = prepare_cut(log, offset).await;
     let is_put_off = prepared.as_ref().is_err_and(is_of_another_time);
     let outcome = match prepared {
@@ -211,9 +216,10 @@ async fn cut_files(
     is_cut.map_err(StorageError::io("truncate a segment in", &dir))?;
     let (offsets, log_sequence, epochs, aborted) = before;
     let basis = cut.record.clone().map_or(Basis::Truncation(epochs), Basis::Record);
-    let found = FoundLog { log_sequence, log_start: offsets.start.offset(), basis, aborted };
+    let found =
+        FoundLog { log_sequence, log_start: offsets.start.offset(), basis, aborted, proof: None };
     let now_ms = log.0.reactor.wall_clock_ms();
-    let (mut loaded, report) = load(&log.0.disk, &dir, &config, now_ms, &found).await?;
+    let (mut loaded, report) = load(&log.0.reactor, &dir, &config, now_ms, &found).await?;
     // Below it where compaction left a gap before the cut.
     assert!(report.log_end.offset() <= new_end, "a truncated log ends where it was cut");
     // Data that was on disk before still is.

@@ -90,6 +90,15 @@ impl WriteBuffers {
         Self { config, ..Self::default() }
     }
 
+    /// Returns how much space a log may reserve in one step.
+    pub(crate) fn reserved_step_max(&self) -> u64 {
+        self.step_max.get()
+    }
+
+    pub(crate) fn notify_writeback_ended(&self) {
+        self.writeback_ended.notify_all();
+    }
+
     /// Returns how much all logs may buffer together.
     fn bytes_max(&self) -> u64 {
         let logs = self.logs.borrow().len() as u64;
@@ -113,13 +122,17 @@ impl LogManager {
     /// be enough space to write all buffers at any time. A full device must refuse a batch before
     /// it is acknowledged.
     pub(crate) fn spend_buffer_allowance(&self, bytes: u64) -> bool {
+        self.spend_allowance(bytes, self.0.write_buffers.config.bytes_max)
+    }
+
+    /// Does the same for any batch that is written later. The free space is checked again after at
+    /// most `allowance_max` bytes.
+    pub(crate) fn spend_allowance(&self, bytes: u64, allowance_max: u64) -> bool {
         let write_buffers = &self.0.write_buffers;
         if write_buffers.allowance.get() < bytes {
             let space = self.0.disk.space(&self.0.directory);
             let free = space.map_or(0, |space| space.free_bytes);
-            write_buffers
-                .allowance
-                .set((free / PART_OF_FREE_SPACE).min(write_buffers.config.bytes_max));
+            write_buffers.allowance.set((free / PART_OF_FREE_SPACE).min(allowance_max));
             write_buffers.step_max.set(step_max(free, write_buffers.config.reserved_step_max));
         }
         let rest = write_buffers.allowance.get().checked_sub(bytes);

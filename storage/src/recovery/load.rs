@@ -1,7 +1,7 @@
 //! Loads a log after the journals were replayed into its segments. Everything before the recovery
 //! point in the shard's checkpoint was synced. Behind it each batch is checked. The first bad one
 //! is the torn tail of a crash, and the log ends there. A log without a checkpoint is checked from
-//! its beginning.
+//! its beginning. A log that ends before its last sync entry has lost records (`proof.rs`).
 //!
 //! The scan accepts batches one behind the other with growing offsets. It accepts a segment that
 //! starts exactly where the one before it ends, as a roll opens it there. Anything else behind the
@@ -13,14 +13,16 @@ use std::path::Path;
 use ringlane_batch::{
     BatchView, DurableEndOffset, LeaderEpoch, LogEndOffset, LogStartOffset, Offset, RecoveryPoint,
 };
-use ringlane_reactor::{DirEntry, Disk, OpenOptions};
+use ringlane_reactor::{DirEntry, Disk, OpenOptions, Reactor};
 
 use super::aborted::IndexRecovery;
+use super::proof::SyncPoint;
 use super::recovered::{Basis, FoundLog};
 use super::start::{self, ScanStart};
 use super::{missing, refused};
 use crate::config::LogConfig;
 use crate::error::StorageError;
+use crate::journal::wait_for_lock;
 use crate::kafka_files::leader_epochs::LeaderEpochs;
 use crate::kafka_files::names::{DELETED_FILE_SUFFIX, FileKind};
 use crate::kafka_files::producer_snapshot;
@@ -82,12 +84,13 @@ pub(crate) struct Listing {
 
 /// Loads the log in `dir`, and brings its files into the same state.
 pub(crate) async fn load(
-    disk: &Disk,
+    reactor: &Reactor,
     dir: &Path,
     config: &LogConfig,
     now_ms: i64,
     found: &FoundLog,
 ) -> Result<(Loaded, RecoveryReport), StorageError> {
+    let disk = &reactor.disk();
     let mut listing = list(disk, dir).await?;
     let (logs, snapshots) = (&mut listing.logs, &mut listing.snapshots);
     remove_before(disk, dir, found.log_start, logs, snapshots).await?;
@@ -107,6 +110,9 @@ pub(crate) async fn load(
     epochs.truncate_from_end(start.offset);
     let first = *listing.logs.first().expect("there is a segment");
     let log_start = first.max(found.log_start);
+    if found.proof.is_some() {
+        wait_for_direct_writes(reactor, dir, &listing, &start).await?;
+    }
     let mut recovery = Recovery {
         disk,
         dir,
@@ -117,6 +123,8 @@ pub(crate) async fn load(
         producers: start.producers.clone(),
         snapshots_waiting: Vec::new(),
         epochs,
+        synced: found.proof.and_then(|proof| proof.synced_after(start.offset.max(log_start))),
+        rewrite_from: found.proof.filter(|_| config.durable).map(|proof| proof.unproven_from()),
         indexes: IndexRecovery::new(disk, dir, &found.aborted, start.offset),
         report: RecoveryReport {
             recovery_point: RecoveryPoint::at(start.offset),
@@ -134,6 +142,24 @@ pub(crate) async fn load(
     let (mut loaded, report) = recovery.finish(log_start, listing).await?;
     loaded.log_sequence = found.log_sequence;
     Ok((loaded, report))
+}
+
+/// Waits for the direct writes that a killed broker still has in flight. They go to the last
+/// segment, which was extended for them.
+async fn wait_for_direct_writes(
+    reactor: &Reactor,
+    dir: &Path,
+    listing: &Listing,
+    start: &ScanStart,
+) -> Result<(), StorageError> {
+    let base = *listing.logs.last().expect("there is a segment");
+    if (base, listing.len_of(FileKind::Segment, base)) == (start.base, Some(start.position)) {
+        return Ok(());
+    }
+    let path = FileKind::Segment.path(dir, base);
+    let file = reactor.disk().open_cached(&path, OpenOptions::WRITE).await;
+    let file = file.map_err(StorageError::io("open", &path))?;
+    wait_for_lock(reactor, &file, &path).await.map_err(StorageError::io("lock", &path))
 }
 
 impl Listing {
@@ -238,6 +264,11 @@ pub(super) struct Recovery<'a> {
     /// Snapshots from rolls whose checkpoint the crash prevented. The next checkpoint writes them.
     snapshots_waiting: Vec<(Offset, Vec<u8>)>,
     epochs: LeaderEpochs,
+    /// The log has lost acknowledged records if it ends before this.
+    synced: Option<SyncPoint>,
+    /// Batches from here on are written again. After a failed sync the page cache may show them
+    /// as clean though the disk lacks them, and no replay has dirtied their pages.
+    rewrite_from: Option<Offset>,
     /// The transaction indexes.
     indexes: IndexRecovery<'a>,
     report: RecoveryReport,
@@ -252,6 +283,9 @@ impl Recovery<'_> {
             self.segments.push(segment);
         }
         let scanned = bases.range(start.base..);
+        if !bases.contains(&start.base) {
+            self.check_synced(listing, start.base, 0)?;
+        }
         let mut start = Some(start);
         for &base in scanned {
             let first = start.take();
@@ -287,6 +321,7 @@ impl Recovery<'_> {
         {
             let mut segment = Segment::closed(base, self.now_ms);
             start.resume(&mut segment);
+            self.check_synced(listing, base, segment.len)?;
             return Ok(segment);
         }
         let opened = Files::open(self.disk, self.dir, base, OpenOptions::CREATE).await;
@@ -311,6 +346,7 @@ impl Recovery<'_> {
         let file_len = files.log.len().map_err(failed())?;
         let before = segment.len;
         let fault = self.scan(&mut segment, &files, file_len).await.map_err(failed())?;
+        self.check_synced(listing, base, segment.len)?;
         trim_indexes(&mut segment, &files).map_err(failed())?;
         self.indexes.write(base).await.map_err(failed())?;
         self.report.scanned_bytes += segment.len - before;
@@ -324,6 +360,13 @@ impl Recovery<'_> {
         Ok(segment)
     }
 
+    /// Checks that nothing synced is lost if the segment at `base` ends after `len` bytes.
+    fn check_synced(&self, listing: &Listing, base: Offset, len: u64) -> Result<(), StorageError> {
+        let is_continued = self.end > base && listing.logs.contains(&self.end);
+        let loss = self.synced.filter(|_| !is_continued).and_then(|synced| synced.loss(base, len));
+        loss.map_or(Ok(()), |reason| Err(StorageError::corrupt(self.dir, reason)))
+    }
+
     /// Takes in the batches of `segment` behind its `len`, up to the first bad one. Returns the
     /// fault in that.
     async fn scan(
@@ -334,7 +377,14 @@ impl Recovery<'_> {
     ) -> std::io::Result<Option<String>> {
         let mut walk = BatchWalk::new(files.log.clone(), file_len).reading(CHUNK_BYTES);
         while segment.len < file_len {
-            let taken = match walk.at(segment.len).await {
+            let step = walk.at(segment.len).await;
+            if let Ok(WalkStep::Batch(batch)) = &step
+                && batch.crc_is_valid
+                && self.rewrite_from.is_some_and(|from| batch.base_offset >= from)
+            {
+                files.log.write_at(walk.whole(batch).await?, batch.position)?;
+            }
+            let taken = match step {
                 // A marker is in the record.
                 Ok(WalkStep::Batch(batch)) if batch.is_control && batch.crc_is_valid => {
                     let whole = BatchView::parse(walk.whole(&batch).await?);

@@ -14,10 +14,12 @@ use ringlane_batch::Offset;
 use ringlane_reactor::Disk;
 
 use super::loss::misplaced;
+use super::proof::Proof;
 use super::recovered::{FoundJournal, Recovered};
 use super::short::Short;
 use crate::error::StorageError;
 use crate::journal::{Damage, Entry, EntryHead, EntryKind, Reader, journal_directory};
+use crate::manager::write_once::TRACE;
 use crate::types::LogKey;
 
 /// What a plan is made from. What the cluster says of its logs belongs here, too, once a recovery
@@ -54,6 +56,7 @@ pub(crate) struct ReplayedLog {
     /// The lowest offset it was truncated to.
     pub(crate) cut: Option<Offset>,
     pub(crate) damage: Option<LogDamage>,
+    pub(crate) proof: Proof,
     /// The segment in the log's record is shorter than the record says, as far as the entries so
     /// far tell.
     short: Option<Short>,
@@ -171,7 +174,8 @@ impl<T: RecoveryTarget> Plan<'_, T> {
     /// Takes the next entry of the journal.
     async fn take(&mut self, entry: &Entry<'_>) {
         let key = (entry.head.topic_id, entry.head.partition);
-        let recorded = self.context.recovered.record(key).map_or(0, |record| record.log_sequence);
+        let record = self.context.recovered.record(key);
+        let recorded = record.map_or(0, |record| record.log_sequence);
         let sequence = entry.head.log_sequence;
         if sequence <= recorded {
             return;
@@ -192,6 +196,7 @@ impl<T: RecoveryTarget> Plan<'_, T> {
             return self.lose(key, &reason);
         }
         log.log_sequence = sequence;
+        log.proof.take(entry, record.map_or(Offset::ZERO, |record| record.recovery_point.offset()));
         if let Err(error) = self.apply(key, dir, entry).await {
             let reason = format!("cannot write back what the journal holds: {error}");
             self.damage(key, LogDamage { reason, is_lossy: false });
@@ -213,6 +218,10 @@ impl<T: RecoveryTarget> Plan<'_, T> {
                 log.cut = Some(cut);
                 log.short.take_if(|short| short.is_cut_at(head.segment_base, head.position));
                 self.target.truncate(dir, head).await
+            }
+            EntryKind::Batch if entry.is_segment_sync() => {
+                tracing::trace!(target: TRACE, step = "sync-entry-recovered");
+                Ok(())
             }
             EntryKind::Batch => {
                 if log.short.as_mut().is_some_and(|short| short.takes(head)) {

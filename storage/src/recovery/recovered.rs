@@ -11,6 +11,7 @@ use ringlane_reactor::Disk;
 
 use super::loss::acceptance;
 use super::plan::{Planned, ReplayedLog};
+use super::proof::Proof;
 use super::replay::Replayed;
 use super::salvage::{self, Salvaged};
 use crate::checkpoint::shard_file::{CheckpointRecord, ShardCheckpoint, parse_name, path};
@@ -30,6 +31,8 @@ pub(crate) struct FoundLog {
     pub(crate) log_start: Offset,
     /// How many entries the transaction index of each segment had at the recovery point.
     pub(crate) aborted: BTreeMap<Offset, u32>,
+    /// `None` if no batch can have bypassed the journal.
+    pub(crate) proof: Option<Proof>,
 }
 
 impl FoundLog {
@@ -51,7 +54,7 @@ impl FoundLog {
             Some(record) => Basis::Record(record.clone()),
         };
         let aborted = record.iter().flat_map(|record| &record.aborted).copied().collect();
-        Self { basis, log_sequence, log_start, aborted }
+        Self { basis, log_sequence, log_start, aborted, proof: None }
     }
 }
 
@@ -78,6 +81,8 @@ pub(crate) struct FoundJournal {
     pub(crate) next_group: u64,
     /// The extent of its files, by the checkpoint.
     pub(crate) extent: Extent,
+    /// Batches may have bypassed it.
+    pub(crate) has_sync_entries: bool,
 }
 
 /// See the module.
@@ -142,10 +147,11 @@ impl Recovered {
     }
 
     fn take_checkpoint(&mut self, shard: u16, checkpoint: ShardCheckpoint) {
-        let ShardCheckpoint { journal_id, first_group, extent, shards, records } = checkpoint;
+        let ShardCheckpoint { journal_id, first_group, extent, shards, has_sync_entries, records } =
+            checkpoint;
         self.shards = self.shards.max(shards);
         let (id, next_group) = (Some(journal_id), first_group);
-        let journal = FoundJournal { id, first_group, next_group, extent };
+        let journal = FoundJournal { id, first_group, next_group, extent, has_sync_entries };
         self.journals.insert(shard, journal);
         for (key, record) in records {
             let known = self.records.get(&key);
@@ -387,6 +393,13 @@ impl Recovered {
         let recorded = record.map_or(0, |record| record.log_sequence);
         let log_sequence = replayed.map_or(recorded, |log| log.log_sequence.max(recorded));
         let log_start = replayed.and_then(|log| log.log_start);
-        FoundLog::of(record, log_sequence, log_start, replayed.and_then(|log| log.cut))
+        let proof = replayed.map(|log| log.proof).unwrap_or_default();
+        let was_bypassed = self.journals.values().any(|journal| journal.has_sync_entries);
+        // A salvage file outlives the journal that its entries came from.
+        let proof = (was_bypassed || proof.has_sync()).then_some(proof);
+        FoundLog {
+            proof,
+            ..FoundLog::of(record, log_sequence, log_start, replayed.and_then(|log| log.cut))
+        }
     }
 }

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use ringlane_batch::{BatchHeader, BatchView, LeaderEpoch, Offset, TimestampMs, peek_len};
 use ringlane_reactor::File;
 
+use super::cold_reads::drop_behind;
 use super::walk::{BatchHeaders, ReadHeaders};
-use super::{Files, TimeEntry, offset_index};
+use super::{DirectQueue, Files, TimeEntry, offset_index};
 use crate::write_buffer::WriteBuffer;
 
 /// How much more than asked for a first read takes: the bytes between an index entry and the wanted
@@ -142,8 +143,11 @@ pub(crate) struct Source {
     pub(crate) len: u64,
     /// The last of them, which were not in the file when this was taken.
     pub(crate) write_buffer: WriteBuffer,
+    pub(crate) direct_queue: DirectQueue,
     /// Where they begin. Everything before is in the file.
     pub(crate) buffered_from: u64,
+    /// Another segment follows.
+    pub(crate) is_complete: bool,
     /// The first byte that may be read. The bytes before it are damaged.
     pub(crate) floor: u64,
     /// Entries in the offset index file.
@@ -178,6 +182,11 @@ impl Source {
         Ok(Begin { position: position.max(self.floor), ends_with: said })
     }
 
+    /// Notes that a reader gets `len` bytes of the file from `at`.
+    pub(crate) fn note_read(&self, at: u64, len: usize) {
+        drop_behind(&self.files.log, at..at + len as u64, self.buffered_from, self.is_complete);
+    }
+
     /// `len` bytes from `at`, fewer only at the end.
     async fn read(&self, at: u64, len: usize) -> io::Result<Vec<u8>> {
         let in_file =
@@ -186,9 +195,12 @@ impl Source {
             0 => Vec::with_capacity(len),
             _ => read_fully(&self.files.log, at, in_file).await?,
         };
+        self.note_read(at, in_file);
         if bytes.len() == in_file {
             let from = at.max(self.buffered_from) - self.buffered_from;
             self.write_buffer.read(from as usize, len - in_file, &mut bytes);
+            let queued = self.direct_queue.slices(from as usize, len - in_file);
+            queued.for_each(|piece| bytes.extend_from_slice(piece));
         }
         Ok(bytes)
     }

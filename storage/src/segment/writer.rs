@@ -9,8 +9,9 @@ use ringlane_batch::{BatchView, Offset, TimestampMs};
 use ringlane_reactor::File;
 
 use super::offset_index::can_hold;
-use super::{Located, OffsetEntry, Segment, TimeEntry};
+use super::{DirectQueue, Located, OffsetEntry, Segment, TimeEntry};
 use crate::config::LogConfig;
+use crate::counted::Counted;
 use crate::write_buffer::reserve::reservation;
 use crate::write_buffer::{SpareMemory, WriteBuffer};
 
@@ -65,6 +66,16 @@ impl Writeback {
     }
 }
 
+/// What the direct writer is to write.
+pub(crate) struct DirectWrite {
+    /// The segment's usual descriptor, which uses the page cache.
+    pub(crate) file: File,
+    pub(crate) batches: DirectQueue,
+    pub(crate) position: u64,
+    /// Up to where to reserve space first.
+    pub(crate) reserve_to: Option<u64>,
+}
+
 impl RollLimits {
     /// How old a segment may become that drew `seed` (`LogConfig.randomSegmentJitter`).
     fn age_max_ms(&self, seed: u64) -> i64 {
@@ -117,6 +128,7 @@ impl Segment {
     /// [`Segment::flush_buffer`].
     pub(crate) fn append_buffered(&mut self, batch: &BatchView<'_>, interval: u32) {
         assert!(self.files.is_some(), "a segment that holds batches has its files open");
+        assert!(self.direct_queue.is_empty(), "queued batches are written first");
         self.note(&Located::of(batch, self.len), interval);
         if self.needs_memory()
             && let Some(spare) = self.spare.take()
@@ -126,8 +138,44 @@ impl Segment {
         self.write_buffer.push(batch.as_bytes());
     }
 
-    /// Writes the buffer to the file, even if a writeback runs. On an error it stays buffered.
+    /// Queues `batch`, stamped, for a direct write. Errors are as with [`Segment::append`].
+    pub(crate) fn append_queued(
+        &mut self,
+        batch: &BatchView<'_>,
+        interval: u32,
+        counted: Counted,
+    ) -> io::Result<()> {
+        if self.direct_queue.is_empty() {
+            self.flush_buffer()?;
+        }
+        self.note(&Located::of(batch, self.len), interval);
+        self.direct_queue.push(batch.as_bytes(), counted);
+        Ok(())
+    }
+
+    pub(crate) fn direct_queue(&self) -> &DirectQueue {
+        &self.direct_queue
+    }
+
+    /// Returns the write of the queued batches, if there are any. Space is reserved in steps of at
+    /// most `step_max`.
+    pub(crate) fn begin_direct_write(&mut self, step_max: u64) -> Option<DirectWrite> {
+        let batches = self.direct_queue.begin_write()?;
+        let (file, position) = (self.open_log().clone(), self.file_len());
+        Some(DirectWrite { file, batches, position, reserve_to: self.reserve(self.len, step_max) })
+    }
+
+    pub(crate) fn end_direct_write(&mut self, is_written: bool) {
+        self.direct_queue.end_write(is_written);
+    }
+
+    /// Writes all batches that the file lacks. A writeback may run, but no direct write. On an
+    /// error they stay in memory.
     pub(crate) fn flush_buffer(&mut self) -> io::Result<()> {
+        if !self.direct_queue.is_empty() {
+            let (file, position) = (self.open_log().clone(), self.file_len());
+            self.direct_queue.flush(&file, position)?;
+        }
         if !self.write_buffer.is_empty() {
             let (file, position) = (self.open_log().clone(), self.file_len());
             file.write_at(self.write_buffer.gather(), position)?;
@@ -173,22 +221,28 @@ impl Segment {
     /// Closes the files. Buffered batches are in the journal alone from now on.
     pub(crate) fn close(&mut self) {
         self.write_buffer = WriteBuffer::default();
+        self.direct_queue = DirectQueue::default();
         self.files = None;
     }
 
-    /// Returns bytes that [`Segment::flush_buffer`] has to write.
+    /// Returns whether the file has all batches.
+    pub(crate) fn is_written(&self) -> bool {
+        self.file_len() == self.len
+    }
+
+    /// Returns the bytes in the write buffer.
     pub(crate) fn buffered_bytes(&self) -> u64 {
         self.write_buffer.len()
     }
 
     /// Returns whether the writeback has all of the buffer.
     pub(crate) fn is_all_in_writeback(&self) -> bool {
-        self.write_buffer.is_all_in_writeback()
+        self.write_buffer.is_all_in_writeback() && self.direct_queue.is_empty()
     }
 
     /// Returns bytes of whole batches in the file.
     pub(crate) fn file_len(&self) -> u64 {
-        self.len - self.write_buffer.len()
+        self.len - self.write_buffer.len() - self.direct_queue.len()
     }
 
     fn open_log(&self) -> &File {
@@ -239,12 +293,12 @@ impl Segment {
     pub(crate) fn start_writeout(&mut self, least_bytes: u64) -> u64 {
         let end = self.file_len() - self.file_len() % PAGE_BYTES;
         // A truncation may have cut the pages of the last call.
-        let start = self.writeout_end.min(end);
+        let start = u64::from(self.writeout_end).min(end);
         let Some(files) = self.files.as_ref().filter(|_| end - start >= least_bytes) else {
             return 0;
         };
         files.log.start_write_back(start, end - start);
-        self.writeout_end = end;
+        self.writeout_end = u32::try_from(end).unwrap_or(u32::MAX);
         end - start
     }
 
@@ -274,7 +328,7 @@ impl Segment {
 
     /// Frees reserved space that was not needed. The buffer is empty.
     fn release_reserved_space(&mut self) -> io::Result<()> {
-        assert!(self.write_buffer.is_empty(), "what is held needs its space still");
+        assert!(self.is_written(), "what is held needs its space still");
         if let Some(files) = self.files.as_ref().filter(|_| self.reserved > self.len) {
             files.log.set_len(self.len)?;
         }

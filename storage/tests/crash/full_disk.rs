@@ -9,6 +9,7 @@ use crate::common::{each_seed, seeds};
 use crate::process::Process;
 use crate::roles::Role;
 use crate::world::{Life, World};
+use crate::write_once::{Load, each_load};
 
 const SEEDS: u64 = 80;
 /// Seed 282: a round skipped a producer snapshot that found no space. A later round left it torn
@@ -82,9 +83,10 @@ fn live(world: &mut World, life: Life, rng: &mut Rng) {
     world.simulation.set_disk_faults(world.host, DiskFaults::default());
 }
 
-fn run(seed: u64) {
+fn run(seed: u64, load: Load) {
     let mut rng = Rng::new(seed ^ 0xf011);
     let mut world = World::new(Options::seed(seed), vec![Role::Kept; 3], 3);
+    world.load = load;
     for _ in 0..LIVES {
         let steps = rng.below(STEPS as u64) as usize;
         let life = Life::draw(&mut rng, steps);
@@ -95,5 +97,10 @@ fn run(seed: u64) {
 
 #[test]
 fn a_full_disk_takes_nothing_that_was_told() {
-    each_seed("crash", seeds(SEEDS).chain(FOUND), run);
+    each_seed("crash", seeds(SEEDS).chain(FOUND), |seed| run(seed, Load::default()));
+}
+
+#[test]
+fn a_full_disk_takes_nothing_that_was_written_once() {
+    each_load(seeds(SEEDS / 2), run);
 }

@@ -16,6 +16,7 @@ use crate::process::{Process, data};
 use crate::roles::Role;
 use crate::told::Told;
 use crate::world::World;
+use crate::write_once::{Load, each_load};
 
 const SEEDS: u64 = 200;
 
@@ -118,9 +119,10 @@ fn header_of(base: i64, epoch: i32) -> Vec<u8> {
 
 /// Returns how many records, logs and whole starts were refused.
 #[expect(clippy::await_holding_refcell_ref, reason = "one task; nobody else looks meanwhile")]
-fn run(seed: u64, faults: DiskFaults) -> u64 {
+fn run(seed: u64, faults: DiskFaults, load: Load) -> u64 {
     let mut rng = Rng::new(seed ^ 0x11e5);
     let mut world = World::new(Options::seed(seed), vec![Role::Kept; 3], 3);
+    world.load = load;
     live(&mut world, faults, &mut rng);
     let skipped: Vec<bool> = (0..3).map(|number| has_unchecked_damage(&world, number)).collect();
     world.simulation.set_disk_faults(world.host, DiskFaults::default());
@@ -146,7 +148,10 @@ fn run(seed: u64, faults: DiskFaults) -> u64 {
 
 fn lies_are_noticed(test: &str, faults: DiskFaults) {
     let refused = Rc::new(Cell::new(0));
-    each_seed(test, seeds(SEEDS), |seed| refused.set(refused.get() + run(seed, faults)));
+    each_seed(test, seeds(SEEDS), |seed| {
+        refused.set(refused.get() + run(seed, faults, Load::default()))
+    });
+    each_load(seeds(SEEDS / 4), |seed, load| _ = run(seed, faults, load));
     assert!(refused.get() > 0 || seeds(SEEDS).count() < 20, "the faults have to do something");
 }
 

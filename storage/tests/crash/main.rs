@@ -18,6 +18,7 @@ mod stories;
 mod told;
 mod work;
 mod world;
+mod write_once;
 
 use ringlane_reactor::Rng;
 use ringlane_reactor::sim::Options;
@@ -25,6 +26,7 @@ use ringlane_reactor::sim::Options;
 use common::seeds;
 use roles::Role;
 use world::{Life, World};
+use write_once::Load;
 
 const SEEDS: u64 = 80;
 /// 9164, 12514 and 29862: `log verify` left to the operator a torn snapshot that the start removes,
@@ -35,11 +37,12 @@ const STEPS: usize = 90;
 /// A crash comes at one of this many operations of a life.
 const CUT_MAX: u64 = 400;
 
-fn run(seed: u64) {
+fn run(seed: u64, load: Load) {
     let mut options = Options::seed(seed);
     let mut rng = Rng::new(seed ^ 0xc4a5);
     options.disk.sector_bytes = if rng.one_in(2) { 512 } else { 4096 };
     let mut world = World::new(options, Role::draw(&mut rng), 2 + rng.below(3) as u32);
+    world.load = load;
     for _ in 0..LIVES {
         let life = Life::draw(&mut rng, STEPS);
         world.live(life, Some(rng.below(CUT_MAX)));
@@ -49,5 +52,10 @@ fn run(seed: u64) {
 
 #[test]
 fn a_crash_takes_nothing_that_was_told() {
-    common::each_seed("crash", seeds(SEEDS).chain(FOUND), run);
+    common::each_seed("crash", seeds(SEEDS).chain(FOUND), |seed| run(seed, Load::default()));
+}
+
+#[test]
+fn a_crash_takes_nothing_that_was_written_once() {
+    write_once::each_load(seeds(SEEDS), run);
 }

@@ -23,6 +23,7 @@ use crate::found::Found;
 use crate::invariants;
 use crate::roles::Role;
 use crate::told::Told;
+use crate::write_once::Load;
 
 /// How often cleaners and retention look.
 const BACKGROUND_INTERVAL: Duration = Duration::from_millis(3);
@@ -40,6 +41,7 @@ pub(crate) struct Start {
     pub(crate) epoch: i32,
     pub(crate) seed: u64,
     pub(crate) journal_files: u32,
+    pub(crate) load: Load,
 }
 
 /// Logs that are not opened, by number, and why.
@@ -86,9 +88,14 @@ impl Process {
         let recovered = Arc::new(recover(&directory, reactors).await?);
         let config = LogManagerConfig {
             journal: JournalConfig { files: start.journal_files, ..manager_config().journal },
+            checkpoint_interval_bytes: manager_config().checkpoint_interval_bytes
+                * start.load.scale,
             ..manager_config()
         };
-        let manager = |reactor| LogManager::new(reactor, data(), recovered.clone(), config.clone());
+        let manager = |reactor| {
+            let (recovered, config) = (recovered.clone(), config.clone());
+            LogManager::with_write_once(reactor, data(), recovered, config, start.load.config)
+        };
         let managers: Vec<LogManager> = reactors.iter().map(manager).collect();
         let (mut logs, mut refused) = (Vec::new(), Refused::new());
         for number in 0..start.roles.len() {
@@ -147,6 +154,7 @@ impl Process {
     pub(crate) fn look(&self, number: usize) {
         let (log, role) = (&self.logs[number], self.role(number));
         let (durable, end) = (log.durable_end().0, log.log_end().0);
+        self.managers.iter().for_each(|manager| self.start.load.note(manager.write_once_stats()));
         let acknowledgeable = log.acknowledgeable_end().0;
         assert!(durable <= end && acknowledgeable <= end, "no end lies behind the log's");
         self.told(number, |told| {
@@ -273,7 +281,7 @@ async fn open_or_create(
     number: usize,
     start: &Start,
 ) -> Result<Log, StorageError> {
-    let ((key, dir), config) = (place(number), start.roles[number].config());
+    let ((key, dir), config) = (place(number), start.load.scaled(start.roles[number].config()));
     match Log::open(manager, &dir, key, config.clone()).await {
         Ok((log, _)) => Ok(log),
         Err(error @ StorageError::Corrupt { .. }) => {

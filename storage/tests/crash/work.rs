@@ -71,8 +71,9 @@ impl Process {
         let first = self.told(number, |told| (told.rows.len() + told.gone.len()) as i64);
         let count = 1 + self.rng.below(3) as i64;
         let is_compacted = self.role(number) == Role::Compacted;
-        let rng = &mut self.rng;
-        let rows: Vec<Row> = (first..first + count).map(|id| row(id, is_compacted, rng)).collect();
+        let (rng, scale) = (&mut self.rng, self.start.load.scale);
+        let rows: Vec<Row> =
+            (first..first + count).map(|id| row(id, is_compacted, scale, rng)).collect();
         let producer = self.rng.one_in(2).then(|| 1 + self.rng.below(3) as i64);
         let epoch = self.epoch();
         let producer = self.told(number, |told| {
@@ -160,7 +161,7 @@ impl Process {
     fn change(&mut self, number: usize) {
         let role = self.role(number);
         if role == Role::Changing {
-            self.logs[number].set_config(role.draw_config(&mut self.rng));
+            self.logs[number].set_config(self.start.load.scaled(role.draw_config(&mut self.rng)));
         }
         if role == Role::Compacted {
             let end = self.logs[number].durable_end().0;
@@ -205,10 +206,10 @@ async fn durable_changed_or_end(log: &Log) {
     }
 }
 
-fn row(id: i64, is_compacted: bool, rng: &mut Rng) -> Row {
+fn row(id: i64, is_compacted: bool, scale: u64, rng: &mut Rng) -> Row {
     let is_tombstone = is_compacted && rng.one_in(4);
     let len = if rng.one_in(20) { 350 } else { rng.below(150) };
-    let value = (0..len).map(|n| (n as i64 + id) as u8).collect();
+    let value = (0..len * scale).map(|n| (n as i64 + id) as u8).collect();
     Row {
         timestamp: (id + 1) * TIMESTAMP_STEP % TIMESTAMPS,
         key: vec![b'k', rng.below(10) as u8],

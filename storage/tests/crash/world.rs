@@ -10,6 +10,7 @@ use crate::common;
 use crate::process::{Process, Shared, Start};
 use crate::roles::Role;
 use crate::told::Told;
+use crate::write_once::Load;
 
 /// One of a host's lives.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +44,7 @@ pub(crate) struct World {
     pub(crate) told: Shared,
     /// How many files each shard's journal has from the next start on.
     pub(crate) journal_files: u32,
+    pub(crate) load: Load,
     lives: i32,
 }
 
@@ -51,7 +53,7 @@ impl World {
         let (simulation, host) = common::world(options);
         let told = roles.iter().map(|_| Told::default()).collect();
         let told = Rc::new(RefCell::new(told));
-        Self { simulation, host, roles, told, journal_files, lives: 0 }
+        Self { simulation, host, roles, told, journal_files, load: Load::default(), lives: 0 }
     }
 
     /// Starts a process with `shards` shards, and runs `main` in it. `None` when it crashed before
@@ -73,6 +75,7 @@ impl World {
             reactors: Vec::new(),
             epoch: self.lives,
             seed,
+            load: self.load.clone(),
             journal_files: self.journal_files,
         };
         let main = move |reactors| main(Start { reactors, ..start });

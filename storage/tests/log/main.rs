@@ -26,4 +26,5 @@ mod transaction_stories;
 mod transactions;
 mod unwritable;
 mod write_buffer;
+mod write_once;
 mod wrong_indexes;

@@ -3,12 +3,13 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
+use std::time::Duration;
 
-use crate::common::{EPOCH, KEY, begin, durable, manager_in, read_all};
+use crate::common::{EPOCH, KEY, append, batch_of, begin, durable, manager_in, read_all};
 use ringlane_batch::{
     BatchBuilder, BatchFields, Codec, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
 };
-use ringlane_reactor::{Reactor, ShardConfig, run_shards};
+use ringlane_reactor::{OpenOptions, Reactor, ShardConfig, run_shards};
 use ringlane_storage::{Log, LogConfig, LogDirectory, Origin};
 
 const NAME: &str = "orders-0";
@@ -113,4 +114,41 @@ fn a_log_on_the_real_file_system_survives_its_process() {
     let written = data.clone();
     tell(move |reactor| write(reactor, written.clone()));
     tell(move |reactor| read(reactor, data.clone(), keep));
+}
+
+/// Reads a log of 48 MiB, of which the page cache has only the last 8.
+async fn read_history(reactor: Reactor, data: PathBuf) -> std::io::Result<()> {
+    const MIB: u64 = 1 << 20;
+    let (manager, dir) = (manager_in(&reactor, &data, &[]).await, data.join(NAME));
+    let config = LogConfig { durable: false, ..LogConfig::default() };
+    let log = Log::create(&manager, &dir, KEY, config).await.expect("a new log");
+    begin(&manager).await;
+    for _ in 0..48 {
+        append(&log, batch_of(&[1], MIB as usize, None)).await;
+    }
+    let file = reactor.disk().open(&dir.join(format!("{:020}.log", 0)), OpenOptions::READ).await?;
+    file.sync_data().await?;
+    let is_cached = |mib: u64| file.range(mib * MIB, 1).expect("it can be asked").is_some();
+    let leave_the_cache = async |mibs: std::ops::Range<u64>| {
+        let deadline = reactor.now() + Duration::from_secs(5);
+        while mibs.clone().any(is_cached) && reactor.now() < deadline {
+            reactor.sleep(Duration::from_millis(1)).await;
+        }
+        !mibs.clone().any(is_cached)
+    };
+    file.drop_cached(0, 40 * MIB);
+    // A file system in memory keeps its pages, and some cannot tell which they have.
+    if leave_the_cache(0..40).await && is_cached(47) {
+        assert_eq!(read_all(&log).await.len() as u64, log.size_bytes());
+        assert!(leave_the_cache(0..2).await, "the reader drops the history that it has passed");
+        assert!((40..48).all(is_cached), "the tail stays");
+    }
+    manager.close().await;
+    reactor.disk().remove_dir_all(&data).await
+}
+
+#[test]
+fn a_cold_read_does_not_fill_the_page_cache() {
+    let data = std::env::temp_dir().join(format!("ringlane-cold-{}", std::process::id()));
+    tell(move |reactor| read_history(reactor, data.clone()));
 }

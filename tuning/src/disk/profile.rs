@@ -31,7 +31,7 @@ impl DiskProfile {
     pub fn toml(&self) -> String {
         let mut text = format!(
             "# Measured by `ringlane tune disk`. The broker reads [journal] at its start, for ringlane.journal.file.bytes\n\
-             # and ringlane.journal.files, where its settings do not name them. Everything else is for people.\n\
+             # and ringlane.journal.files, where its settings do not name them. [measured] is for people.\n\
              version = {VERSION}\n\n[journal]\nfile_bytes = {}\nfiles = {}\n\n[measured]\nshards = {}\n",
             self.journal.file_bytes, self.journal.files, self.shards
         );

@@ -24,6 +24,7 @@ use crate::invariants::{Violation, bounded};
 use crate::seeds::{Outcome, draw_options, draw_reading, draw_shards, try_with};
 use crate::transactions::Shop;
 use crate::workload::{Habits, Plan, Work, move_logs};
+use crate::writing::Writing;
 use nemesis::Nemesis;
 
 /// The most faults that are injected in one run.
@@ -104,6 +105,7 @@ fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -
         brokers.set_shards(node, draw_shards(rng));
     }
     draw_reading(options.seed).into_iter().for_each(|setting| brokers.set(setting));
+    Writing::of_seed(options.seed).settings.iter().for_each(|setting| brokers.set(setting));
     if faults.contains(&Fault::Retention) || faults.contains(&Fault::DeleteRecords) {
         brokers.set("log.retention.check.interval.ms=700");
     }
@@ -138,6 +140,7 @@ impl Clients {
             producer_pause_ms: 30 << (2 * rng.below(3)),
             slowness: if rng.one_in(6) { 1 } else { 6 },
             follows_hints: !rng.one_in(3),
+            padding_bytes_max: Writing::of_seed(brokers.simulation.seed()).padding_bytes_max,
             uses_names: faults.contains(&Fault::NewAddress),
             expects_reassignments: faults.contains(&Fault::Reassignment),
         };

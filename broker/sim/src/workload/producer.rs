@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use bytes::Bytes;
-use ringlane_batch::Codec;
+use ringlane_batch::{
+    BatchBuilder, BatchFields, Codec, ProducerEpoch, ProducerId, Sequence, TimestampMs,
+};
 use ringlane_reactor::Rng;
 use ringlane_wire::ErrorCode;
 
 use super::{Work, passes, pause};
-use crate::client::{Acks, Client, Failure, Leader, ProduceSpec, TopicSpec, batch_of};
+use crate::client::{Acks, Client, Failure, Leader, ProduceSpec, TopicSpec};
 use crate::oracle::{Oracle, PartitionName, RecordId, Source};
 
 /// `max.in.flight.requests.per.connection`, the most that a broker remembers of an idempotent producer.
@@ -49,6 +51,23 @@ impl Batch {
             false => oracle.acknowledged(source, &self.partition, offset, &self.records),
         }
     }
+}
+
+/// Returns a batch whose first record has a key of `padding` bytes, or none for 0.
+fn padded_batch(
+    values: &[Vec<u8>],
+    padding: u64,
+    codec: Codec,
+    producer: Option<(i64, i16, i32)>,
+) -> Bytes {
+    let mut key = (padding > 0).then(|| (0..padding).map(|n| (n % 251) as u8).collect::<Vec<_>>());
+    let mut builder = BatchBuilder::new(codec);
+    for value in values {
+        builder.append(TimestampMs(1), key.take().as_deref(), Some(value), &[]);
+    }
+    let producer =
+        producer.map(|(id, epoch, first)| (ProducerId(id), ProducerEpoch(epoch), Sequence(first)));
+    builder.finish(&BatchFields { producer, ..BatchFields::default() })
 }
 
 struct Producer {
@@ -147,9 +166,16 @@ impl Producer {
         *sequence += count as i32;
         let values: Vec<_> = records.iter().map(|id| id.value()).collect();
         let codec = if self.rng.one_in(4) { Codec::Lz4 } else { Codec::None };
+        let most = self.work.habits.padding_bytes_max;
+        let padding = if most > 0 && self.rng.one_in(5) { self.rng.below(most) } else { 0 };
         let has_rivals = topic.replicas > 1 || self.work.habits.expects_reassignments;
         let is_for_leader = self.acks == Acks::One && has_rivals;
-        Batch { bytes: batch_of(&values, codec, numbered), partition, records, is_for_leader }
+        Batch {
+            bytes: padded_batch(&values, padding, codec, numbered),
+            partition,
+            records,
+            is_for_leader,
+        }
     }
 
     /// Sends everything unacknowledged, pipelined, and takes the answers; what failed stays.

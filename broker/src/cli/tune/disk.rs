@@ -8,7 +8,7 @@ use clap::Args;
 use ringlane_reactor::{Reactor, ShardConfig, allowed_cpus, run_shards, space};
 use ringlane_tuning::disk::{
     Bounds, BufferedWrites, DiskProfile, Durability, FILE, JournalSizes, Measured, Progress,
-    measure,
+    SegmentWriters, measure,
 };
 use ringlane_tuning::{Machine, Root};
 
@@ -16,7 +16,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{print, print_json};
 
 /// Measure the disk of a data directory: durable writes by size and depth, bandwidth, buffered writes; and choose the
-/// sizes of the journals.
+/// sizes of the journals and the segment writer, direct or cached.
 ///
 /// Writes ringlane-disk.toml in DIR, which a broker with that data directory reads when it starts. Best while nothing else
 /// uses the disk.
@@ -40,6 +40,8 @@ pub(super) struct Disk {
 
 /// The least that is measured with.
 const BYTES_MIN: u64 = 16 << 20;
+/// The part of the time in which the segment writers are compared.
+const WRITERS_PART: f64 = 0.25;
 
 impl Disk {
     pub(super) fn run(self) -> Result<(), Failure> {
@@ -49,7 +51,9 @@ impl Disk {
             let (bounds, json) = ((Duration::from_secs(self.seconds), self.mib << 20), self.json);
             async move {
                 let outcome = measure_and_write(&reactor, &dir, shards, bounds).await;
-                outcome.and_then(|profile| show(&profile, &dir, json)).map_err(io::Error::other)
+                outcome
+                    .and_then(|(profile, writers)| show(&profile, writers, &dir, json))
+                    .map_err(io::Error::other)
             }
         };
         run_shards(&ShardConfig::single(), main).map_err(|error| {
@@ -66,7 +70,7 @@ async fn measure_and_write(
     dir: &Path,
     shards: u16,
     (time, most_bytes): (Duration, u64),
-) -> Result<DiskProfile, Failure> {
+) -> Result<(DiskProfile, SegmentWriters), Failure> {
     let failed = |what: &str| {
         let place = format!("{what} {}", dir.display());
         move |error: io::Error| Failure::Failed(format!("cannot {place}: {error}"))
@@ -83,22 +87,44 @@ async fn measure_and_write(
             (4 * BYTES_MIN) >> 20
         )));
     }
-    let measured = measure(reactor, dir, Bounds { time, file_bytes }, progress()).await;
+    let measured = measure_all(reactor, dir, Bounds { time, file_bytes }).await;
     if io::stderr().is_terminal() {
         eprint!("\r\x1b[K");
     }
-    let profile = profile(dir, measured.map_err(failed("write to"))?, shards, free);
-    let text = profile.toml();
+    let (measured, writers) = measured.map_err(failed("write to"))?;
+    let profile = profile(dir, measured, shards, free);
+    let text = profile.toml() + &writers.toml();
     disk.replace(&dir.join(FILE), text.as_bytes()).await.map_err(failed("write to"))?;
-    Ok(profile)
+    Ok((profile, writers))
 }
 
-fn show(profile: &DiskProfile, dir: &Path, json: bool) -> Result<(), Failure> {
+async fn measure_all(
+    reactor: &Reactor,
+    dir: &Path,
+    bounds: Bounds,
+) -> io::Result<(Measured, SegmentWriters)> {
+    let (mut show, rest) = (progress(), 1.0 - WRITERS_PART);
+    let part_of = |part| Bounds { time: bounds.time.mul_f64(part), ..bounds };
+    let first = |now: Progress| show(Progress { part: now.part * rest, ..now });
+    let measured = measure(reactor, dir, part_of(rest), first).await?;
+    let last = |now: Progress| show(Progress { part: rest + now.part * WRITERS_PART, ..now });
+    Ok((measured, SegmentWriters::measure(reactor, dir, part_of(WRITERS_PART), last).await?))
+}
+
+fn show(
+    profile: &DiskProfile,
+    writers: SegmentWriters,
+    dir: &Path,
+    json: bool,
+) -> Result<(), Failure> {
     if json {
-        return print_json(&profile.json());
+        let mut all = profile.json();
+        all["segments"] = writers.json();
+        return print_json(&all);
     }
     let place = dir.join(FILE);
-    print(format!("{profile}written to {} for the broker's next start\n", place.display()))
+    let place = place.display();
+    print(format!("{profile}{writers}written to {place} for the broker's next start\n"))
 }
 
 fn profile(dir: &Path, measured: Measured, shards: u16, free: u64) -> DiskProfile {

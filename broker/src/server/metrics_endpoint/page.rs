@@ -88,6 +88,12 @@ families! {
     JournalEntries: Counter, "journal_entries_total", ["directory"], "Batches in them.";
     JournalBytes: Counter, "journal_bytes_total", ["directory"], "Bytes of these writes.";
     JournalWaits: Counter, "journal_full_total", ["directory"], "How often produces waited for a checkpoint because a journal was full.";
+    BypassedBytes: Counter, "journal_bypassed_bytes_total", ["directory"],
+        "Bytes of durable batches that were written only to their segments.";
+    DirectBytes: Counter, "segment_direct_bytes_total", ["directory"],
+        "Bytes written to segments with O_DIRECT.";
+    SegmentSyncs: Counter, "segment_syncs_total", ["directory"],
+        "Syncs of segments that acknowledged batches which bypassed the journal.";
     Checkpoints: Counter, "checkpoints_total", ["directory"], "Rounds of checkpoints.";
     CheckpointSeconds: Counter, "checkpoint_sync_seconds_total", ["directory"], "What their syncs took.";
     CheckpointSecondsMax: Gauge, "checkpoint_sync_seconds_max", ["directory"], "The longest of them since the start.";

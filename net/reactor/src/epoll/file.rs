@@ -131,6 +131,11 @@ impl File {
         self.shard.hint(move || file.start_write_back(offset, len));
     }
 
+    pub(crate) fn drop_cached(&self, offset: u64, len: u64) {
+        let file = self.file.clone();
+        self.shard.hint(move || file.drop_cached(offset, len));
+    }
+
     pub(crate) async fn write_direct(
         &self,
         bytes: AlignedBytes,

@@ -78,7 +78,15 @@ impl OpenFile {
             let _ = self.set_len(before);
             return Err(error);
         }
-        self.set_len(len)
+        // Even a truncation to the same length would free the space that is reserved beyond it.
+        if self.len()? == len { Ok(()) } else { self.set_len(len) }
+    }
+
+    /// See [`crate::File::drop_cached`].
+    pub(crate) fn drop_cached(&self, offset: u64, len: u64) {
+        let (Ok(offset), Ok(len)) = (position(offset), position(len)) else { return };
+        // SAFETY: posix_fadvise(2) has no memory to violate.
+        unsafe { libc::posix_fadvise(self.fd.as_raw_fd(), offset, len, libc::POSIX_FADV_DONTNEED) };
     }
 
     /// fallocate(2) from the file's start; a file system that cannot is no error.

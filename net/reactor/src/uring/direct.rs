@@ -113,7 +113,15 @@ impl File {
                 }
             }
         }
-        self.set_len(len)
+        // Even a truncation to the same length would free the space that is reserved beyond it.
+        if self.len()? == len { Ok(()) } else { self.set_len(len) }
+    }
+
+    pub(crate) fn drop_cached(&self, offset: u64, len: u64) {
+        let len = len.min(WRITE_BACK_BYTES_MAX) as libc::off_t;
+        let hint = opcode::Fadvise::new(Fd(self.fd.as_raw_fd()), len, libc::POSIX_FADV_DONTNEED);
+        // SAFETY: the operation holds the descriptor, and there is no memory.
+        unsafe { self.shard.ring.start_detached(hint.offset(offset).build(), self.fd.clone()) };
     }
 
     /// Through the ring, which gives it to a kernel worker: the call itself waits while the device's queue is full.

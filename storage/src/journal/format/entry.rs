@@ -21,10 +21,14 @@ const SEGMENT_BASE_AT: usize = 56;
 const POSITION_AT: usize = 64;
 const PLACE_AT: usize = 68;
 
+/// The kind on disk of a [`EntryKind::Batch`] without a payload.
+const SEGMENT_SYNC: u8 = 4;
+
 /// The action that a replay takes for an entry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum EntryKind {
-    /// Write the payload, a batch, to the segment at the position.
+    /// Write the payload, a batch, to the segment at the position. Without a payload, the segment
+    /// has the batches already: see [`Entry::is_segment_sync`].
     Batch,
     /// The log was cut: it ends at the entry's base offset, in its segment and at its position.
     Truncate,
@@ -73,6 +77,14 @@ pub struct Entry<'a> {
     pub payload: &'a [u8],
 }
 
+impl Entry<'_> {
+    /// Returns whether this entry stands for batches that bypassed the journal. It says that the
+    /// segment was synced up to the position, where the log ended at the base offset.
+    pub fn is_segment_sync(&self) -> bool {
+        self.head.kind == EntryKind::Batch && self.payload.is_empty()
+    }
+}
+
 /// The payload of a new entry, and what is known of its checksum.
 #[derive(Clone, Copy)]
 pub(in crate::journal) struct Payload<'a> {
@@ -119,7 +131,8 @@ pub(super) fn write(
     put(PAYLOAD_BYTES_AT, &number(payload.len()).to_be_bytes());
     put(TOPIC_ID_AT, &head.topic_id.0);
     put(PARTITION_AT, &head.partition.0.to_be_bytes());
-    put(KIND_AT, &[head.kind.number()]);
+    let is_sync = Entry { head: *head, payload }.is_segment_sync();
+    put(KIND_AT, &[if is_sync { SEGMENT_SYNC } else { head.kind.number() }]);
     put(LOG_SEQUENCE_AT, &head.log_sequence.to_be_bytes());
     put(GROUP_SEQUENCE_AT, &sequence.to_be_bytes());
     put(BASE_OFFSET_AT, &head.base_offset.0.to_be_bytes());
@@ -162,6 +175,7 @@ pub(super) fn parse(
     }
     let number = header[KIND_AT];
     let kind = EntryKind::ALL.into_iter().find(|kind| kind.number() == number);
+    let kind = kind.or((number == SEGMENT_SYNC && payload_bytes == 0).then_some(EntryKind::Batch));
     let head = EntryHead {
         kind: kind.ok_or(Fault::Kind(number))?,
         topic_id: TopicId(field(header, TOPIC_ID_AT)),

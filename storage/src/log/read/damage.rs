@@ -8,7 +8,9 @@ use ringlane_reactor::OpenOptions;
 use super::{files_of, known_files};
 use crate::kafka_files::names::FileKind;
 use crate::log::Log;
+use crate::log::direct::wait_for_direct_write;
 use crate::log::state::FilesVersion;
+use crate::segment::cold_reads::drop_behind;
 use crate::segment::{Damage, Files, Found, SegmentScan, Source};
 use crate::types::DamagedRange;
 
@@ -113,14 +115,17 @@ async fn scan_for_damage(
     // The scan reads the file, not the buffer.
     let is_active = log.0.state.borrow().active().base == base;
     if is_active {
+        wait_for_direct_write(log).await;
         log.flush_buffer()?;
     }
     let Some((len, end)) = extent(log, base, version) else { return Ok(scrubbed) };
-    let mut scan = SegmentScan::over(files.log, Some(files.offset_index), base, len, end);
+    let mut scan = SegmentScan::over(files.log.clone(), Some(files.offset_index), base, len, end);
     loop {
+        let before = scan.position();
         let found = scan.next().await.inspect_err(|_| {
             log.0.manager().0.faults.report_unreadable(log.key(), scan.next_offset());
         })?;
+        drop_behind(&files.log, before..scan.position(), len, !is_active);
         let bytes = scan.take_read_bytes();
         scrubbed.bytes += bytes;
         if let Some(Found::Damage(damage)) = &found {

@@ -13,6 +13,7 @@ use ringlane_reactor::FileRange;
 
 use super::with_source;
 use crate::log::Log;
+use crate::log::route::note_file_read;
 use crate::segment::walk::ReadHeaders;
 use crate::segment::{Located, OffsetEntry, Source, last_where, locate};
 
@@ -111,6 +112,7 @@ pub(crate) async fn span(
     let (span, _) = found.await.ok().flatten()?;
     // Damage that was found in the meantime counts, too.
     let Span { range, next_offset } = span.filter(|_| may_have_span(log, from, 0))?;
+    note_file_read(log, from);
     let is_noted = log.0.state.borrow_mut().spans.give(next_offset);
     is_noted.then(|| Span { range: range.keeping(out), next_offset })
 }
@@ -152,6 +154,9 @@ async fn find_span(
         return Ok(None);
     }
     let range = source.files.log.range(first.position, len)?;
+    if range.is_some() {
+        source.note_read(first.position, len);
+    }
     Ok(range.map(|range| Span { range, next_offset: end.next_offset }))
 }
 

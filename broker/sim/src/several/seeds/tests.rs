@@ -21,13 +21,13 @@ fn every_two_kinds_of_faults_meet_in_some_seed() {
 }
 
 /// Injects each kind into a healthy cluster. The scenarios of `replication_errors` cover the rows
-/// of replication.
+/// of replication, and `writing` those of storage.
 #[test]
 fn every_fault_and_every_reaction_of_clients_is_reached() {
     let all = Fault::value_variants().iter().copied();
     let (continuous, injected): (Vec<_>, Vec<_>) = all.partition(|fault| fault.is_continuous());
     let mut unreached = Coverage::take().unreached();
-    unreached.retain(|row| !row.starts_with("replication"));
+    unreached.retain(|row| !row.starts_with("replication") && !row.starts_with("storage"));
     for seed in 0..30 {
         let is_due = |fault: &Fault| unreached.contains(&format!("fault: {fault}"));
         let due: Vec<Fault> = injected.iter().copied().filter(is_due).take(6).collect();

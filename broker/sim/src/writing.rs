@@ -1,0 +1,61 @@
+//! How the brokers of a seed write. With the default threshold, no simulated load would bypass the
+//! journal.
+
+use ringlane_reactor::Rng;
+
+/// The settings of a run's brokers, and the batches that they need.
+#[derive(Default)]
+pub(crate) struct Writing {
+    pub(crate) settings: Vec<String>,
+    /// Some batches get a key of up to this many bytes: only whole blocks are written directly.
+    pub(crate) padding_bytes_max: u64,
+}
+
+impl Writing {
+    pub(crate) fn of_seed(seed: u64) -> Self {
+        // A generator of its own leaves the rest of the seed's run as it is.
+        let mut rng = Rng::new(seed ^ 0x0077_7269_7465);
+        if rng.one_in(2) {
+            return Self::default();
+        }
+        let bytes = [0, 300, 1000, 4000][rng.below(4) as usize];
+        let writer = ["cached", "direct", "adaptive"][rng.below(3) as usize];
+        let mut settings = vec![
+            format!("ringlane.journal.bypass.bytes={bytes}"),
+            format!("ringlane.segment.writer={writer}"),
+        ];
+        if writer == "cached" {
+            return Self { settings, padding_bytes_max: 0 };
+        }
+        settings.push(format!("ringlane.segment.direct.bytes={}", 20_000 + rng.below(60_000)));
+        settings.push("log.segment.bytes=32768".to_owned());
+        Self { settings, padding_bytes_max: 14_000 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::coverage::Coverage;
+
+    fn reaches_every_step(run: impl Fn(u64)) {
+        Coverage::install();
+        let mut unreached = Coverage::take().unreached();
+        unreached.retain(|row| row.starts_with("storage"));
+        for seed in (0..60).filter(|seed| Writing::of_seed(*seed).padding_bytes_max > 0) {
+            run(seed);
+            let missed = Coverage::take().unreached();
+            unreached.retain(|row| missed.contains(row));
+            if unreached.is_empty() {
+                return;
+            }
+        }
+        panic!("never reached: {unreached:?}");
+    }
+
+    #[test]
+    fn the_seeds_bypass_the_journal_and_recover_from_that() {
+        reaches_every_step(|seed| _ = crate::seeds::run(seed));
+        reaches_every_step(|seed| _ = crate::several::seeds::run(seed, 3));
+    }
+}

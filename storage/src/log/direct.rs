@@ -1,0 +1,120 @@
+//! The direct writer: writes a segment's queued batches with `O_DIRECT`, several blocks at a time.
+//!
+//! Only whole, new blocks are written directly. The partial blocks at both ends go through the
+//! page cache afterwards. So no direct write touches an acknowledged byte, the file has no
+//! padding, and its length is that of its batches. Reserved space reads as zeros, never as records.
+
+use std::io;
+use std::ops::Range;
+use std::rc::Rc;
+
+use ringlane_reactor::{DirectFile, OpenOptions, Queue};
+
+use super::Log;
+use crate::error::is_storage_full;
+use crate::kafka_files::names::FileKind;
+use crate::manager::write_once::TRACE;
+use crate::segment::DirectWrite;
+
+const BLOCK_BYTES: u64 = DirectFile::BLOCK_BYTES as u64;
+/// How many writes of one log are in flight.
+const WRITES_MAX: usize = 4;
+/// Few logs write directly, and fast. They reserve this many times as much as the others.
+const RESERVED_STEPS: u64 = 16;
+
+/// Waits until [`Log::flush_buffer`] may be called. That holds until the caller waits again.
+pub(crate) async fn wait_for_direct_write(log: &Log) {
+    let has_queue = !log.0.state.borrow().active().direct_queue().is_empty();
+    if has_queue {
+        log.wait_for_writeback().await;
+    }
+}
+
+/// Writes the batches that are queued at the first poll, not durably. Call it right after
+/// [`wait_for_direct_write`], and await it to its end.
+///
+/// # Errors
+/// The disk's. The batches stay queued.
+pub(super) async fn write_queued(log: &Log) -> io::Result<()> {
+    let manager = log.0.manager();
+    let step_max = manager.0.write_buffers.reserved_step_max() * RESERVED_STEPS;
+    let write = log.0.state.borrow_mut().active_mut().begin_direct_write(step_max);
+    let Some(write) = write else { return Ok(()) };
+    log.0.state.borrow_mut().buffering.set_writeback(true);
+    let written = execute(log, Rc::new(write)).await;
+    {
+        let mut state = log.0.state.borrow_mut();
+        state.buffering.set_writeback(false);
+        state.active_mut().end_direct_write(written.is_ok());
+    }
+    manager.0.write_buffers.notify_writeback_ended();
+    written
+}
+
+async fn execute(log: &Log, write: Rc<DirectWrite>) -> io::Result<()> {
+    let (start, end) = (write.position, write.position + write.batches.len());
+    let blocks = start.next_multiple_of(BLOCK_BYTES)..end - end % BLOCK_BYTES;
+    let file = if blocks.is_empty() { None } else { open(log).await };
+    let Some(file) = file else { return write_cached(&write, start..end) };
+    if let Some(len) = write.reserve_to {
+        match write.file.reserve(len).await {
+            // There may still be space for the batches themselves.
+            Err(error) if is_storage_full(&error) => {}
+            reserved => reserved?,
+        }
+    }
+    // File systems run writes that extend a file one at a time.
+    file.allocate(end).await?;
+    match write_blocks(log, file, write.clone(), blocks.clone()).await {
+        // The device has larger blocks.
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+            return write_cached(&write, start..end);
+        }
+        written => written?,
+    }
+    tracing::trace!(target: TRACE, step = "direct-write", start, end);
+    write_cached(&write, start..blocks.start)?;
+    write_cached(&write, blocks.end..end)
+}
+
+/// Opens the active segment for direct writes, under the lock that the next broker waits for
+/// (`journal/late_writes.rs`). `None` if the page cache has to do.
+async fn open(log: &Log) -> Option<DirectFile> {
+    let path = FileKind::Segment.path(&log.directory(), log.0.state.borrow().active().base);
+    let file = log.0.disk.open_direct(&path, OpenOptions::WRITE).await.ok()?;
+    // The path of a deleted log may belong to another one by now.
+    (!log.0.is_closed() && file.is_direct() && file.try_lock().is_ok()).then_some(file)
+}
+
+/// Returns only when no write is in flight, also after an error.
+async fn write_blocks(
+    log: &Log,
+    file: DirectFile,
+    write: Rc<DirectWrite>,
+    blocks: Range<u64>,
+) -> io::Result<()> {
+    let (manager, end) = (log.0.manager(), blocks.end);
+    let step = manager.0.write_once.config.direct_write_bytes.max(1);
+    let step = step.next_multiple_of(DirectFile::BLOCK_BYTES);
+    let write_one = async move |at: u64| -> io::Result<()> {
+        let shared = &manager.0.write_once;
+        let (mut buffer, len) = (shared.take_buffer().await, step.min((end - at) as usize));
+        write.batches.copy_to((at - write.position) as usize, &mut buffer[..len]);
+        let (written, buffer) = file.write(buffer, len, at).await;
+        shared.return_buffer(buffer);
+        written.map(|()| shared.count(|stats| stats.direct_bytes += len as u64))
+    };
+    let positions: Vec<u64> = blocks.step_by(step).collect();
+    let results = log.0.reactor.for_each(Queue::Journal, WRITES_MAX, positions, write_one).await;
+    results.into_iter().collect()
+}
+
+fn write_cached(write: &DirectWrite, range: Range<u64>) -> io::Result<()> {
+    let (from, len) = (range.start - write.position, range.end - range.start);
+    let mut at = range.start;
+    for piece in write.batches.slices(from as usize, len as usize) {
+        write.file.write_at(piece, at)?;
+        at += piece.len() as u64;
+    }
+    Ok(())
+}

@@ -1,0 +1,319 @@
+//! Syncs the segments of logs that have batches in no journal, and records each sync of a durable
+//! log in the journal. `durability.rs` says what that proves.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::io;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_batch::{LogEndOffset, Offset};
+use ringlane_reactor::{Queue, Reactor, Task};
+
+use super::Log;
+use super::direct::{wait_for_direct_write, write_queued};
+use super::durability::{DESCRIPTORS_INTERVAL, move_durable_end};
+use super::read::files_of;
+use super::state::LogState;
+use crate::checkpoint::log_part::mark_dirty;
+use crate::error::{is_not_begun, is_of_one_file, is_storage_full};
+use crate::journal::{DurabilityListener, EntryHead, EntryKind};
+use crate::manager::LogManager;
+use crate::manager::write_once::TRACE;
+
+/// What one sync of a log covers. It is taken when the sync begins, so that later appends are not
+/// claimed.
+struct Sync {
+    /// The segments with unsynced bytes.
+    bases: Vec<Offset>,
+    /// The log's directory, when names in it are not durable.
+    directory: Option<PathBuf>,
+    end: LogEndOffset,
+    /// The active segment and its length at that end.
+    place: (Offset, u64),
+    appended_bytes: u32,
+    names_changed: u64,
+    truncations: u64,
+}
+
+impl Sync {
+    fn begin(state: &LogState) -> Self {
+        let durable = state.offsets().durable.offset();
+        let is_behind = durable < state.offsets().end.offset();
+        let first = state.segment_index(durable);
+        // A segment that ends there is synced too. If a torn tail was cut off it, nothing after it
+        // may be durable before.
+        let first = first.saturating_sub(usize::from(state.segments[first].base == durable));
+        let bases = state.segments[first..].iter().map(|segment| segment.base);
+        Self {
+            bases: if is_behind { bases.collect() } else { Vec::new() },
+            directory: (!state.durability.are_names_synced()).then(|| state.dir.clone()),
+            end: state.offsets().end,
+            place: (state.active().base, state.active().len),
+            appended_bytes: state.durability.appended_bytes(),
+            names_changed: state.durability.names_changed(),
+            truncations: state.truncation.count(),
+        }
+    }
+
+    /// Returns whether the log was closed or truncated since the sync began. The sync then proves
+    /// nothing.
+    fn is_stale(&self, state: &LogState) -> bool {
+        state.is_closed() || self.truncations != state.truncation.count()
+    }
+
+    /// Numbers the journal entry for this completed sync. `None` if it is not needed or not true.
+    fn take_entry(&self, state: &mut LogState) -> Option<EntryHead> {
+        if self.is_stale(state) || state.durability.is_paused || state.takes_entries().is_err() {
+            return None;
+        }
+        state.durability.names_synced(self.names_changed);
+        let (end, (topic_id, partition)) = (self.end.offset(), state.key);
+        let is_new = end > state.durability.synced_end(state.offsets().durable.offset());
+        is_new.then(|| EntryHead {
+            kind: EntryKind::Batch,
+            topic_id,
+            partition,
+            log_sequence: state.durability.add_sync_entry(end, self.appended_bytes),
+            base_offset: end,
+            segment_base: self.place.0,
+            position: u32::try_from(self.place.1).expect("a segment rolls below 2 GiB"),
+        })
+    }
+
+    fn finish(&self, state: &mut LogState) {
+        if !self.is_stale(state) {
+            state.durability.names_synced(self.names_changed);
+            move_durable_end(state, self.end);
+        }
+    }
+}
+
+/// Runs an `operation` that relies on the log's last journal entry staying the last. The caller
+/// holds `append_mutex`. A sync that ends meanwhile is repeated afterwards, if it is still needed.
+pub(super) async fn without_sync_entries<T>(log: &Log, operation: impl Future<Output = T>) -> T {
+    log.0.state.borrow_mut().durability.is_paused = true;
+    let result = operation.await;
+    log.0.state.borrow_mut().durability.is_paused = false;
+    register_if_wanted(log);
+    result
+}
+
+/// Returns whether a sync of the log counts only once the journal has recorded it.
+fn needs_entry(log: &Log) -> bool {
+    log.0.state.borrow().config.durable && log.0.manager().0.write_once.is_announced()
+}
+
+/// Returns whether the log needs a sync of its own. A durable log does when some batch is in no
+/// journal. Another log does when `flush.messages` or `flush.ms` has come due.
+fn wants_sync(log: &Log) -> bool {
+    let state = log.0.state.borrow();
+    if state.offline_reason().is_some() || state.durability.is_paused && needs_entry(log) {
+        return false;
+    }
+    let synced = state.durability.synced_end(state.offsets().durable.offset());
+    state.config.durable && !state.durability.is_proven_from(synced)
+        || state.durability.is_flush_due(synced)
+        || !state.active().direct_queue().is_empty()
+}
+
+/// Asks for a sync of the log's own if its state calls for one.
+pub(crate) fn register_if_wanted(log: &Log) {
+    if !log.0.state.borrow().durability.is_sync_registered && wants_sync(log) {
+        log.0.state.borrow_mut().durability.is_sync_registered = true;
+        log.0.manager().0.sync.register(log);
+    }
+}
+
+/// Has the log synced `flush.ms` after the first append that nothing made durable.
+pub(crate) fn arm_flush_timer(log: &Log) {
+    let after = {
+        let mut state = log.0.state.borrow_mut();
+        let wanted = !state.config.durable && !state.durability.is_flush_timer_armed;
+        let after = state.config.flush_interval().filter(|_| wanted);
+        state.durability.is_flush_timer_armed |= after.is_some();
+        after
+    };
+    let Some(after) = after else { return };
+    spawn_later(log, after, |log| {
+        {
+            let mut state = log.0.state.borrow_mut();
+            let (durable, end) = (state.offsets().durable.offset(), state.offsets().end.offset());
+            state.durability.is_flush_timer_armed = false;
+            if durable < end {
+                state.durability.flush_soon(end);
+            }
+        }
+        register_if_wanted(log);
+    });
+}
+
+/// Calls `act` after a while, if the log is still used then.
+fn spawn_later(log: &Log, after: Duration, act: impl FnOnce(&Log) + 'static) {
+    let (weak, reactor) = (Rc::downgrade(&log.0), log.0.reactor.clone());
+    let acting = async move {
+        reactor.sleep(after).await;
+        if let Some(log) = weak.upgrade().map(Log) {
+            act(&log);
+        }
+    };
+    log.0.reactor.spawn(Queue::Background, acting).detach();
+}
+
+/// Syncs the log once, for the shard's group of syncs.
+async fn sync_log(log: &Log) {
+    wait_for_direct_write(log).await;
+    // A sync proves what the file has, and no more.
+    log.flush_or_go_offline();
+    log.0.state.borrow_mut().durability.is_sync_registered = false;
+    if !wants_sync(log) || log.buffered_bytes() > 0 {
+        return;
+    }
+    let (manager, sync) = (log.0.manager(), Sync::begin(&log.0.state.borrow()));
+    if let Err(error) = write_queued(log).await {
+        return write_failed(log, &error);
+    }
+    if let Err(error) = execute(log, &sync).await {
+        return sync_failed(log, &manager, &sync, &error);
+    }
+    if !needs_entry(log) {
+        sync.finish(&mut log.0.state.borrow_mut());
+        log.0.notify_durable();
+    } else if let Err(reason) = add_entry(log, &manager, &sync).await
+        && manager.knows(log)
+    {
+        log.0.go_offline_with_directory(&reason);
+    }
+    register_if_wanted(log);
+}
+
+/// Records a completed sync in the journal. The next sync need not wait for that write.
+async fn add_entry(log: &Log, manager: &LogManager, sync: &Sync) -> Result<(), String> {
+    let journal = manager.journal().await?;
+    let reservation = journal.reserve(0).await.map_err(|error| error.to_string())?;
+    let Some(head) = sync.take_entry(&mut log.0.state.borrow_mut()) else { return Ok(()) };
+    let listener: Rc<dyn DurabilityListener> = log.0.clone();
+    journal.add(reservation, &head, &[], &listener).map_err(|error| error.to_string())?;
+    // The log's record must cover the entry before a round frees its group.
+    mark_dirty(log);
+    tracing::trace!(target: TRACE, step = "sync-entry", end = head.base_offset.0);
+    manager.0.write_once.count(|stats| stats.syncs += 1);
+    Ok(())
+}
+
+fn write_failed(log: &Log, error: &io::Error) {
+    if is_storage_full(error) {
+        log.0.manager().0.faults.report_full(log.key());
+        spawn_later(log, DESCRIPTORS_INTERVAL, register_if_wanted);
+    } else {
+        log.go_offline(&format!("cannot write to the log: {error}"));
+    }
+}
+
+/// A sync that reached the disk is never retried: the kernel may have dropped the pages, and call
+/// the next sync a success (fsyncgate).
+fn sync_failed(log: &Log, manager: &LogManager, sync: &Sync, error: &io::Error) {
+    let is_of_path = error.kind() == io::ErrorKind::NotFound || is_of_one_file(error);
+    let is_moving = is_of_path && log.0.is_changing_directory.get();
+    if is_not_begun(error) || is_moving {
+        spawn_later(log, DESCRIPTORS_INTERVAL, register_if_wanted);
+    } else if !is_of_path && manager.0.write_once.is_announced() {
+        // The dropped pages may hold batches that the journal proves. No round may free those.
+        manager.take_offline(&format!("cannot sync {}: {error}", log.directory().display()));
+    } else if !sync.is_stale(&log.0.state.borrow()) {
+        // Only a deletion, a truncation or a move explains a missing file.
+        log.go_offline(&format!("cannot sync: {error}"));
+    }
+}
+
+async fn execute(log: &Log, sync: &Sync) -> io::Result<()> {
+    if let Some(directory) = &sync.directory {
+        log.0.disk.sync_dir(directory).await?;
+    }
+    for base in &sync.bases {
+        if let Err(error) = sync_segment(log, *base).await {
+            let segments = &log.0.state.borrow().segments;
+            if segments.binary_search_by_key(base, |segment| segment.base).is_ok() {
+                return Err(error);
+            }
+            // The segment lies before the log's start by now, and its file may be gone.
+        }
+    }
+    Ok(())
+}
+
+async fn sync_segment(log: &Log, base: Offset) -> io::Result<()> {
+    files_of(log, base).await?.log.sync_data().await
+}
+
+/// Syncs logs that are not in the journal, in groups. While one group is synced, the next one
+/// gathers.
+///
+/// Contract: a log calls `register` at most once until its sync begins. Its durable end then moves
+/// to what was appended when the sync began. A failed sync takes the log offline for good. At most
+/// one group is in flight.
+///
+/// One for each shard; cheap to clone.
+#[derive(Clone)]
+pub(crate) struct GroupSync(Rc<Groups>);
+
+struct Groups {
+    reactor: Reactor,
+    concurrent_max: usize,
+    /// Logs that the group in flight does not cover.
+    filling: RefCell<Vec<Log>>,
+    is_syncing: Cell<bool>,
+}
+
+impl GroupSync {
+    /// Returns the grouped syncs of `reactor`'s shard, with at most `concurrent_max` files at a
+    /// time.
+    pub(crate) fn new(reactor: &Reactor, concurrent_max: usize) -> Self {
+        assert!(concurrent_max > 0, "a group needs at least one sync at a time");
+        Self(Rc::new(Groups {
+            reactor: reactor.clone(),
+            concurrent_max,
+            filling: RefCell::default(),
+            is_syncing: Cell::new(false),
+        }))
+    }
+
+    /// Puts `log` into the next group.
+    fn register(&self, log: &Log) {
+        self.0.filling.borrow_mut().push(log.clone());
+        if !self.0.is_syncing.replace(true) {
+            let this = self.clone();
+            self.0.reactor.spawn(Queue::Client, async move { this.run_groups().await }).detach();
+        }
+    }
+
+    async fn run_groups(&self) {
+        loop {
+            let group = std::mem::take(&mut *self.0.filling.borrow_mut());
+            if group.is_empty() {
+                self.0.is_syncing.set(false);
+                return;
+            }
+            self.sync_group(group).await;
+        }
+    }
+
+    async fn sync_group(&self, group: Vec<Log>) {
+        if let [log] = &group[..] {
+            return sync_log(log).await;
+        }
+        let mut running: VecDeque<Task<()>> = VecDeque::new();
+        for log in group {
+            if running.len() == self.0.concurrent_max {
+                running.pop_front().expect("the bound is above zero").await;
+            }
+            running.push_back(
+                self.0.reactor.spawn(Queue::Client, async move { sync_log(&log).await }),
+            );
+        }
+        for task in running {
+            task.await;
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! What the logs of a shard share to write large appends once: settings, bounds and counters.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use ringlane_reactor::{DirectBuffer, Notify};
+
+use super::LogManager;
+use crate::config::WriteOnceConfig;
+use crate::log::batch_cache::CacheBudget;
+
+/// If checkpoints fall this many journal sizes behind, appends use the journal, which makes them
+/// wait when it is full. That bounds the scan after a crash.
+const UNCHECKPOINTED_JOURNALS_MAX: u64 = 4;
+
+/// The target of trace events whose field `step` says what a log did to write once.
+pub(crate) const TRACE: &str = "ringlane_storage::write_once";
+
+/// Counts the appends that bypassed the journal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WriteOnceStats {
+    /// Bytes of these batches.
+    pub bytes: u64,
+    /// The part of them that was written with `O_DIRECT`.
+    pub direct_bytes: u64,
+    /// Syncs of segments that the journal recorded.
+    pub syncs: u64,
+}
+
+/// One for each shard and log directory.
+pub(crate) struct WriteOnce {
+    pub(crate) config: WriteOnceConfig,
+    /// Bytes of the batches that wait for a direct write.
+    pub(crate) queued_bytes: Rc<Cell<u64>>,
+    /// The bound on cached batches that the page cache does not have.
+    pub(crate) tail: CacheBudget,
+    /// The checkpoint on disk has the version that keeps older releases from reading the journal.
+    is_announced: Cell<bool>,
+    stats: Cell<WriteOnceStats>,
+    /// `stats.bytes` at the start of the last round, and of the last one that succeeded.
+    round_began_at: Cell<u64>,
+    checkpointed_at: Cell<u64>,
+    /// `stats.direct_bytes` at the last check for idleness.
+    seen_direct_bytes: Cell<u64>,
+    spare: RefCell<Vec<DirectBuffer>>,
+    /// Bytes of the aligned buffers that writes are using.
+    lent_bytes: Cell<u64>,
+    buffer_returned: Notify,
+}
+
+impl WriteOnce {
+    pub(crate) fn new(config: WriteOnceConfig) -> Self {
+        Self {
+            config,
+            queued_bytes: Rc::default(),
+            tail: CacheBudget::for_direct_writes(config.direct_memory_bytes),
+            is_announced: Cell::default(),
+            stats: Cell::default(),
+            round_began_at: Cell::default(),
+            checkpointed_at: Cell::default(),
+            seen_direct_bytes: Cell::default(),
+            spare: RefCell::default(),
+            lent_bytes: Cell::default(),
+            buffer_returned: Notify::new(),
+        }
+    }
+
+    /// Returns whether the journal may take sync entries.
+    pub(crate) fn is_announced(&self) -> bool {
+        self.is_announced.get()
+    }
+
+    pub(crate) fn set_announced(&self, is_announced: bool) {
+        self.is_announced.set(is_announced);
+    }
+
+    pub(crate) fn stats(&self) -> WriteOnceStats {
+        self.stats.get()
+    }
+
+    pub(crate) fn count(&self, change: impl FnOnce(&mut WriteOnceStats)) {
+        let mut stats = self.stats.get();
+        change(&mut stats);
+        self.stats.set(stats);
+    }
+
+    pub(crate) fn round_began(&self) {
+        self.round_began_at.set(self.stats().bytes);
+    }
+
+    pub(crate) fn round_succeeded(&self) {
+        self.checkpointed_at.set(self.round_began_at.get());
+    }
+
+    /// Waits for an aligned buffer. The caller must pass it to [`Self::return_buffer`].
+    pub(crate) async fn take_buffer(&self) -> DirectBuffer {
+        while self.lent_bytes.get() >= (self.config.direct_memory_bytes / 2).max(1) {
+            self.buffer_returned.notified().await;
+        }
+        let spare = self.spare.borrow_mut().pop();
+        let buffer =
+            spare.unwrap_or_else(|| DirectBuffer::contiguous(self.config.direct_write_bytes));
+        self.lent_bytes.set(self.lent_bytes.get() + buffer.len() as u64);
+        buffer
+    }
+
+    pub(crate) fn return_buffer(&self, buffer: DirectBuffer) {
+        self.lent_bytes.set(self.lent_bytes.get() - buffer.len() as u64);
+        self.spare.borrow_mut().push(buffer);
+        self.buffer_returned.notify_all();
+    }
+
+    /// Frees the direct writer's memory if it wrote nothing since the last call.
+    pub(crate) fn shrink_if_idle(&self) {
+        let written = self.stats().direct_bytes;
+        if self.seen_direct_bytes.replace(written) == written {
+            self.spare.take();
+            self.tail.clear();
+        }
+    }
+}
+
+/// Returns whether a batch of `len` bytes may bypass the journal. The first request starts to
+/// raise the checkpoint's version, and none is granted until that is durable.
+pub(crate) fn request_bypass(manager: &LogManager, len: usize) -> bool {
+    // Whether a batch is too large must not depend on the load.
+    if !manager.0.journal.get().is_some_and(|journal| journal.can_take(len)) {
+        return false;
+    }
+    if !std::mem::replace(&mut manager.0.checkpoint.borrow_mut().has_sync_entries, true) {
+        let this = manager.clone();
+        manager.spawn_background(async move {
+            if this.write_checkpoint_file().await.is_err() {
+                // A round writes the file again, and handles the error.
+                this.suspect_device();
+            }
+        });
+    }
+    let shared = &manager.0.write_once;
+    let behind = shared.stats().bytes - shared.checkpointed_at.get();
+    shared.is_announced() && behind < UNCHECKPOINTED_JOURNALS_MAX * journal_bytes(manager)
+}
+
+/// Counts a batch that bypassed the journal. Starts a round after as many bytes as the journal
+/// holds, so that its size limits the work of a recovery on both paths.
+pub(crate) fn count_bypass(manager: &LogManager, len: usize) {
+    let shared = &manager.0.write_once;
+    shared.count(|stats| stats.bytes += len as u64);
+    if shared.stats().bytes - shared.round_began_at.get() >= journal_bytes(manager) {
+        manager.want_round();
+    }
+}
+
+fn journal_bytes(manager: &LogManager) -> u64 {
+    let journal = manager.0.config.journal;
+    journal.file_bytes * u64::from(journal.files)
+}

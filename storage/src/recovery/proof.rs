@@ -1,0 +1,80 @@
+//! What the journal proves of batches that bypassed it. Startup and `ringlane log recovery` both
+//! ask here whether an invalid batch is a torn tail or the loss of acknowledged records.
+
+use std::path::Path;
+
+use ringlane_batch::{BatchView, Offset};
+
+use crate::journal::{Entry, EntryKind};
+use crate::kafka_files::names::FileKind;
+
+/// A boundary between batches up to which a log was synced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SyncPoint {
+    pub(crate) base: Offset,
+    pub(crate) position: u64,
+    pub(crate) offset: Offset,
+}
+
+impl SyncPoint {
+    /// Returns the problem of a log whose valid batches end at `position` of the segment `base`.
+    pub(crate) fn loss(&self, base: Offset, position: u64) -> Option<String> {
+        ((base, position) < (self.base, self.position)).then(|| {
+            format!(
+                "the valid batches end at byte {position} of {}, but the log was synced up to \
+                 offset {}: records that were acknowledged are lost; put the segments back from \
+                 a copy or a replica, or remove the log's .kept file, which a start leaves in \
+                 journal/, to truncate the log there",
+                FileKind::Segment.path(Path::new(""), base).display(),
+                self.offset
+            )
+        })
+    }
+}
+
+/// The sum of a log's journal entries after its checkpoint.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Proof {
+    /// The last sync entry, or a later truncation below it.
+    synced: Option<SyncPoint>,
+    /// Every batch before this offset was synced, or is written again by the replay.
+    end: Option<Offset>,
+}
+
+impl Proof {
+    /// Takes the next entry of a log whose checkpoint has `recovery_point`.
+    pub(crate) fn take(&mut self, entry: &Entry<'_>, recovery_point: Offset) {
+        let (head, end) = (&entry.head, self.end.get_or_insert(recovery_point));
+        let (base, offset) = (head.segment_base, head.base_offset);
+        let point = SyncPoint { base, position: u64::from(head.position), offset };
+        match head.kind {
+            EntryKind::Batch if entry.is_segment_sync() => {
+                self.synced = Some(point);
+                *end = offset.max(*end);
+            }
+            EntryKind::Batch if offset == *end => {
+                *end = BatchView::parse(entry.payload).map_or(offset, |batch| batch.next_offset());
+            }
+            EntryKind::Truncate => {
+                self.synced = self.synced.map(|synced| synced.min(point));
+                *end = offset.min(*end);
+            }
+            EntryKind::Batch | EntryKind::LogStart => {}
+        }
+    }
+
+    pub(crate) fn has_sync(&self) -> bool {
+        self.synced.is_some()
+    }
+
+    /// Returns the point that a scan must reach, if it answers for the records from `from` on.
+    /// Earlier segments may have been compacted or deleted since their sync.
+    pub(crate) fn synced_after(&self, from: Offset) -> Option<SyncPoint> {
+        self.synced.filter(|synced| synced.offset > from)
+    }
+
+    /// Returns the offset from which scanned batches may be in the page cache alone.
+    pub(crate) fn unproven_from(&self) -> Offset {
+        self.end.unwrap_or(Offset::ZERO)
+    }
+}

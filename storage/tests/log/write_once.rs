@@ -1,0 +1,208 @@
+//! Large appends bypass the journal: when they do, who serves their readers, and what a start makes
+//! of them. The crash tests have the switches between both paths.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use ringlane_batch::Offset;
+use ringlane_reactor::Reactor;
+use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
+use ringlane_storage::inspect::{LogRecovery, PartitionPath, log_recoveries};
+use ringlane_storage::{
+    Log, LogConfig, LogManager, LogManagerConfig, Origin, SegmentWriter, WriteOnceConfig,
+};
+
+use crate::common::{
+    EPOCH, KEY, acknowledged, append, batch, batch_of, begin, dir, durable, manager,
+    manager_config, open, read_all, run, world,
+};
+
+const DATA: &str = "/data";
+const SEGMENT: &str = "/data/orders-0/00000000000000000000.log";
+const END: Offset = Offset(i64::MAX);
+const WRITERS: [SegmentWriter; 2] = [SegmentWriter::Cached, SegmentWriter::Direct];
+
+async fn append_large(log: &Log) {
+    let mut bytes = batch_of(&[1], 10_000, None);
+    log.append_and_cache(&mut bytes, EPOCH, Origin::Client, 0).await.expect("the log takes it");
+}
+
+/// Returns a log with one checkpointed batch. Its next large batches bypass the journal.
+async fn create(reactor: &Reactor, writer: SegmentWriter) -> (LogManager, Log) {
+    let mut once = WriteOnceConfig::default();
+    (once.pending_bytes_min, once.pending_bytes_max) = (5000, 40_000);
+    (once.writer, once.direct_memory_bytes, once.direct_write_bytes) = (writer, 70_000, 4096);
+    let mut config = LogManagerConfig { checkpoint_interval_bytes: u64::MAX, ..manager_config() };
+    config.journal.file_bytes = 256 << 10;
+    reactor.disk().create_dir_all(Path::new(DATA)).await.unwrap();
+    let manager =
+        LogManager::with_write_once(reactor, Path::new(DATA), Arc::default(), config, once);
+    let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
+    begin(&manager).await;
+    append_large(&log).await;
+    durable(&log).await;
+    log.checkpoint().await.unwrap();
+    (manager, log)
+}
+
+/// Returns a host that lost power after three more batches were acknowledged.
+fn crashed(writer: SegmentWriter) -> (Simulation, HostId) {
+    let (mut simulation, host) = world(Options::seed(1));
+    simulation.block_on(host, move |reactor| async move {
+        let (_, log) = create(&reactor, writer).await;
+        for _ in 0..3 {
+            append_large(&log).await;
+        }
+        durable(&log).await;
+    });
+    simulation.crash(host, CrashKind::Power);
+    (simulation, host)
+}
+
+async fn planned(reactor: &Reactor) -> LogRecovery {
+    let logs = [PartitionPath { topic: "orders".into(), partition: KEY.1, path: dir() }];
+    let (disk, data) = (reactor.disk(), Path::new(DATA));
+    log_recoveries(&disk, data, &logs, &|_| true, &|_, _| true, &|_| ()).await.unwrap().remove(0)
+}
+
+#[test]
+fn only_many_pending_bytes_bypass_the_journal() {
+    for writer in WRITERS {
+        run(move |reactor| async move {
+            let (manager, log) = create(&reactor, writer).await;
+            let journaled = manager.journal_stats().bytes;
+            append_large(&log).await;
+            durable(&log).await;
+            assert_eq!(manager.journal_stats().bytes - journaled, 4096, "the sync entry");
+            let stats = manager.write_once_stats();
+            assert_eq!(stats.direct_bytes > 0, writer == SegmentWriter::Direct);
+            append(&log, batch(1)).await;
+            durable(&log).await;
+            assert_eq!(manager.write_once_stats(), stats, "a small batch keeps the journal");
+            for _ in 0..60 {
+                append(&log, batch(1)).await;
+            }
+            assert!(manager.write_once_stats().bytes > stats.bytes, "many small ones do not");
+            let all = read_all(&log).await;
+            log.close().await.unwrap();
+            let file = reactor.disk().read(Path::new(SEGMENT), 1 << 20).await.unwrap();
+            assert!(file == all, "the file has the batches and no padding");
+        });
+    }
+}
+
+#[test]
+fn appends_wait_for_the_disk_and_checkpoints_follow_them() {
+    run(|reactor| async move {
+        let (_, log) = create(&reactor, SegmentWriter::Cached).await;
+        for _ in 0..150 {
+            append_large(&log).await;
+            assert!(log.log_end().0 - log.durable_end().0 <= 5);
+        }
+        assert!(log.recovery_point().0 > 1);
+    });
+}
+
+#[test]
+fn the_adaptive_writer_serves_the_tail_from_memory_and_yields_to_a_lagging_reader() {
+    run(|reactor| async move {
+        let (manager, log) = create(&reactor, SegmentWriter::Adaptive).await;
+        let is_next_direct = async || {
+            let before = manager.write_once_stats().direct_bytes;
+            append_large(&log).await;
+            durable(&log).await;
+            manager.write_once_stats().direct_bytes > before
+        };
+        for offset in 1..10 {
+            assert!(is_next_direct().await);
+            assert!(log.read_cached(Offset(offset), 1, END, true).is_some());
+        }
+        assert!(log.read_cached(Offset(1), 1, END, true).is_none(), "the memory is bounded");
+        log.read(Offset(1), 1, END, true).await.unwrap();
+        assert!(log.read_cached(Offset(9), 1, END, true).is_some(), "the tail stays");
+        for _ in 0..28 {
+            assert!(!is_next_direct().await);
+        }
+        assert!(is_next_direct().await, "four times the memory later");
+    });
+}
+
+#[test]
+fn log_recovery_counts_the_bytes_of_a_sync_entry_as_synced() {
+    for (mut simulation, host) in WRITERS.map(crashed) {
+        simulation.block_on(host, |reactor| async move {
+            let reach = planned(&reactor).await.reach.unwrap();
+            let log = open(&reactor, LogConfig::default()).await;
+            assert_eq!((reach.position, reach.journal_bytes), (log.size_bytes(), 0));
+            assert_eq!((reach.log_end_offset.0, log.log_end().0), (4, 4));
+        });
+    }
+}
+
+#[test]
+fn a_start_refuses_a_log_that_lost_synced_batches_and_leaves_it_as_it_is() {
+    let faults: [fn(&mut Vec<u8>); 3] = [
+        |bytes| bytes.truncate(bytes.len() / 4),
+        |bytes| bytes.truncate(bytes.len() / 4 * 3),
+        |bytes| *bytes.last_mut().unwrap() ^= 1,
+    ];
+    for fault in faults {
+        let (mut simulation, host) = crashed(SegmentWriter::Direct);
+        let mut bytes = simulation.read_file(host, SEGMENT).unwrap();
+        fault(&mut bytes);
+        simulation.write_file(host, SEGMENT, &bytes).unwrap();
+        simulation.block_on(host, |reactor| async move {
+            let problem = planned(&reactor).await.problem.expect("a problem");
+            assert!(problem.contains("synced up to offset 4"), "{problem}");
+            let opened =
+                Log::open(&manager(&reactor).await, &dir(), KEY, LogConfig::default()).await;
+            assert!(opened.unwrap_err().to_string().contains(&problem));
+        });
+        assert!(simulation.read_file(host, SEGMENT).unwrap() == bytes);
+    }
+}
+
+#[test]
+fn older_releases_are_locked_out_only_while_the_journal_may_have_sync_entries() {
+    let version = async |reactor: &Reactor| {
+        let path = Path::new("/data/journal/shard-0.checkpoint");
+        reactor.disk().read(path, 1 << 20).await.unwrap()[9]
+    };
+    run(move |reactor| async move {
+        let (manager, _log) = create(&reactor, SegmentWriter::Cached).await;
+        assert_eq!(version(&reactor).await, 5);
+        assert!(manager.close().await);
+        assert_eq!(version(&reactor).await, 4);
+    });
+    let (mut simulation, host) = crashed(SegmentWriter::Cached);
+    simulation.block_on(host, move |reactor| async move {
+        let manager = manager(&reactor).await;
+        let _log = Log::open(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
+        manager.checkpoint_recovered_logs().await.unwrap();
+        assert_eq!(version(&reactor).await, 5, "other shards may still need the journal");
+        manager.open_journal().await.unwrap();
+        assert_eq!(version(&reactor).await, 4);
+    });
+}
+
+#[test]
+fn a_queued_batch_is_not_acknowledged_while_the_disk_fails_or_is_full() {
+    let full = DiskFaults { capacity_bytes: 0, ..DiskFaults::default() };
+    for faults in [full, DiskFaults { write_error_one_in: 1, ..DiskFaults::default() }] {
+        let (mut simulation, host) = world(Options::seed(1));
+        let created = |reactor| async move { create(&reactor, SegmentWriter::Direct).await.1 };
+        let log = simulation.block_on(host, created);
+        let log = simulation.block_on(host, |_| async move {
+            append_large(&log).await;
+            log
+        });
+        simulation.set_disk_faults(host, faults);
+        simulation.run_for(std::time::Duration::from_secs(1));
+        assert_eq!((log.durable_end().0, log.is_offline().is_none()), (1, faults == full));
+        simulation.set_disk_faults(host, DiskFaults::default());
+        simulation.block_on(host, move |_| async move {
+            acknowledged(&log, Offset(2)).await;
+            assert_eq!(log.durable_end().0 == 2, faults == full);
+        });
+    }
+}

@@ -9,7 +9,9 @@ use std::fmt::Write;
 use std::fs;
 
 use ringlane::apis::{Api, TABLE};
-use ringlane::config::{BrokerConfig, Setting, TopicConfig, Type, broker_synonym};
+use ringlane::config::{
+    BrokerConfig, SECURITY_SETTINGS, Setting, TopicConfig, Type, broker_synonym,
+};
 
 const PROTOCOL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/protocol.md");
 const SETTINGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/settings.md");
@@ -72,7 +74,21 @@ fn settings() -> String {
         }
         tables.push(table);
     }
+    tables.push(security_settings());
     tables.join("\n")
+}
+
+fn security_settings() -> String {
+    let mut table = String::from("### Security\n\n");
+    table.push_str("| broker (needs a restart) | type | default | meaning |\n|---|---|---|---|\n");
+    for row in SECURITY_SETTINGS {
+        let Setting { name, doc, kind, .. } = row.setting;
+        let is_secret = ringlane_properties::is_secret(name);
+        let kind = if is_secret { "secret".into() } else { format!("{kind:?}").to_lowercase() };
+        let default = shown(Some(row.default.into()));
+        let _ = writeln!(table, "| `{name}` | {kind} | {default} | {doc} |");
+    }
+    table
 }
 
 /// Subject and row of each broker setting with its topic override, then of topic-only settings.

@@ -17,6 +17,7 @@ mod output;
 mod position;
 mod produce;
 mod progress;
+mod security;
 mod start;
 mod topic;
 mod topic_name;
@@ -41,6 +42,7 @@ enum Command {
     Acl(acl::Acls),
     User(user::User),
     Cluster(cluster::Cluster),
+    Security(security::Security),
     Log(log::Log),
     Tune(tune::Tune),
 }
@@ -57,6 +59,7 @@ pub(crate) fn run() -> ExitCode {
         Command::Acl(acls) => acls.run(),
         Command::User(user) => user.run(),
         Command::Cluster(cluster) => cluster.run(),
+        Command::Security(security) => security.run(),
         Command::Log(log) => log.run(),
         Command::Tune(tune) => tune.run(),
     };

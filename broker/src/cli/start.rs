@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use ringlane::config::{self, BrokerConfig, Loaded, Setting};
+use ringlane::config::{self, BrokerConfig, Loaded, SECURITY_SETTINGS, Setting};
 use ringlane::descriptors::Descriptors;
 use ringlane::loggers::LogFilter;
 use ringlane::server::Broker;
@@ -19,6 +19,7 @@ use tracing::{info, warn};
 use super::failure::Failure;
 use super::output;
 
+mod exposure;
 mod listening;
 mod logging;
 
@@ -66,6 +67,10 @@ impl Start {
         // So that clients who ask for the settings learn what `auto` has become.
         config.reactor = Some(driver);
         let listeners = listening::reserve(&config, shards)?;
+        listeners
+            .iter()
+            .filter_map(|it| exposure::warning(&config, &it.name, it.shared.address()))
+            .for_each(|warning| warn!("{warning}"));
         let shard_config = ShardConfig {
             driver: Some(driver),
             spin: Duration::from_micros(config.spin_us.unsigned_abs()),
@@ -97,6 +102,8 @@ impl Start {
         };
         let file = file.as_ref().map(|(name, content)| (name.as_str(), content.as_slice()));
         let mut loaded = config::load(file, &self.settings).map_err(|error| error.to_string())?;
+        let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
+        loaded.take_java_options(&java_options).map_err(|error| error.to_string())?;
         take_disk_profile(&mut loaded);
         fit_into_container(&mut loaded)?;
         for warning in &loaded.warnings {
@@ -150,7 +157,10 @@ fn list_settings() -> String {
         }
         shown
     };
-    BrokerConfig::SETTINGS.iter().map(show).collect()
+    let security = SECURITY_SETTINGS
+        .iter()
+        .map(|row| format!("{}={}\n    {}\n", row.setting.name, row.default, row.setting.doc));
+    BrokerConfig::SETTINGS.iter().map(show).chain(security).collect()
 }
 
 /// Says where the broker listens, for those who wait for it. It serves even if nobody can be told.

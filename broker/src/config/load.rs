@@ -21,6 +21,18 @@ pub struct Loaded {
     pub(super) given: BTreeMap<&'static str, Chosen>,
 }
 
+impl Loaded {
+    /// Applies the security options in the value of `KAFKA_OPTS`. Settings take precedence.
+    ///
+    /// # Errors
+    /// A node with a secured listener is asked to check for revoked certificates.
+    pub fn take_java_options(&mut self, options: &str) -> Result<(), ConfigError> {
+        let is_secured = self.config.has_secured_listener();
+        security::java_options::apply(options, &mut self.config.security, is_secured)
+            .map_err(ConfigError)
+    }
+}
+
 /// A value that cannot be.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfigError(pub(super) String);

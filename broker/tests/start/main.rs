@@ -11,9 +11,12 @@ mod listeners;
 mod log_limit;
 mod metrics;
 mod output;
+#[path = "../kill/ports.rs"]
+mod ports;
 #[expect(dead_code, reason = "the librdkafka tests use the rest of it")]
 #[path = "../librdkafka/raw.rs"]
 mod raw;
+mod security;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -8,8 +8,8 @@ use ringlane_wire::messages::describe_configs::{
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 
-use super::broker_loggers;
 use super::configs::{self, BROKER, BROKER_LOGGER, CLIENT_METRICS, Entry, Source, TOPIC};
+use super::{broker_loggers, security_configs};
 use crate::apis::telemetry::client_metrics;
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::topic_creation;
@@ -27,15 +27,18 @@ pub(crate) async fn handle(request: Request) -> Handled {
             Err((code, text)) => (*code, Some(text.as_str())),
         };
         let entries = described.iter().flatten();
-        let configs = entries
-            .filter(|entry| is_wanted(resource, entry))
-            .map(|entry| row(&message, resource, entry));
+        let mut configs: Vec<_> = entries.map(|entry| row(&message, resource, entry)).collect();
+        let is_one_broker = resource.resource_type == BROKER && !resource.resource_name.is_empty();
+        if is_one_broker && described.is_ok() {
+            configs.extend(security_configs::rows(&message, &request.shard.config.security));
+        }
+        configs.retain(|config| is_wanted(resource, config.name));
         DescribeConfigsResult {
             error_code,
             error_message,
             resource_type: resource.resource_type,
             resource_name: resource.resource_name,
-            configs: configs.collect(),
+            configs,
         }
     });
     request.answer(&DescribeConfigsResponse { results: results.collect(), ..Default::default() })
@@ -87,10 +90,10 @@ fn describe(request: &Request, resource: &DescribeConfigsResource) -> Described 
     }
 }
 
-fn is_wanted(resource: &DescribeConfigsResource, entry: &Entry) -> bool {
+fn is_wanted(resource: &DescribeConfigsResource, name: &str) -> bool {
     // None at all asks for all, as null does.
     let keys = resource.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
-    keys.is_none_or(|keys| keys.contains(&entry.setting.name))
+    keys.is_none_or(|keys| keys.contains(&name))
 }
 
 fn row<'a>(

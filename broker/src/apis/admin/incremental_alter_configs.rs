@@ -19,7 +19,7 @@ use super::configs::{self, BROKER, BROKER_LOGGER, CLIENT_METRICS, TOPIC};
 use crate::apis::telemetry::client_metrics;
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::{self, Mode, topic_creation};
-use crate::config::{BrokerConfig, TopicConfig, Type};
+use crate::config::{BrokerConfig, TopicConfig, Type, security_setting};
 use crate::security::Operation;
 use crate::shard::Shard;
 
@@ -280,7 +280,9 @@ fn known(target: &ConfigResource, key: &str) -> Result<(), Refused> {
         ConfigResource::Topic(_) => TopicConfig::SETTINGS,
         ConfigResource::Broker(_) => BrokerConfig::SETTINGS,
     };
-    if settings.iter().any(|setting| setting.name == key) {
+    let is_security =
+        matches!(target, ConfigResource::Broker(_)) && security_setting(key).is_some();
+    if is_security || settings.iter().any(|setting| setting.name == key) {
         return Ok(());
     }
     let what = if matches!(target, ConfigResource::Topic(_)) { "topic" } else { "broker" };

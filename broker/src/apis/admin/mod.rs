@@ -20,5 +20,6 @@ pub(super) mod list_config_resources;
 pub(super) mod list_partition_reassignments;
 pub(super) mod quorum;
 pub(super) mod remove_raft_voter;
+mod security_configs;
 pub(super) mod unregister_broker;
 pub(super) mod update_features;

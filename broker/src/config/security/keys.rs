@@ -43,6 +43,17 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ),
 ];
 
+/// Settings whose default is more permissive, so that a typo in their key would go unnoticed.
+const RESTRICTIONS: &[&str] = &[
+    "authorizer.class.name",
+    "connections.max.reauth.ms",
+    "ringlane.audit.log.file",
+    "ssl.cipher.suites",
+    "ssl.client.auth",
+    "ssl.enabled.protocols",
+    "ssl.truststore.location",
+];
+
 /// A key differs from a setting's name by at most this many characters to count as a typo.
 const TYPO_DISTANCE_MAX: usize = 2;
 
@@ -119,11 +130,8 @@ fn exact(name: &str) -> Option<Meaning> {
 }
 
 fn misspelled(name: &str) -> Option<Meaning> {
-    let names = SECURITY_SETTINGS.iter().map(|row| row.setting.name);
-    let mut similar = names.filter(|known| known.len().abs_diff(name.len()) <= TYPO_DISTANCE_MAX);
-    similar
-        .find(|known| strsim::osa_distance(known, name) <= TYPO_DISTANCE_MAX)
-        .map(Meaning::Misspelled)
+    let is_near = |known: &&str| strsim::osa_distance(known, name) <= TYPO_DISTANCE_MAX;
+    RESTRICTIONS.iter().copied().find(is_near).map(Meaning::Misspelled)
 }
 
 /// Returns the row for `key`, which may have a listener's prefix.

@@ -2,6 +2,7 @@
 //! security setting that it cannot honour. A node without one only warns.
 
 mod check;
+pub(super) mod java_options;
 mod keys;
 mod table;
 #[cfg(test)]
@@ -52,7 +53,7 @@ pub(super) fn collect(
             (_, Meaning::Unsupported(problem)) => collected.errors.push(property.error(problem)),
             (_, Meaning::Misspelled(right)) => {
                 let right = format!("{}{right}", key.prefix);
-                collected.add_misspelled(property, &right, names.contains(&right));
+                collected.add_misspelled(&property, &right, names.contains(&right));
             }
             (_, Meaning::Setting(row)) => match unresolved {
                 Some(error) => collected.errors.push(error),
@@ -76,13 +77,11 @@ impl Collected {
     }
 
     /// Ignoring a typo in `ssl.client.auth` or `authorizer.class.name` would admit everyone.
-    fn add_misspelled(&mut self, property: Property, right: &str, is_right_given: bool) {
+    fn add_misspelled(&mut self, property: &Property, right: &str, is_right_given: bool) {
         if is_right_given {
-            return self.ignore(&property, &format!("the setting is {right}"));
+            return self.ignore(property, &format!("the setting is {right}"));
         }
-        // With the typo, a secret's key is no longer recognised as one.
-        let hidden = Property::new(property.place, property.key, ringlane_properties::HIDDEN);
-        self.errors.push(hidden.error(format!("no such setting: write {right}, or remove it")));
+        self.errors.push(property.error(format!("no such setting: write {right}, or remove it")));
     }
 
     fn ignore(&mut self, property: &Property, reason: &str) {

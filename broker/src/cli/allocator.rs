@@ -10,6 +10,11 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 
 const RELEASE_INTERVAL: Duration = Duration::from_secs(3);
 
+/// Returns all free memory to the kernel now.
+pub(super) fn release() {
+    mimalloc::collect(true);
+}
+
 /// Starts the task on this shard. mimalloc releases unused pages only while a thread calls it, so
 /// a shard that falls idle would otherwise retain the memory of its last burst.
 pub(super) fn release_periodically(reactor: &Reactor) {

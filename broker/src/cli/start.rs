@@ -64,6 +64,8 @@ impl Start {
         let cpus = shard_cpus(&config)?;
         let shards = u16::try_from(cpus.len()).map_err(|_| "ringlane.shards: too many")?;
         let driver = check_host(shards, config.reactor)?;
+        // The check touches 16 MiB. Long-lived allocations would reuse it and keep it resident.
+        super::allocator::release();
         // So that clients who ask for the settings learn what `auto` has become.
         config.reactor = Some(driver);
         let listeners = listening::reserve(&config, shards)?;

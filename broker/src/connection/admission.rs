@@ -1,5 +1,6 @@
 //! The TLS handshake of a new connection, and its limits until it has logged in.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use ringlane_reactor::{Instant, Stream as Socket};
@@ -46,23 +47,24 @@ pub(super) async fn accept_tls(
     shard: &Shard,
     socket: Socket,
     peer: &Peer,
-    limits: LoginLimits,
+    limits: &mut LoginLimits,
 ) -> Option<Stream> {
     let (reactor, session) = (&shard.reactor, peer.session());
     let acceptor = shard.transport.acceptor(&session.listener)?;
-    let handshake = acceptor.accept(reactor, socket);
-    let reason = match reactor.timeout(limits.deadline - reactor.now(), handshake).await {
-        Ok(Ok(accepted)) => match identify(shard, &acceptor, &accepted, peer) {
+    let reason = match acceptor.accept(reactor, socket, &mut limits.deadline).await {
+        Ok(accepted) => match identify(shard, &acceptor, &accepted, peer) {
             Ok(()) => return Some(accepted.stream),
             Err(reason) => reason,
         },
+        Err(Error::Io(error)) if error.kind() == ErrorKind::TimedOut => {
+            format!("TLS handshake failed: not complete within {LOGIN_TIMEOUT}")
+        }
         // Health checks connect and leave.
-        Ok(Err(Error::Io(error))) => {
+        Err(Error::Io(error)) => {
             debug!(peer = %peer.address, "connection ended during the TLS handshake: {error}");
             return None;
         }
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("TLS handshake failed: not complete within {LOGIN_TIMEOUT}"),
+        Err(error) => error.to_string(),
     };
     shard.metrics.tls_handshake_failures.increment();
     shard.audit.login_failed(&session, SSL, None, &reason);

@@ -15,6 +15,7 @@ use std::future::{pending, poll_fn};
 use std::io;
 use std::rc::Rc;
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_reactor::{Notify, Part, Queue, Stream as Socket};
@@ -36,6 +37,9 @@ const SEND_BYTES: usize = 256 * 1024;
 
 /// At most this much of an answer is given to the kernel at once.
 const PIECE_BYTES: usize = 1 << 20;
+
+/// How long a rejected client has to read its error and close first.
+const FAILED_LOGIN_LINGER: Duration = Duration::from_secs(1);
 
 /// Why a connection ended, other than by its client's wish.
 enum End {
@@ -79,8 +83,8 @@ struct Pending {
 pub(crate) async fn run(shard: Rc<Shard>, socket: Socket, listener: Rc<str>) {
     let client = Rc::new(Peer::new(socket.peer(), listener.clone()));
     let protocol = shard.config.security_protocol(&listener);
-    let limits = protocol.is_secured().then(|| LoginLimits::new(&shard, &listener));
-    let stream = match limits.filter(|_| protocol.has_tls()) {
+    let mut limits = protocol.is_secured().then(|| LoginLimits::new(&shard, &listener));
+    let stream = match limits.as_mut().filter(|_| protocol.has_tls()) {
         Some(limits) => Box::pin(admission::accept_tls(&shard, socket, &client, limits)).await,
         None => Some(socket.into()),
     };
@@ -217,10 +221,15 @@ async fn authenticate(connection: &Connection, sasl: &mut Authentication, frame:
         connection.pushed.notify_all();
     };
     wait_for_room(connection).await;
-    if !response.is_empty() {
+    let has_response = !response.is_empty();
+    if has_response {
         queue(Answer::Send(response.into_iter().map(Part::from).collect()), frame);
     }
     if let Some(reason) = failure {
+        if has_response {
+            // kafka-python discards a response that it reads together with the end of the stream.
+            let _ = shard.reactor.timeout(FAILED_LOGIN_LINGER, connection.stream.read()).await;
+        }
         queue(Answer::Close(reason), &[]);
         // The writer ends the connection once it has sent the response.
         return pending().await;

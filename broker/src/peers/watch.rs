@@ -46,6 +46,13 @@ pub(crate) async fn watch(shard: Rc<Shard>) {
                 let watching = watch_one(shard.clone(), broker.id, broker.epoch, at.clone());
                 let task = shard.reactor.spawn(Queue::Controller, watching);
                 watched.insert(broker.id, (broker.epoch, task));
+            } else if !broker.fenced {
+                warn!(
+                    "cannot replicate from broker {}: it has no listener {}; add that to all \
+                     brokers before making it the inter-broker listener",
+                    broker.id.0,
+                    shard.config.inter_broker_listener()
+                );
             }
         }
         changed.await;

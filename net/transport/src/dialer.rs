@@ -124,10 +124,11 @@ impl Dialer {
         if !self.protocol().is_secured() {
             return Ok(socket.into());
         }
+        let deadline = reactor.now() + timeout;
         let secure = Box::pin(async {
             let context = self.tls.as_ref().map(|tls| tls.borrow().clone());
             let mut stream = match context {
-                Some(context) => tls::connect(reactor, &context, socket, host).await?,
+                Some(context) => tls::connect(reactor, &context, socket, host, deadline).await?,
                 None => socket.into(),
             };
             let exchange = async |request| login::round_trip(&stream, request).await;

@@ -134,9 +134,10 @@ impl Server {
         let port = self.uri.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
         let timeout = self.connect_timeout;
         let socket = tcp::connect(reactor, host, port, timeout, timeout).await?;
+        let deadline = reactor.now() + self.read_timeout;
         let exchange = async {
             let stream: Stream = match &self.tls {
-                Some(context) => tls::connect(reactor, context, socket, host).await?,
+                Some(context) => tls::connect(reactor, context, socket, host, deadline).await?,
                 None => socket.into(),
             };
             stream.write_all(vec![self.encode(form).into()]).await?;

@@ -50,6 +50,7 @@ impl Security {
         set("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256");
         set("sasl.mechanism.inter.broker.protocol", mechanism);
         set("sasl.mechanism.controller.protocol", mechanism);
+        set("listener.name.internal.connections.max.reauth.ms", "3000");
         let (login, users) = ("username=node password=rose", "user_node=rose user_client=tulip");
         for listener in ["plaintext", "internal", "controller"] {
             let key = |mechanism| format!("listener.name.{listener}.{mechanism}.sasl.jaas.config");

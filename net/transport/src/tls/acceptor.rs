@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use ringlane_reactor::{Reactor, Stream as Socket};
+use ringlane_reactor::{Instant, Reactor, Stream as Socket};
 
 use super::context::TlsContext;
 use super::handshake::complete;
@@ -42,13 +42,20 @@ impl Acceptor {
         self.context.replace(context);
     }
 
-    /// Performs the handshake. Its bytes are bounded; the caller has to bound its time.
+    /// Performs the handshake by `deadline`, which moves by the time spent waiting for a worker.
     ///
     /// # Errors
-    /// [`Error::Tls`] if either side rejects the other; [`Error::Io`] if the client leaves.
-    pub async fn accept(&self, reactor: &Reactor, socket: Socket) -> Result<Accepted, Error> {
+    /// [`Error::Tls`] if either side rejects the other; [`Error::Io`] if the client leaves, or
+    /// with `TimedOut` if it is too slow.
+    pub async fn accept(
+        &self,
+        reactor: &Reactor,
+        socket: Socket,
+        deadline: &mut Instant,
+    ) -> Result<Accepted, Error> {
         let connection = Box::new(self.context().server_connection(reactor.wall_clock_ms())?);
-        let (connection, early) = complete(reactor, &socket, connection, &self.turns).await?;
+        let (connection, early) =
+            complete(reactor, &socket, connection, &self.turns, deadline).await?;
         let malformed = || Error::Tls("the peer's certificate is malformed".into());
         let subject = match connection.peer_certificates() {
             Some([leaf, ..]) => Some(CertificateSummary::of(leaf).ok_or_else(malformed)?.subject),

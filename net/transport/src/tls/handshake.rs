@@ -1,13 +1,16 @@
 //! Drives a TLS handshake. The shard moves the bytes, and a worker thread does the cryptography.
 
+use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
-use ringlane_reactor::{Reactor, Stream as Socket};
+use ringlane_reactor::{Instant, Reactor, Stream as Socket};
 use rustls::Connection;
 
 use super::context::TlsContext;
-use super::turns::Turns;
+use super::turns::{Turn, Turns};
 use crate::diagnosis::explain;
 use crate::error::Error;
 use crate::stream::{Stream, take_records};
@@ -23,9 +26,10 @@ pub(crate) async fn connect(
     context: &TlsContext,
     socket: Socket,
     host: &str,
+    mut deadline: Instant,
 ) -> Result<Stream, Error> {
     let connection = Box::new(context.client_connection(host, reactor.wall_clock_ms())?);
-    match complete(reactor, &socket, connection, &Turns::default()).await {
+    match complete(reactor, &socket, connection, &Turns::default(), &mut deadline).await {
         Ok((connection, early)) => Ok(Stream::encrypted(socket, connection, early)),
         Err(Error::Io(error)) => {
             let hint = "check that this listener uses SSL or SASL_SSL";
@@ -37,29 +41,36 @@ pub(crate) async fn connect(
 }
 
 /// Returns the established connection, and the bytes that arrived after its handshake.
+///
+/// Time spent waiting for a worker moves `deadline`. Otherwise an overloaded server would begin
+/// every handshake just before it expires, and complete none.
 pub(super) async fn complete(
     reactor: &Reactor,
     socket: &Socket,
     mut connection: Box<Connection>,
     turns: &Turns,
+    deadline: &mut Instant,
 ) -> Result<(Box<Connection>, Vec<u8>), Error> {
     let (ticket, mut total, mut received) = (turns.ticket(), 0, Vec::new());
-    flush(socket, &mut connection).await?;
+    until(reactor, *deadline, flush(socket, &mut connection)).await?;
     while connection.is_handshaking() {
         if total > RECEIVED_BYTES_MAX {
             return Err(Error::Tls(format!("the peer sent over {RECEIVED_BYTES_MAX} bytes")));
         }
-        received = socket.read().await?.to_vec();
-        if received.is_empty() {
-            return Err(closed());
-        }
+        until(reactor, *deadline, receive(socket, &mut received)).await?;
+        let time_left = *deadline - reactor.now();
+        let turn = if total == 0 {
+            first_turn(turns, ticket, socket, &mut received).await?
+        } else {
+            turns.wait(ticket).await
+        };
         total += received.len();
         let step = move || (process(&mut connection, &received), connection);
-        let (turn, rest);
-        turn = turns.wait(ticket).await;
+        let rest;
         (rest, connection) = reactor.compute(step).await?;
         drop(turn);
-        let flushed = flush(socket, &mut connection).await;
+        *deadline = reactor.now() + time_left;
+        let flushed = until(reactor, *deadline, flush(socket, &mut connection)).await;
         if rest.is_err() && matches!(*connection, Connection::Server(_)) {
             linger(reactor, socket).await;
         }
@@ -69,11 +80,46 @@ pub(super) async fn complete(
     Ok((connection, received))
 }
 
+/// Keeps reading while it waits, so that a client that gives up costs no signature.
+async fn first_turn<'a>(
+    turns: &'a Turns,
+    ticket: u64,
+    socket: &Socket,
+    received: &mut Vec<u8>,
+) -> io::Result<Turn<'a>> {
+    let mut turn = pin!(turns.wait(ticket));
+    let mut failure = pin!(async {
+        while received.len() <= RECEIVED_BYTES_MAX {
+            receive(socket, received).await?;
+        }
+        Err(io::ErrorKind::InvalidData.into())
+    });
+    poll_fn(|cx| match turn.as_mut().poll(cx) {
+        Poll::Ready(turn) => Poll::Ready(Ok(turn)),
+        Poll::Pending => failure.as_mut().poll(cx),
+    })
+    .await
+}
+
+async fn receive(socket: &Socket, received: &mut Vec<u8>) -> io::Result<()> {
+    let chunk = socket.read().await?;
+    received.extend_from_slice(&chunk);
+    if chunk.is_empty() { Err(closed()) } else { Ok(()) }
+}
+
+async fn until(
+    reactor: &Reactor,
+    deadline: Instant,
+    step: impl Future<Output = io::Result<()>>,
+) -> io::Result<()> {
+    reactor.timeout(deadline - reactor.now(), step).await.map_err(|_| io::ErrorKind::TimedOut)?
+}
+
 /// Feeds `received` to the handshake, and returns what is left over once that is complete.
 fn process(connection: &mut Connection, mut received: &[u8]) -> Result<Vec<u8>, Error> {
     while connection.is_handshaking() && !received.is_empty() {
         if connection.read_tls(&mut received).map_err(|error| Error::Tls(error.to_string()))? == 0 {
-            return Err(closed());
+            return Err(closed().into());
         }
         connection.process_new_packets().map_err(|error| Error::Tls(explain(&error)))?;
     }
@@ -99,6 +145,54 @@ async fn linger(reactor: &Reactor, socket: &Socket) {
     let _ = reactor.timeout(LINGER, discard).await;
 }
 
-fn closed() -> Error {
-    io::Error::new(io::ErrorKind::UnexpectedEof, "the peer closed the connection").into()
+fn closed() -> io::Error {
+    io::Error::new(io::ErrorKind::UnexpectedEof, "the peer closed the connection")
+}
+
+#[cfg(test)]
+mod tests {
+    use ringlane_reactor::sim::{Options, Simulation};
+    use ringlane_reactor::{AddressReservation, Queue};
+
+    use super::*;
+    use crate::{Properties, TlsRole, TlsSource};
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// Returns after how many seconds a handshake with a deadline of 2 fails, if the workers are
+    /// busy for 10 and the peer sends one byte and closes after `patience`.
+    async fn fails_after(reactor: Reactor, patience: u32) -> u64 {
+        let source = TlsSource::read(&reactor, &Properties::default()).await.unwrap();
+        let context = TlsContext::build(&reactor, source, TlsRole::Client).await.unwrap();
+        let address = ([10, 0, 0, 1], 9093).into();
+        let listener = reactor.listen(&AddressReservation::simulated(address), 1).unwrap();
+        let socket = reactor.connect(address).await.unwrap();
+        let (began, turns) = (reactor.now(), std::rc::Rc::new(Turns::default()));
+        let _peer = reactor.spawn(Queue::Client, async move {
+            let peer = listener.accept().await.unwrap();
+            peer.write_all(vec![vec![0x16].into()]).await.unwrap();
+            Reactor::current().sleep(patience * SECOND).await;
+        });
+        let _crowd = [(); 100].map(|()| {
+            let (turns, ticket) = (turns.clone(), turns.ticket());
+            reactor.spawn(Queue::Client, async move {
+                let _turn = turns.wait(ticket).await;
+                Reactor::current().sleep_until(began + 10 * SECOND).await;
+            })
+        });
+        reactor.sleep(SECOND / 10).await;
+        let connection = Box::new(context.client_connection("localhost", 0).unwrap());
+        let deadline = &mut (began + 2 * SECOND);
+        assert!(complete(&reactor, &socket, connection, &turns, deadline).await.is_err());
+        (reactor.now() - began).as_secs_f64().round() as u64
+    }
+
+    #[test]
+    fn a_queued_handshake_keeps_its_time_and_ends_when_the_peer_leaves() {
+        for (patience, seconds) in [(60, 12), (5, 5)] {
+            let mut simulation = Simulation::new(Options::seed(1));
+            let host = simulation.host("host", [10, 0, 0, 1].into(), 1);
+            assert_eq!(simulation.block_on(host, move |it| fails_after(it, patience)), seconds);
+        }
+    }
 }

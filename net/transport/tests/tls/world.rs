@@ -47,8 +47,9 @@ pub(crate) async fn pair(
     let dialer = Dialer::default().with_tls(load(reactor, client).await.unwrap());
     let address = SocketAddr::from(([10, 0, 0, 1], 9093));
     let listener = reactor.listen(&AddressReservation::simulated(address), 1).unwrap();
+    let mut deadline = reactor.now() + Duration::from_secs(5);
     let accepting = reactor.spawn(Queue::Client, async move {
-        acceptor.accept(&Reactor::current(), listener.accept().await?).await
+        acceptor.accept(&Reactor::current(), listener.accept().await?, &mut deadline).await
     });
     let socket = reactor.connect(address).await.unwrap();
     let dialed = dialer.secure(reactor, socket, "localhost", Duration::from_secs(5)).await;

@@ -35,6 +35,8 @@ const FRAMES_BEFORE_LOGIN_MAX: u8 = 10;
 /// Keeps deadlines from overflowing, here and in clients that convert them to nanoseconds.
 const SESSION_MS_MAX: i64 = 10 * 365 * 86_400_000;
 
+const OUTDATED: &str = "it logged in during startup with a credential that is no longer valid";
+
 /// What the connection does with a frame.
 pub(super) enum Step {
     /// Serves it as usual.
@@ -93,13 +95,19 @@ impl Authentication {
             return Box::pin(self.log_in(frame)).await;
         }
         if self.provisional.is_some() && !is_preamble(frame) && !Box::pin(self.confirm()).await {
-            return close("its credential changed while this broker was starting");
+            return close(OUTDATED);
         }
         if self.session_end.is_some_and(|end| end <= self.shard.reactor.now()) {
             self.shard.metrics.sasl_sessions_expired.increment();
             return close("its SASL session expired without re-authentication");
         }
         Step::Pass
+    }
+
+    /// For a node's connection, whose frames no longer come here. Returns the reason to close it
+    /// if its provisional login proves invalid, and otherwise never returns.
+    pub(super) async fn revoked(&mut self) -> &'static str {
+        if self.confirm().await { std::future::pending().await } else { OUTDATED }
     }
 
     async fn confirm(&mut self) -> bool {

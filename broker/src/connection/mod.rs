@@ -50,7 +50,7 @@ enum End {
     /// It was idle for too long, or in the way at the memory bound.
     Closed,
     /// The peer is a broker, and this was its first frame.
-    Peer(Bytes, Box<Link>),
+    Peer(Bytes, Box<Link>, Option<Box<Authentication>>),
 }
 
 /// What the two tasks of a connection share.
@@ -124,10 +124,10 @@ async fn serve(shard: Rc<Shard>, stream: Stream, client: Rc<Peer>, limits: Optio
     connection.account.leave();
     let end = match end {
         // Brokers are not bounded as clients are: an overload must not shrink the replicas in sync.
-        End::Peer(preamble, link) => {
+        End::Peer(preamble, link, sasl) => {
             drop(counted);
             // Boxed, because a client's connection needs a fifth of its memory.
-            let serving = peer::serve(shard, connection.peer.session(), &preamble, *link);
+            let serving = peer::serve(shard, connection.peer.session(), sasl, &preamble, *link);
             return Box::pin(serving).await;
         }
         end => end,
@@ -153,7 +153,11 @@ async fn serve(shard: Rc<Shard>, stream: Stream, client: Rc<Peer>, limits: Optio
 async fn time_out_login(connection: Rc<Connection>, limits: LoginLimits) {
     connection.shard.reactor.sleep_until(limits.deadline).await;
     if connection.login_limits.get().is_some() {
-        connection.refused.replace(Some(format!("no SASL login within {LOGIN_TIMEOUT}")));
+        let mut reason = format!("no SASL login within {LOGIN_TIMEOUT}");
+        if !connection.shard.lifecycle.serving_gate.is_open() {
+            reason.push_str(": this node is still starting, and may be waiting for a quorum");
+        }
+        connection.refused.replace(Some(reason));
         connection.stream.shutdown();
         // Ends the writer, and with it a reader that waits for something other than the socket.
         connection.pushed.notify_all();
@@ -194,7 +198,7 @@ async fn read_requests(connection: &Rc<Connection>) -> End {
             if std::mem::take(&mut is_first) {
                 if is_preamble(&frame) && connection.login_limits.get().is_none() {
                     let link = Link::resume(stream.clone(), assembler, frames);
-                    return End::Peer(frame, Box::new(link));
+                    return End::Peer(frame, Box::new(link), sasl);
                 }
                 shard.lifecycle.serving_gate.pass().await;
             }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use tracing::{debug, info, warn};
 
+use super::authentication::Authentication;
 use crate::peers::{
     Link, Purpose, accept, answer_witness, authorize_node, call_back, node_revoked,
     serve_controller,
@@ -14,12 +15,25 @@ use crate::replication;
 use crate::security::Session;
 use crate::shard::Shard;
 
-/// Serves a connection that began with `preamble`, while its principal has ClusterAction.
-pub(super) async fn serve(shard: Rc<Shard>, session: Rc<Session>, preamble: &[u8], link: Link) {
+/// Serves a connection that began with `preamble`, while its login is valid and its principal has
+/// ClusterAction.
+pub(super) async fn serve(
+    shard: Rc<Shard>,
+    session: Rc<Session>,
+    sasl: Option<Box<Authentication>>,
+    preamble: &[u8],
+    link: Link,
+) {
     if let Err(reason) = authorize_node(&shard, &session).await {
         return warn!(peer = %session.address.ip(), "handshake failed: {reason}");
     }
-    race(dispatch(shard.clone(), &session, preamble, link), node_revoked(&shard, &session)).await;
+    let login_revoked = async {
+        let Some(mut sasl) = sasl else { return std::future::pending().await };
+        let reason = sasl.revoked().await;
+        warn!(peer = %session.address.ip(), "connection closed: {reason}");
+    };
+    let revoked = race(login_revoked, node_revoked(&shard, &session));
+    race(revoked, dispatch(shard.clone(), &session, preamble, link)).await;
 }
 
 async fn dispatch(shard: Rc<Shard>, session: &Session, preamble: &[u8], mut link: Link) {

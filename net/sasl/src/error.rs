@@ -19,6 +19,9 @@ pub enum Rejection {
     /// No known key can have signed the bearer token. The provider may have rotated its keys.
     #[error("the token's signing key is not in the JWKS")]
     UnknownKey,
+    /// The named key did not sign the bearer token. The provider may have replaced that key.
+    #[error("the token has an invalid signature")]
+    InvalidSignature,
     /// A bearer token or delegation token is not acceptable.
     #[error("the token {0}")]
     Token(&'static str),

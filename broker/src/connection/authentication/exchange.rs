@@ -97,8 +97,15 @@ async fn bearer(
         let now_ms = shard.reactor.wall_clock_ms();
         shard.reactor.compute(move || validator.validate(&message, &keys, now_ms))
     };
-    let claims = match validate(keys(shard, listener, false).await?).await? {
-        Err(Rejection::UnknownKey) => validate(keys(shard, listener, true).await?).await??,
+    let known = keys(shard, listener, false).await?;
+    let claims = match validate(known.clone()).await? {
+        Err(rejection @ (Rejection::UnknownKey | Rejection::InvalidSignature)) => {
+            let fetched = keys(shard, listener, true).await?;
+            if Arc::ptr_eq(&known, &fetched) {
+                return Err(Failure::Undecided(format!("{rejection}, and the refresh failed")));
+            }
+            validate(fetched).await??
+        }
         result => result?,
     };
     Ok(Login { user: claims.subject, expiry_ms: Some(claims.expiry_ms), ..Login::default() })

@@ -2,7 +2,7 @@
 //!
 //! A starting node gets current metadata only after other nodes have logged in to it. Until then
 //! it checks logins against its settings and the metadata on its disk. Such a login is
-//! provisional: it is checked again before the first Kafka request.
+//! provisional: it is checked again once the metadata is current, and before any Kafka request.
 
 use std::rc::Rc;
 
@@ -56,11 +56,22 @@ impl Challenged {
     }
 }
 
-/// Waits for current metadata, and returns whether it has the credential that `login` proved.
+/// Waits for current metadata, and returns whether it has the password that `login` proved.
 pub(super) async fn confirm(shard: &Shard, login: &Provisional) -> bool {
     shard.lifecycle.serving_gate.pass().await;
     let (users, image) = (shard.sasl.initial_users(), shard.image.current());
-    users.stored_or_initial(&image, &login.user, login.hash).as_ref() == Some(&login.credential)
+    let hash = login.hash;
+    let Some(stored) = users.stored_or_initial(&image, &login.user, hash) else { return false };
+    if stored == login.credential {
+        return true;
+    }
+    // The same password may be stored with another salt.
+    let Some(password) = users.password(&login.credential) else { return false };
+    let is_same = move || {
+        Credential::from_password(hash, password.expose(), &stored.salt, stored.iterations)
+            == stored
+    };
+    shard.reactor.compute(is_same).await.unwrap_or(false)
 }
 
 /// Returns the credential, and the login that proving it gives.

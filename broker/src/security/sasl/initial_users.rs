@@ -4,11 +4,12 @@
 //! restart restores neither a deleted user nor an old password.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ringlane_controller::{ClusterImage, RecordChange, RecordKind, RecordValue};
-use ringlane_properties::PropertyError;
+use ringlane_properties::{PropertyError, Secret};
 use ringlane_reactor::Reactor;
 use ringlane_sasl::Mechanism;
 use ringlane_sasl::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
@@ -28,6 +29,7 @@ type Fields<'a> = BTreeMap<&'a str, &'a str>;
 pub(crate) struct InitialUsers {
     all: Credentials,
     own: Credentials,
+    passwords: Vec<(Credential, Secret)>,
 }
 
 impl InitialUsers {
@@ -41,8 +43,11 @@ impl InitialUsers {
         let invalid = |problem| config.security.error(SETTING, problem);
         let entries = parse(config.security.get(SETTING).unwrap_or_default());
         let (mut all, mut own) = (Credentials::new(), Credentials::new());
+        let mut passwords = Vec::new();
         for (hash, fields) in entries.ok_or_else(|| invalid(SYNTAX))? {
+            let password = fields.get("password").copied().map(Secret::new);
             let (user, credential) = derive(hash, fields, salt()).map_err(invalid)?;
+            passwords.extend(password.map(|password| (credential.clone(), password)));
             if all.insert((user, hash), credential).is_some() {
                 return Err(invalid("a user is listed twice for the same mechanism"));
             }
@@ -53,17 +58,23 @@ impl InitialUsers {
                 && let Some((user, password)) =
                     module.option("username").zip(module.option("password"))
             {
-                let derive = || Credential::from_password(hash, password, &salt(), ITERATIONS_MIN);
-                let credential = own.entry((user.to_owned(), hash)).or_insert_with(derive);
-                all.entry((user.to_owned(), hash)).or_insert_with(|| credential.clone());
+                let Entry::Vacant(entry) = own.entry((user.to_owned(), hash)) else { continue };
+                let credential = Credential::from_password(hash, password, &salt(), ITERATIONS_MIN);
+                all.entry(entry.key().clone()).or_insert_with(|| credential.clone());
+                passwords.push((entry.insert(credential).clone(), Secret::new(password)));
             }
         }
-        Ok(Self { all, own })
+        Ok(Self { all, own, passwords })
     }
 
     /// Returns the credential of `user` if this node logs in to other nodes under that name.
     pub(crate) fn own(&self, user: &str, hash: Hash) -> Option<Credential> {
         self.own.get(&(user.to_owned(), hash)).cloned()
+    }
+
+    /// Returns the password in the settings from which `credential` was derived.
+    pub(crate) fn password(&self, credential: &Credential) -> Option<Secret> {
+        self.passwords.iter().find(|(known, _)| known == credential).map(|(_, text)| text.clone())
     }
 
     /// Returns the stored credential of `user`, or else an initial one that was never stored.

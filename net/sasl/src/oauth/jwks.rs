@@ -126,7 +126,7 @@ impl KeySet {
         let results = keys.filter_map(|key| key.verify(&algorithm, signed, signature));
         match results.take(CANDIDATES_MAX).max() {
             Some(true) => Ok(()),
-            Some(false) if id.is_some() => Err(Rejection::Token("has an invalid signature")),
+            Some(false) if id.is_some() => Err(Rejection::InvalidSignature),
             _ => Err(Rejection::UnknownKey),
         }
     }

@@ -16,6 +16,9 @@ use super::{connected, logged_in, secured, set_node_login};
 use crate::client::decode;
 use crate::several::Brokers;
 
+/// The frame with which a node opens a connection that only stays open.
+const PROBE_PREAMBLE: &[u8] = b"\0\0\0\x06\x7fR\x01\x04\0\0";
+
 const FAILOVER: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
@@ -108,9 +111,20 @@ fn a_starting_broker_does_not_serve_a_user_deleted_in_its_absence() {
     brokers.stop([2, 3]);
     brokers.boot(1);
     brokers.simulation.run_for(FAILOVER);
-    let mut session = logged_in(&mut brokers, 1, "admin", async |session| session);
+    let [mut deleted, mut valid] =
+        ["admin", "node"].map(|user| logged_in(&mut brokers, 1, user, async |session| session));
+    let [mut deleted_link, mut valid_link] = ["admin", "node"].map(|user| {
+        logged_in(&mut brokers, 1, user, async |session| {
+            session.write(PROBE_PREAMBLE.to_vec()).await;
+            session
+        })
+    });
     brokers.start();
-    assert_eq!(connected(&mut brokers, 1, async move |_| session.metadata().await), Err(CLOSED));
+    connected(&mut brokers, 1, async move |Session { reactor, .. }| {
+        assert_eq!((deleted.metadata().await, valid.metadata().await), (Err(CLOSED), Ok(())));
+        assert_eq!(deleted_link.receive().await, Err(CLOSED));
+        assert!(reactor.timeout(FAILOVER, valid_link.receive()).await.is_err(), "it was closed");
+    });
 }
 
 #[test]

@@ -71,10 +71,11 @@ impl BrokerConfig {
         self.mapped_protocol(listener).and_then(|name| name.parse().ok()).unwrap_or_default()
     }
 
+    /// As in Kafka, the last entry of a name counts.
     fn mapped_protocol(&self, listener: &str) -> Option<&str> {
         let pairs = self.listener_security_protocol_map.split(',');
         let mut pairs = pairs.filter_map(|pair| pair.split_once(':'));
-        Some(pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case(listener))?.1.trim())
+        Some(pairs.rfind(|(name, _)| name.trim().eq_ignore_ascii_case(listener))?.1.trim())
     }
 
     pub(super) fn controller_listeners(&self) -> impl Iterator<Item = &str> {
@@ -92,11 +93,29 @@ impl BrokerConfig {
         controllers.chain(self.is_broker().then(|| self.inter_broker_listener())).collect()
     }
 
-    /// Whether Raft may use `listener`. Once all controller listeners are secured, only they do.
+    /// Whether Raft may dial `listener`. Once all controller listeners are secured, only those.
     pub(crate) fn carries_raft(&self, listener: &str) -> bool {
         self.is_controller_listener(listener)
             || self.controller_listeners().next().is_none()
             || self.controller_listeners().any(|name| !self.security_protocol(name).is_secured())
+    }
+
+    /// Whether this node is a broker that gets the Raft log over connections that it opens itself.
+    pub(crate) fn uses_callbacks(&self) -> bool {
+        let is_secured = |name: &String| self.security_protocol(name).is_secured();
+        !self.is_controller() && self.node_listeners().iter().any(is_secured)
+    }
+
+    /// Whether this node accepts Raft on `listener`. The log holds credentials, so a secured node
+    /// does so only where it has to, and a firewall on that port suffices.
+    pub(crate) fn accepts_raft(&self, listener: &str) -> bool {
+        if !self.has_secured_listener() || self.controller_listeners().next().is_none() {
+            return true;
+        }
+        if self.served_listeners().iter().any(|served| served.is_controllers) {
+            return self.is_controller_listener(listener);
+        }
+        !self.uses_callbacks() && self.inter_broker_listener() == listener
     }
 
     /// Whether another node's `listener` may be dialed without TLS or SASL. A node whose own
@@ -267,6 +286,23 @@ mod tests {
         assert!(said.contains("is for controllers: set it to PLAINTEXT"), "{said}");
         let said = listener("inter.broker.listener.name=INTERNAL").expect_err("none");
         assert!(said.contains("no such listener: set it to PLAINTEXT"), "{said}");
+    }
+
+    #[test]
+    fn a_secured_node_accepts_raft_only_where_it_has_to() {
+        let accepted = |more: &str| {
+            let file = format!(
+                "listeners=A://:1,B://:2,C://:3\ncontroller.listener.names=C\n\
+                 controller.quorum.bootstrap.servers=b:3\ninter.broker.listener.name=B\n\
+                 listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT,C:PLAINTEXT{more}"
+            );
+            let config = read(&file).expect("good settings").config;
+            ["A", "B", "C"].into_iter().filter(|name| config.accepts_raft(name)).collect::<String>()
+        };
+        assert_eq!(accepted(""), "ABC");
+        assert_eq!(accepted(",A:SSL"), "C", "the last entry of a name counts");
+        assert_eq!(accepted(",A:SSL\nprocess.roles=broker"), "B");
+        assert_eq!(accepted(",B:SSL\nprocess.roles=broker"), "");
     }
 
     #[test]

@@ -43,9 +43,7 @@ impl NodeLinks {
     /// `own` is this node's address in the Raft membership.
     pub(crate) fn new(shard: &Rc<Shard>, own: Option<&Endpoint>) -> Self {
         let (config, weak) = (&shard.config, Rc::downgrade(shard));
-        let is_secured = |name: &String| config.security_protocol(name).is_secured();
-        let calls_back = !config.is_controller() && config.node_listeners().iter().any(is_secured);
-        let offers = own.filter(|_| calls_back).map(|own| {
+        let offers = own.filter(|_| config.uses_callbacks()).map(|own| {
             let offers = Rc::new(Offers { own: own.to_string(), open: RefCell::default() });
             let following = offers.clone().follow_voters(shard.clone());
             (offers, shard.reactor.spawn(Queue::Controller, following))

@@ -23,8 +23,11 @@ pub(super) async fn check_listener(
 ) -> Result<(), String> {
     let (config, listener) = (&shard.config, session.listener.to_string());
     let is_raft = matches!(purpose, Purpose::Controller(_) | Purpose::Callback(_));
-    if is_raft && !config.carries_raft(&listener) {
+    if is_raft && !config.accepts_raft(&listener) {
         return Err(format!("controllers must use controller.listener.names, not {listener}"));
+    }
+    if matches!(purpose, Purpose::Replication(_)) && config.is_controller_listener(&listener) {
+        return Err(format!("the controller listener {listener} serves no replication"));
     }
     let Some((_, secured)) = declared_listener(config) else { return Ok(()) };
     if !session.principal.is_anonymous() || config.node_listeners().contains(&listener) {

@@ -84,6 +84,9 @@ impl Links {
                 Ok(link) => running.run(&link).await,
                 Err(error) => error,
             };
+            if error.kind() == io::ErrorKind::PermissionDenied {
+                tracing::warn!("cannot connect to the node at {endpoint}: {error}");
+            }
             inner.open.borrow_mut().remove(&key);
             running.fail(&format!("{endpoint}: {error}"));
         };

@@ -121,6 +121,17 @@ fn before_its_login_a_connection_gets_little_time_few_bytes_and_no_handshake() {
 }
 
 #[test]
+fn an_open_controller_listener_serves_no_replication_and_no_other_serves_raft() {
+    let site = Site::new();
+    let more = "listeners=SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,QUORUM://127.0.0.1:0
+        listener.security.protocol.map=SSL:SSL,PLAINTEXT:PLAINTEXT,QUORUM:PLAINTEXT
+        controller.listener.names=QUORUM";
+    let node = start(&site, more);
+    assert_closed(&node, "QUORUM", FOLLOWER, "serves no replication");
+    assert_closed(&node, "PLAINTEXT", CONTROLLER, "must use controller.listener.names");
+}
+
+#[test]
 fn a_command_renews_its_session_on_the_same_connection() {
     let site = Site::new();
     let node = start(&site, "connections.max.reauth.ms=2000");

@@ -35,6 +35,12 @@ fn tls_properties(config: &BrokerConfig, listener: &str) -> Properties {
     let mut properties = config.listener_properties(listener);
     let own = format!("listener.name.{}.ssl.client.auth", listener.to_ascii_lowercase());
     if config.security_protocol(listener).has_sasl() && properties.get(&own).is_none() {
+        if properties
+            .non_empty("ssl.client.auth")
+            .is_some_and(|it| !it.eq_ignore_ascii_case("none"))
+        {
+            warn!(listener, "ssl.client.auth does not apply to a SASL_SSL listener; set {own}");
+        }
         properties.insert("ssl.client.auth", "none");
     }
     properties
@@ -110,7 +116,7 @@ impl Keys {
             self.publish(&shard, problem.is_some());
             if let Some(problem) = problem.as_ref().filter(|_| problem != logged) {
                 let listener = &self.listener;
-                error!(listener, "TLS reload failed, the old certificate stays in use: {problem}");
+                error!(listener, "TLS reload failed, the old stores stay in use: {problem}");
             }
             logged = problem;
         }
@@ -155,7 +161,8 @@ impl Keys {
         if let Some(problem) = self.peer_objection(renewed, now_ms)
             && self.peer_objection(&self.context, now_ms).is_none()
         {
-            return Err(format!("other nodes would reject this one: {problem}"));
+            let changed = if old == new { "trust store" } else { "key store" };
+            return Err(format!("with the new {changed}, nodes would reject this one: {problem}"));
         }
         let is_principal = self.is_between_nodes
             && config.has_authorizer()

@@ -49,7 +49,7 @@ impl Verifier {
         checks_host_name: bool,
     ) -> Self {
         let mut roots = RootCertStore::empty();
-        // A pinned certificate that says CA:FALSE must not vouch for others.
+        // A pinned certificate that is no CA must not vouch for others.
         let issuers = trusted.iter().filter(|der| parse(der).is_some_and(|it| may_issue(&it)));
         roots.add_parsable_certificates(issuers.cloned());
         let roots = Arc::new(roots);
@@ -142,13 +142,14 @@ fn version_1(der: &[u8]) -> Option<X509Certificate<'_>> {
     parse(der).filter(|it| it.version() == X509Version::V1 && it.extensions().is_empty())
 }
 
+/// As in Java, only a version 1 root may lack basicConstraints. A self-signed certificate from
+/// `keytool -genkeypair` lacks it too, and its owner must not be able to issue other identities.
 fn may_issue(certificate: &X509Certificate<'_>) -> bool {
-    match certificate.basic_constraints() {
-        Ok(Some(constraints)) => constraints.value.ca,
-        // Old roots, and those from `keytool -genkeypair`, lack the extension.
-        Ok(None) => certificate.subject().as_raw() == certificate.issuer().as_raw(),
-        Err(_) => false,
+    if certificate.version() == X509Version::V1 {
+        return certificate.subject().as_raw() == certificate.issuer().as_raw();
     }
+    let is_ca = matches!(certificate.basic_constraints(), Ok(Some(it)) if it.value.ca);
+    is_ca && certificate.key_usage().is_ok_and(|it| it.is_none_or(|it| it.value.key_cert_sign()))
 }
 
 fn has_name_constraints(certificate: &X509Certificate<'_>) -> bool {

@@ -64,6 +64,19 @@ fn a_pinned_certificate_is_trusted_but_a_leaf_vouches_for_nobody() {
 }
 
 #[test]
+fn a_self_signed_certificate_issues_only_if_it_is_a_ca_that_may_sign() {
+    let pki = Pki::new();
+    let server = format!("{SERVER};truststore.location=/own.crt");
+    for options in
+        ["-config /dev/null -addext subjectKeyIdentifier=hash", "-addext keyUsage=digitalSignature"]
+    {
+        pki.run(&format!("ca own {options}; issue child own /CN=admin"));
+        assert_eq!(handshake(&pki, &server, &keys("own")), Ok(Some("CN=own".into())));
+        assert_fails(&pki, &server, &keys("child"), "not signed by a trusted CA");
+    }
+}
+
+#[test]
 fn the_host_name_must_match_unless_the_check_is_off() {
     let pki = Pki::new();
     pki.run(

@@ -14,6 +14,7 @@ use ringlane::config::{
 };
 
 const PROTOCOL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/protocol.md");
+const PERMISSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/permissions.md");
 const SETTINGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/settings.md");
 
 fn apis(table: &[Api]) -> String {
@@ -22,6 +23,17 @@ fn apis(table: &[Api]) -> String {
         let versions = api.key.versions();
         let (code, name) = (api.key.code(), api.key.name());
         let _ = writeln!(rows, "| {code} | {name} | {}–{} |", versions.start(), versions.end());
+    }
+    rows
+}
+
+fn permissions(table: &[Api]) -> String {
+    let mut rows = String::from("| API | checks | audited |\n|---|---|---|\n");
+    for api in table {
+        let checks = api.permissions.iter().map(|(operation, on)| format!("{operation} {on}"));
+        let checks = checks.reduce(|all, next| format!("{all}, {next}")).unwrap_or("–".into());
+        let audited = if api.is_audited { "yes" } else { "–" };
+        let _ = writeln!(rows, "| {} | {checks} | {audited} |", api.key.name());
     }
     rows
 }
@@ -149,8 +161,11 @@ fn with_table(document: &str, name: &str, table: &str) -> Option<String> {
 
 #[test]
 fn the_tables_say_what_the_code_says() {
-    for (path, name, table) in [(PROTOCOL, "apis", apis(TABLE)), (SETTINGS, "settings", settings())]
-    {
+    for (path, name, table) in [
+        (PROTOCOL, "apis", apis(TABLE)),
+        (PERMISSIONS, "permissions", permissions(TABLE)),
+        (SETTINGS, "settings", settings()),
+    ] {
         let document = fs::read_to_string(path).expect("the page is there");
         let right = with_table(&document, name, &table).expect("the table has its marks");
         if std::env::var_os("RINGLANE_UPDATE").is_some() {

@@ -59,6 +59,8 @@ pub enum Fault {
     Reassignment,
     /// Logs move between a broker's directories.
     LogMove,
+    /// The authorizer is on, and access to topics is granted and revoked.
+    AclChange,
 }
 
 /// The name on the command line.
@@ -83,6 +85,7 @@ impl Fault {
                 | Self::Compaction
                 | Self::Reassignment
                 | Self::LogMove
+                | Self::AclChange
         )
     }
 

@@ -9,6 +9,7 @@ pub mod backups;
 #[cfg(test)]
 mod contradictions;
 mod disks;
+mod guarded;
 mod images_are_equal;
 pub mod network;
 mod one_leader_in_an_epoch;

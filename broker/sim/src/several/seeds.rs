@@ -11,6 +11,7 @@ use std::time::Duration;
 use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, Options};
 
+use super::guarded::{self, Guarded};
 use super::secured::Security;
 use super::{
     Brokers, images_are_equal, network, one_leader_in_an_epoch, operator, replicas_are_equal,
@@ -46,6 +47,7 @@ struct Clients {
     /// In runs with transactions.
     shop: Option<Shop>,
     cleaned: Vec<cleanup::Topic>,
+    guarded: Guarded,
 }
 
 /// Runs `seed` with `count` brokers; on failure prints how to replay it.
@@ -152,7 +154,15 @@ impl Clients {
         let mut own = Rng::new(rng.next_u64());
         let cleaned = cleanup::start(brokers, &work, faults, replicas_max.min(replicas), &mut own);
         start_operators(brokers, &work, faults, can_miss_one, rng);
-        Self { work, shop, cleaned }
+        let guarded = Guarded::default();
+        if faults.contains(&Fault::AclChange) {
+            guarded::enable(brokers);
+            let guarded = guarded.clone();
+            work.spawn(brokers, "guarded".into(), own, move |work, client, rng| {
+                guarded.clone().run(work, client, rng, replicas_max)
+            });
+        }
+        Self { work, shop, guarded, cleaned }
     }
 
     async fn audit(self, mut client: Client) -> Result<(), Violation> {
@@ -160,6 +170,7 @@ impl Clients {
         if let Some(shop) = &self.shop {
             shop.audit(&mut client).await?;
         }
+        self.guarded.audit(&mut client).await;
         for topic in &self.cleaned {
             cleanup::audit(topic, &mut client).await;
         }

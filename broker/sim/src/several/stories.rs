@@ -1,6 +1,8 @@
 //! Single scenarios with three brokers, one a file: how a cluster meets one misfortune, told in a
 //! few lines. Clients follow leaders, and repeat what was refused for now, as applications do.
 
+mod acls;
+mod audit_log;
 mod bad_disk;
 mod best_log_leads;
 mod broker_is_removed;
@@ -24,6 +26,7 @@ mod new_disk_and_killed;
 mod power_cut_everywhere;
 mod quorum_is_described;
 mod quorum_is_recovered;
+mod quotas;
 mod replica_returns;
 mod replication_errors;
 mod restored_directory;

@@ -11,6 +11,7 @@ mod error_versions;
 mod errors;
 mod groups;
 mod isolated;
+mod listeners;
 mod metadata_records;
 mod peer;
 mod records;
@@ -335,6 +336,9 @@ fn parse(
     let (version, correlation_id) = (header.api_version, header.correlation_id);
     let api = TABLE.iter().find(|api| api.key == key);
     let api = api.ok_or_else(|| format!("the API {} is not served", key.name()))?;
+    if !listeners::serves(shard, client.peer, key) {
+        return Err(format!("{} is not served on a controller listener", key.name()));
+    }
     Ok(Request {
         shard: shard.clone(),
         held: held.clone(),

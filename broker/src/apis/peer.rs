@@ -1,6 +1,6 @@
 //! What the requests of one connection share.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::net::SocketAddr;
 use std::rc::Rc;
 
@@ -18,6 +18,8 @@ pub(crate) struct Peer {
     pub(super) over_quota_until: Cell<Instant>,
     /// Its last lookup of leaders or coordinators was served while this broker was isolated.
     pub(super) has_stale_metadata: Cell<bool>,
+    /// Whether its listener is restricted; decided at the first request.
+    pub(super) has_only_controller_apis: OnceCell<bool>,
     /// What its ApiVersions said.
     pub(super) software: RefCell<Software>,
 }
@@ -38,6 +40,7 @@ impl Peer {
             paused_until: Cell::default(),
             has_stale_metadata: Cell::default(),
             over_quota_until: Cell::default(),
+            has_only_controller_apis: OnceCell::new(),
             software: RefCell::default(),
         }
     }

@@ -18,6 +18,7 @@ use super::Brokers;
 use crate::client::{Acks, Client, Failure, ProduceSpec, TopicSpec, batch_of, check, decode};
 use crate::coverage;
 use crate::faults::Fault;
+use crate::oracle::TopicState;
 use crate::workload::{Work, pause, retry_after};
 
 const TOPICS_MAX: usize = 5;
@@ -72,7 +73,9 @@ impl Guarded {
                 let name = format!("guarded-{count}");
                 let is_allowed = change_acls(&mut client, &name, &mut rng).await;
                 let spec = TopicSpec { replicas, ..TopicSpec::durable(&name, 1) };
+                work.oracle.creating(&name, spec.partitions, spec.durable);
                 create_topic(&mut client, &spec).await;
+                work.oracle.topic_is(&name, TopicState::Created);
                 self.0.borrow_mut().push((name, is_allowed));
                 coverage::count(Fault::AclChange);
                 continue;

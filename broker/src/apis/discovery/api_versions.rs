@@ -7,7 +7,7 @@ use ringlane_wire::messages::api_versions::{
 use ringlane_wire::{ApiKey, EncodeError, ErrorCode, frame};
 
 use crate::apis::peer::Software;
-use crate::apis::{Handled, Request, TABLE};
+use crate::apis::{Handled, Request, TABLE, listeners};
 use crate::cluster::{features, nodes};
 use crate::shard::Shard;
 
@@ -37,7 +37,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     });
     request.answer(&ApiVersionsResponse {
         error_code,
-        api_keys: served(),
+        api_keys: served(&request),
         supported_features: supported.collect(),
         finalized_features_epoch: i64::try_from(image.version()).unwrap_or(i64::MAX),
         // Level 0 means disabled. Kafka omits such a feature, and older clients throw on it.
@@ -82,8 +82,9 @@ pub(crate) fn unsupported(correlation_id: i32) -> Result<Vec<Bytes>, EncodeError
     frame::encode_response(0, correlation_id, &response)
 }
 
-fn served() -> Vec<ApiVersion> {
-    TABLE.iter().map(|api| row(api.key)).collect()
+fn served(request: &Request) -> Vec<ApiVersion> {
+    let keys = TABLE.iter().map(|api| api.key);
+    keys.filter(|key| listeners::serves(&request.shard, &request.peer, *key)).map(row).collect()
 }
 
 fn row(key: ApiKey) -> ApiVersion {

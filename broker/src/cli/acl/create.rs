@@ -83,9 +83,9 @@ impl Create {
     }
 
     fn pattern(&self, resource: Resource<'_>) -> Result<PatternType, String> {
-        // No topic has a star in its name, so such a denial would silently protect nothing.
+        // Brokers take such a star literally, so a denial would silently protect nothing.
         let is_glob = resource.name.contains('*') && (self.prefixed || resource.name.len() > 1);
-        if is_glob && resource.kind == ResourceType::Topic {
+        if is_glob {
             return Err("'*' only stands alone; for a prefix, omit it and add --prefixed".into());
         }
         let is_prefix = self.prefixed && resource != Resource::CLUSTER;

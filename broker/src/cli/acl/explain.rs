@@ -4,8 +4,8 @@ use std::net::IpAddr;
 
 use clap::Args;
 use ringlane::security::{
-    Acl, AclFilter, AclIndex, Decision, Operation, PatternFilter, Policy, Resource, Subject,
-    WILDCARD,
+    Acl, AclFilter, AclIndex, Decision, Operation, PatternFilter, Policy, Resource, ResourceType,
+    Subject, WILDCARD,
 };
 use ringlane_client::Client;
 use ringlane_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -19,6 +19,10 @@ use crate::cli::output::{print, print_json};
 
 /// The resource type of DescribeConfigs.
 const BROKER: i8 = 4;
+
+const BY_CLUSTER: &str = "the permission is on the cluster. It overrides the topic's own ACLs for \
+                          creating or deleting the topic, but does not cover DeleteRecords";
+const BY_ANY_TOPIC: &str = "a producer does not need IdempotentWrite if it may write to any topic";
 
 /// Say whether a principal may do something, and which rule decides that.
 ///
@@ -55,22 +59,37 @@ impl Explain {
         self.resources.all()[0]
     }
 
+    /// Returns the resources of which one must permit the operation. Brokers accept Create and
+    /// Delete on the cluster for every topic.
+    fn alternatives(&self) -> Vec<Resource<'_>> {
+        let cluster_suffices = self.resource().kind == ResourceType::Topic
+            && matches!(self.operation, Operation::Create | Operation::Delete);
+        [self.resource()].into_iter().chain(cluster_suffices.then_some(Resource::CLUSTER)).collect()
+    }
+
     async fn explain(self, client: Client) -> Result<(), Failure> {
-        let (resource, mut notes) = (self.resource(), Vec::new());
-        let filter = AclFilter {
+        let (resources, mut notes) = (self.alternatives(), Vec::new());
+        let filters = resources.iter().map(|resource| AclFilter {
             resource_type: Some(resource.kind),
             resource_name: Some(resource.name),
             pattern: PatternFilter::Match,
             ..AclFilter::default()
-        };
-        let acls = requests::describe(&client, &[filter]).await?;
+        });
+        let acls = requests::describe(&client, &filters.collect::<Vec<_>>()).await?;
         let policy = policy(&client, &mut notes).await?;
         if self.host.is_none() && acls.iter().any(|acl| acl.host != WILDCARD) {
             notes.push("ACLs for single hosts were ignored; add --host IP to apply them".into());
         }
         let index: AclIndex = acls.iter().cloned().collect();
         let subject = Subject { principal: &self.principal, address: self.host };
-        let decision = policy.decide(&index, subject, self.operation, resource);
+        let mut decision = policy.decide(&index, subject, self.operation, resources[0]);
+        let on_cluster = policy.decide(&index, subject, self.operation, Resource::CLUSTER);
+        if resources.len() > 1 && !decision.is_allowed() && on_cluster.is_allowed() {
+            decision = on_cluster;
+            notes.push(BY_CLUSTER.into());
+        } else if self.operation == Operation::IdempotentWrite {
+            notes.push(BY_ANY_TOPIC.into());
+        }
         if self.json {
             print_json(&as_json(decision, &acls, &notes))?;
         } else {
@@ -84,7 +103,7 @@ impl Explain {
         let (may, on) = (if decision.is_allowed() { "may" } else { "may not" }, self.resource());
         let mut text = format!("{principal} {may} {operation} {on}\nbecause {decision}\n");
         if !acls.is_empty() {
-            text += &format!("\nAll ACLs on this resource:\n{}", table(acls));
+            text += &format!("\nACLs that cover this resource:\n{}", table(acls));
         }
         text.extend(notes.iter().map(|note| format!("\nNote: {note}.\n")));
         text

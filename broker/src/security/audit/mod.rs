@@ -107,7 +107,11 @@ impl Audit {
             let principal = clip(principal).escape_debug();
             info!(%peer, "{api}: {principal} is denied {operation} on {resource}: {}", reason());
         }
-        let identity = (principal, peer, api, operation, resource);
+        if !self.is_enabled {
+            return;
+        }
+        // A request may be denied once for each partition, so a long name must cost no more.
+        let identity = (clip(principal), peer, api, operation, resource.kind, clip(resource.name));
         let identity = BuildHasherDefault::<DefaultHasher>::new().hash_one(identity);
         self.push(Kind::Denied, Some(identity), || {
             let mut fields = origin.fields(resource);

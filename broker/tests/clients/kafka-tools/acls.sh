@@ -27,6 +27,8 @@ explain_names_the_rule() {
   has "add --host" "$out"
   acl explain root read --topic shop.cards --json
   has '"rule": "super.users"' "$out"
+  acl explain app delete --topic shop.cards
+  has "the permission is on the cluster" "$out"
   acl explain app read --topic other
   has allow.everyone.if.no.acl.found "$out"
 }
@@ -36,6 +38,7 @@ mistakes_change_nothing() {
   refuses acl deny app --operation read --topic shop --host localhost
   refuses acl deny user:app --operation read --topic shop
   refuses acl allow app --operation write --group shop
+  refuses acl deny app --operation read --group 'shop*'
   refuses acl delete
   refuses acl delete --topic shop.
   acl delete --principal app --dry-run

@@ -15,7 +15,7 @@ use super::{TOPIC, create, put, put_once};
 use crate::client::{Client, decode};
 use crate::faults::Fault;
 use crate::several::guarded::{self, acl};
-use crate::several::{Brokers, seeds};
+use crate::several::{Brokers, CONTROLLER_PORT, address, seeds};
 
 const DENIED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
 
@@ -154,4 +154,13 @@ fn a_restarted_controller_does_not_serve_by_its_stored_acls() {
 fn revocations_hold_through_crashes_and_failovers() {
     let faults = [Fault::AclChange, Fault::PowerCut, Fault::Isolation, Fault::Restore];
     assert!(seeds::try_run_with(1, 3, &faults).is_some());
+}
+
+#[test]
+fn a_controller_listener_serves_no_records() {
+    secured(1).client(async |client| {
+        let mut client = Client::new(client.reactor(), address(1, CONTROLLER_PORT));
+        assert_eq!(super::describe_quorum(&mut client).await.active, 1);
+        assert!(client.ask(&fetch(0, -1, 0)).await.is_err());
+    });
 }

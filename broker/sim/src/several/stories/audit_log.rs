@@ -58,7 +58,7 @@ fn events_wait_for_a_failed_disk_and_a_startup_does_not() {
     brokers.simulation.fail_directory(host, "/audit").unwrap();
     protect(&mut brokers, "orders".into());
     brokers.simulation.mend_directories(host);
-    brokers.client_of(1, async |mut client| client.delete_topic("orders").await).unwrap_err();
+    brokers.client_of(1, async |mut client| client.put("orders", "x").await).unwrap_err();
     brokers.stop([1]);
     assert_eq!(values(&read(&brokers, ""), "event"), ["start", "change", "denied", "stop"]);
     brokers.simulation.fail_directory(host, "/audit").unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ringlane::security::Operation::Read;
+use ringlane::security::Operation::Write;
 use ringlane::security::Permission::Allow;
 use ringlane_reactor::sim::Options;
 use ringlane_wire::messages::{CreateAclsRequest, ListGroupsRequest};
@@ -24,7 +24,7 @@ fn audited() -> Brokers {
 }
 
 fn protect(brokers: &mut Brokers, topic: String) {
-    let create = async move |mut it| guarded::create(&mut it, &[acl(Allow, Read, &topic)]).await;
+    let create = async move |mut it| guarded::create(&mut it, &[acl(Allow, Write, &topic)]).await;
     brokers.client(create).unwrap();
     brokers.simulation.run_for(Duration::from_secs(1));
 }
@@ -58,7 +58,7 @@ fn events_wait_for_a_failed_disk_and_a_startup_does_not() {
     brokers.simulation.fail_directory(host, "/audit").unwrap();
     protect(&mut brokers, "orders".into());
     brokers.simulation.mend_directories(host);
-    brokers.client_of(1, async |mut client| client.put("orders", "x").await).unwrap_err();
+    brokers.client_of(1, async |mut client| client.fetch("orders", 0, 0, 0).await).unwrap_err();
     brokers.stop([1]);
     assert_eq!(values(&read(&brokers, ""), "event"), ["start", "change", "denied", "stop"]);
     brokers.simulation.fail_directory(host, "/audit").unwrap();
@@ -85,7 +85,7 @@ fn a_change_is_recorded_although_its_connection_closes() {
     brokers.set_disk_latency(1, Duration::from_secs(1));
     let response = brokers.client(async |mut client| {
         client.ask(&ListGroupsRequest::default()).await.unwrap();
-        client.ask(&CreateAclsRequest { creations: vec![acl(Allow, Read, "orders")] }).await
+        client.ask(&CreateAclsRequest { creations: vec![acl(Allow, Write, "orders")] }).await
     });
     assert!(response.is_err(), "the connection closes while the change is being committed");
     brokers.simulation.run_for(Duration::from_secs(60));

@@ -11,7 +11,7 @@ use crate::host::HostFacts;
 use crate::machine::Pauses;
 use crate::percentiles::{Latencies, Percentiles, micros};
 use crate::server::{Sample, ServerUse};
-use crate::validity::{acknowledged_in_window, blames_the_generator, judge};
+use crate::validity::{acknowledged_in_window, blames_a_disturbance, blames_the_generator, judge};
 
 pub use parts::{
     Drained, OfLeader, OfPartition, PartLatencies, Transactions, by_leader, by_partition,
@@ -178,6 +178,23 @@ impl RunResult {
         let of_generator = self.invalid.iter().find(|sentence| blames_the_generator(sentence));
         let sentence = of_generator.or(self.invalid.first())?;
         Some(format!("{}: {sentence}", self.target))
+    }
+
+    /// Like [`Self::problem`], without disturbances of the host. They spoil the latencies, but a
+    /// broker that keeps up despite them has sustained the rate.
+    pub(crate) fn shortfall(&self) -> Option<String> {
+        let problems = self.invalid.iter().filter(|problem| !blames_a_disturbance(problem));
+        let problem = problems.min_by_key(|problem| !blames_the_generator(problem))?;
+        Some(format!("{}: {problem}", self.target))
+    }
+
+    /// The suffix that marks an invalid result in a table.
+    pub(crate) fn mark(&self) -> &'static str {
+        match self.shortfall() {
+            Some(_) => " (did not hold)",
+            None if self.valid => "",
+            None => " (disturbed)",
+        }
     }
 
     /// The result of `job`, judged.

@@ -333,7 +333,7 @@ fn table(comparison: &Comparison, colors: Colors) -> String {
             }
             for sentence in &side.invalid {
                 let line = match level.is_limit {
-                    true => format!("does not hold: {}: {sentence}", side.target),
+                    true => format!("{}{}: {sentence}", side.target, side.mark()),
                     false => colors.red(&format!("INVALID: {}: {sentence}", side.target)),
                 };
                 text.push_str(&format!("{line}\n"));

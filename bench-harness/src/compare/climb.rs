@@ -100,7 +100,7 @@ fn add_limit(
     }
 }
 
-/// Measures a step and adds it to `report`. Returns the problem of each series, if it had one.
+/// Measures a step and adds it to `report`. Returns the shortfall of each series.
 fn measure<'a>(
     runner: &Runner,
     step: &Step,
@@ -129,7 +129,7 @@ fn measure<'a>(
         }
         report.comparison.levels.push(level);
     }
-    outcome.map(|()| all.iter().map(Turns::problem).collect())
+    outcome.map(|()| all.iter().map(Turns::shortfall).collect())
 }
 
 fn level(step: &Step, durability: &str, sides: &[&Turns<'_>]) -> Option<Level> {

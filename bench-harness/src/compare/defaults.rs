@@ -113,11 +113,14 @@ impl Limit {
 }
 
 fn rows_of(level: &Level, figures: &[&str], names: [&str; 2]) -> Vec<Row> {
+    let fell_short = level.sides.iter().any(|side| side.shortfall().is_some());
+    let mark =
+        if fell_short { " (invalid)" } else { level.problem().map_or("", |_| " (disturbed)") };
     let row = |figure: &&str| {
         let ratio = level.ratios.iter().find(|ratio| ratio.figure == *figure)?;
         let (first, second) = (ratio.first, ratio.second);
         let merits = if ratio.unit == "records/s" { [first, second] } else { [second, first] };
-        let ahead = level.problem().map_or_else(|| higher(names, merits), |_| "invalid".into());
+        let ahead = higher(names, merits) + mark;
         Some([format!("{}: {figure}", level.load()), ratio.show(first), ratio.show(second), ahead])
     };
     figures.iter().filter_map(row).collect()

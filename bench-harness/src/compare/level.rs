@@ -13,7 +13,7 @@ pub struct Level {
     pub durability: String,
     /// The rate that was asked for, in records a second, or `max`.
     pub rate: String,
-    /// A lower rate held, and this did not: it shows no more than that.
+    /// A higher rate of a climb, at which a broker fell short or was disturbed by the host.
     pub is_limit: bool,
     /// The rounds that were measured once more, since they were not valid, each with the reason. They are not part of the figures.
     pub repeated: Vec<String>,
@@ -48,7 +48,7 @@ impl Level {
     /// In a line: the rate and the 99th percentiles.
     pub(crate) fn in_a_line(&self) -> String {
         let sides = self.sides.iter().map(|side| {
-            let mark = if side.valid { "" } else { " (does not hold)" };
+            let mark = side.mark();
             format!("{} {}{mark}", side.target, micros(side.produce_latency_us.p99))
         });
         format!("{:>8} records/s: produce p99 {}", self.rate, sides.collect::<Vec<_>>().join(", "))

@@ -134,7 +134,7 @@ fn ladder(levels: &[Level], names: &[&str], text: &mut String) {
             .filter(|_| !level.is_limit)
             .map_or_else(|| "–".into(), Ratio::spread);
         let failed = level.sides.iter().filter(|side| level.is_limit && !side.valid);
-        let mark: String = failed.map(|side| format!(" (not held by {})", side.target)).collect();
+        let mark: String = failed.map(|side| format!(", {}{}", side.target, side.mark())).collect();
         let _ = writeln!(text, "| {}{mark} | {} | {spread} |", rate(level), cells.join(" | "));
     }
 }

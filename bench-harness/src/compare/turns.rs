@@ -37,7 +37,7 @@ pub(super) struct Series<'a> {
 pub(super) enum Purpose {
     /// The only rate, or the first of a climb. It must be valid.
     Base,
-    /// A higher rate of a climb. If it is invalid, it marks the broker's limit.
+    /// A higher rate of a climb. If it is not sustained, it marks the broker's limit.
     Higher,
     /// The headline's closed loop. Its results go only into `compare.json`.
     FlatOut,
@@ -72,6 +72,11 @@ impl Turns<'_> {
         self.runs.iter().find_map(|(result, _)| result.problem())
     }
 
+    /// Why the rate was not sustained in one of the runs.
+    pub(super) fn shortfall(&self) -> Option<String> {
+        self.runs.iter().find_map(|(result, _)| result.shortfall())
+    }
+
     /// Whether records were lost, duplicated, changed or reordered, which no rate excuses.
     pub(super) fn is_faulty(&self) -> bool {
         self.runs.iter().any(|(result, run)| result.records.is_faulty(run.stopped.is_some()))
@@ -97,7 +102,7 @@ impl Runner<'_> {
         for _ in 0..step.rounds {
             for turns in all.iter_mut() {
                 // Above a broker's limit, more rounds would show the same.
-                if step.purpose != Purpose::Higher || turns.problem().is_none() {
+                if step.purpose != Purpose::Higher || turns.shortfall().is_none() {
                     self.take_turn(step, turns, turns_left)?;
                 }
                 turns_left -= 1;
@@ -157,14 +162,14 @@ impl Runner<'_> {
 /// Whether an invalid run might be valid the next time. Lost records must not be measured away.
 fn may_be_chance((result, measured): &Run) -> bool {
     let asked = result.rates.asked_per_s.unwrap_or(0.0);
-    let is_overloaded = result.rates.acknowledged_per_s < OVERLOADED_SHARE * asked
-        && !result.invalid.iter().all(|problem| blames_a_disturbance(problem));
+    let is_overloaded =
+        result.rates.acknowledged_per_s < OVERLOADED_SHARE * asked && result.shortfall().is_some();
     measured.stopped.is_none() && !result.records.is_faulty(false) && !is_overloaded
 }
 
 /// How often a turn with this problem is repeated.
 fn repeats_max(purpose: Purpose, problem: &str) -> usize {
-    if purpose != Purpose::Higher && blames_a_disturbance(problem) {
+    if purpose == Purpose::Base && blames_a_disturbance(problem) {
         return DISTURBED_REPEATS_MAX;
     }
     usize::from(!blames_the_duration(problem))

@@ -18,7 +18,7 @@ pub(super) fn ladder(levels: &[Level], comparison: &Comparison) -> String {
     html.push_str(&p99(levels));
     html.push_str(&table(levels));
     for level in levels {
-        let verdict = if level.is_limit { ", above a broker's limit" } else { "" };
+        let verdict = if level.is_limit { ", with an invalid result" } else { "" };
         html.push_str(&format!(
             "<details>\n<summary>{} records a second in detail{verdict}</summary>\n{}</details>\n",
             rate(level),
@@ -81,10 +81,7 @@ fn table(levels: &[Level]) -> String {
                 .server
                 .cpu_us_per_record
                 .map_or_else(|| "–".into(), |us| format!("{us:.1} µs"));
-            let target = match side.valid {
-                true => escape(&side.target),
-                false => format!("{} (did not hold)", escape(&side.target)),
-            };
+            let target = escape(&side.target) + side.mark();
             html.push_str(&format!(
                 "<tr><td>{}</td><td>{target}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{cpu}</td></tr>\n",
                 if number == 0 { rate(level) } else { String::new() },

@@ -129,12 +129,7 @@ fn a_rate_that_is_not_reached_is_told_with_what_was() {
     assert!(behind.contains("generator does not reach"), "{behind}");
 }
 
-#[test]
-fn a_tail_that_is_the_machines_is_told_everywhere() {
-    let mut measured = sound();
-    measured.total.produce.record_n(60_000_000, RECORDS / 50).expect("in range");
-    measured.total.pauses.record_n(0, RECORDS - 200).expect("in range");
-    measured.total.pauses.record_n(55_000_000, 200).expect("in range");
+fn result_of(measured: &Measured) -> RunResult {
     let job = Job {
         target: "127.0.0.1:9092".into(),
         scenario: scenario(),
@@ -143,7 +138,25 @@ fn a_tail_that_is_the_machines_is_told_everywhere() {
         server_pid: None,
         live: Live::quiet(),
     };
-    let result = RunResult::new(&job.target, &job, &measured, HostFacts::default());
+    RunResult::new(&job.target, &job, measured, HostFacts::default())
+}
+
+#[test]
+fn a_disturbed_host_is_not_a_brokers_limit() {
+    let mut measured = sound();
+    measured.snapshots[1].host = Some(HostCpu { total: 3_600, idle: 1_000, steal: 300 });
+    assert_eq!(result_of(&measured).mark(), " (disturbed)");
+    measured.counts.blocked = Duration::from_secs(4);
+    assert!(result_of(&measured).shortfall().is_some_and(|why| why.contains("waiting for room")));
+}
+
+#[test]
+fn a_tail_that_is_the_machines_is_told_everywhere() {
+    let mut measured = sound();
+    measured.total.produce.record_n(60_000_000, RECORDS / 50).expect("in range");
+    measured.total.pauses.record_n(0, RECORDS - 200).expect("in range");
+    measured.total.pauses.record_n(55_000_000, 200).expect("in range");
+    let result = result_of(&measured);
     let sentence = "from p99 on latencies are the machine's, not the target's: it stood still for";
     assert!(result.warnings.iter().any(|warning| warning.starts_with(sentence)), "{result:?}");
     let table = report(&result, &measured.total.produce, Colors(false));

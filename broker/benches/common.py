@@ -101,12 +101,13 @@ class Ringlane(Broker):
     """Our broker. `ready_ms` is the time from starting the process to its line on stdout."""
 
     def __init__(
-        self, folder: pathlib.Path, settings: Iterable[str] = (), cpus: str | None = None, port: int = 0
+        self, folder: pathlib.Path, settings: Iterable[str] = (), cpus: str | None = None,
+        port: int = 0, program: pathlib.Path | None = None,
     ) -> None:
         self.folder = folder
         self.folder.mkdir(parents=True, exist_ok=True)
         command = ["taskset", "-c", cpus] if cpus else []
-        command += [str(binary()), "start"]
+        command += [str(program or binary()), "start"]
         listen = [f"listeners=PLAINTEXT://127.0.0.1:{port}", f"log.dirs={self.folder}/data"]
         for setting in [*listen, *settings]:
             command += ["--set", setting]
@@ -140,9 +141,12 @@ class StockKafka(Broker):
 
     What it costs before it is warm is the compiler's: see `warm_up`."""
 
-    def __init__(self, folder: pathlib.Path, settings: Iterable[str] = (), cpus: str | None = None) -> None:
+    def __init__(
+        self, folder: pathlib.Path, settings: Iterable[str] = (), cpus: str | None = None,
+        port: int = 0,
+    ) -> None:
         self.folder = folder
-        port = free_port(2)
+        port = port or free_port(2)
         self.bootstrap = f"127.0.0.1:{port}"
         if subprocess.run([STOCK_KAFKA, "have"], check=False).returncode:
             subprocess.run([STOCK_KAFKA, "fetch"], check=True)

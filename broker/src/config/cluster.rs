@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use ringlane_controller::{BrokerId, Endpoint, Quorum};
 
 use super::broker::BrokerConfig;
-use super::load::ConfigError;
+use super::error::ConfigError;
 
 const BROKER: &str = "broker";
 const CONTROLLER: &str = "controller";

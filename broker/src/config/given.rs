@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use ringlane_properties::{HIDDEN, Property, PropertyError, Providers, is_secret};
 
-use super::load::ConfigError;
+use super::error::ConfigError;
 use super::other_keys::{self, Known};
 use super::security::is_security_key;
 

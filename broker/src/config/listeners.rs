@@ -4,7 +4,7 @@
 use ringlane_transport::SecurityProtocol;
 
 use super::broker::BrokerConfig;
-use super::load::ConfigError;
+use super::error::ConfigError;
 use super::value::{Endpoint, PLAINTEXT};
 
 /// A listener, and the address that its clients are told.

@@ -2,11 +2,11 @@
 //! it; a bad value is an error that names file, line, key and what is allowed.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use ringlane_properties::{Property, PropertyError};
+use ringlane_properties::Property;
 
 use super::broker::BrokerConfig;
+use super::error::ConfigError;
 use super::given::{Choice, Chosen, Given, choose, parse_argument, resolve};
 use super::{cluster, listeners, security};
 
@@ -30,24 +30,6 @@ impl Loaded {
         let is_secured = self.config.has_secured_listener();
         security::java_options::apply(options, &mut self.config.security, is_secured)
             .map_err(ConfigError)
-    }
-}
-
-/// A value that cannot be.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ConfigError(pub(super) String);
-
-impl fmt::Display for ConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for ConfigError {}
-
-impl From<PropertyError> for ConfigError {
-    fn from(error: PropertyError) -> Self {
-        Self(error.to_string())
     }
 }
 

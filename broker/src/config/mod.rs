@@ -6,6 +6,7 @@ mod broker;
 mod cluster;
 mod container;
 mod disk_profile;
+mod error;
 mod given;
 mod listeners;
 mod load;
@@ -20,8 +21,9 @@ mod write_once;
 
 pub use broker::BrokerConfig;
 pub(crate) use container::HELD_BYTES_MAX;
+pub use error::ConfigError;
 pub use listeners::Served;
-pub use load::{ConfigError, Loaded, load};
+pub use load::{Loaded, load};
 pub use policy::{CleanupPolicy, CompressionType, RACK_AWARE_SELECTOR, ThrottledReplicas};
 pub(crate) use security::security_setting;
 pub use security::{SECURITY_SETTINGS, SecuritySetting};

@@ -9,7 +9,7 @@ use crate::{assert_none, tree};
 const MODULES_MAX: usize = 4;
 
 /// Crates with a larger circle, and how many modules it has. Entries are lowered and removed, never raised or added.
-const RATCHET: &[(&str, usize)] = &[("broker/config", 6)];
+const RATCHET: &[(&str, usize)] = &[];
 
 type Graph = BTreeMap<String, BTreeSet<String>>;
 

@@ -5,6 +5,28 @@ use ringlane_properties::Properties;
 use super::keys::security_setting;
 use super::table::Allowed;
 
+/// Kafka's logins, callback handlers, token retrievers and validators that have an equivalent here.
+const SASL_CLASSES: &[&str] = &[
+    "AbstractLogin$DefaultLoginCallbackHandler",
+    "BrokerJwtValidator",
+    "ClientCredentialsJwtRetriever",
+    "ClientJwtValidator",
+    "DefaultJwtRetriever",
+    "DefaultJwtValidator",
+    "DefaultLogin",
+    "FileJwtRetriever",
+    "KerberosClientCallbackHandler",
+    "KerberosLogin",
+    "OAuthBearerLoginCallbackHandler",
+    "OAuthBearerRefreshingLogin",
+    "OAuthBearerSaslClientCallbackHandler",
+    "OAuthBearerValidatorCallbackHandler",
+    "PlainServerCallbackHandler",
+    "SaslClientCallbackHandler",
+    "SaslServerCallbackHandler",
+    "ScramServerCallbackHandler",
+];
+
 /// An empty value is always allowed: it resets a setting for one listener.
 pub(super) fn check(allowed: Allowed, value: &str) -> Result<(), String> {
     let is_one_of = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(value));
@@ -21,14 +43,20 @@ pub(super) fn check(allowed: Allowed, value: &str) -> Result<(), String> {
         Allowed::Class(classes) if !classes.contains(&value) => {
             format!("Ringlane cannot load Java classes: use the built-in {}", classes[0])
         }
-        Allowed::KafkaClass if !value.starts_with("org.apache.kafka.common.security.") => {
-            format!("{java} one of Kafka's own classes")
+        Allowed::KafkaClass if !is_built_in(value) => {
+            format!("{java} Kafka's standard class")
         }
         Allowed::Principals if !principals(value).all(|entry| entry.contains(':')) => {
             "must be principals separated by semicolons, such as User:admin;User:node".into()
         }
         _ => return Ok(()),
     })
+}
+
+/// Plug-ins are sometimes put into Kafka's packages, so the package alone does not decide.
+fn is_built_in(class: &str) -> bool {
+    let name = class.rsplit('.').next().unwrap_or(class);
+    class.starts_with("org.apache.kafka.common.security.") && SASL_CLASSES.contains(&name)
 }
 
 /// The entries of `super.users`.

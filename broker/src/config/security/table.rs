@@ -18,7 +18,7 @@ pub(super) enum Allowed {
     OneOf(&'static [&'static str]),
     /// One of these Java classes, whose behaviour is built in.
     Class(&'static [&'static str]),
-    /// A Java class of Kafka itself. The SASL mechanism checks which.
+    /// One of Kafka's standard SASL classes.
     KafkaClass,
     /// `TYPE:NAME`, separated by semicolons.
     Principals,

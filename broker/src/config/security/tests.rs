@@ -24,6 +24,7 @@ fn a_setting_that_cannot_be_honoured_stops_only_a_secured_node() {
         ("authorizer.class.name=example.Authorizer", "cannot load Java classes"),
         ("principal.builder.class=example.Builder", "cannot load Java classes"),
         ("sasl.server.callback.handler.class=example.Ldap", "cannot load Java classes"),
+        ("sasl.login.class=org.apache.kafka.common.security.Own", "cannot load Java classes"),
         ("security.providers=example.Provider", "cannot load Java security providers"),
         ("create.topic.policy.class.name=example.Policy", "use ACLs"),
         ("ssl.client.auth=true", "none, requested, required"),

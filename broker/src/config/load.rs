@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use ringlane_properties::Property;
+use ringlane_properties::{Property, PropertyError};
 
 use super::broker::BrokerConfig;
 use super::error::ConfigError;
@@ -49,6 +49,7 @@ pub fn load(file: Option<(&str, &[u8])>, arguments: &[String]) -> Result<Loaded,
     for argument in arguments {
         all.push(parse_argument(argument)?);
     }
+    let joined: Vec<PropertyError> = all.iter().filter_map(security::joined_line).collect();
     let Choice { chosen: given, security, mut warnings } = choose(resolve(all))?;
     let mut config = BrokerConfig::defaults();
     for (name, chosen) in &given {
@@ -61,7 +62,7 @@ pub fn load(file: Option<(&str, &[u8])>, arguments: &[String]) -> Result<Loaded,
     }
     let fault = |name: &str, problem: &str| fault(&given, name, problem);
     warnings.extend(empty);
-    warnings.extend(apply_security(&mut config, security, &given)?);
+    warnings.extend(apply_security(&mut config, security, &given, joined)?);
     warnings.extend(listeners::check(&config, &fault)?);
     cluster::check(&config, &fault)?;
     check_between_brokers(&given, &fault)?;
@@ -71,11 +72,12 @@ pub fn load(file: Option<(&str, &[u8])>, arguments: &[String]) -> Result<Loaded,
 }
 
 /// Fills in the security settings and returns warnings. Values that cannot be honoured or resolved
-/// are errors only on a node with a secured listener.
+/// are errors only on a node with a secured listener. So are the `doubtful` ones.
 fn apply_security(
     config: &mut BrokerConfig,
     given: Vec<Given>,
     others: &BTreeMap<&'static str, Chosen>,
+    mut doubtful: Vec<PropertyError>,
 ) -> Result<Vec<String>, ConfigError> {
     let is_listener = |name: &str| {
         let dialed = config.controller_listener_names.split(',');
@@ -87,15 +89,33 @@ fn apply_security(
     let security::Collected { properties, errors, mut warnings } =
         security::collect(given, is_listener);
     config.security = properties;
-    let unresolved = others.values().filter_map(|chosen| chosen.given.unresolved.as_ref());
-    let all: Vec<_> = errors.iter().chain(unresolved.clone()).map(ToString::to_string).collect();
+    for Given { property, unresolved } in others.values().map(|chosen| &chosen.given) {
+        let exposed = property.is_sensitive().then(|| property.error("must not contain a secret"));
+        doubtful.extend(unresolved.clone().or(exposed));
+    }
+    let all: Vec<_> = errors.iter().chain(&doubtful).map(ToString::to_string).collect();
     if config.has_secured_listener() && !all.is_empty() {
         return Err(ConfigError(all.join("\n")));
     }
     let ignored = "it is ignored, because no listener is secured";
     warnings.extend(errors.iter().map(|error| format!("{error}; {ignored}")));
-    warnings.extend(unresolved.map(|error| format!("{error}; the value is used as written")));
+    warnings.extend(doubtful.iter().map(|error| format!("{error}; the value is used as written")));
+    warnings.extend(anonymous_nodes_warning(config));
     Ok(warnings)
+}
+
+/// Nodes on a PLAINTEXT listener are anonymous, and an authorizer denies them by default.
+fn anonymous_nodes_warning(config: &BrokerConfig) -> Option<String> {
+    let is_denied = config.has_authorizer()
+        && !config.allows_everyone_if_no_acl_found()
+        && !config.super_users().contains(&"User:ANONYMOUS");
+    let mut listeners = config.node_listeners().into_iter();
+    let name = listeners.find(|name| is_denied && !config.security_protocol(name).is_secured())?;
+    Some(format!(
+        "authorizer.class.name is set, and the listener {name} is PLAINTEXT: nodes and clients \
+         there are User:ANONYMOUS, and are denied without an ACL. Secure the listener, or set \
+         allow.everyone.if.no.acl.found=true"
+    ))
 }
 
 /// Returns the error that says where a setting was given its value, and what is wrong with it.

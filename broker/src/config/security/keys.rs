@@ -8,6 +8,19 @@ const LISTENER_PREFIX: &str = "listener.name.";
 const PER_LISTENER: &[&str] =
     &["ringlane.ssl.", "ringlane.sasl.", "ringlane.security.", "ssl.", "sasl.", "principal."];
 
+/// Prefixes of the exceptions, which are read only for the whole node.
+const PER_NODE: &[&str] = &["ringlane.sasl.scram.", "sasl.mechanism."];
+
+/// Prefixes of the settings that apply before a client has chosen its mechanism.
+const BEFORE_MECHANISM: &[&str] = &[
+    "connection.failed.",
+    "ringlane.security.",
+    "ringlane.ssl.",
+    "sasl.enabled.",
+    "sasl.server.max.",
+    "ssl.",
+];
+
 const MECHANISMS: &[&str] = &["plain", "scram-sha-256", "scram-sha-512", "oauthbearer", "gssapi"];
 
 const NOT_JAVA: &str = "TLS is implemented by rustls, not by a Java provider";
@@ -44,7 +57,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 ];
 
 /// Settings whose default is more permissive, so that a typo in their key would go unnoticed.
-const RESTRICTIONS: &[&str] = &[
+pub(super) const RESTRICTIONS: &[&str] = &[
     "authorizer.class.name",
     "connections.max.reauth.ms",
     "ringlane.audit.log.file",
@@ -86,13 +99,28 @@ impl<'a> Key<'a> {
                 .find_map(|at| Some(Self { prefix: &key[..at], meaning: meaning(&key[at..])? }))
         };
         let parsed = split(exact).or_else(|| split(misspelled))?;
-        match parsed.meaning {
-            Meaning::Setting(row) if !parsed.prefix.is_empty() && !is_per_listener(row) => {
-                let problem = "this setting applies to all listeners: remove the prefix";
-                Some(Self { meaning: Meaning::Unsupported(problem), ..parsed })
-            }
-            _ => Some(parsed),
-        }
+        Some(Self { meaning: parsed.misplaced().unwrap_or(parsed.meaning), ..parsed })
+    }
+
+    /// The meaning of a setting whose prefix is narrower than the scope that it is read for.
+    fn misplaced(&self) -> Option<Meaning> {
+        let Meaning::Setting(row) = self.meaning else { return None };
+        let name = row.setting.name;
+        let has_mechanism = self.prefix.len() > LISTENER_PREFIX.len() + self.listener()?.len() + 1;
+        let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+        let problem = if !is_per_listener(row) || is_among(PER_NODE) {
+            "this setting applies to all listeners: remove the prefix"
+        } else if has_mechanism && is_among(BEFORE_MECHANISM) {
+            "this setting applies to the whole listener: remove the mechanism from the prefix"
+        } else {
+            return None;
+        };
+        let is_harmless = is_per_listener(row) && !RESTRICTIONS.contains(&name);
+        Some(if is_harmless {
+            Meaning::WithoutEffect(problem)
+        } else {
+            Meaning::Unsupported(problem)
+        })
     }
 
     /// The listener that the prefix names, in upper case.

@@ -23,6 +23,17 @@ pub(super) fn is_security_key(key: &str) -> bool {
     Key::parse(&key.to_ascii_lowercase()).is_some()
 }
 
+/// Returns an error if a stray backslash has made a restriction part of the value before it.
+pub(super) fn joined_line(property: &Property) -> Option<PropertyError> {
+    let value = property.value.replace(' ', "");
+    let name = keys::RESTRICTIONS.iter().find(|name| value.contains(&format!("{name}=")))?;
+    // OAuth login modules have `ssl.*` options.
+    let is_option =
+        name.starts_with("ssl.") && property.key.ends_with("jaas.config") && value.ends_with(';');
+    let problem = format!("the value contains {name}: remove the backslash at the end of the line");
+    (!is_option).then(|| property.error(problem))
+}
+
 /// The security settings of a node.
 #[derive(Default)]
 pub(super) struct Collected {

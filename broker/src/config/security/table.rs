@@ -50,6 +50,7 @@ pub(in crate::config) const AUTHORIZERS: &[&str] = &[
     "kafka.security.authorizer.AclAuthorizer",
     "kafka.security.auth.SimpleAclAuthorizer",
 ];
+const STORE_TYPES: &[&str] = &["JKS", "PKCS12", "PEM"];
 const PRINCIPAL_BUILDER: &str =
     "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
 const ENGINE_FACTORY: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
@@ -68,7 +69,8 @@ macro_rules! rows {
 pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
     "ssl.keystore.location" = "", Text,
         "The file with this node's private key and certificate chain: PEM, PKCS#12 or JKS.";
-    "ssl.keystore.type" = "JKS", Text, "JKS, PKCS12 or PEM. The file's content takes precedence.";
+    "ssl.keystore.type" = "JKS", OneOf(STORE_TYPES),
+        "JKS, PKCS12 or PEM. The file's content takes precedence.";
     "ssl.keystore.password" = "", Text, "The password of a PKCS#12 or JKS key store.";
     "ssl.key.password" = "", Text, "The password of the private key, if it has its own.";
     "ssl.keystore.key" = "", Text, "The private key as PEM text, instead of a file.";
@@ -76,7 +78,8 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
         "The certificate chain of ssl.keystore.key as PEM text.";
     "ssl.truststore.location" = "", Text,
         "The file with the trusted CA certificates: PEM, PKCS#12 or JKS.";
-    "ssl.truststore.type" = "JKS", Text, "JKS, PKCS12 or PEM. The file's content takes precedence.";
+    "ssl.truststore.type" = "JKS", OneOf(STORE_TYPES),
+        "JKS, PKCS12 or PEM. The file's content takes precedence.";
     "ssl.truststore.password" = "", Text, "The password of a PKCS#12 or JKS trust store.";
     "ssl.truststore.certificates" = "", Text,
         "The trusted CA certificates as PEM text, instead of a file.";

@@ -29,6 +29,9 @@ fn a_setting_that_cannot_be_honoured_stops_only_a_secured_node() {
         ("create.topic.policy.class.name=example.Policy", "use ACLs"),
         ("ssl.client.auth=true", "none, requested, required"),
         ("ssl.clinet.auth=required", "write ssl.client.auth"),
+        ("ssl.keystore.type=PKCS11", "JKS, PKCS12, PEM"),
+        ("broker.rack=a\\\nssl.client.auth=required", "remove the backslash"),
+        ("broker.rack=a\\\nssl.key.password=b", "contains a secret"),
         ("super.users=admin", "User:admin"),
         ("ssl.key.password=${env:RINGLANE_UNSET}", "RINGLANE_UNSET is not set"),
         ("broker.rack=${env:RINGLANE_UNSET}", "RINGLANE_UNSET is not set"),
@@ -48,6 +51,17 @@ fn an_override_is_checked_if_the_node_has_its_listener() {
     assert!(warnings[0].ends_with("this node has no listener OTHER"), "{warnings:?}");
     with("ssl.ssl.client.auth=yes").expect_err("invalid");
     assert!(with("ssl.super.users=User:a").expect_err("global").contains("remove the prefix"));
+    with("ssl.plain.ssl.client.auth=required").expect_err("TLS precedes the mechanism");
+    let warnings = with("ssl.sasl.mechanism.controller.protocol=PLAIN").expect("harmless").warnings;
+    assert!(warnings[0].contains("has no effect"), "{warnings:?}");
+}
+
+#[test]
+fn an_authorizer_that_denies_anonymous_nodes_causes_a_warning() {
+    let line = format!("authorizer.class.name={}\n", super::AUTHORIZERS[0]);
+    let warnings = |more: &str| read(&format!("{line}{more}")).expect("valid").warnings;
+    assert!(warnings("")[0].contains("User:ANONYMOUS"));
+    assert!(warnings(SECURED).is_empty() && warnings("super.users=User:ANONYMOUS").is_empty());
 }
 
 #[test]

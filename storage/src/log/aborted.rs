@@ -11,6 +11,7 @@ use ringlane_batch::Offset;
 use ringlane_reactor::{File, OpenOptions};
 
 use super::Log;
+use super::direct::wait_for_direct_write;
 use super::state::{FilesVersion, LogState};
 use crate::error::{AppendError, ReadError, StorageError, is_shortage, is_storage_full};
 use crate::kafka_files::names::FileKind;
@@ -290,6 +291,7 @@ async fn rebuild(log: &Log, base: Offset, fault: &io::Error) -> Result<(), Stora
     let _append_guard = if is_active { Some(log.0.append_mutex.lock().await) } else { None };
     let dir = log.directory();
     tracing::warn!(log = %dir.display(), %base, %fault, "building a transaction index anew");
+    wait_for_direct_write(log).await;
     log.flush_buffer().map_err(StorageError::io("write to a log in", &dir))?;
     let (segments, snapshots) = {
         let state = log.0.state.borrow();

@@ -47,6 +47,7 @@ pub(super) async fn write_queued(log: &Log) -> io::Result<()> {
         state.buffering.set_writeback(false);
         state.active_mut().end_direct_write(written.is_ok());
     }
+    manager.0.write_buffers.expire_allowance();
     manager.0.write_buffers.notify_writeback_ended();
     written
 }

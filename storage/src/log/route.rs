@@ -63,10 +63,12 @@ pub(super) async fn prepare_route(log: &Log, len: usize) -> io::Result<Route> {
 }
 
 /// Returns whether too many bytes wait for a sync. Nothing else slows down a producer that does
-/// not wait for acknowledgements.
+/// not wait for acknowledgements. On a full disk the append fails instead, because its lock would
+/// block the deletion that frees space.
 fn must_wait(state: &LogState, pending_bytes_max: u64) -> bool {
     state.config.durable
         && state.offline_reason().is_none()
+        && !state.active().direct_queue().has_failed()
         && !state.durability.is_proven_from(state.offsets().durable.offset())
         && state.durability.pending_bytes() > pending_bytes_max
 }
@@ -81,7 +83,8 @@ fn choose_writer(log: &Log, manager: &LogManager, len: u64) -> Route {
     let queued_max = shared.config.direct_memory_bytes / 2;
     let fits = shared.queued_bytes.get() + len <= queued_max;
     // A nearly full disk must refuse the batch now, which only an immediate write can do.
-    if wants_direct && fits && manager.spend_allowance(len, queued_max) {
+    let is_full = log.0.state.borrow().active().direct_queue().has_failed();
+    if wants_direct && fits && !is_full && manager.spend_allowance(len, queued_max) {
         Route::Direct(Counted::new(&shared.queued_bytes, len))
     } else {
         Route::Cached

@@ -205,6 +205,8 @@ async fn add_entry(log: &Log, manager: &LogManager, sync: &Sync) -> Result<(), S
 fn write_failed(log: &Log, error: &io::Error) {
     if is_storage_full(error) {
         log.0.manager().0.faults.report_full(log.key());
+        // An append may be waiting for this write.
+        log.0.notify_durable();
         spawn_later(log, DESCRIPTORS_INTERVAL, register_if_wanted);
     } else {
         log.go_offline(&format!("cannot write to the log: {error}"));

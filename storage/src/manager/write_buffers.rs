@@ -95,6 +95,11 @@ impl WriteBuffers {
         self.step_max.get()
     }
 
+    /// Makes the next batch check the free space, which others may take before it comes.
+    pub(crate) fn expire_allowance(&self) {
+        self.allowance.set(0);
+    }
+
     pub(crate) fn notify_writeback_ended(&self) {
         self.writeback_ended.notify_all();
     }
@@ -196,8 +201,7 @@ impl LogManager {
         let this = self.clone();
         let write = async move {
             this.flush_when_idle().await;
-            // Others may take the space before the next batch comes.
-            this.0.write_buffers.allowance.set(0);
+            this.0.write_buffers.expire_allowance();
             this.0.write_buffers.forget_spares();
             this.0.write_buffers.waits.set(false);
         };

@@ -19,6 +19,7 @@ struct Queued {
     len: u64,
     /// How many of the first batches are being written.
     in_flight: usize,
+    has_failed: bool,
 }
 
 impl DirectQueue {
@@ -28,6 +29,11 @@ impl DirectQueue {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_none()
+    }
+
+    /// Returns whether the last direct write failed. In a log that is online, the disk is full.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.0.as_ref().is_some_and(|queued| queued.has_failed)
     }
 
     pub(crate) fn last(&self) -> Option<Bytes> {
@@ -73,6 +79,7 @@ impl DirectQueue {
     pub(crate) fn end_write(&mut self, is_written: bool) {
         let Some(queued) = self.0.as_mut().map(Rc::make_mut) else { return };
         let count = std::mem::take(&mut queued.in_flight);
+        queued.has_failed = !is_written;
         if is_written {
             let written = queued.batches.drain(..count).map(|(batch, _)| batch.len() as u64);
             queued.len -= written.sum::<u64>();

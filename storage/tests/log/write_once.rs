@@ -9,7 +9,8 @@ use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
 use ringlane_storage::inspect::{LogRecovery, PartitionPath, log_recoveries};
 use ringlane_storage::{
-    Log, LogConfig, LogManager, LogManagerConfig, Origin, SegmentWriter, WriteOnceConfig,
+    AppendError, Log, LogConfig, LogManager, LogManagerConfig, Origin, SegmentWriter,
+    WriteOnceConfig,
 };
 
 use crate::common::{
@@ -203,6 +204,34 @@ fn a_queued_batch_is_not_acknowledged_while_the_disk_fails_or_is_full() {
         simulation.block_on(host, move |_| async move {
             acknowledged(&log, Offset(2)).await;
             assert_eq!(log.durable_end().0 == 2, faults == full);
+        });
+    }
+}
+
+#[test]
+fn a_disk_that_fills_refuses_batches_and_lets_the_log_be_deleted() {
+    for is_idle in [true, false] {
+        let (mut simulation, host) = world(Options::seed(1));
+        let log = simulation.block_on(host, move |reactor| async move {
+            let (_, log) = create(&reactor, SegmentWriter::Direct).await;
+            if !is_idle {
+                // Too large for the queue. With the next batch, so much is pending that appends wait.
+                append(&log, batch_of(&[1], 36_000, None)).await;
+            }
+            append_large(&log).await;
+            if is_idle {
+                durable(&log).await;
+            }
+            log
+        });
+        simulation.set_disk_faults(host, DiskFaults { capacity_bytes: 0, ..DiskFaults::default() });
+        simulation.block_on(host, move |reactor| async move {
+            // More than the space that is reserved ahead.
+            let mut bytes = batch_of(&[1], 20_000, None);
+            let append = log.append(&mut bytes, EPOCH, Origin::Client, 0);
+            let appended = reactor.timeout(std::time::Duration::from_secs(1), append).await;
+            assert!(matches!(appended, Ok(Err(AppendError::StorageFull))), "idle: {is_idle}");
+            log.delete().await.unwrap();
         });
     }
 }

@@ -22,7 +22,7 @@ pub(super) struct ByOwner<W> {
 
 impl<W> ByOwner<W> {
     pub(super) fn with_capacity(capacity: usize) -> Self {
-        Self { shards: Vec::new(), capacity }
+        Self { shards: Vec::with_capacity(1), capacity }
     }
 
     pub(super) fn push(&mut self, owner: ShardId, work: W) {

@@ -52,7 +52,7 @@ pub(crate) async fn handle(mut request: Request) -> Handled {
     let (mut results, routes) = routing::route_all(&request, &message);
     let frame = request.take_frame();
     let (request_bytes, acks) = (frame.len(), options.acks);
-    let mut submitted = Vec::new();
+    let mut submitted = Vec::with_capacity(1);
     for (owner, batches) in routing::split_frame(&request.shard, frame, routes).into_iter() {
         submitted.push(submit(&request, owner, batches, options.clone()).await);
     }

@@ -53,12 +53,14 @@ pub(super) fn build(
     let mut produced = slots.iter();
     let mut responses = Vec::with_capacity(asked.len());
     for topic in asked {
-        let found = topics::named(&image, request.version, &topic.name, topic.topic_id).ok();
+        let find = || topics::named(&image, request.version, &topic.name, topic.topic_id).ok();
         let mut partition_responses = Vec::with_capacity(topic.partitions.len());
         for (&index, produced) in topic.partitions.iter().zip(&mut produced) {
             let mut response = partition_response(index, produced);
             response.error_code = error_versions::known(request, response.error_code);
-            if let Some(hint) = hints.of(produced.error_code, found.as_deref(), index) {
+            if produced.error_code != ErrorCode::NONE
+                && let Some(hint) = hints.of(produced.error_code, find().as_deref(), index)
+            {
                 response.current_leader =
                     LeaderIdAndEpoch { leader_id: hint.leader_id, leader_epoch: hint.leader_epoch };
             }

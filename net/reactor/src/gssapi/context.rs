@@ -261,9 +261,10 @@ fn acquire(
 
 fn import_name(library: &Library, text: &str, kind: &Oid) -> Result<Handle, Error> {
     let (text, mut name) = (Input::new(text.as_bytes()), Handle::name(library));
-    // SAFETY: all pointers are references, and `name` takes ownership of the result.
-    library
-        .call(|minor| unsafe { (library.gss_import_name)(minor, &text, kind, &mut name.raw) })?;
+    library.call(|minor| {
+        // SAFETY: all pointers are references, and `name` takes ownership of the result.
+        unsafe { (library.gss_import_name)(minor, &text, kind, &mut name.raw) }
+    })?;
     Ok(name)
 }
 

@@ -71,7 +71,7 @@ pub(super) fn decompress(
     output: &mut Vec<u8>,
     limit_bytes: usize,
 ) -> Result<(), BatchError> {
-    check_frame(input)?;
+    check_frame(input, |_, _| true)?;
     match input.strip_prefix(&PLAIN_HEADER) {
         Some(blocks) => decompress_plain(blocks, output, limit_bytes),
         None => super::read_bounded(FrameDecoder::new(input), output, limit_bytes, DAMAGED),
@@ -102,7 +102,7 @@ fn decompress_plain(
             output.extend_from_slice(block);
         }
         if output.len() == start {
-            // Decoders take an empty block for the end of the data.
+            // As `FrameDecoder` does. Validation refuses blocks after an empty one.
             return Ok(());
         }
     }
@@ -111,7 +111,11 @@ fn decompress_plain(
 
 /// Walks the frame's skeleton: supported flags, every block whole, an end mark, nothing behind it.
 /// The decoder alone accepts a frame that ends between two blocks.
-fn check_frame(input: &[u8]) -> Result<(), BatchError> {
+/// `is_valid` gets each block, and whether it is stored uncompressed.
+fn check_frame(
+    input: &[u8],
+    mut is_valid: impl FnMut(&[u8], bool) -> bool,
+) -> Result<(), BatchError> {
     let damaged = BatchError::Compression(DAMAGED);
     if !input.starts_with(&MAGIC) {
         return Err(BatchError::Compression("not an lz4 frame"));
@@ -130,8 +134,87 @@ fn check_frame(input: &[u8]) -> Result<(), BatchError> {
         if len == 0 {
             break;
         }
-        at += (len & !STORED) as usize + checksum_len(FLAG_BLOCK_CHECKSUM);
+        let block = input[at..].get(..(len & !STORED) as usize);
+        let block = block.filter(|block| is_valid(block, len & STORED != 0));
+        at += block.ok_or(damaged.clone())?.len() + checksum_len(FLAG_BLOCK_CHECKSUM);
     }
     let frame_len = at + checksum_len(FLAG_CONTENT_CHECKSUM);
     if frame_len == input.len() { Ok(()) } else { Err(damaged) }
+}
+
+/// Refuses frames that `lz4_flex` decodes but liblz4, which consumers use, does not. Only for new
+/// batches: stored ones must stay readable.
+pub(crate) fn check_portable(input: &[u8]) -> Result<(), BatchError> {
+    let size_id = input.get(MAGIC.len() + 1).map_or(0, |descriptor| descriptor >> 4 & 7);
+    let mut follows_empty = false;
+    check_frame(input, |block, is_stored| {
+        let len =
+            if is_stored { Some(block.len()) } else { decoded_len(block, 256 << (2 * size_id)) };
+        len.is_some_and(|len| !std::mem::replace(&mut follows_empty, len == 0))
+    })
+}
+
+/// Returns the decoded length of a block if it ends as lz4's `doc/lz4_Block_format.md` demands:
+/// five literals follow the last match, which starts 12 bytes or more before a full block ends.
+fn decoded_len(mut block: &[u8], block_bytes_max: usize) -> Option<usize> {
+    let (mut len, mut last_match) = (0, None);
+    loop {
+        let token = *block.split_off_first()?;
+        let literals = read_length(token >> 4, &mut block)?;
+        len += literals;
+        if literals == block.len() {
+            let is_valid =
+                last_match.is_none_or(|start| literals >= 5 && start + 12 <= block_bytes_max);
+            return is_valid.then_some(len);
+        }
+        // Skips the literals and the offset of the match, which has at least four bytes.
+        block = block.get(literals + 2..)?;
+        last_match = Some(len);
+        len += 4 + read_length(token & 15, &mut block)?;
+    }
+}
+
+/// Completes a length that begins in one half of a token.
+fn read_length(nibble: u8, block: &mut &[u8]) -> Option<usize> {
+    let (mut len, mut continues) = (usize::from(nibble), nibble == 15);
+    while continues {
+        let byte = *block.split_off_first()?;
+        (len, continues) = (len + usize::from(byte), byte == u8::MAX);
+    }
+    Some(len)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_portable(blocks: &[&[u8]]) -> bool {
+        let mut frame = PLAIN_HEADER.to_vec();
+        for block in blocks {
+            frame.extend((block.len() as u32).to_le_bytes().iter().chain(*block));
+        }
+        frame.extend([0; 4]);
+        check_portable(&frame).is_ok()
+    }
+
+    #[test]
+    fn a_late_match_and_a_block_after_an_empty_one_are_refused() {
+        let (valid, empty) = (b"\x18a\x01\0\x50bcdef", b"\0");
+        assert!(is_portable(&[valid, valid, empty]));
+        assert!(!is_portable(&[b"\x18a\x01\0\x10b"]));
+        assert!(!is_portable(&[valid, empty, valid]));
+    }
+
+    #[test]
+    fn the_frames_of_both_compressors_are_portable() {
+        let text: Vec<u8> =
+            (0..40_000).flat_map(|n: u32| (n / 3).to_string().into_bytes()).collect();
+        for len in (1..60).chain(65_520..65_560).chain([text.len()]) {
+            for level in [None, Some(3)] {
+                let mut frame = Vec::new();
+                compress(&text[text.len() - len..], level, &mut frame);
+                assert!(check_portable(&frame).is_ok(), "{len} bytes, level {level:?}");
+            }
+        }
+    }
 }

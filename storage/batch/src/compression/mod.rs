@@ -13,6 +13,8 @@ use std::io::Read;
 
 use crate::error::BatchError;
 
+pub(crate) use self::lz4::check_portable as check_portable_lz4;
+
 /// How the records of a batch are compressed: bits 0-2 of the attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Codec {

@@ -235,3 +235,33 @@ fn a_disk_that_fills_refuses_batches_and_lets_the_log_be_deleted() {
         });
     }
 }
+
+#[test]
+fn a_journaled_batch_is_not_acknowledged_before_the_sync_of_the_batch_before_it() {
+    let mut switches = 0;
+    for seed in 0..60 {
+        let (mut simulation, host) = world(Options::seed(seed));
+        // Some syncs take much longer than the journal's writes.
+        simulation.set_disk_faults(host, DiskFaults { slow_one_in: 3, ..DiskFaults::default() });
+        switches += simulation.block_on(host, move |reactor| async move {
+            let (manager, log) = create(&reactor, WRITERS[seed as usize % 2]).await;
+            let groups = manager.journal_stats().groups;
+            append(&log, batch_of(&[1], 4000, None)).await;
+            append(&log, batch_of(&[1], 2000, None)).await;
+            // Once the first is journaled, too little is pending for another to bypass the journal.
+            while manager.journal_stats().groups == groups {
+                log.durable_changed().await;
+            }
+            let before = manager.write_once_stats();
+            append(&log, batch(1)).await;
+            durable(&log).await;
+            let after = manager.write_once_stats();
+            u32::from(before.bytes > 0 && before.syncs == 0 && after.bytes == before.bytes)
+        });
+        simulation.crash(host, CrashKind::Power);
+        simulation.block_on(host, move |reactor| async move {
+            assert_eq!(open(&reactor, LogConfig::default()).await.log_end().0, 4, "seed {seed}");
+        });
+    }
+    assert!(switches >= 10, "only {switches} runs returned to the journal during a sync");
+}

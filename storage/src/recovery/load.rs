@@ -37,6 +37,8 @@ use crate::segment::{Files, IndexEntry, OffsetEntry, Segment, TimeEntry, can_hol
 
 /// The scan reads this much at once.
 const CHUNK_BYTES: u64 = 1 << 20;
+/// A smaller segment has reserved too little space to be opened for that.
+const RELEASED_SEGMENT_BYTES_MIN: u64 = 1 << 20;
 
 /// What opening a log found and did.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,6 +114,7 @@ pub(crate) async fn load(
     let log_start = first.max(found.log_start);
     if found.proof.is_some() {
         wait_for_direct_writes(reactor, dir, &listing, &start).await?;
+        release_reserved_space(disk, dir, &listing).await;
     }
     let mut recovery = Recovery {
         disk,
@@ -160,6 +163,19 @@ async fn wait_for_direct_writes(
     let file = reactor.disk().open_cached(&path, OpenOptions::WRITE).await;
     let file = file.map_err(StorageError::io("open", &path))?;
     wait_for_lock(reactor, &file, &path).await.map_err(StorageError::io("lock", &path))
+}
+
+/// Frees the space that a killed broker had reserved beyond the end of the last segment. A failure
+/// only leaves it reserved.
+async fn release_reserved_space(disk: &Disk, dir: &Path, listing: &Listing) {
+    let base = *listing.logs.last().expect("there is a segment");
+    let path = FileKind::Segment.path(dir, base);
+    if listing.len_of(FileKind::Segment, base).is_some_and(|len| len >= RELEASED_SEGMENT_BYTES_MIN)
+        && let Ok(file) = disk.open(&path, OpenOptions::WRITE).await
+        && let Err(error) = file.len().and_then(|len| file.set_len(len))
+    {
+        tracing::warn!("cannot free the space reserved in {}: {error}", path.display());
+    }
 }
 
 impl Listing {

@@ -265,3 +265,22 @@ fn a_journaled_batch_is_not_acknowledged_before_the_sync_of_the_batch_before_it(
     }
     assert!(switches >= 10, "only {switches} runs returned to the journal during a sync");
 }
+
+#[test]
+fn a_start_frees_the_space_that_a_killed_broker_had_reserved() {
+    let (mut simulation, host) = world(Options::seed(1));
+    simulation.block_on(host, |reactor| async move {
+        let (_, log) = create(&reactor, SegmentWriter::Direct).await;
+        // Just over 1 MiB, with the next 256 KiB reserved.
+        for _ in 0..106 {
+            append_large(&log).await;
+            durable(&log).await;
+        }
+    });
+    simulation.crash(host, CrashKind::Process);
+    let before = simulation.disk_bytes(host);
+    simulation.block_on(host, |reactor| async move {
+        Log::open(&manager(&reactor).await, &dir(), KEY, LogConfig::default()).await.unwrap();
+    });
+    assert!(simulation.disk_bytes(host) + 100_000 < before);
+}

@@ -3,6 +3,7 @@
 import logging
 import multiprocessing
 import os
+import re
 import sys
 import time
 from contextlib import closing
@@ -24,7 +25,7 @@ class ExitOnSaslError(logging.Handler):
     """The client only logs a failed login, and retries it until its bootstrap times out."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        if "Sasl" in record.getMessage():
+        if re.search(r"Sasl\w+Error", record.getMessage()):
             print(repr(record.getMessage()), flush=True)
             os._exit(0)
 

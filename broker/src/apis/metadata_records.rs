@@ -15,7 +15,8 @@ pub(super) async fn alter(
     match cluster::submit_extension(shard, Extension::AlterRecords(changes)).await {
         Ok(Outcome::Done) => Ok(()),
         Ok(Outcome::Refused(_)) if shard.image.current().metadata_level() < MetadataLevel::V2 => {
-            let text = format!("This needs {}; finish the upgrade first.", MetadataLevel::V2);
+            let level = MetadataLevel::V2;
+            let text = format!("This needs {level}; start all nodes, and finish any upgrade.");
             Err((ErrorCode::UNSUPPORTED_VERSION, text))
         }
         Ok(Outcome::Refused(error)) => Err((errors::of_command(&error), error.to_string())),

@@ -110,6 +110,11 @@ async fn change_acls(client: &mut Client, name: &str, rng: &mut Rng) -> bool {
     let grants = grants.map(|operation| acl(Permission::Allow, operation, name));
     let mut is_settled = true;
     while let Err(failure) = create(client, &grants).await {
+        if failure.code() == Some(ErrorCode::UNSUPPORTED_VERSION) {
+            // A new cluster raises its metadata level only once all of its nodes respond.
+            client.back_off().await;
+            continue;
+        }
         // The failed attempt may take effect at any later time, also after a deletion.
         is_settled = false;
         retry_after(client, &failure, "creating ACLs").await;

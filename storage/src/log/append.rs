@@ -105,8 +105,8 @@ struct Admitted {
 impl Log {
     /// Appends one validated batch, and stamps it in place. It must be whole, of version 2, with
     /// the right CRC and countable records. `epoch` is that of the leader fetched from for
-    /// [`Origin::Replication`], and else the leader's own. Ready at its first poll, unless a segment
-    /// has to be rolled, the disk is behind, an earlier append waits, or the time slice is used up.
+    /// [`Origin::Replication`], and else the leader's own. Ready at its first poll, unless a
+    /// segment rolls, the disk is behind, an earlier append waits, or the time slice is used up.
     ///
     /// # Errors
     /// See [`AppendError`]. The log is then unchanged.

@@ -215,7 +215,7 @@ fn a_disk_that_fills_refuses_batches_and_lets_the_log_be_deleted() {
         let log = simulation.block_on(host, move |reactor| async move {
             let (_, log) = create(&reactor, SegmentWriter::Direct).await;
             if !is_idle {
-                // Too large for the queue. With the next batch, so much is pending that appends wait.
+                // Too large for the queue. With the next batch, enough is pending to wait.
                 append(&log, batch_of(&[1], 36_000, None)).await;
             }
             append_large(&log).await;

@@ -58,7 +58,10 @@ const SUBJECTS: &[(&str, &str)] = &[
         "Disks and durability",
         "log.dirs metadata. log.flush. ringlane.durable ringlane.journal. ringlane.scrub.",
     ),
-    ("Segments and retention", "log.segment. log.roll. log.retention. log.index. log.cleanup."),
+    (
+        "Segments and retention",
+        "ringlane.segment. log.segment. log.roll. log.retention. log.index. log.cleanup.",
+    ),
     ("Compaction", "log.cleaner."),
     ("Fetches", "fetch. max.incremental. ringlane.fetch. ringlane.tail."),
     ("Consumer groups", "group. ringlane.group. offset"),

@@ -65,7 +65,7 @@ families! {
     Connections: Gauge, "connections", [], "Connections of clients.";
     AuditDrops: Counter, "audit_events_dropped_total", [],
         "Audit events that were lost because their queue was full.";
-    Stalls: Counter, "stalls_total", [], "AppendOrder of a core that kept its other tasks waiting for 1 ms or more.";
+    Stalls: Counter, "stalls_total", [], "Turns of a core that kept its other tasks waiting for 1 ms or more.";
     StalledSeconds: Counter, "stalled_seconds_total", [], "What these turns took.";
     Brokers: Gauge, "brokers", ["state"], "Registered brokers: live or fenced.";
     ActiveController: Gauge, "active_controller", [], "1 on the active controller, else 0.";

@@ -191,7 +191,8 @@ fn a_fetch_that_cannot_have_what_it_wants_is_answered_all_the_same() {
 /// A read ends where its segment does. What is behind it is there already: nothing is to be waited for, as in Kafka.
 #[test]
 fn a_fetch_does_not_wait_at_the_end_of_a_segment() {
-    let broker = start(2);
+    // The memory of the direct writer would serve both segments in one read.
+    let broker = start_with(2, "ringlane.segment.writer=cached");
     // Two of them are more than the least segment.
     let batch = batch_of(600_000);
     produce_each(&broker.address, &batch, 2 * PARTITIONS as usize);

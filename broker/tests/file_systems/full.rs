@@ -2,6 +2,7 @@
 //! and with space all goes on, without a restart.
 
 use std::fs;
+use std::sync::mpsc;
 use std::thread;
 
 use rdkafka::producer::BaseRecord;
@@ -30,14 +31,19 @@ fn goes_on_when_there_is_space_again(kind: Kind) {
     assert_eq!(told(&broker.launch.log()), 1, "and not for each request");
     // Whoever asks the controller meanwhile does not stop it.
     let address = broker.address.clone();
+    let (progress, attempts) = mpsc::channel();
     let creating = thread::spawn(move || {
-        let late = (0..200).map(|n| format!("late-{n}"));
+        let late = (0..200).map(|n| format!("late-{n}")).inspect(|_| _ = progress.send(()));
         // Some may be told that there is no space.
         late.filter(|topic| create_topic(&address, topic, 1, &[]).is_ok()).collect::<Vec<_>>()
     });
-    wait_until("the controller waits for space", || {
-        (creating.is_finished() || broker.launch.log().contains("waits for space")).then_some(())
-    });
+    // Each creation has its own deadline: all of them together take long on a busy host.
+    let has_stopped = || creating.is_finished() || broker.launch.log().contains("waits for space");
+    while !has_stopped() {
+        wait_until("the controller goes on or waits for space", || {
+            (attempts.try_recv().is_ok() || has_stopped()).then_some(())
+        });
+    }
     fs::remove_file(&ballast).expect("removed");
     let late = creating.join().expect("no panic");
     check_served(&broker, &late);

@@ -34,12 +34,12 @@ pub(crate) async fn log_in(
     mut send: impl AsyncFnMut(Vec<Bytes>) -> io::Result<Bytes>,
 ) -> Result<Option<Instant>, Error> {
     let mechanism = credentials.mechanism();
-    let request = SaslHandshakeRequest { mechanism, ..Default::default() };
+    let request = SaslHandshakeRequest { mechanism };
     check_handshake(mechanism, &send(encode(&request)?).await?)?;
     let (mut exchange, mut token) = credentials.start(reactor, host).await.map_err(local)?;
     for _ in 0..ROUNDS_MAX {
         let sent_at = reactor.now();
-        let request = SaslAuthenticateRequest { auth_bytes: &token, ..Default::default() };
+        let request = SaslAuthenticateRequest { auth_bytes: &token };
         let frame = send(encode(&request)?).await?;
         let response = decode::<SaslAuthenticateRequest<'_>>(&frame)?;
         let code = response.error_code;

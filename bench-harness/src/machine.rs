@@ -1,5 +1,5 @@
 //! What the machine itself adds to latencies while a run is measured: pauses in which nothing on it ran, as under a
-//! hypervisor's quota. Judged here; [`crate::brokers`] measures them.
+//! hypervisor's quota. Judged here; `crate::brokers` measures them.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
 //! What past commits measured: a line of JSON each in `history.jsonl`, written by `history record` and shown by `history`.
-//! Pure but for [`record`]: texts in, texts out.
+//! Pure but for `record`: texts in, texts out.
 
 pub(crate) mod record;
 mod standing;

@@ -16,7 +16,7 @@ const DECIDING: [&str; 3] =
     ["min.insync.replicas", "unclean.leader.election.enable", "ringlane.durable"];
 
 /// Brokers register with this setting: [`AFTER_CRASH`] or [`AFTER_STOP`]. Earlier releases do not,
-/// and [`Rules::waits_for_eligible`] holds once all do: images must be equal while two releases
+/// and `Rules::waits_for_eligible` holds once all do: images must be equal while two releases
 /// share a cluster.
 pub const BEGAN: &str = "ringlane.began";
 /// The process before did not close its logs.

@@ -51,7 +51,7 @@ impl Recovered {
         self.accepts_loss
     }
 
-    /// Checks whether the operator accepts the loss that [`Recovered::damaged`] names, if there is
+    /// Checks whether the operator accepts the loss that `Recovered::damaged` names, if there is
     /// one.
     ///
     /// # Errors

@@ -73,7 +73,7 @@ pub struct DiskFaults {
     pub page_flip_one_in: u64,
     /// Of the pages that a sync or a durable direct write writes, one lands over another of its file.
     pub page_astray_one_in: u64,
-    /// An operation takes a thousand times as long, or [`LATENCY_MAX`].
+    /// An operation takes a thousand times as long, or `LATENCY_MAX`.
     pub slow_one_in: u64,
     /// What the disk holds, in bytes.
     pub capacity_bytes: u64,

@@ -11,6 +11,7 @@ mod contradictions;
 mod disks;
 mod guarded;
 mod images_are_equal;
+mod logins;
 pub mod network;
 mod one_leader_in_an_epoch;
 mod operator;

@@ -1,4 +1,4 @@
-//! Turns on TLS, SASL and the authorizer for a cluster that has not started yet.
+//! Turns on TLS, SASL, the authorizer and the audit log for a cluster that has not started yet.
 
 use ringlane_reactor::Rng;
 use ringlane_transport::SecurityProtocol;
@@ -6,7 +6,7 @@ use ringlane_transport::SecurityProtocol;
 use super::Brokers;
 use crate::credentials::{KEYS, PLAIN, PORTS};
 
-const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
+pub(super) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 
 /// How the listeners of a cluster are secured.
 #[derive(Clone, Copy, Debug)]
@@ -62,5 +62,15 @@ impl Security {
             set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
             set("allow.everyone.if.no.acl.found", "true");
         }
+    }
+}
+
+/// Turns the audit log on for one seed in two, with files small enough to be rotated.
+pub(super) fn draw_audit_log(cluster: &mut Brokers) {
+    if Rng::new(cluster.simulation.seed() ^ 0x6175_6469_7400_0000).one_in(2) {
+        tracing::info!("enabling the audit log");
+        cluster.set("ringlane.audit.log.file=/audit/log");
+        cluster.set("ringlane.audit.log.max.bytes=4096");
+        cluster.set("ringlane.audit.log.max.files=2");
     }
 }

@@ -12,7 +12,8 @@ use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::guarded::{self, Guarded};
-use super::secured::Security;
+use super::logins::{self, Logins};
+use super::secured::{self, Security};
 use super::{
     Brokers, images_are_equal, network, one_leader_in_an_epoch, operator, replicas_are_equal,
     watcher,
@@ -48,6 +49,7 @@ struct Clients {
     shop: Option<Shop>,
     cleaned: Vec<cleanup::Topic>,
     guarded: Guarded,
+    logins: Logins,
 }
 
 /// Runs `seed` with `count` brokers; on failure prints how to replay it.
@@ -129,6 +131,7 @@ fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -
     }
     if let Some(security) = Security::of_seed(options.seed) {
         security.apply(&mut brokers);
+        secured::draw_audit_log(&mut brokers);
     }
     brokers
 }
@@ -162,7 +165,8 @@ impl Clients {
                 guarded.clone().run(work, client, rng, replicas_max)
             });
         }
-        Self { work, shop, guarded, cleaned }
+        let logins = Logins::start(brokers, &work);
+        Self { work, shop, cleaned, guarded, logins }
     }
 
     async fn audit(self, mut client: Client) -> Result<(), Violation> {
@@ -220,7 +224,9 @@ impl Run {
     fn verify(&mut self) {
         self.finish();
         self.audit_every_replica();
+        self.clients.logins.audit(&mut self.nemesis.brokers, logins::LAG_MAX);
         self.restart();
+        self.clients.logins.audit(&mut self.nemesis.brokers, Duration::ZERO);
         if let Some(shop) = self.clients.shop.clone() {
             self.nemesis.brokers.client(|client| async move { shop.serve_everyone(client).await });
         }

@@ -1,6 +1,7 @@
 //! The slice of seeds of several brokers that every test run takes, and that a seed replays its
 //! run. `RINGLANE_SEED=n` runs that one alone, `RINGLANE_SEEDS=n` so many.
 
+use crate::several::secured::Security;
 use crate::several::seeds::{run, try_run};
 use crate::tests::run_seeds;
 
@@ -26,4 +27,12 @@ fn a_seed_of_three_brokers_replays_its_run() {
     for seed in 0..3 {
         assert_eq!(run(seed, 3), run(seed, 3));
     }
+}
+
+/// No seed of the slices has clients that use SASL.
+#[test]
+fn every_invariant_holds_while_passwords_and_tokens_change() {
+    let seed = 40;
+    assert!(Security::of_seed(seed).is_some_and(|security| security.brokers.has_sasl()));
+    assert!(try_run(seed, 3).is_some());
 }

@@ -215,7 +215,9 @@ fn a_move_back_and_a_deletion_end_a_move() {
             let expected = if is_deleted { None } else { Some(from.to_owned()) };
             assert_eq!(directories(&cluster), expected.into_iter().collect(), "{operation}");
             if !is_deleted {
-                assert!(all(&mut cluster, "orders").len() >= acknowledged.get());
+                // The producer goes on while the fetch response travels.
+                let before_read = acknowledged.get();
+                assert!(all(&mut cluster, "orders").len() >= before_read);
             }
         }
         create(&mut cluster, "orders");

@@ -6,7 +6,7 @@
 //!
 //! ```no_run
 //! use ringlane_client::{
-//!     Admin, Client, ClientConfig, Consumer, ConsumerConfig, NewTopic, ScramCredential, ScramUsers, ScramCredential, ScramUsers, Position, Producer,
+//!     Admin, Client, ClientConfig, Consumer, ConsumerConfig, NewTopic, Position, Producer,
 //!     ProducerConfig, ProducerRecord,
 //! };
 //! use ringlane_reactor::Reactor;

@@ -1,17 +1,21 @@
 //! SCRAM logins of users and delegation tokens.
 //!
 //! A starting node gets current metadata only after other nodes have logged in to it. Until then
-//! it checks logins against its settings and the metadata on its disk. Such a login is
-//! provisional: it is checked again once the metadata is current, and before any Kafka request.
+//! it accepts only the logins of nodes that its settings list. The metadata on its disk does not
+//! count, because it may hold revoked users. Such a login is provisional: it is checked again once
+//! the metadata is current, and before any Kafka request.
 
 use std::rc::Rc;
+use std::time::Duration;
 
-use ringlane_controller::Controller;
 use ringlane_sasl::Rejection;
 use ringlane_sasl::scram::{ClientFirst, Credential, Hash, Nonce, Server};
 
 use super::outcome::{Failure, Login, Provisional};
-use crate::shard::{CONTROLLER_SHARD, Shard};
+use crate::shard::Shard;
+
+/// How long other users wait for a starting node before they have to connect again.
+const STARTUP_WAIT: Duration = Duration::from_secs(3);
 
 /// A login that waits for the client's proof.
 pub(super) struct Challenged {
@@ -30,11 +34,12 @@ impl Challenged {
         let (credential, provisional) = if shard.lifecycle.serving_gate.is_open() || first.is_token
         {
             (current(shard, hash, &first).await?.0, None)
-        } else {
-            let credential = during_startup(shard, &first.user, hash).await;
-            let credential = credential.ok_or_else(|| undecided(&Rejection::UnknownUser))?;
+        } else if let Some(credential) = shard.sasl.initial_users().of_node(&first.user, hash) {
             let user = first.user.clone();
             (credential.clone(), Some(Box::new(Provisional { user, hash, credential })))
+        } else {
+            let found = shard.reactor.timeout(STARTUP_WAIT, current(shard, hash, &first)).await;
+            (found.map_err(|_| undecided(&Rejection::UnknownUser))??.0, None)
         };
         let mut nonce = Nonce::default();
         shard.reactor.fill_secure(&mut nonce);
@@ -99,22 +104,9 @@ async fn current(
     Ok((credential, Login { user: token.owner, is_token: true, expiry_ms, ..Login::default() }))
 }
 
-/// The node's own login has precedence: the password may have changed while the node was down.
-async fn during_startup(shard: &Rc<Shard>, user: &str, hash: Hash) -> Option<Credential> {
-    let users = shard.sasl.initial_users();
-    if let Some(own) = users.own(user, hash) {
-        return Some(own);
-    }
-    let job = |shard: &Rc<Shard>| {
-        std::future::ready(shard.controller_if_running().map(Controller::image))
-    };
-    let image = shard.router.call(shard, CONTROLLER_SHARD, job).await?;
-    users.stored_or_initial(&image, user, hash)
-}
-
 fn undecided(rejection: &Rejection) -> Failure {
     Failure::Undecided(format!(
         "{rejection}, as far as this node knows while it starts; if another node logs in as this \
-         user, add the user to ringlane.sasl.scram.initial.users"
+         user, add the user to ringlane.sasl.scram.initial.users with node=true"
     ))
 }

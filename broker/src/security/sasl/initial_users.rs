@@ -1,6 +1,6 @@
 //! The SCRAM users that come from a node's settings: its own login to other nodes, and
-//! `ringlane.sasl.scram.initial.users`. They can log in before any metadata exists, which lets
-//! controllers form their first quorum. Each is stored once, with a marker record, so that a
+//! `ringlane.sasl.scram.initial.users`. Those of nodes can log in before any metadata exists, which
+//! lets controllers form a quorum. Each user is stored once, with a marker record, so that a
 //! restart restores neither a deleted user nor an old password.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,8 @@ type Fields<'a> = BTreeMap<&'a str, &'a str>;
 /// The users in this node's settings.
 pub(crate) struct InitialUsers {
     all: Credentials,
-    own: Credentials,
+    /// This node's own login, and the initial users with `node=true`.
+    nodes: Credentials,
     passwords: Vec<(Credential, Secret)>,
 }
 
@@ -43,11 +44,16 @@ impl InitialUsers {
         let invalid = |problem| config.security.error(SETTING, problem);
         let entries = parse(config.security.get(SETTING).unwrap_or_default());
         let (mut all, mut own) = (Credentials::new(), Credentials::new());
-        let mut passwords = Vec::new();
-        for (hash, fields) in entries.ok_or_else(|| invalid(SYNTAX))? {
+        let (mut nodes, mut passwords) = (Credentials::new(), Vec::new());
+        for (hash, mut fields) in entries.ok_or_else(|| invalid(SYNTAX))? {
+            let is_node = fields.remove("node").map_or(Ok(false), str::parse::<bool>);
+            let is_node = is_node.map_err(|_| invalid("node must be true or false"))?;
             let password = fields.get("password").copied().map(Secret::new);
             let (user, credential) = derive(hash, fields, salt()).map_err(invalid)?;
             passwords.extend(password.map(|password| (credential.clone(), password)));
+            if is_node {
+                nodes.insert((user.clone(), hash), credential.clone());
+            }
             if all.insert((user, hash), credential).is_some() {
                 return Err(invalid("a user is listed twice for the same mechanism"));
             }
@@ -64,12 +70,13 @@ impl InitialUsers {
                 passwords.push((entry.insert(credential).clone(), Secret::new(password)));
             }
         }
-        Ok(Self { all, own, passwords })
+        nodes.extend(own);
+        Ok(Self { all, nodes, passwords })
     }
 
-    /// Returns the credential of `user` if this node logs in to other nodes under that name.
-    pub(crate) fn own(&self, user: &str, hash: Hash) -> Option<Credential> {
-        self.own.get(&(user.to_owned(), hash)).cloned()
+    /// Returns the credential of `user` if the settings name it as the login of a node.
+    pub(crate) fn of_node(&self, user: &str, hash: Hash) -> Option<Credential> {
+        self.nodes.get(&(user.to_owned(), hash)).cloned()
     }
 
     /// Returns the password in the settings from which `credential` was derived.

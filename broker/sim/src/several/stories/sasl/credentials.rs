@@ -104,16 +104,25 @@ fn changes_survive_a_failover_a_power_cut_and_a_lost_disk() {
 #[test]
 fn a_starting_broker_does_not_serve_a_user_deleted_in_its_absence() {
     let mut brokers = secured(2, 3);
+    brokers.set(
+        "ringlane.sasl.scram.initial.users=SCRAM-SHA-256=[name=admin,password=first],\
+         SCRAM-SHA-256=[name=retired,password=first,node=true]",
+    );
     brokers.start();
     brokers.stop([1]);
     brokers.simulation.run_for(FAILOVER);
-    logged_in(&mut brokers, 2, "admin", async |mut session| session.alter("admin", None).await);
+    logged_in(&mut brokers, 2, "admin", async |mut session| {
+        session.alter("retired", None).await;
+        session.alter("admin", None).await;
+    });
     brokers.stop([2, 3]);
     brokers.boot(1);
     brokers.simulation.run_for(FAILOVER);
+    assert!(!accepts(&mut brokers, 1, "admin", "first"), "outdated metadata let a user in");
+    // The settings still list this node's user, so it gets in until the metadata is current.
     let [mut deleted, mut valid] =
-        ["admin", "node"].map(|user| logged_in(&mut brokers, 1, user, async |session| session));
-    let [mut deleted_link, mut valid_link] = ["admin", "node"].map(|user| {
+        ["retired", "node"].map(|user| logged_in(&mut brokers, 1, user, async |session| session));
+    let [mut deleted_link, mut valid_link] = ["retired", "node"].map(|user| {
         logged_in(&mut brokers, 1, user, async |session| {
             session.write(PROBE_PREAMBLE.to_vec()).await;
             session
@@ -133,6 +142,9 @@ fn nodes_change_to_another_user_by_rolling_restarts() {
     brokers.start();
     logged_in(&mut brokers, 1, "admin", async |mut s| s.alter("next", Some("second")).await);
     set_node_login(&mut brokers, "next", "second");
+    brokers.set(
+        "ringlane.sasl.scram.initial.users=SCRAM-SHA-256=[name=node,password=first,node=true]",
+    );
     for node in brokers.nodes() {
         brokers.stop([node]);
         brokers.start();

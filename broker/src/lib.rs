@@ -1,7 +1,7 @@
 //! The broker as a library, so that the simulation runs the same code as the binary.
 //!
-//! A request passes `connection`, `apis`, `shard/router` and `partition`, then the storage crate and
-//! `replication`. `docs/internals/architecture.md` maps the other modules.
+//! A request passes `connection`, `apis`, `shard/router` and `partition`, then the storage crate
+//! and `replication`. `docs/internals/architecture.md` maps the other modules.
 
 pub mod apis;
 pub mod client_metrics;

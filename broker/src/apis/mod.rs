@@ -1,7 +1,9 @@
-//! The one table of APIs, and how a request becomes an answer. A row gives an API its handler; its key, name and versions
-//! come from the wire crate. Dispatch, ApiVersions and the table in docs/reference/protocol.md derive from it.
+//! The one table of APIs, and how a request becomes an answer. A row gives an API its handler; its
+//! key, name and versions come from the wire crate. Dispatch, ApiVersions and the table in
+//! docs/reference/protocol.md derive from it.
 //!
-//! To add an API: its messages in `net/wire`, its handler in the folder of its subject, its row below.
+//! To add an API: its messages in `net/wire`, its handler in the folder of its subject, its row
+//! below.
 
 mod access;
 mod admin;

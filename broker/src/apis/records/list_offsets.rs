@@ -1,5 +1,5 @@
-//! ListOffsets (KIP-79, KIP-734): the earliest and the next offset, the first record at or after a time, the record with
-//! the largest timestamp.
+//! ListOffsets (KIP-79, KIP-734): the earliest and the next offset, the first record at or after a
+//! time, the record with the largest timestamp.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

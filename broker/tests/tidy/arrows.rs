@@ -16,6 +16,9 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-properties", &["reactor"]),
     ("ringlane-transport", &["sasl", "properties", "wire", "reactor"]),
     ("ringlane-client", &["transport", "sasl", "wire", "batch", "reactor"]),
+    ("ringlane-http", &["transport", "reactor"]),
+    ("ringlane-service", &["http", "client", "transport", "wire", "reactor"]),
+    ("ringlane-console", &["service", "http", "client", "sasl", "wire", "batch", "reactor"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),
     (
@@ -29,6 +32,9 @@ const ARROWS: &[(&str, &[&str])] = &[
             "client",
             "wire",
             "tuning",
+            "http",
+            "service",
+            "console",
             "transport",
             "properties",
             "sasl",
@@ -42,6 +48,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         "ringlane-sim",
         &[
             "",
+            "http",
             "controller",
             "storage",
             "batch",

@@ -124,10 +124,19 @@ fn write_lines(received: &Receiver<Message>, shared: &Shared) {
         let _ = output.write_all(&line);
         let lost = shared.lost_lines.swap(0, Ordering::Relaxed);
         if lost > 0 {
-            let told = format!("{lost} lines of the log are lost: nobody read them in time\n");
-            let _ = output.write_all(told.as_bytes());
+            let _ = output.write_all(loss_notice(lost, &line).as_bytes());
         }
         shared.waiting_bytes.fetch_sub(line.len(), Ordering::Release);
+    }
+}
+
+/// Reports `lost` lines in the format of the `previous` one, so that a JSON log stays parseable.
+fn loss_notice(lost: usize, previous: &[u8]) -> String {
+    let message = format!("{lost} lines of the log are lost: nobody read them in time");
+    if previous.starts_with(b"{") {
+        format!("{{\"level\":\"WARN\",\"message\":\"{message}\"}}\n")
+    } else {
+        format!("{message}\n")
     }
 }
 
@@ -199,6 +208,11 @@ mod tests {
         fn takes_at_once(&self, bytes: usize) -> bool {
             bytes < 10
         }
+    }
+
+    #[test]
+    fn a_json_log_reports_lost_lines_as_json() {
+        assert!(loss_notice(2, b"{}\n").starts_with(r#"{"level":"WARN","message":"2 lines"#));
     }
 
     #[test]

@@ -197,6 +197,14 @@ impl Reactor {
         }
     }
 
+    /// The CPU time of the shard's thread so far. Zero in the simulation.
+    pub fn cpu_time(&self) -> Duration {
+        match &self.0 {
+            Side::Uring(_) | Side::Epoll(_) => crate::linux::thread_cpu_time(),
+            Side::Sim(_) => Duration::ZERO,
+        }
+    }
+
     /// The file systems that this shard sees.
     pub fn disk(&self) -> Disk {
         Disk(self.0.clone())

@@ -21,7 +21,7 @@ pub(crate) use file_systems::{FileSystems, directory};
 pub(crate) use give_way::give_way;
 pub(crate) use huge_pages::allow_huge_pages_outside_heap;
 pub(crate) use process::{
-    cpu_set, keep_freed_memory, monotonic, run_on, seed, thread_id, wall_clock_ms,
+    cpu_set, keep_freed_memory, monotonic, run_on, seed, thread_cpu_time, thread_id, wall_clock_ms,
 };
 pub(crate) use residency::is_resident;
 pub use signal::termination_requested;

@@ -32,6 +32,14 @@ pub(crate) fn monotonic() -> Instant {
     Instant::from_nanos(now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64)
 }
 
+/// CLOCK_THREAD_CPUTIME_ID.
+pub(crate) fn thread_cpu_time() -> std::time::Duration {
+    let mut used = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: clock_gettime(2) writes the one timespec, and this clock always exists.
+    unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut used) };
+    std::time::Duration::new(used.tv_sec as u64, used.tv_nsec as u32)
+}
+
 /// Milliseconds since the Unix epoch.
 pub(crate) fn wall_clock_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);

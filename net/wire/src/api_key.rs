@@ -103,6 +103,10 @@ macro_rules! for_each_api {
                 DescribeTransactionsRequest<'_> => DescribeTransactionsResponse<'a>;
             ListTransactions = 66, 0..=2, flexible 0:
                 ListTransactionsRequest<'_> => ListTransactionsResponse<'a>;
+            ConsumerGroupHeartbeat = 68, 0..=1, flexible 0:
+                ConsumerGroupHeartbeatRequest<'_> => ConsumerGroupHeartbeatResponse<'a>;
+            ConsumerGroupDescribe = 69, 0..=1, flexible 0:
+                ConsumerGroupDescribeRequest<'_> => ConsumerGroupDescribeResponse<'a>;
             GetTelemetrySubscriptions = 71, 0..=0, flexible 0:
                 GetTelemetrySubscriptionsRequest => GetTelemetrySubscriptionsResponse<'a>;
             PushTelemetry = 72, 0..=0, flexible 0:
@@ -111,9 +115,42 @@ macro_rules! for_each_api {
                 ListConfigResourcesRequest => ListConfigResourcesResponse<'a>;
             DescribeTopicPartitions = 75, 0..=0, flexible 0:
                 DescribeTopicPartitionsRequest<'_> => DescribeTopicPartitionsResponse<'a>;
+            ShareGroupHeartbeat = 76, 1..=1, flexible 0:
+                ShareGroupHeartbeatRequest<'_> => ShareGroupHeartbeatResponse<'a>;
+            ShareGroupDescribe = 77, 1..=1, flexible 0:
+                ShareGroupDescribeRequest<'_> => ShareGroupDescribeResponse<'a>;
+            ShareFetch = 78, 1..=2, flexible 0:
+                ShareFetchRequest<'_> => ShareFetchResponse<'a>;
+            ShareAcknowledge = 79, 1..=2, flexible 0:
+                ShareAcknowledgeRequest<'_> => ShareAcknowledgeResponse<'a>;
             AddRaftVoter = 80, 0..=1, flexible 0: AddRaftVoterRequest<'_> => AddRaftVoterResponse<'a>;
             RemoveRaftVoter = 81, 0..=0, flexible 0:
                 RemoveRaftVoterRequest<'_> => RemoveRaftVoterResponse<'a>;
+            InitializeShareGroupState = 83, 0..=0, flexible 0:
+                InitializeShareGroupStateRequest<'_> => InitializeShareGroupStateResponse<'a>;
+            ReadShareGroupState = 84, 0..=0, flexible 0:
+                ReadShareGroupStateRequest<'_> => ReadShareGroupStateResponse<'a>;
+            WriteShareGroupState = 85, 0..=1, flexible 0:
+                WriteShareGroupStateRequest<'_> => WriteShareGroupStateResponse<'a>;
+            DeleteShareGroupState = 86, 0..=0, flexible 0:
+                DeleteShareGroupStateRequest<'_> => DeleteShareGroupStateResponse<'a>;
+            ReadShareGroupStateSummary = 87, 0..=1, flexible 0:
+                ReadShareGroupStateSummaryRequest<'_> => ReadShareGroupStateSummaryResponse<'a>;
+            StreamsGroupHeartbeat = 88, 0..=1, flexible 0:
+                StreamsGroupHeartbeatRequest<'_> => StreamsGroupHeartbeatResponse<'a>;
+            StreamsGroupDescribe = 89, 0..=1, flexible 0:
+                StreamsGroupDescribeRequest<'_> => StreamsGroupDescribeResponse<'a>;
+            DescribeShareGroupOffsets = 90, 0..=1, flexible 0:
+                DescribeShareGroupOffsetsRequest<'_> => DescribeShareGroupOffsetsResponse<'a>;
+            AlterShareGroupOffsets = 91, 0..=0, flexible 0:
+                AlterShareGroupOffsetsRequest<'_> => AlterShareGroupOffsetsResponse<'a>;
+            DeleteShareGroupOffsets = 92, 0..=0, flexible 0:
+                DeleteShareGroupOffsetsRequest<'_> => DeleteShareGroupOffsetsResponse<'a>;
+            StreamsGroupTopologyDescriptionUpdate = 93, 0..=0, flexible 0:
+                StreamsGroupTopologyDescriptionUpdateRequest<'_>
+                    => StreamsGroupTopologyDescriptionUpdateResponse<'a>;
+            UnregisterController = 94, 0..=0, flexible 0:
+                UnregisterControllerRequest => UnregisterControllerResponse<'a>;
         }
     };
 }

@@ -32,13 +32,22 @@ pub(crate) struct MessageCase {
     pub(crate) decode: fn(&[u8], i16) -> Result<(), DecodeError>,
     /// Decodes bytes that may be anything; what decodes must encode, and decode to the same again.
     pub(crate) decode_and_round_trip: fn(&[u8], i16),
-    /// The versions that the oracle has.
-    pub(crate) oracle_versions: std::ops::RangeInclusive<i16>,
-    /// The bytes decoded and encoded by the oracle.
-    pub(crate) oracle_reencode: fn(&[u8], i16) -> Result<Vec<u8>, String>,
+    /// The same message in the `kafka-protocol` crate, unless the API is newer than that crate.
+    pub(crate) oracle: Option<Oracle>,
+}
+
+/// An independent codec of one message.
+pub(crate) struct Oracle {
+    pub(crate) versions: std::ops::RangeInclusive<i16>,
+    /// Decodes the bytes and encodes them again.
+    pub(crate) reencode: fn(&[u8], i16) -> Result<Vec<u8>, String>,
 }
 
 impl MessageCase {
+    pub(crate) fn oracle(&self, version: i16) -> Option<&Oracle> {
+        self.oracle.as_ref().filter(|oracle| oracle.versions.contains(&version))
+    }
+
     pub(crate) fn versions(&self) -> std::ops::RangeInclusive<i16> {
         self.api_key.versions()
     }
@@ -56,6 +65,43 @@ pub(crate) fn encode(message: &impl Message, version: i16) -> Result<Vec<u8>, En
     let mut w = Writer::new();
     message.encode(&mut w, version)?;
     Ok(w.finish().concat())
+}
+
+macro_rules! oracle {
+    (StreamsGroupHeartbeatRequest) => {
+        None
+    };
+    (StreamsGroupHeartbeatResponse) => {
+        None
+    };
+    (StreamsGroupDescribeRequest) => {
+        None
+    };
+    (StreamsGroupDescribeResponse) => {
+        None
+    };
+    (StreamsGroupTopologyDescriptionUpdateRequest) => {
+        None
+    };
+    (StreamsGroupTopologyDescriptionUpdateResponse) => {
+        None
+    };
+    (UnregisterControllerRequest) => {
+        None
+    };
+    (UnregisterControllerResponse) => {
+        None
+    };
+    ($message:ident) => {{
+        use kafka_protocol::messages::$message;
+        use kafka_protocol::protocol::Message;
+        Some(Oracle {
+            versions: $message::VERSIONS.min..=$message::VERSIONS.max,
+            reencode: |bytes, version| {
+                oracle_reencode::<$message>(bytes, version).map_err(|error| error.to_string())
+            },
+        })
+    }};
 }
 
 macro_rules! message_case {
@@ -88,15 +134,7 @@ macro_rules! message_case {
                     assert_eq!(encode(&again, version), Ok(bytes), "version {version}");
                 }
             },
-            oracle_versions: {
-                use kafka_protocol::protocol::Message;
-                let versions = kafka_protocol::messages::$message::VERSIONS;
-                versions.min..=versions.max
-            },
-            oracle_reencode: |bytes, version| {
-                use kafka_protocol::messages::$message;
-                oracle_reencode::<$message>(bytes, version).map_err(|error| error.to_string())
-            },
+            oracle: oracle!($message),
         }
     };
 }

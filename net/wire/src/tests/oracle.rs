@@ -13,11 +13,9 @@ fn the_oracle_writes_the_bytes_that_we_write() {
         for version in case.versions() {
             for seed in 0..SEEDS {
                 let bytes = (case.round_trip)(&mut Generator::new(seed), version);
-                if !case.oracle_versions.contains(&version) {
-                    continue;
-                }
+                let Some(oracle) = case.oracle(version) else { continue };
                 let name = case.name;
-                let theirs = (case.oracle_reencode)(&bytes, version)
+                let theirs = (oracle.reencode)(&bytes, version)
                     .unwrap_or_else(|e| panic!("{name} v{version} seed {seed}: {e}: {bytes:02x?}"));
                 assert!(
                     theirs == bytes,
@@ -33,7 +31,7 @@ fn the_oracle_writes_the_bytes_that_we_write() {
 fn only_these_versions_are_unknown_to_the_oracle() {
     let mut unknown = Vec::new();
     for case in message_cases() {
-        for version in case.versions().filter(|v| !case.oracle_versions.contains(v)) {
+        for version in case.versions().filter(|v| case.oracle(*v).is_none()) {
             unknown.push(format!("{} {version}", case.name));
         }
     }
@@ -54,8 +52,30 @@ fn only_these_versions_are_unknown_to_the_oracle() {
             "DescribeLogDirsResponse 5",
             "DeleteGroupsRequest 3",
             "DeleteGroupsResponse 3",
+            "ShareFetchRequest 2",
+            "ShareFetchResponse 2",
+            "ShareAcknowledgeRequest 2",
+            "ShareAcknowledgeResponse 2",
             "AddRaftVoterRequest 1",
-            "AddRaftVoterResponse 1"
+            "AddRaftVoterResponse 1",
+            "WriteShareGroupStateRequest 1",
+            "WriteShareGroupStateResponse 1",
+            "ReadShareGroupStateSummaryRequest 1",
+            "ReadShareGroupStateSummaryResponse 1",
+            "StreamsGroupHeartbeatRequest 0",
+            "StreamsGroupHeartbeatRequest 1",
+            "StreamsGroupHeartbeatResponse 0",
+            "StreamsGroupHeartbeatResponse 1",
+            "StreamsGroupDescribeRequest 0",
+            "StreamsGroupDescribeRequest 1",
+            "StreamsGroupDescribeResponse 0",
+            "StreamsGroupDescribeResponse 1",
+            "DescribeShareGroupOffsetsRequest 1",
+            "DescribeShareGroupOffsetsResponse 1",
+            "StreamsGroupTopologyDescriptionUpdateRequest 0",
+            "StreamsGroupTopologyDescriptionUpdateResponse 0",
+            "UnregisterControllerRequest 0",
+            "UnregisterControllerResponse 0",
         ]
     );
 }

@@ -1,0 +1,42 @@
+//! ConsumerGroupHeartbeat (key 68): joins, stays in or leaves a consumer group, and returns the
+//! member's assignment (KIP-848).
+
+use crate::{ErrorCode, Uuid};
+
+message! {
+    /// The request.
+    struct ConsumerGroupHeartbeatRequest<'a> {
+        group_id: &'a str => since(0);
+        member_id: &'a str => since(0);
+        member_epoch: i32 => since(0);
+        instance_id: Option<&'a str> => since(0).nullable_since(0);
+        rack_id: Option<&'a str> => since(0).nullable_since(0);
+        rebalance_timeout_ms: i32 = -1 => since(0);
+        subscribed_topic_names: Option<Vec<&'a str>> => since(0).nullable_since(0);
+        subscribed_topic_regex: Option<&'a str> => since(1).nullable_since(1);
+        server_assignor: Option<&'a str> => since(0).nullable_since(0);
+        topic_partitions: Option<Vec<TopicPartitions>> => since(0).nullable_since(0);
+    }
+
+    /// An element of `topic_partitions` of [`ConsumerGroupHeartbeatRequest`].
+    struct TopicPartitions {
+        topic_id: Uuid => since(0);
+        partitions: Vec<i32> => since(0);
+    }
+
+    /// The response.
+    struct ConsumerGroupHeartbeatResponse<'a> {
+        throttle_time_ms: i32 => since(0);
+        error_code: ErrorCode => since(0);
+        error_message: Option<&'a str> => since(0).nullable_since(0);
+        member_id: Option<&'a str> => since(0).nullable_since(0);
+        member_epoch: i32 => since(0);
+        heartbeat_interval_ms: i32 => since(0);
+        assignment: Option<Assignment> => since(0).nullable_since(0);
+    }
+
+    /// The `assignment` of [`ConsumerGroupHeartbeatResponse`].
+    struct Assignment {
+        topic_partitions: Vec<TopicPartitions> => since(0);
+    }
+}

@@ -14,6 +14,7 @@ mod errors;
 mod groups;
 mod isolated;
 mod listeners;
+mod manage;
 mod metadata_records;
 mod peer;
 mod records;
@@ -64,13 +65,13 @@ macro_rules! apis {
     };
     (@is_audited) => { false };
     (@is_audited audited) => { true };
-    ($($key:ident => $subject:ident::$module:ident, $permissions:tt $($audited:ident)?;)+) => {
+    ($($key:ident => $($module:ident)::+, $permissions:tt $($audited:ident)?;)+) => {
         /// Every API that is served, by key.
         pub const TABLE: &[Api] = &[$(Api {
             key: ApiKey::$key,
             permissions: apis!(@permissions $permissions),
             is_audited: apis!(@is_audited $($audited)?),
-            handle: |request| Box::pin($subject::$module::handle(request)),
+            handle: |request| Box::pin($($module::)+handle(request)),
         },)+];
     };
 }
@@ -148,6 +149,9 @@ apis! {
     DescribeTopicPartitions => discovery::describe_topic_partitions, [Describe Topic];
     AddRaftVoter => admin::add_raft_voter, [Alter Cluster] audited;
     RemoveRaftVoter => admin::remove_raft_voter, [Alter Cluster] audited;
+    Manage => manage,
+        [Describe Cluster, Alter Cluster, ClusterAction Cluster, DescribeConfigs Cluster,
+         AlterConfigs Cluster, Describe Topic] audited;
 }
 
 /// What a connection does with a request's outcome.

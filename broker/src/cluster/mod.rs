@@ -5,6 +5,7 @@
 //! no disk: an election never waits for one (`roles.rs`). Then logs are opened, created and removed
 //! (`logs.rs`).
 
+pub(crate) mod calls;
 pub(crate) mod credentials;
 pub(crate) mod features;
 mod internal_topics;

@@ -123,19 +123,19 @@ impl Metrics {
     }
 }
 
-/// The requests of each API, by its key.
+/// The requests of each API, by its key. Manage, whose key is far beyond Kafka's, comes last.
 struct RequestsByApi(Box<[RefCell<Requests>]>);
 
 impl Default for RequestsByApi {
     fn default() -> Self {
-        let last = ApiKey::ALL.last().map_or(0, |api| api.code());
-        Self((0..=last).map(|_| RefCell::default()).collect())
+        let last = ApiKey::ALL.iter().rfind(|api| **api != ApiKey::Manage);
+        Self((0..=last.map_or(0, |api| api.code() + 1)).map(|_| RefCell::default()).collect())
     }
 }
 
 impl RequestsByApi {
     fn of(&self, api: ApiKey) -> &RefCell<Requests> {
-        &self.0[usize::try_from(api.code()).expect("keys are not negative")]
+        &self.0[usize::try_from(api.code()).expect("keys are not negative").min(self.0.len() - 1)]
     }
 }
 

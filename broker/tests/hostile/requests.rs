@@ -37,6 +37,7 @@ pub(crate) fn kind_of(key: ApiKey) -> Kind {
         ApiKey::Fetch => m::fetch::FetchRequest::KIND,
         ApiKey::ListOffsets => m::list_offsets::ListOffsetsRequest::KIND,
         ApiKey::Metadata => m::metadata::MetadataRequest::KIND,
+        ApiKey::Manage => m::ManageRequest::KIND,
         ApiKey::OffsetCommit => m::offset_commit::OffsetCommitRequest::KIND,
         ApiKey::OffsetFetch => m::offset_fetch::OffsetFetchRequest::KIND,
         ApiKey::FindCoordinator => m::find_coordinator::FindCoordinatorRequest::KIND,

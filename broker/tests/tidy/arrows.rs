@@ -19,11 +19,13 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-http", &["transport", "reactor"]),
     ("ringlane-service", &["http", "client", "transport", "wire", "reactor"]),
     ("ringlane-console", &["service", "http", "client", "sasl", "wire", "batch", "reactor"]),
+    ("ringlane-balancer", &["controller", "client", "batch"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),
     (
         "ringlane",
         &[
+            "balancer",
             "controller",
             "coordinator",
             "storage",

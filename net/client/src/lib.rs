@@ -38,6 +38,7 @@ mod connection;
 mod consumer;
 mod error;
 mod group;
+pub mod manage;
 mod metadata;
 mod offsets;
 mod pool;

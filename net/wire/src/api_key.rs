@@ -224,7 +224,17 @@ macro_rules! define_apis {
     };
 }
 
-for_each_api!(define_apis);
+/// Adds Ringlane's own API, for which Kafka has no schema to compare with.
+macro_rules! define_all_apis {
+    ($($rows:tt)+) => {
+        define_apis! {
+            $($rows)+
+            Manage = 20000, 0..=0, flexible 0: ManageRequest<'_> => ManageResponse<'a>;
+        }
+    };
+}
+
+for_each_api!(define_all_apis);
 
 impl ApiKey {
     /// Its key on the wire.

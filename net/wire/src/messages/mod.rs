@@ -53,6 +53,7 @@ pub mod list_groups;
 pub mod list_offsets;
 pub mod list_partition_reassignments;
 pub mod list_transactions;
+pub mod manage;
 pub mod metadata;
 pub mod offset_commit;
 pub mod offset_delete;
@@ -157,6 +158,7 @@ pub use list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 pub use list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
+pub use manage::{ManageRequest, ManageResponse};
 pub use metadata::{MetadataRequest, MetadataResponse};
 pub use offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
 pub use offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};

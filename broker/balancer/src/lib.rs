@@ -1,0 +1,1 @@
+//! Plans the moves of replicas between brokers and cores, without I/O.

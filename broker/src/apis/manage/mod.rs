@@ -1,0 +1,63 @@
+//! Manage: the administrative calls for which Kafka has no API. A handler takes the request and a
+//! [`Call`], and audits what it changes.
+
+use ringlane_client::manage::Call;
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::{ManageRequest, ManageResponse};
+
+use crate::apis::{Handled, Request};
+use crate::security::{Operation, Resource};
+
+/// The error code and the message for the operator.
+type Failure = (ErrorCode, String);
+
+/// Parsed JSON takes several times its size in memory.
+const BODY_BYTES_MAX: usize = 1 << 20;
+
+/// A row is a handler and the operation that it requires on the cluster.
+macro_rules! calls {
+    ($($handler:path, $operation:ident;)*) => {
+        async fn dispatch(request: &Request, name: &str, body: &[u8]) -> Result<Vec<u8>, Failure> {
+            $(if name == name_of(&$handler) {
+                return Box::pin(run(request, Operation::$operation, body, $handler)).await;
+            })*
+            let message = format!("This release does not have the call {name:.64}.");
+            Err((ErrorCode::UNSUPPORTED_VERSION, message))
+        }
+    };
+}
+
+calls! {}
+
+pub(crate) async fn handle(request: Request) -> Handled {
+    let message: ManageRequest = request.decode()?;
+    let result = dispatch(&request, message.name, message.body).await;
+    let (error_code, error_message, body) = match &result {
+        Ok(body) => (ErrorCode::NONE, None, &body[..]),
+        Err((code, message)) => (*code, Some(message.as_str()), &[][..]),
+    };
+    request.answer(&ManageResponse { throttle_time_ms: 0, error_code, error_message, body })
+}
+
+fn name_of<'a, C: Call, F>(_: &impl Fn(&'a Request, C) -> F) -> &'static str {
+    C::NAME
+}
+
+async fn run<'a, C: Call, F: Future<Output = Result<C::Response, Failure>>>(
+    request: &'a Request,
+    operation: Operation,
+    body: &[u8],
+    handler: impl Fn(&'a Request, C) -> F,
+) -> Result<Vec<u8>, Failure> {
+    request
+        .require(operation, Resource::CLUSTER)
+        .map_err(|code| (code, format!("This needs {operation} on the cluster.")))?;
+    if body.len() > BODY_BYTES_MAX {
+        return Err((ErrorCode::INVALID_REQUEST, "The call is larger than 1 MiB.".to_owned()));
+    }
+    let call = serde_json::from_slice(body).map_err(|error| {
+        (ErrorCode::INVALID_REQUEST, format!("Invalid arguments: {:.200}", error.to_string()))
+    })?;
+    serde_json::to_vec(&handler(request, call).await?)
+        .map_err(|error| (ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string()))
+}

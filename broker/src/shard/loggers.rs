@@ -27,6 +27,7 @@ pub(crate) const LOGGERS: &[&str] = &[
     "openraft",
     "ringlane",
     "ringlane_controller",
+    "ringlane_coordinator",
     "ringlane_reactor",
     "ringlane_storage",
     ROOT,

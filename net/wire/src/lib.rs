@@ -70,6 +70,7 @@ pub mod error;
 pub mod error_code;
 pub mod field;
 pub mod frame;
+pub mod group_records;
 pub mod header;
 pub mod messages;
 mod preallocation;

@@ -9,14 +9,14 @@ use ringlane_reactor::ShardId;
 use ringlane_wire::{ErrorCode, Uuid};
 
 use super::Request;
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::coordinator::internal_topic;
 use crate::partition::{Partition, PartitionKey};
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// Whether clients may not write to it.
 pub(super) fn is_internal(topic: &str) -> bool {
-    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic)
+    internal_topic(topic).is_some()
 }
 
 /// The topic of that id, where the version carries ids, else of that name.

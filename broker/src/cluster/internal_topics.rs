@@ -6,7 +6,7 @@ use std::time::Duration;
 use ringlane_controller::{ClusterImage, Extension, Growth, Outcome};
 use tracing::{debug, info};
 
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::coordinator::INTERNAL_TOPICS;
 use crate::shard::Shard;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -17,11 +17,9 @@ fn due(shard: &Shard, image: &ClusterImage) -> Option<(&'static str, Growth)> {
     if lowest.id != shard.broker() {
         return None;
     }
-    let topics = [
-        (OFFSETS_TOPIC, shard.config.offsets_topic_replication_factor),
-        (TRANSACTIONS_TOPIC, shard.config.transaction_state_log_replication_factor),
-    ];
-    topics.into_iter().find_map(|(name, replication_factor)| {
+    INTERNAL_TOPICS.iter().find_map(|topic| {
+        let name = topic.name;
+        let replication_factor = (topic.layout)(&shard.config).replication_factor;
         let growth = Growth { topic: image.topic(name)?.id, replication_factor };
         growth.due(image).map(|_| (name, growth))
     })

@@ -10,7 +10,7 @@ use ringlane_storage::partition_directory_name;
 
 use super::{ControllerUnavailable, Mode};
 use crate::cluster;
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::coordinator::internal_topic;
 use crate::shard::Shard;
 
 /// A topic to make, before it has an id.
@@ -80,32 +80,12 @@ fn wish_with_defaults(shard: &Shard, name: &str) -> Wish {
     let registered = shard.image.current().brokers().len();
     let brokers = registered.max(config.listed_broker_count());
     let brokers = i16::try_from(brokers).unwrap_or(i16::MAX);
-    let at_most = |replicas: i16| replicas.min(brokers);
-    // A state is needed for as long as its key: only a later one may take its place.
-    let configs = |segment_bytes: i32, more: Option<(&str, String)>| {
-        let all =
-            [("cleanup.policy", "compact".into()), ("segment.bytes", segment_bytes.to_string())];
-        let all = all.into_iter().chain(more).map(|(key, value)| (key.to_owned(), value));
-        all.collect::<BTreeMap<String, String>>()
-    };
-    let (partition_count, replication_factor, configs) = match name {
-        OFFSETS_TOPIC => (
-            config.offsets_topic_num_partitions,
-            at_most(config.offsets_topic_replication_factor),
-            configs(config.offsets_topic_segment_bytes, None),
-        ),
-        TRANSACTIONS_TOPIC => {
-            let min_in_sync = config.transaction_state_log_min_isr.to_string();
-            (
-                config.transaction_state_log_num_partitions,
-                at_most(config.transaction_state_log_replication_factor),
-                configs(
-                    config.transaction_state_log_segment_bytes,
-                    Some(("min.insync.replicas", min_in_sync)),
-                ),
-            )
+    let (partition_count, replication_factor, configs) = match internal_topic(name) {
+        Some(topic) => {
+            let layout = (topic.layout)(config);
+            (layout.partition_count, layout.replication_factor.min(brokers), layout.configs())
         }
-        _ => (config.num_partitions, config.default_replication_factor, BTreeMap::new()),
+        None => (config.num_partitions, config.default_replication_factor, BTreeMap::new()),
     };
     let name = name.to_owned();
     Wish { name, partition_count, replication_factor, assignments: Vec::new(), configs }

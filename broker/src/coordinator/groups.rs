@@ -6,15 +6,12 @@ use ringlane_batch::{BatchView, EndMarker, LeaderEpoch, Offset};
 use ringlane_reactor::Instant;
 use tracing::warn;
 
-use super::{Append, Coordinators, StateMachine, Work};
+use super::{Append, Coordinators, OFFSETS_TOPIC, StateMachine, Work};
 use crate::config::BrokerConfig;
 use crate::group::{
     Answer, AppendError, AppendId, Effects, GroupConfig, Groups, Now, Producer, Replay,
     RequestToken,
 };
-
-/// The topic that holds the offsets of groups.
-pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// What a batch of records may decompress to.
 pub(super) const BATCH_BYTES_MAX: usize = 100 << 20;

@@ -5,6 +5,7 @@
 
 mod groups;
 mod state_log;
+mod topics;
 mod transactions;
 
 use std::cell::{Cell, RefCell};
@@ -25,11 +26,10 @@ use crate::group::{AppendError, Now, Producer, RequestToken, partition_for};
 use crate::partition::{Partition, PartitionKey};
 use crate::race::race;
 
-pub(crate) use groups::{OFFSETS_TOPIC, group_config};
+pub(crate) use groups::group_config;
 use state_log::StateLog;
-pub(crate) use transactions::{
-    TRANSACTION_VERSION, TRANSACTIONS_TOPIC, TransactionEffect, transaction_config,
-};
+pub(crate) use topics::{INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, internal_topic};
+pub(crate) use transactions::{TRANSACTION_VERSION, TransactionEffect, transaction_config};
 
 /// The first pause before a partition that could not be read is read again, which doubles, and the
 /// longest.

@@ -6,15 +6,12 @@ use ringlane_reactor::Instant;
 use tracing::warn;
 
 use super::groups::BATCH_BYTES_MAX;
-use super::{Append, Coordinators, StateMachine, Work};
+use super::{Append, Coordinators, StateMachine, TRANSACTIONS_TOPIC, Work};
 use crate::config::BrokerConfig;
 use crate::transaction::{
     Answer, AppendError, AppendId, Effects, Markers, Now, ProducerIdRequest, Replay, RequestToken,
     TransactionConfig, TransactionVersion, Transactions,
 };
-
-/// The topic that holds the state of transactional ids.
-pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// The feature that says how transactions follow each other (KIP-890).
 pub(crate) const TRANSACTION_VERSION: &str = "transaction.version";

@@ -1,0 +1,1 @@
+//! Tiered storage: object stores, the bucket's format, uploads and cached reads.

@@ -23,12 +23,14 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-balancer", &["controller", "client", "batch"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),
+    ("ringlane-share", &["wire", "batch", "reactor"]),
     (
         "ringlane",
         &[
             "balancer",
             "controller",
             "coordinator",
+            "share",
             "storage",
             "remote",
             "batch",

@@ -50,6 +50,7 @@ use transport::Transport;
 pub(crate) use clients::connections::ConnectionPermit;
 pub(crate) use clients::fetch_sessions::{AskedPartition, FoundPartition, SessionUse};
 pub(crate) use clients::quotas::home_of;
+pub(crate) use clients::refused_producers::RefusedBatch;
 pub(crate) use cluster::client::InterBrokerClient;
 pub(crate) use cluster::liveness::Liveness;
 pub(crate) use limits::cleaner_config;

@@ -1,9 +1,13 @@
-//! Producers whose first batch for a partition was recently refused with a retriable error.
+//! Producers whose batch for a partition was recently refused with a retriable error.
 //!
 //! A log accepts any sequence from a producer that it does not know. If a partition becomes
 //! writable between two pipelined batches, the second would be appended and the retry of the first
 //! would be out of order for good. So the later batches of these producers are refused as well,
 //! until the log has their first.
+//!
+//! A log that knows the producer detects the gap itself. But on OUT_OF_ORDER_SEQUENCE_NUMBER
+//! librdkafka bumps its epoch and resends the unacknowledged batches of all partitions, which
+//! duplicates those that were appended. So a gap after a refusal gets a retriable error.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -21,7 +25,14 @@ const REFUSALS_MAX: usize = 10_000;
 
 /// A partition. Its topic is `None` if the broker did not know it yet, which matches every topic.
 type Target = (Option<TopicId>, PartitionIndex);
-type Key = (ProducerId, ProducerEpoch, Target);
+type Key = (ProducerId, ProducerEpoch, Target, RefusedBatch);
+
+/// Which batch of a producer was refused. The greater one restricts more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RefusedBatch {
+    Later,
+    First,
+}
 
 /// The recent refusals of one shard.
 #[derive(Default)]
@@ -34,8 +45,9 @@ struct Refusals {
 }
 
 impl Refusals {
-    fn contains(&self, key @ (id, epoch, (_, index)): Key) -> bool {
-        self.latest.contains_key(&key) || self.latest.contains_key(&(id, epoch, (None, index)))
+    fn contains(&self, key @ (id, epoch, (_, index), batch): Key) -> bool {
+        self.latest.contains_key(&key)
+            || self.latest.contains_key(&(id, epoch, (None, index), batch))
     }
 
     fn expire(&mut self, now: Instant) {
@@ -50,31 +62,42 @@ impl Refusals {
     }
 }
 
-/// Returns the key of an idempotent batch, and whether it is its producer's first.
-fn identify(records: &[u8], target: Target) -> Option<(Key, bool)> {
+/// Returns the key of an idempotent batch.
+fn identify(records: &[u8], target: Target) -> Option<Key> {
     let batch = BatchView::parse(records).ok().filter(|batch| batch.producer_id().is_some())?;
-    Some(((batch.producer_id(), batch.producer_epoch(), target), batch.base_sequence().0 == 0))
+    let which =
+        if batch.base_sequence().0 == 0 { RefusedBatch::First } else { RefusedBatch::Later };
+    Some((batch.producer_id(), batch.producer_epoch(), target, which))
 }
 
 impl RefusedProducers {
     /// Records that the batch in `records` was refused.
     pub(crate) fn insert(&self, reactor: &Reactor, target: Target, records: &[u8]) {
-        let Some((key, true)) = identify(records, target) else { return };
+        let Some(key) = identify(records, target) else { return };
         let (mut refusals, now) = (self.0.borrow_mut(), reactor.now());
         refusals.latest.insert(key, now);
         refusals.in_order.push_back((now, key));
         refusals.expire(now);
     }
 
-    /// Returns whether the batch in `records` follows a first batch that was refused.
-    pub(crate) fn precede(&self, reactor: &Reactor, key: PartitionKey, records: &[u8]) -> bool {
+    /// Returns the refused batch that may precede the one in `records`.
+    pub(crate) fn precede(
+        &self,
+        reactor: &Reactor,
+        key: PartitionKey,
+        records: &[u8],
+    ) -> Option<RefusedBatch> {
         let mut refusals = self.0.borrow_mut();
         if refusals.in_order.is_empty() {
-            return false;
+            return None;
         }
         refusals.expire(reactor.now());
-        let batch = identify(records, (Some(key.0), key.1));
-        matches!(batch, Some((key, false)) if refusals.contains(key))
+        let (id, epoch, target, RefusedBatch::Later) = identify(records, (Some(key.0), key.1))?
+        else {
+            return None;
+        };
+        let mut candidates = [RefusedBatch::First, RefusedBatch::Later].into_iter();
+        candidates.find(|batch| refusals.contains((id, epoch, target, *batch)))
     }
 }
 
@@ -86,7 +109,9 @@ mod tests {
 
     #[test]
     fn a_refusal_concerns_other_topics_only_if_its_own_was_unknown() {
-        let key = |topic| (ProducerId(1), ProducerEpoch(0), (topic, PartitionIndex(0)));
+        let key = |topic| {
+            (ProducerId(1), ProducerEpoch(0), (topic, PartitionIndex(0)), RefusedBatch::First)
+        };
         let [refused, healthy] = [1, 2].map(|byte| key(Some(TopicId([byte; 16]))));
         let (mut refusals, now) = (Refusals::default(), Simulation::new(Options::seed(0)).now());
         refusals.latest.insert(refused, now);

@@ -17,7 +17,7 @@ use crate::apis::transactions::join_transaction::{Joining, join};
 use crate::apis::{errors, topics};
 use crate::group::Producer;
 use crate::partition::{Partition, PartitionKey};
-use crate::shard::{Shard, Turn};
+use crate::shard::{RefusedBatch, Shard, Turn};
 
 /// `acks=all`. The other values are 0 and 1.
 pub(super) const ACKS_ALL: i16 = -1;
@@ -27,8 +27,8 @@ pub(super) struct PartitionAppend {
     pub(super) slot: usize,
     pub(super) key: PartitionKey,
     pub(super) records: BytesMut,
-    /// The producer's first batch was refused a moment ago.
-    pub(super) follows_refusal: bool,
+    /// What the connection's shard refused of this producer a moment ago.
+    pub(super) follows_refusal: Option<RefusedBatch>,
 }
 
 /// How the request asked for its records to be treated.
@@ -59,7 +59,12 @@ pub(super) async fn append(
     options: AppendOptions,
 ) -> Result<AppendedBatch, ProduceResult> {
     let result = try_append(&shard, &mut work, &options).await;
-    if result.as_ref().is_err_and(|error| error.error_code.is_retriable()) {
+    let Err(ProduceResult { error_code, .. }) = result else { return result };
+    // This error is not recorded, so a gap that the producer never fills is reported in the end.
+    if error_code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER && refusal(&shard, &work).is_some() {
+        return Err(retry_in_order());
+    }
+    if error_code.is_retriable() {
         let target = (Some(work.key.0), work.key.1);
         shard.clients.refused_producers.insert(&shard.reactor, target, &work.records);
     }
@@ -127,22 +132,29 @@ fn append_error(partition: &Partition, error: &AppendError) -> ProduceResult {
     }
 }
 
-/// Refuses a batch that would overtake its producer's first one. Either the connection's shard or
-/// this one may have refused that. Once the log knows the producer, it checks sequences itself.
+/// Returns what the connection's shard or this one recently refused of the batch's producer.
+fn refusal(shard: &Shard, work: &PartitionAppend) -> Option<RefusedBatch> {
+    let here = shard.clients.refused_producers.precede(&shard.reactor, work.key, &work.records);
+    here.max(work.follows_refusal)
+}
+
+/// Every client retries this error with the same sequence, and at the same leader.
+fn retry_in_order() -> ProduceResult {
+    let message = "An earlier batch was refused and must be retried before this one.";
+    ProduceResult::error(ErrorCode::NOT_ENOUGH_REPLICAS, Some(message.into()))
+}
+
+/// Refuses a batch that would overtake its producer's first one. Once the log knows the producer,
+/// it checks sequences itself.
 fn check_order(
     shard: &Shard,
     partition: &Partition,
     work: &PartitionAppend,
     batch: &BatchView<'_>,
 ) -> Result<(), ProduceResult> {
-    let follows_refusal = work.follows_refusal
-        || shard.clients.refused_producers.precede(&shard.reactor, work.key, &work.records);
-    if !follows_refusal || partition.knows_producer(batch.producer_id()) {
-        return Ok(());
-    }
-    // Every client retries this code with the same sequence, and at the same leader.
-    let message = "The producer's first batch was refused and must be retried before this one.";
-    Err(ProduceResult::error(ErrorCode::NOT_ENOUGH_REPLICAS, Some(message.into())))
+    let would_overtake = refusal(shard, work) == Some(RefusedBatch::First)
+        && !partition.knows_producer(batch.producer_id());
+    if would_overtake { Err(retry_in_order()) } else { Ok(()) }
 }
 
 /// Has the coordinator confirm a transaction before its first record is appended, so that no late

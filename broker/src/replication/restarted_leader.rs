@@ -39,10 +39,12 @@ pub(crate) fn await_followers(shard: &Shard, image: &ClusterImage, partition: &P
     shard.reactor.spawn(Queue::Replication, expire).detach();
 }
 
-/// Returns whether the log is as it was found at startup, and no leader has confirmed it.
+/// Returns whether the log is as it was found at startup, and no leader has confirmed it, or is
+/// still shorter than the one that took over from it.
 fn is_unverified(shard: &Shard, partition: &Partition) -> bool {
-    shard.logs.disks.unverified.borrow().get(&partition.key)
-        == Some(&partition.log.log_end().offset())
+    let (disks, end) = (&shard.logs.disks, partition.log.log_end().offset());
+    disks.unverified.borrow().get(&partition.key) == Some(&end)
+        || disks.overtaken.borrow().get(&partition.key).is_some_and(|longer| end < *longer)
 }
 
 /// Returns whether the subscription must be rejected, because it would truncate records that
@@ -70,6 +72,7 @@ pub(super) fn protects(
         && state.is_on(follower.broker)
         && image.metadata_level() >= MetadataLevel::V2;
     if must_yield && image.is_eligible(follower.broker) {
+        shard.logs.disks.overtaken.borrow_mut().insert(partition.key, log.end);
         hand_over(shard, partition, follower);
     }
     must_yield

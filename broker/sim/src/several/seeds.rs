@@ -286,6 +286,9 @@ impl Run {
     /// Stops all brokers and compares their files.
     fn compare_disks(&mut self) {
         let brokers = &mut self.nemesis.brokers;
+        // Members of the ISR may lack an uncommitted tail until they have subscribed to the last
+        // leader, which takes several round trips.
+        brokers.simulation.run_for(Duration::from_secs(1));
         let mut partitions = brokers.wait_in_sync();
         brokers.stop(brokers.nodes());
         let replicas: BTreeMap<_, _> =

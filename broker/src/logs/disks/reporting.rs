@@ -40,6 +40,9 @@ fn due_commands(shard: &Shard, image: &ClusterImage) -> Vec<Extension> {
         return Vec::new();
     };
     shard.logs.disks.unverified.borrow_mut().retain(|key, _| !is_verified(image, *key, own.id));
+    shard.logs.disks.overtaken.borrow_mut().retain(|key, end| {
+        shard.partitions.find(*key).is_some_and(|partition| partition.log.log_end().offset() < *end)
+    });
     let faults = assess_all(shard, image);
     if image.metadata_level() < MetadataLevel::V2 {
         return Vec::new();

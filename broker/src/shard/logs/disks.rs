@@ -28,6 +28,9 @@ pub(crate) struct Disks {
     /// The log ends of replicas that were in the ISR or ELR at startup, and have not rejoined the
     /// ISR of another leader since. Nothing proves that these logs are not old copies.
     pub(crate) unverified: RefCell<BTreeMap<PartitionKey, Offset>>,
+    /// The log ends of followers that took over with a longer log. Until a replica has copied that
+    /// far, its place in the ISR proves nothing.
+    pub(crate) overtaken: RefCell<BTreeMap<PartitionKey, Offset>>,
     /// Leadership transfers that the controller has not applied yet.
     pub(crate) transfers: RefCell<BTreeMap<PartitionKey, LeaderTransfer>>,
     /// Notified when a replica is added to `watched` or `transfers`.

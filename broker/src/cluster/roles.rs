@@ -18,9 +18,13 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     let before = shard.image.current();
     shard.image.set(image.clone());
     let is_cluster = image.brokers().len() > 1 || before.brokers().len() > 1;
+    let have_brokers_changed = !image.brokers().eq(before.brokers());
+    if is_cluster && have_brokers_changed {
+        shard.cluster.brokers_changed_at.set(Some(shard.reactor.now()));
+    }
     // Both decide `min.insync.replicas`, and the brokers also whom a partition can follow.
-    let affects_all = !image.brokers().eq(before.brokers())
-        || image.broker_configs(None) != before.broker_configs(None);
+    let affects_all =
+        have_brokers_changed || image.broker_configs(None) != before.broker_configs(None);
     let mut has_changed = affects_all || before.topics().len() != image.topics().len();
     for topic in image.topics() {
         let old = before.topic_by_id(topic.id).filter(|_| !affects_all);

@@ -181,6 +181,13 @@ impl Account {
         self.is_receiving.get() || self.is_sending.get()
     }
 
+    /// Closes the connection if no bytes have moved for `silence`.
+    pub(crate) fn close_if_silent(&self, now: Instant, silence: Duration) {
+        if self.progressed_at.get() + silence <= now {
+            self.close();
+        }
+    }
+
     fn close(&self) {
         self.evicted.set(true);
         self.evict.notify_all();

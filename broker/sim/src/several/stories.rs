@@ -33,6 +33,7 @@ mod restored_directory;
 mod rolling_restart;
 mod sasl;
 mod secured_listeners;
+mod stalled_producer;
 mod transaction_markers;
 mod wrong_directory;
 

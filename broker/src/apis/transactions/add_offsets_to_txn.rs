@@ -14,7 +14,10 @@ use crate::transaction::{AddRequest, TransactionVersion};
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: AddOffsetsToTxnRequest = request.decode()?;
     let error_code = match add(&request, &message).await {
-        Ok(()) => ErrorCode::NONE,
+        Ok(()) => {
+            super::stalled_producer::watch(&request);
+            ErrorCode::NONE
+        }
         Err(error_code) => error_versions::known(&request, error_code),
     };
     request.answer(&AddOffsetsToTxnResponse { error_code, ..Default::default() })

@@ -14,6 +14,7 @@ const NEW_EPOCH_FROM: i16 = 5;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: EndTxnRequest = request.decode()?;
+    super::stalled_producer::cancel(&request);
     match end(&request, &message).await {
         Ok(producer) => request.answer(&EndTxnResponse {
             producer_id: producer.id.0,

@@ -9,6 +9,7 @@ pub(super) mod end_txn;
 pub(super) mod init_producer_id;
 pub(super) mod join_transaction;
 pub(super) mod list_transactions;
+mod stalled_producer;
 pub(super) mod write_txn_markers;
 
 use std::rc::Rc;

@@ -6,9 +6,10 @@ pub(super) mod liveness;
 pub(super) mod producer_ids;
 pub(super) mod suspected;
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 
 use ringlane_controller::Controller;
+use ringlane_reactor::Instant;
 
 #[derive(Default)]
 pub(crate) struct ClusterState {
@@ -16,6 +17,8 @@ pub(crate) struct ClusterState {
     pub(super) controller: OnceCell<Controller>,
     /// On the controller's shard: what this broker's heartbeats report.
     pub(crate) liveness: liveness::Liveness,
+    /// When a broker of a cluster of several last registered, left or changed its state.
+    pub(crate) brokers_changed_at: Cell<Option<Instant>>,
     pub(crate) suspected: suspected::Suspected,
     /// Whether this broker is cut off from its cluster.
     pub(crate) isolation: isolation::Isolation,

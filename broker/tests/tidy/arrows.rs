@@ -20,6 +20,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-http", &["transport", "reactor"]),
     ("ringlane-service", &["http", "client", "transport", "wire", "reactor"]),
     ("ringlane-console", &["service", "http", "client", "sasl", "wire", "batch", "reactor"]),
+    ("ringlane-registry", &[]),
     ("ringlane-balancer", &["controller", "client", "batch"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),

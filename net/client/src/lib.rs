@@ -31,6 +31,7 @@
 mod admin;
 mod answer;
 mod backoff;
+pub mod balance;
 mod client;
 pub mod cluster;
 mod config;

@@ -12,6 +12,7 @@ mod reassignment;
 mod records;
 pub(crate) mod recovery;
 mod topics;
+mod transition;
 mod unclean;
 
 use std::collections::BTreeMap;
@@ -103,6 +104,7 @@ pub fn apply_extension(
         Extension::ReportFaults(report) => disks::report_faults(&mut image, report),
         Extension::ReleaseReplicas(release) => disks::release(&mut image, release),
         Extension::TransferLeaders(transfers) => disks::transfer_leaders(&mut image, transfers),
+        Extension::TransitionTopics(change) => transition::apply(&mut image, change),
         Extension::AlterRecords(changes) => records::alter(&mut image, changes),
         Extension::ReportLogEnds(reports) => unclean::report_log_ends(&mut image, reports),
         Extension::ReportStaleReplicas(stale) => unclean::report_stale(&mut image, stale),

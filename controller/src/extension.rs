@@ -14,6 +14,7 @@ use crate::image::BrokerId;
 use crate::log_ends::{LogReports, StaleReplicas};
 use crate::record::RecordChange;
 use crate::replica_fault::{FaultReport, LeaderTransfer, ReplicaRelease};
+use crate::transition::Transition;
 
 macro_rules! extensions {
     ($($(#[$doc:meta])* $number:literal => $name:ident($payload:ty) since $level:ident;)*) => {
@@ -83,6 +84,8 @@ extensions! {
     11 => ReleaseReplicas(ReplicaRelease) since V2;
     /// Moves leadership to followers with longer logs. Answered by `Done`.
     12 => TransferLeaders(Vec<LeaderTransfer>) since V2;
+    /// Changes records, creates topics and raises leader epochs atomically. Answered by `Done`.
+    52 => TransitionTopics(Transition) since V2;
 }
 
 impl Extension {

@@ -22,6 +22,7 @@ mod record;
 mod replica_fault;
 mod sessions;
 pub mod topic_name;
+mod transition;
 mod transport;
 
 /// The directory of the controller's data, in one of a broker's log directories.
@@ -54,4 +55,5 @@ pub use raft::{
 pub use record::{RecordChange, RecordKind, RecordTable, RecordValue};
 pub use replica_fault::{FaultReport, LeaderTransfer, ReplicaFault, ReplicaRelease};
 pub use topic_name::validate as validate_topic_name;
+pub use transition::{Fence, Transition};
 pub use transport::{Answer, CallError, Lane, Transport};

@@ -35,6 +35,18 @@ impl RecordKind {
     pub const INITIAL_SCRAM_USERS: Self = Self(22);
     /// Delegation tokens, by the SHA-256 of their HMAC.
     pub const DELEGATION_TOKENS: Self = Self(23);
+    /// Mirrors, by name. They hold the credentials for their sources.
+    pub const MIRRORS: Self = Self(52);
+    /// The source and phase of each topic that a mirror copies or has copied, by topic id.
+    pub const MIRROR_TOPICS: Self = Self(53);
+    /// The offsets at which the partitions of a mirror topic were promoted, by topic id.
+    pub const MIRROR_FORKS: Self = Self(54);
+    /// The truncations that made an existing topic a mirror topic, by topic id.
+    pub const MIRROR_REWINDS: Self = Self(55);
+    /// Why a mirrored partition is stopped, by topic id and big-endian index.
+    pub const MIRROR_STOPS: Self = Self(56);
+    /// Empty markers of copied ACLs, by the mirror's name, a zero byte and the ACL's key.
+    pub const MIRROR_ACLS: Self = Self(57);
 }
 
 /// The value of a record.

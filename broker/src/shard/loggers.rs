@@ -28,6 +28,7 @@ pub(crate) const LOGGERS: &[&str] = &[
     "ringlane",
     "ringlane_controller",
     "ringlane_coordinator",
+    "ringlane_mirror",
     "ringlane_reactor",
     "ringlane_storage",
     ROOT,

@@ -24,6 +24,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-balancer", &["controller", "client", "batch"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),
+    ("ringlane-mirror", &["controller", "client", "wire", "batch", "reactor"]),
     ("ringlane-share", &["wire", "batch", "reactor"]),
     (
         "ringlane",
@@ -31,6 +32,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "balancer",
             "controller",
             "coordinator",
+            "mirror",
             "share",
             "storage",
             "remote",

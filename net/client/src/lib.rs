@@ -41,6 +41,7 @@ mod error;
 mod group;
 pub mod manage;
 mod metadata;
+pub mod mirror;
 mod offsets;
 mod pool;
 mod producer;

@@ -28,6 +28,11 @@ pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, S
     Ok(contents)
 }
 
+/// Returns one block that [`read`] accepts.
+pub(super) fn write(label: &str, der: &[u8]) -> String {
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der))
+}
+
 fn read_key(label: &str, body: &str, password: &str) -> Result<PrivateKeyDer<'static>, StoreError> {
     let decrypted = if label == "ENCRYPTED PRIVATE KEY" {
         encrypted::pkcs8(&decode(body)?, password)?

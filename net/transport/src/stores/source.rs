@@ -67,15 +67,45 @@ impl TlsSource {
         self.uses_system_cas
     }
 
+    /// Returns the settings with their stores inline as PEM, for a host that lacks the files. The
+    /// private key is not encrypted. Blocks the thread.
+    ///
+    /// # Errors
+    /// A store is damaged, or its password is wrong.
+    pub fn inline(&self) -> Result<Properties, Error> {
+        let is_store = |key: &str| {
+            let prefixes = ["ssl.key.", "ssl.keystore.", "ssl.truststore."];
+            prefixes.iter().chain(KEY_SETTINGS).chain(TRUST_SETTINGS).any(|it| key.starts_with(it))
+        };
+        let others = self.properties.keys().filter(|key| !is_store(key));
+        let mut inline: Properties =
+            others.filter_map(|key| Some((key, self.properties.get(key)?))).collect();
+        let certificates = |all: &[CertificateDer<'_>]| -> String {
+            all.iter().map(|der| pem::write("CERTIFICATE", der)).collect()
+        };
+        if !self.uses_system_cas {
+            inline.insert("ssl.truststore.certificates", certificates(&self.trusted()?));
+        }
+        if self.identity()?.is_some() {
+            let contents = self.open_key_stores()?;
+            let keys = contents.keys.iter().map(|key| pem::write("PRIVATE KEY", key.secret_der()));
+            inline.insert("ssl.keystore.key", keys.collect::<String>());
+            inline.insert("ssl.keystore.certificate.chain", certificates(&contents.certificates));
+        }
+        Ok(inline)
+    }
+
     /// Returns this side's key and certificate chain, if a key store is set.
     pub(crate) fn identity(&self) -> Result<Option<CertifiedKey>, Error> {
         let Some((setting, _)) = self.key_stores.first() else { return Ok(None) };
+        let identity = identity::choose(&self.open_key_stores()?);
+        Ok(Some(identity.map_err(|error| self.properties.error(setting, error))?))
+    }
+
+    fn open_key_stores(&self) -> Result<Contents, Error> {
         let store_password = self.properties.non_empty("ssl.keystore.password");
         let key_password = self.properties.non_empty("ssl.key.password").or(store_password);
-        let contents =
-            self.open(&self.key_stores, "ssl.keystore.password", key_password.or(Some("")))?;
-        let identity = identity::choose(&contents);
-        Ok(Some(identity.map_err(|error| self.properties.error(setting, error))?))
+        self.open(&self.key_stores, "ssl.keystore.password", key_password.or(Some("")))
     }
 
     pub(crate) fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, Error> {

@@ -1,0 +1,1 @@
+//! Copies topics from another Kafka-compatible cluster with the same offsets.

@@ -4,7 +4,7 @@ use std::io::{self, BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const QUEUED_LINES_MAX: usize = 1024;
 
@@ -24,12 +24,13 @@ pub struct Children {
     running: Vec<Option<Child>>,
     sender: SyncSender<(usize, Option<String>)>,
     lines: Receiver<(usize, Option<String>)>,
+    created_at: Instant,
 }
 
 impl Default for Children {
     fn default() -> Self {
         let (sender, lines) = sync_channel(QUEUED_LINES_MAX);
-        Self { running: Vec::new(), sender, lines }
+        Self { running: Vec::new(), sender, lines, created_at: Instant::now() }
     }
 }
 
@@ -69,6 +70,11 @@ impl Children {
             None => ChildEvent::Exited(self.running[index].take()?.wait()),
         };
         Some((index, event))
+    }
+
+    /// The time since this was created, by which a supervisor schedules restarts.
+    pub fn elapsed(&self) -> Duration {
+        self.created_at.elapsed()
     }
 
     /// The number of children whose exit has not been reported.

@@ -10,7 +10,7 @@ use std::fs;
 
 use ringlane::apis::{Api, TABLE};
 use ringlane::config::{
-    BrokerConfig, SECURITY_SETTINGS, Setting, TopicConfig, Type, broker_synonym,
+    BrokerConfig, GroupSettings, SECURITY_SETTINGS, Setting, TopicConfig, Type, broker_synonym,
 };
 
 const PROTOCOL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/protocol.md");
@@ -64,11 +64,13 @@ const SUBJECTS: &[(&str, &str)] = &[
     ),
     ("Compaction", "log.cleaner."),
     ("Fetches", "fetch. max.incremental. ringlane.fetch. ringlane.tail."),
+    ("Share groups", "group.share. share. ringlane.share. errors."),
+    ("Streams groups", "group.streams."),
     ("Consumer groups", "group. ringlane.group. offset"),
     ("Producers and transactions", "producer. transaction"),
     ("Quotas and metrics", "quota. controller.quota. telemetry. ringlane.metrics."),
     ("Shards", "ringlane.shards ringlane.reactor ringlane.core. ringlane.spin. ringlane.receive."),
-    ("Accepted for compatibility", "preallocate remote. local. errors. max.decompressed. message."),
+    ("Accepted for compatibility", "preallocate remote. local. max.decompressed. message."),
 ];
 
 fn subject(name: &str) -> &'static str {
@@ -89,8 +91,23 @@ fn settings() -> String {
         }
         tables.push(table);
     }
+    tables.push(group_settings());
     tables.push(security_settings());
     tables.join("\n")
+}
+
+fn group_settings() -> String {
+    let broker = BrokerConfig::defaults();
+    let group = GroupSettings::defaults(&broker);
+    let mut table = String::from("### Settings of one group\n\n");
+    table.push_str("| group (live) | type and range | default | meaning |\n|---|---|---|---|\n");
+    for &Setting { name, doc, kind, .. } in GroupSettings::SETTINGS {
+        let values = type_and_range(kind, |text| group.clone().set(name, text));
+        let inherited = Some(format!("group.{name}")).filter(|key| broker.show(key).is_some());
+        let default = shown(inherited.or_else(|| group.show(name)));
+        let _ = writeln!(table, "| `{name}` | {values} | {default} | {doc} |");
+    }
+    table
 }
 
 fn security_settings() -> String {

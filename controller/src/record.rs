@@ -47,6 +47,8 @@ impl RecordKind {
     pub const MIRROR_STOPS: Self = Self(56);
     /// Empty markers of copied ACLs, by the mirror's name, a zero byte and the ACL's key.
     pub const MIRROR_ACLS: Self = Self(57);
+    /// The settings that each group overrides, by group id.
+    pub const GROUP_CONFIGS: Self = Self(28);
 }
 
 /// The value of a record.

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::{ClusterImage, MetadataLevel, NodeFeatures, UpgradeBlocker};
+use ringlane_wire::ErrorCode;
 use tracing::info;
 
 use crate::config::BrokerConfig;
@@ -22,8 +23,16 @@ pub(crate) struct Feature {
     pub(crate) unset: i16,
 }
 
+/// KIP-848: 1 enables consumer groups.
+const GROUP: Feature = Feature { name: "group.version", first: 0, last: 1, unset: 1 };
+/// KIP-932: 1 enables share groups. KIP-1191: 2 adds dead letters.
+const SHARE: Feature = Feature { name: "share.version", first: 0, last: 2, unset: 2 };
+/// KIP-1071: 1 enables streams groups.
+const STREAMS: Feature = Feature { name: "streams.version", first: 0, last: 1, unset: 1 };
+
 /// The features that have an effect here, by name.
 pub(crate) const SUPPORTED: &[Feature] = &[
+    GROUP,
     // KIP-853: controllers get and lose votes while they run.
     Feature { name: "kraft.version", first: 1, last: 1, unset: 1 },
     // What Kafka calls 4.4-IV2.
@@ -34,13 +43,51 @@ pub(crate) const SUPPORTED: &[Feature] = &[
         last: MetadataLevel::LATEST.0,
         unset: MetadataLevel::V1.0,
     },
+    SHARE,
+    STREAMS,
     // KIP-890: 2 gives each transaction an epoch of its own.
     Feature { name: TRANSACTION_VERSION, first: 0, last: 2, unset: 2 },
 ];
 
 /// Returns the level in force.
 pub(crate) fn level(image: &ClusterImage, feature: &Feature) -> i16 {
+    if image.metadata_level() < MetadataLevel::V2 && is_group_protocol(feature.name) {
+        return 0;
+    }
     image.features().get(feature.name).copied().unwrap_or(feature.unset)
+}
+
+/// These features are off at metadata level 1, where a coordinator may move to an older release
+/// that cannot read their records.
+pub(crate) fn is_group_protocol(feature: &str) -> bool {
+    [GROUP.name, SHARE.name, STREAMS.name].contains(&feature)
+}
+
+/// Fails unless consumer groups are enabled.
+pub(crate) fn require_consumer_groups(shard: &Shard) -> Result<(), ErrorCode> {
+    require(shard, &GROUP, Some("consumer"))
+}
+
+/// Fails unless share groups are enabled.
+pub(crate) fn require_share_groups(shard: &Shard) -> Result<(), ErrorCode> {
+    require(shard, &SHARE, None)
+}
+
+/// Fails unless streams groups are enabled.
+pub(crate) fn require_streams_groups(shard: &Shard) -> Result<(), ErrorCode> {
+    require(shard, &STREAMS, Some("streams"))
+}
+
+/// Whether share groups write dead letters.
+pub(crate) fn has_dead_letters(image: &ClusterImage) -> bool {
+    level(image, &SHARE) >= 2
+}
+
+fn require(shard: &Shard, feature: &Feature, protocol: Option<&str>) -> Result<(), ErrorCode> {
+    let protocols = &shard.config.group_coordinator_rebalance_protocols.0;
+    let is_listed = protocol.is_none_or(|protocol| protocols.iter().any(|it| it == protocol));
+    let is_enabled = is_listed && level(&shard.image.current(), feature) > 0;
+    if is_enabled { Ok(()) } else { Err(ErrorCode::UNSUPPORTED_VERSION) }
 }
 
 /// Returns what this node advertises to the others.

@@ -9,6 +9,10 @@ use ringlane_reactor::Driver;
 use ringlane_storage::SegmentWriter;
 
 use super::cluster::{roles, servers, voters};
+use super::group_values::{
+    CONSUMER_ASSIGNORS, DEFAULT_PROTOCOLS, SHARE_ASSIGNORS, STREAMS_ASSIGNORS, Words, assignors,
+    distinct, migration_policy, rebalance_protocols,
+};
 use super::policy::{
     CleanupPolicy, CompressionType, ThrottledReplicas, gzip_level, replica_selector,
     unlimited_or_at_least_one,
@@ -270,11 +274,202 @@ settings! {
     fixed group_initial_rebalance_delay_ms: i32 = 3_000, "group.initial.rebalance.delay.ms", within(0, i32::MAX),
         "How long the first rebalance of a new group waits for more members.";
     fixed group_max_size: i32 = i32::MAX, "group.max.size", within(1, i32::MAX),
-        "Maximum number of members in a consumer group.";
+        "Maximum number of members in a classic group.";
     fixed group_pending_members_max: i32 = 10_000, "ringlane.group.max.pending.members", within(1, i32::MAX),
         "Maximum members of a group that have received a member id but not yet joined with it.";
     fixed groups_per_partition_max: i32 = 100_000, "ringlane.group.max.groups.per.partition", within(1, i32::MAX),
         "Maximum number of groups in one partition of __consumer_offsets.";
+    fixed group_coordinator_rebalance_protocols: Words = Words::of(DEFAULT_PROTOCOLS),
+        "group.coordinator.rebalance.protocols", rebalance_protocols,
+        "The group protocols that are served. Classic and share groups do not depend on it.";
+    fixed group_consumer_session_timeout_ms: i32 = 45_000,
+        "group.consumer.session.timeout.ms", within(1, i32::MAX),
+        "A member of a consumer group is removed after this long without a heartbeat.";
+    fixed group_consumer_min_session_timeout_ms: i32 = 45_000,
+        "group.consumer.min.session.timeout.ms", within(1, i32::MAX),
+        "Minimum consumer.session.timeout.ms that a group may set.";
+    fixed group_consumer_max_session_timeout_ms: i32 = 60_000,
+        "group.consumer.max.session.timeout.ms", within(1, i32::MAX),
+        "Maximum consumer.session.timeout.ms that a group may set.";
+    fixed group_consumer_heartbeat_interval_ms: i32 = 5_000,
+        "group.consumer.heartbeat.interval.ms", within(1, i32::MAX),
+        "How often members of a consumer group send heartbeats.";
+    fixed group_consumer_min_heartbeat_interval_ms: i32 = 5_000,
+        "group.consumer.min.heartbeat.interval.ms", within(1, i32::MAX),
+        "Minimum consumer.heartbeat.interval.ms that a group may set.";
+    fixed group_consumer_max_heartbeat_interval_ms: i32 = 15_000,
+        "group.consumer.max.heartbeat.interval.ms", within(1, i32::MAX),
+        "Maximum consumer.heartbeat.interval.ms that a group may set.";
+    dynamic group_consumer_assignment_interval_ms: i32 = 1_000,
+        "group.consumer.assignment.interval.ms", within(0, i32::MAX),
+        "Minimum time between two assignments of a consumer group.";
+    fixed group_consumer_min_assignment_interval_ms: i32 = 0,
+        "group.consumer.min.assignment.interval.ms", within(0, i32::MAX),
+        "Minimum consumer.assignment.interval.ms that a group may set.";
+    fixed group_consumer_max_assignment_interval_ms: i32 = 15_000,
+        "group.consumer.max.assignment.interval.ms", within(0, i32::MAX),
+        "Maximum consumer.assignment.interval.ms that a group may set.";
+    dynamic group_consumer_assignor_offload_enable: bool = true,
+        "group.consumer.assignor.offload.enable", any,
+        "Whether large assignments of a consumer group are computed off the shard.";
+    fixed group_consumer_max_size: i32 = i32::MAX,
+        "group.consumer.max.size", within(1, i32::MAX),
+        "Maximum number of members in a consumer group.";
+    fixed group_consumer_assignors: Words = Words::of(CONSUMER_ASSIGNORS),
+        "group.consumer.assignors", assignors(CONSUMER_ASSIGNORS),
+        "The assignors that consumer groups may use. The first is the default.";
+    fixed group_consumer_migration_policy: String = "bidirectional".into(),
+        "group.consumer.migration.policy", migration_policy,
+        "Whether a group with members may change between the classic and the consumer protocol: \
+         bidirectional, upgrade, downgrade or disabled.";
+    fixed group_share_session_timeout_ms: i32 = 45_000,
+        "group.share.session.timeout.ms", within(1, i32::MAX),
+        "A member of a share group is removed after this long without a heartbeat.";
+    fixed group_share_min_session_timeout_ms: i32 = 45_000,
+        "group.share.min.session.timeout.ms", within(1, i32::MAX),
+        "Minimum share.session.timeout.ms that a group may set.";
+    fixed group_share_max_session_timeout_ms: i32 = 60_000,
+        "group.share.max.session.timeout.ms", within(1, i32::MAX),
+        "Maximum share.session.timeout.ms that a group may set.";
+    fixed group_share_heartbeat_interval_ms: i32 = 5_000,
+        "group.share.heartbeat.interval.ms", within(1, i32::MAX),
+        "How often members of a share group send heartbeats.";
+    fixed group_share_min_heartbeat_interval_ms: i32 = 5_000,
+        "group.share.min.heartbeat.interval.ms", within(1, i32::MAX),
+        "Minimum share.heartbeat.interval.ms that a group may set.";
+    fixed group_share_max_heartbeat_interval_ms: i32 = 15_000,
+        "group.share.max.heartbeat.interval.ms", within(1, i32::MAX),
+        "Maximum share.heartbeat.interval.ms that a group may set.";
+    dynamic group_share_assignment_interval_ms: i32 = 1_000,
+        "group.share.assignment.interval.ms", within(0, i32::MAX),
+        "Minimum time between two assignments of a share group.";
+    fixed group_share_min_assignment_interval_ms: i32 = 0,
+        "group.share.min.assignment.interval.ms", within(0, i32::MAX),
+        "Minimum share.assignment.interval.ms that a group may set.";
+    fixed group_share_max_assignment_interval_ms: i32 = 15_000,
+        "group.share.max.assignment.interval.ms", within(0, i32::MAX),
+        "Maximum share.assignment.interval.ms that a group may set.";
+    dynamic group_share_assignor_offload_enable: bool = true,
+        "group.share.assignor.offload.enable", any,
+        "Whether large assignments of a share group are computed off the shard.";
+    fixed group_share_max_size: i32 = 200,
+        "group.share.max.size", within(1, 1_000),
+        "Maximum number of members in a share group.";
+    fixed group_share_assignors: Words = Words::of(SHARE_ASSIGNORS),
+        "group.share.assignors", assignors(SHARE_ASSIGNORS),
+        "The assignors that share groups may use. The first is the default.";
+    fixed group_share_record_lock_duration_ms: i32 = 30_000,
+        "group.share.record.lock.duration.ms", within(1_000, 3_600_000),
+        "How long a member holds an acquired record before it is delivered again.";
+    fixed group_share_min_record_lock_duration_ms: i32 = 15_000,
+        "group.share.min.record.lock.duration.ms", within(1_000, 30_000),
+        "Minimum share.record.lock.duration.ms that a group may set.";
+    fixed group_share_max_record_lock_duration_ms: i32 = 60_000,
+        "group.share.max.record.lock.duration.ms", within(30_000, 3_600_000),
+        "Maximum share.record.lock.duration.ms that a group may set.";
+    fixed group_share_delivery_count_limit: i32 = 5,
+        "group.share.delivery.count.limit", within(2, 10),
+        "Maximum number of times that a share group delivers a record.";
+    fixed group_share_min_delivery_count_limit: i32 = 2,
+        "group.share.min.delivery.count.limit", within(2, 5),
+        "Minimum share.delivery.count.limit that a group may set.";
+    fixed group_share_max_delivery_count_limit: i32 = 10,
+        "group.share.max.delivery.count.limit", within(5, 25),
+        "Maximum share.delivery.count.limit that a group may set.";
+    fixed group_share_partition_max_record_locks: i32 = 2_000,
+        "group.share.partition.max.record.locks", within(100, 10_000),
+        "Maximum number of records of one partition that a share group has in flight.";
+    fixed group_share_min_partition_max_record_locks: i32 = 100,
+        "group.share.min.partition.max.record.locks", within(100, 2_000),
+        "Minimum share.partition.max.record.locks that a group may set.";
+    fixed group_share_max_partition_max_record_locks: i32 = 4_000,
+        "group.share.max.partition.max.record.locks", within(2_000, 10_000),
+        "Maximum share.partition.max.record.locks that a group may set.";
+    fixed group_share_max_share_sessions: i32 = 2_000,
+        "group.share.max.share.sessions", within(1, i32::MAX),
+        "Maximum number of share sessions on one core.";
+    fixed share_partition_max_waiting_ranges: i32 = 10_000,
+        "ringlane.share.partition.max.waiting.ranges", within(1, 20_000),
+        "Maximum number of offset ranges that a share partition tracks for delayed records and \
+         retries. At the limit, later records wait.";
+    fixed share_coordinator_state_topic_num_partitions: i32 = 50,
+        "share.coordinator.state.topic.num.partitions", within(1, 10_000),
+        "Partition count of __share_group_state. Applies only when that topic is created.";
+    fixed share_coordinator_state_topic_segment_bytes: i32 = 100 * MIB,
+        "share.coordinator.state.topic.segment.bytes", within(1, i32::MAX),
+        "segment.bytes of __share_group_state. Applies only when that topic is created.";
+    fixed share_coordinator_state_topic_replication_factor: i16 = 3,
+        "share.coordinator.state.topic.replication.factor", within(1, i16::MAX),
+        "Replication factor of __share_group_state. With fewer brokers, the topic starts with \
+         fewer replicas and grows as brokers join.";
+    fixed share_coordinator_state_topic_min_isr: i32 = 2,
+        "share.coordinator.state.topic.min.isr", within(1, i32::MAX),
+        "min.insync.replicas of __share_group_state, set when that topic is created. It is capped \
+         at the number of replicas.";
+    dynamic errors_deadletterqueue_auto_create_topics_enable: bool = false,
+        "errors.deadletterqueue.auto.create.topics.enable", any,
+        "Whether the broker creates a share group's dead-letter topic if it is missing.";
+    dynamic errors_deadletterqueue_topic_name_prefix: String = "dlq.".into(),
+        "errors.deadletterqueue.topic.name.prefix", any,
+        "The prefix that every dead-letter topic must have. Empty allows any name.";
+    fixed group_streams_session_timeout_ms: i32 = 45_000,
+        "group.streams.session.timeout.ms", within(1, i32::MAX),
+        "A member of a streams group is removed after this long without a heartbeat.";
+    fixed group_streams_min_session_timeout_ms: i32 = 45_000,
+        "group.streams.min.session.timeout.ms", within(1, i32::MAX),
+        "Minimum streams.session.timeout.ms that a group may set.";
+    fixed group_streams_max_session_timeout_ms: i32 = 60_000,
+        "group.streams.max.session.timeout.ms", within(1, i32::MAX),
+        "Maximum streams.session.timeout.ms that a group may set.";
+    fixed group_streams_heartbeat_interval_ms: i32 = 5_000,
+        "group.streams.heartbeat.interval.ms", within(1, i32::MAX),
+        "How often members of a streams group send heartbeats.";
+    fixed group_streams_min_heartbeat_interval_ms: i32 = 5_000,
+        "group.streams.min.heartbeat.interval.ms", within(1, i32::MAX),
+        "Minimum streams.heartbeat.interval.ms that a group may set.";
+    fixed group_streams_max_heartbeat_interval_ms: i32 = 15_000,
+        "group.streams.max.heartbeat.interval.ms", within(1, i32::MAX),
+        "Maximum streams.heartbeat.interval.ms that a group may set.";
+    dynamic group_streams_assignment_interval_ms: i32 = 1_000,
+        "group.streams.assignment.interval.ms", within(0, i32::MAX),
+        "Minimum time between two assignments of a streams group.";
+    fixed group_streams_min_assignment_interval_ms: i32 = 0,
+        "group.streams.min.assignment.interval.ms", within(0, i32::MAX),
+        "Minimum streams.assignment.interval.ms that a group may set.";
+    fixed group_streams_max_assignment_interval_ms: i32 = 15_000,
+        "group.streams.max.assignment.interval.ms", within(0, i32::MAX),
+        "Maximum streams.assignment.interval.ms that a group may set.";
+    dynamic group_streams_assignor_offload_enable: bool = true,
+        "group.streams.assignor.offload.enable", any,
+        "Whether large assignments of a streams group are computed off the shard.";
+    fixed group_streams_max_size: i32 = i32::MAX,
+        "group.streams.max.size", within(1, i32::MAX),
+        "Maximum number of members in a streams group.";
+    fixed group_streams_assignors: Words = Words::of(STREAMS_ASSIGNORS),
+        "group.streams.assignors", assignors(STREAMS_ASSIGNORS),
+        "The assignors that streams groups may use. The first is the default.";
+    fixed group_streams_initial_rebalance_delay_ms: i32 = 3_000,
+        "group.streams.initial.rebalance.delay.ms", within(0, i32::MAX),
+        "How long the first assignment of an empty streams group waits for more members.";
+    fixed group_streams_num_standby_replicas: i32 = 0,
+        "group.streams.num.standby.replicas", within(0, i32::MAX),
+        "Standby copies of each stateful task, each in another process.";
+    fixed group_streams_max_standby_replicas: i32 = 2,
+        "group.streams.max.standby.replicas", within(0, i32::MAX),
+        "Maximum streams.num.standby.replicas that a group may set.";
+    fixed group_streams_rack_aware_assignment_tags: Words = Words::default(),
+        "group.streams.rack.aware.assignment.tags", distinct,
+        "Client tags, such as a zone, whose values should differ between the copies of a task.";
+    fixed group_streams_task_offset_interval_ms: i32 = 60_000,
+        "group.streams.task.offset.interval.ms", within(1, i32::MAX),
+        "How often members report their tasks' changelog offsets.";
+    fixed group_streams_min_task_offset_interval_ms: i32 = 15_000,
+        "group.streams.min.task.offset.interval.ms", within(1, i32::MAX),
+        "Minimum streams.task.offset.interval.ms that a group may set.";
+    fixed group_streams_acceptable_recovery_lag: i64 = 10_000,
+        "group.streams.acceptable.recovery.lag", within(0, i64::MAX),
+        "The changelog lag below which a member regards a task as caught up. It is sent to \
+         members.";
     fixed offsets_topic_num_partitions: i32 = 50, "offsets.topic.num.partitions", within(1, 10_000),
         "Partition count of __consumer_offsets. Applies only when that topic is created.";
     fixed offsets_topic_segment_bytes: i32 = 100 * MIB, "offsets.topic.segment.bytes", within(1, i32::MAX),

@@ -64,6 +64,7 @@ pub fn load(file: Option<(&str, &[u8])>, arguments: &[String]) -> Result<Loaded,
     warnings.extend(empty);
     warnings.extend(apply_security(&mut config, security, &given, joined)?);
     warnings.extend(listeners::check(&config, &fault)?);
+    warnings.extend(super::group::normalize(&mut config));
     cluster::check(&config, &fault)?;
     check_between_brokers(&given, &fault)?;
     check_log_dirs(&config, &fault)?;

@@ -46,6 +46,12 @@ pub(super) fn find(key: &str) -> Option<Known> {
         key if key.starts_with("quota.") => {
             Known::WithoutEffect("quotas are set while the broker runs: kafka-configs --alter")
         }
+        key if key.starts_with("group.streams.") && key.ends_with(".warmup.replicas") => {
+            Known::WithoutEffect("the sticky assignor has no warm-up tasks")
+        }
+        key if COORDINATORS.iter().any(|prefix| key.starts_with(prefix)) => {
+            Known::WithoutEffect("the coordinators have no such setting; see --list-settings")
+        }
         "transaction.two.phase.commit.enable" => Known::WithoutEffect(NOT_YET),
         key if key.starts_with("transaction.") => Known::WithoutEffect(AT_ITS_TIME),
         "socket.send.buffer.bytes" | "socket.receive.buffer.bytes" => {
@@ -68,13 +74,11 @@ const CONTROLLERS: &[&str] = &[
     "metadata.max.",
 ];
 
+const COORDINATORS: &[&str] =
+    &["share.", "group.consumer.", "group.share.", "group.streams.", "group.coordinator."];
+
 const NOT_BUILT_YET: &[&str] = &[
     "log.flush.",
-    "share.",
-    "group.consumer.",
-    "group.share.",
-    "group.streams.",
-    "group.coordinator.",
     "metric",
     "kafka.metrics.",
     "offsets.commit.",

@@ -106,8 +106,8 @@ settings! {
         "local.retention.bytes", only(-2, NO_TIERING),
         "Belongs to tiered storage. Only the default is accepted.";
     dynamic errors_deadletterqueue_group_enable: bool = false,
-        "errors.deadletterqueue.group.enable", only(false, "Ringlane has no share groups"),
-        "Belongs to share groups. Only the default is accepted.";
+        "errors.deadletterqueue.group.enable", any,
+        "Allows share groups to write dead letters to this topic.";
     dynamic max_decompressed_message_bytes: i32 = RECORD_BYTES_MAX,
         "max.decompressed.message.bytes", only(RECORD_BYTES_MAX, LIMIT_PER_BATCH),
         "The largest record after decompression. Only the default is accepted.";
@@ -264,7 +264,6 @@ mod tests {
             ("remote.copy.lag.bytes", "-1", "1"),
             ("local.retention.ms", "-2", "1"),
             ("local.retention.bytes", "-2", "1"),
-            ("errors.deadletterqueue.group.enable", "false", "true"),
             ("max.decompressed.message.bytes", "2147483639", "1"),
             ("message.format.version", "2.8-IV1", "0.10.2"),
         ] {

@@ -7,11 +7,11 @@ use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, A
 use ringlane_wire::messages::{AlterConfigsRequest, IncrementalAlterConfigsRequest, alter_configs};
 use ringlane_wire::{ApiKey, Message, Writer};
 
-use super::configs::{self, BROKER, CLIENT_METRICS, TOPIC};
+use super::configs::{self, BROKER, CLIENT_METRICS, GROUP, TOPIC};
 use super::incremental_alter_configs;
 use crate::apis::{Handled, Request};
 use crate::client_metrics::KEYS;
-use crate::config::stored_names;
+use crate::config::{GroupSettings, stored_names};
 use crate::shard::Shard;
 
 /// Operations of IncrementalAlterConfigs.
@@ -66,6 +66,8 @@ fn replacement<'a>(
     let rest = rest.filter(|key| stored_names::is_setting(key));
     let of_metrics = if resource_type == CLIENT_METRICS { KEYS } else { &[] };
     let rest = rest.chain(of_metrics.iter().copied());
+    let of_group = if resource_type == GROUP { GroupSettings::SETTINGS } else { &[] };
+    let rest = rest.chain(of_group.iter().map(|setting| setting.name));
     let deleted = rest.filter(|key| !is_named(key)).map(|key| AlterableConfig {
         name: key,
         config_operation: DELETE,

@@ -28,6 +28,8 @@ pub(crate) enum Source {
     Logger = 6,
     /// Set for a subscription to clients' metrics.
     ClientMetrics = 7,
+    /// Set for this group.
+    Group = 8,
 }
 
 /// Types of resources.
@@ -111,13 +113,13 @@ pub(crate) fn broker_entries(
     BrokerConfig::SETTINGS.iter().map(entry).collect()
 }
 
-fn entry_of(setting: Setting, synonyms: Vec<(&'static str, String, Source)>) -> Entry {
+pub(super) fn entry_of(setting: Setting, synonyms: Vec<(&'static str, String, Source)>) -> Entry {
     let (_, value, source) = synonyms.first().expect("a default at least").clone();
     Entry { setting, value, source, synonyms }
 }
 
 /// The values of a broker's setting, from the strongest; `value` is the one in force.
-fn broker_synonyms(
+pub(super) fn broker_synonyms(
     key: &str,
     value: String,
     started: &BrokerConfig,

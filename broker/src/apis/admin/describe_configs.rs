@@ -8,8 +8,8 @@ use ringlane_wire::messages::describe_configs::{
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 
-use super::configs::{self, BROKER, BROKER_LOGGER, CLIENT_METRICS, Entry, Source, TOPIC};
-use super::{broker_loggers, security_configs};
+use super::configs::{self, BROKER, BROKER_LOGGER, CLIENT_METRICS, Entry, GROUP, Source, TOPIC};
+use super::{broker_loggers, group_configs, security_configs};
 use crate::apis::telemetry::client_metrics;
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::topic_creation;
@@ -84,6 +84,7 @@ fn describe(request: &Request, resource: &DescribeConfigsResource) -> Described 
             );
             Err((ErrorCode::INVALID_REQUEST, text))
         }
+        GROUP => group_configs::entries(shard, &image, name),
         BROKER_LOGGER => broker_loggers::entries(shard, name),
         CLIENT_METRICS => client_metrics::entries(&image, name),
         other => Err((ErrorCode::INVALID_REQUEST, format!("Unsupported resource type: {other}"))),

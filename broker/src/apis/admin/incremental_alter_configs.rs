@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs (KIP-339): settings of topics, of this broker, and of all brokers.
+//! IncrementalAlterConfigs (KIP-339): settings of topics, groups, this broker and all brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -14,20 +14,16 @@ use ringlane_wire::messages::incremental_alter_configs::{
 };
 use serde_json::json;
 
-use super::broker_loggers;
-use super::configs::{self, BROKER, BROKER_LOGGER, CLIENT_METRICS, TOPIC};
+use super::config_operations::{APPEND, SUBTRACT, altered_list};
+pub(crate) use super::config_operations::{DELETE, SET};
+use super::configs::{self, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
+use super::{broker_loggers, group_configs};
 use crate::apis::telemetry::client_metrics;
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::{self, Mode, topic_creation};
 use crate::config::{BrokerConfig, TopicConfig, Type, security_setting};
 use crate::security::Operation;
 use crate::shard::Shard;
-
-/// What to do with a key.
-pub(crate) const SET: i8 = 0;
-pub(crate) const DELETE: i8 = 1;
-const APPEND: i8 = 2;
-const SUBTRACT: i8 = 3;
 
 pub(crate) type Refused = (ErrorCode, String);
 
@@ -50,6 +46,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
             fates.push(Some(Err((ErrorCode::INVALID_REQUEST, text))));
         } else if let Err(error_code) = request.require(Operation::AlterConfigs, protected) {
             fates.push(Some(Err(errors::with_message(error_code))));
+        } else if resource.resource_type == GROUP {
+            fates.push(Some(group_configs::alter(&request, resource, mode).await));
         } else if resource.resource_type == BROKER_LOGGER {
             fates.push(Some(broker_loggers::alter(&shard, resource, message.validate_only)));
         } else {
@@ -102,6 +100,7 @@ fn audit(request: &Request, resource: &AlterConfigsResource, result: ErrorCode) 
         BROKER => "broker",
         BROKER_LOGGER => "broker-logger",
         CLIENT_METRICS => "client-metrics",
+        GROUP => "group",
         _ => "other",
     };
     request.audit(configs::acl_resource(kind, name), result, || {
@@ -251,30 +250,6 @@ fn current_value(
     own.or(inherited).unwrap_or_default()
 }
 
-/// The list with `words` added behind, where they are missing, or taken out: as
-/// `ConfigurationControlManager` does, which leaves spaces where they are and adds an empty word
-/// too, for the check of the whole value to refuse.
-fn altered_list(current: &str, operation: i8, words: &str) -> String {
-    let mut list: Vec<&str> = current.split(',').filter(|word| !word.is_empty()).collect();
-    for word in java_split(words) {
-        match list.iter().position(|own| *own == word) {
-            None if operation == APPEND => list.push(word),
-            Some(at) if operation == SUBTRACT => drop(list.remove(at)),
-            _ => {}
-        }
-    }
-    list.join(",")
-}
-
-/// The words between commas as Java's `String.split` gives them: without empty ones at the end, but
-/// one for an empty text.
-fn java_split(text: &str) -> Vec<&str> {
-    match text.trim_end_matches(',') {
-        "" if !text.is_empty() => Vec::new(),
-        words => words.split(',').collect(),
-    }
-}
-
 fn known(target: &ConfigResource, key: &str) -> Result<(), Refused> {
     let settings = match target {
         ConfigResource::Topic(_) => TopicConfig::SETTINGS,
@@ -313,31 +288,6 @@ fn check(
             // Not INVALID_CONFIG as for a topic (`ConfigAdminManager.validateBrokerConfigChange`).
             let text = format!("Invalid value {value} for configuration {key}: {allowed}");
             Err((ErrorCode::INVALID_REQUEST, text))
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn words_are_added_and_taken_out_as_the_controller_of_kafka_does() {
-        // What Apache Kafka 4.4.0 made of these.
-        for (current, operation, words, altered) in [
-            ("delete", APPEND, "compact", "delete,compact"),
-            ("delete", APPEND, "delete", "delete"),
-            ("delete", APPEND, "", "delete,"),
-            ("", APPEND, "", ""),
-            ("", APPEND, "delete", "delete"),
-            ("delete", APPEND, ",", "delete"),
-            ("delete", SUBTRACT, "delete", ""),
-            ("delete,compact", SUBTRACT, "compact, delete", "delete"),
-            ("delete,compact", SUBTRACT, "compact,delete", ""),
-            ("delete", SUBTRACT, "nonsense", "delete"),
-        ] {
-            let what = format!("{current:?} {operation} {words:?}");
-            assert_eq!(altered_list(current, operation, words), altered, "{what}");
         }
     }
 }

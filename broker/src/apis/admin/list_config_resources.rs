@@ -1,5 +1,5 @@
 //! ListConfigResources (KIP-1142): topics, brokers and their loggers, and subscriptions to clients'
-//! metrics, as what has settings. Groups have none here.
+//! metrics, and the groups that override a setting.
 
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::list_config_resources::ConfigResource;
@@ -8,6 +8,7 @@ use ringlane_wire::messages::{ListConfigResourcesRequest, ListConfigResourcesRes
 use super::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::apis::{Handled, Request};
 use crate::client_metrics::subscriptions_in;
+use crate::config::GroupSettings;
 use crate::security::{Operation, Resource};
 
 /// The types that a version may ask for.
@@ -43,6 +44,10 @@ pub(crate) async fn handle(request: Request) -> Handled {
     }
     if asked.contains(&TOPIC) {
         config_resources.extend(image.topics().map(|topic| resource(TOPIC, &topic.name)));
+    }
+    if asked.contains(&GROUP) {
+        let groups = GroupSettings::configured_groups(&image);
+        config_resources.extend(groups.map(|name| resource(GROUP, name)));
     }
     if asked.contains(&CLIENT_METRICS) {
         let names = subscriptions.keys();

@@ -146,8 +146,11 @@ fn check_cluster(
             return Err(format!("Node {node} does not respond; start it, or remove it."));
         }
     }
-    if level == 0 && metadata < MetadataLevel::V2 {
-        return Err(format!("Level 0 needs {}; finish the upgrade first.", MetadataLevel::V2));
+    if (level == 0 || features::is_group_protocol(update.feature)) && metadata < MetadataLevel::V2 {
+        return Err(format!(
+            "Level {level} needs {}; finish the upgrade first.",
+            MetadataLevel::V2
+        ));
     }
     for Advertisement { node, features, .. } in nodes {
         let levels = features.levels(update.feature);

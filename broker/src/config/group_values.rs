@@ -1,0 +1,148 @@
+//! The types and checks of group settings.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ringlane_controller::topic_name;
+
+use super::value::{Type, Value};
+
+pub(super) const CONSUMER_ASSIGNORS: &[&str] = &["uniform", "range"];
+pub(super) const SHARE_ASSIGNORS: &[&str] = &["simple"];
+pub(super) const STREAMS_ASSIGNORS: &[&str] = &["sticky"];
+pub(super) const DEFAULT_PROTOCOLS: &[&str] = &["classic", "consumer", "streams"];
+
+/// A comma-separated list.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Words(pub Vec<String>);
+
+impl Words {
+    pub(super) fn of(words: &[&str]) -> Self {
+        Self(words.iter().map(|word| (*word).to_owned()).collect())
+    }
+}
+
+impl Value for Words {
+    const TYPE: Type = Type::List;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
+        Ok(Self(words.map(str::to_owned).collect()))
+    }
+
+    fn show(&self) -> String {
+        self.0.join(",")
+    }
+}
+
+/// Where a share group starts in a partition that it has no state for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum OffsetReset {
+    /// At the end.
+    Latest,
+    /// At the log start offset.
+    Earliest,
+    /// At the first record that is at most this old (KIP-1106).
+    ByDuration(Duration),
+}
+
+impl Value for OffsetReset {
+    const TYPE: Type = Type::String;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let reset = match text {
+            "latest" => Some(Self::Latest),
+            "earliest" => Some(Self::Earliest),
+            _ => text.strip_prefix("by_duration:").and_then(iso_duration).map(Self::ByDuration),
+        };
+        reset.ok_or_else(|| "must be latest, earliest or by_duration:PnDTnHnMn.nS".into())
+    }
+
+    fn show(&self) -> String {
+        match self {
+            Self::Latest => "latest".into(),
+            Self::Earliest => "earliest".into(),
+            Self::ByDuration(age) => format!("by_duration:PT{}S", age.as_secs_f64()),
+        }
+    }
+}
+
+/// Parses `PnDTnHnMn.nS`. The result fits into an `i64` of milliseconds.
+fn iso_duration(text: &str) -> Option<Duration> {
+    let text = text.to_ascii_uppercase();
+    let text = text.strip_prefix('P').filter(|rest| !rest.is_empty() && !rest.ends_with('T'))?;
+    let (date, time) = text.split_once('T').unwrap_or((text, ""));
+    let days = seconds_in(date, &[('D', 86_400.0)])?;
+    let rest = seconds_in(time, &[('H', 3_600.0), ('M', 60.0), ('S', 1.0)])?;
+    let duration = Duration::try_from_secs_f64(days + rest).ok()?;
+    i64::try_from(duration.as_millis()).is_ok().then_some(duration)
+}
+
+fn seconds_in(mut text: &str, units: &[(char, f64)]) -> Option<f64> {
+    let mut total = 0.0;
+    for &(unit, seconds) in units {
+        let Some((number, rest)) = text.split_once(unit) else { continue };
+        if !number.chars().all(|c| c.is_ascii_digit() || (c == '.' && unit == 'S')) {
+            return None;
+        }
+        total += number.parse::<f64>().ok()? * seconds;
+        text = rest;
+    }
+    text.is_empty().then_some(total)
+}
+
+pub(super) fn one_of(allowed: &'static [&'static str]) -> impl Fn(&str) -> Result<(), String> {
+    move |word| {
+        if allowed.contains(&word) {
+            return Ok(());
+        }
+        Err(format!("must be one of: {}", allowed.join(", ")))
+    }
+}
+
+pub(super) fn migration_policy(policy: &str) -> Result<(), String> {
+    one_of(&["bidirectional", "upgrade", "downgrade", "disabled"])(&policy.to_ascii_lowercase())
+}
+
+pub(super) fn rebalance_protocols(protocols: &Words) -> Result<(), String> {
+    let check = one_of(&["classic", "consumer", "share", "streams"]);
+    protocols.0.iter().try_for_each(|protocol| check(protocol))
+}
+
+/// Accepts Java class names too, because a Kafka broker's file may have them.
+pub(super) fn assignors(known: &'static [&'static str]) -> impl Fn(&Words) -> Result<(), String> {
+    move |names| {
+        names.0.iter().filter(|name| !name.contains('.')).try_for_each(|name| one_of(known)(name))
+    }
+}
+
+pub(super) fn distinct(words: &Words) -> Result<(), String> {
+    let mut seen = BTreeSet::new();
+    let repeated = words.0.iter().find(|word| !seen.insert(*word));
+    repeated.map_or(Ok(()), |word| Err(format!("must not list {word} twice")))
+}
+
+pub(super) fn topic_names(names: &Words) -> Result<(), String> {
+    match names.0.iter().find(|name| topic_name::validate(name).is_err()) {
+        Some(name) => Err(format!("must list topics, and {name:?} is not a legal topic name")),
+        None => distinct(names),
+    }
+}
+
+pub(super) fn dead_letter_topic(name: &str) -> Result<(), String> {
+    if name.is_empty() || (topic_name::validate(name).is_ok() && !name.starts_with("__")) {
+        return Ok(());
+    }
+    Err("must be a legal topic name that does not start with __".into())
+}
+
+#[test]
+fn durations_follow_iso_8601() {
+    for (text, ms) in [("PT1H", 3_600_000), ("p1dt1m", 86_460_000), ("PT0.5S", 500), ("P0D", 0)] {
+        assert_eq!(iso_duration(text), Some(Duration::from_millis(ms)), "{text}");
+    }
+    for text in ["", "P", "PT", "1H", "P1M", "PT-1H", "PT1S1H", "PT1.5H", "P999999999999D"] {
+        assert_eq!(iso_duration(text), None, "{text}");
+    }
+}

@@ -144,7 +144,7 @@ fn advice_on(code: ErrorCode) -> &'static str {
             "; `ringlane topic describe NAME` shows which offsets there are: see --from"
         }
         ErrorCode::GROUP_ID_NOT_FOUND => "; `ringlane group list` shows the groups",
-        ErrorCode::NON_EMPTY_GROUP => {
+        ErrorCode::NON_EMPTY_GROUP | ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => {
             "; end its members first: `ringlane group describe GROUP` shows them"
         }
         ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::ILLEGAL_GENERATION => {

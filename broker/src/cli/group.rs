@@ -1,13 +1,12 @@
-//! `ringlane group`: consumer groups are listed, described, moved and deleted.
+//! `ringlane group`: administers classic, consumer, share and streams groups.
 
+mod config;
+mod describe;
 mod reset;
 
-use std::collections::BTreeMap;
-
 use clap::{Args, Subcommand};
-use ringlane_client::{
-    Admin, Client, GroupDescription, GroupListing, GroupMember, GroupOffset, Position,
-};
+use ringlane_client::groups::{self, GroupType, Summary};
+use ringlane_client::{Admin, Client};
 use serde_json::json;
 
 use super::connect::Connect;
@@ -15,14 +14,18 @@ use super::delete::delete_each;
 use super::failure::Failure;
 use super::output::{Table, print, print_json};
 
-/// List, describe, move and delete consumer groups.
+/// List, describe, configure, reset and delete consumer, share and streams groups.
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane group list
+  ringlane group list --type share
   ringlane group describe billing
+  ringlane group describe billing --members
   ringlane group describe billing --json
   ringlane group reset billing --to earliest                  reads all again
   ringlane group reset billing --topic orders --to 2026-05-01T00:00:00Z --dry-run
+  ringlane group config jobs --set share.auto.offset.reset=earliest
+  ringlane group delete-offsets billing --topic refunds
   ringlane group delete billing")]
 pub(crate) struct Group {
     #[command(subcommand)]
@@ -32,14 +35,19 @@ pub(crate) struct Group {
 #[derive(Subcommand)]
 enum Command {
     List(List),
-    Describe(Describe),
+    Describe(describe::Describe),
+    Config(config::Config),
     Reset(reset::Reset),
+    DeleteOffsets(DeleteOffsets),
     Delete(Delete),
 }
 
 /// List the groups.
 #[derive(Args, Clone)]
 struct List {
+    /// Only groups of this type: classic, consumer, share or streams.
+    #[arg(long = "type", value_name = "TYPE")]
+    kind: Option<GroupType>,
     /// As JSON.
     #[arg(long)]
     json: bool,
@@ -47,14 +55,14 @@ struct List {
     connect: Connect,
 }
 
-/// Show a group: its state, and for each partition what is committed, how far behind the end that is, and who reads it.
+/// Delete a group's offsets in topics that it no longer reads.
 #[derive(Args, Clone)]
-struct Describe {
+struct DeleteOffsets {
     /// The group's id.
     group: String,
-    /// As JSON.
-    #[arg(long)]
-    json: bool,
+    /// The topic. May be given more than once.
+    #[arg(long = "topic", value_name = "TOPIC", required = true)]
+    topics: Vec<String>,
     #[command(flatten)]
     connect: Connect,
 }
@@ -73,7 +81,15 @@ impl Group {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self.command {
             Command::List(args) => args.connect.clone().run(move |c| list(c, args.clone())),
-            Command::Describe(args) => args.connect.clone().run(move |c| describe(c, args.clone())),
+            Command::Describe(args) => {
+                args.connect.clone().run(move |c| describe::run(c, args.clone()))
+            }
+            Command::Config(args) => {
+                args.connect.clone().run(move |c| config::run(c, args.clone()))
+            }
+            Command::DeleteOffsets(args) => {
+                args.connect.clone().run(move |c| delete_offsets(c, args.clone()))
+            }
             Command::Reset(args) => {
                 args.connect.clone().run(move |client| reset::reset(client, args.clone()))
             }
@@ -82,130 +98,38 @@ impl Group {
     }
 }
 
-fn listing_json(group: &GroupListing) -> serde_json::Value {
-    json!({ "group": group.id, "state": group.state, "protocol": group.protocol_type })
+fn listing_json(group: &Summary) -> serde_json::Value {
+    let mut row =
+        json!({ "group": group.id, "state": group.state, "protocol": group.protocol_type });
+    // The row of a classic group stays as earlier releases printed it.
+    if group.kind != GroupType::Classic {
+        row["type"] = json!(group.kind);
+    }
+    row
 }
 
 async fn list(client: Client, args: List) -> Result<(), Failure> {
-    let groups = Admin::new(&client).list_groups().await?;
+    let mut groups = groups::list(&client).await?;
+    groups.retain(|group| args.kind.is_none_or(|kind| kind == group.kind));
     if args.json {
         return print_json(&groups.iter().map(listing_json).collect());
     }
-    let mut table = Table::new(&["GROUP", "STATE", "PROTOCOL"]);
+    let mut table = Table::new(&["GROUP", "STATE", "PROTOCOL", "TYPE"]);
     for group in groups {
-        table.row(vec![group.id, group.state, group.protocol_type]);
+        let protocol =
+            if group.protocol_type.is_empty() { "-".into() } else { group.protocol_type };
+        table.row(vec![group.id, group.state, protocol, group.kind.to_string()]);
     }
     print(table.text())
 }
 
-/// A partition that a group has committed in, or reads.
-struct Row {
-    topic: String,
-    partition: i32,
-    committed: Option<i64>,
-    end: Option<i64>,
-    member: Option<String>,
-}
-
-impl Row {
-    fn lag(&self) -> Option<i64> {
-        Some((self.end? - self.committed?).max(0))
-    }
-}
-
-async fn describe(client: Client, args: Describe) -> Result<(), Failure> {
-    let admin = Admin::new(&client);
-    let group = admin.describe_group(&args.group).await?;
-    let offsets = admin.group_offsets(&args.group).await?;
-    if group.state == "Dead" && offsets.is_empty() {
-        let name = &args.group;
-        return Err(Failure::Failed(format!(
-            "the group {name} does not exist; `ringlane group list` shows the groups"
-        )));
-    }
-    let mut rows = rows(&group, offsets);
-    find_ends(&client, &mut rows).await?;
-    if args.json {
-        return print_json(&as_json(&group, &rows));
-    }
-    let mut table = Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"]);
-    let number = |number: Option<i64>| number.map_or("-".into(), |number| number.to_string());
-    for row in &rows {
-        let lag = row.lag();
-        table.row(vec![
-            row.topic.clone(),
-            row.partition.to_string(),
-            number(row.committed),
-            number(row.end),
-            number(lag),
-            row.member.clone().unwrap_or("-".into()),
-        ]);
-    }
-    let members = match group.members.len() {
-        1 => "1 member".to_owned(),
-        count => format!("{count} members"),
-    };
-    print(format!("{}, {}, {members}\n\n{}", group.id, group.state, table.text()))
-}
-
-/// The partitions of the group's commits and of its members, in order.
-fn rows(group: &GroupDescription, offsets: Vec<GroupOffset>) -> Vec<Row> {
-    let mut rows: BTreeMap<(String, i32), (Option<i64>, Option<String>)> = BTreeMap::new();
-    for GroupOffset { topic, partition, offset } in offsets {
-        rows.entry((topic, partition)).or_default().0 = Some(offset);
-    }
-    for member in &group.members {
-        for (topic, partitions) in &member.assigned {
-            for &partition in partitions {
-                let row = rows.entry((topic.clone(), partition)).or_default();
-                row.1 = Some(format!("{} ({})", member.id, member.host));
-            }
-        }
-    }
-    let row = |((topic, partition), (committed, member))| Row {
-        topic,
-        partition,
-        committed,
-        end: None,
-        member,
-    };
-    rows.into_iter().map(row).collect()
-}
-
-/// Where the partitions end. A topic that was deleted since has no end.
-async fn find_ends(client: &Client, rows: &mut [Row]) -> Result<(), Failure> {
-    let mut topics: BTreeMap<String, Vec<(i32, Position)>> = BTreeMap::new();
-    for row in &*rows {
-        topics.entry(row.topic.clone()).or_default().push((row.partition, Position::Latest));
-    }
-    for (topic, wanted) in topics {
-        if client.topic(&topic).await.is_err() {
-            continue;
-        }
-        for at in client.list_offsets(&topic, &wanted).await? {
-            let same = |row: &&mut Row| row.topic == topic && row.partition == at.partition;
-            rows.iter_mut().filter(same).for_each(|row| row.end = Some(at.offset));
-        }
+async fn delete_offsets(client: Client, args: DeleteOffsets) -> Result<(), Failure> {
+    let group = describe::existing(&client, &args.group).await?;
+    for topic in &args.topics {
+        groups::delete_offsets(&client, &group.id, group.kind, topic).await?;
+        print(format!("deleted the offsets of {} in {topic}\n", group.id))?;
     }
     Ok(())
-}
-
-fn member_json(member: &GroupMember) -> serde_json::Value {
-    json!({ "id": member.id, "client_id": member.client_id, "host": member.host })
-}
-
-fn as_json(group: &GroupDescription, rows: &[Row]) -> serde_json::Value {
-    let row = |row: &Row| {
-        json!({
-            "topic": row.topic, "partition": row.partition, "committed": row.committed,
-            "end": row.end, "lag": row.lag(), "member": row.member,
-        })
-    };
-    json!({
-        "group": group.id, "state": group.state, "assignor": group.assignor,
-        "members": group.members.iter().map(member_json).collect::<Vec<_>>(),
-        "partitions": rows.iter().map(row).collect::<Vec<_>>(),
-    })
 }
 
 async fn delete(client: Client, args: Delete) -> Result<(), Failure> {

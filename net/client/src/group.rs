@@ -325,7 +325,7 @@ impl GroupConsumer {
     async fn start(&mut self, assigned: &BTreeMap<String, Vec<i32>>) -> Result<(), Error> {
         let committed = match assigned.is_empty() {
             true => Offsets::new(),
-            false => fetch_offsets(&self.client, &self.config.group, Some(assigned)).await?,
+            false => fetch_offsets(&self.client, &self.config.group, Some(assigned), true).await?,
         };
         let places = assigned.iter().flat_map(|(topic, partitions)| {
             partitions.iter().map(move |&partition| (topic, partition))

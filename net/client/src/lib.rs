@@ -39,6 +39,7 @@ mod connection;
 mod consumer;
 mod error;
 mod group;
+pub mod groups;
 pub mod manage;
 mod metadata;
 pub mod mirror;

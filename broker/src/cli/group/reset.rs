@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use ringlane_client::{Admin, Client, GroupOffset, Position};
-use ringlane_wire::ErrorCode;
+use ringlane_client::groups::{self, GroupType};
+use ringlane_client::{Client, GroupOffset};
 use serde_json::json;
 
 use crate::cli::connect::Connect;
@@ -27,6 +27,9 @@ pub(super) struct Reset {
     /// Only this partition. May be given more than once.
     #[arg(long = "partition", short, value_name = "PARTITION", requires = "topics")]
     partitions: Vec<i32>,
+    /// Create a share group if the group does not exist yet.
+    #[arg(long)]
+    share: bool,
     /// Show what would change, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -38,19 +41,21 @@ pub(super) struct Reset {
 }
 
 pub(super) async fn reset(client: Client, args: Reset) -> Result<(), Failure> {
-    let (admin, group) = (Admin::new(&client), &args.group);
-    let members = match admin.describe_group(group).await {
-        Ok(described) => described.members.len(),
-        // It begins with this.
-        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => 0,
-        Err(error) => return Err(error.into()),
+    let group = &args.group;
+    let (kind, members) = match groups::describe(&client, group).await? {
+        Some(described) => (described.kind, described.members.len()),
+        None if args.share => (GroupType::Share, 0),
+        None => (GroupType::Classic, 0),
     };
+    if args.share && kind != GroupType::Share {
+        return Err(Failure::Usage(format!("{group} is a {kind} group; leave --share out")));
+    }
     if members > 0 {
         return Err(Failure::Failed(format!(
             "the group {group} has members ({members}) and would not notice: end them first; `ringlane group describe {group}` shows them"
         )));
     }
-    let committed = admin.group_offsets(group).await?;
+    let committed = groups::offsets(&client, group, kind).await?;
     let committed = committed.into_iter().map(|at| ((at.topic, at.partition), at.offset));
     let committed: BTreeMap<(String, i32), i64> = committed.collect();
     let mut topics: BTreeSet<String> = args.topics.iter().cloned().collect();
@@ -67,7 +72,7 @@ pub(super) async fn reset(client: Client, args: Reset) -> Result<(), Failure> {
         moved.extend(places(&client, &args, topic).await?);
     }
     if !args.dry_run {
-        admin.set_group_offsets(group, &moved).await?;
+        groups::set_offsets(&client, group, kind, &moved).await?;
     }
     show(&args, &committed, &moved)
 }
@@ -77,16 +82,8 @@ async fn places(client: &Client, args: &Reset, topic: &str) -> Result<Vec<GroupO
     let all = 0..client.topic(topic).await?.partitions.len() as i32;
     let partitions: Vec<i32> =
         if args.partitions.is_empty() { all.collect() } else { args.partitions.clone() };
-    let starts = Place::At(Position::Earliest).find(client, topic, &partitions).await?;
-    let ends = Place::At(Position::Latest).find(client, topic, &partitions).await?;
     let wanted = args.to.find(client, topic, &partitions).await?;
-    let places =
-        wanted.iter().zip(starts.iter().zip(&ends)).map(|(at, (start, end))| GroupOffset {
-            topic: topic.to_owned(),
-            partition: at.partition,
-            offset: at.offset.clamp(start.offset, end.offset.max(start.offset)),
-        });
-    Ok(places.collect())
+    Ok(groups::clamp_to_log(client, topic, &wanted).await?)
 }
 
 fn show(

@@ -7,6 +7,9 @@ use ringlane_wire::messages::{DescribeConfigsRequest, IncrementalAlterConfigsReq
 use super::Admin;
 use crate::error::Error;
 
+/// The resource type of groups.
+const GROUP: i8 = 32;
+
 /// What has settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfigResource {
@@ -39,6 +42,11 @@ pub enum ConfigSource {
     Default,
     /// Something else, by its number.
     Other(i8),
+}
+
+impl ConfigSource {
+    /// The group's own.
+    pub const GROUP: Self = Self::Other(8);
 }
 
 impl From<i8> for ConfigSource {
@@ -84,7 +92,21 @@ impl Admin {
         if let ConfigResource::Topic(name) = of {
             self.client.topic(name).await?;
         }
-        let (resource_type, name) = of.parts();
+        self.describe_resource(of.parts()).await
+    }
+
+    /// The settings of a group, which need not exist.
+    ///
+    /// # Errors
+    /// `Refused` without the permission.
+    pub async fn describe_group_configs(&self, group: &str) -> Result<Vec<ConfigEntry>, Error> {
+        self.describe_resource((GROUP, group.to_owned())).await
+    }
+
+    async fn describe_resource(
+        &self,
+        (resource_type, name): (i8, String),
+    ) -> Result<Vec<ConfigEntry>, Error> {
         let resource = DescribeConfigsResource {
             resource_type,
             resource_name: &name,
@@ -117,12 +139,31 @@ impl Admin {
         of: &ConfigResource,
         changes: &[ConfigChange],
     ) -> Result<(), Error> {
-        const SET: i8 = 0;
-        const DELETE: i8 = 1;
         if let ConfigResource::Topic(name) = of {
             self.client.refresh(&[name]).await?;
         }
-        let (resource_type, name) = of.parts();
+        self.alter_resource(of.parts(), changes).await
+    }
+
+    /// Changes settings of a group, all or none.
+    ///
+    /// # Errors
+    /// `Refused`: INVALID_CONFIG for an unknown name or a bad value.
+    pub async fn alter_group_configs(
+        &self,
+        group: &str,
+        changes: &[ConfigChange],
+    ) -> Result<(), Error> {
+        self.alter_resource((GROUP, group.to_owned()), changes).await
+    }
+
+    async fn alter_resource(
+        &self,
+        (resource_type, name): (i8, String),
+        changes: &[ConfigChange],
+    ) -> Result<(), Error> {
+        const SET: i8 = 0;
+        const DELETE: i8 = 1;
         let change = |change: &'_ ConfigChange| match change {
             ConfigChange::Set(name, value) => (name.clone(), SET, Some(value.clone())),
             ConfigChange::Delete(name) => (name.clone(), DELETE, None),

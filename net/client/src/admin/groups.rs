@@ -1,14 +1,13 @@
 //! Consumer groups: listed, described, their offsets, deleted.
 
-use std::collections::BTreeMap;
-
 use ringlane_wire::messages::consumer_protocol::ConsumerProtocolAssignment;
 use ringlane_wire::messages::describe_groups::DescribedGroupMember;
-use ringlane_wire::messages::{DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest};
+use ringlane_wire::messages::{DeleteGroupsRequest, DescribeGroupsRequest};
 
 use super::Admin;
 use crate::error::Error;
-use crate::group::{commit, fetch_offsets};
+pub use crate::groups::GroupOffset;
+use crate::groups::{self, GroupType, Summary};
 
 /// A group in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,54 +48,20 @@ pub struct GroupMember {
     pub assigned: Vec<(String, Vec<i32>)>,
 }
 
-/// What a group has committed in a partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupOffset {
-    /// The topic.
-    pub topic: String,
-    /// The partition.
-    pub partition: i32,
-    /// The next offset that the group reads.
-    pub offset: i64,
-}
-
 impl Admin {
     /// Every group, by id.
     ///
     /// # Errors
     /// When a broker cannot be asked: each coordinates some groups.
     pub async fn list_groups(&self) -> Result<Vec<GroupListing>, Error> {
-        let mut retry = self.client.call_retry();
-        loop {
-            // A broker that has just started reads its groups first.
-            match self.ask_groups().await {
-                Ok(groups) => return Ok(groups),
-                Err(error) => retry.after(error).await?,
-            }
-        }
+        let groups = groups::list(&self.client).await?.into_iter();
+        let listing =
+            |Summary { id, state, protocol_type, .. }| GroupListing { id, state, protocol_type };
+        Ok(groups.map(listing).collect())
     }
 
-    async fn ask_groups(&self) -> Result<Vec<GroupListing>, Error> {
-        self.client.refresh(&[]).await?;
-        let request = ListGroupsRequest::default();
-        let mut groups = BTreeMap::new();
-        for broker in self.client.brokers() {
-            let answer = self.client.connection(broker.id).await?.call(&request).await?;
-            let response = answer.decode::<ListGroupsRequest<'_>>()?;
-            answer.check(response.error_code, "", None)?;
-            for group in &response.groups {
-                let listing = GroupListing {
-                    id: group.group_id.to_owned(),
-                    state: group.group_state.to_owned(),
-                    protocol_type: group.protocol_type.to_owned(),
-                };
-                groups.insert(listing.id.clone(), listing);
-            }
-        }
-        Ok(groups.into_values().collect())
-    }
-
-    /// A group. One that does not exist is described as `Dead`, as Kafka does, or refused with GROUP_ID_NOT_FOUND.
+    /// A classic group; [`groups::describe`] serves all types. Any other id is described as `Dead`,
+    /// or fails with GROUP_ID_NOT_FOUND.
     ///
     /// # Errors
     /// When its coordinator cannot be asked.
@@ -124,13 +89,7 @@ impl Admin {
     /// # Errors
     /// When its coordinator cannot be asked.
     pub async fn group_offsets(&self, group: &str) -> Result<Vec<GroupOffset>, Error> {
-        let offsets = fetch_offsets(&self.client, group, None).await?;
-        let offset = |((topic, partition), offset): ((String, i32), i64)| GroupOffset {
-            topic,
-            partition,
-            offset,
-        };
-        Ok(offsets.into_iter().map(offset).collect())
+        groups::offsets(&self.client, group, GroupType::Classic).await
     }
 
     /// Moves a group without members: it goes on at these offsets.
@@ -138,11 +97,7 @@ impl Admin {
     /// # Errors
     /// `Refused`: UNKNOWN_MEMBER_ID when it has members.
     pub async fn set_group_offsets(&self, group: &str, to: &[GroupOffset]) -> Result<(), Error> {
-        // Commits of no member (KIP-222).
-        const NO_GENERATION: i32 = -1;
-        let offset = |at: &GroupOffset| ((at.topic.clone(), at.partition), at.offset);
-        let offsets = to.iter().map(offset).collect();
-        commit(&self.client, group, (NO_GENERATION, ""), &offsets).await
+        groups::set_offsets(&self.client, group, GroupType::Classic, to).await
     }
 
     /// Deletes a group without members, and what it has committed.

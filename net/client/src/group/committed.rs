@@ -19,6 +19,7 @@ pub(crate) async fn fetch_offsets(
     client: &Client,
     group: &str,
     topics: Option<&BTreeMap<String, Vec<i32>>>,
+    require_stable: bool,
 ) -> Result<Offsets, Error> {
     let topic = |(name, partitions): (&'_ String, &Vec<i32>)| (name.clone(), partitions.clone());
     let topics: Option<Vec<(String, Vec<i32>)>> = topics.map(|t| t.iter().map(topic).collect());
@@ -36,7 +37,7 @@ pub(crate) async fn fetch_offsets(
             topics: wanted,
             ..Default::default()
         }],
-        require_stable: true,
+        require_stable,
         ..Default::default()
     };
     let fetched = client.call_coordinator(group, &request, |answer| {

@@ -1,0 +1,184 @@
+//! Where a group is in its partitions: offsets, lag and resets.
+
+use std::collections::BTreeMap;
+
+use ringlane_wire::messages::OffsetDeleteRequest;
+use ringlane_wire::messages::offset_delete::{
+    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+};
+
+use super::model::{Group, GroupOffset, GroupType, Progress};
+use super::share_offsets;
+use crate::client::Client;
+use crate::error::Error;
+use crate::group::{commit, fetch_offsets};
+use crate::offsets::{OffsetAt, Position};
+
+/// Returns the committed offsets, or the start offsets of a share group.
+///
+/// # Errors
+/// When the coordinator does not respond, or denies access.
+pub async fn offsets(
+    client: &Client,
+    id: &str,
+    kind: GroupType,
+) -> Result<Vec<GroupOffset>, Error> {
+    let offset = |Progress { topic, partition, committed, .. }| {
+        Some(GroupOffset { topic, partition, offset: committed? })
+    };
+    Ok(stored(client, id, kind, true).await?.into_iter().filter_map(offset).collect())
+}
+
+async fn stored(
+    client: &Client,
+    id: &str,
+    kind: GroupType,
+    require_stable: bool,
+) -> Result<Vec<Progress>, Error> {
+    if kind == GroupType::Share {
+        return share_offsets::fetch(client, id).await;
+    }
+    let row = |((topic, partition), offset)| Progress {
+        topic,
+        partition,
+        committed: Some(offset),
+        ..Default::default()
+    };
+    Ok(fetch_offsets(client, id, None, require_stable).await?.into_iter().map(row).collect())
+}
+
+/// Returns, in order, each partition that the group has an offset in or that a member reads. It
+/// does not wait for open transactions.
+///
+/// # Errors
+/// When the coordinator or a partition's leader does not respond.
+pub async fn progress(client: &Client, group: &Group) -> Result<Vec<Progress>, Error> {
+    let mut topics: BTreeMap<String, BTreeMap<i32, Progress>> = BTreeMap::new();
+    for row in stored(client, &group.id, group.kind, false).await? {
+        topics.entry(row.topic.clone()).or_default().insert(row.partition, row);
+    }
+    for member in &group.members {
+        for (topic, partitions) in &member.assigned {
+            let rows = topics.entry(topic.clone()).or_default();
+            for &partition in partitions {
+                let empty = || Progress { topic: topic.clone(), partition, ..Default::default() };
+                rows.entry(partition).or_insert_with(empty).members.push(member.id.clone());
+            }
+        }
+    }
+    for (topic, rows) in &mut topics {
+        add_ends(client, topic, rows).await?;
+    }
+    Ok(topics.into_values().flat_map(BTreeMap::into_values).collect())
+}
+
+async fn add_ends(
+    client: &Client,
+    topic: &str,
+    rows: &mut BTreeMap<i32, Progress>,
+) -> Result<(), Error> {
+    // The topic may have been deleted since the commit.
+    let Ok(info) = client.topic(topic).await else { return Ok(()) };
+    let existing = 0..info.partitions.len() as i32;
+    // A Kafka Streams task covers only those of its topics that have its partition.
+    rows.retain(|partition, row| existing.contains(partition) || row.committed.is_some());
+    let partitions = rows.range(existing).map(|(partition, _)| *partition);
+    let ends = find(client, topic, &Vec::from_iter(partitions), Position::Latest).await?;
+    for end in ends {
+        let Some(row) = rows.get_mut(&end.partition) else { continue };
+        row.end = Some(end.offset);
+        row.lag = row.lag.or(row.committed.map(|committed| (end.offset - committed).max(0)));
+    }
+    Ok(())
+}
+
+async fn find(
+    client: &Client,
+    topic: &str,
+    partitions: &[i32],
+    position: Position,
+) -> Result<Vec<OffsetAt>, Error> {
+    let wanted: Vec<_> = partitions.iter().map(|partition| (*partition, position)).collect();
+    client.list_offsets(topic, &wanted).await
+}
+
+/// Returns the offsets of a position in `partitions`, or in all partitions if that is empty.
+///
+/// # Errors
+/// As [`Client::list_offsets`].
+pub async fn plan_reset(
+    client: &Client,
+    topic: &str,
+    partitions: &[i32],
+    to: Position,
+) -> Result<Vec<GroupOffset>, Error> {
+    let all = 0..client.topic(topic).await?.partitions.len() as i32;
+    let partitions = if partitions.is_empty() { all.collect() } else { partitions.to_vec() };
+    clamp_to_log(client, topic, &find(client, topic, &partitions, to).await?).await
+}
+
+/// Moves each offset that is outside its partition's log to the nearest end.
+///
+/// # Errors
+/// As [`Client::list_offsets`].
+pub async fn clamp_to_log(
+    client: &Client,
+    topic: &str,
+    wanted: &[OffsetAt],
+) -> Result<Vec<GroupOffset>, Error> {
+    let partitions: Vec<i32> = wanted.iter().map(|at| at.partition).collect();
+    let starts = find(client, topic, &partitions, Position::Earliest).await?;
+    let ends = find(client, topic, &partitions, Position::Latest).await?;
+    let clamped = wanted.iter().zip(starts).zip(ends).map(|((at, start), end)| GroupOffset {
+        topic: topic.to_owned(),
+        partition: at.partition,
+        offset: at.offset.min(end.offset).max(start.offset),
+    });
+    Ok(clamped.collect())
+}
+
+/// Sets the offsets of a group without members. A group that does not exist is created.
+///
+/// # Errors
+/// `Refused`: UNKNOWN_MEMBER_ID or NON_EMPTY_GROUP if it has members.
+pub async fn set_offsets(
+    client: &Client,
+    id: &str,
+    kind: GroupType,
+    to: &[GroupOffset],
+) -> Result<(), Error> {
+    // KIP-222: the commit of an administrator.
+    const NO_GENERATION: i32 = -1;
+    if kind == GroupType::Share {
+        return share_offsets::alter(client, id, to).await;
+    }
+    let offsets = to.iter().map(|at| ((at.topic.clone(), at.partition), at.offset)).collect();
+    commit(client, id, (NO_GENERATION, ""), &offsets).await
+}
+
+/// Deletes a group's offsets in one topic.
+///
+/// # Errors
+/// `Refused`: GROUP_SUBSCRIBED_TO_TOPIC or NON_EMPTY_GROUP if members still read it.
+pub async fn delete_offsets(
+    client: &Client,
+    id: &str,
+    kind: GroupType,
+    topic: &str,
+) -> Result<(), Error> {
+    let partitions = 0..client.topic(topic).await?.partitions.len() as i32;
+    if kind == GroupType::Share {
+        return share_offsets::delete(client, id, topic).await;
+    }
+    let partitions =
+        partitions.map(|partition_index| OffsetDeleteRequestPartition { partition_index });
+    let topics = vec![OffsetDeleteRequestTopic { name: topic, partitions: partitions.collect() }];
+    let request = OffsetDeleteRequest { group_id: id, topics };
+    let deleted = client.call_coordinator(id, &request, |answer| {
+        let response = answer.decode::<OffsetDeleteRequest<'_>>()?;
+        answer.check(response.error_code, id, None)?;
+        let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.try_for_each(|partition| answer.check(partition.error_code, topic, None))
+    });
+    deleted.await
+}

@@ -285,6 +285,14 @@ impl Controller {
         self.0.node.change_voter(member, votes).await
     }
 
+    /// Forgets a stopped controller that has no vote and is not a broker. Needs metadata level 2.
+    ///
+    /// # Errors
+    /// When there is no active controller, or it refuses: the text says why.
+    pub async fn unregister(&self, node: i32) -> Result<(), ControllerError> {
+        self.0.node.unregister(node).await
+    }
+
     /// Makes `command` durable and applies it. The image shows it when the answer comes.
     ///
     /// # Errors

@@ -49,6 +49,7 @@ fn is_controller_api(api: ApiKey) -> bool {
             | DescribeQuorum
             | UpdateFeatures
             | UnregisterBroker
+            | UnregisterController
             | AddRaftVoter
             | RemoveRaftVoter
     )

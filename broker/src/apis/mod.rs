@@ -149,6 +149,7 @@ apis! {
     DescribeTopicPartitions => discovery::describe_topic_partitions, [Describe Topic];
     AddRaftVoter => admin::add_raft_voter, [Alter Cluster] audited;
     RemoveRaftVoter => admin::remove_raft_voter, [Alter Cluster] audited;
+    UnregisterController => admin::unregister_controller, [Alter Cluster] audited;
     Manage => manage,
         [Describe Cluster, Alter Cluster, ClusterAction Cluster, DescribeConfigs Cluster,
          AlterConfigs Cluster, Describe Topic] audited;

@@ -79,6 +79,7 @@ impl Node {
                 Ok(()) => voters::admit(self, joiner).await,
                 Err(why) => Err(why),
             },
+            Question::Unregister { node } => leaving::unregister(self, node).await,
             Question::RemoveVoter { node, directory } => {
                 leaving::dismiss(self, node, directory).await
             }

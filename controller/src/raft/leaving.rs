@@ -39,6 +39,24 @@ pub(super) async fn dismiss(node: &Node, left: i32, directory: [u8; 16]) -> Resu
     Ok(Reply::Joined)
 }
 
+/// Forgets the controller `left` now, or says why it stays. `node` is the active one.
+pub(super) async fn unregister(node: &Node, left: i32) -> Result<Reply, String> {
+    if !node.has_majority() {
+        return Ok(Reply::NotActive(node.active()));
+    }
+    if node.membership().voter_ids().any(|id| node_of(id) == left) {
+        return Err(format!("controller {left} is a voter; remove it from the quorum first"));
+    }
+    if node.0.published.image().broker(BrokerId(left)).is_some() {
+        return Err(format!("node {left} is also a broker; unregister the broker instead"));
+    }
+    let has_dropped = forget(node, left).await?;
+    if !has_dropped && node.membership().nodes().any(|(id, _)| node_of(*id) == left) {
+        return Err(format!("controller {left} is still running; stop it first"));
+    }
+    Ok(Reply::Joined)
+}
+
 /// Forgets a controller that is gone for good: it has no vote, is no broker, and its process has
 /// ended. `node` is the active one.
 pub(super) fn forget_later(node: &Node, left: i32) {
@@ -51,7 +69,8 @@ pub(super) fn forget_later(node: &Node, left: i32) {
     node.0.reactor.spawn(Queue::Controller, forget).detach();
 }
 
-pub(super) async fn forget(node: &Node, left: i32) -> Result<(), String> {
+/// Returns whether the membership has changed.
+pub(super) async fn forget(node: &Node, left: i32) -> Result<bool, String> {
     let membership = node.membership();
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     let is_broker = node.0.published.image().broker(BrokerId(left)).is_some();
@@ -62,8 +81,8 @@ pub(super) async fn forget(node: &Node, left: i32) -> Result<(), String> {
         }
     }
     if gone.is_empty() {
-        return Ok(());
+        return Ok(false);
     }
     let _permit = voters::permit(node).await?;
-    voters::change(node, ChangeMembers::RemoveNodes(gone), false).await
+    voters::change(node, ChangeMembers::RemoveNodes(gone), false).await.map(|()| true)
 }

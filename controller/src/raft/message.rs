@@ -50,6 +50,8 @@ pub(super) enum Question {
     RemoveVoter { node: i32, directory: [u8; 16] },
     /// Which feature levels do you support?
     Features,
+    /// To the active controller, from metadata level 2 on: drop a stopped observer.
+    Unregister { node: i32 },
 }
 
 /// A controller that asks to be taken in.

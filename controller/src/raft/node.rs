@@ -370,6 +370,20 @@ impl Node {
         } else {
             Question::RemoveVoter { node: member.node, directory: member.directory }
         };
+        self.change_membership(question).await?;
+        self.confirm_vote(&member, votes).await
+    }
+
+    /// Drops an observer that has stopped.
+    pub(crate) async fn unregister(&self, node: i32) -> Result<(), ControllerError> {
+        self.change_membership(Question::Unregister { node }).await?;
+        // It is committed either way; this only lets the client's next request see it.
+        voters::wait_for(self, || self.membership().nodes().all(|(id, _)| node_of(*id) != node))
+            .await;
+        Ok(())
+    }
+
+    async fn change_membership(&self, question: Question) -> Result<(), ControllerError> {
         let deadline = self.0.reactor.now() + SUBMIT_TIMEOUT;
         loop {
             let reply = if self.is_active() {
@@ -380,8 +394,8 @@ impl Node {
                 Ok(Reply::NotActive(None))
             };
             match reply {
-                Ok(Reply::Joined) => return self.confirm_vote(&member, votes).await,
-                Ok(Reply::Failed(why)) => return Err(refused(why)),
+                Ok(Reply::Joined) => return Ok(()),
+                Ok(Reply::Failed(why)) => return Err(ControllerError::Refused(why)),
                 Err(CallError::Unanswered(why)) => return Err(ControllerError::Unanswered(why)),
                 Ok(_) | Err(CallError::Unreachable(_)) => self.look_again(deadline).await?,
             }

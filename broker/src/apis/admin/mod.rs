@@ -24,4 +24,5 @@ pub(super) mod quorum;
 pub(super) mod remove_raft_voter;
 mod security_configs;
 pub(super) mod unregister_broker;
+pub(super) mod unregister_controller;
 pub(super) mod update_features;

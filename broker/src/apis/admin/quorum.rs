@@ -36,18 +36,19 @@ pub(crate) async fn change_voter(
         async move { controller.change_voter(member, votes).await }
     };
     let changed = shard.router.call(shard, CONTROLLER_SHARD, job).await;
-    changed.map_err(|error| {
-        let code = match error {
-            // As in Kafka, for a voter that is unreachable or lags.
-            _ if error.is_retriable_refusal() => ErrorCode::REQUEST_TIMED_OUT,
-            ControllerError::Refused(_) => ErrorCode::INVALID_REQUEST,
-            ControllerError::NoQuorum | ControllerError::Unanswered(_) => {
-                ErrorCode::REQUEST_TIMED_OUT
-            }
-            _ => ErrorCode::UNKNOWN_SERVER_ERROR,
-        };
-        (code, error.to_string())
-    })
+    changed.map_err(|error| failure(&error))
+}
+
+/// Returns the code and message for a failed change of the quorum.
+pub(super) fn failure(error: &ControllerError) -> (ErrorCode, String) {
+    let code = match error {
+        // As in Kafka, for a voter that is unreachable or lags.
+        _ if error.is_retriable_refusal() => ErrorCode::REQUEST_TIMED_OUT,
+        ControllerError::Refused(_) => ErrorCode::INVALID_REQUEST,
+        ControllerError::NoQuorum | ControllerError::Unanswered(_) => ErrorCode::REQUEST_TIMED_OUT,
+        _ => ErrorCode::UNKNOWN_SERVER_ERROR,
+    };
+    (code, error.to_string())
 }
 
 /// Refuses a change of voters that is meant for another cluster, or names no directory.

@@ -145,3 +145,15 @@ fn members_share_the_partitions() {
         member.wait().expect("a child");
     }
 }
+
+#[test]
+fn a_groups_settings_are_set_checked_and_unset() {
+    const KEY: &str = "share.delivery.count.limit";
+    let broker = Broker::start(&[]);
+    let set = json(&broker, &["group", "config", "g", "--set", &format!("{KEY}=3")]);
+    assert_eq!(set, json!([{"name": KEY, "value": "3", "source": "group"}]));
+    let high = end(command(&broker, &["group", "config", "g", "--set", &format!("{KEY}=11")]), b"");
+    assert!(high.stderr.contains("group.share.max.delivery.count.limit"), "{}", high.stderr);
+    let unset = json(&broker, &["group", "config", "g", "--unset", KEY]);
+    assert_eq!(unset, json!([{"name": KEY, "value": "5", "source": "default"}]));
+}

@@ -11,7 +11,7 @@ import org.apache.kafka.streams.kstream.KStream;
 /**
  * Counts the values of NAME-words into NAME-counts, and joins equal values of NAME-left and
  * NAME-right into NAME-pairs, exactly once, until it is killed: {@code WordCount HOST:PORT NAME
- * COMMIT_INTERVAL_MS STATE_DIRECTORY}.
+ * COMMIT_INTERVAL_MS STATE_DIRECTORY [KEY=VALUE ...]}.
  */
 public final class WordCount {
   private WordCount() {}
@@ -31,6 +31,10 @@ public final class WordCount {
     config.put("session.timeout.ms", 6000);
     config.put("heartbeat.interval.ms", 1000);
     config.put(StreamsConfig.producerPrefix("transaction.timeout.ms"), 900_000);
+    for (int i = 4; i < arguments.length; i++) {
+      String[] setting = arguments[i].split("=", 2);
+      config.put(setting[0], setting[1]);
+    }
 
     var builder = new StreamsBuilder();
     KStream<String, String> words = builder.stream(name + "-words");

@@ -110,6 +110,26 @@ pub(crate) fn kind_of(key: ApiKey) -> Kind {
         ApiKey::GetTelemetrySubscriptions => {
             m::get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest::KIND
         }
+        ApiKey::ConsumerGroupHeartbeat => m::ConsumerGroupHeartbeatRequest::KIND,
+        ApiKey::ConsumerGroupDescribe => m::ConsumerGroupDescribeRequest::KIND,
+        ApiKey::ShareGroupHeartbeat => m::ShareGroupHeartbeatRequest::KIND,
+        ApiKey::ShareGroupDescribe => m::ShareGroupDescribeRequest::KIND,
+        ApiKey::ShareFetch => m::ShareFetchRequest::KIND,
+        ApiKey::ShareAcknowledge => m::ShareAcknowledgeRequest::KIND,
+        ApiKey::InitializeShareGroupState => m::InitializeShareGroupStateRequest::KIND,
+        ApiKey::ReadShareGroupState => m::ReadShareGroupStateRequest::KIND,
+        ApiKey::WriteShareGroupState => m::WriteShareGroupStateRequest::KIND,
+        ApiKey::DeleteShareGroupState => m::DeleteShareGroupStateRequest::KIND,
+        ApiKey::ReadShareGroupStateSummary => m::ReadShareGroupStateSummaryRequest::KIND,
+        ApiKey::StreamsGroupHeartbeat => m::StreamsGroupHeartbeatRequest::KIND,
+        ApiKey::StreamsGroupDescribe => m::StreamsGroupDescribeRequest::KIND,
+        ApiKey::DescribeShareGroupOffsets => m::DescribeShareGroupOffsetsRequest::KIND,
+        ApiKey::AlterShareGroupOffsets => m::AlterShareGroupOffsetsRequest::KIND,
+        ApiKey::DeleteShareGroupOffsets => m::DeleteShareGroupOffsetsRequest::KIND,
+        ApiKey::StreamsGroupTopologyDescriptionUpdate => {
+            m::StreamsGroupTopologyDescriptionUpdateRequest::KIND
+        }
+        ApiKey::UnregisterController => m::UnregisterControllerRequest::KIND,
         ApiKey::PushTelemetry => m::push_telemetry::PushTelemetryRequest::KIND,
     }
 }

@@ -222,3 +222,18 @@ fn a_node_waits_for_file_descriptors_and_exits_after_an_io_error() {
     submit(&mut cluster, 0, register(1));
     assert!(exclusion(&mut cluster, 1).contains("check the disk"));
 }
+
+#[test]
+fn only_a_stopped_observer_is_unregistered() {
+    let mut cluster = with_observers(3);
+    let unregister = |cluster: &mut Controllers, node| {
+        let controller = cluster.controller(1).expect("runs");
+        let change = move |_| async move { controller.unregister(node).await };
+        cluster.simulation.block_on(cluster.members[1].host, change).map_err(|it| it.to_string())
+    };
+    assert!(unregister(&mut cluster, 1).expect_err("it votes").contains("is a voter"));
+    assert!(unregister(&mut cluster, 3).expect_err("it runs").contains("still running"));
+    cluster.crash(2, CrashKind::Process);
+    assert_eq!(unregister(&mut cluster, 3), Ok(()));
+    assert_eq!(cluster.controller(1).expect("runs").quorum().members.len(), 2);
+}

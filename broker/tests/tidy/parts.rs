@@ -11,7 +11,7 @@ const FILES_MAX: usize = 3;
 const RATCHET: &[(&str, usize)] = &[
     ("broker/sim/src/client.rs: Client", 4),
     ("broker/coordinator/src/group/coordinator.rs: Groups", 5),
-    ("broker/coordinator/src/group/state.rs: Group", 12),
+    ("broker/coordinator/src/group/classic/state.rs: ClassicGroup", 10),
     ("net/client/src/admin.rs: Admin", 4),
     ("net/reactor/src/epoll/shard.rs: Shard", 6),
     ("net/reactor/src/sim/disk.rs: Disk", 6),

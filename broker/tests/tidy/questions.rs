@@ -22,7 +22,6 @@ const CHANGES: &[&str] = &[
 /// Functions that are still to be renamed, by file. Entries are removed, never added.
 const RATCHET: &[(&str, &str)] = &[
     ("bench-harness/src/brokers/running.rs", "has_ended"),
-    ("broker/coordinator/src/group/sync.rs", "has_synced"),
     ("net/client/src/consumer/aborted.rs", "is_for_reader"),
     ("net/reactor/src/sim/disk/names.rs", "may_replace"),
     ("net/reactor/src/sim/disk/operations.rs", "is_resident"),

@@ -1,17 +1,18 @@
-//! Records on their way to `__consumer_offsets`, and what takes effect when they are stored. Reports may come in
-//! any order; they take effect in the order of the log, so that what is visible is always what a replay would
-//! build.
+//! Records on their way to `__consumer_offsets`, and what takes effect when they are stored.
+//! Reports may come in any order; they take effect in the order of the log, so that what is visible
+//! is always what a replay would build.
 
 use ringlane_batch::Offset;
 
+use super::classic::{ClassicGroup, OnPersisted, Persist, Turn};
 use super::coordinator::Groups;
 use super::effects::{Answer, Append, AppendId, CommitOutcome, Effects};
 use super::error::{AppendError, GroupError};
+use super::events;
+use super::metadata::GroupType;
 use super::offsets::StoredOffset;
-use super::persist::{OnPersisted, Persist};
 use super::records::{CommittedOffset, GroupRecord, Record};
 use super::request::{Now, RequestToken};
-use super::state::{Group, Turn};
 use super::transactions::Producer;
 
 /// What an append carries, and its result once reported.
@@ -24,7 +25,9 @@ pub(super) struct InFlight {
 
 #[derive(Debug)]
 enum Carries {
-    /// A group's metadata.
+    /// Writes from a group's `GroupLog`.
+    Writes,
+    /// A classic group's metadata.
     Metadata(OnPersisted),
     /// Committed offsets, and the answer.
     Commit(Commit),
@@ -54,6 +57,10 @@ pub(super) struct Commit {
 impl InFlight {
     fn new(group_id: String, carries: Carries) -> Self {
         Self { group_id, carries, result: None }
+    }
+
+    pub(super) fn writes(group_id: String) -> Self {
+        Self::new(group_id, Carries::Writes)
     }
 
     pub(super) fn metadata(group_id: String, then: OnPersisted) -> Self {
@@ -96,14 +103,15 @@ impl InFlight {
             Carries::Commit(commit) => Some(Answer::Commit(commit.token, Err(error))),
             Carries::Delete(token) => token.map(|token| Answer::Delete(token, Err(error))),
             Carries::DeleteOffsets { token, .. } => Some(Answer::DeleteOffsets(token, Err(error))),
-            Carries::Metadata(_) | Carries::Forget { .. } => None,
+            Carries::Writes | Carries::Metadata(_) | Carries::Forget { .. } => None,
         }
     }
 }
 
-/// The records of what an event wants stored. What does not fit a record fails at once, which may want more stored.
+/// The records of what an event wants stored. What does not fit a record fails at once, which may
+/// want more stored.
 pub(super) fn encode_persists(
-    group: &mut Group,
+    group: &mut ClassicGroup,
     turn: &mut Turn<'_>,
 ) -> Vec<(Record, OnPersisted)> {
     let mut records = Vec::new();
@@ -135,6 +143,15 @@ impl Groups {
         self.in_flight.insert(id, in_flight);
     }
 
+    /// Counts records that cannot be encoded as a failed append. It is settled in its turn, and not
+    /// before the next call, so that the current request can still wait for it.
+    pub(super) fn fail_append(&mut self, in_flight: InFlight, now: Now) {
+        let failed = InFlight { result: Some(Err(AppendError::TooLarge)), ..in_flight };
+        self.in_flight.insert(AppendId(self.next_append), failed);
+        self.next_append += 1;
+        self.settle_at = Some(now.instant);
+    }
+
     /// The append is stored, as durable and replicated as the topic demands, or could not be. A
     /// stored one is reported with the offset of its last record. Each append is reported once.
     ///
@@ -150,13 +167,19 @@ impl Groups {
         let reported = self.in_flight.get_mut(&id).expect("an append is reported once");
         assert!(reported.result.is_none(), "an append is reported once");
         reported.result = Some(result);
+        self.settle_reported(now, &mut effects);
+        effects
+    }
+
+    /// Settles the appends whose results, and those of all earlier ones, are known.
+    pub(super) fn settle_reported(&mut self, now: Now, effects: &mut Effects) {
+        self.settle_at = None;
         while let Some(first) = self.in_flight.first_entry() {
             let Some(result) = first.get().result else { break };
             let InFlight { group_id, carries, .. } = first.remove();
-            self.settle(&group_id, carries, result, now, &mut effects);
+            self.settle(&group_id, carries, result, now, effects);
         }
         self.forget_markers();
-        effects
     }
 
     fn settle(
@@ -169,6 +192,9 @@ impl Groups {
     ) {
         let result = stored.map(|_| ());
         match carries {
+            Carries::Writes => events::settle(self, group_id, result, now, effects),
+            // The upgrade has responded to the requests that waited for this record.
+            Carries::Metadata(_) if self.group_type(group_id) != Some(GroupType::Classic) => {}
             Carries::Metadata(then) => self.with_group(group_id, now, effects, |group, turn| {
                 group.persisted(then, result, turn);
             }),
@@ -184,7 +210,7 @@ impl Groups {
                 effects.answers.push(Answer::DeleteOffsets(token, deleted));
             }
             Carries::Delete(token) => {
-                let answer = self.settle_delete(group_id, result, now);
+                let answer = self.settle_delete(group_id, result, now, effects);
                 effects.answers.extend(token.map(|token| Answer::Delete(token, answer)));
             }
         }

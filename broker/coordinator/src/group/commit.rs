@@ -2,15 +2,16 @@
 //! is stored. One in a transaction is visible when the transaction has committed, too.
 
 use ringlane_batch::{Offset, ProducerId};
+use ringlane_wire::ErrorCode;
 
 use super::appends::{Commit, InFlight};
+use super::classic::GroupState;
 use super::coordinator::Groups;
 use super::effects::{Answer, AppendId, CommitOutcome, Effects};
-use super::error::GroupError;
+use super::error::{GroupError, classic_error};
 use super::offsets::CommitRequest;
 use super::records::{CommittedOffset, GroupRecord, Record};
 use super::request::{Generation, Now};
-use super::state::GroupState;
 use super::transactions::{Marker, Producer};
 
 impl Groups {
@@ -28,6 +29,34 @@ impl Groups {
         now: Now,
     ) -> Effects {
         self.commit_as(Some(producer), request, now)
+    }
+
+    /// Checks the member epoch of a commit to a consumer or streams group. The commit does so too,
+    /// but can only respond with the errors of the classic protocol.
+    ///
+    /// # Errors
+    /// Kafka's, such as STALE_MEMBER_EPOCH.
+    pub fn validate_commit(
+        &self,
+        request: &CommitRequest,
+        in_transaction: bool,
+    ) -> Result<(), ErrorCode> {
+        let group = self.entries.get(&request.group_id).and_then(|entry| entry.group.modern());
+        group.map_or(Ok(()), |it| it.validate_commit(request, in_transaction, &*self.metadata))
+    }
+
+    /// Checks the member and epoch of an OffsetFetch to a consumer or streams group.
+    ///
+    /// # Errors
+    /// Kafka's, such as STALE_MEMBER_EPOCH.
+    pub fn validate_fetch(
+        &self,
+        group_id: &str,
+        member_id: Option<&str>,
+        member_epoch: i32,
+    ) -> Result<(), ErrorCode> {
+        let group = self.entries.get(group_id).and_then(|entry| entry.group.modern());
+        group.map_or(Ok(()), |group| group.validate_fetch(member_id, member_epoch))
     }
 
     fn commit_as(
@@ -97,17 +126,19 @@ impl Groups {
             // Made for these offsets: there is no member to check or to keep.
             return Ok(());
         }
-        self.with_group(id, now, effects, |group, turn| {
-            let in_transaction = producer.is_some();
-            group.validate_commit(&request.identity, request.generation, in_transaction)?;
-            if in_transaction {
-                return Ok(());
-            }
-            if matches!(group.state(), GroupState::Stable | GroupState::PreparingRebalance) {
-                group.renew_session(&request.identity.member_id, turn);
-            }
-            Ok(())
-        })?;
+        let in_transaction = producer.is_some();
+        self.validate_commit(request, in_transaction).map_err(classic_error)?;
+        if self.entries[id].group.classic().is_some() {
+            self.with_group(id, now, effects, |group, turn| {
+                group.validate_commit(&request.identity, request.generation, in_transaction)?;
+                let has_sessions =
+                    matches!(group.state(), GroupState::Stable | GroupState::PreparingRebalance);
+                if has_sessions && !in_transaction {
+                    group.renew_session(&request.identity.member_id, turn);
+                }
+                Ok(())
+            })?;
+        }
         if !self.entries.contains_key(id) {
             // Nobody had joined it, so it was forgotten.
             self.create(id, now)?;
@@ -160,7 +191,8 @@ impl Groups {
         self.markers.retain(|(_, next)| first.is_some_and(|first| first < *next));
     }
 
-    /// The stored offset of one partition; none if there is none (the wire says -1), or no such group.
+    /// The stored offset of one partition; none if there is none (the wire says -1), or no such
+    /// group.
     pub fn committed(
         &self,
         group_id: &str,

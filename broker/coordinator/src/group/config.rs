@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-/// How long a new member's first JoinGroup may stay parked (Kafka's fixed five minutes): its session timeout does not
-/// count yet, because it cannot send heartbeats before it knows its member id.
+/// How long a new member's first JoinGroup may stay parked (Kafka's fixed five minutes): its
+/// session timeout does not count yet, because it cannot send heartbeats before it knows its member
+/// id.
 pub(super) const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// Settings of the group coordinator. Times are milliseconds, as in the properties file.
@@ -13,14 +14,16 @@ pub struct GroupConfig {
     pub min_session_timeout_ms: i32,
     /// `group.max.session.timeout.ms`
     pub max_session_timeout_ms: i32,
-    /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members (KIP-134).
+    /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members
+    /// (KIP-134).
     pub initial_rebalance_delay_ms: i32,
     /// `group.max.size`: members a group may have (KIP-389).
     pub max_size: usize,
-    /// `ringlane.group.max.pending.members`: members of one group that were given an id and have not joined with it.
+    /// `ringlane.group.max.pending.members`: members of one group that were given an id and have
+    /// not joined with it.
     pub pending_members_max: usize,
-    /// `ringlane.group.max.groups.per.partition`: groups of one `__consumer_offsets` partition. Beyond it a new
-    /// group is refused with COORDINATOR_NOT_AVAILABLE, which clients retry.
+    /// `ringlane.group.max.groups.per.partition`: groups of one `__consumer_offsets` partition.
+    /// Beyond it a new group is refused with COORDINATOR_NOT_AVAILABLE, which clients retry.
     pub groups_max: usize,
     /// `offset.metadata.max.bytes` (counted, as Kafka does, in UTF-16 code units).
     pub offset_metadata_max_bytes: usize,

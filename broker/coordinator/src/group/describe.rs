@@ -2,14 +2,52 @@
 
 use bytes::Bytes;
 
+use super::classic::{ClassicGroup, GroupState, Member};
 use super::coordinator::Groups;
-use super::member::Member;
-use super::state::{Group, GroupState};
+use super::entry::{Group, View};
+use super::metadata::GroupType;
 
-/// The type that ListGroups gives to the groups of this coordinator (KIP-848).
-const GROUP_TYPE: &str = "classic";
+/// A group of any type in a list.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct GroupSummary {
+    /// The group.
+    pub group_id: String,
+    /// Its type.
+    pub group_type: GroupType,
+    /// Empty for a group that nobody joined.
+    pub protocol_type: String,
+    /// Kafka's name of its state.
+    pub state: &'static str,
+    /// The number of its members.
+    pub member_count: usize,
+}
 
-/// A group in a list.
+impl GroupSummary {
+    fn new(group_id: &str, group: &Group) -> Self {
+        let group_type = group.group_type();
+        let (protocol_type, state, member_count) = match group.view() {
+            View::Classic(group) => {
+                (group.protocol_type.as_deref(), group.state().as_str(), group.members.len())
+            }
+            View::Modern(it) => (Some(group_type.as_str()), it.state_name(), it.member_count()),
+        };
+        let protocol_type = protocol_type.unwrap_or_default().to_owned();
+        Self { group_id: group_id.to_owned(), group_type, protocol_type, state, member_count }
+    }
+
+    /// Returns whether the group passes the filters of ListGroups.
+    pub fn matches(&self, states: &[&str], types: &[&str]) -> bool {
+        names(states, self.state) && names(types, self.group_type.as_str())
+    }
+}
+
+/// An empty filter passes everything.
+fn names(filter: &[&str], name: &str) -> bool {
+    filter.is_empty() || filter.iter().any(|it| it.trim().eq_ignore_ascii_case(name))
+}
+
+/// A classic group in a list.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ListedGroup {
     /// The group.
@@ -55,28 +93,36 @@ pub struct DescribedMember {
 }
 
 impl Groups {
-    /// The groups in one of `states` (KIP-518) and of one of `types` (KIP-848), however written; an empty filter
-    /// passes all.
+    /// Returns the groups of all types.
+    pub fn summaries(&self) -> Vec<GroupSummary> {
+        self.entries.iter().map(|(id, entry)| GroupSummary::new(id, &entry.group)).collect()
+    }
+
+    /// Returns the type of a group that exists.
+    pub fn group_type(&self, group_id: &str) -> Option<GroupType> {
+        self.entries.get(group_id).map(|entry| entry.group.group_type())
+    }
+
+    /// The classic groups in one of `states` (KIP-518) and of one of `types` (KIP-848), however
+    /// written; an empty filter passes all.
     pub fn list(&self, states: &[&str], types: &[&str]) -> Vec<ListedGroup> {
-        let names = |filter: &[&str], name: &str| {
-            filter.is_empty() || filter.iter().any(|f| f.trim().eq_ignore_ascii_case(name))
-        };
-        if !names(types, GROUP_TYPE) {
+        if !names(types, GroupType::Classic.as_str()) {
             return Vec::new();
         }
-        let groups = self.entries.values().map(|entry| &entry.group);
+        let groups = self.entries.values().filter_map(|entry| entry.group.classic());
         let listed = groups.filter(|g| names(states, g.state().as_str())).map(|g| ListedGroup {
             group_id: g.id.clone(),
             protocol_type: g.protocol_type.clone().unwrap_or_default(),
             state: g.state(),
-            group_type: GROUP_TYPE,
+            group_type: GroupType::Classic.as_str(),
         });
         listed.collect()
     }
 
-    /// One group; none if it does not exist (to older clients: a Dead group without members).
+    /// One classic group; none if it does not exist (to older clients: a Dead group without
+    /// members).
     pub fn describe(&self, group_id: &str) -> Option<DescribedGroup> {
-        let group = &self.entries.get(group_id)?.group;
+        let group = self.entries.get(group_id)?.group.classic()?;
         let protocol = match group.state() {
             GroupState::Stable => group.protocol_name.as_deref(),
             _ => None,
@@ -90,10 +136,10 @@ impl Groups {
         })
     }
 
-    /// How many groups are in each state, for the metrics.
+    /// How many classic groups are in each state, for the metrics.
     pub fn count_by_state(&self, state: GroupState) -> usize {
-        let groups = self.entries.values().map(|entry| &entry.group);
-        groups.filter(|group: &&Group| group.state() == state).count()
+        let groups = self.entries.values().filter_map(|entry| entry.group.classic());
+        groups.filter(|group: &&ClassicGroup| group.state() == state).count()
     }
 }
 

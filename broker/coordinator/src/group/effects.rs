@@ -1,4 +1,5 @@
-//! What a group wants done: answers to waiting requests, and records to append before more answers follow.
+//! What a group wants done: answers to waiting requests, and records to append before more answers
+//! follow.
 
 use bytes::Bytes;
 
@@ -13,7 +14,8 @@ use super::transactions::Producer;
 pub struct Effects {
     /// Each token appears once in its life.
     pub answers: Vec<Answer>,
-    /// Each is one batch for this `__consumer_offsets` partition; its end is reported with [`Groups::appended`].
+    /// Each is one batch for this `__consumer_offsets` partition; its end is reported with
+    /// [`Groups::appended`].
     ///
     /// [`Groups::appended`]: super::Groups::appended
     pub appends: Vec<Append>,
@@ -60,6 +62,19 @@ impl Answer {
             | Self::Commit(token, _)
             | Self::Delete(token, _)
             | Self::DeleteOffsets(token, _) => *token,
+        }
+    }
+
+    /// Returns the response to the same request, with an error.
+    pub(super) fn into_error(self, error: GroupError) -> Self {
+        match self {
+            Self::Join(token, _) => {
+                Self::Join(token, Err(JoinRefused { error, member_id: String::new() }))
+            }
+            Self::Sync(token, _) => Self::Sync(token, Err(error)),
+            Self::Commit(token, _) => Self::Commit(token, Err(error)),
+            Self::Delete(token, _) => Self::Delete(token, Err(error)),
+            Self::DeleteOffsets(token, _) => Self::DeleteOffsets(token, Err(error)),
         }
     }
 }

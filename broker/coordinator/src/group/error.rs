@@ -1,14 +1,19 @@
-//! What a group refuses with. Each variant is one Kafka error; the handlers map them to wire codes in one place.
+//! What a group refuses with. Each variant is one Kafka error; the handlers map them to wire codes
+//! in one place.
 
 use std::fmt;
 
+use ringlane_wire::ErrorCode;
+
+use super::metadata::GroupType;
 pub use crate::common::AppendError;
 
-/// Why a group request was refused. The variants carry Kafka's names (`Errors.java`); who is at fault stands beside
-/// each.
+/// Why a group request was refused. The variants carry Kafka's names (`Errors.java`); who is at
+/// fault stands beside each.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum GroupError {
-    /// UNKNOWN_MEMBER_ID (client): the group has no such member, the client rejoins with an empty member id.
+    /// UNKNOWN_MEMBER_ID (client): the group has no such member, the client rejoins with an empty
+    /// member id.
     UnknownMemberId,
     /// ILLEGAL_GENERATION (client): the request names a generation that is over, or never was.
     IllegalGeneration,
@@ -34,7 +39,8 @@ pub enum GroupError {
     GroupIdNotFound,
     /// OFFSET_METADATA_TOO_LARGE (client): over `offset.metadata.max.bytes`.
     OffsetMetadataTooLarge,
-    /// INVALID_COMMIT_OFFSET_SIZE (client): the commit does not fit one batch of `__consumer_offsets`.
+    /// INVALID_COMMIT_OFFSET_SIZE (client): the commit does not fit one batch of
+    /// `__consumer_offsets`.
     InvalidCommitOffsetSize,
     /// INVALID_PRODUCER_EPOCH (client): another process took this producer's place.
     InvalidProducerEpoch,
@@ -42,8 +48,8 @@ pub enum GroupError {
     CoordinatorNotAvailable,
     /// NOT_COORDINATOR (us): this broker stopped leading the group's partition.
     NotCoordinator,
-    /// UNKNOWN_SERVER_ERROR (client, mostly): the group's metadata cannot be stored, e.g. it is too large for a
-    /// batch.
+    /// UNKNOWN_SERVER_ERROR (client, mostly): the group's metadata cannot be stored, e.g. it is too
+    /// large for a batch.
     UnknownServerError,
 }
 
@@ -92,5 +98,69 @@ impl AppendError {
             Self::TooLarge => GroupError::InvalidCommitOffsetSize,
             other => other.for_metadata(),
         }
+    }
+}
+
+/// Messages quote ids that clients chose, and must fit a string of the protocol.
+const MESSAGE_CHARS_MAX: usize = 1_000;
+
+/// Why a request to a consumer, share or streams group failed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{message}")]
+#[non_exhaustive]
+pub struct Error {
+    /// Kafka's code.
+    pub code: ErrorCode,
+    /// The cause, for the client's log.
+    pub message: String,
+}
+
+impl Error {
+    /// Creates an error. A very long message is shortened.
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { code, message: message.into().chars().take(MESSAGE_CHARS_MAX).collect() }
+    }
+
+    /// Creates an INVALID_REQUEST.
+    pub fn invalid_request(message: impl Into<String>) -> Self {
+        Self::new(ErrorCode::INVALID_REQUEST, message)
+    }
+
+    /// Returns an INVALID_REQUEST with the message of the first condition that holds.
+    pub(crate) fn reject_invalid(problems: &[(bool, &str)]) -> Result<(), Self> {
+        let problem = problems.iter().find(|(holds, _)| *holds);
+        problem.map_or(Ok(()), |(_, message)| Err(Self::invalid_request(*message)))
+    }
+
+    pub(crate) fn not_found(group_id: &str) -> Self {
+        Self::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id} not found."))
+    }
+
+    pub(crate) fn wrong_type(group_id: &str, expected: GroupType) -> Self {
+        let message = format!("Group {group_id} is not a {} group.", expected.as_str());
+        Self::new(ErrorCode::GROUP_ID_NOT_FOUND, message)
+    }
+}
+
+impl From<ErrorCode> for Error {
+    fn from(code: ErrorCode) -> Self {
+        Self::new(code, code.message())
+    }
+}
+
+/// Returns the closest error that the classic protocol has.
+pub(super) fn classic_error(code: ErrorCode) -> GroupError {
+    match code {
+        ErrorCode::ILLEGAL_GENERATION | ErrorCode::STALE_MEMBER_EPOCH => {
+            GroupError::IllegalGeneration
+        }
+        ErrorCode::REBALANCE_IN_PROGRESS => GroupError::RebalanceInProgress,
+        ErrorCode::INCONSISTENT_GROUP_PROTOCOL => GroupError::InconsistentGroupProtocol,
+        ErrorCode::MEMBER_ID_REQUIRED => GroupError::MemberIdRequired,
+        ErrorCode::FENCED_INSTANCE_ID => GroupError::FencedInstanceId,
+        ErrorCode::GROUP_MAX_SIZE_REACHED => GroupError::GroupMaxSizeReached,
+        ErrorCode::GROUP_ID_NOT_FOUND => GroupError::GroupIdNotFound,
+        ErrorCode::COORDINATOR_NOT_AVAILABLE => GroupError::CoordinatorNotAvailable,
+        _ => GroupError::UnknownMemberId,
     }
 }

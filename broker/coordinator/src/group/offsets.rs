@@ -8,7 +8,6 @@ use super::config::GroupConfig;
 use super::error::GroupError;
 use super::records::CommittedOffset;
 use super::request::{Generation, MemberIdentity, Now, RequestToken};
-use super::state::{Group, GroupState};
 use super::transactions::{Marker, Producer, Transactions};
 
 /// OffsetCommit, or TxnOffsetCommit.
@@ -70,37 +69,15 @@ impl CommitPartition {
     }
 }
 
-impl Group {
-    /// Whether `identity` may commit offsets now. In a transaction it may while the group
-    /// rebalances, and without naming a member, as older clients do (KIP-447).
-    pub(super) fn validate_commit(
-        &self,
-        identity: &MemberIdentity,
-        generation: Generation,
-        in_transaction: bool,
-    ) -> Result<(), GroupError> {
-        if self.state() == GroupState::Dead {
-            return Err(GroupError::CoordinatorNotAvailable);
-        }
-        // A consumer that manages its partitions itself, or an administrator, commits to a group
-        // without members.
-        if generation < Generation(0) && self.state() == GroupState::Empty {
-            return Ok(());
-        }
-        if generation < Generation(0) && *identity == MemberIdentity::default() {
-            return if in_transaction { Ok(()) } else { Err(GroupError::UnknownMemberId) };
-        }
-        self.validate_member(identity)?;
-        if generation != self.generation {
-            return Err(GroupError::IllegalGeneration);
-        }
-        // The member has joined but not synced: its partitions may already belong to another
-        // member.
-        if self.state() == GroupState::CompletingRebalance && !in_transaction {
-            return Err(GroupError::RebalanceInProgress);
-        }
-        Ok(())
-    }
+/// From when the retention of an offset counts. Times are milliseconds since the Unix epoch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Expiry {
+    Never,
+    AfterCommit,
+    /// From this time, at which the group became empty.
+    After(i64),
+    /// From the commit or from this time, whichever is later.
+    AfterCommitAnd(i64),
 }
 
 /// An offset with the place of its record in the log.
@@ -223,39 +200,28 @@ impl Offsets {
         }
     }
 
-    /// The partitions whose offsets have expired by `now_ms`, given their group (KIP-211):
-    /// - of a group without members, when the retention has passed since it became so;
-    /// - of a Stable group of consumers, for topics that they no longer consume, when it has passed
-    ///   since the commit;
-    /// - of a simple consumer, when it has passed since the commit.
-    ///
-    /// An offset with a commit on its way does not expire, nor one that has a time of its own
-    /// before that time.
+    /// The partitions whose offsets have expired by `now_ms` (KIP-211). An offset does not expire
+    /// while its topic is consumed or a commit of it is pending.
     pub(super) fn expired(
         &self,
-        group: &Group,
+        expiry: Expiry,
+        is_consumed: impl Fn(&str) -> bool,
         now_ms: i64,
         retention_ms: i64,
     ) -> Vec<(String, i32)> {
-        let is_simple = group.protocol_type.is_none();
-        let is_empty = group.state() == GroupState::Empty;
-        let reads_topics = group.uses_consumer_protocol() && group.subscribed_topics.is_some();
-        let may_expire =
-            is_simple || is_empty || (reads_topics && group.state() == GroupState::Stable);
-        let since_ms = if is_simple || !is_empty { None } else { group.state_since_ms };
-        let expired = |topic: &str, partition: i32, offset: &CommittedOffset| {
-            !group.consumes(topic)
-                && !self.is_pending(topic, partition)
-                && match offset.expire_timestamp_ms {
-                    Some(expire_ms) => now_ms >= expire_ms,
-                    None => {
-                        let from_ms = since_ms.unwrap_or(offset.commit_timestamp_ms);
-                        now_ms.saturating_sub(from_ms) >= retention_ms
-                    }
-                }
+        let is_due = |offset: &CommittedOffset| {
+            let from_ms = match expiry {
+                Expiry::Never => return false,
+                Expiry::AfterCommit => offset.commit_timestamp_ms,
+                Expiry::After(since_ms) => since_ms,
+                Expiry::AfterCommitAnd(since_ms) => since_ms.max(offset.commit_timestamp_ms),
+            };
+            now_ms >= offset.expire_timestamp_ms.unwrap_or(from_ms.saturating_add(retention_ms))
         };
         self.iter()
-            .filter(|(topic, partition, offset)| may_expire && expired(topic, *partition, offset))
+            .filter(|(topic, partition, offset)| {
+                is_due(offset) && !is_consumed(topic) && !self.is_pending(topic, *partition)
+            })
             .map(|(topic, partition, _)| (topic.to_owned(), partition))
             .collect()
     }

@@ -1,7 +1,8 @@
-//! Which partition of `__consumer_offsets` holds a group: clients of any broker must be told the same one.
+//! Which partition of `__consumer_offsets` holds a group: clients of any broker must be told the
+//! same one.
 
-/// The partition of `group_id` among `partition_count`: Java's `Utils.abs(groupId.hashCode()) % n`, hashing UTF-16
-/// code units.
+/// The partition of `group_id` among `partition_count`: Java's `Utils.abs(groupId.hashCode()) % n`,
+/// hashing UTF-16 code units.
 ///
 /// # Panics
 /// When `partition_count` is not positive.

@@ -5,12 +5,16 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use super::appends::InFlight;
+use super::classic::{ClassicGroup, GroupState};
 use super::coordinator::Groups;
 use super::effects::{Answer, Effects};
+use super::entry::{Entry, Group};
 use super::error::{AppendError, GroupError};
-use super::records::{GroupRecord, Record};
+use super::events;
+use super::group_log::GroupLog;
+use super::metadata::GroupType;
+use super::records::{GroupRecord, Record, RecordKey};
 use super::request::{Now, RequestToken};
-use super::state::GroupState;
 
 /// Tombstones in one append. The coordinator splits it into batches that fit the topic.
 const TOMBSTONES_PER_APPEND: usize = 1_000;
@@ -32,20 +36,34 @@ fn tombstones(group_id: &str, partitions: &[(String, i32)]) -> Vec<Record> {
     records.collect::<Result<_, _>>().expect("the offset's record had the same key")
 }
 
+fn validate_deletion(entry: Option<&Entry>) -> Result<(), GroupError> {
+    let entry = entry.filter(|entry| !entry.group.is_dead()).ok_or(GroupError::GroupIdNotFound)?;
+    let has_share_state = matches!(&entry.group, Group::Share(group) if group.kind.has_state());
+    if !entry.group.is_empty() {
+        Err(GroupError::NonEmptyGroup)
+    } else if has_share_state || !entry.log.is_idle() {
+        Err(GroupError::CoordinatorNotAvailable)
+    } else {
+        Ok(())
+    }
+}
+
+fn validate_offset_deletion(entry: Option<&Entry>) -> Result<&Entry, GroupError> {
+    let entry = entry.filter(|it| !it.group.is_dead() && it.group.group_type() != GroupType::Share);
+    let entry = entry.ok_or(GroupError::GroupIdNotFound)?;
+    let knows_topics = entry.group.classic().is_none_or(ClassicGroup::uses_consumer_protocol);
+    if knows_topics || entry.group.is_empty() { Ok(entry) } else { Err(GroupError::NonEmptyGroup) }
+}
+
 impl Groups {
-    /// DeleteGroups, for one group. The answer is among these effects or later ones.
+    /// DeleteGroups, for one group. The answer is among these effects or later ones. The state of a
+    /// share group must be deleted first, with [`begin_deletion`](super::share::begin_deletion).
     pub fn delete(&mut self, token: RequestToken, group_id: &str, now: Now) -> Effects {
         let mut effects = Effects::default();
-        let state = self.entries.get(group_id).map(|entry| entry.group.state());
-        let refusal = match state {
-            None | Some(GroupState::Dead) => GroupError::GroupIdNotFound,
-            Some(GroupState::Empty) => {
-                self.start_deletion(group_id, Some(token), now, &mut effects);
-                return effects;
-            }
-            Some(_) => GroupError::NonEmptyGroup,
-        };
-        effects.answers.push(Answer::Delete(token, Err(refusal)));
+        match validate_deletion(self.entries.get(group_id)) {
+            Ok(()) => self.start_deletion(group_id, Some(token), now, &mut effects),
+            Err(error) => effects.answers.push(Answer::Delete(token, Err(error))),
+        }
         effects
     }
 
@@ -59,17 +77,23 @@ impl Groups {
         effects: &mut Effects,
     ) {
         let entry = self.entries.get_mut(group_id).expect("the caller knows the group");
-        assert_eq!(entry.group.state(), GroupState::Empty, "only an Empty group is deleted");
-        entry.group.transition_to(GroupState::Dead, now);
+        assert!(entry.group.is_empty() && entry.log.is_idle(), "only an idle group is deleted");
+        if entry.group.modern().is_some() {
+            entry.group = ClassicGroup::new(group_id.to_owned(), now).into();
+        }
+        entry.group.classic_mut().expect("replaced above").transition_to(GroupState::Dead, now);
+        let mut keys = entry.log.keys();
+        keys.insert(RecordKey::CLASSIC);
         entry.deletion_failed = None;
         // Also those on their way: their records come before these tombstones in the log.
         let partitions = entry.offsets.partitions(|_| true);
         self.append_tombstones(group_id, partitions, true, effects);
-        let tombstone = GroupRecord::GroupMetadata { group_id: group_id.to_owned(), value: None };
+        self.update_timer(group_id);
         // A group whose id is too long for a record was never written.
-        let records: Vec<Record> = tombstone.encode().into_iter().collect();
+        let keys = keys.iter().rev().filter_map(|key| key.encode(group_id).ok());
+        let records: Vec<Record> = keys.map(|key| Record { key, value: None }).collect();
         if records.is_empty() {
-            let answer = self.settle_delete(group_id, Ok(()), now);
+            let answer = self.settle_delete(group_id, Ok(()), now, effects);
             effects.answers.extend(token.map(|token| Answer::Delete(token, answer)));
         } else {
             self.append(records, InFlight::delete(group_id.to_owned(), token), effects);
@@ -96,9 +120,13 @@ impl Groups {
         group_id: &str,
         result: Result<(), AppendError>,
         now: Now,
+        effects: &mut Effects,
     ) -> Result<(), GroupError> {
         let entry = self.entries.get_mut(group_id).expect("a Dead group stays until this moment");
-        assert_eq!(entry.group.state(), GroupState::Dead, "nothing revives a Dead group before");
+        assert!(entry.group.is_dead(), "nothing revives a Dead group before");
+        if result.is_ok() {
+            entry.log = GroupLog::default();
+        }
         let failed = entry.deletion_failed.take();
         match result.map_err(AppendError::for_metadata).and(failed.map_or(Ok(()), Err)) {
             Ok(()) => {
@@ -106,8 +134,13 @@ impl Groups {
                 self.remove_entry(group_id);
                 Ok(())
             }
+            Err(error) if !entry.log.committed().is_empty() => {
+                events::roll_back(self, group_id, now, effects);
+                Err(error)
+            }
             Err(error) => {
-                entry.group.transition_to(GroupState::Empty, now);
+                let group = entry.group.classic_mut().expect("a Dead group is a classic one");
+                group.transition_to(GroupState::Empty, now);
                 self.forget_if_pristine(group_id);
                 Err(error)
             }
@@ -123,16 +156,7 @@ impl Groups {
         partitions: &[(String, i32)],
     ) -> Effects {
         let mut effects = Effects::default();
-        let entry = match self.entries.get(group_id) {
-            None => Err(GroupError::GroupIdNotFound),
-            Some(entry) => match entry.group.state() {
-                GroupState::Dead => Err(GroupError::GroupIdNotFound),
-                GroupState::Empty => Ok(entry),
-                _ if entry.group.uses_consumer_protocol() => Ok(entry),
-                _ => Err(GroupError::NonEmptyGroup),
-            },
-        };
-        let entry = match entry {
+        let entry = match validate_offset_deletion(self.entries.get(group_id)) {
             Ok(entry) => entry,
             Err(refusal) => {
                 effects.answers.push(Answer::DeleteOffsets(token, Err(refusal)));
@@ -189,18 +213,18 @@ impl Groups {
     fn expire_group(&mut self, id: &str, now: Now, effects: &mut Effects) {
         let entry = &self.entries[id];
         let expired = entry.offsets.expired(
-            &entry.group,
+            entry.group.expiry(),
+            |topic| entry.group.consumes(topic),
             now.wall_clock_ms,
             self.config.offsets_retention_ms,
         );
         let nothing_left =
             !entry.offsets.has_pending() && expired.len() == entry.offsets.iter().count();
-        if entry.group.state() == GroupState::Empty
-            && entry.group.pending_members.is_empty()
-            && nothing_left
-        {
+        let may_expire = entry.group.group_type() != GroupType::Share
+            && entry.group.classic().is_none_or(|group| group.pending_members.is_empty());
+        if may_expire && nothing_left && validate_deletion(Some(entry)).is_ok() {
             self.start_deletion(id, None, now, effects);
-        } else if entry.group.state() != GroupState::Dead {
+        } else if !entry.group.is_dead() {
             self.append_tombstones(id, expired, false, effects);
         }
     }

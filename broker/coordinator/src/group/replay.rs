@@ -1,24 +1,30 @@
-//! Builds the groups from the records of their partition, when this broker comes to lead it: the later record of a
-//! key wins, and a tombstone removes.
+//! Builds the groups from the records of their partition, when this broker comes to lead it: the
+//! later record of a key wins, and a tombstone removes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use bytes::Bytes;
 use ringlane_batch::{Offset, ProducerId};
 
+use super::classic::ClassicGroup;
 use super::config::GroupConfig;
-use super::coordinator::{Entry, Groups};
+use super::coordinator::Groups;
 use super::effects::Effects;
-use super::member::Member;
+use super::entry::{Entry, Group};
+use super::group_log::{GroupLog, Stored};
+use super::metadata::{Metadata, NoTopics};
 use super::offsets::{Offsets, StoredOffset};
-use super::records::{DecodeError, GroupMetadata, GroupRecord, MemberMetadata};
-use super::request::{Now, Protocol};
-use super::state::{Group, GroupState};
+use super::records::{DecodeError, GroupMetadata, GroupRecord, RecordKey};
+use super::request::Now;
 use super::transactions::{Marker, Producer};
 
 /// The records of a partition so far.
 #[derive(Debug, Default)]
 pub struct Replay {
     metadata: BTreeMap<String, GroupMetadata>,
+    /// The records of consumer, share and streams groups.
+    modern: BTreeMap<String, Stored>,
     offsets: BTreeMap<String, Offsets>,
     /// The groups of each open transaction.
     transactions: BTreeMap<ProducerId, BTreeSet<String>>,
@@ -35,7 +41,8 @@ impl Replay {
     ///
     /// # Errors
     /// When the record cannot be read; it then has no effect, and the caller may go on (after
-    /// [`DecodeError::UnknownKeyVersion`]: that is a kind of group we do not have) or take the partition offline.
+    /// [`DecodeError::UnknownKeyVersion`]: that is a kind of group we do not have) or take the
+    /// partition offline.
     pub fn apply(
         &mut self,
         key: &[u8],
@@ -43,6 +50,10 @@ impl Replay {
         at: Offset,
         producer: Option<Producer>,
     ) -> Result<(), DecodeError> {
+        if let Some((group_id, key)) = RecordKey::decode(key)? {
+            self.apply_modern(group_id, key, value);
+            return Ok(());
+        }
         match GroupRecord::decode(key, value)? {
             GroupRecord::OffsetCommit { group_id, topic, partition, value: Some(committed) } => {
                 if let Some(producer) = producer {
@@ -68,6 +79,17 @@ impl Replay {
         Ok(())
     }
 
+    fn apply_modern(&mut self, group_id: &str, key: RecordKey, value: Option<&[u8]>) {
+        let stored = self.modern.entry(group_id.to_owned()).or_default();
+        match value {
+            Some(value) => stored.insert(key, Bytes::copy_from_slice(value)),
+            None => stored.remove(&key),
+        };
+        if stored.is_empty() {
+            self.modern.remove(group_id);
+        }
+    }
+
     /// Takes in the marker that ends a transaction, in the order of the log.
     pub fn end_transaction(&mut self, producer: ProducerId, committed: bool, at: Offset) {
         for group_id in self.transactions.remove(&producer).unwrap_or_default() {
@@ -77,78 +99,42 @@ impl Replay {
         }
     }
 
-    /// The groups as the log leaves them. Every member's session begins now; a group that is larger than the
-    /// settings now allow is rebalanced (KIP-389).
-    pub fn finish(mut self, config: GroupConfig, now: Now) -> (Groups, Effects) {
-        let mut groups = Groups::new(config, now);
-        groups.transactions = std::mem::take(&mut self.transactions);
-        let mut effects = Effects::default();
-        for (group_id, metadata) in std::mem::take(&mut self.metadata) {
-            let group = Group::restore(group_id.clone(), metadata, now);
-            groups.entries.insert(group_id, Entry::new(group));
-        }
-        for (group_id, offsets) in self.offsets {
-            if offsets.is_empty() {
+    /// The groups as the log leaves them. Every member's session begins now; a group that is larger
+    /// than the settings now allow is rebalanced (KIP-389).
+    pub fn finish(self, config: GroupConfig, now: Now) -> (Groups, Effects) {
+        self.finish_with(config, Arc::new(NoTopics), now)
+    }
+
+    /// Like [`finish`](Self::finish), with a view of the cluster.
+    pub fn finish_with(
+        mut self,
+        config: GroupConfig,
+        metadata: Arc<dyn Metadata>,
+        now: Now,
+    ) -> (Groups, Effects) {
+        let (mut groups, mut effects) = (Groups::new(config, now), Effects::default());
+        groups.set_metadata(metadata);
+        groups.transactions = self.transactions;
+        for (id, stored) in self.modern {
+            let Some(group) = Group::load(&id, &stored, None, &groups.metadata, now) else {
                 continue;
-            }
-            // Offsets without a group: a consumer that manages its partitions itself.
-            let simple = || Entry::new(Group::new(group_id.clone(), now));
-            groups.entries.entry(group_id.clone()).or_insert_with(simple).offsets = offsets;
+            };
+            self.metadata.remove(&id);
+            let entry = Entry { log: GroupLog::new(stored), ..Entry::new(group) };
+            groups.entries.insert(id.clone(), entry);
+            groups.update_timer(&id);
         }
-        let ids: Vec<String> = groups.entries.keys().cloned().collect();
-        for id in ids {
-            groups.with_group(&id, now, &mut effects, |group, turn| {
-                let member_ids: Vec<String> = group.members.keys().cloned().collect();
-                for member_id in &member_ids {
-                    group.renew_session(member_id, turn);
-                }
-                if member_ids.len() > turn.config.max_size {
-                    group.prepare_rebalance(turn);
-                }
-            });
+        for (id, record) in self.metadata {
+            let rebalances = record.leader.is_none();
+            let group = ClassicGroup::restore(id.clone(), record, now);
+            groups.entries.insert(id.clone(), Entry::new(group));
+            groups.with_group(&id, now, &mut effects, |group, turn| group.resume(rebalances, turn));
+        }
+        for (id, offsets) in self.offsets.into_iter().filter(|(_, offsets)| !offsets.is_empty()) {
+            // Offsets without a group: a consumer that manages its partitions itself.
+            let simple = || Entry::new(ClassicGroup::new(id.clone(), now));
+            groups.entries.entry(id.clone()).or_insert_with(simple).offsets = offsets;
         }
         (groups, effects)
-    }
-}
-
-impl Group {
-    /// The group of a record: Stable if it has members, else Empty.
-    fn restore(id: String, metadata: GroupMetadata, now: Now) -> Self {
-        let mut group = Self::new(id, now);
-        let is_empty = metadata.members.is_empty();
-        group.protocol_type = Some(metadata.protocol_type).filter(|t| !t.is_empty());
-        group.generation = metadata.generation;
-        group.protocol_name = metadata.protocol;
-        let protocol = group.protocol_name.clone().unwrap_or_default();
-        for member in metadata.members {
-            group.add(member.restore(&protocol), None);
-        }
-        // A record that names a leader it does not have keeps the first member as its leader.
-        if let Some(leader) = metadata.leader.filter(|id| group.members.contains_key(id)) {
-            group.leader = Some(leader);
-        }
-        group.subscribed_topics = group.compute_subscribed_topics();
-        let state = if is_empty { GroupState::Empty } else { GroupState::Stable };
-        group.restore_state(state, metadata.state_since_ms);
-        group
-    }
-}
-
-impl MemberMetadata {
-    fn restore(self, protocol: &str) -> Member {
-        Member {
-            member_id: self.member_id,
-            instance_id: self.instance_id,
-            client_id: self.client_id,
-            client_host: self.client_host,
-            rebalance_timeout_ms: self.rebalance_timeout_ms,
-            session_timeout_ms: self.session_timeout_ms,
-            protocols: vec![Protocol { name: protocol.to_owned(), metadata: self.subscription }],
-            assignment: Some(self.assignment),
-            awaiting_join: None,
-            awaiting_sync: None,
-            session_deadline: None,
-            is_new: false,
-        }
     }
 }

@@ -1,5 +1,5 @@
-//! What is asked of a group: the requests, free of protocol versions (the handlers translate those), and their
-//! identity.
+//! What is asked of a group: the requests, free of protocol versions (the handlers translate
+//! those), and their identity.
 
 use bytes::Bytes;
 
@@ -15,12 +15,14 @@ impl Generation {
 
     /// The generation after this one.
     pub(super) fn next(self) -> Self {
-        // A record with the highest number is corrupt or two billion rebalances old: begin again rather than panic.
+        // A record with the highest number is corrupt or two billion rebalances old: begin again
+        // rather than panic.
         Self(self.0.checked_add(1).unwrap_or(1))
     }
 }
 
-/// Who asks: a member id, empty for one that has none yet, and the instance id of a static member (KIP-345).
+/// Who asks: a member id, empty for one that has none yet, and the instance id of a static member
+/// (KIP-345).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct MemberIdentity {
     /// The id that the coordinator gave the member; empty for none.
@@ -29,7 +31,8 @@ pub struct MemberIdentity {
     pub instance_id: Option<String>,
 }
 
-/// One way to assign partitions that a member supports, with the member's metadata for it (its subscription).
+/// One way to assign partitions that a member supports, with the member's metadata for it (its
+/// subscription).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Protocol {
     /// The assignor's name, e.g. `range`.
@@ -47,7 +50,8 @@ pub struct JoinRequest {
     pub group_id: String,
     /// Who joins.
     pub identity: MemberIdentity,
-    /// The id to give to a member that comes without one (see [`new_member_id`]); the core has no randomness.
+    /// The id to give to a member that comes without one (see [`new_member_id`]); the core has no
+    /// randomness.
     pub new_member_id: String,
     /// `client.id`
     pub client_id: String,
@@ -97,7 +101,8 @@ pub struct HeartbeatRequest {
     pub generation: Generation,
 }
 
-/// LeaveGroup, of one member or of many (version 3, KIP-345). Reasons (KIP-800) are for the handler's log.
+/// LeaveGroup, of one member or of many (version 3, KIP-345). Reasons (KIP-800) are for the
+/// handler's log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LeaveRequest {
     /// The group.
@@ -106,8 +111,8 @@ pub struct LeaveRequest {
     pub members: Vec<MemberIdentity>,
 }
 
-/// A member id in Kafka's form: the prefix (instance id, else client id), a dash and a random UUID of version 4
-/// made from `random`.
+/// A member id in Kafka's form: the prefix (instance id, else client id), a dash and a random UUID
+/// of version 4 made from `random`.
 pub fn new_member_id(client_id: &str, instance_id: Option<&str>, random: u128) -> String {
     let version = random & !(0xf << 76) | (0x4 << 76);
     let id = version & !(0x3 << 62) | (0x2 << 62);

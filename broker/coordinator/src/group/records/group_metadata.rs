@@ -62,7 +62,7 @@ pub(super) fn encode_key(group_id: &str) -> Result<Vec<u8>, FieldTooLong> {
 }
 
 impl GroupMetadata {
-    pub(super) fn encode(&self) -> Result<Vec<u8>, FieldTooLong> {
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, FieldTooLong> {
         let mut out = Vec::new();
         out.extend_from_slice(&3_i16.to_be_bytes());
         put_string(&mut out, &self.protocol_type)?;
@@ -85,7 +85,7 @@ impl GroupMetadata {
         Ok(out)
     }
 
-    pub(super) fn decode(value: &[u8]) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(value: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(value);
         let version = reader.i16()?;
         if !(0..=4).contains(&version) {

@@ -7,8 +7,10 @@
 //! |---|---|---|---|
 //! | `OffsetCommitKey` 1 | `OffsetCommitValue` | 3; 1 for an explicit expiry | key 0-1, value 0-4 |
 //! | `GroupMetadataKey` 2 | `GroupMetadataValue` | 3 | key 2, value 0-4 |
+//! | 3 to 23 | of consumer, share and streams groups | 0 | value 0 |
 
 mod group_metadata;
+mod modern;
 mod offset_commit;
 mod primitives;
 
@@ -19,6 +21,7 @@ use bytes::Bytes;
 pub use crate::common::Record;
 
 pub use group_metadata::{GroupMetadata, MemberMetadata};
+pub(crate) use modern::{Decoded, Encoded, RecordKey, decode_value, encode_value};
 pub use offset_commit::CommittedOffset;
 pub(super) use primitives::Reader;
 
@@ -53,7 +56,7 @@ pub enum GroupRecord {
 /// Why bytes are no record of ours. The disk or a newer writer is at fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DecodeError {
-    /// A kind of record that this broker does not know, such as those of KIP-848's groups. Replay may pass over it.
+    /// A kind of record that the decoder does not know. Replay may skip it.
     UnknownKeyVersion(i16),
     /// A record of a known kind from a newer writer.
     UnknownValueVersion(i16),

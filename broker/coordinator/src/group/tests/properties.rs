@@ -211,7 +211,7 @@ impl World {
             self.leaders.clear();
             return;
         };
-        let group = &entry.group;
+        let group = entry.group.classic().unwrap();
         group.assert_consistent();
         assert!(group.generation.0 >= self.last_generation, "generations only grow");
         self.last_generation = group.generation.0;
@@ -239,7 +239,7 @@ impl World {
             assert!(self.shell.answers.contains_key(token), "{token:?} never had an answer");
         }
         if let Some(entry) = self.shell.groups.entries.get(GROUP) {
-            assert_eq!(entry.group.state(), GroupState::Empty, "everybody was given up");
+            assert!(entry.group.is_empty(), "everybody was given up");
         }
     }
 }

@@ -113,8 +113,8 @@ fn a_group_larger_than_the_settings_now_allow_is_rebalanced() {
 #[test]
 fn a_record_of_another_kind_has_no_effect() {
     let mut replay = Replay::new();
-    let unknown = replay.apply(&[0, 3, 0, 1, b'g'], Some(&[0, 0]), Offset(0), None);
-    assert_eq!(unknown, Err(DecodeError::UnknownKeyVersion(3)));
+    let unknown = replay.apply(&[0, 99, 0, 1, b'g'], Some(&[0, 0]), Offset(0), None);
+    assert_eq!(unknown, Err(DecodeError::UnknownKeyVersion(99)));
     let now = Now { instant: Instant::from_nanos(0), wall_clock_ms: 0 };
     let (groups, effects) = replay.finish(GroupConfig::default(), now);
     assert!(groups.list(&[], &[]).is_empty());

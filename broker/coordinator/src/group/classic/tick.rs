@@ -1,11 +1,12 @@
-//! What time does to a group: sessions that end, members that never join or never sync, the rebalance timeout.
+//! What time does to a group: sessions that end, members that never join or never sync, the
+//! rebalance timeout.
 
-use super::error::GroupError;
-use super::state::{Group, GroupState, Turn};
+use super::state::{ClassicGroup, GroupState, Turn};
+use crate::group::error::GroupError;
 
-impl Group {
+impl ClassicGroup {
     /// Handles every deadline that has passed, and finds the next.
-    pub(super) fn tick(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn tick(&mut self, turn: &mut Turn<'_>) {
         if self.wake_at.is_none_or(|at| at > turn.now.instant) {
             return;
         }
@@ -56,7 +57,8 @@ impl Group {
         }
     }
 
-    /// Unlike a member that joins or leaves, one that is given up does not make the initial rebalance wait on.
+    /// Unlike a member that joins or leaves, one that is given up does not make the initial
+    /// rebalance wait on.
     fn complete_if_all_joined(&mut self, turn: &mut Turn<'_>) {
         if self.state() == GroupState::PreparingRebalance && self.has_all_members_joined() {
             self.complete_join_phase(turn);

@@ -1,10 +1,10 @@
 //! What holds for a group between any two events, checked in debug builds and by the tests.
 
-use super::state::{Group, GroupState};
+use super::state::{ClassicGroup, GroupState};
 
-impl Group {
+impl ClassicGroup {
     /// What holds between two events. Panics, naming what does not. Costs a walk over the members.
-    pub(super) fn assert_consistent(&self) {
+    pub(crate) fn assert_consistent(&self) {
         let id = &self.id;
         let awaiting = self.members.values().filter(|m| m.awaiting_join.is_some()).count();
         assert_eq!(awaiting, self.awaiting_join_count, "{id}: parked joins are counted");

@@ -1,15 +1,15 @@
-//! A classic group: its state machine and its fields. The events are in files of their own (join, sync, heartbeat,
-//! leave, tick); each is a plain function over this state and the moment.
+//! A classic group: its state machine and its fields. The events are in files of their own (join,
+//! sync, heartbeat, leave, tick); each is a plain function over this state and the moment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_reactor::Instant;
 
-use super::config::GroupConfig;
-use super::effects::Answer;
 use super::member::Member;
 use super::persist::Persist;
-use super::request::{Generation, Now};
+use crate::group::config::GroupConfig;
+use crate::group::effects::Answer;
+use crate::group::request::{Generation, Now};
 
 /// Where a group stands.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -47,7 +47,8 @@ impl GroupState {
                 | (PreparingRebalance, CompletingRebalance | Empty)
                 | (CompletingRebalance, Stable)
                 | (_, Dead)
-                // Not Kafka's: the tombstones of a deletion could not be stored, so the group is still there.
+                // Not Kafka's: the tombstones of a deletion could not be stored, so the group is
+                // still there.
                 | (Dead, Empty)
         )
     }
@@ -55,74 +56,78 @@ impl GroupState {
 
 /// What ends the wait for members to join.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum JoinTimer {
-    /// KIP-134: the first rebalance of an empty group waits in steps of `group.initial.rebalance.delay.ms`, and
-    /// goes on waiting while members keep coming, up to the rebalance timeout.
+pub(crate) enum JoinTimer {
+    /// KIP-134: the first rebalance of an empty group waits in steps of
+    /// `group.initial.rebalance.delay.ms`, and goes on waiting while members keep coming, up to the
+    /// rebalance timeout.
     Initial { at: Instant, delay_ms: i32, remaining_ms: i32 },
     /// The rebalance timeout: the largest of the members' (KIP-62).
     Rebalance { at: Instant },
 }
 
 impl JoinTimer {
-    pub(super) fn at(self) -> Instant {
+    pub(crate) fn at(self) -> Instant {
         match self {
             Self::Initial { at, .. } | Self::Rebalance { at } => at,
         }
     }
 }
 
-/// One classic group. See [`Group::assert_consistent`] for what always holds between two events.
+/// One classic group. See [`ClassicGroup::assert_consistent`] for what always holds between two
+/// events.
 #[derive(Clone, Debug)]
-pub(super) struct Group {
-    pub(super) id: String,
+pub(crate) struct ClassicGroup {
+    pub(crate) id: String,
     state: GroupState,
     previous_state: GroupState,
     /// Wall clock of the last transition; none when an old record did not say.
-    pub(super) state_since_ms: Option<i64>,
-    pub(super) protocol_type: Option<String>,
-    pub(super) protocol_name: Option<String>,
-    pub(super) generation: Generation,
-    pub(super) leader: Option<String>,
-    pub(super) members: BTreeMap<String, Member>,
+    pub(crate) state_since_ms: Option<i64>,
+    pub(crate) protocol_type: Option<String>,
+    pub(crate) protocol_name: Option<String>,
+    pub(crate) generation: Generation,
+    pub(crate) leader: Option<String>,
+    pub(crate) members: BTreeMap<String, Member>,
     /// Instance id to member id (KIP-345).
-    pub(super) static_members: BTreeMap<String, String>,
-    /// Members told to join with the id they were given (KIP-394), and until when that id is kept for them.
-    pub(super) pending_members: BTreeMap<String, Instant>,
+    pub(crate) static_members: BTreeMap<String, String>,
+    /// Members told to join with the id they were given (KIP-394), and until when that id is kept
+    /// for them.
+    pub(crate) pending_members: BTreeMap<String, Instant>,
     /// Members whose SyncGroup of this generation has not arrived.
-    pub(super) pending_sync: BTreeSet<String>,
+    pub(crate) pending_sync: BTreeSet<String>,
     /// How many members support each protocol.
-    pub(super) protocol_support: BTreeMap<String, usize>,
+    pub(crate) protocol_support: BTreeMap<String, usize>,
     /// What the members consume, where the coordinator can read it: such offsets do not expire.
-    pub(super) subscribed_topics: Option<BTreeSet<String>>,
+    pub(crate) subscribed_topics: Option<BTreeSet<String>>,
     /// A member came while the initial rebalance waits.
-    pub(super) new_member_added: bool,
+    pub(crate) new_member_added: bool,
     /// Members with a parked JoinGroup.
-    pub(super) awaiting_join_count: usize,
+    pub(crate) awaiting_join_count: usize,
     /// This generation's assignment is being stored.
-    pub(super) assignment_in_flight: bool,
-    pub(super) join_timer: Option<JoinTimer>,
-    pub(super) sync_deadline: Option<Instant>,
-    /// No deadline lies before this moment. Deadlines that move away leave it behind; `tick` corrects it.
-    pub(super) wake_at: Option<Instant>,
+    pub(crate) assignment_in_flight: bool,
+    pub(crate) join_timer: Option<JoinTimer>,
+    pub(crate) sync_deadline: Option<Instant>,
+    /// No deadline lies before this moment. Deadlines that move away leave it behind; `tick`
+    /// corrects it.
+    pub(crate) wake_at: Option<Instant>,
 }
 
 /// One event: its moment, the settings, and the effects gathered while it is handled.
-pub(super) struct Turn<'a> {
-    pub(super) now: Now,
-    pub(super) config: &'a GroupConfig,
-    pub(super) answers: Vec<Answer>,
-    pub(super) persists: Vec<Persist>,
+pub(crate) struct Turn<'a> {
+    pub(crate) now: Now,
+    pub(crate) config: &'a GroupConfig,
+    pub(crate) answers: Vec<Answer>,
+    pub(crate) persists: Vec<Persist>,
 }
 
 impl<'a> Turn<'a> {
-    pub(super) fn new(now: Now, config: &'a GroupConfig) -> Self {
+    pub(crate) fn new(now: Now, config: &'a GroupConfig) -> Self {
         Self { now, config, answers: Vec::new(), persists: Vec::new() }
     }
 }
 
-impl Group {
+impl ClassicGroup {
     /// A group that nobody has joined.
-    pub(super) fn new(id: String, now: Now) -> Self {
+    pub(crate) fn new(id: String, now: Now) -> Self {
         Self {
             id,
             state: GroupState::Empty,
@@ -148,17 +153,18 @@ impl Group {
     }
 
     /// The state now.
-    pub(super) fn state(&self) -> GroupState {
+    pub(crate) fn state(&self) -> GroupState {
         self.state
     }
 
     /// The state before this one: an Empty one tells the initial rebalance from the others.
-    pub(super) fn previous_state(&self) -> GroupState {
+    pub(crate) fn previous_state(&self) -> GroupState {
         self.previous_state
     }
 
-    /// Whether nothing about this group is worth remembering: it never had a generation, and nobody is about to join.
-    pub(super) fn is_pristine(&self) -> bool {
+    /// Whether nothing about this group is worth remembering: it never had a generation, and nobody
+    /// is about to join.
+    pub(crate) fn is_pristine(&self) -> bool {
         self.state == GroupState::Empty
             && self.generation == Generation(0)
             && self.protocol_type.is_none()
@@ -166,7 +172,7 @@ impl Group {
     }
 
     /// Moves to `next`, the one place where the state moves.
-    pub(super) fn transition_to(&mut self, next: GroupState, now: Now) {
+    pub(crate) fn transition_to(&mut self, next: GroupState, now: Now) {
         let (id, state) = (&self.id, self.state);
         assert!(state.may_become(next), "group {id} cannot go from {state:?} to {next:?}");
         self.previous_state = state;
@@ -195,7 +201,7 @@ impl Group {
     }
 
     /// Sets the state of a group read from a record; only replay makes such a jump.
-    pub(super) fn restore_state(&mut self, state: GroupState, since_ms: Option<i64>) {
+    pub(crate) fn restore_state(&mut self, state: GroupState, since_ms: Option<i64>) {
         assert_eq!(self.previous_state, GroupState::Dead, "only a group just made is restored");
         assert!(matches!(state, GroupState::Empty | GroupState::Stable), "records know two states");
         self.state = state;
@@ -203,12 +209,12 @@ impl Group {
     }
 
     /// Notes a new deadline.
-    pub(super) fn arm(&mut self, at: Instant) {
+    pub(crate) fn arm(&mut self, at: Instant) {
         self.wake_at = Some(self.wake_at.map_or(at, |wake_at| wake_at.min(at)));
     }
 
     /// The exact next deadline, by a walk over the members.
-    pub(super) fn earliest_deadline(&self) -> Option<Instant> {
+    pub(crate) fn earliest_deadline(&self) -> Option<Instant> {
         let sessions = self.members.values().filter_map(|m| m.session_deadline);
         let pending = self.pending_members.values().copied();
         let timers = self.join_timer.map(JoinTimer::at).into_iter().chain(self.sync_deadline);

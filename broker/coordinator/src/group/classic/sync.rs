@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::effects::{Answer, Synced};
-use super::error::GroupError;
 use super::persist::{OnPersisted, Persist};
-use super::request::SyncRequest;
-use super::state::{Group, GroupState, Turn};
+use super::state::{ClassicGroup, GroupState, Turn};
+use crate::group::effects::{Answer, Synced};
+use crate::group::error::GroupError;
+use crate::group::request::SyncRequest;
 
-impl Group {
+impl ClassicGroup {
     /// Handles a SyncGroup: answered in this turn, or parked under its token.
-    pub(super) fn sync(&mut self, request: &SyncRequest, turn: &mut Turn<'_>) {
+    pub(crate) fn sync(&mut self, request: &SyncRequest, turn: &mut Turn<'_>) {
         let token = request.token;
         if let Err(error) = self.validate_sync(request) {
             turn.answers.push(Answer::Sync(token, Err(error)));
@@ -28,14 +28,14 @@ impl Group {
                 self.refuse_sync(member_id, GroupError::RebalanceInProgress, turn);
                 let member = self.members.get_mut(member_id).expect("validated");
                 member.awaiting_sync = Some(token);
-                self.has_synced(member_id);
+                self.mark_synced(member_id);
                 // A leader that repeats itself waits for its first assignment to be stored.
                 if self.is_leader(member_id) && !self.assignment_in_flight {
                     self.store_assignment(&request.assignments, turn);
                 }
             }
             GroupState::Stable => {
-                self.has_synced(member_id);
+                self.mark_synced(member_id);
                 turn.answers.push(Answer::Sync(token, Ok(self.synced(member_id))));
             }
         }
@@ -62,7 +62,7 @@ impl Group {
         }
     }
 
-    fn has_synced(&mut self, member_id: &str) {
+    fn mark_synced(&mut self, member_id: &str) {
         self.pending_sync.remove(member_id);
         if self.pending_sync.is_empty() {
             self.sync_deadline = None;
@@ -85,7 +85,7 @@ impl Group {
         turn.persists.push(Persist { record, then });
     }
 
-    pub(super) fn synced(&self, member_id: &str) -> Synced {
+    pub(crate) fn synced(&self, member_id: &str) -> Synced {
         assert_eq!(self.state(), GroupState::Stable, "assignments are told when they are stored");
         let assignment = self.members[member_id].assignment.clone();
         Synced {
@@ -95,8 +95,9 @@ impl Group {
         }
     }
 
-    /// Takes back what this generation was assigned, and answers the SyncGroups that wait with `error`.
-    pub(super) fn reset_assignment(&mut self, error: GroupError, turn: &mut Turn<'_>) {
+    /// Takes back what this generation was assigned, and answers the SyncGroups that wait with
+    /// `error`.
+    pub(crate) fn reset_assignment(&mut self, error: GroupError, turn: &mut Turn<'_>) {
         assert_eq!(self.state(), GroupState::CompletingRebalance, "only an open one is reset");
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {

@@ -1,21 +1,21 @@
-//! The rebalance: when it begins, how long it waits for members to join, and how a generation starts (KIP-62,
-//! KIP-134).
+//! The rebalance: when it begins, how long it waits for members to join, and how a generation
+//! starts (KIP-62, KIP-134).
 
 use std::time::Duration;
 
-use super::config::millis;
-use super::error::GroupError;
 use super::persist::Persist;
-use super::request::Generation;
-use super::state::{Group, GroupState, JoinTimer, Turn};
+use super::state::{ClassicGroup, GroupState, JoinTimer, Turn};
+use crate::group::config::millis;
+use crate::group::error::GroupError;
+use crate::group::request::Generation;
 
-/// The least time between two attempts to complete a rebalance that nobody joined, so that a client's rebalance
-/// timeout of zero cannot keep the shard busy.
+/// The least time between two attempts to complete a rebalance that nobody joined, so that a
+/// client's rebalance timeout of zero cannot keep the shard busy.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 
-impl Group {
+impl ClassicGroup {
     /// Begins a rebalance, or, when one is on, completes it if that was the last member to come.
-    pub(super) fn rebalance_or_complete_join(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn rebalance_or_complete_join(&mut self, turn: &mut Turn<'_>) {
         match self.state() {
             GroupState::Empty | GroupState::CompletingRebalance | GroupState::Stable => {
                 self.prepare_rebalance(turn);
@@ -26,8 +26,9 @@ impl Group {
         }
     }
 
-    /// Completes the join phase if everybody is here; the initial rebalance always waits for its timer.
-    pub(super) fn maybe_complete_join_phase(&mut self, turn: &mut Turn<'_>) {
+    /// Completes the join phase if everybody is here; the initial rebalance always waits for its
+    /// timer.
+    pub(crate) fn maybe_complete_join_phase(&mut self, turn: &mut Turn<'_>) {
         if self.state() == GroupState::PreparingRebalance
             && self.previous_state() != GroupState::Empty
             && self.has_all_members_joined()
@@ -36,8 +37,9 @@ impl Group {
         }
     }
 
-    /// Asks everybody to join again: they learn it from their next heartbeat, or from the SyncGroup that waits.
-    pub(super) fn prepare_rebalance(&mut self, turn: &mut Turn<'_>) {
+    /// Asks everybody to join again: they learn it from their next heartbeat, or from the SyncGroup
+    /// that waits.
+    pub(crate) fn prepare_rebalance(&mut self, turn: &mut Turn<'_>) {
         if self.state() == GroupState::CompletingRebalance {
             self.reset_assignment(GroupError::RebalanceInProgress, turn);
         }
@@ -76,7 +78,7 @@ impl Group {
     }
 
     /// The join timer ran out.
-    pub(super) fn join_timer_expired(&mut self, timer: JoinTimer, turn: &mut Turn<'_>) {
+    pub(crate) fn join_timer_expired(&mut self, timer: JoinTimer, turn: &mut Turn<'_>) {
         assert_eq!(self.state(), GroupState::PreparingRebalance, "only a rebalance has the timer");
         match timer {
             // KIP-134: members are still coming, and there is time left.
@@ -94,9 +96,9 @@ impl Group {
         }
     }
 
-    /// Ends the join phase with those who came. Dynamic members that did not are out; static ones stay until their
-    /// session ends (KIP-345).
-    pub(super) fn complete_join_phase(&mut self, turn: &mut Turn<'_>) {
+    /// Ends the join phase with those who came. Dynamic members that did not are out; static ones
+    /// stay until their session ends (KIP-345).
+    pub(crate) fn complete_join_phase(&mut self, turn: &mut Turn<'_>) {
         assert_eq!(self.state(), GroupState::PreparingRebalance, "only a rebalance completes");
         self.join_timer = None;
         let absent =
@@ -111,7 +113,8 @@ impl Group {
         } else if self.elect_joined_leader() {
             self.begin_generation(turn);
         } else {
-            // Only static members, none of which has joined again: wait until one does or their sessions end.
+            // Only static members, none of which has joined again: wait until one does or their
+            // sessions end.
             self.start_rebalance_timer(self.rebalance_timeout().max(RETRY_MIN), turn);
         }
     }
@@ -138,7 +141,8 @@ impl Group {
             self.members.get_mut(member_id).expect("listed above").is_new = false;
         }
         self.pending_sync = member_ids.into_iter().collect();
-        // KIP-559's companion fix (KAFKA-9065): whoever does not sync in the rebalance timeout is out.
+        // KIP-559's companion fix (KAFKA-9065): whoever does not sync in the rebalance timeout is
+        // out.
         let at = turn.now.instant + self.rebalance_timeout();
         self.sync_deadline = Some(at);
         self.arm(at);

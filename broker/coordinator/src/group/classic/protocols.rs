@@ -1,19 +1,20 @@
-//! The protocols (ways to assign partitions) that a group's members support, and the vote among them.
+//! The protocols (ways to assign partitions) that a group's members support, and the vote among
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::request::Protocol;
-use super::state::{Group, GroupState};
+use super::state::{ClassicGroup, GroupState};
 use super::subscription::subscribed_topics;
+use crate::group::request::Protocol;
 
-impl Group {
-    pub(super) fn count_protocols(&mut self, protocols: &[Protocol]) {
+impl ClassicGroup {
+    pub(crate) fn count_protocols(&mut self, protocols: &[Protocol]) {
         for protocol in protocols {
             *self.protocol_support.entry(protocol.name.clone()).or_default() += 1;
         }
     }
 
-    pub(super) fn uncount_protocols(&mut self, protocols: &[Protocol]) {
+    pub(crate) fn uncount_protocols(&mut self, protocols: &[Protocol]) {
         for protocol in protocols {
             let count = self.protocol_support.get_mut(&protocol.name).expect("was counted");
             *count = count.checked_sub(1).expect("was counted");
@@ -24,7 +25,7 @@ impl Group {
     }
 
     /// Whether a member with these protocols fits the others.
-    pub(super) fn supports_protocols(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
+    pub(crate) fn supports_protocols(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
         if self.state() == GroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
@@ -34,9 +35,9 @@ impl Group {
         self.protocol_type.as_deref() == Some(protocol_type) && protocols.iter().any(common)
     }
 
-    /// The protocol with the most votes; each member votes for the first of its own that all support. A tie goes to
-    /// the first name (Kafka leaves it to chance).
-    pub(super) fn select_protocol(&self) -> Option<String> {
+    /// The protocol with the most votes; each member votes for the first of its own that all
+    /// support. A tie goes to the first name (Kafka leaves it to chance).
+    pub(crate) fn select_protocol(&self) -> Option<String> {
         let everybody = self.members.len();
         let common = self.protocol_support.iter().filter(|(_, count)| **count == everybody);
         let candidates: BTreeSet<&str> = common.map(|(name, _)| name.as_str()).collect();
@@ -48,8 +49,9 @@ impl Group {
         winner.map(|(name, _)| name.to_owned())
     }
 
-    /// Reads from the members' subscriptions what the group consumes; none when the coordinator cannot read them.
-    pub(super) fn compute_subscribed_topics(&self) -> Option<BTreeSet<String>> {
+    /// Reads from the members' subscriptions what the group consumes; none when the coordinator
+    /// cannot read them.
+    pub(crate) fn compute_subscribed_topics(&self) -> Option<BTreeSet<String>> {
         if !self.uses_consumer_protocol() {
             return None;
         }
@@ -64,7 +66,7 @@ impl Group {
     }
 
     /// Returns whether members consume this topic, or may do so, as far as is known.
-    pub(super) fn consumes(&self, topic: &str) -> bool {
+    pub(crate) fn consumes(&self, topic: &str) -> bool {
         match &self.subscribed_topics {
             Some(topics) => topics.contains(topic),
             None => self.uses_consumer_protocol() && self.state() != GroupState::Empty,
@@ -72,7 +74,7 @@ impl Group {
     }
 
     /// Whether this is a group of consumers (and not of, say, Connect workers).
-    pub(super) fn uses_consumer_protocol(&self) -> bool {
+    pub(crate) fn uses_consumer_protocol(&self) -> bool {
         self.protocol_type.as_deref() == Some("consumer")
     }
 }

@@ -1,12 +1,13 @@
-//! Heartbeat and LeaveGroup: the signs that a member lives, or that it goes.
+//! Requests that get their response at once: Heartbeat, LeaveGroup, and the check of a commit.
 
-use super::error::GroupError;
-use super::request::{Generation, MemberIdentity};
-use super::state::{Group, GroupState, Turn};
+use super::state::{ClassicGroup, GroupState, Turn};
+use crate::group::error::GroupError;
+use crate::group::request::{Generation, MemberIdentity};
 
-impl Group {
-    /// Handles a Heartbeat. REBALANCE_IN_PROGRESS renews the session too: the member is there, and about to join.
-    pub(super) fn heartbeat(
+impl ClassicGroup {
+    /// Handles a Heartbeat. REBALANCE_IN_PROGRESS renews the session too: the member is there, and
+    /// about to join.
+    pub(crate) fn heartbeat(
         &mut self,
         identity: &MemberIdentity,
         generation: Generation,
@@ -27,7 +28,7 @@ impl Group {
     }
 
     /// Handles a LeaveGroup: an outcome for each member named, and one rebalance for all that left.
-    pub(super) fn leave(
+    pub(crate) fn leave(
         &mut self,
         members: &[MemberIdentity],
         turn: &mut Turn<'_>,
@@ -64,6 +65,37 @@ impl Group {
             identity.member_id.clone()
         };
         self.remove(&member_id, GroupError::UnknownMemberId, turn);
+        Ok(())
+    }
+
+    /// Whether `identity` may commit offsets now. In a transaction it may while the group
+    /// rebalances, and without naming a member, as older clients do (KIP-447).
+    pub(crate) fn validate_commit(
+        &self,
+        identity: &MemberIdentity,
+        generation: Generation,
+        in_transaction: bool,
+    ) -> Result<(), GroupError> {
+        if self.state() == GroupState::Dead {
+            return Err(GroupError::CoordinatorNotAvailable);
+        }
+        // A consumer that manages its partitions itself, or an administrator, commits to a group
+        // without members.
+        if generation < Generation(0) && self.state() == GroupState::Empty {
+            return Ok(());
+        }
+        if generation < Generation(0) && *identity == MemberIdentity::default() {
+            return if in_transaction { Ok(()) } else { Err(GroupError::UnknownMemberId) };
+        }
+        self.validate_member(identity)?;
+        if generation != self.generation {
+            return Err(GroupError::IllegalGeneration);
+        }
+        // The member has joined but not synced: its partitions may already belong to another
+        // member.
+        if self.state() == GroupState::CompletingRebalance && !in_transaction {
+            return Err(GroupError::RebalanceInProgress);
+        }
         Ok(())
     }
 }

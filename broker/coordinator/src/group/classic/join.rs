@@ -1,25 +1,25 @@
 //! JoinGroup: new members, static members that restart (KIP-345), members that join again.
 
-use super::config::NEW_MEMBER_JOIN_TIMEOUT;
-use super::config::millis;
-use super::effects::{Answer, JoinRefused};
-use super::error::GroupError;
 use super::member::Member;
 use super::persist::{OnPersisted, Persist, StaticMemberReplaced};
-use super::request::{JoinRequest, RequestToken};
-use super::state::{Group, GroupState, Turn};
+use super::state::{ClassicGroup, GroupState, Turn};
+use crate::group::config::NEW_MEMBER_JOIN_TIMEOUT;
+use crate::group::config::millis;
+use crate::group::effects::{Answer, JoinRefused};
+use crate::group::error::GroupError;
+use crate::group::request::{JoinRequest, RequestToken};
 
 impl Turn<'_> {
     /// Answers a JoinGroup with an error.
-    pub(super) fn refuse_join(&mut self, token: RequestToken, error: GroupError, member_id: &str) {
+    pub(crate) fn refuse_join(&mut self, token: RequestToken, error: GroupError, member_id: &str) {
         let refused = JoinRefused { error, member_id: member_id.to_owned() };
         self.answers.push(Answer::Join(token, Err(refused)));
     }
 }
 
-impl Group {
+impl ClassicGroup {
     /// Handles a JoinGroup: answered in this turn, or parked under its token.
-    pub(super) fn join(&mut self, request: &JoinRequest, turn: &mut Turn<'_>) {
+    pub(crate) fn join(&mut self, request: &JoinRequest, turn: &mut Turn<'_>) {
         let member_id = request.identity.member_id.as_str();
         if self.state() == GroupState::Dead {
             turn.refuse_join(request.token, GroupError::CoordinatorNotAvailable, member_id);
@@ -37,8 +37,8 @@ impl Group {
         }
     }
 
-    /// Whether the group may take in this member. While members join, those who are here count: the members of the
-    /// last generation may already be too many, after `group.max.size` was lowered.
+    /// Whether the group may take in this member. While members join, those who are here count: the
+    /// members of the last generation may already be too many, after `group.max.size` was lowered.
     fn has_room_for(&self, member_id: &str, turn: &Turn<'_>) -> bool {
         let max = turn.config.max_size;
         let member = self.members.get(member_id);
@@ -68,8 +68,9 @@ impl Group {
         }
     }
 
-    /// KIP-394: the member is told its id and has its session timeout to come with it. So a client that gives up
-    /// before the rebalance ends, and starts again, does not leave a member behind each time.
+    /// KIP-394: the member is told its id and has its session timeout to come with it. So a client
+    /// that gives up before the rebalance ends, and starts again, does not leave a member behind
+    /// each time.
     fn add_pending(&mut self, request: &JoinRequest, turn: &mut Turn<'_>) {
         let new_id = request.new_member_id.as_str();
         if self.pending_members.len() >= turn.config.pending_members_max {
@@ -114,7 +115,8 @@ impl Group {
             GroupState::PreparingRebalance => false,
             // The answer to its first JoinGroup may have been lost: give it again.
             GroupState::CompletingRebalance => unchanged,
-            // A leader that joins again wants a rebalance, e.g. because a topic has more partitions now.
+            // A leader that joins again wants a rebalance, e.g. because a topic has more partitions
+            // now.
             GroupState::Stable => unchanged && !self.is_leader(member_id),
         };
         if keeps_generation {
@@ -125,8 +127,9 @@ impl Group {
         }
     }
 
-    /// A static member has restarted: it gets a new member id, and in a Stable group its old assignment without a
-    /// rebalance, unless what it supports now changes the group's protocol (KIP-345).
+    /// A static member has restarted: it gets a new member id, and in a Stable group its old
+    /// assignment without a rebalance, unless what it supports now changes the group's protocol
+    /// (KIP-345).
     fn rejoin_static(&mut self, request: &JoinRequest, old_id: &str, turn: &mut Turn<'_>) {
         let new_id = request.new_member_id.as_str();
         let leader_before = self.leader.clone();

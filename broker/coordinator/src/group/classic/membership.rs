@@ -3,16 +3,16 @@
 
 use std::time::Duration;
 
-use super::config::millis;
-use super::effects::{Answer, JoinRefused, Joined, JoinedMember};
-use super::error::GroupError;
 use super::member::{Member, distinct};
-use super::request::{JoinRequest, MemberIdentity, Protocol, RequestToken};
-use super::state::{Group, Turn};
+use super::state::{ClassicGroup, Turn};
+use crate::group::config::millis;
+use crate::group::effects::{Answer, JoinRefused, Joined, JoinedMember};
+use crate::group::error::GroupError;
+use crate::group::request::{JoinRequest, MemberIdentity, Protocol, RequestToken};
 
-impl Group {
+impl ClassicGroup {
     /// Adds a member whose JoinGroup, if any, waits under `awaiting`. The first becomes the leader.
-    pub(super) fn add(&mut self, mut member: Member, awaiting: Option<RequestToken>) {
+    pub(crate) fn add(&mut self, mut member: Member, awaiting: Option<RequestToken>) {
         let id = member.member_id.clone();
         assert!(!self.members.contains_key(&id), "a member is added once");
         if let Some(instance_id) = &member.instance_id {
@@ -30,7 +30,7 @@ impl Group {
     /// Removes a member, or one that was about to join; its waiting requests are answered with
     /// `error` (a client that is still there joins again). Another member becomes the leader if it
     /// was this one.
-    pub(super) fn remove(&mut self, member_id: &str, error: GroupError, turn: &mut Turn<'_>) {
+    pub(crate) fn remove(&mut self, member_id: &str, error: GroupError, turn: &mut Turn<'_>) {
         if self.members.contains_key(member_id) {
             self.refuse_join(member_id, error, "", turn);
             self.refuse_sync(member_id, error, turn);
@@ -51,7 +51,7 @@ impl Group {
 
     /// KIP-345: gives a static member a new id, and keeps its assignment. Requests that wait under
     /// the old id come from the replaced process, and are fenced.
-    pub(super) fn replace_static_member(
+    pub(crate) fn replace_static_member(
         &mut self,
         old_id: &str,
         new_id: &str,
@@ -76,7 +76,7 @@ impl Group {
 
     /// Takes over what a member's JoinGroup says, and parks it. A JoinGroup of the same member that
     /// still waits is superseded; its connection is told to try again.
-    pub(super) fn update_member(
+    pub(crate) fn update_member(
         &mut self,
         member_id: &str,
         request: &JoinRequest,
@@ -96,7 +96,7 @@ impl Group {
     }
 
     /// Replaces what a member supports, and its timeouts.
-    pub(super) fn set_terms(
+    pub(crate) fn set_terms(
         &mut self,
         member_id: &str,
         protocols: Vec<Protocol>,
@@ -112,7 +112,7 @@ impl Group {
     }
 
     /// Answers a parked JoinGroup, if the member has one, with an error.
-    pub(super) fn refuse_join(
+    pub(crate) fn refuse_join(
         &mut self,
         member_id: &str,
         error: GroupError,
@@ -126,7 +126,7 @@ impl Group {
     }
 
     /// Answers a parked SyncGroup, if the member has one, with an error.
-    pub(super) fn refuse_sync(&mut self, member_id: &str, error: GroupError, turn: &mut Turn<'_>) {
+    pub(crate) fn refuse_sync(&mut self, member_id: &str, error: GroupError, turn: &mut Turn<'_>) {
         let member = self.members.get_mut(member_id);
         if let Some(token) = member.and_then(|m| m.awaiting_sync.take()) {
             turn.answers.push(Answer::Sync(token, Err(error)));
@@ -134,7 +134,7 @@ impl Group {
     }
 
     /// Answers a parked JoinGroup, if the member has one, with the generation.
-    pub(super) fn accept_join(&mut self, member_id: &str, skip: bool, turn: &mut Turn<'_>) {
+    pub(crate) fn accept_join(&mut self, member_id: &str, skip: bool, turn: &mut Turn<'_>) {
         if let Some(token) = self.take_awaiting_join(member_id) {
             turn.answers.push(Answer::Join(token, Ok(self.joined(member_id, skip))));
         }
@@ -148,7 +148,7 @@ impl Group {
     }
 
     /// What a member of the current generation is told; the leader learns of everybody.
-    pub(super) fn joined(&self, member_id: &str, skip_assignment: bool) -> Joined {
+    pub(crate) fn joined(&self, member_id: &str, skip_assignment: bool) -> Joined {
         let protocol = self.protocol_name.as_deref().expect("a generation has a protocol");
         let leads = self.is_leader(member_id);
         let everybody = self.members.values().filter(|_| leads).map(|m| JoinedMember {
@@ -167,17 +167,17 @@ impl Group {
         }
     }
 
-    pub(super) fn is_leader(&self, member_id: &str) -> bool {
+    pub(crate) fn is_leader(&self, member_id: &str) -> bool {
         self.leader.as_deref() == Some(member_id)
     }
 
     /// Whether everybody is here: each member's JoinGroup waits, and nobody is expected to join.
-    pub(super) fn has_all_members_joined(&self) -> bool {
+    pub(crate) fn has_all_members_joined(&self) -> bool {
         self.members.len() == self.awaiting_join_count && self.pending_members.is_empty()
     }
 
     /// Makes sure that the leader is a member that joined. False when nobody did.
-    pub(super) fn elect_joined_leader(&mut self) -> bool {
+    pub(crate) fn elect_joined_leader(&mut self) -> bool {
         let joined = |m: &&Member| m.awaiting_join.is_some();
         let leads = self.leader.as_ref().and_then(|id| self.members.get(id)).filter(joined);
         let leader = leads.or_else(|| self.members.values().find(joined));
@@ -188,11 +188,11 @@ impl Group {
 
     /// The largest of the members' rebalance timeouts (KIP-62): everybody gets the time that one of
     /// them asks for.
-    pub(super) fn rebalance_timeout(&self) -> Duration {
+    pub(crate) fn rebalance_timeout(&self) -> Duration {
         millis(self.rebalance_timeout_ms())
     }
 
-    pub(super) fn rebalance_timeout_ms(&self) -> i32 {
+    pub(crate) fn rebalance_timeout_ms(&self) -> i32 {
         self.members.values().map(|m| m.rebalance_timeout_ms.max(0)).max().unwrap_or(0)
     }
 
@@ -200,7 +200,7 @@ impl Group {
     ///
     /// KIP-345: of two processes with one instance id, the one whose member id the group knows is
     /// right.
-    pub(super) fn validate_member(&self, identity: &MemberIdentity) -> Result<(), GroupError> {
+    pub(crate) fn validate_member(&self, identity: &MemberIdentity) -> Result<(), GroupError> {
         if let Some(instance_id) = &identity.instance_id {
             match self.static_members.get(instance_id) {
                 None => return Err(GroupError::UnknownMemberId),
@@ -216,13 +216,13 @@ impl Group {
     }
 
     /// Begins a member's session anew.
-    pub(super) fn renew_session(&mut self, member_id: &str, turn: &Turn<'_>) {
+    pub(crate) fn renew_session(&mut self, member_id: &str, turn: &Turn<'_>) {
         let member = self.members.get(member_id).expect("only a member has a session");
         self.expire_session_after(member_id, member.session_timeout(), turn);
     }
 
     /// Gives a member `timeout` until its next sign of life.
-    pub(super) fn expire_session_after(
+    pub(crate) fn expire_session_after(
         &mut self,
         member_id: &str,
         timeout: Duration,
@@ -232,5 +232,13 @@ impl Group {
         let member = self.members.get_mut(member_id).expect("only a member has a session");
         member.session_deadline = Some(at);
         self.arm(at);
+    }
+
+    /// Responds to every waiting JoinGroup and SyncGroup with an error.
+    pub(crate) fn refuse_all(&mut self, error: GroupError, turn: &mut Turn<'_>) {
+        for id in self.members.keys().cloned().collect::<Vec<_>>() {
+            self.refuse_join(&id, error, &id, turn);
+            self.refuse_sync(&id, error, turn);
+        }
     }
 }

@@ -5,24 +5,24 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::effects::Answer;
-use super::error::AppendError;
 use super::member::Member;
-use super::records::{GroupMetadata, MemberMetadata};
-use super::request::{Generation, Protocol, RequestToken};
-use super::state::{Group, GroupState, Turn};
+use super::state::{ClassicGroup, GroupState, Turn};
+use crate::group::effects::Answer;
+use crate::group::error::AppendError;
+use crate::group::records::{GroupMetadata, MemberMetadata};
+use crate::group::request::{Generation, Now, Protocol, RequestToken};
 
 /// A group metadata record to store, and what waits for it.
 #[derive(Clone, Debug)]
-pub(super) struct Persist {
-    pub(super) record: GroupMetadata,
-    pub(super) then: OnPersisted,
+pub(crate) struct Persist {
+    pub(crate) record: GroupMetadata,
+    pub(crate) then: OnPersisted,
 }
 
 impl Persist {
     /// The record of a group that everybody left. Nothing waits for it: should it be lost, the
     /// generation before comes back after a restart and its members' sessions end.
-    pub(super) fn empty_group(group: &Group) -> Self {
+    pub(crate) fn empty_group(group: &ClassicGroup) -> Self {
         assert!(group.members.is_empty(), "an empty group's record has no members");
         Self { record: group.metadata_record(None), then: OnPersisted::Nothing }
     }
@@ -30,7 +30,7 @@ impl Persist {
 
 /// What happens when a group's record is stored.
 #[derive(Clone, Debug)]
-pub(super) enum OnPersisted {
+pub(crate) enum OnPersisted {
     Nothing,
     /// The leader's assignment takes effect.
     Assignment {
@@ -43,20 +43,20 @@ pub(super) enum OnPersisted {
 
 /// What it takes to answer a restarted static member, or to bring its predecessor back.
 #[derive(Clone, Debug)]
-pub(super) struct StaticMemberReplaced {
-    pub(super) token: RequestToken,
-    pub(super) old_id: String,
-    pub(super) new_id: String,
-    pub(super) old_protocols: Vec<Protocol>,
-    pub(super) old_rebalance_timeout_ms: i32,
-    pub(super) old_session_timeout_ms: i32,
-    pub(super) leader_before: Option<String>,
-    pub(super) supports_skip_assignment: bool,
+pub(crate) struct StaticMemberReplaced {
+    pub(crate) token: RequestToken,
+    pub(crate) old_id: String,
+    pub(crate) new_id: String,
+    pub(crate) old_protocols: Vec<Protocol>,
+    pub(crate) old_rebalance_timeout_ms: i32,
+    pub(crate) old_session_timeout_ms: i32,
+    pub(crate) leader_before: Option<String>,
+    pub(crate) supports_skip_assignment: bool,
 }
 
-impl Group {
+impl ClassicGroup {
     /// The group as its record says it, with these assignments or else the members' own.
-    pub(super) fn metadata_record(
+    pub(crate) fn metadata_record(
         &self,
         assignments: Option<&BTreeMap<String, Bytes>>,
     ) -> GroupMetadata {
@@ -85,7 +85,7 @@ impl Group {
     }
 
     /// A record of this group is stored, or could not be.
-    pub(super) fn persisted(
+    pub(crate) fn persisted(
         &mut self,
         then: OnPersisted,
         result: Result<(), AppendError>,
@@ -182,5 +182,67 @@ impl Group {
             }
         }
         self.renew_session(new_id, turn);
+    }
+}
+
+impl ClassicGroup {
+    /// Returns the record for a change of the group's type. A record without a leader makes the
+    /// group rebalance when it is loaded.
+    pub(crate) fn conversion_record(&self) -> GroupMetadata {
+        let mut record = self.metadata_record(None);
+        record.leader.take_if(|_| self.state() != GroupState::Stable);
+        record
+    }
+
+    /// Starts the sessions of a restored group. One that is larger than the settings now allow
+    /// rebalances (KIP-389).
+    pub(crate) fn resume(&mut self, must_rebalance: bool, turn: &mut Turn<'_>) {
+        let member_ids: Vec<String> = self.members.keys().cloned().collect();
+        for member_id in &member_ids {
+            self.renew_session(member_id, turn);
+        }
+        if member_ids.len() > turn.config.max_size || (must_rebalance && !member_ids.is_empty()) {
+            self.prepare_rebalance(turn);
+        }
+    }
+
+    /// The group of a record: Stable if it has members, else Empty.
+    pub(crate) fn restore(id: String, metadata: GroupMetadata, now: Now) -> Self {
+        let mut group = Self::new(id, now);
+        let is_empty = metadata.members.is_empty();
+        group.protocol_type = Some(metadata.protocol_type).filter(|t| !t.is_empty());
+        group.generation = metadata.generation;
+        group.protocol_name = metadata.protocol;
+        let protocol = group.protocol_name.clone().unwrap_or_default();
+        for member in metadata.members {
+            group.add(member.restore(&protocol), None);
+        }
+        // A record that names a leader it does not have keeps the first member as its leader.
+        if let Some(leader) = metadata.leader.filter(|id| group.members.contains_key(id)) {
+            group.leader = Some(leader);
+        }
+        group.subscribed_topics = group.compute_subscribed_topics();
+        let state = if is_empty { GroupState::Empty } else { GroupState::Stable };
+        group.restore_state(state, metadata.state_since_ms);
+        group
+    }
+}
+
+impl MemberMetadata {
+    fn restore(self, protocol: &str) -> Member {
+        Member {
+            member_id: self.member_id,
+            instance_id: self.instance_id,
+            client_id: self.client_id,
+            client_host: self.client_host,
+            rebalance_timeout_ms: self.rebalance_timeout_ms,
+            session_timeout_ms: self.session_timeout_ms,
+            protocols: vec![Protocol { name: protocol.to_owned(), metadata: self.subscription }],
+            assignment: Some(self.assignment),
+            awaiting_join: None,
+            awaiting_sync: None,
+            session_deadline: None,
+            is_new: false,
+        }
     }
 }

@@ -42,7 +42,7 @@ fn permissions(table: &[Api]) -> String {
 const SUBJECTS: &[(&str, &str)] = &[
     (
         "Node and cluster",
-        "node. process. broker. controlled. controller.quorum. ringlane.metadata.",
+        "node. process. broker. controlled. controller.quorum. ringlane.metadata. ringlane.cluster.",
     ),
     ("Listeners", "listener advertised. inter. security. controller.listener."),
     (

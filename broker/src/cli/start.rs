@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use ringlane::config::{self, BrokerConfig, Loaded, SECURITY_SETTINGS, Setting};
+use ringlane::config::{BrokerConfig, Loaded, SECURITY_SETTINGS, Setting};
 use ringlane::descriptors::Descriptors;
 use ringlane::loggers::LogFilter;
 use ringlane::server::Broker;
 use ringlane_reactor::{
     Driver, Severity, ShardConfig, allowed_cpus, choose_driver, container_limits, open_files_max,
-    read_small, read_to_string, run_shards, shards_fitting, termination_requested,
+    read_to_string, run_shards, shards_fitting, termination_requested,
 };
 use tracing::{info, warn};
 
@@ -22,14 +22,15 @@ use super::output;
 mod exposure;
 mod listening;
 mod logging;
-
-/// A file of settings is smaller.
-const CONFIG_BYTES_MAX: u64 = 16 << 20;
+mod sources;
+mod supervisors;
 
 /// Run a broker, with its controller in it.
 ///
 /// Without arguments it listens on 127.0.0.1:9092, keeps its data in ./ringlane-data and runs one shard on each core that
 /// it may use (in a container: as its CPU quota says). Settings have Kafka's names; ours begin with `ringlane.`.
+///
+/// With RINGLANE_FROM_ENV=1 it also reads KAFKA_* and CLUSTER_ID, as the apache/kafka image does.
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane start
@@ -88,22 +89,14 @@ impl Start {
             .with_log_filter(log_filter);
         let outcome = run_shards(&shard_config, move |reactor| {
             super::allocator::release_periodically(&reactor);
+            supervisors::report_shutdown(&reactor);
             broker.clone().run_shard(reactor)
         });
         outcome.map_err(|error| error.to_string())
     }
 
     fn load(&self) -> Result<BrokerConfig, String> {
-        let file = match &self.config {
-            None => None,
-            Some(path) => {
-                let content = read_small(path, CONFIG_BYTES_MAX)
-                    .map_err(|error| format!("cannot read --config {}: {error}", path.display()))?;
-                Some((path.display().to_string(), content))
-            }
-        };
-        let file = file.as_ref().map(|(name, content)| (name.as_str(), content.as_slice()));
-        let mut loaded = config::load(file, &self.settings).map_err(|error| error.to_string())?;
+        let mut loaded = sources::load(self.config.as_deref(), &self.settings)?;
         let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
         loaded.take_java_options(&java_options).map_err(|error| error.to_string())?;
         take_disk_profile(&mut loaded);
@@ -172,6 +165,7 @@ fn tell_ready(address: SocketAddr) {
             "the broker is ready on {address}, but standard output does not take that: {failure}"
         );
     }
+    supervisors::report_ready(address);
 }
 
 /// The driver of the shards, if the host has what it needs.

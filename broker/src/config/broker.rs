@@ -31,6 +31,9 @@ settings! {
     };
     fixed node_id: i32 = 1, "node.id", within(0, 999_999),
         "The id of this node, unique in its cluster.";
+    fixed cluster_id: String = String::new(), "ringlane.cluster.id", super::cluster::id,
+        "The id of a new cluster. The node refuses the data and the controllers of any other. If \
+         unset, a new cluster gets a random id.";
     fixed process_roles: String = String::new(), "process.roles", roles,
         "The roles of this node: broker, controller, or broker,controller. Empty means both.";
     fixed controller_quorum_voters: String = String::new(), "controller.quorum.voters", voters,

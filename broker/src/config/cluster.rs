@@ -91,6 +91,15 @@ pub(super) fn roles(text: &str) -> Result<(), String> {
     }
 }
 
+/// Checks a cluster id, which is stored unescaped in `meta.properties`.
+pub(super) fn id(text: &str) -> Result<(), String> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.+/=".contains(&byte);
+    if text.len() > 255 || !text.bytes().all(is_plain) {
+        return Err("must be at most 255 letters, digits and characters of -_.+/=".into());
+    }
+    Ok(())
+}
+
 /// A list of voters, no id twice: a check for the rows of a settings table.
 pub(super) fn voters(text: &str) -> Result<(), String> {
     let voters = parse_voters(text)?;

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use ringlane_properties::{Property, PropertyError};
 
 use super::broker::BrokerConfig;
+use super::environment::{self, Environment};
 use super::error::ConfigError;
 use super::given::{Choice, Chosen, Given, choose, parse_argument, resolve};
 use super::{cluster, listeners, security};
@@ -39,16 +40,41 @@ impl Loaded {
 /// # Errors
 /// The first value that cannot be.
 pub fn load(file: Option<(&str, &[u8])>, arguments: &[String]) -> Result<Loaded, ConfigError> {
-    let (mut all, mut empty) = (Vec::new(), None);
-    if let Some((name, content)) = file {
-        all = Property::parse_all(name, content)?;
-        if all.is_empty() {
-            empty = Some(format!("{name} has no settings in it: the defaults hold"));
-        }
+    load_with_environment(None, file, &Environment::default(), arguments)
+}
+
+/// Like [`load`]. If `environment` is enabled, its variables override the file, and the file
+/// `defaults` supplies the settings that nothing else gives.
+///
+/// # Errors
+/// The first invalid value.
+pub fn load_with_environment(
+    defaults: Option<(&str, &[u8])>,
+    file: Option<(&str, &[u8])>,
+    environment: &Environment,
+    arguments: &[String],
+) -> Result<Loaded, ConfigError> {
+    let parse = |file: Option<(&str, &[u8])>| {
+        file.map_or(Ok(Vec::new()), |(name, content)| Property::parse_all(name, content))
+    };
+    let (mut all, mut warnings) = (parse(file)?, Vec::new());
+    if let Some((name, _)) = file.filter(|_| all.is_empty()) {
+        warnings.push(format!("{name} has no settings in it: the defaults hold"));
     }
-    for argument in arguments {
-        all.push(parse_argument(argument)?);
+    let arguments = arguments.iter().map(|argument| parse_argument(argument));
+    let arguments = arguments.collect::<Result<Vec<_>, _>>()?;
+    if environment.is_enabled() {
+        all.extend(environment.properties().into_iter().chain(arguments));
+        warnings.extend(environment::warnings(&all));
+        all = [environment::implied(&all, parse(defaults)?), all].concat();
+    } else {
+        all.extend(arguments);
+        warnings.extend(environment.ignored_warning());
     }
+    build(all, warnings)
+}
+
+fn build(all: Vec<Property>, source_warnings: Vec<String>) -> Result<Loaded, ConfigError> {
     let joined: Vec<PropertyError> = all.iter().filter_map(security::joined_line).collect();
     let Choice { chosen: given, security, mut warnings } = choose(resolve(all))?;
     let mut config = BrokerConfig::defaults();
@@ -61,7 +87,7 @@ pub fn load(file: Option<(&str, &[u8])>, arguments: &[String]) -> Result<Loaded,
         }
     }
     let fault = |name: &str, problem: &str| fault(&given, name, problem);
-    warnings.extend(empty);
+    warnings.extend(source_warnings);
     warnings.extend(apply_security(&mut config, security, &given, joined)?);
     warnings.extend(listeners::check(&config, &fault)?);
     warnings.extend(super::group::normalize(&mut config));

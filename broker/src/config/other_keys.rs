@@ -44,7 +44,7 @@ pub(super) fn find(key: &str) -> Option<Known> {
         }
         key if key.starts_with("replica.") => Known::WithoutEffect(STREAM),
         key if key.starts_with("quota.") => {
-            Known::WithoutEffect("quotas are set while the broker runs: kafka-configs --alter")
+            Known::WithoutEffect("quotas are set while the broker runs: see `ringlane quota`")
         }
         key if key.starts_with("group.streams.") && key.ends_with(".warmup.replicas") => {
             Known::WithoutEffect("the sticky assignor has no warm-up tasks")

@@ -93,8 +93,24 @@ pub(crate) async fn declare_cluster(
     if let Some((id, path)) = &named {
         refuse_mixed_clusters(controller, id, path)?;
     }
-    controller.expect_cluster(named.map(|(id, _)| id), log.is_some());
+    let expected = expected_cluster(shard, named.as_ref().map(|(id, _)| id.as_str()))?;
+    controller.expect_cluster(expected.map(String::from), log.is_some());
     Ok(log)
+}
+
+/// Returns the `stored` cluster id or else the configured one. Fails if the two differ.
+pub(crate) fn expected_cluster<'a>(
+    shard: &'a Shard,
+    stored: Option<&'a str>,
+) -> Result<Option<&'a str>, StartError> {
+    let configured = Some(shard.config.cluster_id.as_str()).filter(|id| !id.is_empty());
+    match (stored, configured) {
+        (Some(stored), Some(configured)) if stored != configured => Err(failed(format!(
+            "this node's data belongs to the cluster {stored}, but ringlane.cluster.id \
+             (CLUSTER_ID) is {configured}: correct or remove that setting, or check log.dirs"
+        ))),
+        _ => Ok(stored.or(configured)),
+    }
 }
 
 /// Refuses controller files that are not of the cluster `id`, which the directory `path` names.

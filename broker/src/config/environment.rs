@@ -1,0 +1,181 @@
+//! Settings from environment variables, by the rules of Apache's and Bitnami's Kafka images.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use ringlane_properties::Property;
+
+use super::error::ConfigError;
+use super::other_keys::{self, Known};
+use super::security::is_security_key;
+
+/// The variable that makes a broker read its settings from the environment.
+pub const FROM_ENV: &str = "RINGLANE_FROM_ENV";
+
+const SECRETS: &str = "/etc/kafka/secrets";
+const LISTENERS: &str = "listeners";
+const ADVERTISED: &str = "advertised.listeners";
+
+/// The variables of a process.
+#[derive(Default)]
+pub struct Environment {
+    variables: BTreeMap<String, String>,
+    is_enabled: bool,
+}
+
+impl Environment {
+    /// Takes names and values.
+    ///
+    /// # Errors
+    /// [`FROM_ENV`] is neither true nor false.
+    pub fn new(variables: impl IntoIterator<Item = (String, String)>) -> Result<Self, ConfigError> {
+        let variables: BTreeMap<String, String> = variables.into_iter().collect();
+        let switch = variables.get(FROM_ENV).map(|value| value.trim().to_ascii_lowercase());
+        let is_enabled = match switch.as_deref() {
+            None | Some("" | "0" | "false" | "no") => false,
+            Some("1" | "true" | "yes") => true,
+            Some(other) => return Err(ConfigError(format!("{FROM_ENV}={other}: must be 1 or 0"))),
+        };
+        Ok(Self { variables, is_enabled })
+    }
+
+    /// Whether [`FROM_ENV`] is on.
+    pub fn is_enabled(&self) -> bool {
+        self.is_enabled
+    }
+
+    /// The settings in the variables. A later one overrides an earlier one.
+    pub(super) fn properties(&self) -> Vec<Property> {
+        let mut all = Vec::new();
+        for (name, value) in &self.variables {
+            if let Some((key, value)) = image_variable(name, value.trim()) {
+                all.push((2, Property::new(name, key, value)));
+            } else if let Some(key) = key_of(name).filter(|_| !is_service_link(name, value)) {
+                let rank = u8::from(name.starts_with("KAFKA_CFG_"));
+                all.push((rank, Property::new(name, key, unescape(value))));
+            }
+        }
+        // Compose passes an unset `${VARIABLE}` as an empty value.
+        all.retain(|(rank, it)| {
+            !it.value.is_empty() || (*rank < 2 && ![LISTENERS, ADVERTISED].contains(&&*it.key))
+        });
+        all.sort_by_key(|(rank, _)| *rank);
+        all.into_iter().map(|(_, property)| property).collect()
+    }
+
+    /// Names the variables that would be settings if [`FROM_ENV`] were on.
+    pub(super) fn ignored_warning(&self) -> Option<String> {
+        let all = self.properties().into_iter();
+        let settings = all.filter(|it| setting_of(&it.key).is_some() || is_security_key(&it.key));
+        let names = settings.map(|property| property.place).collect::<Vec<_>>().join(", ");
+        (!names.is_empty()).then(|| {
+            format!("environment variables are ignored unless {FROM_ENV}=1 is set: {names}")
+        })
+    }
+}
+
+/// Translates the variables that the images' scripts handle themselves.
+fn image_variable(name: &str, value: &str) -> Option<(&'static str, String)> {
+    let path = format!("{SECRETS}/{value}");
+    let (directory, file) = path.rsplit_once('/')?;
+    let content = format!("${{directory:{directory}:{file}}}");
+    let (key, translated) = match name {
+        "CLUSTER_ID" | "KAFKA_CLUSTER_ID" | "KAFKA_KRAFT_CLUSTER_ID" => {
+            ("ringlane.cluster.id", value.to_owned())
+        }
+        "KAFKA_TLS_CLIENT_AUTH" => ("ssl.client.auth", value.to_owned()),
+        "KAFKA_SSL_KEYSTORE_FILENAME" => ("ssl.keystore.location", path),
+        "KAFKA_SSL_TRUSTSTORE_FILENAME" => ("ssl.truststore.location", path),
+        "KAFKA_SSL_KEY_CREDENTIALS" => ("ssl.key.password", content),
+        "KAFKA_SSL_KEYSTORE_CREDENTIALS" => ("ssl.keystore.password", content),
+        "KAFKA_SSL_TRUSTSTORE_CREDENTIALS" => ("ssl.truststore.password", content),
+        _ => return None,
+    };
+    Some((key, if value.is_empty() { String::new() } else { translated }))
+}
+
+/// Returns the key that a variable stands for. Those of the JVM and its logging have none.
+fn key_of(name: &str) -> Option<String> {
+    let rest = name.strip_prefix("KAFKA_CFG_").or_else(|| name.strip_prefix("KAFKA_"))?;
+    let is_exempt = name.ends_with("_OPTS")
+        || ["VERSION", "HOME", "ENABLE_KRAFT"].contains(&rest)
+        || ["JMX_", "LOG4J_", "TOOLS_LOG4J_"].iter().any(|prefix| rest.starts_with(prefix));
+    let key = rest.to_ascii_lowercase().replace('_', ".").replace("...", "-").replace("..", "_");
+    if name.starts_with("KAFKA_CFG_LISTENER_NAME_") {
+        // Bitnami's users write the underscore of these two listener names once.
+        let key = key.replace("name.sasl.ssl.", "name.sasl_ssl.");
+        return Some(key.replace("name.sasl.plaintext.", "name.sasl_plaintext."));
+    }
+    (!is_exempt).then_some(key)
+}
+
+/// Whether Kubernetes or Docker injected the variable, for a service whose name starts with kafka.
+fn is_service_link(name: &str, value: &str) -> bool {
+    let is_address = ["tcp://", "udp://", "sctp://"].iter().any(|it| value.starts_with(it));
+    let starts_with_digit = |rest: &str| rest.starts_with(|it: char| it.is_ascii_digit());
+    (name.ends_with("_PORT") && is_address)
+        || name.split("_PORT_").skip(1).any(starts_with_digit)
+        || name.ends_with("_SERVICE_HOST")
+        || name.contains("_SERVICE_PORT")
+}
+
+/// The images write each value into a properties file, so its backslashes are escapes. A value
+/// that is no valid line there, such as a PEM key with line breaks, is taken as it is.
+fn unescape(value: &str) -> String {
+    match Property::parse_all("", format!("key={}", value.trim()).as_bytes()).as_deref() {
+        Ok([only]) => only.value.clone(),
+        _ => value.trim().to_owned(),
+    }
+}
+
+fn setting_of(key: &str) -> Option<&'static str> {
+    match other_keys::find(&key.to_ascii_lowercase())? {
+        Known::Setting(name) | Known::InUnits(name, _) => Some(name),
+        Known::WithoutEffect(_) => None,
+    }
+}
+
+fn last_given<'a>(all: &'a [Property], setting: &str) -> Option<&'a Property> {
+    all.iter().rfind(|property| setting_of(&property.key) == Some(setting))
+}
+
+/// Returns values for settings that `given` lacks: the advertised listeners on all interfaces, and
+/// the image's `defaults`.
+pub(super) fn implied(given: &[Property], mut defaults: Vec<Property>) -> Vec<Property> {
+    defaults.retain(|it| setting_of(&it.key).is_none_or(|name| last_given(given, name).is_none()));
+    if last_given(given, LISTENERS).is_some() {
+        // The default advertised address belongs to the default listener.
+        defaults.retain(|property| property.key != ADVERTISED);
+    } else if let Some(advertised) = last_given(given, ADVERTISED) {
+        let bound: Vec<String> = advertised.value.split(',').map(on_all_interfaces).collect();
+        defaults.push(Property::new(&advertised.place, LISTENERS, bound.join(",")));
+    }
+    defaults
+}
+
+fn on_all_interfaces(listener: &str) -> String {
+    match (listener.split_once("://"), listener.rsplit_once(':')) {
+        (Some((name, _)), Some((_, port))) => format!("{name}://:{port}"),
+        _ => listener.to_owned(),
+    }
+}
+
+/// Warns about common settings of Kafka containers that put data at risk.
+pub(super) fn warnings(given: &[Property]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(dirs) = last_given(given, "log.dirs").filter(|it| it.value.starts_with("/tmp/")) {
+        warnings.push(format!(
+            "{dirs:?} is outside the image's volume, /var/lib/kafka/data: unless you mount a \
+             volume there, the records are deleted with the container"
+        ));
+    }
+    if let Some(Property { place, .. }) = given.iter().find(|it| it.key == "zookeeper.connect") {
+        warnings.push(format!(
+            "{place}: Ringlane does not use ZooKeeper: without controller.quorum.voters, each \
+             broker forms a cluster of its own"
+        ));
+    }
+    warnings
+}

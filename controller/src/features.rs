@@ -112,7 +112,7 @@ impl fmt::Display for UpgradeBlocker {
             Self::Held(node) => write!(
                 f,
                 "node {node} has ringlane.metadata.auto.upgrade=false; to finish the upgrade, run \
-                 kafka-features.sh upgrade --feature {}",
+                 ringlane cluster features --set {}",
                 MetadataLevel::LATEST
             ),
             Self::NotCommitted(why) => f.write_str(why),

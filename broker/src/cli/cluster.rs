@@ -1,8 +1,11 @@
 //! `ringlane cluster`: whether a cluster is well, and if not, what is wrong with it.
 
+mod elect;
+mod features;
 mod recover;
 mod state;
 mod survey;
+mod voters;
 
 use clap::{Args, Subcommand};
 use ringlane_client::Client;
@@ -26,6 +29,9 @@ pub(crate) struct Cluster {
 enum Command {
     Status(Status),
     Recover(recover::Recover),
+    Elect(elect::Elect),
+    Voters(voters::Voters),
+    Features(features::Features),
 }
 
 /// Show brokers, controllers, what is moved, and the partitions that need attention.
@@ -60,6 +66,9 @@ struct Status {
 impl Cluster {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self.command {
+            Command::Elect(args) => args.run(),
+            Command::Voters(args) => args.run(),
+            Command::Features(args) => args.run(),
             Command::Recover(args) => args.run(),
             Command::Status(args) => args.connect.clone().run(move |c| status(c, args.clone())),
         }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
@@ -10,6 +11,9 @@ use ringlane_reactor::{Queue, Reactor, ShardConfig, run_shards};
 
 use super::failure::Failure;
 use super::output::tell;
+use super::profile::{self, BOOTSTRAP_KEY};
+
+const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
 /// How long something has to stand in the way to be told. A broker that starts anew takes less.
 const TROUBLE_MIN: Duration = Duration::from_secs(4);
@@ -17,28 +21,45 @@ const TROUBLE_MIN: Duration = Duration::from_secs(4);
 /// Which cluster to talk to.
 #[derive(Args, Clone)]
 pub(crate) struct Connect {
-    /// A broker of the cluster; more than one separated by commas.
+    /// A broker of the cluster; more than one separated by commas. The default is
+    /// $RINGLANE_BOOTSTRAP, bootstrap.servers of --command-config or the profile, or
+    /// 127.0.0.1:9092.
     // The alias is what Kafka's tools call it.
     #[arg(
         long,
         visible_alias = "bootstrap-server",
         value_name = "HOST:PORT",
-        default_value = "127.0.0.1:9092",
+        global = true,
+        help_heading = "Connection",
         value_delimiter = ','
     )]
     bootstrap: Vec<String>,
     /// How long the cluster may take before the command gives up, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(global = true, help_heading = "Connection")]
     timeout: u64,
+    /// Use the address and the credentials of this profile: see `ringlane profile`.
+    #[arg(long, value_name = "NAME", global = true, help_heading = "Connection")]
+    profile: Option<String>,
     #[command(flatten)]
     security: CommandConfig,
+    /// Chosen once, because --command-config may be a pipe.
+    #[arg(skip)]
+    chosen: OnceLock<Result<Destination, String>>,
+}
+
+/// A cluster's addresses, and the properties to connect with.
+#[derive(Clone)]
+struct Destination {
+    bootstrap: Vec<String>,
+    properties: Properties,
 }
 
 /// How to connect to a secured listener.
 #[derive(Args, Clone)]
 pub(crate) struct CommandConfig {
     /// Kafka client properties for a secured listener: security.protocol, ssl.* and sasl.*.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", global = true, help_heading = "Connection")]
     command_config: Option<PathBuf>,
 }
 
@@ -52,27 +73,61 @@ impl CommandConfig {
     pub(crate) async fn dialer(&self, reactor: &Reactor) -> Result<Dialer, String> {
         Dialer::for_client(reactor, &self.read()?).await.map_err(|error| error.to_string())
     }
+}
 
+impl Destination {
     async fn connect(
         &self,
         reactor: &Reactor,
         mut config: ClientConfig,
     ) -> Result<Client, Failure> {
-        let properties = self.read()?;
+        let properties = &self.properties;
         if let Some(id) = properties.non_empty("client.id") {
             config.client_id = id.to_owned();
         }
-        let dialer = Dialer::for_client(reactor, &properties).await;
+        let dialer = Dialer::for_client(reactor, properties).await;
         Ok(Client::connect_with(reactor, config, dialer.map_err(|error| error.to_string())?)
             .await?)
     }
 }
 
+fn read_profile(name: &str) -> Result<Properties, String> {
+    Properties::read(&profile::existing(name)?).map_err(|error| error.to_string())
+}
+
 impl Connect {
+    fn destination(&self) -> Result<Destination, String> {
+        self.chosen.get_or_init(|| self.choose()).clone()
+    }
+
+    /// The current profile counts only if nothing else names a cluster, so that its credentials
+    /// are never sent to another one.
+    fn choose(&self) -> Result<Destination, String> {
+        let servers = |of: &Properties| of.non_empty(BOOTSTRAP_KEY).map(String::from);
+        let file = self.security.read()?;
+        let mut profile = self.profile.as_deref().map(read_profile).transpose()?;
+        let mut addresses = (!self.bootstrap.is_empty())
+            .then(|| self.bootstrap.join(","))
+            .or_else(|| profile.as_ref().and_then(servers))
+            .or_else(|| profile::variable("RINGLANE_BOOTSTRAP"))
+            .or_else(|| servers(&file));
+        if addresses.is_none() && profile.is_none() {
+            profile = profile::current()?.as_deref().map(read_profile).transpose()?;
+            addresses = profile.as_ref().and_then(servers);
+        }
+        let addresses = addresses.as_deref().unwrap_or(DEFAULT_BOOTSTRAP).split(',');
+        Ok(Destination {
+            bootstrap: addresses.map(|address| address.trim().to_owned()).collect(),
+            properties: profile.filter(|_| self.security.command_config.is_none()).unwrap_or(file),
+        })
+    }
+
     /// The settings of a client for this command.
     pub(crate) fn config(&self) -> ClientConfig {
         let timeout = Duration::from_secs(self.timeout);
-        let defaults = ClientConfig::new(self.bootstrap.iter().cloned());
+        // `run` reports why there is no destination.
+        let defaults =
+            ClientConfig::new(self.destination().map(|it| it.bootstrap).unwrap_or_default());
         ClientConfig {
             connect_timeout: defaults.connect_timeout.min(timeout),
             request_timeout: defaults.request_timeout.min(timeout),
@@ -108,11 +163,11 @@ impl Connect {
     {
         let mut config = self.config();
         change(&mut config);
-        let security = self.security.clone();
+        let cluster = self.destination()?;
         let main = move |reactor: Reactor| {
-            let (config, command, security) = (config.clone(), command.clone(), security.clone());
+            let (config, command, cluster) = (config.clone(), command.clone(), cluster.clone());
             async move {
-                let outcome = match security.connect(&reactor, config).await {
+                let outcome = match cluster.connect(&reactor, config).await {
                     Ok(client) => {
                         let telling = tell_of_trouble(client.clone());
                         let _telling = reactor.spawn(Queue::Background, telling);

@@ -17,6 +17,7 @@ use super::connect::Connect;
 use super::failure::Failure;
 use super::position::{self, Place};
 use super::progress::Progress;
+use super::selection::Topics;
 use super::topic_name::TopicName;
 use format::Format;
 use source::Source;
@@ -25,7 +26,7 @@ use written::Output;
 /// Soon enough for somebody who waits for the records of a new partition.
 const METADATA_MAX_AGE: Duration = Duration::from_secs(5);
 
-/// Read records from a topic.
+/// Read records from topics.
 #[derive(Args, Clone)]
 #[command(after_help = "What --format knows:
   %k key   %v value   %h headers   %t topic   %p partition   %o offset   %T timestamp in ms   %% a percent sign
@@ -38,12 +39,19 @@ Examples:
   ringlane consume orders --from -5 --until-end               the last five of each partition
   ringlane consume orders --from 2026-05-01T00:00:00Z --max-messages 10 --json
   ringlane consume orders --partition 3 --from 1200           from offset 1200 of partition 3
+  ringlane consume --regex 'orders-.*' --format '%t %v\\n'     several topics
   ringlane consume orders --group billing                     goes on where the group is
   ringlane consume orders --isolation-level read_committed    no open or aborted transactions
   ringlane consume tree --until-end --output copy/            each record's value becomes a file")]
 pub(crate) struct Consume {
     #[command(flatten)]
     topic: TopicName,
+    /// Further topics.
+    #[arg(value_name = "TOPIC")]
+    more: Vec<String>,
+    /// Take each TOPIC as a regular expression for whole names, matched once at the start.
+    #[arg(long)]
+    regex: bool,
     /// Where to start: `earliest`, `latest`, an offset, `-5` for the last five of each partition, a time
     /// (RFC 3339), or `@` and ms since 1970. With --group only where the group has committed nothing.
     #[arg(
@@ -129,7 +137,9 @@ async fn consume(client: Client, args: Consume) -> Result<(), Failure> {
     let is_hidden = args.output.is_none() && io::stdout().is_terminal();
     let progress = Progress::new(&reactor, "consumed", is_hidden);
     let mut output = Output::open(&client, &args).await?;
-    let mut source = Source::open(&client, &args).await?;
+    let names = [&[args.topic.to_string()], &args.more[..]].concat();
+    let topics = Topics { names, regex: args.regex }.resolve(&client).await?;
+    let mut source = Source::open(&client, &topics, &args).await?;
     let mut outcome = Ok(());
     while outcome.is_ok() && args.max_messages.is_none_or(|max| progress.records() < max) {
         let next = match race(source.next(), reactor.terminated()).await {
@@ -154,7 +164,7 @@ async fn consume(client: Client, args: Consume) -> Result<(), Failure> {
         (outcome, closed) => outcome.and(closed),
     }?;
     if !args.quiet {
-        progress.end("consumed", &format!("from {}", args.topic));
+        progress.end("consumed", &format!("from {}", topics.join(", ")));
     }
     Ok(())
 }

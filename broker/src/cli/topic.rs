@@ -1,16 +1,22 @@
 //! `ringlane topic`: topics are created, listed, described, altered and deleted.
 
+mod delete_records;
+mod placement;
+mod replicas;
+
 use clap::{ArgGroup, Args, Subcommand};
 use ringlane_client::{
     Admin, Client, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, Error, NewTopic,
     Position, TopicInfo,
 };
+use ringlane_wire::ErrorCode;
 use serde_json::json;
 
 use super::connect::Connect;
 use super::delete::delete_each;
 use super::failure::Failure;
 use super::output::{Table, list, print, print_json};
+use super::selection::{Topics, whole_names};
 
 /// Create, list, describe, alter and delete topics.
 #[derive(Args)]
@@ -21,6 +27,9 @@ use super::output::{Table, list, print, print_json};
   ringlane topic describe orders --json
   ringlane topic alter orders --partitions 24 --set max.message.bytes=10485760
   ringlane topic alter orders --unset max.message.bytes
+  ringlane topic alter orders audit --replication-factor 3
+  ringlane topic delete-records orders --before 2026-05-01T00:00:00Z
+  ringlane topic delete --regex 'test-.*' --dry-run
   ringlane topic delete orders audit")]
 pub(crate) struct Topic {
     #[command(subcommand)]
@@ -33,14 +42,20 @@ enum Command {
     List(List),
     Describe(Describe),
     Alter(Alter),
+    Reassign(replicas::Reassign),
+    DeleteRecords(delete_records::DeleteRecords),
     Delete(Delete),
 }
 
-/// Create a topic.
+/// Create topics.
 #[derive(Args, Clone)]
 struct Create {
-    /// The topic's name: letters, digits, '.', '_' and '-'.
-    name: String,
+    /// The names: letters, digits, '.', '_' and '-'.
+    #[arg(required = true, value_name = "TOPIC")]
+    names: Vec<String>,
+    /// Leave a topic that exists as it is, instead of failing.
+    #[arg(long)]
+    if_not_exists: bool,
     /// How many partitions it has; the broker's num.partitions if not said.
     #[arg(long, short, value_name = "COUNT")]
     partitions: Option<i32>,
@@ -57,6 +72,9 @@ struct Create {
 /// List the topics.
 #[derive(Args, Clone)]
 struct List {
+    /// Only topics whose whole name matches one of these regular expressions.
+    #[arg(value_name = "PATTERN")]
+    patterns: Vec<String>,
     /// Also the broker's own, as __consumer_offsets.
     #[arg(long)]
     internal: bool,
@@ -67,30 +85,33 @@ struct List {
     connect: Connect,
 }
 
-/// Show a topic: its partitions with leader, replicas and offsets, and its settings.
+/// Show topics: their partitions with leader, replicas and offsets, and their settings.
 #[derive(Args, Clone)]
 struct Describe {
-    /// The topic's name.
-    name: String,
+    #[command(flatten)]
+    topics: Topics,
     /// Also the settings that have their default value.
     #[arg(long)]
     defaults: bool,
-    /// As JSON, with all settings.
+    /// As JSON, with all settings. Several topics or --regex give an array.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     connect: Connect,
 }
 
-/// Give a topic more partitions, or change its settings.
+/// Change the partition count, the replication factor or the settings of topics.
 #[derive(Args, Clone)]
-#[command(group(ArgGroup::new("change").required(true).multiple(true).args(["partitions", "set", "unset"])))]
+#[command(group(ArgGroup::new("change").required(true).multiple(true).args(["partitions", "replication_factor", "set", "unset"])))]
 struct Alter {
-    /// The topic's name.
-    name: String,
+    #[command(flatten)]
+    topics: Topics,
     /// How many partitions it is to have, more than now. Records with a key may then go to other partitions than before.
     #[arg(long, short, value_name = "COUNT")]
     partitions: Option<i32>,
+    /// How many brokers are to hold each partition. New replicas are copied in the background.
+    #[arg(long, short, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    replication_factor: Option<u16>,
     /// Give a setting a value. May be given more than once.
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     set: Vec<(String, String)>,
@@ -104,9 +125,11 @@ struct Alter {
 /// Delete topics with all their records.
 #[derive(Args, Clone)]
 struct Delete {
-    /// The names of the topics.
-    #[arg(required = true)]
-    names: Vec<String>,
+    #[command(flatten)]
+    topics: Topics,
+    /// Show the topics, and delete nothing.
+    #[arg(long)]
+    dry_run: bool,
     /// Also the broker's own, as __consumer_offsets, which has the positions of all groups.
     #[arg(long)]
     internal: bool,
@@ -133,19 +156,39 @@ impl Topic {
                 args.connect.clone().run(move |client| describe(client, args.clone()))
             }
             Command::Alter(args) => args.connect.clone().run(move |c| alter(c, args.clone())),
+            Command::Reassign(args) => {
+                args.connect.clone().run(move |c| replicas::reassign(c, args.clone()))
+            }
+            Command::DeleteRecords(args) => {
+                args.connect.clone().run(move |c| delete_records::run(c, args.clone()))
+            }
             Command::Delete(args) => args.connect.clone().run(move |c| delete(c, args.clone())),
         }
     }
 }
 
 async fn create(client: Client, args: Create) -> Result<(), Failure> {
+    for name in &args.names {
+        create_one(&client, name, &args).await?;
+    }
+    Ok(())
+}
+
+async fn create_one(client: &Client, name: &str, args: &Create) -> Result<(), Failure> {
     let topic = NewTopic {
-        name: args.name,
+        name: name.to_owned(),
         partition_count: args.partitions,
         replication_factor: args.replication_factor,
-        configs: args.configs,
+        configs: args.configs.clone(),
     };
-    let created = Admin::new(&client).create_topic(&topic).await?;
+    let created = match Admin::new(client).create_topic(&topic).await {
+        Err(error)
+            if args.if_not_exists && error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) =>
+        {
+            return print(format!("{name} exists\n"));
+        }
+        created => created?,
+    };
     let count = created.partition_count;
     let partitions = if count == 1 { "partition" } else { "partitions" };
     print(format!("created {} with {count} {partitions}, id {}\n", topic.name, created.id))
@@ -154,6 +197,8 @@ async fn create(client: Client, args: Create) -> Result<(), Failure> {
 async fn list_all(client: Client, args: List) -> Result<(), Failure> {
     let topics = client.all_topics().await?;
     let topics = topics.iter().filter(|topic| args.internal || !topic.is_internal);
+    let patterns = whole_names(&args.patterns)?;
+    let topics = topics.filter(|topic| patterns.is_empty() || patterns.is_match(&topic.name));
     let replicas = |topic: &TopicInfo| topic.partitions.first().map_or(0, |p| p.replicas.len());
     if args.json {
         let topic = |topic: &std::rc::Rc<TopicInfo>| {
@@ -176,17 +221,36 @@ async fn list_all(client: Client, args: List) -> Result<(), Failure> {
 }
 
 async fn describe(client: Client, args: Describe) -> Result<(), Failure> {
-    let topic = client.topic(&args.name).await?;
+    let mut objects = Vec::new();
+    for (index, name) in args.topics.resolve(&client).await?.iter().enumerate() {
+        if index > 0 && !args.json {
+            print("\n")?;
+        }
+        objects.extend(describe_one(&client, name, &args).await?);
+    }
+    if args.json && (args.topics.regex || args.topics.names.len() > 1) {
+        return print_json(&objects.into());
+    }
+    objects.iter().try_for_each(print_json)
+}
+
+/// Prints a topic's tables or, with `--json`, returns its object.
+async fn describe_one(
+    client: &Client,
+    name: &str,
+    args: &Describe,
+) -> Result<Option<serde_json::Value>, Failure> {
+    let topic = client.topic(name).await?;
     let led = topic.partitions.iter().enumerate().filter(|(_, info)| info.leader.is_some());
     let led: Vec<i32> = led.map(|(index, _)| index as i32).collect();
     let wanted = |position| led.iter().map(move |&index| (index, position)).collect::<Vec<_>>();
-    let starts = client.list_offsets(&args.name, &wanted(Position::Earliest)).await?;
-    let ends = client.list_offsets(&args.name, &wanted(Position::Latest)).await?;
+    let starts = client.list_offsets(name, &wanted(Position::Earliest)).await?;
+    let ends = client.list_offsets(name, &wanted(Position::Latest)).await?;
     let offset = |list: &[ringlane_client::OffsetAt], index: usize| {
         list.iter().find(|at| at.partition == index as i32).map(|at| at.offset)
     };
-    let resource = ConfigResource::Topic(args.name.clone());
-    let configs = Admin::new(&client).describe_configs(&resource).await?;
+    let resource = ConfigResource::Topic(name.to_owned());
+    let configs = Admin::new(client).describe_configs(&resource).await?;
     let partitions = topic.partitions.iter().enumerate();
     if args.json {
         let partitions = partitions.map(|(index, info)| {
@@ -196,11 +260,11 @@ async fn describe(client: Client, args: Describe) -> Result<(), Failure> {
                 "start_offset": offset(&starts, index), "end_offset": offset(&ends, index),
             })
         });
-        return print_json(&json!({
+        return Ok(Some(json!({
             "name": &*topic.name, "id": topic.id.to_string(), "internal": topic.is_internal,
             "partitions": partitions.collect::<Vec<_>>(),
             "configs": configs.iter().map(config_json).collect::<Vec<_>>(),
-        }));
+        })));
     }
     let mut table = Table::new(&["PARTITION", "LEADER", "REPLICAS", "ISR", "START", "END"]);
     let or_none = |number: Option<i64>| number.map_or("none".into(), |n: i64| n.to_string());
@@ -215,7 +279,7 @@ async fn describe(client: Client, args: Describe) -> Result<(), Failure> {
         ]);
     }
     print(format!("{}, id {}\n\n{}", topic.name, topic.id, table.text()))?;
-    print_configs(&configs, args.defaults)
+    print_configs(&configs, args.defaults).map(|()| None)
 }
 
 fn source(entry: &ConfigEntry) -> &'static str {
@@ -246,23 +310,41 @@ fn print_configs(configs: &[ConfigEntry], defaults: bool) -> Result<(), Failure>
 }
 
 async fn alter(client: Client, args: Alter) -> Result<(), Failure> {
-    let admin = Admin::new(&client);
+    let names = args.topics.resolve(&client).await?;
+    // A misspelt name fails before any topic is changed.
+    for name in &names {
+        client.topic(name).await?;
+    }
+    if args.partitions.is_some() || !args.set.is_empty() || !args.unset.is_empty() {
+        for name in &names {
+            alter_one(&client, name, args.clone()).await?;
+        }
+    }
+    match args.replication_factor {
+        Some(factor) => replicas::set_factor(&client, &names, factor.into()).await,
+        None => Ok(()),
+    }
+}
+
+async fn alter_one(client: &Client, name: &str, args: Alter) -> Result<(), Failure> {
+    let admin = Admin::new(client);
     let set = args.set.into_iter().map(|(key, value)| ConfigChange::Set(key, value));
     let changes: Vec<_> = set.chain(args.unset.into_iter().map(ConfigChange::Delete)).collect();
     if !changes.is_empty() {
-        admin.alter_configs(&ConfigResource::Topic(args.name.clone()), &changes).await?;
+        admin.alter_configs(&ConfigResource::Topic(name.to_owned()), &changes).await?;
     }
     if let Some(count) = args.partitions {
         let done = if changes.is_empty() { "" } else { "its settings are changed" };
-        let altered = admin.create_partitions(&args.name, count).await;
+        let altered = admin.create_partitions(name, count).await;
         altered.map_err(|error| Failure::from(error).and(done))?;
     }
-    print(format!("altered {}\n", args.name))
+    print(format!("altered {name}\n"))
 }
 
 async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
     let admin = Admin::new(&client);
-    let delete = async |name: &str| {
+    let names = args.topics.resolve(&client).await?;
+    let check = async |name: &str| {
         client.refresh(&[name]).await?;
         let is_internal = client.known_topic(name).is_some_and(|topic| topic.is_internal);
         if is_internal && !args.internal {
@@ -270,7 +352,18 @@ async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
                 "{name} is the cluster's own: without it groups or transactions forget where they are; add --internal to delete it all the same"
             )));
         }
+        Ok(())
+    };
+    if args.dry_run {
+        for name in &names {
+            check(name).await?;
+            print(format!("would delete {name}\n"))?;
+        }
+        return Ok(());
+    }
+    let delete = async |name: &str| {
+        check(name).await?;
         admin.delete_topic(name).await
     };
-    delete_each(&args.names, delete).await
+    delete_each(&names, delete).await
 }

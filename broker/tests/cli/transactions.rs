@@ -1,4 +1,4 @@
-//! What an operator sees of transactions: `consume --isolation-level`, and the metrics.
+//! What an operator sees of transactions: `consume --isolation-level`, `transaction`, the metrics.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -8,7 +8,7 @@ use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 use crate::broker::{Broker, wait_until};
-use crate::command::run;
+use crate::command::{command, end, json, run};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -54,4 +54,37 @@ fn an_open_transaction_ends_read_committed_and_shows_in_the_metrics() {
     ] {
         assert!(page.lines().any(|found| found == line), "{line}: {page}");
     }
+}
+
+#[test]
+fn only_a_transaction_without_a_coordinator_can_be_aborted() {
+    let broker = Broker::start(&["transaction.state.log.num.partitions=1"]);
+    let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
+    let rows = |line| json(&broker, &words(line)).as_array().expect("an array").clone();
+    run(&broker, &words("topic create t"));
+    let _producers = ["hanging", "slow"].map(|id| {
+        let mut config = ClientConfig::new();
+        config.set("bootstrap.servers", &broker.address).set("transactional.id", id);
+        let producer: BaseProducer = config.create().expect("a producer");
+        producer.init_transactions(TIMEOUT).expect("a new id");
+        producer.begin_transaction().expect("none is open");
+        producer.send(BaseRecord::<str, str>::to("t").payload(id)).expect("queued");
+        producer.flush(TIMEOUT).expect("written");
+        producer
+    });
+    assert_eq!(rows("transaction describe slow")[0]["partitions"][0]["topic"], "t");
+    run(&broker, &words("transaction fence slow"));
+    assert_eq!(rows("transaction list --open").len(), 1);
+
+    let find = "transaction find-hanging --idle-minutes 0";
+    let abort = words("transaction abort t --partition 0 --start-offset 0");
+    assert!(rows(find).is_empty());
+    assert!(end(command(&broker, &abort), b"").stderr.contains("does not hang"));
+
+    run(&broker, &words("topic delete --internal __transaction_state"));
+    let hanging = wait_until("the coordinator has forgotten it", || rows(find).pop());
+    assert_eq!(hanging["transaction_start_offset"], 0);
+    run(&broker, &abort);
+    let producers = rows("transaction producers t");
+    assert!(producers.iter().all(|it| it["transaction_start_offset"].is_null()));
 }

@@ -40,6 +40,7 @@ mod consumer;
 mod error;
 mod group;
 pub mod groups;
+pub mod log_dirs;
 pub mod manage;
 mod metadata;
 pub mod mirror;
@@ -47,6 +48,8 @@ mod offsets;
 mod pool;
 mod producer;
 mod race;
+pub mod route;
+pub mod transactions;
 mod trouble;
 mod versions;
 

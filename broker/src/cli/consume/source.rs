@@ -1,6 +1,7 @@
 //! Where records come from: partitions of one's own choice, or those that a group gives.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_client::{
@@ -16,18 +17,20 @@ use crate::cli::position::Place;
 /// How often a member of a group looks whether it is at the end.
 const LOOK: Duration = Duration::from_millis(200);
 
+/// An offset for each topic and partition.
+type Offsets = BTreeMap<(Rc<str>, i32), i64>;
+
 pub(super) struct Source {
     reader: Reader,
     /// Where each partition ended at the start, if that is where to end.
-    ends: Option<BTreeMap<i32, i64>>,
-    /// Where partitions are taken that the topic gets later.
+    ends: Option<Offsets>,
+    /// Where partitions are taken that the topics get later.
     growing: Option<Growing>,
 }
 
 struct Growing {
     client: Client,
-    topic: String,
-    partition_count: usize,
+    topics: Vec<String>,
     look_at: Instant,
 }
 
@@ -36,31 +39,51 @@ enum Reader {
     Member(Box<GroupConsumer>),
 }
 
-impl Source {
-    pub(super) async fn open(client: &Client, args: &Consume) -> Result<Self, Failure> {
-        let topic = client.topic(&args.topic).await?;
+/// Looks `place` up in the partitions that the command reads.
+async fn offsets(
+    client: &Client,
+    topics: &[String],
+    args: &Consume,
+    place: Place,
+) -> Result<Offsets, Error> {
+    let mut offsets = Offsets::new();
+    for name in topics {
+        let topic = client.topic(name).await?;
         let all = 0..topic.partitions.len() as i32;
         let partitions: Vec<i32> =
             if args.partitions.is_empty() { all.collect() } else { args.partitions.clone() };
+        let found = place.find_as(args.isolation_level.into(), client, name, &partitions).await?;
+        offsets.extend(found.iter().map(|at| ((topic.name.clone(), at.partition), at.offset)));
+    }
+    Ok(offsets)
+}
+
+impl Source {
+    pub(super) async fn open(
+        client: &Client,
+        topics: &[String],
+        args: &Consume,
+    ) -> Result<Self, Failure> {
+        for name in topics {
+            client.topic(name).await?;
+        }
         let isolation = args.isolation_level.into();
         let consumer = ConsumerConfig { isolation, ..Default::default() };
         let mut ends = None;
         if args.until_end {
-            let latest = Place::At(Position::Latest);
-            let found = latest.find_as(isolation, client, &args.topic, &partitions).await?;
-            ends = Some(found.into_iter().map(|end| (end.partition, end.offset)).collect());
+            ends = Some(offsets(client, topics, args, Place::At(Position::Latest)).await?);
         }
         if let Some(group) = &args.group {
             let Place::At(start) = args.from else {
                 let sentence = "a group has a place of its own: give --from -COUNT without --group, or move the group with `ringlane group reset`";
                 return Err(Failure::Usage(sentence.into()));
             };
-            let config = GroupConfig { start, consumer, ..GroupConfig::new(group, [&*args.topic]) };
+            let config = GroupConfig { start, consumer, ..GroupConfig::new(group, topics) };
             let member = GroupConsumer::new(client, config);
             return Ok(Self { reader: Reader::Member(Box::new(member)), ends, growing: None });
         }
         // Looked up first: whoever starts at the end of a partition is done with it at once.
-        let starts = args.from.find_as(isolation, client, &args.topic, &partitions).await?;
+        let starts = offsets(client, topics, args, args.from).await?;
         let reset = match args.from {
             Place::At(Position::Latest) => OffsetReset::Latest,
             Place::At(Position::Offset(_)) => OffsetReset::Fail,
@@ -68,14 +91,12 @@ impl Source {
             _ => OffsetReset::Earliest,
         };
         let mut consumer = Consumer::new(client, ConsumerConfig { reset, ..consumer });
-        let start = |start: &ringlane_client::OffsetAt| {
-            (&*args.topic, start.partition, Position::Offset(start.offset))
-        };
-        consumer.assign(starts.iter().map(start));
+        consumer.assign(
+            starts.iter().map(|((topic, index), at)| (&**topic, *index, Position::Offset(*at))),
+        );
         let growing = Growing {
             client: client.clone(),
-            topic: args.topic.to_string(),
-            partition_count: partitions.len(),
+            topics: topics.to_vec(),
             look_at: client.reactor().now() + client.config().metadata_max_age,
         };
         let growing = Some(growing).filter(|_| ends.is_none() && args.partitions.is_empty());
@@ -110,13 +131,12 @@ impl Source {
             Reader::Alone(consumer) => consumer.positions(),
             Reader::Member(member) => member.positions(),
         };
-        let is_over = |partition: &i32, position: &Option<i64>| {
-            let end = ends.get(partition).copied().unwrap_or(0);
+        let is_over = |(topic, partition, position): &(Rc<str>, i32, Option<i64>)| {
+            let end = ends.get(&(topic.clone(), *partition)).copied().unwrap_or(0);
             position.is_some_and(|position| position >= end)
         };
         // A member that has no partition yet, or none to itself, is not at the end of anything.
-        !positions.is_empty()
-            && positions.iter().all(|(_, partition, position)| is_over(partition, position))
+        !positions.is_empty() && positions.iter().all(is_over)
     }
 
     /// Of the last piece, only what lies before `offset` was used.
@@ -144,19 +164,21 @@ impl Growing {
             return reactor.timeout(wait, consumer.poll()).await.ok().transpose();
         }
         self.look_at = reactor.now() + self.client.config().metadata_max_age;
+        let names: Vec<&str> = self.topics.iter().map(String::as_str).collect();
         // What keeps it from asking shows elsewhere.
-        let _ = self.client.refresh(&[&self.topic]).await;
-        let known = self.client.known_topic(&self.topic);
-        let count = known.map_or(0, |topic| topic.partitions.len());
-        if count > self.partition_count {
-            let own = consumer.positions();
+        let _ = self.client.refresh(&names).await;
+        let own = consumer.positions();
+        let mut new = Vec::new();
+        for name in names {
+            let count = self.client.known_topic(name).map_or(0, |topic| topic.partitions.len());
+            let assigned = own.iter().filter(|(topic, ..)| **topic == *name).count();
+            new.extend((assigned..count).map(|index| (name, index as i32, Position::Earliest)));
+        }
+        if !new.is_empty() {
             let own = own.iter().map(|(topic, partition, position)| {
                 (&**topic, *partition, position.map_or(Position::Earliest, Position::Offset))
             });
-            let new = self.partition_count as i32..count as i32;
-            let new = new.map(|partition| (&*self.topic, partition, Position::Earliest));
             consumer.assign(own.chain(new));
-            self.partition_count = count;
         }
         Ok(None)
     }

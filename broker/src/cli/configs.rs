@@ -1,0 +1,102 @@
+//! Reads and changes the settings of brokers, their loggers, and client metrics subscriptions.
+
+use ringlane_client::route::{self, Target};
+use ringlane_client::{Client, Error, NodeId};
+use ringlane_properties::HIDDEN;
+use ringlane_wire::messages::describe_configs::DescribeConfigsResource;
+use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
+use ringlane_wire::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use serde_json::{Value, json};
+
+const BROKER: i8 = 4;
+const BROKER_LOGGER: i8 = 8;
+pub(crate) const CLIENT_METRICS: i8 = 16;
+
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+
+/// Something that has settings.
+pub(crate) struct Resource {
+    resource_type: i8,
+    name: String,
+    target: Target<'static>,
+}
+
+impl Resource {
+    /// One broker, or the defaults of all.
+    pub(crate) fn broker(id: Option<NodeId>) -> Self {
+        let name = id.map(|id| id.to_string()).unwrap_or_default();
+        Self { resource_type: BROKER, name, target: id.map_or(Target::Any, Target::Broker) }
+    }
+
+    pub(crate) fn loggers(id: NodeId) -> Self {
+        Self { resource_type: BROKER_LOGGER, ..Self::broker(Some(id)) }
+    }
+
+    pub(crate) fn subscription(name: &str) -> Self {
+        Self { resource_type: CLIENT_METRICS, name: name.to_owned(), target: Target::Any }
+    }
+
+    /// Returns `name`, `value`, `source` and `read_only` of each setting, by name.
+    pub(crate) async fn describe(&self, client: &Client) -> Result<Vec<Value>, Error> {
+        let resources = vec![DescribeConfigsResource {
+            resource_type: self.resource_type,
+            resource_name: &self.name,
+            configuration_keys: None,
+        }];
+        let request = DescribeConfigsRequest { resources, ..Default::default() };
+        let described = route::call(client, self.target, &request, |frame| {
+            let mut rows = Vec::new();
+            for mut result in frame.decode::<DescribeConfigsRequest<'_>>()?.results {
+                frame.check(result.error_code, &self.name, result.error_message)?;
+                result.configs.sort_by_key(|config| config.name);
+                rows.extend(result.configs.iter().map(|config| {
+                    let value = if config.is_sensitive { Some(HIDDEN) } else { config.value };
+                    json!({
+                        "name": config.name, "value": value, "read_only": config.read_only,
+                        "source": source(config.config_source),
+                    })
+                }));
+            }
+            Ok(rows)
+        });
+        described.await
+    }
+
+    /// Applies all changes or none.
+    pub(crate) async fn alter(
+        &self,
+        client: &Client,
+        set: &[(String, String)],
+        unset: &[String],
+    ) -> Result<(), Error> {
+        let set = set.iter().map(|(name, value)| (name, SET, Some(value.as_str())));
+        let configs = set.chain(unset.iter().map(|name| (name, DELETE, None))).map(
+            |(name, config_operation, value)| AlterableConfig { name, config_operation, value },
+        );
+        let resources = vec![AlterConfigsResource {
+            resource_type: self.resource_type,
+            resource_name: &self.name,
+            configs: configs.collect(),
+        }];
+        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+        let altered = route::call(client, self.target, &request, |frame| {
+            let results = frame.decode::<IncrementalAlterConfigsRequest<'_>>()?.responses;
+            results
+                .iter()
+                .try_for_each(|it| frame.check(it.error_code, &self.name, it.error_message))
+        });
+        altered.await
+    }
+}
+
+/// Names a code of Kafka's `ConfigSource`.
+fn source(code: i8) -> &'static str {
+    match code {
+        2 | 6 => "broker",
+        3 => "cluster",
+        4 => "startup",
+        5 => "default",
+        _ => "other",
+    }
+}

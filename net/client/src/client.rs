@@ -250,7 +250,7 @@ impl Client {
         Ok(self.any_broker().await?.version(api_key).is_ok())
     }
 
-    fn address_of(&self, node: NodeId) -> Result<Rc<str>, Error> {
+    pub(crate) fn address_of(&self, node: NodeId) -> Result<Rc<str>, Error> {
         let metadata = self.0.metadata.borrow();
         let broker = metadata.brokers.get(&node);
         broker.map(|broker| broker.address.clone()).ok_or_else(|| Error::Connect {

@@ -49,6 +49,7 @@ mod pool;
 mod producer;
 mod race;
 pub mod route;
+pub mod share;
 pub mod transactions;
 mod trouble;
 mod versions;

@@ -20,6 +20,7 @@ mod replication;
 pub mod security;
 pub mod server;
 mod shard;
+mod share;
 mod start_error;
 
 pub use logs::misnamed;

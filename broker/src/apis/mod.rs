@@ -20,6 +20,7 @@ mod peer;
 mod records;
 mod scatter;
 mod security;
+mod share;
 mod telemetry;
 mod throttle;
 mod topics;
@@ -84,7 +85,8 @@ apis! {
         [Describe Topic, Create Topic, Create Cluster, Describe Cluster] audited;
     OffsetCommit => groups::offset_commit, [Read Group, Read Topic];
     OffsetFetch => groups::offset_fetch, [Describe Group, Describe Topic];
-    FindCoordinator => discovery::find_coordinator, [Describe Group, Describe TransactionalId];
+    FindCoordinator => discovery::find_coordinator,
+        [Describe Group, Describe TransactionalId, ClusterAction Cluster];
     JoinGroup => groups::join_group, [Read Group];
     Heartbeat => groups::heartbeat, [Read Group];
     LeaveGroup => groups::leave_group, [Read Group];
@@ -147,8 +149,15 @@ apis! {
     PushTelemetry => telemetry::push_telemetry, [anyone];
     ListConfigResources => admin::list_config_resources, [DescribeConfigs Cluster];
     DescribeTopicPartitions => discovery::describe_topic_partitions, [Describe Topic];
+    ShareFetch => share::share_fetch, [Read Group, Read Topic];
+    ShareAcknowledge => share::share_acknowledge, [Read Group, Read Topic];
     AddRaftVoter => admin::add_raft_voter, [Alter Cluster] audited;
     RemoveRaftVoter => admin::remove_raft_voter, [Alter Cluster] audited;
+    InitializeShareGroupState => share::initialize_state, [ClusterAction Cluster];
+    ReadShareGroupState => share::read_state, [ClusterAction Cluster];
+    WriteShareGroupState => share::write_state, [ClusterAction Cluster];
+    DeleteShareGroupState => share::delete_state, [ClusterAction Cluster];
+    ReadShareGroupStateSummary => share::read_state_summary, [ClusterAction Cluster];
     UnregisterController => admin::unregister_controller, [Alter Cluster] audited;
     Manage => manage,
         [Describe Cluster, Alter Cluster, ClusterAction Cluster, DescribeConfigs Cluster,

@@ -4,7 +4,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use ringlane_reactor::{Instant, Task};
+use ringlane_reactor::{Instant, OneshotSender, Task};
 
 use crate::security::Session;
 
@@ -22,6 +22,8 @@ pub(crate) struct Peer {
     pub(super) has_only_controller_apis: OnceCell<bool>,
     /// What its ApiVersions said.
     pub(super) software: RefCell<Software>,
+    /// Its id among the owners of share sessions, and a sender whose drop ends them.
+    pub(super) share_sessions: OnceCell<(u64, OneshotSender<()>)>,
     /// Closes the connection of a producer that stalls after AddOffsetsToTxn.
     pub(super) stall_timer: Cell<Option<Task<()>>>,
 }
@@ -44,6 +46,7 @@ impl Peer {
             over_quota_until: Cell::default(),
             has_only_controller_apis: OnceCell::new(),
             software: RefCell::default(),
+            share_sessions: OnceCell::new(),
             stall_timer: Cell::default(),
         }
     }

@@ -58,7 +58,16 @@ impl Stopwatch {
 
 /// Returns whether only brokers ask so. They are not limited.
 fn is_of_brokers(api: ApiKey, version: i16) -> bool {
-    api == ApiKey::WriteTxnMarkers || api == ApiKey::AddPartitionsToTxn && version >= 4
+    let share_state = [
+        ApiKey::InitializeShareGroupState,
+        ApiKey::ReadShareGroupState,
+        ApiKey::WriteShareGroupState,
+        ApiKey::DeleteShareGroupState,
+        ApiKey::ReadShareGroupStateSummary,
+    ];
+    api == ApiKey::WriteTxnMarkers
+        || share_state.contains(&api)
+        || api == ApiKey::AddPartitionsToTxn && version >= 4
 }
 
 impl Request {

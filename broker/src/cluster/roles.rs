@@ -7,7 +7,9 @@ use ringlane_batch::PartitionIndex;
 use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::Queue;
 
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, group_config, transaction_config};
+use crate::coordinator::{
+    OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, group_config, transaction_config,
+};
 use crate::partition::{Assignment, Partition};
 use crate::replication;
 use crate::shard::Shard;
@@ -96,6 +98,7 @@ fn take_office(shard: &Shard, image: &ClusterImage, partition: &Rc<Partition>) {
             let settings = transaction_config(config, image);
             shard.transactions.coordinators.elect(reactor, settings, partition);
         }
+        (SHARE_STATE_TOPIC, true) => shard.share.coordinators.elect(reactor, (), partition),
         _ => resign(shard, partition),
     }
 }
@@ -103,5 +106,6 @@ fn take_office(shard: &Shard, image: &ClusterImage, partition: &Rc<Partition>) {
 /// Ends the coordination of what `partition` holds, if it holds anything of that kind.
 pub(super) fn resign(shard: &Shard, partition: &Partition) {
     shard.groups.resign(partition.key);
+    shard.share.resign(partition.key);
     shard.transactions.coordinators.resign(partition.key);
 }

@@ -4,6 +4,7 @@
 //! the rest of the broker are queued for another task.
 
 mod groups;
+mod share_state;
 mod state_log;
 mod topics;
 mod transactions;
@@ -28,7 +29,9 @@ use crate::race::race;
 
 pub(crate) use groups::group_config;
 use state_log::StateLog;
-pub(crate) use topics::{INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, internal_topic};
+pub(crate) use topics::{
+    INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, internal_topic,
+};
 pub(crate) use transactions::{TRANSACTION_VERSION, TransactionEffect, transaction_config};
 
 /// The first pause before a partition that could not be read is read again, which doubles, and the

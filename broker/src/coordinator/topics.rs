@@ -10,6 +10,9 @@ pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The topic that holds the state of transactional ids.
 pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
+/// The topic that holds the state of share partitions.
+pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
+
 /// A topic that is created on first use, grows with the cluster, and is closed to producers.
 pub(crate) struct InternalTopic {
     pub(crate) name: &'static str,
@@ -22,6 +25,7 @@ pub(crate) struct Layout {
     pub(crate) replication_factor: i16,
     segment_bytes: i32,
     min_in_sync: Option<i32>,
+    batch_bytes_max: Option<i32>,
 }
 
 pub(crate) const INTERNAL_TOPICS: &[InternalTopic] = &[
@@ -32,6 +36,7 @@ pub(crate) const INTERNAL_TOPICS: &[InternalTopic] = &[
             replication_factor: config.offsets_topic_replication_factor,
             segment_bytes: config.offsets_topic_segment_bytes,
             min_in_sync: None,
+            batch_bytes_max: None,
         },
     },
     InternalTopic {
@@ -41,6 +46,18 @@ pub(crate) const INTERNAL_TOPICS: &[InternalTopic] = &[
             replication_factor: config.transaction_state_log_replication_factor,
             segment_bytes: config.transaction_state_log_segment_bytes,
             min_in_sync: Some(config.transaction_state_log_min_isr),
+            batch_bytes_max: None,
+        },
+    },
+    InternalTopic {
+        name: SHARE_STATE_TOPIC,
+        layout: |config| Layout {
+            partition_count: config.share_coordinator_state_topic_num_partitions,
+            replication_factor: config.share_coordinator_state_topic_replication_factor,
+            segment_bytes: config.share_coordinator_state_topic_segment_bytes,
+            min_in_sync: Some(config.share_coordinator_state_topic_min_isr),
+            // The largest snapshot of a share partition.
+            batch_bytes_max: Some(8 << 20),
         },
     },
 ];
@@ -57,6 +74,7 @@ impl Layout {
             ("cleanup.policy", Some("compact".to_owned())),
             ("segment.bytes", Some(self.segment_bytes.to_string())),
             ("min.insync.replicas", self.min_in_sync.map(|count| count.to_string())),
+            ("max.message.bytes", self.batch_bytes_max.map(|bytes| bytes.to_string())),
         ];
         configs.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
     }

@@ -12,7 +12,7 @@ use ringlane_storage::{RoundStats, WriteOnceStats};
 use ringlane_wire::ApiKey;
 
 use super::metrics_endpoint::{self, Body, Family, Page, Route};
-use super::{tls_metrics, transaction_metrics};
+use super::{share_metrics, tls_metrics, transaction_metrics};
 use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
 use crate::group::Effects;
@@ -177,6 +177,7 @@ async fn page(shard: Rc<Shard>) -> String {
     let transactions = transaction_metrics::add_totals(&mut page, &shard).await;
     add_partitions(&mut page, &shard, &all).await;
     transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;
+    share_metrics::add(&mut page, &shard, ROWS_AT_ONCE).await;
     add_clients(&mut page, &shard, &all).await;
     page.finish()
 }

@@ -47,6 +47,7 @@ mod closing;
 mod deprecated;
 mod metrics;
 mod metrics_endpoint;
+mod share_metrics;
 mod tls_metrics;
 mod transaction_metrics;
 mod transport;
@@ -518,6 +519,7 @@ async fn begin_work(shard: &Rc<Shard>) {
         spawn(Box::pin(full_disk::report(shard.clone())));
         let effects = effects::run(shard.clone());
         shard.reactor.spawn(Queue::Client, effects).detach();
+        spawn(Box::pin(crate::share::remove_deleted_topics(shard.clone())));
         spawn(Box::pin(retention::run(shard.clone())));
         spawn(Box::pin(cluster::report_log_ends(shard.clone())));
         shard.reactor.spawn(Queue::Replication, disks::run(shard.clone())).detach();

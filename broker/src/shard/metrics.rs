@@ -68,6 +68,17 @@ counters! {
     requests, "Requests begun.";
     batches_appended, "Record batches appended.";
     partitions_read, "Partitions read for fetches, each time that they were.";
+    share_records_delivered, "Deliveries of records to share groups, repeated ones included.";
+    share_records_accepted, "Records that share consumers accepted.";
+    share_records_released, "Records released by a share consumer, or at the end of its session.";
+    share_records_rejected, "Records that share consumers rejected.";
+    share_locks_expired, "Records whose acquisition lock expired.";
+    share_records_exhausted, "Records that reached the delivery limit.";
+    share_records_deleted, "Offsets deleted from a log before a share group had settled them.";
+    share_dead_letters, "Dead letters written.";
+    share_dead_letter_errors, "Failed attempts to write dead letters.";
+    share_state_writes, "Changes of share partitions that their coordinator stored.";
+    share_state_errors, "Calls to a share coordinator that failed despite retries.";
     scrubbed_bytes, "Bytes that the scrubber read.";
     damaged_ranges_found, "Damaged ranges of logs that the scrubber found.";
     damaged_ranges_repaired, "Damaged ranges that were repaired from another replica.";

@@ -16,6 +16,7 @@ mod partitions;
 mod published;
 pub(crate) mod replication;
 mod router;
+pub(crate) mod share;
 mod transactions;
 mod transport;
 
@@ -44,6 +45,7 @@ use partitions::Partitions;
 use published::Published;
 use replication::ReplicationState;
 use router::Router;
+use share::ShareState;
 use transactions::TransactionsState;
 use transport::Transport;
 
@@ -91,6 +93,7 @@ pub(crate) struct Shard {
     pub(crate) replication: ReplicationState,
     /// One group coordinator for each partition of `__consumer_offsets` that the shard leads.
     pub(crate) groups: Coordinators<Groups>,
+    pub(crate) share: ShareState,
     pub(crate) transactions: TransactionsState,
     /// The TLS keys and the logins of the listeners.
     pub(crate) transport: Transport,
@@ -123,6 +126,7 @@ impl Shard {
             logs: LogsState::new(Cleaner::new(reactor, cleaner_config(&config, shards))),
             replication: ReplicationState::default(),
             groups: Coordinators::default(),
+            share: ShareState::default(),
             transactions: TransactionsState::default(),
             transport: Transport::default(),
             metrics: Metrics::default(),

@@ -1,19 +1,23 @@
-//! FindCoordinator (KIP-699): the node that coordinates a group or a transactional id. Makes the
-//! internal topic for the first who asks.
+//! FindCoordinator (KIP-699): the node that coordinates a group, a transactional id or a share
+//! partition. Creates the internal topic on first use.
 
+use ringlane_share::state::StateKey;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
 
 use crate::apis::{Handled, Request, coordinators, isolated};
-use crate::cluster::nodes;
-use crate::coordinator::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::cluster::{features, nodes};
+use crate::coordinator::{self, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::security::{Operation, Resource};
 
-/// Key types; share groups (2) are not built yet.
+/// Key types.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
+const SHARE: i8 = 2;
+/// The first version with that key type.
+const SHARE_FROM: i16 = 6;
 
 /// Where a coordinator is, or why nobody can say.
 struct Place {
@@ -50,9 +54,15 @@ async fn find(request: &Request, key_type: i8, key: &str) -> Result<Place, Error
     let (topic, resource) = match key_type {
         GROUP => (OFFSETS_TOPIC, Resource::group(key)),
         TRANSACTION => (TRANSACTIONS_TOPIC, Resource::transactional_id(key)),
+        SHARE if request.version >= SHARE_FROM => (SHARE_STATE_TOPIC, Resource::CLUSTER),
         _ => return Err(ErrorCode::INVALID_REQUEST),
     };
-    request.require(Operation::Describe, resource)?;
+    let operation = if key_type == SHARE { Operation::ClusterAction } else { Operation::Describe };
+    request.require(operation, resource)?;
+    if key_type == SHARE {
+        StateKey::parse(key).ok_or(ErrorCode::INVALID_REQUEST)?;
+        features::require_share_groups(shard)?;
+    }
     if key_type == TRANSACTION && key.is_empty() {
         return Err(ErrorCode::INVALID_REQUEST);
     }

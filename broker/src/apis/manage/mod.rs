@@ -1,6 +1,8 @@
 //! Manage: the administrative calls for which Kafka has no API. A handler takes the request and a
 //! [`Call`], and audits what it changes.
 
+mod share;
+
 use ringlane_client::manage::Call;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{ManageRequest, ManageResponse};
@@ -27,7 +29,10 @@ macro_rules! calls {
     };
 }
 
-calls! {}
+calls! {
+    share::due_rank, ClusterAction;
+    share::log_bounds, ClusterAction;
+}
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: ManageRequest = request.decode()?;

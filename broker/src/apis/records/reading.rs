@@ -173,7 +173,8 @@ fn check_offset(partition: &Partition, point: &ReadPoint, offset: Offset) -> Res
     Ok(())
 }
 
-fn error_code_of(partition: &Partition, error: &ReadError) -> ErrorCode {
+/// Logs a failed read, and returns its error code.
+pub(crate) fn error_code_of(partition: &Partition, error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OffsetOutOfRange { .. } => return ErrorCode::OFFSET_OUT_OF_RANGE,
         // The log has reported it once, and consumers retry without end.

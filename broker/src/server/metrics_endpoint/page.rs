@@ -117,6 +117,19 @@ families! {
     PartitionBytes: Gauge, "partition_bytes", ["topic", "partition"], "Size of its log here.";
     GroupOffset: Gauge, "group_offset", ["group", "topic", "partition"], "Offset that a group has committed. On the group's coordinator.";
     GroupLag: Gauge, "group_lag_records", ["group", "topic", "partition"], "Records behind that offset, where the coordinator has a replica of the partition.";
+    ShareSessions: Gauge, "share_sessions", [], "Open share sessions.";
+    ShareStartOffset: Gauge, "share_start_offset", ["group", "topic", "partition"],
+        "First offset that a share group has not settled. On the share coordinator.";
+    ShareLag: Gauge, "share_lag_records", ["group", "topic", "partition"],
+        "Offsets that are not settled. On the leader, once the group has fetched from it.";
+    ShareLocked: Gauge, "share_locked_records", ["group", "topic", "partition"],
+        "Records that members have locked.";
+    ShareWaiting: Gauge, "share_waiting_records", ["group", "topic", "partition"],
+        "Records that wait for their delay or back-off.";
+    ShareDead: Gauge, "share_pending_dead_letters", ["group", "topic", "partition"],
+        "Records whose dead letter is not written yet.";
+    ShareRangeLimit: Gauge, "share_at_range_limit", ["group", "topic", "partition"],
+        "1 while ringlane.share.partition.max.waiting.ranges holds back new records.";
     ClientMetric: Gauge, "client_metric", ["client_id", "instance", "metric", "attributes"], "What clients report of themselves, where a subscription asks for it (KIP-714).";
     RowsLeftOut: Gauge, "rows_left_out", [], "Rows of partitions and groups that this page has no room for.";
 }

@@ -1,0 +1,206 @@
+//! The task of a queue: loads its state, stores its changes, and ends its locks and waits.
+
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ringlane_batch::{Offset, TimestampMs};
+use ringlane_reactor::{Instant, Queue};
+use ringlane_share::partition::SharePartition;
+use ringlane_share::state::{Operation, Response, UNRESOLVED};
+use ringlane_wire::ErrorCode;
+use tracing::warn;
+
+use super::{dead_letters, persister};
+use crate::config::OffsetReset;
+use crate::partition::Partition;
+use crate::race::race;
+use crate::shard::Shard;
+use crate::shard::share::{ShareQueue, ShareSettings};
+
+/// Limits the queues of a shard that have no state, because clients may name any group.
+const LOADING_MAX: usize = 10_000;
+/// How long a queue returns its error before it is loaded again.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How often a queue without writes checks whether its state was reset or deleted.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Returns the queue of a partition that this shard leads, and starts to load it if necessary. It
+/// also has the coordinator confirm that the offsets were not reset before `joined_at`.
+pub(crate) fn open(
+    shard: &Rc<Shard>,
+    group: &Arc<str>,
+    partition: Rc<Partition>,
+    joined_at: Instant,
+) -> Result<Rc<ShareQueue>, ErrorCode> {
+    if let Some(queue) = shard.share.find(group, partition.key).filter(|it| !it.is_deposed()) {
+        match queue.error.get() {
+            None => {
+                queue.confirm_since(joined_at);
+                return Ok(queue);
+            }
+            Some(ErrorCode::FENCED_STATE_EPOCH) => {}
+            Some(_) if queue.opened_at < joined_at => {}
+            Some(error) => return Err(error),
+        }
+    }
+    if Rc::strong_count(&shard.share.loading) > LOADING_MAX {
+        return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
+    }
+    let queue = ShareQueue::new(group.clone(), partition, shard.reactor.now());
+    if queue.is_deposed() {
+        return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    }
+    // Loading counts as the first write.
+    queue.writes.borrow_mut().begin(queue.opened_at);
+    shard.share.insert(queue.clone());
+    let task = run(shard.clone(), queue.clone(), Some(shard.share.loading.clone()));
+    shard.reactor.spawn(Queue::Client, task).detach();
+    Ok(queue)
+}
+
+async fn run(shard: Rc<Shard>, queue: Rc<ShareQueue>, mut loading: Option<Rc<()>>) {
+    let store = async {
+        let Err(error) = load_and_store(&shard, &queue, &mut loading).await;
+        queue.close(error);
+    };
+    let upkeep = race(watch_state(&shard, &queue), dead_letters::run(&shard, &queue));
+    race(tick_until_closed(&shard, &queue), race(store, upkeep)).await;
+    if !queue.is_deposed() {
+        shard.reactor.sleep(RETRY_PAUSE).await;
+    }
+    shard.share.remove(&queue);
+}
+
+async fn tick_until_closed(shard: &Shard, queue: &ShareQueue) {
+    while queue.error.get().is_none() {
+        let timer = queue.timer.get();
+        let moved = async {
+            while queue.timer.get() == timer && queue.error.get().is_none() {
+                queue.work.notified().await;
+            }
+        };
+        match timer {
+            None => moved.await,
+            Some(at) if at > shard.reactor.now() => {
+                race(moved, shard.reactor.sleep_until(at)).await;
+            }
+            Some(_) => {
+                queue.timer.set(None);
+                queue.update(shard, SharePartition::tick);
+            }
+        }
+    }
+}
+
+async fn load_and_store(
+    shard: &Rc<Shard>,
+    queue: &ShareQueue,
+    loading: &mut Option<Rc<()>>,
+) -> Result<Infallible, ErrorCode> {
+    let state = Box::pin(load(shard, queue)).await?;
+    let policy = ShareSettings::of(shard, &queue.key.group).policy;
+    queue.machine.replace(Some(SharePartition::load(&state, policy, shard.reactor.now())));
+    *loading = None;
+    loop {
+        queue.writes.borrow_mut().finish();
+        queue.stored.notify_all();
+        queue.update(shard, |_, _| ());
+        while !queue.writes.borrow().is_wanted() {
+            queue.work.notified().await;
+        }
+        let change = queue.machine.borrow_mut().as_mut().map(SharePartition::take_change);
+        let change = change.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+        queue.writes.borrow_mut().begin(shard.reactor.now());
+        call(shard, queue, Operation::Write(change)).await?;
+        shard.metrics.share_state_writes.increment();
+    }
+}
+
+/// Fences earlier leaders, and returns the state with a start offset that is stored.
+async fn load(shard: &Rc<Shard>, queue: &ShareQueue) -> Response {
+    let log_end = queue.partition.log_end();
+    let mut state = call(shard, queue, Operation::Read(queue.leader_epoch)).await?;
+    if state.end_offset() > queue.partition.log_end() {
+        // New records will get these offsets, and must not count as settled.
+        let (state_epoch, start_offset) =
+            (state.state_epoch.saturating_add(1), state.start_offset.min(log_end));
+        let (group, topic) = (&queue.key.group, &queue.partition.topic);
+        warn!(
+            ?group, %topic, partition = queue.key.partition.1.0,
+            "the share group is ahead of the log, and continues at offset {start_offset}"
+        );
+        call(shard, queue, Operation::Initialize { state_epoch, start_offset }).await?;
+        return Err(ErrorCode::FENCED_STATE_EPOCH);
+    }
+    if state.start_offset == UNRESOLVED {
+        state.start_offset = initial_offset(shard, queue, log_end).await?;
+        call(shard, queue, Operation::Write(state.clone())).await?;
+    }
+    Ok(state)
+}
+
+/// Applies `share.auto.offset.reset`. `log_end` is that of the first fetch, so that `latest`
+/// includes what was produced while the state was loading.
+async fn initial_offset(
+    shard: &Shard,
+    queue: &ShareQueue,
+    log_end: Offset,
+) -> Result<Offset, ErrorCode> {
+    let partition = &queue.partition;
+    while partition.is_undecided() {
+        partition.changed().await;
+    }
+    let latest = partition.high_watermark().offset().min(log_end);
+    match ShareSettings::of(shard, &queue.key.group).group.share_auto_offset_reset {
+        OffsetReset::Latest => Ok(latest),
+        OffsetReset::Earliest => Ok(partition.log_start()),
+        OffsetReset::ByDuration(age) => {
+            let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+            let since = TimestampMs(shard.reactor.wall_clock_ms().saturating_sub(age_ms).max(0));
+            let found = partition.offset_for_timestamp(since).await;
+            let found = found.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
+            Ok(found.map_or(latest, |found| found.offset.min(latest)))
+        }
+    }
+}
+
+/// Retries an operation until it succeeds, or returns the error with which to close the queue.
+async fn call(shard: &Rc<Shard>, queue: &ShareQueue, operation: Operation) -> Response {
+    loop {
+        let error = match persister::call(shard, &queue.key, operation.clone()).await {
+            Err(ErrorCode::FENCED_LEADER_EPOCH) => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            // The group has no state for this partition.
+            Err(ErrorCode::INVALID_REQUEST) => return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+            Err(error) if error != ErrorCode::FENCED_STATE_EPOCH => error,
+            response => return response,
+        };
+        shard.metrics.share_state_errors.increment();
+        if !std::mem::replace(&mut queue.writes.borrow_mut().is_stalled, true) {
+            let (group, topic) = (&queue.key.group, &queue.partition.topic);
+            warn!(
+                ?group, %topic, partition = queue.key.partition.1.0,
+                "deliveries pause until __share_group_state can be written: {error}"
+            );
+        }
+        shard.reactor.sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Closes a queue that is obsolete, even if nobody uses it.
+async fn watch_state(shard: &Rc<Shard>, queue: &ShareQueue) {
+    while !queue.is_deposed() {
+        let before = queue.writes.borrow().latest();
+        shard.reactor.sleep(CHECK_INTERVAL).await;
+        let is_idle = queue.update(shard, |_, _| queue.writes.borrow().latest() == before);
+        if is_idle == Some(true)
+            && let Ok(summary) = persister::call(shard, &queue.key, Operation::Summarize).await
+            && queue.inspect(|machine| machine.is_described_by(&summary)) == Some(false)
+        {
+            // A summary may be outdated, so a write decides.
+            queue.confirm_since(shard.reactor.now());
+        }
+    }
+    queue.close(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+}

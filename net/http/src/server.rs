@@ -1,0 +1,255 @@
+//! Accepts connections, and passes each complete request to a handler.
+
+use std::cell::Cell;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::select;
+use http::{StatusCode, header};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use ringlane_reactor::{Instant, Listener, Queue, Reactor, Stream as Socket, Task};
+use ringlane_transport::{Acceptor, Stream};
+use tracing::debug;
+
+use crate::io::Io;
+use crate::{Request, Response, TEXT, body, response};
+
+const BACKLOG: u32 = 128;
+
+/// How long to wait for a port, which a killed process may hold for some milliseconds more.
+const RELEASE_WAIT: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// Closing with unread bytes resets the connection, and the client would not see its 413.
+const DISCARD_BYTES_MAX: usize = 16 << 20;
+
+/// A keep-alive connection that has been idle for this long gives way to a new one.
+const EVICTION_IDLE_MIN: Duration = Duration::from_secs(1);
+
+/// The limits of a server.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct ServerConfig {
+    /// Makes it an HTTPS server.
+    pub tls: Option<Rc<Acceptor>>,
+    /// A further connection replaces an idle one, or is closed at once.
+    pub connections_max: usize,
+    /// A longer request line with headers gets 431.
+    pub head_bytes_max: usize,
+    /// A longer body gets 413.
+    pub body_bytes_max: usize,
+    /// The time for a client to take a response and to send the head of its next request.
+    pub idle_timeout: Duration,
+    /// The time for a request's body and its handler. Then the handler is cancelled, with 503.
+    pub request_timeout: Duration,
+    /// Whether a connection serves more than one request.
+    pub keep_alive: bool,
+    /// Where connections and handlers run.
+    pub queue: Queue,
+}
+
+impl Default for ServerConfig {
+    fn default() -> Self {
+        Self {
+            tls: None,
+            connections_max: 64,
+            head_bytes_max: 32 << 10,
+            body_bytes_max: 1 << 20,
+            idle_timeout: Duration::from_secs(30),
+            request_timeout: Duration::from_secs(60),
+            keep_alive: true,
+            queue: Queue::Background,
+        }
+    }
+}
+
+/// The client of a request. The server puts it into the request's extensions.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Peer {
+    /// Its address.
+    pub address: SocketAddr,
+    /// Whether it uses TLS.
+    pub is_encrypted: bool,
+    /// The subject of its verified certificate.
+    pub subject: Option<String>,
+}
+
+/// In a response's extensions, closes the connection instead of sending the response.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the handler aborted the connection")]
+pub struct Abort;
+
+/// Listens on `address`. Also returns the address with its real port.
+///
+/// # Errors
+/// As bind(2).
+pub async fn listen(reactor: &Reactor, address: SocketAddr) -> io::Result<(Listener, SocketAddr)> {
+    let deadline = reactor.now() + RELEASE_WAIT;
+    loop {
+        match reactor.reserve(address) {
+            Ok(reserved) => return Ok((reactor.listen(&reserved, BACKLOG)?, reserved.address())),
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && reactor.now() < deadline => {
+                reactor.sleep(RETRY_PAUSE).await;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+type Boxed<T> = Pin<Box<dyn Future<Output = T>>>;
+
+/// Serves requests forever. Dropping the future closes the listener and all connections. A handler
+/// runs to its end even if its client disconnects.
+pub async fn serve<F: Future<Output = Response> + 'static>(
+    reactor: &Reactor,
+    listener: Listener,
+    config: ServerConfig,
+    handler: impl Fn(Request) -> F + 'static,
+) {
+    let handler = Box::new(move |request| Box::pin(handler(request)) as Boxed<Response>);
+    Server { reactor: reactor.clone(), config, handler }.run(listener).await;
+}
+
+struct Server {
+    reactor: Reactor,
+    config: ServerConfig,
+    handler: Box<dyn Fn(Request) -> Boxed<Response>>,
+}
+
+/// What a connection is doing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Accepted(Instant),
+    Handling,
+    Responded(Instant),
+    Closed,
+}
+
+struct Connection {
+    phase: Rc<Cell<Phase>>,
+    _task: Task<()>,
+}
+
+impl Server {
+    /// Boxed, so that hyper's generic code is compiled once, in this crate.
+    #[inline(never)]
+    fn run(self, listener: Listener) -> Boxed<()> {
+        Box::pin(Rc::new(self).accept(listener))
+    }
+
+    async fn accept(self: Rc<Self>, listener: Listener) {
+        let mut connections = Vec::<Connection>::new();
+        loop {
+            let Ok(socket) = listener.accept().await else {
+                self.reactor.sleep(RETRY_PAUSE).await;
+                continue;
+            };
+            let now = self.reactor.now();
+            connections.retain(|connection| connection.phase.get() != Phase::Closed);
+            if connections.len() >= self.config.connections_max {
+                let Some(index) = longest_idle(&connections, now) else {
+                    socket.shutdown();
+                    continue;
+                };
+                connections.swap_remove(index);
+            }
+            let phase = Rc::new(Cell::new(Phase::Accepted(now)));
+            let serving = self.clone().serve_socket(socket, phase.clone());
+            let task = self.reactor.spawn(self.config.queue, serving);
+            connections.push(Connection { phase, _task: task });
+        }
+    }
+
+    async fn serve_socket(self: Rc<Self>, socket: Socket, phase: Rc<Cell<Phase>>) {
+        if let Some((stream, peer)) = self.secure(socket).await {
+            let service = service_fn(|request| self.respond(request, &peer, &phase));
+            let connection = http1::Builder::new()
+                .auto_date_header(false)
+                .header_read_timeout(None)
+                .title_case_headers(true)
+                .half_close(true)
+                .keep_alive(self.config.keep_alive)
+                .max_header_size(self.config.head_bytes_max)
+                .serve_connection(Io::new(stream.clone()), service);
+            select(pin!(connection), pin!(self.idle_timeout(&phase))).await;
+            stream.close(&self.reactor).await;
+        }
+        phase.set(Phase::Closed);
+    }
+
+    async fn secure(&self, socket: Socket) -> Option<(Stream, Peer)> {
+        let address = socket.peer();
+        let Some(acceptor) = &self.config.tls else {
+            return Some((socket.into(), Peer { address, is_encrypted: false, subject: None }));
+        };
+        let mut deadline = self.reactor.now() + self.config.idle_timeout;
+        let accepted = acceptor.accept(&self.reactor, socket, &mut deadline).await;
+        let accepted = accepted.inspect_err(|error| debug!(%address, "HTTPS: {error}")).ok()?;
+        Some((accepted.stream, Peer { address, is_encrypted: true, subject: accepted.subject }))
+    }
+
+    /// Returns once the connection has been without a request for too long.
+    async fn idle_timeout(&self, phase: &Cell<Phase>) {
+        loop {
+            let now = self.reactor.now();
+            let since = match phase.get() {
+                Phase::Accepted(since) | Phase::Responded(since) => since,
+                Phase::Handling | Phase::Closed => now,
+            };
+            if now >= since + self.config.idle_timeout {
+                return;
+            }
+            self.reactor.sleep_until(since + self.config.idle_timeout).await;
+        }
+    }
+
+    async fn respond(
+        &self,
+        mut request: http::Request<Incoming>,
+        peer: &Peer,
+        phase: &Cell<Phase>,
+    ) -> Result<http::Response<Full<Bytes>>, Abort> {
+        phase.set(Phase::Handling);
+        request.extensions_mut().insert(peer.clone());
+        let timed_out = || response(StatusCode::SERVICE_UNAVAILABLE, TEXT, "request timed out\n");
+        let handled = self.reactor.timeout(self.config.request_timeout, self.handle(request)).await;
+        let response = handled.unwrap_or_else(|_| timed_out());
+        phase.set(Phase::Responded(self.reactor.now()));
+        if response.extensions().get::<Abort>().is_some() {
+            return Err(Abort);
+        }
+        Ok(response.map(Full::new))
+    }
+
+    async fn handle(&self, request: http::Request<Incoming>) -> Response {
+        let (head, mut incoming) = request.into_parts();
+        let bytes_max = self.config.body_bytes_max;
+        match body::read(&mut incoming, bytes_max).await {
+            Ok(Some(body)) => (self.handler)(Request::from_parts(head, body)).await,
+            Ok(None) => {
+                if !head.headers.contains_key(header::EXPECT) {
+                    body::discard(&mut incoming, DISCARD_BYTES_MAX).await;
+                }
+                let text = format!("the request body exceeds {bytes_max} bytes\n");
+                response(StatusCode::PAYLOAD_TOO_LARGE, TEXT, text)
+            }
+            Err(error) => response(StatusCode::BAD_REQUEST, TEXT, format!("{error}\n")),
+        }
+    }
+}
+
+fn longest_idle(connections: &[Connection], now: Instant) -> Option<usize> {
+    let idle = connections.iter().enumerate().filter_map(|(index, it)| match it.phase.get() {
+        Phase::Responded(since) if since + EVICTION_IDLE_MIN <= now => Some((since, index)),
+        _ => None,
+    });
+    idle.min().map(|(_, index)| index)
+}

@@ -1,0 +1,144 @@
+//! The client and the server against each other, and against raw bytes, in a simulated network.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_reactor::sim::{Options, Simulation};
+use ringlane_reactor::{Queue, Reactor, Task};
+use ringlane_transport::{Acceptor, TlsContext, TlsRole, TlsSource};
+
+use super::*;
+
+const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)), 80);
+
+fn simulate<F: Future<Output = ()> + 'static>(test: fn(Reactor) -> F) {
+    let mut simulation = Simulation::new(Options::seed(1));
+    let host = simulation.host("host", ADDRESS.ip(), 1);
+    simulation.block_on(host, test);
+}
+
+async fn handle(request: Request) -> Response {
+    let mut reply = response(StatusCode::OK, TEXT, request.body().clone());
+    match request.uri().path() {
+        "/peer" => *reply.body_mut() = format!("{:?}", request.extensions().get::<Peer>()).into(),
+        "/abort" => drop(reply.extensions_mut().insert(Abort)),
+        "/hang" => std::future::pending().await,
+        _ => {}
+    }
+    reply
+}
+
+async fn start(reactor: &Reactor, config: ServerConfig) -> Task<()> {
+    let (listener, _) = listen(reactor, ADDRESS).await.unwrap();
+    let server = reactor.clone();
+    reactor.spawn(Queue::Client, async move { serve(&server, listener, config, handle).await })
+}
+
+fn put(path: &str, len: usize) -> Request {
+    let body = (0..len).map(|at| (at % 251) as u8).collect();
+    http::Request::put(format!("http://10.0.0.1{path}")).body(body).unwrap()
+}
+
+/// Sends `request`, and returns all that arrives until the server closes the connection.
+async fn raw(reactor: &Reactor, request: String) -> String {
+    let stream = reactor.connect(ADDRESS).await.unwrap();
+    stream.write_all(vec![request.into()]).await.unwrap();
+    let mut received = String::new();
+    while let Some(chunk) = stream.read().await.ok().filter(|chunk| !chunk.is_empty()) {
+        received.push_str(&String::from_utf8_lossy(&chunk));
+    }
+    received
+}
+
+#[test]
+fn requests_share_a_connection_and_survive_its_loss() {
+    simulate(|reactor| async move {
+        let server = start(&reactor, ServerConfig::default()).await;
+        let client = Client::new(&reactor, ClientConfig::default());
+        let peer = async || client.send(put("/peer", 0)).await.unwrap().into_body();
+        let first = peer().await;
+        let large = put("/", 1 << 20);
+        assert_eq!(client.send(large.clone()).await.unwrap().body(), large.body());
+        assert_eq!(peer().await, first);
+        drop(server);
+        let _server = start(&reactor, ServerConfig::default()).await;
+        assert_ne!(peer().await, first);
+    });
+}
+
+#[test]
+fn the_server_limits_bytes_and_time() {
+    simulate(|reactor| async move {
+        let config = ServerConfig { body_bytes_max: 4, ..ServerConfig::default() };
+        let _server = start(&reactor, config).await;
+        let chunked = "PUT / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n";
+        let cases = [
+            (format!("{chunked}0\r\n\r\n"), "200"),
+            (format!("{chunked}2\r\nde\r\n0\r\n\r\n"), "413"),
+            ("PUT / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n".into(), "413"),
+            (format!("GET / HTTP/1.1\r\nA: {}\r\n\r\n", "a".repeat(32 << 10)), "431"),
+            ("GET  / HTTP/1.1\r\n\r\n".into(), "400"),
+            ("GET /hang HTTP/1.1\r\n\r\n".into(), "503"),
+            (chunked.into(), "503"),
+            ("GET / HTTP/1.1\r\n".into(), ""),
+        ];
+        for (request, status) in cases {
+            assert_eq!(raw(&reactor, request).await.get(9..12).unwrap_or_default(), status);
+        }
+    });
+}
+
+#[test]
+fn the_client_limits_bytes_and_time() {
+    simulate(|reactor| async move {
+        let _server = start(&reactor, ServerConfig::default()).await;
+        let request_timeout = Duration::from_secs(1);
+        let config = ClientConfig { body_bytes_max: 4, request_timeout, ..Default::default() };
+        let client = Client::new(&reactor, config);
+        assert!(matches!(client.send(put("/", 5)).await, Err(Error::BodyTooLarge(4))));
+        assert!(matches!(client.send(put("/hang", 0)).await, Err(Error::TimedOut(_))));
+        assert!(matches!(client.send(put("/abort", 0)).await, Err(Error::Exchange(_))));
+        assert!(matches!(client.send(put(":99999/", 0)).await, Err(Error::Url(_))));
+        assert_eq!(client.send(put("?a", 4)).await.unwrap().status(), 200);
+    });
+}
+
+#[test]
+fn an_idle_connection_gives_way_to_a_new_one() {
+    simulate(|reactor| async move {
+        let config = ServerConfig { connections_max: 1, ..ServerConfig::default() };
+        let _server = start(&reactor, config).await;
+        let [first, second] = [(); 2].map(|()| Client::new(&reactor, ClientConfig::default()));
+        first.send(put("/", 0)).await.unwrap();
+        assert!(second.send(put("/", 0)).await.unwrap_err().is_transient());
+        reactor.sleep(Duration::from_secs(2)).await;
+        second.send(put("/", 0)).await.unwrap();
+    });
+}
+
+async fn self_signed(reactor: &Reactor) -> TlsContext {
+    let made = rcgen::generate_simple_self_signed(["10.0.0.1".to_owned()]).unwrap();
+    let (key, certificate) = (made.signing_key.serialize_pem(), made.cert.pem());
+    let settings = [
+        ("ssl.keystore.key", key.as_str()),
+        ("ssl.keystore.certificate.chain", &certificate),
+        ("ssl.truststore.certificates", &certificate),
+    ];
+    let source = TlsSource::read(reactor, &settings.into_iter().collect()).await.unwrap();
+    TlsContext::build(reactor, source, TlsRole::Server).await.unwrap()
+}
+
+#[test]
+fn https_needs_a_trusted_certificate() {
+    simulate(|reactor| async move {
+        let (own, other) = (self_signed(&reactor).await, self_signed(&reactor).await);
+        let tls = Some(Rc::new(Acceptor::new(own.clone())));
+        let _server = start(&reactor, ServerConfig { tls, ..ServerConfig::default() }).await;
+        let mut request = put("/", 300_000);
+        *request.uri_mut() = http::Uri::from_static("https://10.0.0.1:80/");
+        let client = |tls| Client::new(&reactor, ClientConfig { tls, ..ClientConfig::default() });
+        assert_eq!(client(Some(own)).send(request.clone()).await.unwrap().body(), request.body());
+        assert!(!client(Some(other)).send(request).await.unwrap_err().is_transient());
+    });
+}

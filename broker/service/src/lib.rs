@@ -1,1 +1,13 @@
 //! What the broker's HTTP services share.
+//!
+//! A service is a Kafka client and never sees a shard. It reaches the cluster through a [`Cluster`]
+//! with its caller's own credentials, so the brokers apply their ACLs, quotas and audit log as for
+//! any client. [`Sessions`] keeps those logins, and [`Guard`] keeps other web sites out.
+
+mod cluster;
+mod guard;
+mod sessions;
+
+pub use cluster::{Cluster, Credentials, LoginError};
+pub use guard::{Guard, Rejection};
+pub use sessions::{SESSION_HEADER, Session, Sessions};

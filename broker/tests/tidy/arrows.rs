@@ -18,7 +18,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-transport", &["sasl", "properties", "wire", "reactor"]),
     ("ringlane-client", &["transport", "sasl", "wire", "batch", "reactor"]),
     ("ringlane-http", &["transport", "reactor"]),
-    ("ringlane-service", &["http", "client", "transport", "wire", "reactor"]),
+    ("ringlane-service", &["http", "client", "transport", "sasl", "wire", "reactor"]),
     ("ringlane-console", &["service", "http", "client", "sasl", "wire", "batch", "reactor"]),
     ("ringlane-registry", &[]),
     ("ringlane-balancer", &["controller", "client", "batch"]),

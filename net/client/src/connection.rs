@@ -112,7 +112,7 @@ impl Connection {
         let timeout = config.connect_timeout.max(config.request_timeout);
         let unresolved = |reason: String| Error::Resolve { address: name.clone(), reason };
         let socket_addresses = reactor
-            .timeout(timeout, reactor.resolve(host, port))
+            .timeout(timeout, dialer.resolve(reactor, host, port))
             .await
             .map_err(|_| unresolved(format!("no answer from the name server within {timeout:?}")))?
             .map_err(|error| unresolved(error.to_string()))?;

@@ -5,6 +5,7 @@ mod aborted;
 mod assigned;
 mod fetch;
 mod fetched;
+mod once;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -20,6 +21,7 @@ use crate::offsets::Position;
 use assigned::Assigned;
 
 pub use fetched::Fetched;
+pub use once::{Extent, fetch_once};
 
 /// What to do when the offset to read from is no longer there (`auto.offset.reset`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

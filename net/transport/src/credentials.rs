@@ -12,7 +12,7 @@ use ringlane_reactor::Reactor;
 use ringlane_reactor::gssapi::Identity;
 use ringlane_sasl::jaas::{self, Module};
 use ringlane_sasl::scram::{self, Challenge, Hash, Nonce, ServerSignature};
-use ringlane_sasl::{ClientError, Mechanism, kerberos, plain};
+use ringlane_sasl::{ClientError, Mechanism, kerberos, oauth, plain};
 
 use bearer::Bearer;
 
@@ -24,6 +24,7 @@ pub(crate) enum Credentials {
     Plain(Password),
     Scram(Hash, Rc<Password>),
     OAuth(Box<Bearer>),
+    Token(Secret),
     Kerberos { identity: Identity, service: String },
 }
 
@@ -71,6 +72,15 @@ impl Credentials {
         })
     }
 
+    pub(crate) fn password(scram: Option<Hash>, user: &str, password: &str) -> Self {
+        let (user, password) = (user.to_owned(), Secret::new(password));
+        let login = Password { user, password, is_token: false, cache: RefCell::default() };
+        match scram {
+            Some(hash) => Self::Scram(hash, login.into()),
+            None => Self::Plain(login),
+        }
+    }
+
     fn kerberos(properties: &Properties, module: &Module) -> Result<Self, PropertyError> {
         if module.option("password").or(properties.non_empty("sasl.password")).is_some() {
             let problem = "GSSAPI, the default, takes no password; choose PLAIN, SCRAM-SHA-256 or \
@@ -91,7 +101,7 @@ impl Credentials {
         Mechanism::name(match self {
             Self::Plain(_) => Mechanism::Plain,
             Self::Scram(hash, _) => Mechanism::Scram(*hash),
-            Self::OAuth(_) => Mechanism::OAuthBearer,
+            Self::OAuth(_) | Self::Token(_) => Mechanism::OAuthBearer,
             Self::Kerberos { .. } => Mechanism::Gssapi,
         })
     }
@@ -105,6 +115,9 @@ impl Credentials {
         Ok(match self {
             Self::Plain(Password { user, password, .. }) => {
                 (Exchange::Confirmation, plain::client_message(user, password.expose()))
+            }
+            Self::Token(token) => {
+                (Exchange::Confirmation, oauth::client_message(token.expose(), &[]))
             }
             Self::Scram(hash, login) => {
                 let mut nonce = Nonce::default();

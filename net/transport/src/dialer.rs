@@ -2,12 +2,14 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_properties::Properties;
+use ringlane_properties::{Properties, Secret};
 use ringlane_reactor::{Instant, Reactor, Stream as Socket};
+use ringlane_sasl::scram::Hash;
 
 use crate::credentials::Credentials;
 use crate::error::Error;
@@ -23,6 +25,7 @@ use crate::tls::{self, TlsContext, TlsRole};
 pub struct Dialer {
     tls: Option<Rc<RefCell<TlsContext>>>,
     credentials: Option<Rc<Credentials>>,
+    routes: Rc<[(String, u16, SocketAddr)]>,
 }
 
 impl Dialer {
@@ -77,6 +80,45 @@ impl Dialer {
         Ok(Self { credentials: Some(Rc::new(credentials)), ..self })
     }
 
+    /// Adds a login with SCRAM or, without a hash, with PLAIN.
+    #[must_use]
+    pub fn with_password(self, scram: Option<Hash>, user: &str, password: &str) -> Self {
+        Self { credentials: Some(Rc::new(Credentials::password(scram, user, password))), ..self }
+    }
+
+    /// Adds a login with an OAuth access token, which is never renewed.
+    #[must_use]
+    pub fn with_token(self, token: &str) -> Self {
+        Self { credentials: Some(Rc::new(Credentials::Token(Secret::new(token)))), ..self }
+    }
+
+    /// Sends connections for `host` and `port` to `address`. TLS still checks the name `host`.
+    #[must_use]
+    pub fn with_route(self, host: &str, port: u16, address: SocketAddr) -> Self {
+        let routes = self.routes.iter().cloned().chain([(host.to_owned(), port, address)]);
+        Self { routes: routes.collect(), ..self }
+    }
+
+    /// Returns the route for `host` and `port`, or else looks the name up.
+    ///
+    /// # Errors
+    /// As getaddrinfo(3).
+    pub async fn resolve(
+        &self,
+        reactor: &Reactor,
+        host: &str,
+        port: u16,
+    ) -> io::Result<Vec<SocketAddr>> {
+        match self.route(host, port) {
+            Some(address) => Ok(vec![address]),
+            None => reactor.resolve(host, port).await,
+        }
+    }
+
+    fn route(&self, host: &str, port: u16) -> Option<SocketAddr> {
+        self.routes.iter().find(|route| route.0 == host && route.1 == port).map(|route| route.2)
+    }
+
     /// Uses `context` for new connections, if this dialer has TLS.
     pub fn set_context(&self, context: TlsContext) {
         if let Some(tls) = &self.tls {
@@ -106,7 +148,12 @@ impl Dialer {
         port: u16,
         timeout: Duration,
     ) -> Result<Stream, Error> {
-        let socket = crate::tcp::connect(reactor, host, port, timeout, timeout).await?;
+        let socket = match self.route(host, port) {
+            Some(to) => {
+                crate::tcp::within(reactor, timeout, "connecting", reactor.connect(to)).await?
+            }
+            None => crate::tcp::connect(reactor, host, port, timeout, timeout).await?,
+        };
         self.secure(reactor, socket, host, timeout).await
     }
 

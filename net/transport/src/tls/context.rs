@@ -75,6 +75,16 @@ impl TlsContext {
         Ok(Self(Arc::new(reactor.compute(move || Inner::new(&source, role)).await??)))
     }
 
+    /// Returns a context for dialing the listener that uses this one. It also trusts the listener's
+    /// own chain. It presents no certificate, so it never gets the node's principal.
+    ///
+    /// # Errors
+    /// If no thread is available.
+    pub async fn anonymous_client(&self, reactor: &Reactor) -> Result<Self, Error> {
+        let inner = self.0.clone();
+        Ok(Self(Arc::new(reactor.compute(move || inner.anonymous_client()).await??)))
+    }
+
     /// This side's certificate.
     pub fn certificate(&self) -> Option<&CertificateSummary> {
         self.0.certificate.as_ref()
@@ -131,6 +141,25 @@ fn server_name(host: &str) -> Result<ServerName<'static>, Error> {
 }
 
 impl Inner {
+    fn anonymous_client(&self) -> Result<Self, Error> {
+        let provider = self.client.crypto_provider();
+        let chain = self.identity.as_ref().map_or(&[][..], |key| &key.cert);
+        let verifier = Arc::new(self.verifier.also_trusting(chain, provider));
+        let builder = ClientConfig::builder_with_details(provider.clone(), self.clock.clone())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| Error::Settings(error.to_string()))?;
+        Ok(Self {
+            client: client_config(builder, verifier.clone(), None),
+            server: None,
+            certificate: None,
+            rules: settings::principal_rules(&ringlane_properties::Properties::default())?,
+            verifier,
+            identity: None,
+            clock: self.clock.clone(),
+            trust_not_after: self.trust_not_after,
+        })
+    }
+
     fn new(source: &TlsSource, role: TlsRole) -> Result<Self, Error> {
         let properties = &source.properties;
         let (identity, trusted) = (source.identity()?.map(Arc::new), source.trusted()?);

@@ -59,6 +59,15 @@ impl Verifier {
         Self { trusted, roots, clients, algorithms, client_auth, checks_host_name }
     }
 
+    pub(super) fn also_trusting(
+        &self,
+        more: &[CertificateDer<'static>],
+        provider: &Arc<CryptoProvider>,
+    ) -> Self {
+        let trusted = [&self.trusted[..], more].concat();
+        Self::new(trusted, provider, ClientAuth::None, self.checks_host_name)
+    }
+
     /// Accepts a pinned or version 1 certificate that webpki rejected with `error`.
     fn reconsider(
         &self,

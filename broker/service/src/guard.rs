@@ -1,0 +1,104 @@
+//! Rejects requests that another web site makes a browser send.
+//!
+//! The Origin check stops cross-site requests. The Host check stops DNS rebinding, in which the
+//! other site's own name resolves to this host. An IP address cannot be rebound.
+
+use std::net::IpAddr;
+
+use ringlane_http::Request;
+use ringlane_http::http::uri::Authority;
+
+/// Checks the headers Host and Origin.
+#[derive(Clone, Debug)]
+pub struct Guard {
+    hosts: Vec<String>,
+}
+
+/// Why a request gets 403.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Rejection {
+    /// The Host header is missing or names an unknown host.
+    #[error("This host name is not allowed. Add it to ringlane.http.allowed.hosts.")]
+    Host,
+    /// A page of another origin sent the request.
+    #[error("Cross-origin requests are not allowed. A proxy must pass the Host header on.")]
+    Origin,
+}
+
+impl Guard {
+    /// Allows IP addresses, `localhost` and `hosts`. `*.example.com` allows a domain, `*` any name.
+    pub fn new(hosts: impl IntoIterator<Item = String>) -> Self {
+        let hosts = hosts.into_iter().chain(["localhost".to_owned()]);
+        Self { hosts: hosts.map(|host| normalize(&host)).collect() }
+    }
+
+    /// Checks `request`.
+    ///
+    /// # Errors
+    /// If it must not be served.
+    pub fn check(&self, request: &Request) -> Result<(), Rejection> {
+        let header = |name| request.headers().get(name).map(|it| it.to_str().unwrap_or_default());
+        let host = header("host").filter(|host| self.allows(host)).ok_or(Rejection::Host)?;
+        // The scheme may differ behind a proxy that terminates TLS.
+        let is_own = |origin: &str| {
+            origin.split_once("://").is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(host))
+        };
+        // Images and scripts are requested without Origin. Links from other sites stay usable.
+        let is_embedded = matches!(header("sec-fetch-site"), Some("cross-site" | "same-site"))
+            && header("sec-fetch-dest") != Some("document");
+        if is_embedded || !header("origin").is_none_or(is_own) {
+            return Err(Rejection::Origin);
+        }
+        Ok(())
+    }
+
+    fn allows(&self, authority: &str) -> bool {
+        let Ok(authority) = authority.parse::<Authority>() else { return false };
+        let host = normalize(authority.host());
+        let matches = |allowed: &String| match allowed.strip_prefix('*') {
+            Some(suffix) => host.ends_with(suffix),
+            None => host == *allowed,
+        };
+        host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok() || self.hosts.iter().any(matches)
+    }
+}
+
+fn normalize(host: &str) -> String {
+    host.trim().trim_end_matches('.').to_ascii_lowercase()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(headers: &[(&'static str, &str)]) -> Result<(), Rejection> {
+        let mut request = Request::default();
+        for (name, value) in headers {
+            request.headers_mut().insert(*name, value.parse().unwrap());
+        }
+        Guard::new(["Broker.test".into(), "*.own.test".into()]).check(&request)
+    }
+
+    #[test]
+    fn only_known_names_and_addresses_are_hosts() {
+        for host in ["localhost:1", "10.0.0.1", "[::1]:1", "broker.TEST.:1", "a.own.test"] {
+            assert_eq!(check(&[("host", host)]), Ok(()), "{host}");
+        }
+        for host in ["", "localhost.other.test", "127.0.0.1.other.test", "notown.test"] {
+            assert_eq!(check(&[("host", host)]), Err(Rejection::Host), "{host}");
+        }
+        assert_eq!(check(&[]), Err(Rejection::Host));
+    }
+
+    #[test]
+    fn another_site_may_only_link() {
+        let (host, foreign) = (("host", "localhost:1"), ("sec-fetch-site", "cross-site"));
+        assert_eq!(check(&[host, ("origin", "https://localhost:1")]), Ok(()));
+        for origin in ["null", "http://localhost:2", "http://other.test"] {
+            assert_eq!(check(&[host, ("origin", origin)]), Err(Rejection::Origin));
+        }
+        assert_eq!(check(&[host, foreign, ("sec-fetch-dest", "image")]), Err(Rejection::Origin));
+        assert_eq!(check(&[host, foreign, ("sec-fetch-dest", "document")]), Ok(()));
+    }
+}

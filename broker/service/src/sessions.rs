@@ -1,0 +1,227 @@
+//! The callers that are logged in, each with a client of their own.
+//!
+//! A request names its session with a token from [`Sessions::log_in`], or carries credentials in
+//! its Authorization header. The token is no cookie, because browsers send cookies to every port
+//! of a host. Sessions live in this broker's memory.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::hmac;
+use ringlane_client::{Client, Dialer};
+use ringlane_http::http::header::AUTHORIZATION;
+use ringlane_http::{Peer, Request};
+use ringlane_reactor::{Instant, Queue, Reactor, Task};
+use tracing::{info, warn};
+
+use crate::cluster::{Cluster, Credentials, LoginError};
+
+/// The request header that carries a session's token.
+pub const SESSION_HEADER: &str = "x-ringlane-session";
+
+const SESSIONS_MAX: usize = 64;
+const SESSIONS_PER_USER_MAX: usize = 16;
+const SESSION_AGE_MAX: Duration = Duration::from_secs(12 * 3600);
+const SESSION_IDLE_MAX: Duration = Duration::from_secs(3600);
+
+/// Each login hashes a password.
+const CONCURRENT_LOGINS_MAX: usize = 8;
+
+/// A client is dropped at this age, with its connections and metadata. The next request logs in
+/// again, which also ends the session of a changed password or an expired token.
+const CLIENT_AGE_MAX: Duration = Duration::from_secs(120);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The sessions of one service.
+pub struct Sessions {
+    cluster: Cluster,
+    /// Sessions are found by a keyed digest, so the time of a lookup reveals no secret.
+    key: hmac::Key,
+    table: Rc<Table>,
+    /// Each login in progress holds a clone.
+    logins: Rc<()>,
+    _sweeper: Task<()>,
+}
+
+type Table = RefCell<BTreeMap<Vec<u8>, Rc<Entry>>>;
+
+struct Entry {
+    user: Option<String>,
+    dialer: Dialer,
+    /// With the time of its login.
+    client: RefCell<Option<(Instant, Client)>>,
+    started_at: Instant,
+    used_at: Cell<Instant>,
+}
+
+/// The caller of a request.
+#[non_exhaustive]
+pub struct Session {
+    /// The name that came with a password.
+    pub user: Option<String>,
+    /// Acts with the caller's ACLs.
+    pub client: Client,
+}
+
+impl Sessions {
+    /// Starts without sessions and without connections.
+    pub fn new(cluster: Cluster) -> Self {
+        let (reactor, table) = (&cluster.reactor, Rc::<Table>::default());
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &random(reactor));
+        let task = reactor.spawn(Queue::Background, sweep(reactor.clone(), Rc::downgrade(&table)));
+        Self { cluster, key, table, logins: Rc::default(), _sweeper: task }
+    }
+
+    /// The listener that callers log in to.
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// Starts a session for the sender of `request`, and returns its token.
+    ///
+    /// # Errors
+    /// If the cluster does not accept `credentials` now.
+    pub async fn log_in(
+        &self,
+        request: &Request,
+        credentials: &Credentials,
+    ) -> Result<String, LoginError> {
+        let token = URL_SAFE_NO_PAD.encode(random(&self.cluster.reactor));
+        self.start(self.digest(token.as_bytes()), request, credentials).await?;
+        Ok(token)
+    }
+
+    /// Ends the session of `request`.
+    pub fn log_out(&self, request: &Request) {
+        self.table.borrow_mut().remove(&self.id_of(request));
+    }
+
+    /// Returns the caller of `request`.
+    ///
+    /// # Errors
+    /// If it has neither a session nor valid credentials, or the cluster is unavailable.
+    pub async fn authenticate(&self, request: &Request) -> Result<Session, LoginError> {
+        let id = self.id_of(request);
+        let entry = self.table.borrow().get(&id).cloned();
+        let Some(entry) = entry else {
+            let credentials = self.credentials_of(request).ok_or(LoginError::Required)?;
+            return self.start(id, request, &credentials).await;
+        };
+        let resumed = self.resume(&entry).await;
+        if matches!(resumed, Err(LoginError::Rejected)) {
+            self.log_out(request);
+        }
+        Ok(Session { user: entry.user.clone(), client: resumed? })
+    }
+
+    fn digest(&self, secret: &[u8]) -> Vec<u8> {
+        hmac::sign(&self.key, secret).as_ref().to_vec()
+    }
+
+    /// All anonymous callers share the empty id.
+    fn id_of(&self, request: &Request) -> Vec<u8> {
+        let headers = request.headers();
+        let secret = headers.get(SESSION_HEADER).or(headers.get(AUTHORIZATION));
+        let secret = secret.filter(|_| self.cluster.needs_login());
+        secret.map(|secret| self.digest(secret.as_bytes())).unwrap_or_default()
+    }
+
+    fn credentials_of(&self, request: &Request) -> Option<Credentials> {
+        if !self.cluster.needs_login() {
+            return Some(Credentials::Anonymous);
+        }
+        // Otherwise the caller could choose the token of a new session.
+        if request.headers().contains_key(SESSION_HEADER) {
+            return None;
+        }
+        Credentials::from_header(request.headers().get(AUTHORIZATION)?.to_str().ok()?)
+    }
+
+    async fn resume(&self, entry: &Entry) -> Result<Client, LoginError> {
+        let now = self.cluster.reactor.now();
+        entry.used_at.set(now);
+        if let Some((_, client)) = entry.client.borrow().clone() {
+            return Ok(client);
+        }
+        let client = self.cluster.connect(entry.dialer.clone()).await?;
+        entry.client.replace(Some((now, client.clone())));
+        Ok(client)
+    }
+
+    async fn start(
+        &self,
+        id: Vec<u8>,
+        request: &Request,
+        credentials: &Credentials,
+    ) -> Result<Session, LoginError> {
+        if self.cluster.needs_login() && Rc::strong_count(&self.logins) > CONCURRENT_LOGINS_MAX {
+            return Err(LoginError::Busy);
+        }
+        let _in_progress = self.logins.clone();
+        let user = match credentials {
+            Credentials::Password(user, _) => Some(user.clone()),
+            _ => None,
+        };
+        let client = Box::pin(self.cluster.log_in(credentials)).await;
+        if let Some(peer) = request.extensions().get::<Peer>() {
+            self.log(peer.address.ip(), user.as_deref(), client.as_ref().err());
+        }
+        let (client, now) = (client?, self.cluster.reactor.now());
+        let entry = Entry {
+            user: user.clone(),
+            dialer: client.dialer().clone(),
+            client: RefCell::new(Some((now, client.clone()))),
+            started_at: now,
+            used_at: Cell::new(now),
+        };
+        self.make_room(user.as_deref());
+        self.table.borrow_mut().insert(id, Rc::new(entry));
+        Ok(Session { user, client })
+    }
+
+    /// The audit log sees only the broker's address, so the caller's is logged here.
+    fn log(&self, peer: IpAddr, user: Option<&str>, error: Option<&LoginError>) {
+        let (service, user) = (&self.cluster.config.client_id, user.map(|it| format!("{it:.100}")));
+        match error {
+            Some(error) => warn!(service, %peer, user, "HTTP login failed: {error}"),
+            None if self.cluster.needs_login() => info!(service, %peer, user, "HTTP login"),
+            None => {}
+        }
+    }
+
+    /// Ends the least recently used session at a limit. One user cannot displace all others.
+    fn make_room(&self, user: Option<&str>) {
+        let mut table = self.table.borrow_mut();
+        let is_own = |entry: &Entry| user.is_some() && entry.user.as_deref() == user;
+        let has_many = table.values().filter(|it| is_own(it)).count() >= SESSIONS_PER_USER_MAX;
+        let is_full = table.len() >= SESSIONS_MAX;
+        let candidates = table.iter().filter(|(_, it)| if has_many { is_own(it) } else { is_full });
+        let oldest = candidates.min_by_key(|(_, it)| it.used_at.get()).map(|(id, _)| id.clone());
+        if let Some(id) = oldest {
+            table.remove(&id);
+        }
+    }
+}
+
+fn random(reactor: &Reactor) -> [u8; 32] {
+    let mut bytes = [0; 32];
+    reactor.fill_secure(&mut bytes);
+    bytes
+}
+
+async fn sweep(reactor: Reactor, table: Weak<Table>) {
+    loop {
+        reactor.sleep(SWEEP_INTERVAL).await;
+        let Some(table) = table.upgrade() else { return };
+        let now = reactor.now();
+        table.borrow_mut().retain(|_, entry| {
+            entry.client.borrow_mut().take_if(|(since, _)| now - *since >= CLIENT_AGE_MAX);
+            now - entry.started_at < SESSION_AGE_MAX && now - entry.used_at.get() < SESSION_IDLE_MAX
+        });
+    }
+}

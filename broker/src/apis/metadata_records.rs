@@ -1,6 +1,6 @@
 //! Stores what a request changes as metadata records.
 
-use ringlane_controller::{Extension, MetadataLevel, Outcome, RecordChange};
+use ringlane_controller::{CommandError, Extension, MetadataLevel, Outcome, RecordChange};
 use ringlane_wire::ErrorCode;
 
 use super::{Request, errors};
@@ -14,7 +14,7 @@ pub(super) async fn alter(
     let shard = &request.shard;
     match cluster::submit_extension(shard, Extension::AlterRecords(changes)).await {
         Ok(Outcome::Done) => Ok(()),
-        Ok(Outcome::Refused(_)) if shard.image.current().metadata_level() < MetadataLevel::V2 => {
+        Ok(Outcome::Refused(CommandError::FeatureUpdateFailed(_))) => {
             let level = MetadataLevel::V2;
             let text = format!("This needs {level}; start all nodes, and finish any upgrade.");
             Err((ErrorCode::UNSUPPORTED_VERSION, text))

@@ -145,6 +145,8 @@ apis! {
     DescribeTransactions => transactions::describe_transactions,
         [Describe TransactionalId, Describe Topic];
     ListTransactions => transactions::list_transactions, [Describe TransactionalId];
+    ConsumerGroupHeartbeat => groups::consumer_group_heartbeat, [Read Group, Describe Topic];
+    ConsumerGroupDescribe => groups::consumer_group_describe, [Describe Group, Describe Topic];
     GetTelemetrySubscriptions => telemetry::get_telemetry_subscriptions, [anyone];
     PushTelemetry => telemetry::push_telemetry, [anyone];
     ListConfigResources => admin::list_config_resources, [DescribeConfigs Cluster];

@@ -8,7 +8,7 @@ use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::Queue;
 
 use crate::coordinator::{
-    OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, group_config, transaction_config,
+    OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, group_config, group_metadata, transaction_config,
 };
 use crate::partition::{Assignment, Partition};
 use crate::replication;
@@ -19,6 +19,7 @@ use crate::shard::Shard;
 pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     let before = shard.image.current();
     shard.image.set(image.clone());
+    shard.groups.set_metadata(|| group_metadata(shard.settings(image), image.clone()));
     let is_cluster = image.brokers().len() > 1 || before.brokers().len() > 1;
     let have_brokers_changed = !image.brokers().eq(before.brokers());
     if is_cluster && have_brokers_changed {
@@ -92,7 +93,8 @@ fn take_office(shard: &Shard, image: &ClusterImage, partition: &Rc<Partition>) {
     let (reactor, config) = (&shard.reactor, &shard.config);
     match (&*partition.topic, partition.leads()) {
         (OFFSETS_TOPIC, true) => {
-            shard.groups.elect(reactor, group_config(config), partition);
+            let metadata = group_metadata(shard.settings(image), shard.image.current());
+            shard.groups.elect(reactor, (group_config(config), metadata), partition);
         }
         (TRANSACTIONS_TOPIC, true) => {
             let settings = transaction_config(config, image);

@@ -1,15 +1,17 @@
 //! What the group coordinator's core has to do with its topic, `__consumer_offsets`.
 
+use std::cell::LazyCell;
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use ringlane_batch::{BatchView, EndMarker, LeaderEpoch, Offset};
 use ringlane_reactor::Instant;
 use tracing::warn;
 
-use super::{Append, Coordinators, OFFSETS_TOPIC, StateMachine, Work};
+use super::{Append, Coordinators, Job, OFFSETS_TOPIC, StateMachine, Work};
 use crate::config::BrokerConfig;
 use crate::group::{
-    Answer, AppendError, AppendId, Effects, GroupConfig, Groups, Now, Producer, Replay,
+    Answer, AppendError, AppendId, Effects, GroupConfig, Groups, Metadata, Now, Producer, Replay,
     RequestToken,
 };
 
@@ -32,6 +34,17 @@ pub(crate) fn group_config(config: &BrokerConfig) -> GroupConfig {
 }
 
 impl Coordinators<Groups> {
+    /// Gives a new view of the cluster to all coordinators, including those that are still loading.
+    pub(crate) fn set_metadata(&self, view: impl FnOnce() -> Arc<dyn Metadata>) {
+        let view = LazyCell::new(view);
+        for coordinator in self.all() {
+            coordinator.settings.borrow_mut().1 = Arc::clone(&view);
+            if let Some(groups) = coordinator.core.borrow_mut().as_mut() {
+                groups.set_metadata(Arc::clone(&view));
+            }
+        }
+    }
+
     /// Lets every group forget its offsets of topics that were deleted.
     pub(crate) fn forget_topics(&self, topics: &[&str]) {
         for coordinator in self.all() {
@@ -44,7 +57,7 @@ impl Coordinators<Groups> {
 impl StateMachine for Groups {
     const TOPIC: &'static str = OFFSETS_TOPIC;
     const HOLDS: &'static str = "groups";
-    type Settings = GroupConfig;
+    type Settings = (GroupConfig, Arc<dyn Metadata>);
     type Replay = Replay;
     type Effects = Effects;
     type AppendId = AppendId;
@@ -76,11 +89,11 @@ impl StateMachine for Groups {
 
     fn load(
         replay: Replay,
-        settings: GroupConfig,
+        (config, metadata): Self::Settings,
         _epoch: LeaderEpoch,
         now: Now,
     ) -> (Self, Effects) {
-        replay.finish(settings, now)
+        replay.finish_with(config, metadata, now)
     }
 
     fn stored(
@@ -106,6 +119,16 @@ impl StateMachine for Groups {
 
     fn token(answer: &Answer) -> RequestToken {
         answer.token()
+    }
+
+    fn jobs(&mut self) -> Vec<Job<Self>> {
+        let jobs = self.take_jobs().into_iter().map(|job| -> Job<Self> {
+            Box::new(move || {
+                let finished = job.run();
+                Box::new(move |groups, now| groups.finish_job(finished, now))
+            })
+        });
+        jobs.collect()
     }
 
     fn work(effects: Effects) -> Work<Self> {

@@ -3,6 +3,7 @@
 //! reports the results, wakes the core at its deadlines, and sends its responses. Effects that need
 //! the rest of the broker are queued for another task.
 
+mod group_metadata;
 mod groups;
 mod share_state;
 mod state_log;
@@ -27,6 +28,7 @@ use crate::group::{AppendError, Now, Producer, RequestToken, partition_for};
 use crate::partition::{Partition, PartitionKey};
 use crate::race::race;
 
+pub(crate) use group_metadata::{group_metadata, matching_topics};
 pub(crate) use groups::group_config;
 use state_log::StateLog;
 pub(crate) use topics::{
@@ -82,7 +84,15 @@ pub(crate) trait StateMachine: Sized + 'static {
     fn token(answer: &Self::Answer) -> RequestToken;
     /// Returns what has to happen.
     fn work(effects: Self::Effects) -> Work<Self>;
+    /// Returns the computations that the last call has started.
+    fn jobs(&mut self) -> Vec<Job<Self>> {
+        Vec::new()
+    }
 }
+
+/// Runs on another thread, and returns the call that hands its result to the state machine.
+type Job<C> = Box<dyn FnOnce() -> JobResult<C> + Send>;
+type JobResult<C> = Box<dyn FnOnce(&mut C, Now) -> <C as StateMachine>::Effects + Send>;
 
 /// What a core wants done.
 pub(crate) struct Work<C: StateMachine> {
@@ -244,13 +254,27 @@ impl<C: StateMachine> Coordinator<C> {
         &self,
         act: impl FnOnce(&mut C, Now) -> (R, C::Effects),
     ) -> Result<R, ErrorCode> {
-        let (result, effects) = {
+        let ((result, effects), jobs) = {
             let mut core = self.core.borrow_mut();
             let Some(core) = core.as_mut() else { return Err(self.absent.get()) };
-            act(core, self.now())
+            (act(core, self.now()), core.jobs())
         };
         self.carry_out(effects);
+        self.start_jobs(jobs);
         Ok(result)
+    }
+
+    fn start_jobs(&self, jobs: Vec<Job<C>>) {
+        for job in jobs {
+            let (own, reactor) = (self.own.clone(), self.reactor.clone());
+            let task = async move {
+                // Without a thread the job is lost. The state machine starts it again later.
+                if let (Ok(finish), Some(own)) = (reactor.compute(job).await, own.upgrade()) {
+                    let _ = own.with(|core, now| ((), finish(core, now)));
+                }
+            };
+            self.reactor.spawn(Queue::Client, task).detach();
+        }
     }
 
     /// Asks something that is answered later; the future is the answer.

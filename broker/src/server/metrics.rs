@@ -139,12 +139,12 @@ fn groups(shard: &Shard) -> Vec<GroupFigures> {
     let mut all = Vec::new();
     for coordinator in shard.groups.all() {
         let looked = coordinator.with(|groups, _| {
-            let listed = groups.list(&[], &[]).into_iter().map(|group| {
+            let listed = groups.summaries().into_iter().map(|group| {
                 let offsets = groups.all_committed(&group.group_id);
                 let offsets =
                     offsets.map(|(topic, index, at)| (topic.to_owned(), index, at.offset));
                 let offsets = offsets.collect();
-                GroupFigures { name: group.group_id, state: group.state.as_str(), offsets }
+                GroupFigures { name: group.group_id, state: group.state, offsets }
             });
             (listed.collect::<Vec<_>>(), Effects::default())
         });

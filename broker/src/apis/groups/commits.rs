@@ -6,7 +6,8 @@ use ringlane_controller::ClusterImage;
 use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::apis::{Request, groups};
-use crate::group::{Answer, CommitPartition};
+use crate::coordinator::Coordinator;
+use crate::group::{Answer, CommitPartition, CommitRequest, Effects, Groups};
 use crate::security::{Operation, Resource};
 
 /// One offset of a request.
@@ -58,6 +59,15 @@ fn validate(
         leader_epoch: (commit.leader_epoch >= 0).then_some(commit.leader_epoch),
         metadata: commit.metadata.map(str::to_owned),
     })
+}
+
+/// Returns the errors that only members of consumer and streams groups get.
+pub(super) fn validate_member(
+    coordinator: &Coordinator<Groups>,
+    commit: &CommitRequest,
+    in_transaction: bool,
+) -> Result<(), ErrorCode> {
+    coordinator.with(|all, _| (all.validate_commit(commit, in_transaction), Effects::default()))?
 }
 
 fn codes(response: Result<Answer, ErrorCode>, count: usize) -> Vec<ErrorCode> {

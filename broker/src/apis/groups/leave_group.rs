@@ -21,15 +21,12 @@ pub(crate) async fn handle(request: Request) -> Handled {
         }
     };
     let asked = LeaveRequest { group_id: message.group_id.to_owned(), members };
-    let left = groups::with(&request.shard, message.group_id, move |groups, now| {
-        groups.leave(&asked, now)
+    let left = groups::write(&request.shard, message.group_id, move |groups, now| {
+        let (outcomes, effects) = groups.leave(&asked, now);
+        (outcomes.map_err(|error| groups::code(error).into()), effects)
     });
-    match left.await {
-        Ok(Ok(outcomes)) => request.answer(&response(request.version, &outcomes)),
-        Ok(Err(error)) => {
-            let error_code = groups::code(error);
-            request.answer(&LeaveGroupResponse { error_code, ..Default::default() })
-        }
+    match left.await.map_err(|error| error.code) {
+        Ok(outcomes) => request.answer(&response(request.version, &outcomes)),
         Err(error_code) => request.answer(&LeaveGroupResponse { error_code, ..Default::default() }),
     }
 }

@@ -10,7 +10,7 @@ use crate::group::{self, Effects};
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
-type Listed = Result<Vec<group::ListedGroup>, ErrorCode>;
+type Listed = Result<Vec<group::GroupSummary>, ErrorCode>;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let shard = request.shard.clone();
@@ -32,8 +32,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let groups = visible.map(|group| ListedGroup {
         group_id: &group.group_id,
         protocol_type: &group.protocol_type,
-        group_state: group.state.as_str(),
-        group_type: group.group_type,
+        group_state: group.state,
+        group_type: group.group_type.as_str(),
     });
     request.answer(&ListGroupsResponse { groups: groups.collect(), ..Default::default() })
 }
@@ -45,8 +45,8 @@ fn list_here(shard: &Shard, states: &[String], types: &[String]) -> Listed {
     let types: Vec<&str> = types.iter().map(String::as_str).collect();
     let mut all = Vec::new();
     for coordinator in shard.groups.all() {
-        match coordinator.with(|groups, _| (groups.list(&states, &types), Effects::default())) {
-            Ok(listed) => all.extend(listed),
+        match coordinator.with(|groups, _| (groups.summaries(), Effects::default())) {
+            Ok(listed) => all.extend(listed.into_iter().filter(|it| it.matches(&states, &types))),
             Err(ErrorCode::NOT_COORDINATOR) => {}
             Err(error_code) => return Err(error_code),
         }

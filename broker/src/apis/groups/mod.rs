@@ -1,6 +1,8 @@
 //! APIs of consumer groups and their offsets, with their error codes and calls to a coordinator.
 
 mod commits;
+pub(super) mod consumer_group_describe;
+pub(super) mod consumer_group_heartbeat;
 pub(super) mod delete_groups;
 pub(super) mod describe_groups;
 pub(super) mod heartbeat;
@@ -8,6 +10,7 @@ pub(super) mod join_group;
 pub(super) mod leadership;
 pub(super) mod leave_group;
 pub(super) mod list_groups;
+mod members;
 pub(super) mod offset_commit;
 pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
@@ -20,7 +23,9 @@ use ringlane_wire::ErrorCode;
 
 use super::coordinators;
 use crate::coordinator::{Coordinator, Coordinators};
-use crate::group::{Answer, Effects, GroupError, Groups, MemberIdentity, Now, RequestToken};
+use crate::group::{
+    Answer, Effects, Error, GroupError, Groups, MemberIdentity, Now, RequestToken, Written,
+};
 use crate::shard::Shard;
 
 use leadership::is_latest_leader;
@@ -73,15 +78,43 @@ pub(super) async fn ask(
     coordinators::ask(shard, of, group_id, act, ()).await
 }
 
-/// The same; `kept` stays on this shard until there is an answer, whether anyone waits for it or
-/// not.
-pub(super) async fn ask_keeping(
+/// Changes a consumer, share or streams group, and returns the result once the group's records are
+/// committed. If they cannot be, the change is rolled back and the result is that error.
+pub(super) async fn write<T: Send + 'static>(
     shard: &Rc<Shard>,
     group_id: &str,
-    act: impl FnOnce(&mut Groups, RequestToken, Now) -> Effects + Send + 'static,
-    kept: impl Sized + 'static,
-) -> Result<Answer, ErrorCode> {
-    coordinators::ask(shard, of, group_id, act, kept).await
+    act: impl FnOnce(&mut Groups, Now) -> Written<T> + Send + 'static,
+) -> Result<T, Error> {
+    write_on_shard(shard, group_id, move |_, groups, now| act(groups, now)).await
+}
+
+/// Like [`write()`], and passes the coordinator's shard.
+async fn write_on_shard<T: Send + 'static>(
+    shard: &Rc<Shard>,
+    group_id: &str,
+    act: impl FnOnce(&Shard, &mut Groups, Now) -> Written<T> + Send + 'static,
+) -> Result<T, Error> {
+    let id = group_id.to_owned();
+    let job = move |shard: &Rc<Shard>, coordinator: Rc<Coordinator<Groups>>| {
+        let mut result = None;
+        let committed = coordinator.ask(|groups, token, now| {
+            let (value, mut effects) = act(shard, groups, now);
+            result = Some(value);
+            groups.await_records(token, &id, &mut effects);
+            effects
+        });
+        async move {
+            match committed?.await {
+                Some(Answer::Commit(_, Err(GroupError::UnknownServerError))) => {
+                    let message = "The change exceeds max.message.bytes of __consumer_offsets.";
+                    Ok(Err(Error::new(ErrorCode::UNKNOWN_SERVER_ERROR, message)))
+                }
+                Some(Answer::Commit(_, Err(error))) => Err(code(error)),
+                response => response.and(result).ok_or(ErrorCode::NOT_COORDINATOR),
+            }
+        }
+    };
+    coordinators::call(shard, of, group_id, job, ()).await?
 }
 
 /// Asks the coordinator of `group_id` something that it answers at once.

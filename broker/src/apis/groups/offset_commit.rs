@@ -1,15 +1,19 @@
 //! OffsetCommit (KIP-211, KIP-320, KIP-1043): answered when the offsets are stored, and not before.
 
+use std::rc::Rc;
+
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,
 };
 
-use super::commits::{Commit, validate_and_store};
-use crate::apis::{Handled, Request, groups};
+use super::commits::{Commit, validate_and_store, validate_member};
+use crate::apis::{Handled, Request, coordinators, groups};
+use crate::coordinator::Coordinator;
 use crate::group::{Answer, CommitPartition, CommitRequest, Generation, Groups, RequestToken};
 use crate::security::{Operation, Resource};
+use crate::shard::Shard;
 
 /// The first version that names topics by id (KIP-848).
 const TOPIC_IDS_FROM: i16 = 10;
@@ -71,8 +75,13 @@ async fn commit(
         retention_ms: (retention_ms != DEFAULT_RETENTION).then_some(retention_ms),
         partitions,
     };
-    let act =
-        move |groups: &mut Groups, token, now| groups.commit(CommitRequest { token, ..asked }, now);
+    let job = move |_: &Rc<Shard>, coordinator: Rc<Coordinator<Groups>>| {
+        let committed = validate_member(&coordinator, &asked, false).and_then(|()| {
+            coordinator.ask(|all, token, now| all.commit(CommitRequest { token, ..asked }, now))
+        });
+        async move { committed?.await.ok_or(ErrorCode::NOT_COORDINATOR) }
+    };
     // The offsets wait for the disk with the coordinator, though the client may leave.
-    groups::ask_keeping(&request.shard, message.group_id, act, request.held.clone()).await
+    let shard = &request.shard;
+    coordinators::call(shard, groups::of, message.group_id, job, request.held.clone()).await
 }

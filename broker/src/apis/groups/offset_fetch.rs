@@ -24,6 +24,10 @@ const MANY_GROUPS_FROM: i16 = 8;
 /// The first version that names topics by id (KIP-848).
 const TOPIC_IDS_FROM: i16 = 10;
 
+/// The member id and epoch that members of consumer groups send, from version 9 on.
+type Member<'a> = (Option<&'a str>, i32);
+const NO_MEMBER: Member = (None, -1);
+
 /// A topic that is asked for.
 struct WantedTopic {
     /// Empty where the id is unknown.
@@ -74,7 +78,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
             named.collect()
         });
         let mut fetched =
-            fetch_authorized(&request, message.group_id, wanted, require_stable).await;
+            fetch_authorized(&request, message.group_id, NO_MEMBER, wanted, require_stable).await;
         if request.version < GROUP_ERROR_FROM && fetched.error_code != ErrorCode::NONE {
             fetched.topics = error_of_each(&message, fetched.error_code);
         }
@@ -90,7 +94,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
             });
             resolved.collect()
         });
-        let mut fetched = fetch_authorized(&request, group.group_id, wanted, require_stable).await;
+        let member = (group.member_id, group.member_epoch);
+        let mut fetched =
+            fetch_authorized(&request, group.group_id, member, wanted, require_stable).await;
         if uses_ids && group.topics.is_none() {
             add_ids(&image, &mut fetched.topics);
         }
@@ -130,6 +136,7 @@ fn add_ids(image: &ClusterImage, topics: &mut Vec<StoredTopic>) {
 async fn fetch_authorized(
     request: &Request,
     group_id: &str,
+    member: Member<'_>,
     mut wanted: Option<Vec<WantedTopic>>,
     require_stable: bool,
 ) -> Fetched {
@@ -141,7 +148,7 @@ async fn fetch_authorized(
         topic.error_code = authorized.err().unwrap_or(ErrorCode::NONE);
     }
     let are_named = wanted.is_some();
-    let mut fetched = fetch(&request.shard, group_id, wanted, require_stable).await;
+    let mut fetched = fetch(&request.shard, group_id, member, wanted, require_stable).await;
     let is_visible = |name: &str| request.is_allowed(Operation::Describe, Resource::topic(name));
     fetched.topics.retain(|topic| are_named || is_visible(&topic.name));
     fetched
@@ -150,22 +157,24 @@ async fn fetch_authorized(
 async fn fetch(
     shard: &Rc<Shard>,
     group_id: &str,
+    (member_id, member_epoch): Member<'_>,
     wanted: Option<Vec<WantedTopic>>,
     require_stable: bool,
 ) -> Fetched {
-    let name = group_id.to_owned();
+    let (name, member_id) = (group_id.to_owned(), member_id.map(str::to_owned));
     let look = move |groups: &mut Groups, _| {
-        let found = match wanted {
+        let valid = groups.validate_fetch(&name, member_id.as_deref(), member_epoch);
+        let found = valid.map(|()| match wanted {
             Some(wanted) => look_up(groups, &name, wanted, require_stable),
             None => everything(groups, &name, require_stable),
-        };
+        });
         (found, Effects::default())
     };
     let looked = match require_stable {
         true => groups::with_latest(shard, group_id, look).await,
         false => groups::with(shard, group_id, look).await,
     };
-    let (error_code, topics) = match looked {
+    let (error_code, topics) = match looked.flatten() {
         Ok(topics) => (ErrorCode::NONE, topics),
         Err(error_code) => (error_code, Vec::new()),
     };

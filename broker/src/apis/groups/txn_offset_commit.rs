@@ -9,7 +9,7 @@ use ringlane_wire::messages::txn_offset_commit::{
     TxnOffsetCommitResponseTopic,
 };
 
-use super::commits::{Commit, validate_and_store};
+use super::commits::{Commit, validate_and_store, validate_member};
 use crate::apis::transactions::join_transaction::{Joining, join};
 use crate::apis::{Handled, Request, coordinators, error_versions, groups, transactions};
 use crate::coordinator::{Coordinator, OFFSETS_TOPIC};
@@ -77,7 +77,7 @@ async fn commit(
         group_id: message.group_id.to_owned(),
         identity: groups::identity(message.member_id, message.group_instance_id),
         generation: Generation(message.generation_id_or_member_epoch),
-        knows_group_id_not_found: false,
+        knows_group_id_not_found: request.version >= TOPIC_IDS_FROM,
         retention_ms: None,
         partitions,
     };
@@ -112,6 +112,8 @@ async fn commit_here(
         join(&shard, &joining).await.map_err(for_commit)?;
         coordinator.log.confirm(producer, guard);
     }
+    validate_member(&coordinator, &asked, true)
+        .inspect_err(|_| coordinator.log.forget(producer))?;
     let answer = coordinator.ask(|groups, token, now| {
         groups.commit_in_transaction(producer, CommitRequest { token, ..asked }, now)
     });

@@ -4,6 +4,7 @@
 //! and `replication`. `docs/internals/architecture.md` maps the other modules.
 
 pub mod apis;
+mod balancing;
 pub mod client_metrics;
 mod cluster;
 pub mod config;

@@ -62,6 +62,7 @@ const SUBJECTS: &[(&str, &str)] = &[
         "Segments and retention",
         "ringlane.segment. log.segment. log.roll. log.retention. log.index. log.cleanup.",
     ),
+    ("Balancing", "ringlane.balance."),
     ("Compaction", "log.cleaner."),
     ("Fetches", "fetch. max.incremental. ringlane.fetch. ringlane.tail."),
     ("Share groups", "group.share. share. ringlane.share. errors."),

@@ -1,6 +1,7 @@
 //! Applying a command to the image: a pure function, the only place where cluster state changes. No clock, no randomness:
 //! every controller that applies the same commands holds the same image.
 
+mod balancing;
 mod brokers;
 mod configs;
 mod disks;
@@ -105,6 +106,7 @@ pub fn apply_extension(
         Extension::ReleaseReplicas(release) => disks::release(&mut image, release),
         Extension::TransferLeaders(transfers) => disks::transfer_leaders(&mut image, transfers),
         Extension::TransitionTopics(change) => transition::apply(&mut image, change),
+        Extension::Balance(step) => balancing::step(&mut image, step),
         Extension::AlterRecords(changes) => records::alter(&mut image, changes),
         Extension::ReportLogEnds(reports) => unclean::report_log_ends(&mut image, reports),
         Extension::ReportStaleReplicas(stale) => unclean::report_stale(&mut image, stale),

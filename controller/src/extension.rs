@@ -7,6 +7,7 @@ use std::fmt;
 use rkyv::rancor;
 use rkyv::util::AlignedVec;
 
+use crate::balancing::BalanceStep;
 use crate::command::Command;
 use crate::features::MetadataLevel;
 use crate::growth::Growth;
@@ -84,6 +85,8 @@ extensions! {
     11 => ReleaseReplicas(ReplicaRelease) since V2;
     /// Moves leadership to followers with longer logs. Answered by `Done`.
     12 => TransferLeaders(Vec<LeaderTransfer>) since V2;
+    /// Moves replicas and leaders, together with the balancer's records. Answered by `Done`.
+    36 => Balance(BalanceStep) since V2;
     /// Changes records, creates topics and raises leader epochs atomically. Answered by `Done`.
     52 => TransitionTopics(Transition) since V2;
 }

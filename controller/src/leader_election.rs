@@ -11,6 +11,10 @@ pub(crate) trait Brokers {
     fn is_eligible(&self, broker: BrokerId) -> bool;
     /// Whether it is alive.
     fn is_live(&self, broker: BrokerId) -> bool;
+    /// Whether it shall lead only where no other in-sync replica can.
+    fn is_in_maintenance(&self, _broker: BrokerId) -> bool {
+        false
+    }
     /// Whether it has just come back as another process.
     fn has_restarted(&self, broker: BrokerId) -> bool;
     /// Whether the process before that one ended without closing its logs.
@@ -98,7 +102,8 @@ fn successor(
     let in_sync = |broker| was_in_sync(broker) && !is_in_doubt(before, brokers, rules, broker);
     let steady = |broker| brokers.is_eligible(broker) && !brokers.has_restarted(broker);
     let unclean = |broker| rules.allow_unclean && brokers.is_eligible(broker);
-    first(&|broker| in_sync(broker) && steady(broker))
+    first(&|broker| in_sync(broker) && steady(broker) && !brokers.is_in_maintenance(broker))
+        .or_else(|| first(&|broker| in_sync(broker) && steady(broker)))
         .or_else(|| first(&|broker| in_sync(broker) && brokers.is_live(broker)))
         .or_else(|| first(&|broker| after.elr.contains(&broker) && brokers.is_eligible(broker)))
         .or_else(|| first(&|broker| was_in_sync(broker) && unclean(broker)))

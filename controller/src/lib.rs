@@ -5,6 +5,7 @@
 //! [`apply`] (what it means), [`ClusterImage`] (what everybody sees).
 
 mod apply;
+mod balancing;
 mod command;
 mod controller;
 mod extension;
@@ -32,6 +33,7 @@ pub use apply::{
     AFTER_CRASH, AFTER_STOP, BEGAN, PARTITIONS_PER_COMMAND_MAX, PRODUCER_ID_BLOCK_SIZE, apply,
     apply_extension,
 };
+pub use balancing::{BalanceAction, BalanceStep, BrokerMode};
 pub use command::{
     BrokerRegistration, Command, ConfigAlteration, ConfigChange, ConfigResource, CoreMove,
     IsrChange, ManualAssignment, NewPartitions, NewTopic, PartitionId, Reassignment,

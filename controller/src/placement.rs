@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use ringlane_batch::TopicId;
 
+use crate::balancing::BrokerMode;
 use crate::image::{BrokerId, ClusterImage, CoreIndex, Replica};
 
 /// How many replicas each core of each broker owns.
@@ -113,8 +114,9 @@ pub(crate) fn choose_brokers(
     count: usize,
     replication_factor: usize,
 ) -> Result<Vec<Vec<BrokerId>>, String> {
-    let (live, fenced): (Vec<_>, Vec<_>) =
-        image.brokers().map(|broker| broker.id).partition(|&broker| image.is_live(broker));
+    let (live, fenced): (Vec<_>, Vec<_>) = candidates(image, replication_factor)
+        .into_iter()
+        .partition(|&broker| image.is_live(broker));
     if live.is_empty() {
         return Err("All brokers are currently fenced.".to_owned());
     }
@@ -134,6 +136,14 @@ pub(crate) fn choose_brokers(
             chosen
         })
         .collect())
+}
+
+/// Returns the brokers that are not being decommissioned, or all if those do not suffice.
+fn candidates(image: &ClusterImage, replication_factor: usize) -> Vec<BrokerId> {
+    let all = || image.brokers().map(|broker| broker.id);
+    let stay: Vec<_> = all().filter(|id| !BrokerMode::Decommissioning.is_on(image, *id)).collect();
+    let suffice = stay.len() >= replication_factor && stay.iter().any(|id| image.is_live(*id));
+    if suffice { stay } else { all().collect() }
 }
 
 /// Returns `count` of `brokers` for one partition, from as many racks as possible.

@@ -49,6 +49,10 @@ impl RecordKind {
     pub const MIRROR_ACLS: Self = Self(57);
     /// The settings that each group overrides, by group id.
     pub const GROUP_CONFIGS: Self = Self(28);
+    /// The [`crate::BrokerMode`] (one byte) of brokers, by big-endian id.
+    pub const BROKER_MODES: Self = Self(36);
+    /// The balancer's `state` and `findings`, as JSON.
+    pub const BALANCER: Self = Self(37);
 }
 
 /// The value of a record.

@@ -8,6 +8,7 @@ pub(crate) mod cleaning;
 pub(crate) mod compacted;
 mod direct;
 pub(crate) mod durability;
+pub(crate) mod handover;
 mod lifecycle;
 pub(crate) mod patch;
 pub(crate) mod read;

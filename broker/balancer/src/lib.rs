@@ -1,1 +1,28 @@
-//! Plans the moves of replicas between brokers and cores, without I/O.
+//! Decides which replicas move between brokers and cores, without I/O.
+//!
+//! A [`Survey`] of the brokers and the cluster image make a `model`. The `planner` is a pure
+//! function of that model. The [`Balancer`] carries plans out, a few moves at a time, and keeps in
+//! the metadata (`state`) only what its successor needs. [`change`], [`dry_run`] and [`status`]
+//! serve operators.
+
+mod balancer;
+mod change;
+mod leaders;
+mod model;
+mod moves;
+mod planner;
+mod state;
+mod status;
+mod survey;
+mod throttle;
+
+pub use balancer::{Balancer, MEASURING_WINDOW, Next};
+pub use change::{ChangeError, change, dry_run};
+pub use model::Settings;
+pub use state::{Gauges, gauges};
+pub use status::status;
+pub use survey::{Checkpoint, Disk, Measure, ReplicaReport, Report, Survey};
+pub use throttle::{Pace, shares};
+
+#[cfg(test)]
+mod tests;

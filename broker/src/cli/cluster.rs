@@ -1,5 +1,6 @@
 //! `ringlane cluster`: whether a cluster is well, and if not, what is wrong with it.
 
+mod balance;
 mod elect;
 mod features;
 mod recover;
@@ -28,6 +29,8 @@ pub(crate) struct Cluster {
 #[derive(Subcommand)]
 enum Command {
     Status(Status),
+    #[command(flatten)]
+    Balance(balance::Command),
     Recover(recover::Recover),
     Elect(elect::Elect),
     Voters(voters::Voters),
@@ -69,6 +72,7 @@ impl Cluster {
             Command::Elect(args) => args.run(),
             Command::Voters(args) => args.run(),
             Command::Features(args) => args.run(),
+            Command::Balance(command) => command.run(),
             Command::Recover(args) => args.run(),
             Command::Status(args) => args.connect.clone().run(move |c| status(c, args.clone())),
         }

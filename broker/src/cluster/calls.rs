@@ -22,5 +22,7 @@ pub(crate) async fn call<C: Call>(
         .ok_or_else(|| Error::Invalid(format!("broker {} has no known address", broker.0)))?;
     let body = manage::encode(call)?;
     let request = ManageRequest { name: C::NAME, body: &body };
-    manage::decode::<C>(&shard.cluster.client.call(shard, broker, endpoint, 0, &request).await?)
+    manage::decode::<C>(
+        &shard.cluster.admin_client.call(shard, broker, endpoint, 0, &request).await?,
+    )
 }

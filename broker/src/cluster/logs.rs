@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_batch::PartitionIndex;
-use ringlane_controller::{ClusterImage, Topic};
+use ringlane_controller::{ClusterImage, CoreIndex, Topic};
 use ringlane_reactor::Queue;
 use ringlane_storage::{CompactionConfig, Log, LogConfig, partition_directory_name};
 use tracing::error;
@@ -27,7 +27,7 @@ pub(super) async fn settle(shard: &Rc<Shard>, image: &Arc<ClusterImage>, places:
     let before = shard.image.settled();
     let settings = shard.settings(image);
     let (shards, now) = (shard.reactor.shard_count(), shard.reactor.now());
-    shard.replication.throttles.set_rates(&settings, shards, now);
+    shard.replication.throttles.set_rates(&settings, image, shards, now);
     let settings_changed = settings != shard.settings(&before);
     if settings_changed {
         shard.logs.cleaner.set_config(cleaner_config(&settings, shards));
@@ -46,6 +46,7 @@ pub(super) async fn settle(shard: &Rc<Shard>, image: &Arc<ClusterImage>, places:
             match shard.partitions.find((topic.id, index)) {
                 Some(partition) if is_reconfigured => part.update(&partition),
                 Some(_) => {}
+                None if shard.logs.handovers.pending.borrow().contains(&(topic.id, index)) => {}
                 None => {
                     let place = place(shard, (topic.id, index), places);
                     missing.push(Missing { part: part.clone(), index, place });
@@ -89,7 +90,7 @@ pub(super) struct TopicPart {
 }
 
 impl TopicPart {
-    fn new(shard: &Shard, topic: &Arc<Topic>, settings: &BrokerConfig) -> Rc<Self> {
+    pub(super) fn new(shard: &Shard, topic: &Arc<Topic>, settings: &BrokerConfig) -> Rc<Self> {
         let config = TopicConfig::resolve(settings, &topic.configs);
         let log_config = log_config(&config, shard.config.producer_id_expiration_ms);
         Rc::new(Self {
@@ -152,29 +153,23 @@ fn owned_indexes(shard: &Shard, topic: &Topic) -> Vec<PartitionIndex> {
         .collect()
 }
 
-/// Returns whether a replica of this broker has changed its core. That happens when it was moved
-/// away and back between the two images.
+/// Returns whether a replica of this broker has changed its core.
 pub(super) fn has_changed_cores(
     shard: &Shard,
     before: &ClusterImage,
     image: &ClusterImage,
 ) -> bool {
     let own = shard.broker();
-    is_same_process(shard, before, image)
-        && before.topics().any(|old| {
-            let new = image.topic_by_id(old.id).filter(|new| !Arc::ptr_eq(new, old));
-            let pairs = new.into_iter().flat_map(|new| old.partitions.iter().zip(&new.partitions));
-            pairs
-                .filter_map(|(old, new)| old.core_on(own).zip(new.core_on(own)))
-                .any(|(a, b)| a != b)
-        })
+    before.topics().any(|old| {
+        let new = image.topic_by_id(old.id).filter(|new| !Arc::ptr_eq(new, old));
+        let pairs = new.into_iter().flat_map(|new| old.partitions.iter().zip(&new.partitions));
+        pairs.filter_map(|(old, new)| old.core_on(own).zip(new.core_on(own))).any(|(a, b)| a != b)
+    })
 }
 
-/// The registration of another process with this `node.id` may change cores, too. That must delete
-/// nothing.
-fn is_same_process(shard: &Shard, before: &ClusterImage, image: &ClusterImage) -> bool {
-    let epoch = |image: &ClusterImage| image.broker(shard.broker()).map(|own| own.epoch);
-    epoch(before) == epoch(image)
+/// Returns the core that owns this broker's replica of a partition.
+pub(super) fn core_of(shard: &Shard, image: &ClusterImage, key: PartitionKey) -> Option<CoreIndex> {
+    image.topic_by_id(key.0)?.partition(key.1)?.core_on(shard.broker())
 }
 
 /// Does only the removals of [`settle`].
@@ -193,14 +188,7 @@ async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterIm
         let names: Vec<&str> = deleted.iter().map(|topic| topic.name.as_str()).collect();
         shard.groups.forget_topics(&names);
     }
-    let core = |image: &ClusterImage, (id, index): PartitionKey| {
-        Some(image.topic_by_id(id)?.partition(index)?.core_on(shard.broker())?.0)
-    };
-    let (own, may_have_moved) = (shard.reactor.shard().0, is_same_process(shard, before, image));
-    let is_gone = |key: PartitionKey| {
-        core(image, key)
-            .is_none_or(|now| now != own && may_have_moved && core(before, key) == Some(own))
-    };
+    let is_gone = |key: PartitionKey| core_of(shard, image, key).is_none();
     // Before any wait: a later image may bring a replica back, and let it join the ISR.
     let removed = shard.partitions.remove(is_gone);
     for partition in &removed {
@@ -234,7 +222,7 @@ async fn remove_offline(shard: &Shard, topic: &Topic, is_gone: &impl Fn(Partitio
     }
 }
 
-async fn delete(partition: Rc<Partition>) {
+pub(super) async fn delete(partition: Rc<Partition>) {
     let name = partition_directory_name(&partition.topic, partition.key.1);
     if let Err(error) = partition.log.clone().delete().await {
         error!(name, "the files of a deleted partition stay behind: {error}");

@@ -8,6 +8,7 @@
 pub(crate) mod calls;
 pub(crate) mod credentials;
 pub(crate) mod features;
+mod handover;
 mod internal_topics;
 pub(crate) mod liveness;
 mod log_ends;
@@ -81,12 +82,16 @@ async fn keep_logs(shard: Rc<Shard>) {
             }
             continue;
         };
+        let is_waiting = is_waiting || shard.logs.handovers.has_pending();
         next_try = is_waiting.then(|| next_try.unwrap_or(shard.reactor.now() + SPACE_INTERVAL));
     }
 }
 
 /// Returns whether logs wait for space still.
 async fn create_again(shard: &Rc<Shard>) -> bool {
+    if shard.logs.handovers.has_pending() {
+        Box::pin(handover::run(shard, &shard.image.settled())).await;
+    }
     let create = |shard: &Rc<Shard>| {
         let shard = shard.clone();
         async move {
@@ -101,11 +106,12 @@ async fn create_again(shard: &Rc<Shard>) -> bool {
 async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     let version = image.version();
     let before = shard.image.settled();
-    if logs::has_changed_cores(shard, &before, &image) {
-        // The old core must have deleted a log before the new one creates it.
-        let image = image.clone();
-        let vacate = move |shard: &Rc<Shard>| logs::vacate(shard.clone(), image.clone());
+    if logs::has_changed_cores(shard, &before, &image) || shard.logs.handovers.has_pending() {
+        // Removals must not wait for the handover: a later image may bring a replica back.
+        let new = image.clone();
+        let vacate = move |shard: &Rc<Shard>| logs::vacate(shard.clone(), new.clone());
         shard.router.call_all(shard, vacate).await;
+        Box::pin(handover::run(shard, &image)).await;
     }
     let places = shard.logs.dirs.borrow_mut().assign(shard.broker(), &before, &image);
     let settle = move |shard: &Rc<Shard>| {

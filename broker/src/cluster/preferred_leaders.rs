@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
-use ringlane_controller::{BrokerId, ClusterImage, Command, PartitionId};
+use ringlane_controller::{BrokerId, BrokerMode, ClusterImage, Command, PartitionId};
 use tracing::{info, warn};
 
 use crate::shard::Shard;
@@ -24,7 +24,9 @@ fn misplaced(image: &ClusterImage, percentage: i32) -> Vec<PartitionId> {
             let preferred = partition.replicas[0].broker;
             let (count, elsewhere) = of_broker.entry(preferred).or_default();
             *count += 1;
-            let can_lead = partition.isr.contains(&preferred) && image.is_eligible(preferred);
+            let can_lead = partition.isr.contains(&preferred)
+                && image.is_eligible(preferred)
+                && !BrokerMode::Maintenance.is_on(image, preferred);
             if partition.leader != Some(preferred) && can_lead {
                 let partition = PartitionIndex(index);
                 elsewhere.push(PartitionId { topic: topic.id, partition });

@@ -24,6 +24,8 @@ pub(crate) async fn recreate_log(shard: &Rc<Shard>, key: PartitionKey, index: us
     let old = shard.partitions.find(key);
     let deleted = match &old {
         Some(partition) => partition.log.clone().delete().await,
+        // It has moved to another shard during the repair.
+        None if shard.partitions.place_of_offline(key) != Some(Place::In(index)) => return,
         None => Log::delete_unopened(logs, &logs.directory().join(&name), key).await,
     };
     match deleted {

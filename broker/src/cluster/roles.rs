@@ -8,7 +8,8 @@ use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::Queue;
 
 use crate::coordinator::{
-    OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, group_config, group_metadata, transaction_config,
+    OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, group_config, group_metadata,
+    transaction_config,
 };
 use crate::partition::{Assignment, Partition};
 use crate::replication;
@@ -20,6 +21,8 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     let before = shard.image.current();
     shard.image.set(image.clone());
     shard.groups.set_metadata(|| group_metadata(shard.settings(image), image.clone()));
+    let throttle = || shard.settings(image).balance_throttled_rate;
+    shard.replication.throttles.balancer.update(image, shard.broker(), throttle);
     let is_cluster = image.brokers().len() > 1 || before.brokers().len() > 1;
     let have_brokers_changed = !image.brokers().eq(before.brokers());
     if is_cluster && have_brokers_changed {
@@ -62,6 +65,11 @@ pub(super) fn take_role(
         return take_role_later(shard, partition.clone());
     }
     let Some(state) = topic.partition(partition.key.1) else { return };
+    // A replica that is about to change cores neither leads nor follows on the old one.
+    let here = shard.reactor.shard().0;
+    let has_moved = state.core_on(shard.broker()).is_some_and(|core| core.0 != here);
+    let idle = has_moved.then(|| ringlane_controller::Partition { leader: None, ..state.clone() });
+    let state = idle.as_ref().unwrap_or(state);
     let min_in_sync = image.min_in_sync(topic, state.replicas.len());
     let assignment = Assignment { own: shard.broker(), state, min_in_sync };
     if state.isr.contains(&shard.broker()) && image.is_live(shard.broker()) {

@@ -93,6 +93,23 @@ settings! {
     fixed leader_imbalance_per_broker_percentage: i32 = 10, "leader.imbalance.per.broker.percentage", within(0, i32::MAX),
         "Leadership moves back to a broker when others lead more than this percentage of the \
          partitions that prefer it.";
+    dynamic balance_continuous: bool = false, "ringlane.balance.continuous", any,
+        "Rebalance brokers and cores without being asked, and replace the replicas of a broker \
+         that stays down.";
+    dynamic balance_interval_ms: i64 = 300_000, "ringlane.balance.interval.ms",
+        within(1000, i64::MAX),
+        "Time between the checks of continuous balancing. Write rates are averaged over it.";
+    dynamic balance_dead_broker_ms: i64 = 900_000, "ringlane.balance.dead.broker.ms",
+        within(1000, i64::MAX),
+        "How long a broker must be down before continuous balancing replaces its replicas.";
+    dynamic balance_disk_max_percent: i32 = 85, "ringlane.balance.disk.max.percent", within(1, 100),
+        "A rebalance moves replicas off brokers whose volumes are fuller, and fills none further.";
+    dynamic balance_moves_max: i32 = 16, "ringlane.balance.moves.max", within(1, 256),
+        "Maximum number of replicas that the balancer copies to one broker at a time.";
+    dynamic balance_throttled_rate: i64 = 50 << 20, "ringlane.balance.throttled.rate",
+        within(0, i64::MAX),
+        "Maximum bytes per second that a broker sends, and that it receives, for the balancer's \
+         moves. Records that are produced during a move do not count. 0 pauses the copying.";
     fixed replica_selector_class: String = String::new(), "replica.selector.class", replica_selector,
         "Set to org.apache.kafka.common.replica.RackAwareReplicaSelector to let consumers fetch \
          from a replica in their rack (KIP-392). If unset, they fetch from the leader.";

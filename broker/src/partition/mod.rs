@@ -408,7 +408,13 @@ impl Partition {
         }
         // First, because a deleted log is closed, which is offline, too.
         if self.is_gone() {
-            return Some(Err(Unacknowledged::Gone));
+            // One that has moved to another core is stopping, too, and clients must retry.
+            let is_moved = self.is_stopping();
+            return Some(Err(if is_moved {
+                Unacknowledged::Stopping
+            } else {
+                Unacknowledged::Gone
+            }));
         }
         if self.log.is_offline().is_some() {
             return Some(Err(match self.is_stopping() {

@@ -35,6 +35,11 @@ impl Partition {
         }
     }
 
+    /// Returns a count that rises by the size of each appended batch while this replica leads.
+    pub(crate) fn appended_bytes(&self) -> u64 {
+        self.visible_bytes.get().appended()
+    }
+
     /// Returns whether the topic's settings allow committed records to be lost.
     pub(crate) fn accepts_loss(&self) -> bool {
         let config = self.config();

@@ -44,6 +44,11 @@ impl VisibleBytes {
         assert!(self.least <= self.most(), "the bounds of what is visible");
     }
 
+    /// All bytes, visible or not.
+    pub(super) fn appended(self) -> u64 {
+        self.appended
+    }
+
     /// At least so many are visible.
     pub(super) fn least(self) -> u64 {
         self.least

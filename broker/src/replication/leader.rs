@@ -27,6 +27,9 @@ const FRAME_BYTES: usize = 1 << 20;
 /// The most that one partition has in a frame, so that others have their turn.
 const PARTITION_BYTES: usize = 256 << 10;
 
+/// The same for a move of the balancer: live batches should not wait long behind its part.
+const PACED_BYTES: usize = 64 << 10;
+
 /// Serves a follower's connection until it ends.
 pub(crate) async fn serve(shard: Rc<Shard>, core: CoreIndex, link: Link) {
     let Ok(first) = link.next().await else { return };
@@ -257,7 +260,14 @@ impl Feed {
             self.ready.mark_ready_after(&shard.reactor, key, pause);
             return Ok((Vec::new(), from));
         }
-        let (batches, next) = match partition.read_for_follower(from, PARTITION_BYTES).await {
+        let (paces, follower) = (&shard.replication.throttles.balancer, self.follower.broker);
+        let is_paced = paces.applies_to(partition, follower);
+        if is_paced && let Some(pause) = paces.pause(partition, follower, shard.reactor.now()) {
+            self.ready.mark_ready_after(&shard.reactor, key, pause);
+            return Ok((Vec::new(), from));
+        }
+        let bytes_max = if is_paced { PACED_BYTES } else { PARTITION_BYTES };
+        let (batches, next) = match partition.read_for_follower(from, bytes_max).await {
             Ok(read) => read,
             Err(ReadError::OffsetOutOfRange { .. }) => return Err(Cause::OffsetOutOfRange),
             Err(error) => {
@@ -268,6 +278,9 @@ impl Feed {
         };
         if is_throttled {
             throttle.take(batches.iter().map(Bytes::len).sum(), shard.reactor.now());
+        }
+        if is_paced {
+            paces.take(key, follower, batches.iter().map(Bytes::len).sum());
         }
         if from < next && next < partition.log.log_end().offset() {
             self.ready.mark_ready(key);

@@ -246,6 +246,9 @@ fn add_cluster(page: &mut Page, shard: &Shard) {
     page.add(Family::OutOfSync, &[], roles.out_of_sync);
     page.add(Family::BelowMinIsr, &[], roles.below_min_isr);
     page.add(Family::WithoutLeader, &[], roles.without_leader);
+    let balancer = ringlane_balancer::gauges(&shard.image.current());
+    page.add(Family::BalancerMoves, &[], balancer.moves);
+    page.add(Family::BalancerBlocked, &[], balancer.blocked);
 }
 
 fn add_faults(page: &mut Page, all: &[Figures]) {

@@ -272,6 +272,7 @@ impl Broker {
         tasks.push(shard.reactor.spawn(Queue::Controller, generations));
         tasks.push(shard.reactor.spawn(Queue::Background, metrics::serve(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Controller, liveness::beat(shard.clone())));
+        tasks.push(shard.reactor.spawn(Queue::Background, crate::balancing::run(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Controller, peers::watch(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Background, high_watermarks::keep(shard.clone())));
         tasks.push(

@@ -83,6 +83,7 @@ counters! {
     damaged_ranges_found, "Damaged ranges of logs that the scrubber found.";
     damaged_ranges_repaired, "Damaged ranges that were repaired from another replica.";
     logs_replaced, "Faulty logs that were deleted, to be replicated again.";
+    core_moves, "Replicas that moved to another core of this broker.";
     sasl_logins, "Successful first SASL logins of connections.";
     sasl_logins_failed, "Failed first SASL logins of connections.";
     sasl_reauthentications, "Successful SASL re-authentications.";

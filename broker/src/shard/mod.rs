@@ -57,6 +57,7 @@ pub(crate) use cluster::client::InterBrokerClient;
 pub(crate) use cluster::liveness::Liveness;
 pub(crate) use limits::cleaner_config;
 pub(crate) use logs::disks::Health;
+pub(crate) use logs::handovers::Departing;
 pub(crate) use logs::high_watermarks::HighWatermarks;
 pub(crate) use logs::relocations::Move;
 pub(crate) use router::{Job, MAILBOX_JOBS_MAX, Reply, detach, run_jobs};

@@ -159,6 +159,11 @@ impl Partitions {
         keys.iter().filter_map(|key| by_key.remove(key)).collect()
     }
 
+    /// Forgets the offline partitions that another shard owns now.
+    pub(crate) fn forget_offline(&self, has_moved: impl Fn(PartitionKey) -> bool) {
+        self.offline.borrow_mut().retain(|key, _| !has_moved(*key));
+    }
+
     /// Takes out those of a topic that are offline and gone, and returns where they belong.
     pub(crate) fn remove_offline(
         &self,

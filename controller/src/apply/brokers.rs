@@ -9,6 +9,7 @@ use crate::features::MetadataLevel;
 use crate::image::{Broker, BrokerId, ClusterImage, CoreIndex, Topic};
 use crate::outcome::{CommandError, Outcome};
 use crate::placement;
+use crate::record::RecordKind;
 
 /// Registers a broker that has started. What it led before it leads again under a new leader epoch
 /// once it is alive, unless another in-sync replica took over.
@@ -134,6 +135,7 @@ pub(super) fn unregister(image: &mut ClusterImage, id: BrokerId) -> Outcome {
     }
     image.brokers.remove(&id);
     image.broker_configs.remove(&Some(id));
+    image.records.remove(RecordKind::BROKER_MODES, &id.0.to_be_bytes());
     if image.metadata_level() >= MetadataLevel::V2 {
         // Its `min.insync.replicas` may have been the highest, on which the ELRs rely.
         reconsider_all(image, None);

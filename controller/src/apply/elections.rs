@@ -4,6 +4,7 @@
 use ringlane_batch::PartitionIndex;
 
 use crate::apply::{reassignment, unclean};
+use crate::balancing::BrokerMode;
 use crate::command::PartitionId;
 use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition, Topic};
@@ -45,6 +46,10 @@ impl Brokers for Electorate<'_> {
 
     fn is_live(&self, broker: BrokerId) -> bool {
         self.image.is_live(broker)
+    }
+
+    fn is_in_maintenance(&self, broker: BrokerId) -> bool {
+        BrokerMode::Maintenance.is_on(self.image, broker)
     }
 
     fn has_restarted(&self, broker: BrokerId) -> bool {
@@ -172,7 +177,7 @@ pub(super) fn elect(
             return Err(CommandError::ElectionNotNeeded);
         }
         let is_in_sync = partition.isr.contains(&preferred) && !has_outdated_isr(image, id);
-        if !is_in_sync || !image.is_eligible(preferred) {
+        if !is_in_sync || !image.is_eligible(preferred) || electorate.is_in_maintenance(preferred) {
             return Err(CommandError::PreferredLeaderNotAvailable);
         }
         leader_election::settle(partition, partition.clone(), Some(preferred), &electorate, rules)

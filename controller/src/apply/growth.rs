@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ringlane_batch::PartitionIndex;
 
 use crate::apply::reassignment;
+use crate::balancing::BrokerMode;
 use crate::command::Reassignment;
 use crate::growth::Growth;
 use crate::image::{BrokerId, ClusterImage, Topic};
@@ -37,7 +38,8 @@ fn plan(image: &ClusterImage, topic: &Topic, factor: usize) -> Vec<Reassignment>
         while brokers.len() < factor {
             let in_rack = |id| brokers.iter().filter(|&&other| rack(other) == rack(id)).count();
             let free = loads.iter_mut().filter(|(id, _)| !brokers.contains(id));
-            let chosen = free.min_by_key(|(id, load)| (in_rack(**id), **load));
+            let is_leaving = |id| BrokerMode::Decommissioning.is_on(image, id);
+            let chosen = free.min_by_key(|(id, load)| (is_leaving(**id), in_rack(**id), **load));
             let (&id, load) = chosen.expect("the factor is at most the number of live brokers");
             *load += 1;
             brokers.push(id);

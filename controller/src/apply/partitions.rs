@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ringlane_batch::LeaderEpoch;
 
 use crate::apply::PARTITIONS_PER_COMMAND_MAX;
+use crate::balancing::BrokerMode;
 use crate::command::NewPartitions;
 use crate::image::{BrokerId, ClusterImage, Partition, Topic};
 use crate::outcome::CommandError;
@@ -52,7 +53,7 @@ impl Placer {
             brokers.iter().copied().filter(|&broker| image.is_eligible(broker)).collect();
         assert!(!isr.is_empty(), "a partition starts with a leader");
         Partition {
-            leader: isr.first().copied(),
+            leader: isr.iter().copied().min_by_key(|id| BrokerMode::Maintenance.is_on(image, *id)),
             leader_epoch: LeaderEpoch(0),
             partition_epoch: 0,
             replicas,

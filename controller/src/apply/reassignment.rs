@@ -22,7 +22,7 @@ pub(super) fn reassign_all(
     reassignments.iter().map(one).collect()
 }
 
-fn reassign(
+pub(super) fn reassign(
     image: &mut ClusterImage,
     loads: &mut CoreLoads,
     may_change_replication: bool,

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
+use ringlane_wire::messages::{IncrementalAlterConfigsRequest, UnregisterBrokerRequest};
 use serde::{Deserialize, Serialize};
 
 use crate::client::Client;
@@ -288,4 +290,36 @@ pub async fn plan(client: &Client, change: Change) -> Result<Plan, Error> {
 /// As [`manage::call`]; `Refused` says why the change is impossible.
 pub async fn change(client: &Client, change: Change) -> Result<u64, Error> {
     manage::call(client, &change).await
+}
+
+/// Sets [`THROTTLE_SETTING`] for the cluster, with effect on running moves. Needs AlterConfigs on
+/// the cluster.
+///
+/// # Errors
+/// When no broker can be asked, or it refuses.
+pub async fn set_throttle(client: &Client, bytes_per_second: i64) -> Result<(), Error> {
+    const BROKER: i8 = 4;
+    let value = bytes_per_second.to_string();
+    let set = AlterableConfig { name: THROTTLE_SETTING, config_operation: 0, value: Some(&value) };
+    let all = AlterConfigsResource { resource_type: BROKER, resource_name: "", configs: vec![set] };
+    let request = IncrementalAlterConfigsRequest { resources: vec![all], validate_only: false };
+    let altered = client.call_any(&request, |answer| {
+        let response = answer.decode::<IncrementalAlterConfigsRequest<'_>>()?;
+        let result = response.responses.first().ok_or_else(|| answer.lacks(THROTTLE_SETTING))?;
+        answer.check(result.error_code, THROTTLE_SETTING, result.error_message)
+    });
+    altered.await
+}
+
+/// Removes a decommissioned broker that has been stopped. Needs Alter on the cluster.
+///
+/// # Errors
+/// When no broker can be asked, or it refuses.
+pub async fn unregister(client: &Client, broker_id: NodeId) -> Result<(), Error> {
+    let request = UnregisterBrokerRequest { broker_id };
+    let removed = client.call_any(&request, |answer| {
+        let response = answer.decode::<UnregisterBrokerRequest>()?;
+        answer.check(response.error_code, "", response.error_message)
+    });
+    removed.await
 }

@@ -90,6 +90,11 @@ impl CheckpointPart {
         self.is_closing = true;
     }
 
+    /// Undoes [`Self::close`].
+    pub(crate) fn reopen(&mut self) {
+        self.is_closing = false;
+    }
+
     pub(crate) fn add_snapshot(&mut self, offset: Offset, snapshot: Vec<u8>) {
         self.snapshots_waiting.push((offset, snapshot));
     }

@@ -18,8 +18,8 @@ use crate::log::cleaning::{read_checkpoint, write_checkpoint};
 use crate::log::read::damage::scrub_segment;
 use crate::log::read::lookup::segment_max_timestamp;
 use crate::log::replace::{
-    advance_cleaned, cleaned_to, is_cleanable, mark_uncleanable, segment_views, still_has,
-    take_over_cleaned,
+    advance_cleaned, cleaned_to, is_cleanable, mark_uncleanable, segment_views,
+    set_cleaner_running, still_has, take_over_cleaned,
 };
 use crate::log::transactions::last_cleanable;
 use crate::segment::{SegmentView, header_at};
@@ -117,9 +117,12 @@ impl Cleaner {
             due.extend(self.assess(cleanable).await);
         }
         due.sort_by(|a, b| b.dirty.dirtiness(&a.dirty));
-        for job in &due {
-            if let Some(cleaned) = self.clean(job).await {
-                return Some(cleaned);
+        for job in due.iter().filter(|job| is_cleanable(&job.log)) {
+            set_cleaner_running(&job.log, true);
+            let cleaned = self.clean(job).await;
+            set_cleaner_running(&job.log, false);
+            if cleaned.is_some() {
+                return cleaned;
             }
         }
         None

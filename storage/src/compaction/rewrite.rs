@@ -21,7 +21,9 @@ use crate::kafka_files::names::FileKind;
 use crate::log::Log;
 use crate::log::aborted::find_aborted_between;
 use crate::log::compacted::Compacted;
-use crate::log::replace::{Replacement, last_batches, purge_limit, replace_segments, still_has};
+use crate::log::replace::{
+    Replacement, is_cleanable, last_batches, purge_limit, replace_segments, still_has,
+};
 use crate::segment::swap::{self, CLEANED};
 use crate::segment::{DirectQueue, Files, Located, Segment, SegmentView, Source, locate};
 use crate::write_buffer::WriteBuffer;
@@ -122,6 +124,11 @@ impl Round<'_> {
         self.job.log.config().compaction.map(drop).ok_or(Failure::Changed)
     }
 
+    /// Ends the round at once for a log that is closed or moving: its clients may be waiting.
+    fn check_cleanable(&self) -> io::Result<()> {
+        if is_cleanable(&self.job.log) { Ok(()) } else { Err(io::ErrorKind::Interrupted.into()) }
+    }
+
     /// Returns the keys of the dirty part, up to where the map is full.
     async fn build_map(&mut self) -> Result<OffsetMap, Failure> {
         let Dirty { first, first_uncleanable, .. } = self.job.dirty;
@@ -157,6 +164,7 @@ impl Round<'_> {
         let mut batches = SealedBatches::new(files.log, segment, position, chunk_bytes);
         while let Some((bytes, read)) = batches.next().await? {
             self.pace.spend(read).await;
+            self.check_cleanable()?;
             let batch = BatchView::parse(bytes).map_err(damaged)?;
             if aborted.transaction_of(&batch).is_some() {
                 map.cover(batch.last_offset());
@@ -274,6 +282,7 @@ impl Round<'_> {
             let mut batches = SealedBatches::new(log, segment, 0, chunk_bytes);
             while let Some((bytes, read)) = batches.next().await? {
                 self.pace.spend(read).await;
+                self.check_cleanable()?;
                 changed |= self.rewrite_batch(bytes, filter, &mut output).await?;
             }
         }
@@ -336,7 +345,8 @@ impl Round<'_> {
 
     /// Returns what an error means that came up between `segments` of the log and their copy.
     fn failure(&self, segments: &[SegmentView], base: Offset, error: &io::Error) -> Failure {
-        if !still_has(&self.job.log, segments, self.job.truncations) {
+        let is_interrupted = error.kind() == io::ErrorKind::Interrupted;
+        if is_interrupted || !still_has(&self.job.log, segments, self.job.truncations) {
             return Failure::Changed;
         }
         match is_shortage(error) {

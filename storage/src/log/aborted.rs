@@ -286,6 +286,10 @@ async fn open_to_read(log: &Log, base: Offset, count: u32) -> io::Result<Transac
 /// Builds the file of the segment at `base` from the batches. `fault` is what was wrong with it.
 async fn rebuild(log: &Log, base: Offset, fault: &io::Error) -> Result<(), StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
+    if log.0.is_closed() {
+        // Another shard may own the directory by now.
+        return log.0.state.borrow().takes_entries();
+    }
     // Only the active segment gets entries meanwhile.
     let is_active = log.0.state.borrow().active().base == base;
     let _append_guard = if is_active { Some(log.0.append_mutex.lock().await) } else { None };

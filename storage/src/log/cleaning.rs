@@ -32,6 +32,10 @@ pub(crate) struct Cleaning {
     pub(crate) is_uncleanable: bool,
     /// The log is being copied to another directory.
     pub(crate) is_paused: bool,
+    /// The log is being given to another shard.
+    pub(crate) is_leaving: bool,
+    /// The cleaner is working in the log's directory.
+    pub(crate) is_running: bool,
 }
 
 impl Default for Cleaning {
@@ -46,6 +50,8 @@ impl Default for Cleaning {
             purge_limit: Offset(i64::MAX),
             is_uncleanable: false,
             is_paused: false,
+            is_leaving: false,
+            is_running: false,
         }
     }
 }

@@ -58,6 +58,7 @@ pub(crate) fn still_has(log: &Log, old: &[SegmentView], truncations: u64) -> boo
     let state = log.0.state.borrow();
     state.offline_reason().is_none()
         && !state.cleaning.is_paused
+        && !state.cleaning.is_leaving
         && state.config.compaction.is_some()
         && state.truncation.count() == truncations
         && position_of(&state, old).is_some()
@@ -66,8 +67,13 @@ pub(crate) fn still_has(log: &Log, old: &[SegmentView], truncations: u64) -> boo
 /// Returns whether the cleaner may look at the log.
 pub(crate) fn is_cleanable(log: &Log) -> bool {
     let state = log.0.state.borrow();
-    let Cleaning { is_uncleanable, is_paused, .. } = state.cleaning;
-    state.offline_reason().is_none() && !is_uncleanable && !is_paused
+    let Cleaning { is_uncleanable, is_paused, is_leaving, .. } = state.cleaning;
+    state.offline_reason().is_none() && !is_uncleanable && !is_paused && !is_leaving
+}
+
+/// Notes whether the cleaner is working in the log's directory.
+pub(crate) fn set_cleaner_running(log: &Log, is_running: bool) {
+    log.0.state.borrow_mut().cleaning.is_running = is_running;
 }
 
 /// Has the cleaner leave the log alone, or lets it go on.

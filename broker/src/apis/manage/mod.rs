@@ -1,6 +1,7 @@
 //! Manage: the administrative calls for which Kafka has no API. A handler takes the request and a
 //! [`Call`], and audits what it changes.
 
+mod balance;
 mod share;
 
 use ringlane_client::manage::Call;
@@ -32,6 +33,11 @@ macro_rules! calls {
 calls! {
     share::due_rank, ClusterAction;
     share::log_bounds, ClusterAction;
+    balance::change, Alter;
+    balance::plan, Describe;
+    balance::status, Describe;
+    balance::measure, ClusterAction;
+    balance::checkpoint, ClusterAction;
 }
 
 pub(crate) async fn handle(request: Request) -> Handled {

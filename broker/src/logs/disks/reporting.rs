@@ -41,7 +41,9 @@ fn due_commands(shard: &Shard, image: &ClusterImage) -> Vec<Extension> {
     };
     shard.logs.disks.unverified.borrow_mut().retain(|key, _| !is_verified(image, *key, own.id));
     shard.logs.disks.overtaken.borrow_mut().retain(|key, end| {
-        shard.partitions.find(*key).is_some_and(|partition| partition.log.log_end().offset() < *end)
+        // A replica that is changing cores takes the entry along.
+        let is_here = state_of(image, *key).is_some_and(|state| state.is_on(own.id));
+        shard.partitions.find(*key).map_or(is_here, |it| it.log.log_end().offset() < *end)
     });
     let faults = assess_all(shard, image);
     if image.metadata_level() < MetadataLevel::V2 {

@@ -77,6 +77,9 @@ families! {
     OutOfSync: Gauge, "replicas_out_of_sync", [], "Replicas that are not in sync, of the partitions led here.";
     BelowMinIsr: Gauge, "partitions_below_min_isr", [], "Partitions led here that refuse acks=all: too few replicas are in sync.";
     WithoutLeader: Gauge, "partitions_without_leader", [], "Partitions of the cluster that nobody leads.";
+    BalancerMoves: Gauge, "balancer_moves", [], "Running and queued moves of the cluster.";
+    BalancerBlocked: Gauge, "balancer_blocked_replicas", [],
+        "Replicas that cannot leave a dead or decommissioning broker, up to 1,000.";
     OfflineLogs: Gauge, "logs_offline", [], "Logs of this broker that cannot be used. Its log says why.";
     FaultyReplicas: Gauge, "replicas_faulty", ["fault"],
         "Replicas here that are damaged, full or offline, in a cluster of several brokers.";

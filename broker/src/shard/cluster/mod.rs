@@ -23,6 +23,8 @@ pub(crate) struct ClusterState {
     /// Whether this broker is cut off from its cluster.
     pub(crate) isolation: isolation::Isolation,
     pub(crate) client: client::InterBrokerClient,
+    /// For administrative calls, so that transactions never queue behind a slow one.
+    pub(crate) admin_client: client::InterBrokerClient,
     /// The block of producer ids that the controller gave this shard.
     pub(crate) producer_ids: producer_ids::ProducerIds,
 }

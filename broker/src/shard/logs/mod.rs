@@ -1,6 +1,7 @@
 //! A shard's state for log directories, disk faults and compaction (`crate::logs`).
 
 pub(super) mod disks;
+pub(super) mod handovers;
 pub(super) mod high_watermarks;
 pub(super) mod relocations;
 
@@ -17,6 +18,8 @@ pub(crate) struct LogsState {
     pub(crate) dirs: RefCell<LogDirs>,
     /// Logs that are moving to another log directory.
     pub(crate) relocations: relocations::Relocations,
+    /// Logs that are moving to another shard.
+    pub(crate) handovers: handovers::Handovers,
     pub(crate) saved_high_watermarks: high_watermarks::SavedHighWatermarks,
     /// Log directories without space for new records.
     pub(crate) full_disks: Rc<FullDisks>,
@@ -30,6 +33,7 @@ impl LogsState {
         Self {
             dirs: RefCell::default(),
             relocations: Default::default(),
+            handovers: Default::default(),
             saved_high_watermarks: Default::default(),
             full_disks: Rc::default(),
             disks: Default::default(),

@@ -2,6 +2,7 @@
 
 pub(crate) mod feeds;
 pub(crate) mod followings;
+mod paces;
 pub(crate) mod ready_queue;
 pub(crate) mod throttles;
 

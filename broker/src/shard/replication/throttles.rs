@@ -2,10 +2,13 @@
 //! at the rate. What is taken beyond it is owed, so the average holds. Plain state over `now`.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ringlane_controller::{BrokerId, ClusterImage, Partition};
 use ringlane_reactor::Instant;
 
+use super::paces::Paces;
 use crate::config::BrokerConfig;
 
 /// A full bucket holds the bytes of this time.
@@ -71,13 +74,35 @@ pub(crate) struct Throttles {
     pub(crate) received: Throttle,
     /// To another log directory of this broker (KIP-113).
     pub(crate) moved: Throttle,
+    /// To the new replicas of the balancer's moves.
+    pub(crate) balancer: Paces,
 }
 
 impl Throttles {
-    /// Takes over the broker's settings.
-    pub(crate) fn set_rates(&self, settings: &BrokerConfig, shards: u16, now: Instant) {
-        self.sent.set_rate(settings.leader_replication_throttled_rate, shards, now);
-        self.received.set_rate(settings.follower_replication_throttled_rate, shards, now);
+    /// Takes over the broker's settings. A replication rate is divided among the shards that have
+    /// something to catch up, so that a single busy partition gets all of it.
+    pub(crate) fn set_rates(
+        &self,
+        settings: &BrokerConfig,
+        image: &ClusterImage,
+        shards: u16,
+        now: Instant,
+    ) {
+        let own = BrokerId(settings.node_id);
+        let set = |throttle: &Throttle, rate: i64, is_copying: &dyn Fn(&Partition) -> bool| {
+            let topics = image.topics().take_while(|_| rate < i64::MAX);
+            let copying = topics.flat_map(|topic| &topic.partitions).filter(|it| is_copying(it));
+            let cores: BTreeSet<_> = copying.filter_map(|state| state.core_on(own)).collect();
+            throttle.set_rate(
+                rate,
+                if cores.is_empty() { shards } else { cores.len() as u16 },
+                now,
+            );
+        };
+        let sends = |it: &Partition| it.leader == Some(own) && it.isr.len() < it.replicas.len();
+        set(&self.sent, settings.leader_replication_throttled_rate, &sends);
+        let receives = |it: &Partition| it.leader.is_some() && !it.isr.contains(&own);
+        set(&self.received, settings.follower_replication_throttled_rate, &receives);
         let moved = settings.replica_alter_log_dirs_io_max_bytes_per_second;
         self.moved.set_rate(moved, shards, now);
     }

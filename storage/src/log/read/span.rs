@@ -50,7 +50,7 @@ impl SpansOut {
 
 /// Remembers how far clients were sent the log's files since it was opened, and how far they may
 /// be. A socket refers to their pages long after a span is gone.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SpanBounds {
     /// The offset behind all that was given.
     given_to: Offset,

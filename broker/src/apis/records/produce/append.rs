@@ -119,7 +119,7 @@ async fn try_append(
 fn append_error(partition: &Partition, error: &AppendError) -> ProduceResult {
     match error {
         // The log was closed while the append waited, and no disk is at fault.
-        AppendError::Offline(_) if partition.is_gone() => {
+        AppendError::Offline(_) if partition.is_gone() && !partition.is_stopping() => {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.into()
         }
         AppendError::Offline(_) if partition.is_stopping() => {

@@ -1,0 +1,250 @@
+//! The state machine that decides when to survey, plans, and turns plans into controller steps.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ringlane_controller::{BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage};
+
+use crate::leaders::{self, Actions};
+use crate::model::{Model, Settings, Standing};
+use crate::moves::Moves;
+use crate::planner::{Goals, PlannedCoreMove, TOLERANCE, WIDE_TOLERANCE, plan};
+use crate::state::{BLOCKED_MAX, Findings, Rebalance, State, partitions};
+use crate::survey::{Rates, Survey};
+
+/// How long write rates are measured when an operator waits for the result.
+pub const MEASURING_WINDOW: Duration = Duration::from_secs(3);
+
+/// A rebalance ends after this many plans, even if the cluster keeps changing.
+const PLANS_MAX: u32 = 3;
+/// How many replicas change cores in one step.
+const CORE_MOVES_MAX: usize = 32;
+/// The first and the longest wait before another plan. Brokers free disk space in the background.
+const REPLAN_BACKOFF: Duration = Duration::from_secs(1);
+const REPLAN_BACKOFF_MAX: Duration = Duration::from_secs(30);
+const TICK: Duration = Duration::from_millis(200);
+const IDLE_TICK: Duration = Duration::from_secs(1);
+
+/// What the broker that runs the balancer does before it asks again.
+#[derive(Debug)]
+pub enum Next {
+    /// Waits for another image.
+    Idle,
+    /// Waits this long.
+    Wait(Duration),
+    /// Surveys the brokers, and calls [`Balancer::surveyed`].
+    Survey,
+    /// Submits the step, and calls [`Balancer::replan`] if that fails.
+    Submit(BalanceStep),
+}
+
+/// The balancer's memory. A broker that takes over starts with the default.
+#[derive(Default)]
+pub struct Balancer {
+    /// When this balancer first saw each broker down, and in which broker epoch. A successor
+    /// counts from zero, so it never takes a broker for dead too early.
+    down_since: BTreeMap<BrokerId, (i64, Duration)>,
+    dead: BTreeSet<BrokerId>,
+    /// What the plan rests on.
+    premises: Premises,
+    moves: Moves,
+    /// Set once only leaders and cores are left to do.
+    last_phase: Option<Vec<PlannedCoreMove>>,
+    plan_count: u32,
+    baseline: Option<Survey>,
+    /// Fixed during a piece of work, so that its plans do not contradict each other.
+    rates: Option<Rates>,
+    wants_rebalance: bool,
+    findings: Option<Findings>,
+    survey_at: Duration,
+    backoff: Duration,
+    /// The image version whose partitions were last scanned, and whether a leaving broker had any.
+    scanned: Option<(u64, bool)>,
+}
+
+#[derive(PartialEq, Eq, Default)]
+struct Premises {
+    revision: u64,
+    settings: Settings,
+    standings: Vec<(BrokerId, bool, Standing)>,
+}
+
+impl Balancer {
+    /// Returns the broker that runs the balancer: the lowest live one.
+    pub fn runner(image: &ClusterImage) -> Option<BrokerId> {
+        image.brokers().map(|broker| broker.id).find(|id| image.is_eligible(*id))
+    }
+
+    /// Decides what to do. `now` has the origin of [`Survey::time`].
+    pub fn next(&mut self, image: &ClusterImage, settings: &Settings, now: Duration) -> Next {
+        let stored = State::of(image);
+        let mut state = stored.clone();
+        self.observe(image, settings, &mut state, now);
+        let mut actions = self.scan(image, &mut state);
+        actions.extend(self.moves.supervise(image, settings, &mut state, now));
+        actions.extend(self.moves.start(image, settings, &mut state));
+        actions.extend(self.finish(image, &mut state));
+        if state.moves.len() < stored.moves.len() {
+            (self.survey_at, self.backoff) = (now + REPLAN_BACKOFF, Duration::ZERO);
+        }
+        let findings = self.findings.take().filter(|new| *new != Findings::of(image));
+        if state == stored && actions.is_empty() && findings.is_none() {
+            return self.wait(settings, &state, now);
+        }
+        let mut records = vec![state.replacing(image)];
+        records.extend(findings.as_ref().map(Findings::stored));
+        Next::Submit(BalanceStep { records, actions })
+    }
+
+    /// Drops the plan. Moves that have started go on.
+    pub fn replan(&mut self) {
+        self.moves.queue.clear();
+        (self.last_phase, self.scanned, self.findings) = (None, None, None);
+        (self.plan_count, self.survey_at, self.backoff) = (0, Duration::ZERO, Duration::ZERO);
+    }
+
+    fn observe(
+        &mut self,
+        image: &ClusterImage,
+        settings: &Settings,
+        state: &mut State,
+        now: Duration,
+    ) {
+        self.dead = self.find_dead(image, settings, now);
+        let standing = |id| (id, image.is_live(id), Standing::of(image, id, &self.dead));
+        let standings = image.brokers().map(|broker| standing(broker.id)).collect();
+        let settings = Settings { throttle: None, ..*settings };
+        let premises = Premises { revision: state.revision, settings, standings };
+        if premises != self.premises {
+            self.replan();
+            self.premises = premises;
+            (self.baseline, self.rates, self.wants_rebalance) = (None, None, false);
+        }
+        if std::mem::take(&mut self.wants_rebalance) {
+            state.begin_work();
+            state.rebalance.get_or_insert(Rebalance::Continuous);
+        }
+        state.rebalance.take_if(|kind| *kind == Rebalance::Continuous && !settings.continuous);
+    }
+
+    fn find_dead(
+        &mut self,
+        image: &ClusterImage,
+        settings: &Settings,
+        now: Duration,
+    ) -> BTreeSet<BrokerId> {
+        let in_service = image.brokers().filter(|it| BrokerMode::of(image, it.id).is_none());
+        let down = in_service.filter(|broker| broker.fenced).map(|broker| {
+            let known = self.down_since.get(&broker.id).filter(|known| known.0 == broker.epoch);
+            (broker.id, known.copied().unwrap_or((broker.epoch, now)))
+        });
+        self.down_since = down.collect();
+        // So many failures are rather a network fault, and the rest could not take their data.
+        if !settings.continuous || self.down_since.len() * 2 >= image.brokers().len() {
+            return BTreeSet::new();
+        }
+        let is_dead = |since: Duration| now.saturating_sub(since) >= settings.dead_broker_timeout;
+        self.down_since.iter().filter(|(_, down)| is_dead(down.1)).map(|(id, _)| *id).collect()
+    }
+
+    /// Does what takes a look at every partition, once for each image.
+    fn scan(&mut self, image: &ClusterImage, state: &mut State) -> Actions {
+        if self.scanned.is_some_and(|(version, _)| version == image.version()) {
+            return Vec::new();
+        }
+        let mut leaving = self.premises.standings.iter().filter(|broker| broker.2.is_leaving());
+        let must_evacuate = leaving.any(|(broker, ..)| {
+            partitions(image).any(|(_, it)| it.is_on(*broker) && !it.removing.contains(broker))
+        });
+        self.scanned = Some((image.version(), must_evacuate));
+        if !must_evacuate {
+            self.findings.get_or_insert_with(|| Findings::of(image)).blocked.clear();
+        }
+        leaders::maintain(image, &mut state.returning)
+    }
+
+    /// Elects the preferred leaders, then moves replicas between cores, then ends the rebalance.
+    fn finish(&mut self, image: &ClusterImage, state: &mut State) -> Actions {
+        let Some(core_moves) = &mut self.last_phase else { return Vec::new() };
+        let elections = leaders::preferred(image, |_| state.rebalance != Some(Rebalance::Cores));
+        if !elections.is_empty() {
+            return elections;
+        }
+        let next = std::iter::from_fn(|| core_moves.pop());
+        let next = next.map(|it| (it.id, BalanceAction::MoveCore(it.from, it.to)));
+        let possible = next.filter(|(id, action)| action.is_possible(image, *id));
+        let actions: Actions = possible.take(CORE_MOVES_MAX).collect();
+        state.completed_core_moves += actions.len() as u64;
+        if actions.is_empty() {
+            (state.rebalance, self.last_phase, self.plan_count) = (None, None, 0);
+        }
+        actions
+    }
+
+    fn must_evacuate(&self) -> bool {
+        self.scanned.is_some_and(|(_, must)| must)
+    }
+
+    fn wait(&mut self, settings: &Settings, state: &State, now: Duration) -> Next {
+        let needs_plan =
+            self.must_evacuate() || state.rebalance.is_some() && state.moves.is_empty();
+        if needs_plan && self.moves.queue.is_empty() && now >= self.survey_at {
+            return Next::Survey;
+        }
+        if needs_plan || !state.moves.is_empty() || !self.moves.queue.is_empty() {
+            return Next::Wait(TICK);
+        }
+        self.rates = None;
+        let is_old = |baseline: &Survey| now.saturating_sub(baseline.time) >= settings.interval;
+        if !settings.continuous {
+            Next::Idle
+        } else if self.baseline.as_ref().is_none_or(is_old) {
+            Next::Survey
+        } else {
+            Next::Wait(IDLE_TICK)
+        }
+    }
+
+    /// Takes a survey that began at `image`, and plans. This may take seconds in a large cluster.
+    pub fn surveyed(&mut self, image: &ClusterImage, settings: &Settings, survey: Survey) {
+        let measured = self.baseline.take().map(|baseline| survey.rates_since(&baseline));
+        let Some(rates) = self.rates.take().or(measured) else {
+            self.survey_at = survey.time + MEASURING_WINDOW;
+            self.baseline = Some(survey);
+            return;
+        };
+        let model = Model::new(image, settings, &survey, &rates, &self.dead);
+        let state = State::of(image);
+        self.rates = Some(rates);
+        if state.rebalance.is_some() || self.must_evacuate() {
+            self.backoff = (self.backoff * 2).clamp(REPLAN_BACKOFF, REPLAN_BACKOFF_MAX);
+            self.survey_at = survey.time + self.backoff;
+            return self.plan(image, &model, &state);
+        }
+        if model.pause().is_none() {
+            let wide = Some(WIDE_TOLERANCE);
+            let needed = plan(&model, Goals { brokers: wide, cores: wide });
+            self.wants_rebalance = !needed.moves.is_empty() || !needed.core_moves.is_empty();
+            self.findings = Some(Findings { notes: needed.notes, ..Findings::default() });
+        }
+        self.survey_at = survey.time;
+        self.baseline = Some(survey);
+    }
+
+    fn plan(&mut self, image: &ClusterImage, model: &Model, state: &State) {
+        let moves_replicas = state.rebalance.is_some_and(|kind| kind != Rebalance::Cores);
+        let paused = model.pause().filter(|_| moves_replicas);
+        let is_rebalancing = state.rebalance.is_some() && paused.is_none();
+        let tolerance = if self.plan_count == 0 { TOLERANCE } else { WIDE_TOLERANCE };
+        let goes_on = is_rebalancing && moves_replicas && self.plan_count < PLANS_MAX;
+        let cores = is_rebalancing.then_some(TOLERANCE);
+        let planned = plan(model, Goals { brokers: goes_on.then_some(tolerance), cores });
+        self.plan_count += u32::from(goes_on);
+        let blocked = planned.named_blocked(image, BLOCKED_MAX);
+        self.findings = Some(Findings { blocked, paused, notes: planned.notes });
+        if is_rebalancing && planned.moves.is_empty() && state.moves.is_empty() {
+            self.last_phase = Some(planned.core_moves);
+        }
+        self.moves.queue = planned.moves.into();
+    }
+}

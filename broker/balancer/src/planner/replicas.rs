@@ -1,0 +1,218 @@
+//! Places replicas on brokers, within the limits of racks and disks.
+
+use ringlane_client::balance::Reason;
+use ringlane_controller::{BrokerId, PartitionId};
+
+use super::scale::{Scale, Weight, descend};
+use crate::model::{Hold, Item, Model, Node, Standing};
+
+/// The replicas of a leaving broker may fill a disk this far, if no other has room.
+const EVACUATION_MAX_PERCENT: u64 = 95;
+
+const LEADERLESS: &str = "no live replica has its records; start a broker that has it, or give \
+    the records up by an unclean election or by deleting the topic";
+const TOO_FEW_BROKERS: &str =
+    "every other broker already has a replica; add a broker, or lower the replication factor";
+const FEWER_RACKS: &str = "some partitions will be in fewer racks, because too few racks remain";
+
+pub(super) struct Placer<'a> {
+    before: &'a Model,
+    pub(super) model: Model,
+    pub(super) scale: Scale,
+    /// The most urgent reason for which each item moves.
+    pub(super) reasons: Vec<Reason>,
+    pub(super) notes: Vec<String>,
+    /// A number for the rack of each node. Brokers without a rack share one.
+    racks: Vec<usize>,
+}
+
+pub(super) fn weight(item: &Item) -> Weight {
+    [1.0, item.size as f64, item.rate as f64]
+}
+
+/// Brokers take replicas and traffic in proportion to their cores, and bytes to their disks.
+pub(super) fn capacities(model: &Model) -> Vec<Option<Weight>> {
+    let capacity = |node: &Node| {
+        let (cores, bytes) = (f64::from(node.core_count), node.disk.total_bytes.max(1) as f64);
+        (node.standing == Standing::Available).then_some([cores, bytes, cores])
+    };
+    model.nodes.iter().map(capacity).collect()
+}
+
+fn limit(node: &Node, percent: u64) -> u64 {
+    (u128::from(node.disk.total_bytes) * u128::from(percent) / 100) as u64
+}
+
+impl<'a> Placer<'a> {
+    pub(super) fn new(before: &'a Model) -> Self {
+        let items = before.items.iter();
+        let placed = items.flat_map(|item| item.replicas.iter().map(|at| (*at, weight(item))));
+        let rack = |node: &Node| before.nodes.iter().take_while(|it| it.rack != node.rack).count();
+        Self {
+            before,
+            model: before.clone(),
+            scale: Scale::new(&capacities(before), placed),
+            reasons: vec![Reason::Load; before.items.len()],
+            notes: Vec::new(),
+            racks: before.nodes.iter().map(rack).collect(),
+        }
+    }
+
+    /// Moves the replicas off the leaving brokers. Returns those that cannot go, with the reason.
+    pub(super) fn evacuate(&mut self, order: &[usize]) -> Vec<(PartitionId, BrokerId, String)> {
+        let (mut blocked, before) = (Vec::new(), self.before);
+        for &at in order.iter().filter(|at| before.items[**at].hold != Some(Hold::Moving)) {
+            for &from in &before.items[at].replicas {
+                let Standing::Leaving(reason) = before.nodes[from].standing else { continue };
+                match self.replacement(at, from) {
+                    Ok(to) => self.shift(at, from, to, reason),
+                    Err(why) => blocked.push((before.items[at].id, before.nodes[from].id, why)),
+                }
+            }
+            let is_narrower = self.spread(&self.model.items[at]) < self.spread(&before.items[at]);
+            if is_narrower && self.notes.is_empty() {
+                self.notes.push(FEWER_RACKS.to_owned());
+            }
+        }
+        blocked
+    }
+
+    /// Chooses a broker in place of a leaving one. If only one that is unavailable or full would
+    /// keep the spread over racks, the replica waits for it.
+    fn replacement(&self, at: usize, from: usize) -> Result<usize, String> {
+        let (item, nodes) = (&self.model.items[at], &self.model.nodes);
+        if item.hold == Some(Hold::Leaderless) {
+            return Err(LEADERLESS.to_owned());
+        }
+        let others = (0..nodes.len()).filter(|to| !item.replicas.contains(to));
+        let staying = others.filter(|to| !nodes[*to].standing.is_leaving());
+        let best = staying.min_by_key(|to| self.crowding(at, from, *to)).ok_or(TOO_FEW_BROKERS)?;
+        let own = item.replicas.iter().filter(|other| self.racks[**other] == self.racks[from]);
+        let crowding_max = self.crowding(at, from, best).max(own.count() - 1);
+        let percent = self.model.disk_max_percent;
+        let found =
+            [percent, percent.max(EVACUATION_MAX_PERCENT)].into_iter().find_map(|percent| {
+                (0..=crowding_max).find_map(|crowding| self.target(at, from, crowding, percent))
+            });
+        found.ok_or_else(|| {
+            let why = match nodes[best].standing {
+                Standing::Unavailable(why) => why,
+                _ => "lacks the disk space; free some, or add a broker",
+            };
+            format!("it waits for broker {}, which {why}", nodes[best].id.0)
+        })
+    }
+
+    pub(super) fn rebalance(&mut self, order: &[usize], tolerance: f64) {
+        let percent = self.model.disk_max_percent;
+        self.for_each_replica(order, Reason::Rack, |placer, at, from| {
+            let mut better = 0..placer.crowding(at, from, from);
+            better.find_map(|crowding| placer.target(at, from, crowding, percent))
+        });
+        let mut largest = order.to_vec();
+        largest.retain(|at| self.model.items[*at].size > 0);
+        largest.sort_by_key(|at| std::cmp::Reverse(self.model.items[*at].size));
+        self.for_each_replica(&largest, Reason::Disk, |placer, at, from| {
+            placer.is_too_full(from).then(|| placer.equal_target(at, from))?
+        });
+        descend(tolerance, order, |at, threshold| {
+            let weight = weight(&self.model.items[at]);
+            let options = self.movable(at).into_iter().filter_map(|from| {
+                let to = self.equal_target(at, from)?;
+                Some((self.scale.gap(weight, from, to), from, to))
+            });
+            let (gap, from, to) = options.max_by(|a, b| a.0.total_cmp(&b.0))?;
+            (gap > threshold).then(|| self.shift(at, from, to, Reason::Load))
+        });
+        self.note_full_disks();
+    }
+
+    fn note_full_disks(&mut self) {
+        for (at, node) in self.model.nodes.iter().enumerate() {
+            if self.model.is_available(at) && self.is_too_full(at) {
+                self.notes.push(format!(
+                    "broker {} takes no replicas, because its disk stays more than {}% full; free \
+                     space, add a broker, or raise ringlane.balance.disk.max.percent",
+                    node.id.0, self.model.disk_max_percent
+                ));
+            }
+        }
+    }
+
+    fn for_each_replica(
+        &mut self,
+        order: &[usize],
+        reason: Reason,
+        target: impl Fn(&Self, usize, usize) -> Option<usize>,
+    ) {
+        for &at in order {
+            for from in self.movable(at) {
+                if let Some(to) = target(self, at, from) {
+                    self.shift(at, from, to, reason);
+                }
+            }
+        }
+    }
+
+    /// Returns the replicas that a rebalance may move: none while one is on a leaving broker.
+    fn movable(&self, at: usize) -> Vec<usize> {
+        let Item { replicas, hold, .. } = &self.model.items[at];
+        let is_leaving = |node: &usize| self.model.nodes[*node].standing.is_leaving();
+        let is_free = hold.is_none() && !replicas.iter().any(is_leaving);
+        replicas.iter().copied().filter(|node| is_free && self.model.is_available(*node)).collect()
+    }
+
+    /// Returns the best broker that spreads the partition over racks at least as well as `from`.
+    fn equal_target(&self, at: usize, from: usize) -> Option<usize> {
+        self.target(at, from, self.crowding(at, from, from), self.model.disk_max_percent)
+    }
+
+    fn target(&self, at: usize, from: usize, crowding_max: usize, percent: u64) -> Option<usize> {
+        let item = &self.model.items[at];
+        let fitting = self.model.nodes.iter().enumerate().filter(|(to, node)| {
+            node.standing == Standing::Available
+                && !item.replicas.contains(to)
+                && self.crowding(at, from, *to) <= crowding_max
+                && item.size < node.disk.least_free_bytes
+                && node.disk.used_bytes + item.size <= limit(node, percent)
+        });
+        self.scale.lightest(weight(item), fitting.map(|(to, _)| to))
+    }
+
+    /// Returns how many replicas that stay, other than `from`, are in the rack of `to`.
+    fn crowding(&self, at: usize, from: usize, to: usize) -> usize {
+        let others = self.model.items[at].replicas.iter().filter(|other| **other != from);
+        let near = others.filter(|other| self.racks[**other] == self.racks[to]);
+        near.filter(|other| !self.model.nodes[**other].standing.is_leaving()).count()
+    }
+
+    fn spread(&self, item: &Item) -> usize {
+        let racks = item.replicas.iter().map(|node| self.racks[*node]);
+        racks.collect::<std::collections::BTreeSet<_>>().len()
+    }
+
+    fn is_too_full(&self, node: usize) -> bool {
+        let node = &self.model.nodes[node];
+        let remaining = node.disk.used_bytes.saturating_sub(node.outgoing_bytes);
+        remaining > limit(node, self.model.disk_max_percent)
+    }
+
+    fn shift(&mut self, at: usize, from: usize, to: usize, reason: Reason) {
+        let (item, nodes) = (&mut self.model.items[at], &mut self.model.nodes);
+        item.replicas.iter_mut().filter(|node| **node == from).for_each(|node| *node = to);
+        self.scale.shift(weight(item), from, to);
+        self.reasons[at] = self.reasons[at].min(reason);
+        // A replica that the plan moves twice is copied once, or not at all.
+        let present = &self.before.items[at].replicas;
+        if present.contains(&from) {
+            nodes[from].outgoing_bytes += item.size;
+        } else {
+            nodes[from].disk.used_bytes -= item.size;
+        }
+        if present.contains(&to) {
+            nodes[to].outgoing_bytes -= item.size;
+        } else {
+            nodes[to].disk.used_bytes += item.size;
+        }
+    }
+}

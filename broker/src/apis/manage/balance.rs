@@ -1,0 +1,77 @@
+//! The calls of the balancer: for operators, and between brokers.
+
+use ringlane_balancer::{ChangeError, Checkpoint, MEASURING_WINDOW, Measure, Report, Survey};
+use ringlane_client::balance::{Change, Describe, DryRun, Plan, Status};
+use ringlane_controller::{CommandError, Extension, Outcome};
+use ringlane_wire::ErrorCode;
+use serde_json::json;
+
+use super::Failure;
+use crate::apis::{Request, errors};
+use crate::balancing::{self, survey};
+use crate::cluster;
+use crate::security::Resource;
+
+/// How often a change is tried while the balancer's own steps come between.
+const ATTEMPTS_MAX: usize = 20;
+
+pub(super) async fn change(request: &Request, change: Change) -> Result<u64, Failure> {
+    let result = submit(request, change).await;
+    let code = result.as_ref().map_or_else(|failure| failure.0, |_| ErrorCode::NONE);
+    request.audit(Resource::CLUSTER, code, || json!({ "balance": change }));
+    result
+}
+
+async fn submit(request: &Request, change: Change) -> Result<u64, Failure> {
+    let shard = &request.shard;
+    for _ in 0..ATTEMPTS_MAX {
+        let step = ringlane_balancer::change(&shard.image.current(), change).map_err(failure)?;
+        match cluster::submit_extension(shard, Extension::Balance(step)).await {
+            Ok(Outcome::Done) => return Ok(shard.image.current().version()),
+            Ok(Outcome::Refused(CommandError::InvalidUpdateVersion)) => {}
+            Ok(Outcome::Refused(why)) => return Err((errors::of_command(&why), why.to_string())),
+            _ => break,
+        }
+    }
+    let text = "No active controller responded; the change may still take effect.";
+    Err((ErrorCode::REQUEST_TIMED_OUT, text.to_owned()))
+}
+
+pub(super) async fn plan(request: &Request, DryRun(change): DryRun) -> Result<Plan, Failure> {
+    let shard = &request.shard;
+    let (mut image, mut surveys) = (shard.image.current(), <[Survey; 2]>::default());
+    ringlane_balancer::change(&image, change).map_err(failure)?;
+    if !matches!(change, Change::StartMaintenance(_)) {
+        surveys[0] = survey::take(shard, &image, false).await;
+        shard.reactor.sleep(MEASURING_WINDOW).await;
+        image = shard.image.current();
+        surveys[1] = survey::take(shard, &image, false).await;
+    }
+    let settings = balancing::settings(shard, &image);
+    let plan = move || ringlane_balancer::dry_run(&image, &settings, &surveys, change);
+    let planned = shard.reactor.compute(plan).await;
+    planned.map_err(|error| (ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string()))?.map_err(failure)
+}
+
+pub(super) async fn status(request: &Request, _: Describe) -> Result<Status, Failure> {
+    let (shard, image) = (&request.shard, request.shard.image.current());
+    let survey = survey::take(shard, &image, true).await;
+    Ok(ringlane_balancer::status(&image, &balancing::settings(shard, &image), &survey))
+}
+
+pub(super) async fn measure(request: &Request, call: Measure) -> Result<Report, Failure> {
+    Ok(survey::report(&request.shard, call).await)
+}
+
+pub(super) async fn checkpoint(request: &Request, _: Checkpoint) -> Result<(), Failure> {
+    survey::checkpoint(&request.shard).await.map_err(|why| (ErrorCode::KAFKA_STORAGE_ERROR, why))
+}
+
+fn failure(error: ChangeError) -> Failure {
+    let code = match error {
+        ChangeError::Unsupported => ErrorCode::UNSUPPORTED_VERSION,
+        ChangeError::UnknownBroker(_) => ErrorCode::BROKER_ID_NOT_REGISTERED,
+        _ => ErrorCode::INVALID_REQUEST,
+    };
+    (code, error.to_string())
+}

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use ringlane_client::balance::{BrokerPlan, Change, CoreMove, Move, Plan, Reason};
+use ringlane_batch::PartitionIndex;
+use ringlane_client::balance::{BrokerPlan, Change, CoreMove, Move, Plan, Reason, SetCore};
 use ringlane_controller::{
-    BalanceStep, BrokerId, BrokerMode, ClusterImage, Extension, MetadataLevel, RecordChange,
-    apply_extension,
+    BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage, CoreIndex, Extension,
+    MetadataLevel, PartitionId, RecordChange, Replica, apply_extension,
 };
 
 use crate::leaders;
@@ -27,6 +28,15 @@ pub enum ChangeError {
     /// The broker cannot go into maintenance.
     #[error("Broker {0} is being decommissioned; cancel that first.")]
     Decommissioning(i32),
+    /// The replica does not exist.
+    #[error("Broker {0} has no replica of {1:.249}-{2}; see `ringlane topic describe`.")]
+    UnknownReplica(i32, String, i32),
+    /// The core does not exist.
+    #[error("Broker {0} has the cores 0 to {1}.")]
+    UnknownCore(i32, u16),
+    /// Only a running broker can move a replica between its cores.
+    #[error("Broker {0} is down or stopping; start it first.")]
+    NotRunning(i32),
     /// No broker would remain.
     #[error("Broker {0} is the last one; add another broker first.")]
     LastBroker(i32),
@@ -103,6 +113,28 @@ fn check_remaining(image: &ClusterImage, leaving: BrokerId) -> Result<(), Change
     factors.find(|(_, factor)| *factor > left).map_or(Ok(()), |(id, factor)| {
         Err(ChangeError::TooFewBrokers(topic_name(image, id), factor, left))
     })
+}
+
+/// Returns the step that gives a replica to a core.
+///
+/// # Errors
+/// When either does not exist, or the broker is not running.
+pub fn set_core(image: &ClusterImage, asked: &SetCore) -> Result<BalanceStep, ChangeError> {
+    let (broker, partition) = (BrokerId(asked.broker), PartitionIndex(asked.partition));
+    let cores = image.broker(broker).ok_or(ChangeError::UnknownBroker(broker.0))?.core_count;
+    let unknown = || ChangeError::UnknownReplica(broker.0, asked.topic.clone(), partition.0);
+    let topic = image.topic(&asked.topic).ok_or_else(unknown)?;
+    let core = topic.partition(partition).and_then(|it| it.core_on(broker)).ok_or_else(unknown)?;
+    if image.metadata_level() < MetadataLevel::V2 {
+        return Err(ChangeError::Unsupported);
+    } else if asked.core >= cores {
+        return Err(ChangeError::UnknownCore(broker.0, cores - 1));
+    } else if !image.is_eligible(broker) {
+        return Err(ChangeError::NotRunning(broker.0));
+    }
+    let action = BalanceAction::MoveCore(Replica { broker, core }, CoreIndex(asked.core));
+    let actions = vec![(PartitionId { topic: topic.id, partition }, action)];
+    Ok(BalanceStep { records: Vec::new(), actions })
 }
 
 /// Returns what `asked` would do, from two surveys of which the second began at `image`.

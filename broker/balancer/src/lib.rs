@@ -17,7 +17,7 @@ mod survey;
 mod throttle;
 
 pub use balancer::{Balancer, MEASURING_WINDOW, Next};
-pub use change::{ChangeError, change, dry_run};
+pub use change::{ChangeError, change, dry_run, set_core};
 pub use model::Settings;
 pub use state::{Gauges, gauges};
 pub use status::status;

@@ -61,6 +61,8 @@ pub enum Fault {
     LogMove,
     /// The authorizer is on, and access to topics is granted and revoked.
     AclChange,
+    /// The balancer moves replicas between brokers and cores, and leaders for maintenance.
+    Balancing,
 }
 
 /// The name on the command line.
@@ -84,6 +86,7 @@ impl Fault {
                 | Self::Retention
                 | Self::Compaction
                 | Self::Reassignment
+                | Self::Balancing
                 | Self::LogMove
                 | Self::AclChange
         )
@@ -93,6 +96,7 @@ impl Fault {
     fn rarity(self) -> u64 {
         match self {
             Self::Kill | Self::PowerCut | Self::Stop | Self::DeleteRecords | Self::Compaction => 2,
+            Self::Balancing => 4,
             _ => 3,
         }
     }

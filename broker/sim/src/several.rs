@@ -6,6 +6,7 @@
 //! reads what stopped brokers leave behind, which the invariants of this folder compare.
 
 pub mod backups;
+mod balancing;
 #[cfg(test)]
 mod contradictions;
 mod disks;

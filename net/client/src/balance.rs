@@ -50,6 +50,25 @@ impl Call for DryRun {
     type Response = Plan;
 }
 
+/// Gives one replica to another core of its broker. Needs Alter on the cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SetCore {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// The replica's broker.
+    pub broker: NodeId,
+    /// The core, counted from 0.
+    pub core: u16,
+}
+
+impl Call for SetCore {
+    const NAME: &str = "balance.set_core";
+    /// A [`Status::version`] that includes the change.
+    type Response = u64;
+}
+
 /// Asks for the [`Status`].
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]

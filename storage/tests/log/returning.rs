@@ -13,8 +13,8 @@ use ringlane_batch::{PartitionIndex, batches};
 use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
 use ringlane_reactor::{Queue, Reactor, Rng};
 use ringlane_storage::{
-    Log, LogConfig, LogDirectory, LogManager, NewLog, PartitionDirectory, Recovered, replay,
-    replay_salvaged,
+    Handover, Log, LogConfig, LogDirectory, LogManager, NewLog, PartitionDirectory, Recovered,
+    replay, replay_salvaged,
 };
 
 const DATA: &str = "/data";
@@ -47,6 +47,7 @@ struct Process {
     told: Rc<Cell<Told>>,
     config: Rc<LogConfig>,
     rng: Rng,
+    changes_shards: bool,
 }
 
 impl Process {
@@ -75,7 +76,10 @@ impl Process {
         let managers = reactors.iter().map(manager).collect();
         let (reactor, _directory) = (reactors[0].clone(), directory);
         let config = Rc::new(small());
-        (Self { reactor, _directory, managers, told, config, rng }, recovered)
+        (
+            Self { reactor, _directory, managers, told, config, rng, changes_shards: false },
+            recovered,
+        )
     }
 
     /// Opens the log and compares it with what was told, or has it return at once.
@@ -125,10 +129,22 @@ impl Process {
                 self.turn().await;
                 self.told.set(Told { durable: log.log_end().0, ..self.told.get() });
             }
+            while self.changes_shards && self.rng.one_in(2) {
+                log = self.hand_over(log).await;
+            }
             if self.rng.one_in(3) {
                 log = self.leave_and_return(log).await;
             }
         }
+    }
+
+    async fn hand_over(&mut self, log: Log) -> Log {
+        let handover = Handover::release(&log).await.expect("a good disk");
+        let adopted = handover.adopt(&self.draw_manager(), self.config.clone()).await;
+        let adopted = adopted.expect("a good disk");
+        assert_eq!(adopted.log_end(), log.log_end());
+        Handover::complete(&log).await;
+        adopted
     }
 
     async fn leave_and_return(&mut self, log: Log) -> Log {
@@ -181,7 +197,16 @@ async fn check(log: &Log, told: Told) -> Told {
 
 #[test]
 fn a_log_that_returns_has_nothing_of_its_earlier_lives() {
-    each_seed("returning", seeds(SEEDS), |seed| {
+    crash_repeatedly(SEEDS, false);
+}
+
+#[test]
+fn a_log_that_changes_shards_survives_a_crash_at_any_step() {
+    crash_repeatedly(SEEDS / 5, true);
+}
+
+fn crash_repeatedly(seed_count: u64, changes_shards: bool) {
+    each_seed("returning", seeds(seed_count), |seed| {
         let (mut simulation, host) = world(Options::seed(seed));
         let (told, mut rng) = (Rc::new(Cell::new(Told::default())), Rng::new(seed ^ 0x1eaf));
         for process in 1..=PROCESSES {
@@ -192,6 +217,7 @@ fn a_log_that_returns_has_nothing_of_its_earlier_lives() {
             let ended = boot(&mut simulation, host, SHARDS, move |reactors| async move {
                 let (mut process, recovered) = Process::start(reactors, told, own_rng).await;
                 process.config = LogConfig { durable: seed % 3 > 0, ..small() }.into();
+                process.changes_shards = changes_shards;
                 let log = process.take_up().await;
                 process.begin(&recovered).await;
                 process.work(log).await;

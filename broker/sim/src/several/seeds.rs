@@ -15,8 +15,8 @@ use super::guarded::{self, Guarded};
 use super::logins::{self, Logins};
 use super::secured::{self, Security};
 use super::{
-    Brokers, images_are_equal, network, one_leader_in_an_epoch, operator, replicas_are_equal,
-    watcher,
+    Brokers, balancing, images_are_equal, network, one_leader_in_an_epoch, operator,
+    replicas_are_equal, watcher,
 };
 use crate::audit::audit;
 use crate::cleanup;
@@ -39,6 +39,7 @@ struct Run {
     clients: Clients,
     /// Whether every partition has enough replicas to lose one.
     can_miss_one: bool,
+    is_balancing: bool,
 }
 
 /// The workloads of a run.
@@ -147,7 +148,8 @@ impl Clients {
             follows_hints: !rng.one_in(3),
             padding_bytes_max: Writing::of_seed(brokers.simulation.seed()).padding_bytes_max,
             uses_names: faults.contains(&Fault::NewAddress),
-            expects_reassignments: faults.contains(&Fault::Reassignment),
+            expects_reassignments: faults.contains(&Fault::Reassignment)
+                || faults.contains(&Fault::Balancing),
         };
         tracing::info!(?plan, ?habits, can_miss_one, "starting clients");
         let (work, _) = plan.start_with(brokers, habits);
@@ -190,6 +192,9 @@ fn start_operators(
     rng: &mut Rng,
 ) {
     let (moves, reassignments) = (Rng::new(rng.next_u64()), Rng::new(rng.next_u64()));
+    if faults.contains(&Fault::Balancing) {
+        balancing::start(brokers, work);
+    }
     if faults.contains(&Fault::LogMove) {
         let directories = brokers.add_directories();
         work.spawn(brokers, "mover".into(), moves, move |work, client, rng| {
@@ -218,11 +223,14 @@ impl Run {
         let mut nemesis = Nemesis::new(brokers, options, clients.work.oracle.clone(), rng);
         nemesis.boot_stopped();
         nemesis.pause();
-        Self { nemesis, clients, can_miss_one }
+        Self { nemesis, clients, can_miss_one, is_balancing: faults.contains(&Fault::Balancing) }
     }
 
     fn verify(&mut self) {
         self.finish();
+        if self.is_balancing {
+            balancing::finish(&mut self.nemesis.brokers);
+        }
         self.audit_every_replica();
         self.clients.logins.audit(&mut self.nemesis.brokers, logins::LAG_MAX);
         self.restart();

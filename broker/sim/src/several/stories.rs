@@ -4,6 +4,7 @@
 mod acls;
 mod audit_log;
 mod bad_disk;
+mod balancing;
 mod best_log_leads;
 mod broker_is_removed;
 mod client_instance_reconnects;

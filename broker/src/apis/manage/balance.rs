@@ -1,10 +1,10 @@
 //! The calls of the balancer: for operators, and between brokers.
 
 use ringlane_balancer::{ChangeError, Checkpoint, MEASURING_WINDOW, Measure, Report, Survey};
-use ringlane_client::balance::{Change, Describe, DryRun, Plan, Status};
-use ringlane_controller::{CommandError, Extension, Outcome};
+use ringlane_client::balance::{Change, Describe, DryRun, Plan, SetCore, Status};
+use ringlane_controller::{BalanceStep, ClusterImage, CommandError, Extension, Outcome};
 use ringlane_wire::ErrorCode;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Failure;
 use crate::apis::{Request, errors};
@@ -16,16 +16,28 @@ use crate::security::Resource;
 const ATTEMPTS_MAX: usize = 20;
 
 pub(super) async fn change(request: &Request, change: Change) -> Result<u64, Failure> {
-    let result = submit(request, change).await;
+    let result = submit(request, &|image| ringlane_balancer::change(image, change)).await;
+    audited(request, json!(change), result)
+}
+
+pub(super) async fn set_core(request: &Request, asked: SetCore) -> Result<u64, Failure> {
+    let step = |image: &ClusterImage| ringlane_balancer::set_core(image, &asked);
+    audited(request, json!({ "set_core": asked }), submit(request, &step).await)
+}
+
+fn audited(request: &Request, change: Value, result: Result<u64, Failure>) -> Result<u64, Failure> {
     let code = result.as_ref().map_or_else(|failure| failure.0, |_| ErrorCode::NONE);
     request.audit(Resource::CLUSTER, code, || json!({ "balance": change }));
     result
 }
 
-async fn submit(request: &Request, change: Change) -> Result<u64, Failure> {
+async fn submit(
+    request: &Request,
+    build: &dyn Fn(&ClusterImage) -> Result<BalanceStep, ChangeError>,
+) -> Result<u64, Failure> {
     let shard = &request.shard;
     for _ in 0..ATTEMPTS_MAX {
-        let step = ringlane_balancer::change(&shard.image.current(), change).map_err(failure)?;
+        let step = build(&shard.image.current()).map_err(failure)?;
         match cluster::submit_extension(shard, Extension::Balance(step)).await {
             Ok(Outcome::Done) => return Ok(shard.image.current().version()),
             Ok(Outcome::Refused(CommandError::InvalidUpdateVersion)) => {}

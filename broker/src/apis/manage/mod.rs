@@ -34,6 +34,7 @@ calls! {
     share::due_rank, ClusterAction;
     share::log_bounds, ClusterAction;
     balance::change, Alter;
+    balance::set_core, Alter;
     balance::plan, Describe;
     balance::status, Describe;
     balance::measure, ClusterAction;

@@ -6,7 +6,7 @@ mod watch;
 
 use clap::{Args, Subcommand};
 use ringlane_client::balance::{self, Change};
-use ringlane_client::{Client, Error};
+use ringlane_client::{Client, Error, manage};
 use serde_json::json;
 
 use crate::cli::connect::Connect;
@@ -19,6 +19,7 @@ pub(super) enum Command {
     Decommission(Decommission),
     Maintenance(Maintenance),
     Moves(Moves),
+    SetCore(SetCore),
 }
 
 /// Even out replicas, leaders and cores, for example after adding a broker.
@@ -103,6 +104,27 @@ pub(super) struct Moves {
     connect: Connect,
 }
 
+/// Give one replica to another core of its broker. No data is copied.
+///
+/// `rebalance --cores` chooses such moves by load, and may undo this one.
+#[derive(Args)]
+#[command(after_help = "Example:
+  ringlane cluster set-core orders 3 --broker 1 --core 0")]
+pub(super) struct SetCore {
+    /// The topic.
+    topic: String,
+    /// The partition.
+    partition: i32,
+    /// The node.id of the replica's broker.
+    #[arg(long, value_name = "ID")]
+    broker: i32,
+    /// The core, counted from 0.
+    #[arg(long)]
+    core: u16,
+    #[command(flatten)]
+    connect: Connect,
+}
+
 #[derive(Args, Clone, Copy)]
 struct Throttle {
     /// Bytes per second that each broker sends and receives for moves: 20MiB, 1GB, `none`, or 0 to
@@ -140,6 +162,10 @@ impl Command {
             Self::Maintenance(Maintenance { id, end, how }) => {
                 let change = if end { Change::EndMaintenance } else { Change::StartMaintenance };
                 (change(id), None, how)
+            }
+            Self::SetCore(SetCore { topic, partition, broker, core, connect }) => {
+                let call = balance::SetCore { topic, partition, broker, core };
+                return connect.run(move |client| set_core(client, call.clone()));
             }
             Self::Moves(Moves { wait, throttle, json, connect }) => {
                 return connect.run(move |client| moves(client, throttle.throttle, wait, json));
@@ -186,6 +212,12 @@ async fn moves(client: Client, rate: Option<i64>, wait: bool, json: bool) -> Res
         return watch::until_done(&client, None, 0, json).await;
     }
     if json { print_json(&json!(status)) } else { print(text::status(&status)) }
+}
+
+async fn set_core(client: Client, call: balance::SetCore) -> Result<(), Failure> {
+    manage::call(&client, &call).await.map_err(explain)?;
+    let balance::SetCore { topic, partition, broker, core } = call;
+    print(format!("{topic}-{partition} is assigned to core {core} of broker {broker}\n"))
 }
 
 /// The balancer's own messages name the cause and the remedy.

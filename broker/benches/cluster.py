@@ -3,6 +3,7 @@ import atexit
 import concurrent.futures
 import contextlib
 import io
+import json
 import os
 import pathlib
 import signal
@@ -61,9 +62,10 @@ class Answer:
 class Cluster:
     """Three brokers. Their data lies in `folder`; they are killed when the script ends."""
 
-    def __init__(self, folder: pathlib.Path) -> None:
+    def __init__(self, folder: pathlib.Path, first_port: int = 0) -> None:
         self.folder = folder
-        self.first_port = free_port(10 * len(NODES))
+        # With room for a fourth broker.
+        self.first_port = first_port or free_port(10 * (len(NODES) + 1))
         self.pids: dict[int, int] = {}
         atexit.register(self.kill_all)
 
@@ -160,7 +162,21 @@ class RinglaneCluster(Cluster):
     def log(self, node: int) -> str:
         return (self.folder / f"log-{node}").read_text()
 
+    def run(self, *arguments: object, text: str = "") -> str:
+        """Runs a command of `ringlane` with `text` as its input, and returns its output."""
+        command = [str(binary()), *map(str, arguments), "--bootstrap", self.bootstrap]
+        run = subprocess.run(command, input=text, capture_output=True, text=True, check=False,
+                             timeout=600)
+        if run.returncode:
+            raise RuntimeError(f"{' '.join(command)} failed:\n{run.stdout}{run.stderr}")
+        return run.stdout
+
+    def is_live(self, node: int) -> bool:
+        brokers = json.loads(self.run("cluster", "moves", "--json"))["brokers"]
+        return any(broker["id"] == node and broker["live"] for broker in brokers)
+
     def launch(self, node: int) -> int:
+        """A node beyond NODES is only a broker."""
         controllers = [f"{other}@127.0.0.1:{self.port(other) + 1}" for other in NODES]
         settings = [
             "process.roles=broker,controller",
@@ -174,6 +190,9 @@ class RinglaneCluster(Cluster):
             "ringlane.metrics.listener=",
             *self.settings,
         ]
+        if node not in NODES:
+            listener = f"PLAINTEXT://127.0.0.1:{self.port(node)}"
+            settings += ["process.roles=broker", f"listeners={listener}"]
         command = [str(self.program or binary()), "start"]
         for setting in settings:
             command += ["--set", setting]

@@ -65,6 +65,12 @@ impl Cluster {
         }]));
     }
 
+    fn keep_only(&mut self, partition: i32, broker: i32) {
+        let (partition, brokers) = (PartitionIndex(partition), Some(vec![BrokerId(broker)]));
+        let reassignments = vec![Reassignment { topic: "t1".into(), partition, brokers }];
+        self.submit(Command::Reassign { may_change_replication: true, reassignments });
+    }
+
     fn submit(&mut self, command: Command) {
         self.image = apply(self.image.clone(), self.image.version() + 1, &command).0;
     }
@@ -230,7 +236,8 @@ fn a_move_to_a_broker_that_dies_goes_elsewhere() {
 
 #[test]
 fn the_only_replica_of_a_dead_broker_is_named_and_not_recreated() {
-    let mut cluster = Cluster::new(3, &[&[3, 1], &[3]]);
+    let mut cluster = Cluster::new(3, &[&[3, 1], &[3, 1]]);
+    cluster.keep_only(1, 3);
     cluster.fence(3, true);
     cluster.ask(Change::Decommission(3));
     let blocked = cluster.run(200).blocked;
@@ -276,7 +283,8 @@ fn continuous_balancing_respects_maintenance_and_decommissions_and_comes_to_rest
 
 #[test]
 fn a_broker_in_maintenance_leads_only_what_no_other_can() {
-    let mut cluster = Cluster::new(3, &[&[1, 2, 3], &[2, 1, 3], &[1]]);
+    let mut cluster = Cluster::new(3, &[&[1, 2, 3], &[2, 1, 3], &[1, 2, 3]]);
+    cluster.keep_only(2, 1);
     let status = cluster.begin(Change::StartMaintenance(1));
     assert_eq!(Vec::from_iter(status.blocked.iter().map(|it| it.partition)), [2]);
     let all = partitions(&cluster.image).map(|(id, _)| id).collect();

@@ -17,12 +17,14 @@ const DEFAULT_PORT: u16 = 9092;
 const METRICS_PORT: usize = 9404;
 
 /// Settings for a small footprint and quick feedback.
-const SMALL: [&str; 5] = [
+const SMALL: [&str; 6] = [
     "ringlane.shards=1",
     "ringlane.journal.file.bytes=16777216",
     "offsets.topic.num.partitions=6",
     "transaction.state.log.num.partitions=6",
     "group.initial.rebalance.delay.ms=0",
+    // All brokers stop together, so each would wait in vain for another to take over.
+    "controlled.shutdown.enable=false",
 ];
 
 /// Run a local cluster in this terminal, until Ctrl-C.

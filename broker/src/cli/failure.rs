@@ -143,6 +143,12 @@ fn advice_on(code: ErrorCode) -> &'static str {
         ErrorCode::OFFSET_OUT_OF_RANGE => {
             "; `ringlane topic describe NAME` shows which offsets there are: see --from"
         }
+        ErrorCode::TRANSACTIONAL_ID_NOT_FOUND => "; `ringlane transaction list` shows the ids",
+        ErrorCode::LOG_DIR_NOT_FOUND => "; `ringlane broker disks` shows the directories",
+        ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED => "; set delegation.token.secret.key",
+        ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED => {
+            "; log in as a user, not with a token: see --command-config"
+        }
         ErrorCode::GROUP_ID_NOT_FOUND => "; `ringlane group list` shows the groups",
         ErrorCode::NON_EMPTY_GROUP | ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => {
             "; end its members first: `ringlane group describe GROUP` shows them"

@@ -1,0 +1,7 @@
+apiVersion: v2
+name: ringlane
+description: A broker for Apache Kafka clients
+type: application
+version: 0.1.0
+appVersion: 0.1.0
+kubeVersion: ">=1.25.0-0"

@@ -1,0 +1,71 @@
+{{/* Takes a user's name. */}}
+{{- define "ringlane.login" -}}
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
+  username="{{ . }}" password="${directory:/run/auth:{{ . }}-password}";
+{{- end }}
+
+{{/* The same for three brokers or more, so that scaling restarts none. */}}
+{{- define "ringlane.server" -}}
+{{- $protocol := include "ringlane.protocol" . }}
+{{- $voters := list }}
+{{- range until (int .Values.voters) }}
+{{- $voters = append $voters (printf "%d@%s-%d.%s:9093" . (include "ringlane.name" $) . (include "ringlane.domain" $)) }}
+{{- end -}}
+controller.quorum.voters={{ join "," $voters }}
+controller.listener.names=CONTROLLER
+inter.broker.listener.name=INTERNAL
+listener.security.protocol.map={{ "CLIENT:*,CONTROLLER:*,INTERNAL:*,EXTERNAL:*" | replace "*" $protocol }}
+log.dirs=/var/lib/kafka/data/logs
+default.replication.factor={{ min 3 .Values.replicas }}
+min.insync.replicas={{ ternary 2 1 (ge (int .Values.replicas) 3) }}
+ringlane.cluster.id={{ .Values.clusterId }}
+ringlane.shards={{ .Values.shards }}
+ringlane.metrics.listener=:9404
+{{- if .Values.tls.secretName }}
+ssl.truststore.location=/run/tls/ca.crt
+{{- if .Values.tls.keystoreKey }}
+ssl.keystore.location=/run/tls/{{ .Values.tls.keystoreKey }}
+{{- else }}
+ssl.keystore.type=PEM
+ssl.keystore.key=${directory:/run/tls:tls.key}
+ssl.keystore.certificate.chain=${directory:/run/tls:tls.crt}
+{{- end }}
+listener.name.controller.ssl.client.auth=required
+listener.name.internal.ssl.client.auth=required
+{{- end }}
+{{- if .Values.auth.secretName }}
+sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256
+sasl.mechanism.controller.protocol=SCRAM-SHA-512
+sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512
+{{ include "ringlane.login" "node" }}
+ringlane.sasl.scram.initial.users=\
+  SCRAM-SHA-512=[name=admin,password="${directory:/run/auth:admin-password}"]
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+{{- end }}
+{{- range $key, $value := .Values.config }}
+{{ $key }}={{ include "ringlane.scalar" $value | replace "\\" "\\\\" | replace "\n" "\\n" }}
+{{- end }}
+{{- if .Values.auth.secretName }}
+super.users=User:admin;User:node{{ with get .Values.config "super.users" }};{{ . }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* The voters by name, because the client Service has no address while no pod is ready. */}}
+{{- define "ringlane.client" -}}
+{{- $servers := list }}
+{{- range until (int .Values.voters) }}
+{{- $servers = append $servers (printf "%s-%d.%s:9092" (include "ringlane.name" $) . (include "ringlane.domain" $)) }}
+{{- end -}}
+bootstrap.servers={{ join "," $servers }}
+security.protocol={{ include "ringlane.protocol" . }}
+{{- if .Values.tls.secretName }}
+ssl.truststore.location=/run/tls/ca.crt
+ssl.keystore.type=PEM
+ssl.keystore.key=${directory:/run/tls:tls.key}
+ssl.keystore.certificate.chain=${directory:/run/tls:tls.crt}
+{{- end }}
+{{- if .Values.auth.secretName }}
+sasl.mechanism=SCRAM-SHA-512
+{{ include "ringlane.login" "admin" }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,131 @@
+{{- include "ringlane.checks" . -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {{- include "ringlane.metadata" (list . "") | nindent 2 }}
+  annotations:
+    ringlane/fixed: {{ include "ringlane.fixed" . | quote }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ include "ringlane.name" . }}-pods
+  # No voter becomes ready without the others. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  updateStrategy: {type: RollingUpdate}
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{- include "ringlane.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "ringlane.selector" . | nindent 8 }}
+      annotations:
+        checksum/config: {{ print (include "ringlane.server" .) (.Files.Get "files/start.sh") | sha256sum | quote }}
+        kubectl.kubernetes.io/default-container: broker
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      {{- include "ringlane.pod" . | nindent 6 }}
+      serviceAccountName: {{ include "ringlane.name" . }}
+      priorityClassName: {{ quote .Values.priorityClassName }}
+      terminationGracePeriodSeconds: {{ add .Values.upgrade.waitSeconds 120 }}
+      affinity:
+        podAntiAffinity:
+          {{- if .Values.onePerNode }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "ringlane.selector" . | nindent 18 }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "ringlane.selector" . | nindent 20 }}
+          {{- end }}
+      {{- if .Values.rack.enabled }}
+      topologySpreadConstraints:
+        - topologyKey: {{ quote .Values.rack.nodeLabel }}
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: {{- include "ringlane.selector" . | nindent 14 }}
+      initContainers:
+        - name: rack
+          {{- include "ringlane.container" . | nindent 10 }}
+          command: [bash, /etc/ringlane/rack.sh]
+          resources: {{ toJson .Values.resources }}
+          env:
+            - {name: NODE_LABEL, value: {{ quote .Values.rack.nodeLabel }}}
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+          volumeMounts:
+            - {name: config, mountPath: /etc/ringlane, readOnly: true}
+            - {name: api, mountPath: /run/api, readOnly: true}
+            - {name: rack, mountPath: /run/rack}
+      {{- end }}
+      containers:
+        - name: broker
+          {{- include "ringlane.container" . | nindent 10 }}
+          command: [bash, /etc/ringlane/start.sh]
+          resources: {{ toJson .Values.resources }}
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_DOMAIN, value: {{ include "ringlane.domain" . }}}
+            - {name: VOTER_COUNT, value: {{ quote .Values.voters }}}
+            {{- if .Values.external.enabled }}
+            {{- if .Values.external.host }}
+            - {name: EXTERNAL_HOST, value: {{ quote .Values.external.host }}}
+            {{- else }}
+            - {name: EXTERNAL_HOST, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+            {{- end }}
+            {{- if eq .Values.external.type "NodePort" }}
+            - {name: FIRST_NODE_PORT, value: {{ quote .Values.external.firstNodePort }}}
+            {{- end }}
+            {{- end }}
+            {{- include "ringlane.profileEnv" . | nindent 12 }}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          ports:
+            - {name: client, containerPort: 9092}
+            - {name: controller, containerPort: 9093}
+            - {name: internal, containerPort: 9094}
+            - {name: external, containerPort: 9095}
+            - {name: metrics, containerPort: 9404}
+          # /live responds during recovery and without a quorum, so it needs no startup probe.
+          livenessProbe:
+            httpGet: {path: /live, port: metrics}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # /ready waits until the broker's replicas are back in sync, which paces an update.
+          readinessProbe:
+            httpGet: {path: /ready, port: metrics}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          lifecycle:
+            preStop:
+              exec:
+                command: [bash, /etc/ringlane/pre-stop.sh, {{ quote .Values.upgrade.waitSeconds }}]
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/kafka/data}
+            - {name: rack, mountPath: /run/rack, readOnly: true}
+            {{- include "ringlane.mounts" . | nindent 12 }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      volumes:
+        - {name: rack, emptyDir: {}}
+        {{- if .Values.rack.enabled }}
+        - name: api
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
+        {{- end }}
+        {{- include "ringlane.volumes" . | nindent 8 }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ quote .Values.storage.size }}}

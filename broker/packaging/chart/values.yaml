@@ -1,0 +1,99 @@
+image:
+  # Required: where you pushed the image of `broker/packaging/build image`.
+  repository: ""
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The number of brokers. A pod's ordinal is its node.id.
+replicas: 3
+# The first 1, 3 or 5 brokers are also the controllers. Fixed at installation.
+voters: 3
+# Fixed at installation. If empty, the voters choose one, and later brokers learn it from them.
+clusterId: ""
+# Before lowering `replicas`, run `ringlane cluster decommission ID` and list the ids here.
+decommissioned: []
+
+# Pinned threads per broker. Request as many CPUs.
+shards: 2
+resources:
+  requests: {cpu: 2, memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# Fixed at installation. The volumes outlive the release.
+storage:
+  size: 100Gi
+  className: ""
+
+# Further broker settings, such as `log.retention.hours: 72`. They go into a ConfigMap, so refer to
+# secrets as ${env:NAME}, with extraEnv.
+config: {}
+
+rack:
+  # Take broker.rack from a label of the pod's node. This adds a ClusterRole that may get nodes.
+  enabled: false
+  nodeLabel: topology.kubernetes.io/zone
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. Turns on TLS for all listeners.
+  secretName: ""
+  # An entry of that Secret with both key and chain in PEM. With it, a renewal needs no restart.
+  keystoreKey: ""
+
+auth:
+  # A Secret with admin-password and node-password. Turns on SCRAM logins and ACLs.
+  secretName: ""
+
+external:
+  # One more listener, and a Service for each broker.
+  enabled: false
+  # NodePort or LoadBalancer.
+  type: NodePort
+  # The advertised host, in which {id} is the broker's id. With NodePort the default is the node's IP.
+  host: ""
+  # With NodePort: the port of broker 0. The others follow it.
+  firstNodePort: 31090
+  # For each Service. {id} is replaced here, too.
+  annotations: {}
+  loadBalancerSourceRanges: []
+  # Needed to expose a cluster without auth.secretName.
+  allowAnonymous: false
+
+upgrade:
+  # Refuse `helm upgrade` unless all brokers are live and all replicas in sync.
+  check: true
+  # How long a ready pod delays its shutdown while that is not so.
+  waitSeconds: 120
+
+# Admit only the brokers to the controller and inter-broker ports.
+networkPolicy: true
+
+# For the Prometheus Operator.
+podMonitor:
+  enabled: false
+  labels: {}
+
+# Never put two brokers on one node. If false, the scheduler only avoids it.
+onePerNode: true
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+serviceAccountAnnotations: {}
+clusterDomain: cluster.local
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  # If the runtime's profile blocks io_uring, the broker uses epoll.
+  seccompProfile: {type: RuntimeDefault}
+
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+# More ports for the client Service and the network policy, each with `name` and `port`.
+extraPorts: []

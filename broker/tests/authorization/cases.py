@@ -26,6 +26,15 @@ BROKER = {"resource_type": 4, "resource_name": "1"}
 RETENTION = [{"name": "retention.ms", "value": "86400001"}]
 USER_QUOTA = {"entity_type": "user", "entity_name": "$missing", "key": "producer_byte_rate"}
 IP_QUOTA = {"entity_type": "ip", "entity_name": "192.0.2.1", "key": "connection_creation_rate"}
+GROUP = {"resource_type": 32, "resource_name": "$group_id"}
+STANDBYS = [{"name": "streams.num.standby.replicas", "value": "1"}]
+JOIN: dict[str, Any] = {
+    "member_id": "m", "process_id": "p", "rebalance_timeout_ms": 60_000, "topology": {},
+    "subscribed_topic_names": "$topic_names", "source_topics": "$topic_names", "name": "$missing",
+    "partitions": 0, "topic_partitions": [], "active_tasks": [], "standby_tasks": [],
+    "warmup_tasks": [], "repartition_source_topics": [], "topic_configs": [],
+}
+QUEUE = {"group_id": "$queue", "topic_name": "$topic", "member_id": "A" * 21 + "Q"}
 CREATE = "Create:Topic Create:Cluster"
 DELETE = "Describe:Topic Delete:Topic Delete:Cluster"
 
@@ -147,4 +156,26 @@ CASES = [
     Case("DescribeTopicPartitions", "Describe:Topic", topics=[]),
     Case("AddRaftVoter", "Alter:Cluster", cluster_id="another"),
     Case("RemoveRaftVoter", "Alter:Cluster", cluster_id="another"),
+    Case("UnregisterController", "Alter:Cluster", controller_id=99),
+    Case("DescribeConfigs", "DescribeConfigs:Group DescribeConfigs:Cluster", **GROUP),
+    Case("IncrementalAlterConfigs", "AlterConfigs:Group", configs=STANDBYS, **GROUP),
+    Case("ConsumerGroupHeartbeat", "Read:Group Describe:Topic", writes=True, **JOIN),
+    Case("ShareGroupHeartbeat", "Read:Group Describe:Topic", writes=True, **JOIN | QUEUE),
+    Case("StreamsGroupHeartbeat", "Read:Group Describe:Topic Create:Topic", writes=True, **JOIN),
+    Case("ConsumerGroupDescribe", "Describe:Group", group_ids="$groups"),
+    Case("ShareGroupDescribe", "Describe:Group", group_ids="$groups"),
+    Case("StreamsGroupDescribe", "Describe:Group Describe:Topic"),
+    Case("StreamsGroupTopologyDescriptionUpdate", "Read:Group Describe:Group"),
+    Case("ShareFetch", "Read:Group", share_session_epoch=1, **QUEUE),
+    Case("ShareAcknowledge", "Read:Group", share_session_epoch=1, **QUEUE),
+    Case("DescribeShareGroupOffsets", "Describe:Group Describe:Topic", writes=True, **QUEUE),
+    Case("AlterShareGroupOffsets", "Read:Group Read:Topic", writes=True, **QUEUE),
+    Case("DeleteShareGroupOffsets", "Delete:Group Read:Topic", writes=True, **QUEUE),
+    *(
+        Case(api, "ClusterAction:Cluster", topic_id=UNKNOWN_ID)
+        for api in (
+            "InitializeShareGroupState", "ReadShareGroupState", "WriteShareGroupState",
+            "DeleteShareGroupState", "ReadShareGroupStateSummary",
+        )
+    ),
 ]

@@ -17,7 +17,7 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from cases import CASES, KNOWN_DIFFERENCES, NO_ID, NO_PRODUCER, Case
+from cases import CASES, JOIN, KNOWN_DIFFERENCES, NO_ID, NO_PRODUCER, Case
 from protocol import KEYS, Connection, Values, batch
 
 OPERATIONS = {
@@ -90,6 +90,7 @@ def fields(prefix: str) -> Values:
         "name topic resource_name resource_name_filter": topic, "topic_names": [topic],
         "missing": topic + ".missing", "partitions partition_indexes": [0],
         "group_id key": group, "groups groups_names coordinator_keys": [group],
+        "queue": group + ".queue", "group_ids": [group + ".app"],
         "transactional_id v3_and_below_transactional_id": txn, "transactional_ids": [txn],
         "principal principal_filter": "User:nobody", "host": "*",
         "host_filter configuration_keys": None, "operation permission_type": 3,
@@ -159,6 +160,10 @@ def prepare(admin: Connection, trials: list[Trial]) -> dict[str, Values]:
         values["transactional_records"] = batch(values["producer_id"], values["producer_epoch"])
     insist(admin, "AddPartitionsToTxn", fixtures[SHARED], 3)
     insist(admin, "CreateDelegationToken", fixtures[SHARED])
+    app = {"group_id": fixtures[SHARED]["group_ids"][0], "state_changelog_topics": []}
+    insist(admin, "StreamsGroupHeartbeat", override(fixtures[SHARED], JOIN | app))
+    share_key = {"key_type": 2, "coordinator_keys": [f"g:{'A' * 21}Q:0"]}
+    insist(admin, "FindCoordinator", share_key)
     settle(admin, "prepared")
     return fixtures
 
@@ -192,7 +197,7 @@ def observe(port: int, trials: list[Trial]) -> dict[str, set[str]]:
 
 def diff(trials: list[Trial], kafka: Values, ringlane: Values) -> bool:
     """Prints the differences, and returns whether there are any."""
-    untested = set(KEYS) - {case.api for case in CASES}
+    untested = set(KEYS) - {"Manage"} - {case.api for case in CASES}  # Kafka has no Manage.
     assert not untested, f"cases.py lacks {untested}"
     different = known = 0
     for trial in trials:

@@ -34,7 +34,7 @@ class Field:
     def default(self) -> Any:
         kind, text = self.words[1], self.option("default")
         if self.children:
-            return [{}] if kind.startswith("[]") else None
+            return [{}] if kind.startswith("[]") else None if self.option("nullable") else {}
         if text:
             return {"null": None, "true": True}[text] if text.isalpha() else int(text)
         return 0 if kind in FORMATS and kind != "uuid" else b""
@@ -94,7 +94,9 @@ class Codec:
         if field.children and not kind.startswith("[]"):
             if value is None:
                 return b"\xff"
-            return self.encode_struct(field, values | value if isinstance(value, dict) else values)
+            marker = b"\x01" if kind == field.words[1] and field.option("nullable") else b""
+            inner = values | value if isinstance(value, dict) else values
+            return marker + self.encode_struct(field, inner)
         value = value.encode() if isinstance(value, str) else value
         length = -1 if value is None else len(value)
         head = struct.pack(">h" if kind == "string" else ">i", length)

@@ -21,6 +21,7 @@ mod secured;
 pub mod seeds;
 #[cfg(test)]
 mod stories;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod watcher;

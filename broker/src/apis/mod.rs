@@ -160,6 +160,10 @@ apis! {
     WriteShareGroupState => share::write_state, [ClusterAction Cluster];
     DeleteShareGroupState => share::delete_state, [ClusterAction Cluster];
     ReadShareGroupStateSummary => share::read_state_summary, [ClusterAction Cluster];
+    StreamsGroupHeartbeat => groups::streams_group_heartbeat,
+        [Read Group, Describe Topic, Create Topic, Create Cluster] audited;
+    StreamsGroupDescribe => groups::streams_group_describe, [Describe Group, Describe Topic];
+    StreamsGroupTopologyDescriptionUpdate => groups::streams_topology_description, [Read Group];
     UnregisterController => admin::unregister_controller, [Alter Cluster] audited;
     Manage => manage,
         [Describe Cluster, Alter Cluster, ClusterAction Cluster, DescribeConfigs Cluster,

@@ -11,7 +11,7 @@ use ringlane_storage::SegmentWriter;
 use super::cluster::{roles, servers, voters};
 use super::group_values::{
     CONSUMER_ASSIGNORS, DEFAULT_PROTOCOLS, SHARE_ASSIGNORS, STREAMS_ASSIGNORS, Words, assignors,
-    distinct, migration_policy, rebalance_protocols,
+    client_tags, migration_policy, rebalance_protocols,
 };
 use super::policy::{
     CleanupPolicy, CompressionType, ThrottledReplicas, gzip_level, replica_selector,
@@ -478,7 +478,7 @@ settings! {
         "group.streams.max.standby.replicas", within(0, i32::MAX),
         "Maximum streams.num.standby.replicas that a group may set.";
     fixed group_streams_rack_aware_assignment_tags: Words = Words::default(),
-        "group.streams.rack.aware.assignment.tags", distinct,
+        "group.streams.rack.aware.assignment.tags", client_tags,
         "Client tags, such as a zone, whose values should differ between the copies of a task.";
     fixed group_streams_task_offset_interval_ms: i32 = 60_000,
         "group.streams.task.offset.interval.ms", within(1, i32::MAX),

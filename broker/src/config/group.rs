@@ -9,8 +9,8 @@ use ringlane_controller::{ClusterImage, RecordChange, RecordKind, RecordValue};
 
 use super::broker::BrokerConfig;
 use super::group_values::{
-    CONSUMER_ASSIGNORS, OffsetReset, SHARE_ASSIGNORS, STREAMS_ASSIGNORS, Words, dead_letter_topic,
-    distinct, one_of, topic_names,
+    CONSUMER_ASSIGNORS, OffsetReset, SHARE_ASSIGNORS, STREAMS_ASSIGNORS, Words, client_tags,
+    dead_letter_topic, one_of, topic_names,
 };
 use super::table::settings;
 use super::value::{any, within};
@@ -112,7 +112,7 @@ settings! {
         "Standby copies of each stateful task, each in another process.";
     dynamic streams_rack_aware_assignment_tags: Words =
         broker.group_streams_rack_aware_assignment_tags.clone(),
-        "streams.rack.aware.assignment.tags", distinct,
+        "streams.rack.aware.assignment.tags", client_tags,
         "Client tags, such as a zone, whose values should differ between the copies of a task.";
     dynamic streams_task_offset_interval_ms: i32 = broker.group_streams_task_offset_interval_ms,
         "streams.task.offset.interval.ms", within(1, i32::MAX),

@@ -117,7 +117,12 @@ pub(super) fn assignors(known: &'static [&'static str]) -> impl Fn(&Words) -> Re
     }
 }
 
-pub(super) fn distinct(words: &Words) -> Result<(), String> {
+/// Kafka Streams allows five client tags.
+pub(super) fn client_tags(tags: &Words) -> Result<(), String> {
+    if tags.0.len() > 16 { Err("must not list more than 16 tags".into()) } else { distinct(tags) }
+}
+
+fn distinct(words: &Words) -> Result<(), String> {
     let mut seen = BTreeSet::new();
     let repeated = words.0.iter().find(|word| !seen.insert(*word));
     repeated.map_or(Ok(()), |word| Err(format!("must not list {word} twice")))

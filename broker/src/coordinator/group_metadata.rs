@@ -9,7 +9,7 @@ use ringlane_controller::ClusterImage;
 
 use super::OFFSETS_TOPIC;
 use crate::config::{BrokerConfig, GroupSettings, TopicConfig};
-use crate::group::{Assignor, GroupType, Metadata, Settings, Topic};
+use crate::group::{Assignor, GroupType, Metadata, Settings, StreamsSettings, Topic};
 
 struct ImageView {
     image: Arc<ClusterImage>,
@@ -86,6 +86,17 @@ impl Metadata for ImageView {
         let is_policy = |name| broker.group_consumer_migration_policy.eq_ignore_ascii_case(name);
         settings.allows_upgrade = is_policy("bidirectional") || is_policy("upgrade");
         settings.allows_downgrade = is_policy("bidirectional") || is_policy("downgrade");
+        settings
+    }
+
+    fn streams_settings(&self, group_id: &str) -> StreamsSettings {
+        let group = GroupSettings::of(&self.config, &self.image, group_id);
+        let mut settings = StreamsSettings::default();
+        settings.standby_count = group.streams_num_standby_replicas as usize;
+        settings.rack_tags = group.streams_rack_aware_assignment_tags.0;
+        settings.initial_delay_ms = group.streams_initial_rebalance_delay_ms;
+        settings.task_offset_interval_ms = group.streams_task_offset_interval_ms;
+        settings.acceptable_recovery_lag = group.streams_acceptable_recovery_lag;
         settings
     }
 

@@ -14,6 +14,7 @@ use super::modern::{self, AnyGroup, Context, Kind, ModernGroup};
 use super::offsets::{Expiry, Offsets};
 use super::records::RecordKey;
 use super::share::Share;
+use super::streams::Streams;
 use crate::common::Now;
 
 /// A [`Kind`] that has a variant in [`Group`].
@@ -86,7 +87,7 @@ macro_rules! group_types {
     };
 }
 
-group_types!(Consumer, Share);
+group_types!(Consumer, Share, Streams);
 
 impl From<ClassicGroup> for Group {
     fn from(group: ClassicGroup) -> Self {

@@ -106,6 +106,34 @@ impl Default for Settings {
     }
 }
 
+/// The settings that only a streams group has.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct StreamsSettings {
+    /// Standby copies of each stateful task.
+    pub standby_count: usize,
+    /// The client tags that the copies of a task are spread over.
+    pub rack_tags: Vec<String>,
+    /// How long an empty group waits for more members.
+    pub initial_delay_ms: i32,
+    /// How often members report their changelog offsets.
+    pub task_offset_interval_ms: i32,
+    /// The lag below which members regard a task as caught up.
+    pub acceptable_recovery_lag: i64,
+}
+
+impl Default for StreamsSettings {
+    fn default() -> Self {
+        Self {
+            standby_count: 0,
+            rack_tags: Vec::new(),
+            initial_delay_ms: 3_000,
+            task_offset_interval_ms: 60_000,
+            acceptable_recovery_lag: 10_000,
+        }
+    }
+}
+
 /// An immutable view of the cluster. A group compares it with its own state at the next heartbeat,
 /// so a new view costs nothing per group. The defaults describe a cluster without topics.
 pub trait Metadata: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
@@ -132,6 +160,11 @@ pub trait Metadata: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
     /// Returns the settings of a group.
     fn settings(&self, _group_type: GroupType, _group_id: &str) -> Settings {
         Settings::default()
+    }
+
+    /// Returns the further settings of a streams group.
+    fn streams_settings(&self, _group_id: &str) -> StreamsSettings {
+        StreamsSettings::default()
     }
 
     /// Returns the assignors of consumer groups. The first is the default.

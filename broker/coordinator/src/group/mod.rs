@@ -40,6 +40,7 @@ mod replay;
 mod request;
 mod responses;
 pub mod share;
+pub mod streams;
 mod transactions;
 
 #[cfg(test)]
@@ -55,7 +56,7 @@ pub use effects::{
 pub use error::{AppendError, Error, GroupError};
 pub use events::Written;
 pub use job::{FinishedJob, Job};
-pub use metadata::{Assignor, GroupType, Metadata, Settings, Topic};
+pub use metadata::{Assignor, GroupType, Metadata, Settings, StreamsSettings, Topic};
 pub use offsets::{CommitPartition, CommitRequest};
 pub use partition_for::partition_for;
 pub use replay::Replay;

@@ -42,7 +42,7 @@ const SESSION_TIMEOUT_MS: i32 = 10_000;
 const REBALANCE_TIMEOUT_MS: i32 = 10_000;
 
 impl Client {
-    async fn ask_coordinator<R: Request>(
+    pub(crate) async fn ask_coordinator<R: Request>(
         &mut self,
         group: &str,
         request: &R,

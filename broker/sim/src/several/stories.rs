@@ -35,6 +35,7 @@ mod rolling_restart;
 mod sasl;
 mod secured_listeners;
 mod stalled_producer;
+mod streams_groups;
 mod transaction_markers;
 mod wrong_directory;
 

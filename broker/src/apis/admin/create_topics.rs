@@ -71,6 +71,42 @@ pub(crate) async fn handle(request: Request) -> Handled {
     request.answer(&CreateTopicsResponse { topics: topics.collect(), ..Default::default() })
 }
 
+/// Creates topics for another API, with the checks, the quota and the audit of CreateTopics. A
+/// topic that exists is no error.
+///
+/// # Errors
+/// Why one of the topics cannot be created.
+pub(crate) async fn ensure(request: &Request, topics: &[CreatableTopic<'_>]) -> Result<(), String> {
+    let settings = request.shard.settings(&request.shard.image.current());
+    let explain = |name: &str, (code, text): (ErrorCode, String)| {
+        format!("Creating {name} failed with {code:?}: {text}")
+    };
+    let wishes = topics.iter().map(|topic| {
+        wish(request, &settings, topic, true).map_err(|error| explain(topic.name, error))
+    });
+    let wishes = wishes.collect::<Result<Vec<Wish>, String>>()?;
+    // Clients repeat this, so what cannot succeed must stay out of the controller's log.
+    let fates = create(request, wishes.clone(), Mode::Validate).await;
+    let mut new: (Vec<&CreatableTopic<'_>>, Vec<Wish>) = Default::default();
+    let mut outcome = Ok(());
+    for ((topic, wish), fate) in topics.iter().zip(wishes).zip(fates) {
+        let admitted = match fate {
+            Fate::Refused(ErrorCode::TOPIC_ALREADY_EXISTS, _) => continue,
+            Fate::Refused(code, text) => Err((code, text)),
+            Fate::Created(..) => request.charge_mutation(wish.partition_count as usize, 0).await,
+        };
+        match admitted {
+            Ok(()) => new.extend([(topic, wish)]),
+            Err(error) => outcome = Err(explain(topic.name, error)),
+        }
+    }
+    let (topics, wishes) = new;
+    for (topic, fate) in topics.into_iter().zip(create(request, wishes, Mode::Carry).await) {
+        audit(request, topic, &result(topic.name, &Some(fate)));
+    }
+    outcome
+}
+
 fn audit(request: &Request, topic: &CreatableTopic, result: &CreatableTopicResult) {
     let code = result.error_code;
     request.audit(Resource::topic(topic.name), code, || {

@@ -14,6 +14,9 @@ mod members;
 pub(super) mod offset_commit;
 pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
+pub(super) mod streams_group_describe;
+pub(super) mod streams_group_heartbeat;
+pub(super) mod streams_topology_description;
 pub(super) mod sync_group;
 pub(super) mod txn_offset_commit;
 

@@ -70,6 +70,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Consumer groups", "group. ringlane.group. offset"),
     ("Producers and transactions", "producer. transaction"),
     ("Quotas and metrics", "quota. controller.quota. telemetry. ringlane.metrics."),
+    ("Console", "ringlane.console. ringlane.http."),
     ("Shards", "ringlane.shards ringlane.reactor ringlane.core. ringlane.spin. ringlane.receive."),
     ("Accepted for compatibility", "preallocate remote. local. max.decompressed. message."),
 ];

@@ -56,8 +56,8 @@ impl Start {
         }
         // From here on a request to end is kept until the broker can follow it.
         let _ = termination_requested();
-        let (_last_lines, log_filter) = logging::log_to_stderr()?;
-        self.serve(log_filter).map_err(Failure::from)
+        let (last_lines, log_filter) = logging::log_to_stderr()?;
+        logging::finish(last_lines, self.serve(log_filter)).map_err(Failure::from)
     }
 
     fn serve(&self, log_filter: LogFilter) -> Result<(), String> {

@@ -1,6 +1,6 @@
 //! The broker's settings: Kafka's names, meanings and defaults (`server.properties`), and ours under `ringlane.`.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use ringlane_batch::TimestampType;
@@ -13,6 +13,7 @@ use super::group_values::{
     CONSUMER_ASSIGNORS, DEFAULT_PROTOCOLS, SHARE_ASSIGNORS, STREAMS_ASSIGNORS, Words, assignors,
     client_tags, migration_policy, rebalance_protocols,
 };
+use super::http;
 use super::policy::{
     CleanupPolicy, CompressionType, ThrottledReplicas, gzip_level, replica_selector,
     unlimited_or_at_least_one,
@@ -219,8 +220,22 @@ settings! {
         "Comma-separated names of the controller listeners. Nodes connect to the first. They are \
          not advertised to clients.";
     fixed metrics_listener: String = "127.0.0.1:9404".into(), "ringlane.metrics.listener", metrics_listener,
-        "HTTP address for /metrics and /health: ADDRESS:PORT, or :PORT for all interfaces. Empty \
-         disables both. If the port is in use, the broker starts without them.";
+        "HTTP address for /metrics, /health, /live and /ready: ADDRESS:PORT, or :PORT for all \
+         interfaces. Empty disables them. If the port is in use, the broker starts without them.";
+    fixed console_listener: String = "127.0.0.1:9480".into(), "ringlane.console.listener",
+        http::listener,
+        "Address of the web console: ADDRESS:PORT, or :PORT for all interfaces. With https:// in \
+         front, it uses the ssl.* settings. Empty disables it. If the port is in use, the broker \
+         starts without it.";
+    fixed console_writable: bool = false, "ringlane.console.writable", any,
+        "Let the console change what its user's ACLs allow. Otherwise it only reads.";
+    fixed http_allowed_hosts: String = String::new(), "ringlane.http.allowed.hosts", http::hosts,
+        "Comma-separated host names under which the console may be opened, besides IP addresses, \
+         localhost and the advertised hosts. *.example.com allows a domain, and * any name.";
+    fixed http_broker_listener_name: String = String::new(), "ringlane.http.broker.listener.name",
+        any,
+        "The listener that the console logs its users in to. Empty selects one with SCRAM, PLAIN \
+         or OAUTHBEARER or, if no listener authenticates clients, the inter-broker listener.";
     fixed producer_id_expiration_ms: i32 = 86_400_000, "producer.id.expiration.ms", within(1, i32::MAX),
         "How long a partition keeps the sequence numbers of an inactive idempotent producer.";
     dynamic log_message_timestamp_type: TimestampType = TimestampType::CreateTime, "log.message.timestamp.type", any,
@@ -527,7 +542,7 @@ impl BrokerConfig {
 
     /// The address of the page for Prometheus.
     pub fn metrics_address(&self) -> Option<SocketAddr> {
-        parse_metrics_listener(&self.metrics_listener)
+        http::parse_address(&self.metrics_listener)
     }
 
     /// The directory of the controller's data.
@@ -573,20 +588,9 @@ impl BrokerConfig {
     }
 }
 
-/// No name: it would have to be looked up, which takes time.
-fn parse_metrics_listener(text: &str) -> Option<SocketAddr> {
-    let (host, port) = text.rsplit_once(':')?;
-    let host = match host.trim_start_matches('[').trim_end_matches(']') {
-        "" => Ipv6Addr::UNSPECIFIED.into(),
-        "localhost" => Ipv4Addr::LOCALHOST.into(),
-        host => host.parse::<IpAddr>().ok()?,
-    };
-    Some(SocketAddr::new(host, port.parse().ok()?))
-}
-
 /// An address or nothing: a check for the rows of a settings table.
 fn metrics_listener(text: &str) -> Result<(), String> {
-    if text.is_empty() || parse_metrics_listener(text).is_some() {
+    if text.is_empty() || http::parse_address(text).is_some() {
         return Ok(());
     }
     Err("must be ADDRESS:PORT, such as 127.0.0.1:9404, or :PORT for every address".into())

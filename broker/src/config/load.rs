@@ -110,6 +110,7 @@ fn apply_security(
         let dialed = config.controller_listener_names.split(',');
         let mut dialed = dialed.chain([config.inter_broker_listener_name.as_str()]);
         config.served_listeners().iter().any(|served| served.endpoint.name == name)
+            || name == super::http::TLS_LISTENER
             || dialed.any(|other| other.trim().eq_ignore_ascii_case(name))
     };
     let given = given.into_iter().map(|given| (given.property, given.unresolved));

@@ -11,6 +11,7 @@ mod error;
 mod given;
 mod group;
 mod group_values;
+pub(crate) mod http;
 mod listeners;
 mod load;
 mod other_keys;

@@ -6,41 +6,48 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_controller::{ClusterImage, ReplicaFault};
-use ringlane_reactor::Stalls;
+use ringlane_reactor::{Queue, Stalls, Task};
 use ringlane_storage::journal::JournalStats;
 use ringlane_storage::{RoundStats, WriteOnceStats};
 use ringlane_wire::ApiKey;
 
 use super::metrics_endpoint::{self, Body, Family, Page, Route};
+use super::probes::{self, Probes};
 use super::{share_metrics, tls_metrics, transaction_metrics};
 use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
 use crate::group::Effects;
-use crate::race::race;
 use crate::shard::Shard;
 use crate::shard::metrics::Requests;
 
 /// Other tasks run after so many rows.
 const ROWS_AT_ONCE: usize = 500;
 
-/// Serves the page for Prometheus until the broker accepts no more connections. On the controller's
-/// shard, once the logs are open.
-pub(super) async fn serve(shard: Rc<Shard>) {
-    let Some(address) = shard.config.metrics_address() else { return };
-    let page = {
-        let shard = shard.clone();
-        move |route| respond(shard.clone(), route)
+/// Serves the metrics and the probes until the task is dropped. On the controller's shard.
+pub(super) fn start(shard: &Rc<Shard>) -> (Rc<Probes>, Option<Task<()>>) {
+    let probes = Rc::<Probes>::default();
+    let serve = |address| {
+        let (reactor, own, probes) = (shard.reactor.clone(), shard.clone(), probes.clone());
+        let page = move |route| respond(own.clone(), probes.clone(), route);
+        let serving = async move { metrics_endpoint::serve(&reactor, address, page).await };
+        shard.reactor.spawn(Queue::Background, serving)
     };
-    let serving = metrics_endpoint::serve(&shard.reactor, address, page);
-    race(serving, shard.lifecycle.closing.notified()).await;
+    let task = shard.config.metrics_address().map(serve);
+    (probes, task)
 }
 
-async fn respond(shard: Rc<Shard>, route: Route) -> Body {
-    match (route, health::problem(&shard)) {
-        (Route::Metrics, _) => Ok(page(shard).await),
-        (Route::Health, None) => Ok("ok\n".to_owned()),
-        (Route::Health, Some(problem)) => Err(format!("{problem}\n")),
+async fn respond(shard: Rc<Shard>, probes: Rc<Probes>, route: Route) -> Body {
+    let line = |problem: String| problem + "\n";
+    match route {
+        Route::Metrics => {
+            probes.serving(&shard).map_err(line)?;
+            return Ok(page(shard).await);
+        }
+        Route::Health => probes.healthy(&shard).map_err(line)?,
+        Route::Ready => probes.ready(&shard).map_err(line)?,
+        Route::Live => probes::live(&shard).await,
     }
+    Ok("ok\n".to_owned())
 }
 
 /// What one shard says.
@@ -49,6 +56,7 @@ struct Figures {
     by_api: Vec<(ApiKey, Requests)>,
     connections: u64,
     stalls: Stalls,
+    cpu_seconds: f64,
     audit_drops: u64,
     offline_logs: usize,
     faults: Vec<ReplicaFault>,
@@ -117,6 +125,7 @@ fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
         by_api: shard.metrics.by_api(),
         connections: shard.metrics.connections(),
         stalls: shard.reactor.stalls(),
+        cpu_seconds: shard.reactor.cpu_time().as_secs_f64(),
         audit_drops: shard.audit.dropped_count(),
         offline_logs,
         faults: shard
@@ -198,6 +207,9 @@ fn add_requests(page: &mut Page, all: &[Figures]) {
     page.add(Family::Stalls, &[], all.iter().map(|shard| shard.stalls.turns).sum::<u64>());
     let stalled = all.iter().map(|shard| shard.stalls.time.as_secs_f64());
     page.add(Family::StalledSeconds, &[], stalled.sum::<f64>());
+    for (index, shard) in all.iter().enumerate() {
+        page.add(Family::ShardCpu, &[&index.to_string()], shard.cpu_seconds);
+    }
 }
 
 /// Partitions as one broker sees them.

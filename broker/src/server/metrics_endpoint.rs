@@ -1,130 +1,85 @@
-//! A small HTTP server on a port of its own, for `GET /metrics` and `GET /health`.
-//! It has bounds for everything that a client decides: bytes, time and connections.
+//! The HTTP listener for Prometheus and for probes.
 
-mod http;
 mod page;
 
-use std::future::Future;
-use std::io;
 use std::net::SocketAddr;
-use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use ringlane_reactor::{Listener, Queue, Reactor, Stream};
+use ringlane_http::http::{HeaderValue, Method, StatusCode, header};
+use ringlane_http::{Request, Response, ServerConfig, response};
+use ringlane_reactor::Reactor;
 use tracing::{info, warn};
 
-pub(crate) use http::Route;
 pub(crate) use page::{Family, Page};
 
 /// The text of a response: with status 200, or as an error with 503.
 pub(crate) type Body = Result<String, String>;
 
-/// Further connections are closed at once: Prometheus needs one.
+/// Further connections are closed at once.
 const CONNECTIONS_MAX: usize = 8;
 
 /// A client that takes longer is cut off.
 const EXCHANGE_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// How long to wait for the port, which a killed broker may hold for some milliseconds more.
-const RELEASE_WAIT: Duration = Duration::from_secs(1);
-const RELEASE_PAUSE: Duration = Duration::from_millis(50);
+const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// How long to wait after a connection could not be accepted.
-const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+/// What a request asks for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Route {
+    Metrics,
+    Health,
+    Live,
+    Ready,
+}
 
-/// Serves what `page` returns at `address`, for as long as the shard lives. If the port cannot be had,
-/// one warning says so.
+/// Serves what `page` returns at `address`. If the port cannot be had, one warning says so.
 pub(crate) async fn serve<F>(
     reactor: &Reactor,
     address: SocketAddr,
-    page: impl Fn(Route) -> F + Clone + 'static,
+    page: impl Fn(Route) -> F + 'static,
 ) where
     F: Future<Output = Body> + 'static,
 {
-    match listen(reactor, address).await {
-        Ok(listener) => accept(reactor, &listener, page).await,
-        Err(error) => warn!(
-            "no metrics: cannot listen on {address}: {error}; set ringlane.metrics.listener to a free port, or to nothing"
-        ),
-    }
-}
-
-async fn listen(reactor: &Reactor, address: SocketAddr) -> io::Result<Listener> {
-    let give_up_at = reactor.now() + RELEASE_WAIT;
-    loop {
-        match reactor.reserve(address) {
-            Ok(reservation) => {
-                let listener = reactor.listen(&reservation, CONNECTIONS_MAX as u32)?;
-                info!("metrics: http://{}/metrics", reservation.address());
-                return Ok(listener);
-            }
-            Err(error)
-                if error.kind() == io::ErrorKind::AddrInUse && reactor.now() < give_up_at =>
-            {
-                reactor.sleep(RELEASE_PAUSE).await;
-            }
-            Err(error) => return Err(error),
+    let (listener, address) = match ringlane_http::listen(reactor, address).await {
+        Ok(listening) => listening,
+        Err(error) => {
+            let remedy = "set ringlane.metrics.listener to a free port, or to nothing";
+            return warn!("no metrics: cannot listen on {address}: {error}; {remedy}");
         }
-    }
-}
-
-async fn accept<F>(
-    reactor: &Reactor,
-    listener: &Listener,
-    page: impl Fn(Route) -> F + Clone + 'static,
-) where
-    F: Future<Output = Body> + 'static,
-{
-    // A clone for each connection.
-    let open = Rc::new(());
-    loop {
-        let Ok(stream) = listener.accept().await else {
-            reactor.sleep(ACCEPT_RETRY).await;
-            continue;
-        };
-        if Rc::strong_count(&open) > CONNECTIONS_MAX {
-            stream.shutdown();
-            continue;
-        }
-        let (clock, page, open) = (reactor.clone(), page.clone(), open.clone());
-        let exchange = async move {
-            // Whoever is too slow, or has left, gets no answer.
-            let _ = clock.timeout(EXCHANGE_TIME_MAX, exchange(&stream, page)).await;
-            stream.shutdown();
-            drop(open);
-        };
-        reactor.spawn(Queue::Background, exchange).detach();
-    }
-}
-
-/// Reads one request and answers it.
-async fn exchange<F: Future<Output = Body>>(
-    stream: &Stream,
-    page: impl Fn(Route) -> F,
-) -> io::Result<()> {
-    let mut received = Vec::new();
-    let wanted = loop {
-        if let Some(wanted) = http::parse(&received) {
-            break wanted;
-        }
-        let chunk = stream.read().await?;
-        if chunk.is_empty() {
-            return Ok(());
-        }
-        received.extend_from_slice(&chunk);
     };
-    let answer = match wanted {
-        Ok(route) => match page(route).await {
-            Ok(text) => http::answer(http::OK, text),
-            Err(text) => http::answer(http::UNAVAILABLE, text),
+    info!("metrics: http://{address}/metrics");
+    let mut config = ServerConfig::default();
+    (config.connections_max, config.keep_alive) = (CONNECTIONS_MAX, false);
+    (config.head_bytes_max, config.body_bytes_max) = (8 << 10, 8 << 10);
+    (config.idle_timeout, config.request_timeout) = (EXCHANGE_TIME_MAX, EXCHANGE_TIME_MAX);
+    let handler = move |request| respond(route(&request).map(&page));
+    ringlane_http::serve(reactor, listener, config, handler).await;
+}
+
+fn route(request: &Request) -> Result<Route, StatusCode> {
+    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+        return Err(StatusCode::METHOD_NOT_ALLOWED);
+    }
+    match request.uri().path() {
+        "/metrics" => Ok(Route::Metrics),
+        "/health" => Ok(Route::Health),
+        "/live" => Ok(Route::Live),
+        "/ready" => Ok(Route::Ready),
+        _ => Err(StatusCode::NOT_FOUND),
+    }
+}
+
+async fn respond(page: Result<impl Future<Output = Body>, StatusCode>) -> Response {
+    let (status, text) = match page {
+        Ok(page) => match page.await {
+            Ok(text) => (StatusCode::OK, text),
+            Err(text) => (StatusCode::SERVICE_UNAVAILABLE, text),
         },
-        Err(refusal) => http::answer(
-            refusal,
-            format!("{refusal}: this port answers GET /metrics and /health\n"),
-        ),
+        Err(status) => (status, format!("{status}: try GET /metrics, /health, /live or /ready\n")),
     };
-    stream.write_all(answer.into_iter().map(Bytes::from).collect()).await
+    let mut reply = response(status, CONTENT_TYPE, text);
+    reply.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET, HEAD"));
+    reply
 }
 
 #[cfg(test)]

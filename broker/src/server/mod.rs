@@ -47,6 +47,8 @@ mod closing;
 mod deprecated;
 mod metrics;
 mod metrics_endpoint;
+mod probes;
+mod services;
 mod share_metrics;
 mod tls_metrics;
 mod transaction_metrics;
@@ -182,9 +184,11 @@ impl Broker {
 
     /// The part of the controller's shard: start everything, wait for the end, stop everything.
     async fn lead(&self, shard: &Rc<Shard>) -> Result<(), StartError> {
+        let (probes, _metrics) = metrics::start(shard);
         credentials::load(shard).await.map_err(failed)?;
         let hosts = self.listeners.iter().map(|at| (at.name.clone(), at.advertised_host.clone()));
         let _reloading = Box::pin(transport::start(shard, hosts)).await.map_err(failed)?;
+        let _services = Box::pin(services::start(shard, &self.listeners)).await.map_err(failed)?;
         let preparing = race(Box::pin(self.prepare(shard)), metadata_dir::exclusion(shard));
         let started = match race(preparing, shard.reactor.terminated()).await {
             Either::First(Either::First(started)) => started?,
@@ -203,12 +207,14 @@ impl Broker {
             Either::Second(excluded) => Err(excluded),
         };
         info!("stopping");
+        probes.is_stopping.set(true);
         if ended.is_ok() {
             if let Some(directories) = &started.directories {
                 generations::advance_at_shutdown(shard, &directories.identities()).await;
             }
             liveness::hand_over(shard).await;
         }
+        probes.is_closed.set(true);
         close_doors(shard).await;
         drop(started.tasks);
         let Some(directories) = started.directories else {
@@ -242,10 +248,9 @@ impl Broker {
                 // Stored ACLs and credentials may be outdated. Brokers catch up by registering.
                 catch_up(shard, &controller).await?;
             }
-            let mut tasks = vec![upgrade, upkeep, rebalance, publish()];
+            let tasks = vec![upgrade, upkeep, rebalance, publish()];
             shard.image.wait_for_logs(controller.image().version()).await;
             open_gates(shard).await;
-            tasks.push(shard.reactor.spawn(Queue::Background, metrics::serve(shard.clone())));
             return Ok(Started { directories: None, _held: Some(directories), controller, tasks });
         }
         self.register(shard, &controller, is_cluster, directories.were_left_cleanly()).await?;
@@ -270,7 +275,6 @@ impl Broker {
         begin_work(shard).await;
         let generations = generations::run(shard.clone(), directories.identities());
         tasks.push(shard.reactor.spawn(Queue::Controller, generations));
-        tasks.push(shard.reactor.spawn(Queue::Background, metrics::serve(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Controller, liveness::beat(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Background, crate::balancing::run(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Controller, peers::watch(shard.clone())));

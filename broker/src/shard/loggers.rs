@@ -29,7 +29,9 @@ pub(crate) const LOGGERS: &[&str] = &[
     "ringlane_controller",
     "ringlane_coordinator",
     "ringlane_mirror",
+    "ringlane_http",
     "ringlane_reactor",
+    "ringlane_service",
     "ringlane_storage",
     ROOT,
 ];

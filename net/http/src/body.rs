@@ -9,8 +9,7 @@ pub(crate) async fn read(body: &mut Incoming, bytes_max: usize) -> hyper::Result
     if body.size_hint().lower() > bytes_max as u64 {
         return Ok(None);
     }
-    // Grows with what arrives, so that a declared length alone reserves nothing.
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(body.size_hint().lower() as usize);
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame?.into_data() else { continue };
         if bytes.len() + data.len() > bytes_max {

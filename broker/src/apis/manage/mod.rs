@@ -2,6 +2,7 @@
 //! [`Call`], and audits what it changes.
 
 mod balance;
+mod monitor;
 mod share;
 
 use ringlane_client::manage::Call;
@@ -39,6 +40,9 @@ calls! {
     balance::status, Describe;
     balance::measure, ClusterAction;
     balance::checkpoint, ClusterAction;
+    monitor::health, Describe;
+    monitor::sample, Describe;
+    monitor::usage, Describe;
 }
 
 pub(crate) async fn handle(request: Request) -> Handled {

@@ -10,6 +10,7 @@ const CONTROLLER: (&str, u16) = ("CONTROLLER", 1);
 const LISTENERS: [(&str, u16); 3] = [("CLIENT", 0), CONTROLLER, ("INTERNAL", 2)];
 
 const FIRST_METRICS_PORT: u16 = 9404;
+const FIRST_CONSOLE_PORT: u16 = 9480;
 
 /// The cluster to set up. Paths are absolute.
 pub(super) struct Cluster {
@@ -146,9 +147,11 @@ listener.security.protocol.map=CLIENT:SASL_SSL,CONTROLLER:SSL,INTERNAL:SSL
 controller.listener.names=CONTROLLER
 inter.broker.listener.name=INTERNAL
 ringlane.metrics.listener=127.0.0.1:{}
+ringlane.console.listener=127.0.0.1:{}
 ",
         list(Node::bound_address),
         list(Node::address),
         FIRST_METRICS_PORT + node.index_on_host,
+        FIRST_CONSOLE_PORT + node.index_on_host,
     )
 }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use ringlane::loggers::LogFilter;
 use ringlane_reactor::{LogEnd, LogOutput};
 use tracing::{Event, Subscriber};
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, fmt, reload};
 
 /// `raft_inner` logs an error for each call that a shutdown interrupts. Its callers get that error.
 const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft::raft_inner=off,glommio=warn";
@@ -22,6 +22,29 @@ impl<S: Subscriber> Layer<S> for RateLimit {
     }
 }
 
+/// A variable and not a setting, because reading the settings already logs.
+fn is_json() -> Result<bool, String> {
+    match std::env::var("RINGLANE_LOG_FORMAT").unwrap_or_default().to_lowercase().as_str() {
+        "" | "text" => Ok(false),
+        "json" => Ok(true),
+        other => Err(format!("RINGLANE_LOG_FORMAT must be text or json, not {other:?}")),
+    }
+}
+
+/// Flushes the log. A JSON log takes the reason for a failure as its last line, and the process
+/// exits here, so that standard error holds nothing but JSON.
+pub(super) fn finish(last_lines: LogEnd, outcome: Result<(), String>) -> Result<(), String> {
+    if let Err(reason) = &outcome
+        && is_json()?
+        && tracing::enabled!(tracing::Level::ERROR)
+    {
+        tracing::error!("{reason}");
+        drop(last_lines);
+        std::process::exit(1);
+    }
+    outcome
+}
+
 /// Logs go to standard error; `RINGLANE_LOG` says how much, as in `RINGLANE_LOG=debug`.
 pub(super) fn log_to_stderr() -> Result<(LogEnd, LogFilter), String> {
     let filter =
@@ -29,13 +52,15 @@ pub(super) fn log_to_stderr() -> Result<(LogEnd, LogFilter), String> {
     let (output, last_lines) =
         LogOutput::to_stderr().map_err(|error| format!("cannot start a thread: {error}"))?;
     let limit = RateLimit(output.clone());
-    let log = tracing_subscriber::fmt()
-        .with_writer(move || output.clone())
-        .with_ansi(io::stderr().is_terminal())
-        .with_env_filter(filter)
-        .with_filter_reloading();
-    let (reading, writing) = (log.reload_handle(), log.reload_handle());
-    log.finish().with(limit).init();
+    let lines = fmt::layer().with_writer(move || output.clone());
+    let lines = if is_json()? {
+        lines.json().flatten_event(true).with_span_list(false).boxed()
+    } else {
+        lines.with_ansi(io::stderr().is_terminal()).boxed()
+    };
+    let (filter, writing) = reload::Layer::new(filter);
+    let reading = writing.clone();
+    tracing_subscriber::registry().with(lines).with(filter).with(limit).init();
     let read = move || reading.with_current(EnvFilter::to_string).unwrap_or_default();
     let write = move |directives: &str| {
         let filter = EnvFilter::try_new(directives).map_err(|error| error.to_string())?;

@@ -67,6 +67,7 @@ families! {
         "Audit events that were lost because their queue was full.";
     Stalls: Counter, "stalls_total", [], "Turns of a core that kept its other tasks waiting for 1 ms or more.";
     StalledSeconds: Counter, "stalled_seconds_total", [], "What these turns took.";
+    ShardCpu: Counter, "shard_cpu_seconds_total", ["shard"], "CPU time of a shard's thread.";
     Brokers: Gauge, "brokers", ["state"], "Registered brokers: live or fenced.";
     ActiveController: Gauge, "active_controller", [], "1 on the active controller, else 0.";
     Healthy: Gauge, "healthy", [], "1 while GET /health responds with 200, else 0.";

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use ringlane_reactor::Stream;
 use ringlane_reactor::sim::{HostId, Options, Simulation};
 
 use super::*;
@@ -19,7 +20,7 @@ fn world() -> (Simulation, HostId) {
         let page = |route| async move {
             match route {
                 Route::Metrics => Ok("a 1\n".to_owned()),
-                Route::Health => Err("fenced\n".to_owned()),
+                _ => Err("fenced\n".to_owned()),
             }
         };
         serve(&reactor, ADDRESS, page).await;
@@ -95,4 +96,22 @@ fn an_unhealthy_node_responds_with_503_and_the_cause() {
         rest(&stream).await
     });
     assert!(response.starts_with("HTTP/1.1 503 ") && response.ends_with("fenced\n"), "{response}");
+}
+
+#[test]
+fn only_a_get_of_the_page_gets_it() {
+    let (mut simulation, client) = world();
+    simulation.block_on(client, |reactor| async move {
+        let long = format!("GET /metrics HTTP/1.1\r\nA: {}", "a".repeat(8 << 10));
+        for (line, status) in [
+            ("GET /metrics?name=a HTTP/1.0", "200"),
+            ("POST /metrics HTTP/1.1", "405"),
+            ("GET /metrics", "400"),
+            (&long, "431"),
+        ] {
+            let stream = reactor.connect(ADDRESS).await.expect("it listens");
+            stream.write_all(vec![format!("{line}\r\n\r\n").into()]).await.expect("it reads");
+            assert_eq!(rest(&stream).await.get(9..12), Some(status));
+        }
+    });
 }

@@ -9,6 +9,7 @@ use ringlane_transport::{Properties, TlsContext, TlsRole, TlsSource};
 use tracing::{error, info, warn};
 
 use crate::config::BrokerConfig;
+use crate::config::http::TLS_LISTENER;
 use crate::shard::{Shard, TlsStatus};
 
 const RELOAD_INTERVAL_MS: u64 = 5000;
@@ -30,7 +31,8 @@ pub(super) struct Keys {
     next_expiry_report: Instant,
 }
 
-/// As in Kafka, a SASL_SSL listener asks for certificates only if its own setting says so.
+/// As in Kafka, a SASL_SSL listener asks for certificates only if its own setting says so. So
+/// do the HTTP services.
 fn tls_properties(config: &BrokerConfig, listener: &str) -> Properties {
     let mut properties = config.listener_properties(listener);
     let own = format!("listener.name.{}.ssl.client.auth", listener.to_ascii_lowercase());
@@ -41,6 +43,10 @@ fn tls_properties(config: &BrokerConfig, listener: &str) -> Properties {
         {
             warn!(listener, "ssl.client.auth does not apply to a SASL_SSL listener; set {own}");
         }
+        properties.insert("ssl.client.auth", "none");
+    }
+    let is_kafka = config.served_listeners().iter().any(|it| it.endpoint.name == listener);
+    if listener == TLS_LISTENER && !is_kafka && properties.get(&own).is_none() {
         properties.insert("ssl.client.auth", "none");
     }
     properties

@@ -9,6 +9,7 @@ use ringlane_controller::Quorum;
 use ringlane_reactor::{Queue, Task};
 use ringlane_transport::{Dialer, TlsContext};
 
+use crate::config::http::TLS_LISTENER;
 use crate::security::sasl::{client_properties, own_mechanism_setting};
 use crate::shard::Shard;
 use keys::Keys;
@@ -43,6 +44,14 @@ pub(crate) async fn start(
     }
     let watch = |keys: Keys| shard.reactor.spawn(Queue::Background, keys.watch(shard.clone()));
     Ok(watched.into_iter().map(watch).collect())
+}
+
+/// Loads the keys of the HTTP services. Returns the task that loads renewed files.
+pub(crate) async fn start_https(shard: &Rc<Shard>) -> Result<Task<()>, String> {
+    let keys = Keys::load(shard, TLS_LISTENER, Some(String::new())).await?;
+    let dialer = Err("it serves only HTTP".to_owned());
+    shard.transport.add(TLS_LISTENER, Some(keys.context.clone()), dialer);
+    Ok(shard.reactor.spawn(Queue::Background, keys.watch(shard.clone())))
 }
 
 /// Returns why this node cannot dial the listener, if it cannot.

@@ -1,0 +1,72 @@
+// One broker: the load of each core, and its settings.
+
+import { get } from "../api.js";
+import { UNKNOWN, byteRate, bytes, count, rate } from "../format.js";
+import { record, samplePauseMs } from "../history.js";
+import { LoadCharts } from "../ui/charts.js";
+import { h, update } from "../ui/dom.js";
+import { Table, numeric } from "../ui/table.js";
+import { card, figures, heading, meter, notice, tabs } from "../ui/widgets.js";
+import { settingsPanel } from "./settings.js";
+
+/** @type {Column<Core & {index: number, leaders: number}>[]} */
+const COLUMNS = [
+  { title: "Core", cell: (core) => core.index, sort: (core) => core.index },
+  {
+    title: "CPU",
+    cell: (core) => meter(Math.min(1, core.cpu_us / 1e6)),
+    sort: (core) => -core.cpu_us,
+  },
+  numeric("Leaders", (core) => core.leaders),
+  numeric("Connections", (core) => core.connections),
+  numeric("Requests", (core) => core.requests, rate),
+  numeric("In", (core) => core.received_bytes, byteRate),
+  numeric("Out", (core) => core.sent_bytes, byteRate),
+];
+
+/** @type {(view: View, id: number) => Child} */
+function loadPanel(view, id) {
+  const [summary, charts] = [h("div.stack"), new LoadCharts()];
+  const table = new Table("cores", COLUMNS, { empty: "No measurement yet." });
+  const load = async () => {
+    const overview = await get("overview");
+    const broker = overview.health.brokers.find((broker) => broker.id === id);
+    if (!broker) throw new Error("The cluster has no such broker.");
+    const { sample, error } = overview.reports.find((report) => report.id === id) ?? {};
+    const problem = broker.is_fenced ? "This broker is fenced." : (error ?? sample?.problem);
+    update(
+      summary,
+      problem && notice("warn", problem),
+      figures({
+        Address: broker.address ?? UNKNOWN,
+        Rack: broker.rack ?? UNKNOWN,
+        Version: sample?.version ?? UNKNOWN,
+        Replicas: count(broker.replicas),
+        "Free on the fullest disk": bytes(sample?.volume && sample.volume[1] - sample.volume[0]),
+      }),
+    );
+    const points = record(overview, id);
+    const cores = points.at(-1)?.loads[0]?.cores ?? [];
+    charts.show(overview, points);
+    table.show(
+      cores.map((core, index) => ({ ...core, index, leaders: broker.core_leaders[index] })),
+    );
+  };
+  return view.poll(samplePauseMs, load, summary, charts.element, card("Cores", table.element));
+}
+
+/** @param {View} view */
+export function brokerPage(view) {
+  const id = view.param("id");
+  return [
+    heading(`Broker ${id}`),
+    tabs(
+      view,
+      { id },
+      {
+        Load: () => loadPanel(view, Number(id)),
+        Settings: () => settingsPanel(view, "broker", id),
+      },
+    ),
+  ];
+}

@@ -1,0 +1,142 @@
+// Partition moves in progress, and how replicas are spread over the brokers.
+
+import { get, post } from "../api.js";
+import { byteRate, bytes, count, plural, sum, words } from "../format.js";
+import { h, update } from "../ui/dom.js";
+import { changeButton } from "../ui/forms.js";
+import { Table, numeric } from "../ui/table.js";
+import {
+  badge,
+  brokerLink,
+  card,
+  failure,
+  figures,
+  heading,
+  meter,
+  notice,
+  partitionLink,
+  stateBadge,
+} from "../ui/widgets.js";
+
+/** @typedef {import("../ui/forms.js").Change} Change */
+
+/** @type {Column<Move>[]} */
+const MOVES = [
+  { title: "Partition", style: "wrap", cell: (it) => partitionLink(it.topic, it.partition) },
+  { title: "Brokers", cell: (it) => `${it.from.join(", ")} → ${it.to.join(", ")}` },
+  { title: "Reason", cell: (it) => words(it.reason) },
+  {
+    title: "Copied",
+    cell: ({ copied_bytes: done, size_bytes: size }) =>
+      meter(size && done / size, `${bytes(done)} of ${bytes(size)}`),
+  },
+  {
+    title: "State",
+    style: "wrap",
+    cell: (it) =>
+      it.stuck ? [badge("Stuck", "warn"), h("small", it.stuck)] : badge("Copying", "info"),
+  },
+];
+
+/** @type {Column<Balance["blocked"][number]>[]} */
+const BLOCKED = [
+  { title: "Partition", style: "wrap", cell: (it) => partitionLink(it.topic, it.partition) },
+  { title: "Needs", cell: (it) => brokerLink(it.broker) },
+  { title: "Reason", style: "wrap", cell: (it) => it.reason },
+];
+
+/** @type {Column<BrokerShare>[]} */
+const BROKERS = [
+  { title: "Broker", cell: (it) => brokerLink(it.id) },
+  { title: "State", cell: (it) => [stateBadge(it.state), " ", !it.live && stateBadge("fenced")] },
+  { title: "Replicas on each core", style: "wrap", cell: (it) => it.core_replicas.join(" · ") },
+  numeric("Replicas", (it) => it.replicas),
+  numeric("Leaders", (it) => it.leaders),
+  numeric("Size", (it) => it.size_bytes, bytes),
+];
+
+/** @param {Results["moves/plan"]} plan */
+const planSummary = ({ moves, core_moves, notes }) => [
+  h(
+    "p",
+    `The plan has ${plural(moves.length, "move")} between brokers, `,
+    `copying ${bytes(sum(moves.map((move) => move.size_bytes)))}, `,
+    `and ${plural(core_moves.length, "move")} between cores.`,
+  ),
+  notes.map((note) => notice("info", note)),
+];
+
+/** @returns {Change} */
+function rebalance() {
+  const plan = h("div.stack", { role: "status" }, h("p.muted", "Measuring the load for a plan…"));
+  post("moves/plan", {}, "rebalance")
+    .then(planSummary, failure)
+    .then((it) => update(plan, it));
+  const submit = () => post("moves", {}, "rebalance").then(() => "The rebalance has started.");
+  return { title: "Rebalance the cluster", verb: "Start", fields: plan, submit };
+}
+
+/** @returns {Change} */
+const cancellation = () => ({
+  title: "Stop the rebalance",
+  verb: "Stop",
+  fields: h("p", "Unfinished moves are reverted. Finished ones stay."),
+  submit: () => post("moves", {}, "cancel_rebalance").then(() => "The rebalance is cancelled."),
+});
+
+/** @param {Balance} status */
+const totals = (status) => [
+  status.paused && notice("warn", status.paused),
+  status.notes.map((note) => notice("info", note)),
+  figures({
+    Balancing: status.continuous ? "Continuous" : "On request",
+    Moving: count(status.moves.length),
+    Queued: [
+      count(status.queued_moves),
+      status.queued_moves > 0 && h("small", bytes(status.queued_bytes)),
+    ],
+    Completed: count(status.completed_moves),
+    Throttle: status.throttle_bytes_per_second
+      ? byteRate(status.throttle_bytes_per_second)
+      : "None",
+  }),
+];
+
+/** @param {View} view */
+export function movesPage(view) {
+  const [state, action, summary] = [h("span"), h("span"), h("div.stack")];
+  const moves = new Table("moves", MOVES, { empty: "No partition is moving." });
+  const [blocked, brokers] = [
+    new Table("blocked partitions", BLOCKED),
+    new Table("brokers", BROKERS),
+  ];
+  const blockedCard = card("Blocked", blocked.element);
+  let pauseMs = 2000;
+  const load = async () => {
+    const status = await get("moves");
+    pauseMs = 2000 + sum(status.brokers.map((broker) => broker.leaders));
+    update(state, status.rebalancing && badge("Rebalancing", "info"));
+    update(
+      action,
+      status.rebalancing
+        ? changeButton(view, "Stop rebalance", cancellation)
+        : changeButton(view, "Rebalance", rebalance, "primary"),
+    );
+    update(summary, totals(status));
+    moves.show(status.moves);
+    blocked.show(status.blocked);
+    brokers.show(status.brokers);
+    blockedCard.hidden = status.blocked.length === 0;
+  };
+  return [
+    heading("Moves", state, action),
+    view.poll(
+      () => pauseMs,
+      load,
+      summary,
+      card("In progress", moves.element),
+      blockedCard,
+      card("Brokers", brokers.element),
+    ),
+  ];
+}

@@ -1,0 +1,241 @@
+// The record browser: seek, filter, load more, and follow live.
+
+import { ApiError, post } from "../api.js";
+import { count, plural, time } from "../format.js";
+import { h, update } from "../ui/dom.js";
+import { checkbox, field, input, optionalNumber, valuesOf } from "../ui/forms.js";
+import { preview } from "../ui/payload.js";
+import { positionFields, positionOf } from "../ui/position.js";
+import { Table } from "../ui/table.js";
+import { button, card, empty, failure, notice } from "../ui/widgets.js";
+import { sleep } from "../view.js";
+import { showRecord } from "./record.js";
+
+const PAGE_ROWS = 50;
+const ROWS_MAX = 1000;
+const TAIL_ROWS_MAX = 200;
+const TAIL_PAUSE_MS = 1000;
+
+/** A search that finds too little asks before it reads on. */
+const SEARCH_MS_MAX = 20_000;
+
+/** @type {(topic: string) => Column<KafkaRecord>[]} */
+const columns = (topic) => [
+  { title: "Local time", cell: (it) => h("code.muted", time(it.timestamp)) },
+  { title: "Partition", style: "number", cell: (it) => it.partition },
+  {
+    title: "Offset",
+    style: "number",
+    cell: (it) => button(`${it.offset}`, () => showRecord(topic, it), "quiet"),
+  },
+  { title: "Key", style: "clip", cell: (it) => !it.error && preview(it.key) },
+  { title: "Value", style: "fill", cell: (it) => it.error ?? preview(it.value) },
+];
+
+/** @param {Record<string, string>} initial */
+const searchFields = (initial) => [
+  positionFields("Start at", initial),
+  field(
+    "Partition",
+    input("partition", {
+      pattern: "[0-9]{1,9}",
+      size: 5,
+      placeholder: "All",
+      value: initial.partition,
+    }),
+  ),
+  field(
+    "Filter",
+    input("filter", {
+      type: "search",
+      placeholder: "In key, value or headers",
+      value: initial.filter,
+    }),
+  ),
+  checkbox("Regex", "regex", Boolean(initial.regex)),
+  checkbox("Committed only", "committed", Boolean(initial.committed)),
+];
+
+/** @param {Event} event */
+function openClickedRow({ target }) {
+  if (!(target instanceof Element) || target.closest("button") || getSelection()?.toString())
+    return;
+  target.closest("tr")?.querySelector("button")?.click();
+}
+
+/** One search and its results so far. */
+class Search {
+  /** @type {KafkaRecord[]} */
+  rows = [];
+  /** @type {RecordPage | undefined} */
+  last;
+  searched = 0n;
+  skipped = 0n;
+  hasTailed = false;
+
+  /**
+   * @param {string} topic
+   * @param {Record<string, string>} values of the form
+   */
+  constructor(topic, values) {
+    this.topic = topic;
+    this.request = {
+      from: positionOf(values),
+      partition: optionalNumber(values.partition),
+      filter: values.filter,
+      is_regex: Boolean(values.regex),
+      is_committed: Boolean(values.committed),
+    };
+  }
+
+  /** @param {boolean} isTail */
+  fetch(isTail) {
+    const position = isTail ? { after: this.last?.bounds } : { cursor: this.last?.cursor };
+    return post("search", { topic: this.topic }, { ...this.request, ...position });
+  }
+
+  /** @type {(page: RecordPage, isTail: boolean) => void} */
+  add(page, isTail) {
+    if (isTail && this.last) this.skipped += BigInt(page.remaining);
+    this.rows = isTail
+      ? [...page.rows, ...this.rows].slice(0, TAIL_ROWS_MAX)
+      : [...this.rows, ...page.rows].slice(-ROWS_MAX);
+    this.searched += BigInt(page.searched);
+    this.hasTailed = isTail;
+    this.last = page;
+  }
+
+  hasMore() {
+    return !this.hasTailed && Boolean(this.last?.cursor);
+  }
+
+  describe() {
+    const parts = [
+      `${plural(this.rows.length, "record")} shown`,
+      this.request.filter && `${plural(this.searched, "offset")} searched`,
+      this.hasMore() && `${count(this.last?.remaining)} more to read`,
+      this.skipped > 0n && `${count(this.skipped)} skipped to keep up`,
+    ];
+    return parts.filter(Boolean).join(" · ");
+  }
+}
+
+export class RecordBrowser {
+  /** @type {{isTail: boolean} | undefined} The loop in progress. Replacing it ends that loop. */
+  #run;
+  #problem = h("div.stack");
+  #note = h("div.stack");
+  #status = h("span.muted");
+  #live = button("Live tail", () => (this.#run?.isTail ? this.#stop() : this.#start(true)));
+  #more = button("", () => (this.#run ? this.#stop() : this.#read()));
+
+  /**
+   * @param {View} view
+   * @param {string} topic
+   */
+  constructor(view, topic) {
+    this.view = view;
+    this.topic = topic;
+    this.table = new Table("records", columns(topic), { pageSize: ROWS_MAX });
+    this.form = h(
+      "form.row.search",
+      searchFields(Object.fromEntries(view.params)),
+      h("button", "Search"),
+      this.#live,
+    );
+    this.form.addEventListener("submit", (event) => {
+      event.preventDefault();
+      this.#start(Boolean(this.#run?.isTail) && valuesOf(this.form).from === "newest");
+    });
+    this.form.addEventListener("change", ({ target }) => {
+      if (target instanceof Element && target.matches("select, [type=checkbox]"))
+        this.form.requestSubmit();
+    });
+    const rows = h("div.openable", { onclick: openClickedRow }, this.table.element, this.#note);
+    this.element = card(
+      "",
+      h("div.stack", this.form, this.#problem, this.#status, rows, this.#more),
+    );
+    this.search = new Search(topic, valuesOf(this.form));
+    view.onChange(() => this.#run || this.#start(false));
+    this.#read();
+  }
+
+  /** @param {boolean} isTail */
+  #start(isTail) {
+    if (isTail) {
+      this.form.from.value = "newest";
+      this.form.from.dispatchEvent(new Event("change"));
+    }
+    if (!this.form.reportValidity()) return;
+    const values = valuesOf(this.form);
+    // In UTC, a link means the same moment to everyone.
+    const time = values.time ? new Date(values.time).toISOString() : "";
+    this.view.remember({ offset: "", regex: "", committed: "", ...values, time });
+    this.search = new Search(this.topic, values);
+    if (isTail) this.#tail();
+    else this.#read();
+  }
+
+  #stop() {
+    this.#run = undefined;
+    this.#render();
+  }
+
+  /** Reads until it has a page of matches. */
+  async #read() {
+    const run = (this.#run = { isTail: false });
+    const deadline = Date.now() + SEARCH_MS_MAX;
+    this.#render();
+    for (let found = 0; this.#run === run;) {
+      const page = await this.#step(run);
+      found += page?.rows.length ?? 0;
+      const isDone = !page?.cursor || found >= PAGE_ROWS || Date.now() > deadline;
+      if (this.#run === run && (isDone || this.view.isClosed)) this.#stop();
+    }
+  }
+
+  async #tail() {
+    const run = (this.#run = { isTail: true });
+    this.#render();
+    while (this.#run === run && !this.view.isClosed) {
+      if (!document.hidden) await this.#step(run);
+      await sleep(TAIL_PAUSE_MS);
+    }
+  }
+
+  /** @param {{isTail: boolean}} run */
+  async #step(run) {
+    try {
+      const page = await this.search.fetch(run.isTail);
+      if (this.#run !== run) return;
+      const offline = page.offline_partitions;
+      update(
+        this.#problem,
+        offline > 0 &&
+          notice("warn", `Left out: ${plural(offline, "partition")} without a leader.`),
+      );
+      this.search.add(page, run.isTail);
+      this.#render();
+      return page;
+    } catch (error) {
+      if (this.#run !== run) return;
+      update(this.#problem, failure(error));
+      if (error instanceof ApiError && error.isPermanent) this.#stop();
+    }
+  }
+
+  #render() {
+    const { search } = this;
+    const isTail = Boolean(this.#run?.isTail);
+    const activity = this.#run && (isTail ? "Waiting for records…" : "Searching…");
+    const note = activity ?? (search.last && "No records found.");
+    this.table.show(search.rows);
+    update(this.#note, search.rows.length === 0 && note && empty(note));
+    update(this.#status, search.last && search.describe());
+    this.#status.ariaLive = isTail ? "off" : "polite";
+    this.#live.ariaPressed = String(isTail);
+    this.#more.hidden = !search.hasMore();
+    this.#more.textContent = this.#run ? "Stop searching" : "Load more";
+  }
+}

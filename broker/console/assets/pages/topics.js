@@ -1,0 +1,90 @@
+// The list of topics.
+
+import { get, post } from "../api.js";
+import { bytes, count } from "../format.js";
+import { h, update } from "../ui/dom.js";
+import { changeButton, field, input, optionalNumber, pairs } from "../ui/forms.js";
+import { Table, numeric } from "../ui/table.js";
+import { badge, card, heading, topicLink } from "../ui/widgets.js";
+
+/** @type {Column<Topic>[]} */
+const COLUMNS = [
+  {
+    title: "Topic",
+    style: "wrap",
+    cell: (topic) => topicLink(topic.name),
+    sort: (topic) => topic.name,
+  },
+  { title: "State", cell: state, sort: (topic) => -topic.offline * 1e6 - topic.under_replicated },
+  numeric("Partitions", (topic) => topic.partitions),
+  numeric("Replication", (topic) => topic.replication),
+  numeric("Records", (topic) => topic.records),
+  numeric("Size", (topic) => topic.bytes, bytes),
+];
+
+/** @param {Topic} topic */
+function state({ offline, under_replicated }) {
+  if (offline) return badge(`${offline} offline`, "bad");
+  return under_replicated
+    ? badge(`${under_replicated} under-replicated`, "warn")
+    : badge("In sync", "good");
+}
+
+/** @returns {import("../ui/forms.js").Change} */
+function creation() {
+  const number = { type: "number", min: 1, placeholder: "The broker's default" };
+  return {
+    title: "Create a topic",
+    verb: "Create",
+    fields: [
+      field("Name", input("topic", { required: true })),
+      field("Partitions", input("partitions", number)),
+      field("Replication factor", input("replication", number)),
+      field(
+        "Settings, one on each line",
+        h("textarea", { name: "settings", placeholder: "cleanup.policy=compact" }),
+      ),
+    ],
+    async submit({ topic, partitions, replication, settings }) {
+      await post(
+        "topic",
+        { topic },
+        {
+          partitions: optionalNumber(partitions),
+          replication: optionalNumber(replication),
+          settings: pairs(settings),
+        },
+      );
+      return `Created ${topic}.`;
+    },
+  };
+}
+
+/** @param {View} view */
+export function topicsPage(view) {
+  /** @type {Topic[]} */
+  let topics = [];
+  const show = () => {
+    const shown = topics.filter((topic) => internal.checked || !topic.name.startsWith("__"));
+    update(total, badge(count(shown.length)));
+    table.show(shown);
+  };
+  const total = h("span");
+  const internal = h("input", { type: "checkbox", onchange: show });
+  const table = new Table("topics", COLUMNS, {
+    view,
+    search: (topic) => topic.name,
+    tools: h("label.check", internal, "Show internal topics"),
+    empty: ["No topics to show. Create one with ", h("code", "ringlane topic create NAME"), "."],
+  });
+  const load = async () => {
+    topics = await get("topics");
+    show();
+  };
+  // The brokers' work grows with the partitions, so the pause does too.
+  const pauseMs = () => topics.reduce((ms, topic) => ms + 2 * topic.partitions, 4000);
+  return [
+    heading("Topics", total, changeButton(view, "Create topic", creation, "primary")),
+    view.poll(pauseMs, load, card("", table.element)),
+  ];
+}

@@ -1,0 +1,260 @@
+// The responses of the API in ../src/api.rs. Only the type checker reads this file.
+
+/** A 64-bit integer. It comes as a string if a number would round it. */
+type Int = number | string;
+type Child = Node | string | number | false | null | undefined | Child[];
+type Tone = "good" | "warn" | "bad" | "info" | "";
+type View = import("./view.js").View;
+type Column<Row> = import("./ui/table.js").Column<Row>;
+
+/** What GET returns for each path. */
+interface Resources {
+  session: Session;
+  overview: Overview;
+  topics: Topic[];
+  topic: Partition[];
+  settings: Setting[];
+  record: KafkaRecord;
+  groups: GroupListing[];
+  group: { group: Group; progress: Progress[] };
+  transactions: TransactionListing[];
+  transaction: Transaction;
+  moves: Balance;
+  mirrors: Mirror[];
+  users: User[];
+  acls: Acl[] | null;
+}
+
+/** What POST returns for each path. */
+interface Results extends Record<
+  "topic" | "partitions" | "settings" | "offsets" | "moves" | "user" | "acl",
+  {}
+> {
+  session: { session: string };
+  search: RecordPage;
+  record: { partition: number; offset: Int };
+  "groups/summaries": (GroupSummary | null)[];
+  "moves/plan": { moves: Move[]; core_moves: unknown[]; notes: string[] };
+}
+
+interface Session {
+  is_valid: boolean;
+  user: string | null;
+  is_writable: boolean;
+  takes_password: boolean;
+  takes_token: boolean;
+}
+
+interface Overview {
+  health: Health;
+  reports: { id: number; error: string | null; sample: Sample | null }[];
+}
+
+type Fault = "offline" | "below_min_isr" | "under_replicated";
+
+interface Health {
+  cluster_id: string;
+  controller: number | null;
+  brokers: Broker[];
+  topics: number;
+  partitions: number;
+  faults: Partial<Record<Fault, number>>;
+  examples: [Fault, string, number][];
+}
+
+interface Broker {
+  id: number;
+  address: string | null;
+  rack: string | null;
+  is_fenced: boolean;
+  replicas: number;
+  core_leaders: number[];
+}
+
+interface Sample {
+  time_us: number;
+  version: string;
+  problem: string | null;
+  volume: [number, number] | null;
+  cores: Core[];
+  bounds_us: number[];
+  latencies: Record<string, number[]>;
+}
+
+interface Core {
+  cpu_us: number;
+  received_bytes: number;
+  sent_bytes: number;
+  requests: number;
+  connections: number;
+}
+
+interface Topic {
+  name: string;
+  partitions: number;
+  replication: number;
+  offline: number;
+  under_replicated: number;
+  records: Int | null;
+  bytes: Int | null;
+}
+
+interface Partition {
+  index: number;
+  leader: number | null;
+  leader_epoch: number;
+  replicas: number[];
+  isr: number[];
+  start: Int | null;
+  end: Int | null;
+}
+
+interface Setting {
+  name: string;
+  value: string | null;
+  source: "topic" | "broker" | "cluster" | "startup" | "default";
+  is_read_only: boolean;
+  is_sensitive: boolean;
+  documentation: string | null;
+}
+
+interface Payload {
+  format: "text" | "binary";
+  content: string;
+  bytes: number;
+  is_truncated: boolean;
+}
+
+interface KafkaRecord {
+  partition: number;
+  offset: Int;
+  timestamp: Int;
+  key: Payload | null;
+  value: Payload | null;
+  headers: [Payload, Payload | null][];
+  is_truncated: boolean;
+  error: string | null;
+}
+
+interface RecordPage {
+  rows: KafkaRecord[];
+  cursor: string;
+  bounds: string;
+  searched: Int;
+  remaining: Int;
+  offline_partitions: number;
+}
+
+interface GroupListing {
+  id: string;
+  type: "classic" | "consumer" | "share" | "streams";
+  state: string;
+}
+
+interface GroupSummary {
+  members: number;
+  topics: string[];
+  lag: Int | null;
+}
+
+interface Group extends GroupListing {
+  assignor: string;
+  epoch: number | null;
+  members: Member[];
+}
+
+interface Member {
+  id: string;
+  instance_id: string | null;
+  client_id: string;
+  host: string;
+  assigned: Record<string, number[]>;
+  active_tasks: string[];
+  standby_tasks: string[];
+}
+
+interface Progress {
+  topic: string;
+  partition: number;
+  committed: Int | null;
+  end: Int | null;
+  lag: Int | null;
+  members: string[];
+}
+
+interface TransactionListing {
+  transactional_id: string;
+  producer_id: Int;
+  state: string;
+  coordinator: number;
+}
+
+interface Transaction {
+  state: string;
+  producer_id: Int;
+  producer_epoch: number;
+  timeout_ms: number;
+  start_time_ms: number | null;
+  partitions: [string, number][];
+}
+
+interface Balance {
+  continuous: boolean;
+  rebalancing: boolean;
+  paused: string | null;
+  throttle_bytes_per_second: Int | null;
+  completed_moves: number;
+  queued_moves: number;
+  queued_bytes: Int;
+  brokers: BrokerShare[];
+  moves: Move[];
+  blocked: { topic: string; partition: number; broker: number; reason: string }[];
+  notes: string[];
+}
+
+interface BrokerShare {
+  id: number;
+  live: boolean;
+  state: string;
+  replicas: number;
+  leaders: number;
+  size_bytes: Int | null;
+  core_replicas: number[];
+}
+
+interface Move {
+  topic: string;
+  partition: number;
+  from: number[];
+  to: number[];
+  reason: string;
+  size_bytes: number;
+  copied_bytes: number;
+  stuck: string | null;
+}
+
+interface Mirror {
+  name: string;
+  state: string;
+  source: string[];
+  lag: Int | null;
+  last_contact_ms: number | null;
+  errors: string[];
+  topics: { name: string; state: string; lag: Int | null; error: string | null }[];
+}
+
+interface User {
+  user: string;
+  mechanism: string;
+  iterations: number;
+}
+
+interface Acl {
+  principal: string;
+  host: string;
+  resource_type: number;
+  resource_name: string;
+  pattern: number;
+  operation: number;
+  permission: number;
+}

@@ -1,0 +1,89 @@
+// Shows a key, a value or a header. JSON is laid out token by token: parsing and printing it
+// would round large numbers and drop duplicate keys.
+
+import { bytes } from "../format.js";
+import { h } from "./dom.js";
+import { badge, button, notice } from "./widgets.js";
+
+const PREVIEW_LENGTH = 240;
+
+/** Longer content is shown as it is, and a hex dump ends here. */
+const LAYOUT_LENGTH_MAX = 100_000;
+const INDENT_MAX = 32;
+
+const TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
+
+/** @param {string} text */
+function isJson(text) {
+  try {
+    return text.length <= LAYOUT_LENGTH_MAX && typeof JSON.parse(text) === "object";
+  } catch {
+    return false;
+  }
+}
+
+/** @type {(text: string) => Child} */
+function layOutJson(text) {
+  let depth = 0;
+  /** @param {number} change */
+  const newline = (change) => `\n${"  ".repeat(Math.min((depth += change), INDENT_MAX))}`;
+  return text.match(TOKEN)?.map((token, index, tokens) => {
+    if (token === "{" || token === "[") return token + newline(1);
+    if (token === "}" || token === "]") return newline(-1) + token;
+    if (token === ",") return token + newline(0);
+    if (token === ":") return ": ";
+    if (tokens[index + 1] === ":") return h("span.json-key", token);
+    return h(token.startsWith('"') ? "span.json-string" : "span.json-literal", token);
+  });
+}
+
+/** @param {string} binary one character for each byte */
+const hex = (binary) =>
+  [...binary].map((it) => it.charCodeAt(0).toString(16).padStart(2, "0")).join(" ");
+
+/** @param {string} binary */
+function hexDump(binary) {
+  const rows = binary.slice(0, LAYOUT_LENGTH_MAX).match(/.{1,16}/gs) ?? [];
+  const lines = rows.map((row, index) => {
+    const position = (index * 16).toString(16).padStart(6, "0");
+    return `${position}  ${hex(row).padEnd(47)}  ${row.replace(/[^ -~]/g, ".")}`;
+  });
+  return lines.join("\n") + (binary.length > LAYOUT_LENGTH_MAX ? "\n…" : "");
+}
+
+/** @type {(payload: Payload | null, length?: number) => Child} */
+export function preview(payload, length = PREVIEW_LENGTH) {
+  if (!payload) return badge("null");
+  if (payload.bytes === 0) return badge("empty");
+  const isBinary = payload.format === "binary";
+  const text = isBinary ? hex(atob(payload.content).slice(0, length)) : payload.content;
+  const isCut = payload.is_truncated || text.length > length;
+  return [isBinary && [badge("hex"), " "], h("code", text.slice(0, length), isCut && "…")];
+}
+
+/** @type {(payload: Payload, name: string) => void} */
+function download({ format, content }, name) {
+  const data =
+    format === "binary" ? Uint8Array.from(atob(content), (it) => it.charCodeAt(0)) : content;
+  const href = URL.createObjectURL(new Blob([data], { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  URL.revokeObjectURL(href);
+}
+
+/** @param {Payload} payload */
+function layOut({ format, content }) {
+  if (format === "binary") return hexDump(atob(content));
+  return isJson(content) ? layOutJson(content) : content;
+}
+
+/** @type {(title: string, payload: Payload | null, fileName: string) => Child} */
+export function payloadSection(title, payload, fileName) {
+  if (!payload?.bytes) return h("div.row", h("h3", title), preview(payload));
+  const save =
+    !payload.is_truncated && button("Download", () => download(payload, fileName), "quiet");
+  return [
+    h("div.row", h("h3", title), h("span.muted", bytes(payload.bytes)), save),
+    payload.is_truncated && notice("info", "Only the beginning is shown."),
+    h("pre", layOut(payload)),
+  ];
+}

@@ -1,0 +1,64 @@
+// The navigation, the user and the choice of theme.
+
+import { logOut } from "../api.js";
+import { words } from "../format.js";
+import { h, svg } from "./dom.js";
+import { select } from "./forms.js";
+import { badge, button, href } from "./widgets.js";
+
+const THEME_KEY = "ringlane.theme";
+const THEMES = { auto: "System theme", light: "Light theme", dark: "Dark theme" };
+
+/** Each section with the path of its icon. */
+const SECTIONS = {
+  overview: "M3 13h4l3-8 4 14 3-6h4",
+  topics: "M4 6h16M4 12h11M4 18h14",
+  groups: "M9 3h6v6H9zM3 16h6v5H3zM15 16h6v5h-6zM12 9v3M6 16v-4h12v4",
+  transactions: "M7 4H4v16h3M17 4h3v16h-3M8 12l3 3 5-6",
+  moves: "M4 8h16l-4-4M20 16H4l4 4",
+  mirrors: "M12 3v18M8 7v10H3zM16 7v10h5z",
+  security: "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3",
+};
+
+export const brand = () =>
+  h("div.brand", h("img", { src: "icon.svg", alt: "", width: 28, height: 28 }), "Ringlane");
+
+export function applyTheme() {
+  document.documentElement.dataset.theme = localStorage.getItem(THEME_KEY) ?? "auto";
+}
+
+function themeChoice() {
+  const choice = select("theme", THEMES, document.documentElement.dataset.theme);
+  choice.ariaLabel = "Theme";
+  choice.addEventListener("change", () => {
+    localStorage.setItem(THEME_KEY, choice.value);
+    applyTheme();
+  });
+  return choice;
+}
+
+/** @type {(session: Session, current: string) => HTMLElement} */
+export function sidebar(session, current) {
+  const links = Object.entries(SECTIONS).map(([name, d]) => {
+    const icon = svg("svg", { viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d }));
+    return h(
+      "a",
+      { href: href(name), "aria-current": name === current && "page" },
+      icon,
+      words(name),
+    );
+  });
+  const hint = { title: "Set ringlane.console.writable=true to allow changes" };
+  const hasLogin = session.takes_password || session.takes_token;
+  const account = [
+    !session.is_writable && h("span", hint, badge("Read-only")),
+    hasLogin && h("div.row", h("strong", session.user), button("Log out", logOut, "quiet")),
+    themeChoice(),
+  ];
+  return h(
+    "header.sidebar",
+    brand(),
+    h("nav", { "aria-label": "Sections" }, links),
+    h("div.account.row", account),
+  );
+}

@@ -1,0 +1,84 @@
+//! The table of the API under `/api/`. It serves the console's own pages, and may change.
+
+mod acls;
+mod cluster;
+mod groups;
+mod records;
+mod settings;
+mod topics;
+mod users;
+
+use std::pin::Pin;
+
+use crate::context::{Context, Reply};
+
+/// What a route does to the cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Access {
+    Read,
+    /// Reads records, which takes memory.
+    Scan,
+    Write,
+}
+
+pub(crate) struct Route {
+    method: &'static str,
+    path: &'static str,
+    pub(crate) access: Access,
+    pub(crate) handler: fn(Context) -> Pin<Box<dyn Future<Output = Reply>>>,
+}
+
+macro_rules! routes {
+    ($($method:ident $path:literal, $access:ident, $handler:path;)+) => {
+        const ROUTES: &[Route] = &[$(Route {
+            method: stringify!($method),
+            path: $path,
+            access: Access::$access,
+            handler: |context| Box::pin($handler(context)),
+        }),+];
+    };
+}
+
+routes! {
+    GET "overview", Read, cluster::overview;
+    GET "moves", Read, cluster::moves;
+    POST "moves/plan", Read, cluster::plan;
+    POST "moves", Write, cluster::change;
+    GET "mirrors", Read, cluster::mirrors;
+    GET "transactions", Read, cluster::transactions;
+    GET "transaction", Read, cluster::transaction;
+    GET "topics", Read, topics::list;
+    GET "topic", Read, topics::describe;
+    POST "topic", Write, topics::create;
+    DELETE "topic", Write, topics::delete;
+    POST "partitions", Write, topics::add_partitions;
+    GET "settings", Read, settings::describe;
+    POST "settings", Write, settings::alter;
+    POST "search", Scan, records::search;
+    GET "record", Scan, records::read;
+    POST "record", Write, records::produce;
+    GET "groups", Read, groups::list;
+    POST "groups/summaries", Read, groups::summaries;
+    GET "group", Read, groups::describe;
+    DELETE "group", Write, groups::delete;
+    POST "offsets", Write, groups::reset;
+    GET "users", Read, users::list;
+    POST "user", Write, users::set;
+    DELETE "user", Write, users::delete;
+    GET "acls", Read, acls::list;
+    POST "acl", Write, acls::create;
+    DELETE "acl", Write, acls::delete;
+}
+
+pub(crate) fn find(method: &str, path: &str) -> Option<&'static Route> {
+    ROUTES.iter().find(|route| route.method == method && route.path == path)
+}
+
+#[test]
+fn a_read_only_console_allows_only_queries() {
+    for route in ROUTES {
+        let is_query = ["moves/plan", "search", "groups/summaries"].contains(&route.path);
+        let is_read = route.method == "GET" || is_query;
+        assert_eq!(route.access != Access::Write, is_read, "{} {}", route.method, route.path);
+    }
+}

@@ -1,0 +1,84 @@
+//! Groups of all four types, with their lag.
+
+use futures_util::stream::{self, StreamExt};
+use ringlane_client::groups::{self, Group, Progress};
+use ringlane_client::{Client, Error};
+use ringlane_http::http::StatusCode;
+use serde::Serialize;
+
+use crate::context::{Context, Reply};
+use crate::error::ApiError;
+use crate::json::Json;
+use crate::records::Start;
+
+/// A summary takes several requests, so the page asks only for the rows that it shows.
+const SUMMARIES_MAX: usize = 50;
+const CONCURRENT_SUMMARIES: usize = 8;
+
+#[derive(Serialize)]
+struct Description {
+    group: Group,
+    progress: Vec<Progress>,
+}
+
+#[derive(Serialize)]
+struct Summary {
+    members: usize,
+    topics: Vec<String>,
+    /// `None` if the end of a partition is unknown, or nothing is committed.
+    lag: Option<i64>,
+}
+
+pub(super) async fn list(context: Context) -> Reply {
+    Ok(Json::of(&groups::list(&context.client).await?))
+}
+
+async fn description(client: &Client, id: &str) -> Result<Option<Description>, Error> {
+    let Some(group) = groups::describe(client, id).await? else { return Ok(None) };
+    Ok(Some(Description { progress: groups::progress(client, &group).await?, group }))
+}
+
+pub(super) async fn describe(context: Context) -> Reply {
+    Ok(Json::of(&description(&context.client, context.text("id")?).await?.ok_or_else(missing)?))
+}
+
+/// Responds with a summary or `null` for each id in the body.
+pub(super) async fn summaries(context: Context) -> Reply {
+    let ids: Vec<String> = context.body()?;
+    if ids.len() > SUMMARIES_MAX {
+        return Err(ApiError::invalid(format!("Name at most {SUMMARIES_MAX} groups.")));
+    }
+    let all = stream::iter(&ids).map(|id| summary(&context, id)).buffered(CONCURRENT_SUMMARIES);
+    Ok(Json::of(&all.collect::<Vec<_>>().await))
+}
+
+async fn summary(context: &Context, id: &str) -> Option<Summary> {
+    let Description { group, progress } =
+        context.part(description(&context.client, id)).await.ok()??;
+    let lags = progress.iter().filter(|it| it.committed.is_some()).map(|it| it.lag);
+    let lag = lags.reduce(|sum, lag| Some(sum?.saturating_add(lag?))).flatten();
+    let mut topics: Vec<String> = progress.into_iter().map(|it| it.topic).collect();
+    topics.dedup();
+    Some(Summary { members: group.members.len(), topics, lag })
+}
+
+pub(super) async fn delete(context: Context) -> Reply {
+    context.admin().delete_group(context.text("id")?).await?;
+    Ok(Json::done())
+}
+
+pub(super) async fn reset(context: Context) -> Reply {
+    let (client, id, topic) = (&context.client, context.text("id")?, context.topic().await?);
+    let position = context.body::<Start>()?.position()?;
+    let group = groups::describe(client, id).await?.ok_or_else(missing)?;
+    if !group.members.is_empty() {
+        return Err(ApiError::new(StatusCode::CONFLICT, "The group has members. Stop them first."));
+    }
+    let offsets = groups::plan_reset(client, &topic.name, &[], position).await?;
+    groups::set_offsets(client, id, group.kind, &offsets).await?;
+    Ok(Json::done())
+}
+
+fn missing() -> ApiError {
+    ApiError::new(StatusCode::NOT_FOUND, "There is no such group.")
+}

@@ -1,0 +1,61 @@
+//! Searches a topic, reads one record whole, and produces one.
+
+use std::time::Duration;
+
+use ringlane_batch::Header;
+use ringlane_client::{Producer, ProducerConfig, ProducerRecord};
+use ringlane_http::http::StatusCode;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::context::{Context, Reply};
+use crate::error::ApiError;
+use crate::json::Json;
+use crate::records;
+
+pub(super) async fn search(context: Context) -> Reply {
+    let topic = context.topic().await?;
+    let page = records::search(&context.client, &topic, context.body()?).await?;
+    context.client.reactor().compute(move || Json::of(&page)).await.map_err(ApiError::unavailable)
+}
+
+pub(super) async fn read(context: Context) -> Reply {
+    let (partition, offset) = (context.number("partition")?, context.number("offset")?);
+    let topic = context.topic().await?;
+    let row = records::read(&context.client, &topic.name, partition, offset).await?;
+    let missing = || ApiError::new(StatusCode::NOT_FOUND, "There is no record at this offset.");
+    let row = row.ok_or_else(missing)?;
+    context.client.reactor().compute(move || Json::of(&row)).await.map_err(ApiError::unavailable)
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct NewRecord {
+    partition: Option<i32>,
+    key: Option<String>,
+    value: Option<String>,
+    headers: Vec<(String, String)>,
+}
+
+pub(super) async fn produce(context: Context) -> Reply {
+    let (new, topic) = (context.body::<NewRecord>()?, context.topic().await?);
+    let headers = new
+        .headers
+        .iter()
+        .map(|(key, value)| Header { key: key.as_bytes(), value: Some(value.as_bytes()) });
+    let record = ProducerRecord {
+        key: new.key.as_deref().map(str::as_bytes),
+        value: new.value.as_deref().map(str::as_bytes),
+        headers: &headers.collect::<Vec<_>>(),
+        timestamp: None,
+    };
+    let config = ProducerConfig {
+        linger: Duration::ZERO,
+        acks_timeout: Duration::from_secs(5),
+        delivery_timeout: Duration::from_secs(10),
+        ..ProducerConfig::default()
+    };
+    let producer = Producer::new(&context.client, config);
+    let written = producer.send(&topic.name, new.partition, &record).await?.await?;
+    Ok(Json::of(&json!({ "partition": written.partition, "offset": written.offset })))
+}

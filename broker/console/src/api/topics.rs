@@ -1,0 +1,126 @@
+//! Lists, describes, creates and deletes topics.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+use ringlane_client::{NewTopic, NodeId, cluster, manage};
+use serde::{Deserialize, Serialize};
+
+use crate::context::{Context, Reply};
+use crate::error::ApiError;
+use crate::json::Json;
+use crate::monitor::DescribeUsage;
+use crate::records;
+
+/// With `ringlane.core.endpoints`, a core's node id is its broker's plus a multiple of this.
+const CORE_STRIDE: NodeId = 1_000_000;
+
+#[derive(Default, Serialize)]
+struct Row<'a> {
+    name: &'a str,
+    partitions: usize,
+    replication: usize,
+    offline: usize,
+    under_replicated: usize,
+    records: Option<i64>,
+    bytes: Option<u64>,
+}
+
+type Partitions = BTreeMap<(String, i32), ringlane_client::PartitionInfo>;
+type Usage = Vec<(String, i64, u64)>;
+
+pub(super) async fn list(context: Context) -> Reply {
+    // Unlike Metadata, this comes in pages, between which the shard serves others.
+    let partitions = cluster::partitions(&context.client).await?;
+    let usage = usage(&context).await.unwrap_or_default();
+    let encode = move || Json::of(&rows(&partitions, &usage));
+    context.client.reactor().compute(encode).await.map_err(ApiError::unavailable)
+}
+
+/// Fails unless all brokers report, because a partial sum would look like a true one.
+async fn usage(context: &Context) -> Result<Vec<Usage>, ApiError> {
+    let client = &context.client;
+    client.refresh(&[]).await?;
+    let brokers = client.brokers().into_iter().filter(|broker| broker.id < CORE_STRIDE);
+    let calls = brokers.map(|it| context.part(manage::call_node(client, it.id, &DescribeUsage {})));
+    join_all(calls).await.into_iter().collect()
+}
+
+fn rows<'a>(partitions: &'a Partitions, usage: &[Usage]) -> Vec<Row<'a>> {
+    let mut rows = BTreeMap::<&str, Row<'_>>::new();
+    for ((name, _), partition) in partitions {
+        let replication = partition.replicas.len();
+        let row = rows.entry(name).or_insert(Row { name, replication, ..Row::default() });
+        row.partitions += 1;
+        // A partition that is being moved has additional replicas.
+        row.replication = row.replication.min(replication);
+        row.offline += usize::from(partition.leader.is_none());
+        row.under_replicated += usize::from(partition.isr.len() < replication);
+    }
+    for (name, records, bytes) in usage.iter().flatten() {
+        if let Some(row) = rows.get_mut(name.as_str()).filter(|row| row.offline == 0) {
+            row.records = Some(row.records.unwrap_or(0).saturating_add(*records));
+            row.bytes = Some(row.bytes.unwrap_or(0).saturating_add(*bytes));
+        }
+    }
+    rows.into_values().collect()
+}
+
+#[derive(Serialize)]
+struct Partition {
+    index: i32,
+    leader: Option<NodeId>,
+    leader_epoch: i32,
+    replicas: Vec<NodeId>,
+    isr: Vec<NodeId>,
+    start: Option<i64>,
+    end: Option<i64>,
+}
+
+pub(super) async fn describe(context: Context) -> Reply {
+    let topic = context.topic().await?;
+    let led = records::led_partitions(&topic);
+    let bounds = records::bounds(&context.client, &topic.name, &led, Default::default());
+    let bounds = context.part(bounds).await.unwrap_or_default();
+    let brokers = |nodes: &[NodeId]| nodes.iter().map(|node| node % CORE_STRIDE).collect();
+    let partitions = (0..).zip(&topic.partitions).map(|(index, partition)| Partition {
+        index,
+        leader: partition.leader.map(|node| node % CORE_STRIDE),
+        leader_epoch: partition.leader_epoch,
+        replicas: brokers(&partition.replicas),
+        isr: brokers(&partition.isr),
+        start: bounds.get(&index).map(|offsets| offsets.start),
+        end: bounds.get(&index).map(|offsets| offsets.end),
+    });
+    Ok(Json::of(&partitions.collect::<Vec<_>>()))
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Creation {
+    partitions: Option<i32>,
+    replication: Option<i16>,
+    settings: Vec<(String, String)>,
+}
+
+pub(super) async fn create(context: Context) -> Reply {
+    let creation: Creation = context.body()?;
+    let topic = NewTopic {
+        name: context.text("topic")?.to_owned(),
+        partition_count: creation.partitions,
+        replication_factor: creation.replication,
+        configs: creation.settings,
+    };
+    context.admin().create_topic(&topic).await?;
+    Ok(Json::done())
+}
+
+pub(super) async fn delete(context: Context) -> Reply {
+    context.admin().delete_topic(context.text("topic")?).await?;
+    Ok(Json::done())
+}
+
+pub(super) async fn add_partitions(context: Context) -> Reply {
+    context.admin().create_partitions(context.text("topic")?, context.number("count")?).await?;
+    Ok(Json::done())
+}

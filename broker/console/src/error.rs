@@ -1,0 +1,68 @@
+//! Why an API request fails, as an HTTP status and a sentence for the page.
+
+use ringlane_client::Error;
+use ringlane_http::http::StatusCode;
+use ringlane_service::LoginError;
+use ringlane_wire::ErrorCode;
+
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct ApiError {
+    pub(crate) status: StatusCode,
+    pub(crate) message: String,
+}
+
+impl ApiError {
+    pub(crate) fn new(status: StatusCode, message: impl ToString) -> Self {
+        Self { status, message: message.to_string() }
+    }
+
+    /// The caller is at fault.
+    pub(crate) fn invalid(message: impl ToString) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    pub(crate) fn unavailable(message: impl ToString) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
+    }
+}
+
+impl From<LoginError> for ApiError {
+    fn from(error: LoginError) -> Self {
+        let status = match error {
+            LoginError::Required | LoginError::Rejected => StatusCode::UNAUTHORIZED,
+            LoginError::Busy => StatusCode::TOO_MANY_REQUESTS,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self::new(status, error)
+    }
+}
+
+impl From<Error> for ApiError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Refused(refusal) => {
+                let own = refusal.message.as_deref().filter(|message| !message.is_empty());
+                let text = own.unwrap_or(refusal.code.message());
+                Self::new(status_of(refusal.code), format!("{text} ({})", refusal.code.name()))
+            }
+            Error::Invalid(message) => Self::invalid(message),
+            error => Self::unavailable(error),
+        }
+    }
+}
+
+fn status_of(code: ErrorCode) -> StatusCode {
+    match code {
+        ErrorCode::SASL_AUTHENTICATION_FAILED => StatusCode::UNAUTHORIZED,
+        ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+        | ErrorCode::GROUP_AUTHORIZATION_FAILED
+        | ErrorCode::TOPIC_AUTHORIZATION_FAILED
+        | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => StatusCode::FORBIDDEN,
+        ErrorCode::GROUP_ID_NOT_FOUND
+        | ErrorCode::TRANSACTIONAL_ID_NOT_FOUND
+        | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => StatusCode::NOT_FOUND,
+        code if code.is_retriable() => StatusCode::SERVICE_UNAVAILABLE,
+        _ => StatusCode::BAD_REQUEST,
+    }
+}

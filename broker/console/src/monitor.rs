@@ -1,0 +1,120 @@
+//! The calls with which the console asks brokers for what Kafka's APIs do not report. Each needs
+//! Describe on the cluster. Unknown and missing fields are tolerated, for rolling upgrades.
+
+use std::collections::BTreeMap;
+
+use ringlane_client::manage::Call;
+use serde::{Deserialize, Serialize};
+
+macro_rules! calls {
+    ($($(#[$doc:meta])* $call:ident, $name:literal -> $response:ty;)+) => {$(
+        $(#[$doc])*
+        #[derive(Serialize, Deserialize)]
+        pub struct $call {}
+
+        impl Call for $call {
+            const NAME: &str = $name;
+            type Response = $response;
+        }
+    )+};
+}
+
+calls! {
+    /// Asks any broker for a summary of its cluster image.
+    DescribeHealth, "monitor.health" -> Health;
+    /// Asks a broker for its counters.
+    TakeSample, "monitor.sample" -> Sample;
+    /// Asks a broker for the records and bytes in the partitions that it leads, by topic.
+    DescribeUsage, "monitor.usage" -> Vec<(String, i64, u64)>;
+}
+
+/// The state of the cluster.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Health {
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// The active controller.
+    pub controller: Option<i32>,
+    /// The registered brokers.
+    pub brokers: Vec<Broker>,
+    /// The number of topics.
+    pub topics: usize,
+    /// The number of partitions.
+    pub partitions: usize,
+    /// The number of partitions whose worst fault is the key.
+    pub faults: BTreeMap<Fault, usize>,
+    /// Some of these, of topics that the caller may describe: fault, topic and partition.
+    pub examples: Vec<(Fault, String, i32)>,
+}
+
+/// What is wrong with a partition, the worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Fault {
+    /// It has no leader.
+    Offline,
+    /// It rejects `acks=all`.
+    BelowMinIsr,
+    /// A replica is out of sync.
+    UnderReplicated,
+}
+
+/// A registered broker.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Broker {
+    /// Its `node.id`.
+    pub id: i32,
+    /// Its advertised address on the caller's listener.
+    pub address: Option<String>,
+    /// Its `broker.rack`.
+    pub rack: Option<String>,
+    /// Whether the controller considers it down.
+    pub is_fenced: bool,
+    /// How many replicas it has.
+    pub replicas: usize,
+    /// How many partitions each of its cores leads.
+    pub core_leaders: Vec<usize>,
+}
+
+/// A broker's counters since its startup. Two samples give rates.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Sample {
+    /// Its monotonic clock.
+    pub time_us: u64,
+    /// Its release.
+    pub version: String,
+    /// Why its `/health` fails.
+    pub problem: Option<String>,
+    /// The used and the total bytes of its fullest volume.
+    pub volume: Option<(u64, u64)>,
+    /// One for each shard.
+    pub cores: Vec<Core>,
+    /// The upper bounds of the buckets in `latencies`, but for the last.
+    pub bounds_us: Vec<u64>,
+    /// For each API, the number of requests in each bucket.
+    pub latencies: BTreeMap<String, Vec<u64>>,
+}
+
+/// The counters of a shard.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Core {
+    /// The CPU time of its thread.
+    pub cpu_us: u64,
+    /// Bytes from clients.
+    pub received_bytes: u64,
+    /// Bytes to clients.
+    pub sent_bytes: u64,
+    /// Requests of clients.
+    pub requests: u64,
+    /// Open client connections.
+    pub connections: u64,
+}

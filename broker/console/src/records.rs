@@ -1,0 +1,191 @@
+//! The record browser. A search keeps no state here: each page comes with a cursor, the offsets
+//! that remain in each partition. Following the cursors yields every match exactly once.
+//!
+//! A live tail is a search from the newest record back to the ends of the previous one. So it
+//! skips records of a busy topic instead of falling behind, and its cost is bounded.
+
+mod decode;
+mod filter;
+mod page;
+mod payload;
+mod scan;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use ringlane_client::{Client, Error, Isolation, Position, TopicInfo};
+use serde::Deserialize;
+
+use crate::error::ApiError;
+use decode::{Direction, Row, Selection};
+use filter::Filter;
+use page::{Cursor, Page};
+use payload::Detail;
+use scan::Scanner;
+
+const PAGE_ROWS: usize = 50;
+
+/// A request starts no further fetch after so many bytes, or after [`SEARCH_TIME_MAX`].
+const SEARCH_BYTES_MAX: usize = 32 << 20;
+const TAIL_BYTES_MAX: usize = 4 << 20;
+const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
+
+type Bounds = BTreeMap<i32, Range<i64>>;
+
+/// Where to start. Offsets are strings, which JavaScript does not round.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Start {
+    #[default]
+    Newest,
+    Oldest,
+    Offset(String),
+    Time(i64),
+}
+
+impl Start {
+    pub(crate) fn position(&self) -> Result<Position, ApiError> {
+        let invalid = |_| ApiError::invalid("The offset is not a 64-bit number.");
+        Ok(match self {
+            Self::Newest => Position::Latest,
+            Self::Oldest => Position::Earliest,
+            Self::Offset(text) => Position::Offset(text.trim().parse().map_err(invalid)?),
+            Self::Time(ms) => Position::Timestamp(*ms),
+        })
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Search {
+    from: Start,
+    partition: Option<i32>,
+    filter: String,
+    is_regex: bool,
+    is_committed: bool,
+    /// The `cursor` of the previous page.
+    cursor: Option<Cursor>,
+    /// The `bounds` of the previous page, for a live tail.
+    after: Option<Cursor>,
+}
+
+pub(crate) fn led_partitions(topic: &TopicInfo) -> Vec<i32> {
+    let led = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader.is_some());
+    led.map(|(index, _)| index).collect()
+}
+
+/// Returns the offset of `position` in each of `partitions`.
+pub(crate) async fn offsets(
+    client: &Client,
+    topic: &str,
+    partitions: &[i32],
+    (isolation, position): (Isolation, Position),
+) -> Result<Vec<i64>, Error> {
+    let wanted: Vec<_> = partitions.iter().map(|partition| (*partition, position)).collect();
+    let found = client.list_offsets_as(isolation, topic, &wanted).await?;
+    Ok(found.iter().map(|found| found.offset).collect())
+}
+
+/// Returns the readable offsets of each of `partitions`.
+pub(crate) async fn bounds(
+    client: &Client,
+    topic: &str,
+    partitions: &[i32],
+    isolation: Isolation,
+) -> Result<Bounds, Error> {
+    let starts = offsets(client, topic, partitions, (isolation, Position::Earliest)).await?;
+    let ends = offsets(client, topic, partitions, (isolation, Position::Latest)).await?;
+    let ranges = starts.into_iter().zip(ends).map(|(start, end)| start..end.max(start));
+    Ok(partitions.iter().copied().zip(ranges).collect())
+}
+
+pub(crate) async fn search(
+    client: &Client,
+    topic: &TopicInfo,
+    search: Search,
+) -> Result<Page, ApiError> {
+    let (reactor, isolation) = (client.reactor(), search.isolation());
+    let selection = search.selection(client).await?;
+    let partitions = search.partition.map_or_else(|| led_partitions(topic), |one| vec![one]);
+    let bounds = bounds(client, &topic.name, &partitions, isolation).await?;
+    let mut page = Page::new(search.ranges(client, &topic.name, &bounds).await?, &bounds);
+    if search.partition.is_none() {
+        page.offline_partitions = topic.partitions.len() - partitions.len();
+    }
+    page.keep_bounds_of(search.after.as_ref());
+    let bytes_max = if search.after.is_some() { TAIL_BYTES_MAX } else { SEARCH_BYTES_MAX };
+    let share_bytes = bytes_max / page.cursor.0.len().max(1);
+    let (direction, deadline) = (selection.direction, reactor.now() + SEARCH_TIME_MAX);
+    let scanner = Scanner { client, topic: &topic.name, isolation, selection, deadline };
+    let (mut visited, mut len_bytes) = (0, 0);
+    while visited < page.cursor.0.len() && len_bytes < bytes_max && reactor.now() < deadline {
+        let (partition, range) = &mut page.cursor.0[visited];
+        if bounds.contains_key(partition) {
+            let (rows, read_bytes) = scanner.scan(*partition, range, share_bytes).await?;
+            page.merge(rows, direction, PAGE_ROWS);
+            len_bytes += read_bytes;
+        }
+        visited += 1;
+    }
+    page.finish(visited);
+    Ok(page)
+}
+
+/// Returns the whole record at `offset`.
+pub(crate) async fn read(
+    client: &Client,
+    topic: &str,
+    partition: i32,
+    offset: i64,
+) -> Result<Option<Row>, ApiError> {
+    let (direction, deadline) = (Direction::Forward, client.reactor().now());
+    let selection = Selection { direction, filter: None, rows_max: 1, detail: Detail::WHOLE };
+    let scanner = Scanner { client, topic, isolation: Isolation::default(), selection, deadline };
+    Ok(scanner.scan(partition, &mut (offset..offset.saturating_add(1)), 0).await?.0.pop())
+}
+
+impl Search {
+    fn isolation(&self) -> Isolation {
+        if self.is_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted }
+    }
+
+    async fn selection(&self, client: &Client) -> Result<Selection, ApiError> {
+        let (text, is_regex) = (self.filter.clone(), self.is_regex);
+        let filter = client.reactor().compute(move || Filter::new(&text, is_regex)).await;
+        let filter = filter.map_err(ApiError::unavailable)??;
+        let direction = match self.from {
+            Start::Newest => Direction::Backward,
+            _ => Direction::Forward,
+        };
+        Ok(Selection { direction, filter, rows_max: PAGE_ROWS, detail: Detail::PREVIEW })
+    }
+
+    /// Returns the offsets to search.
+    async fn ranges(
+        &self,
+        client: &Client,
+        topic: &str,
+        bounds: &Bounds,
+    ) -> Result<Cursor, ApiError> {
+        if let Some(cursor) = &self.cursor {
+            return Ok(cursor.clone());
+        }
+        let mut ranges: Vec<_> = bounds.clone().into_iter().collect();
+        if let Some(after) = &self.after {
+            let previous: Bounds = after.0.iter().cloned().collect();
+            for (partition, range) in &mut ranges {
+                range.start = previous.get(partition).map_or(range.start, |seen| seen.end);
+            }
+            // If the budget does not cover all partitions, each gets its turn.
+            let first = client.reactor().random_u64() as usize % ranges.len().max(1);
+            ranges.rotate_left(first);
+        } else if matches!(self.from, Start::Offset(_) | Start::Time(_)) {
+            let partitions: Vec<i32> = bounds.keys().copied().collect();
+            let wanted = (self.isolation(), self.from.position()?);
+            let starts = offsets(client, topic, &partitions, wanted).await?;
+            ranges.iter_mut().zip(starts).for_each(|((_, range), start)| range.start = start);
+        }
+        Ok(Cursor(ranges))
+    }
+}

@@ -1,0 +1,77 @@
+//! Turns the bytes of a key, a value or a header into what people read. The filter and the page
+//! both see the result, so this is the one place that has to know a format.
+
+use std::borrow::Cow;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::Serialize;
+
+/// How much of a record is sent.
+#[derive(Clone, Copy)]
+pub(super) struct Detail {
+    /// For each of the key and the value.
+    pub(super) bytes_max: usize,
+    pub(super) headers_max: usize,
+    pub(super) header_bytes_max: usize,
+}
+
+impl Detail {
+    pub(super) const PREVIEW: Self =
+        Self { bytes_max: 4 << 10, headers_max: 16, header_bytes_max: 256 };
+    pub(super) const WHOLE: Self =
+        Self { bytes_max: 4 << 20, headers_max: 128, header_bytes_max: 16 << 10 };
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Format {
+    Text,
+    Binary,
+}
+
+/// A field in its readable form.
+pub(super) struct Decoded<'a> {
+    format: Format,
+    /// UTF-8, unless the format is binary.
+    pub(super) content: Cow<'a, [u8]>,
+    stored_bytes: usize,
+}
+
+/// A field for the page.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Payload {
+    format: Format,
+    /// Base64 if the format is binary. JSON is never parsed, so its numbers stay exact.
+    content: String,
+    bytes: usize,
+    pub(super) is_truncated: bool,
+}
+
+pub(super) fn decode(bytes: &[u8]) -> Decoded<'_> {
+    // Small big-endian integers are valid UTF-8, too.
+    let is_control = |byte: &u8| byte.is_ascii_control() && !b"\t\n\r".contains(byte);
+    let is_text = str::from_utf8(bytes).is_ok() && !bytes.iter().any(is_control);
+    let format = if is_text { Format::Text } else { Format::Binary };
+    Decoded { format, content: bytes.into(), stored_bytes: bytes.len() }
+}
+
+impl Decoded<'_> {
+    pub(super) fn render(&self, bytes_max: usize) -> Payload {
+        let shown = &self.content[..self.content.len().min(bytes_max)];
+        let content = match self.format {
+            Format::Binary => STANDARD.encode(shown),
+            Format::Text => shown.utf8_chunks().map(|chunk| chunk.valid()).collect(),
+        };
+        let is_truncated = shown.len() < self.content.len();
+        Payload { format: self.format, content, bytes: self.stored_bytes, is_truncated }
+    }
+}
+
+#[test]
+fn text_is_cut_between_characters_and_integers_are_binary() {
+    let text = decode("aä".as_bytes()).render(2);
+    assert_eq!((text.format, &*text.content, text.is_truncated), (Format::Text, "a", true));
+    let integer = decode(&7_i32.to_be_bytes()).render(4);
+    assert_eq!((integer.format, &*integer.content), (Format::Binary, "AAAABw=="));
+}

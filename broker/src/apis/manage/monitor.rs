@@ -1,0 +1,158 @@
+//! What the console shows beyond Kafka's APIs. Everything is computed on request.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::rc::Rc;
+
+use ringlane_console::monitor::{
+    Broker, Core, DescribeHealth, DescribeUsage, Fault, Health, Sample, TakeSample,
+};
+use ringlane_controller::{ClusterImage, Partition, Topic};
+use ringlane_reactor::Instant;
+use ringlane_wire::ErrorCode;
+
+use crate::apis::Request;
+use crate::cluster::{liveness, nodes};
+use crate::security::{Operation, Resource};
+use crate::shard::metrics::BUCKETS_US;
+use crate::shard::{CONTROLLER_SHARD, Shard};
+
+type Failure = (ErrorCode, String);
+
+const EXAMPLES_PER_FAULT_MAX: usize = 12;
+
+/// Other tasks run after so many topics or partitions.
+const ROWS_AT_ONCE: usize = 1000;
+
+fn may_describe(request: &Request, topic: &str) -> bool {
+    request.is_allowed(Operation::Describe, Resource::topic(topic))
+}
+
+pub(super) async fn health(request: &Request, _: DescribeHealth) -> Result<Health, Failure> {
+    let (shard, mut health) = (&request.shard, Health::default());
+    let active = |shard: &Rc<Shard>| ready(shard.controller().quorum().active);
+    health.controller = shard.router.call(shard, CONTROLLER_SHARD, active).await.map(|id| id.0);
+    let image = shard.image.current();
+    health.cluster_id = image.cluster_id().to_owned();
+    health.brokers = image.brokers().map(|broker| describe(broker, &request.listener)).collect();
+    for topic in image.topics() {
+        health.topics += 1;
+        health.partitions += topic.partitions.len();
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            count_replicas(&mut health.brokers, partition);
+            let Some(fault) = fault(&image, topic, partition) else { continue };
+            let count = health.faults.entry(fault).or_default();
+            *count += 1;
+            if *count <= EXAMPLES_PER_FAULT_MAX && may_describe(request, &topic.name) {
+                health.examples.push((fault, topic.name.clone(), index));
+            }
+        }
+        if health.topics.is_multiple_of(ROWS_AT_ONCE) {
+            shard.reactor.yield_now().await;
+        }
+    }
+    Ok(health)
+}
+
+fn describe(registered: &ringlane_controller::Broker, listener: &str) -> Broker {
+    let mut broker = Broker::default();
+    broker.id = registered.id.0;
+    broker.address =
+        nodes::endpoint(registered, listener).map(|at| format!("{}:{}", at.host, at.port));
+    broker.rack.clone_from(&registered.rack);
+    broker.is_fenced = registered.fenced;
+    broker.core_leaders = vec![0; registered.core_count.into()];
+    broker
+}
+
+/// `brokers` are sorted by id.
+fn count_replicas(brokers: &mut [Broker], partition: &Partition) {
+    for replica in &partition.replicas {
+        let Ok(index) = brokers.binary_search_by_key(&replica.broker.0, |it| it.id) else {
+            continue;
+        };
+        brokers[index].replicas += 1;
+        if let Some(leaders) = brokers[index].core_leaders.get_mut(usize::from(replica.core.0)) {
+            *leaders += usize::from(partition.leader == Some(replica.broker));
+        }
+    }
+}
+
+/// As in Kafka, a replica that a move is adding does not count as missing.
+fn fault(image: &ClusterImage, topic: &Topic, partition: &Partition) -> Option<Fault> {
+    let (replicas, in_sync) = (partition.replicas.len(), partition.isr.len());
+    if partition.leader.is_none() {
+        Some(Fault::Offline)
+    } else if in_sync < replicas && in_sync < image.min_in_sync(topic, replicas) {
+        Some(Fault::BelowMinIsr)
+    } else {
+        (in_sync + partition.adding.len() < replicas).then_some(Fault::UnderReplicated)
+    }
+}
+
+pub(super) async fn sample(request: &Request, _: TakeSample) -> Result<Sample, Failure> {
+    let shard = &request.shard;
+    let of_broker = |shard: &Rc<Shard>| ready(sample_broker(shard));
+    let mut sample = shard.router.call(shard, CONTROLLER_SHARD, of_broker).await;
+    let of_shard = |shard: &Rc<Shard>| ready((sample_core(shard), shard.metrics.by_api()));
+    for (core, by_api) in shard.router.call_all(shard, of_shard).await {
+        sample.cores.push(core);
+        for (api, requests) in by_api {
+            let buckets = requests.durations.buckets;
+            let sums = sample.latencies.entry(api.name().to_owned()).or_default();
+            sums.resize(buckets.len(), 0);
+            sums.iter_mut().zip(buckets).for_each(|(sum, count)| *sum += count);
+        }
+    }
+    Ok(sample)
+}
+
+fn sample_broker(shard: &Shard) -> Sample {
+    let mut sample = Sample::default();
+    sample.time_us = (shard.reactor.now() - Instant::default()).as_micros() as u64;
+    sample.version = env!("CARGO_PKG_VERSION").to_owned();
+    sample.problem = liveness::health::problem(shard).map(str::to_owned);
+    sample.bounds_us = BUCKETS_US.to_vec();
+    let directories = shard.logs.dirs.borrow();
+    let spaces =
+        directories.all().iter().filter_map(|it| shard.reactor.disk().space(&it.path).ok());
+    let volumes = spaces.map(|it| (it.total_bytes.saturating_sub(it.free_bytes), it.total_bytes));
+    sample.volume = volumes.max_by_key(|(used, total)| used / (total / 1000).max(1));
+    sample
+}
+
+fn sample_core(shard: &Shard) -> Core {
+    let mut core = Core::default();
+    core.cpu_us = shard.reactor.cpu_time().as_micros() as u64;
+    core.received_bytes = shard.metrics.bytes_received.value();
+    core.sent_bytes = shard.metrics.bytes_sent.value();
+    core.requests = shard.metrics.requests.value();
+    core.connections = shard.metrics.connections();
+    core
+}
+
+pub(super) async fn usage(
+    request: &Request,
+    _: DescribeUsage,
+) -> Result<Vec<(String, i64, u64)>, Failure> {
+    let shard = &request.shard;
+    let of_shard = |shard: &Rc<Shard>| {
+        let led = shard.partitions.all().into_iter().filter(|partition| partition.leads());
+        let usage = led.map(|it| {
+            (it.topic.clone(), it.high_watermark().0 - it.log_start().0, it.size_bytes())
+        });
+        ready(usage.collect::<Vec<_>>())
+    };
+    let mut topics = BTreeMap::<_, (i64, u64)>::new();
+    let partitions = shard.router.call_all(shard, of_shard).await.into_iter().flatten();
+    for (row, (topic, records, bytes)) in partitions.enumerate() {
+        if may_describe(request, &topic) {
+            let sum = topics.entry(topic).or_default();
+            *sum = (sum.0.saturating_add(records), sum.1 + bytes);
+        }
+        if row.is_multiple_of(ROWS_AT_ONCE) {
+            shard.reactor.yield_now().await;
+        }
+    }
+    Ok(topics.into_iter().map(|(name, sum)| (name.to_string(), sum.0, sum.1)).collect())
+}

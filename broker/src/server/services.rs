@@ -1,0 +1,150 @@
+//! Starts the HTTP services on the controller's shard. A service gets a way to reach the cluster as
+//! a client, and nothing of the shard. A taken port costs the service, never the broker.
+
+mod access;
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ringlane_client::ClientConfig;
+use ringlane_console::Console;
+use ringlane_http::ServerConfig;
+use ringlane_reactor::{Listener, Queue, Task};
+use ringlane_service::{Cluster, Guard};
+use tracing::{info, warn};
+
+use super::{ListenerAddresses, transport};
+use crate::config::http::{HttpListener, TLS_LISTENER};
+use crate::race::race;
+use crate::shard::Shard;
+
+/// An HTTP service that is switched on.
+struct Service {
+    /// As in `ringlane.NAME.listener`.
+    name: &'static str,
+    at: HttpListener,
+    shard: Rc<Shard>,
+    listeners: Arc<[ListenerAddresses]>,
+}
+
+/// Checks the services' settings, and returns their tasks. They listen once clients are served.
+pub(super) async fn start(
+    shard: &Rc<Shard>,
+    listeners: &Arc<[ListenerAddresses]>,
+) -> Result<Vec<Task<()>>, String> {
+    let mut tasks = Vec::new();
+    let service = |name, setting: &str| {
+        let at = HttpListener::parse(setting).filter(|_| shard.config.is_broker())?;
+        Some(Service { name, at, shard: shard.clone(), listeners: listeners.clone() })
+    };
+    if let Some(console) = service("console", &shard.config.console_listener) {
+        tasks.extend(console.prepare().await?);
+        tasks.push(console.spawn(serve_console));
+    }
+    Ok(tasks)
+}
+
+async fn serve_console(service: Service) -> Result<(), String> {
+    let cluster = service.cluster()?;
+    let (listener, mut config) = service.listen(&cluster).await?;
+    config.connections_max = 48;
+    let is_writable = service.shard.config.console_writable;
+    let console = Rc::new(Console::new(cluster, service.guard(), is_writable));
+    let handler = move |request| console.clone().handle(request);
+    ringlane_http::serve(&service.shard.reactor, listener, config, handler).await;
+    Ok(())
+}
+
+impl Service {
+    /// Fails the startup on wrong settings. Returns the task that reloads the keys.
+    async fn prepare(&self) -> Result<Option<Task<()>>, String> {
+        if !self.shard.config.http_broker_listener_name.is_empty() {
+            access::choose(&self.shard.config)?;
+        }
+        if !self.at.has_tls || self.shard.transport.is_encrypted(TLS_LISTENER) {
+            return Ok(None);
+        }
+        let failed = |problem: &str| format!("ringlane.{}.listener: {problem}", self.name);
+        if self.listeners.iter().any(|listener| listener.name == TLS_LISTENER) {
+            return Err(failed("https needs the listener name HTTPS; rename that Kafka listener"));
+        }
+        transport::start_https(&self.shard).await.map(Some).map_err(|problem| failed(&problem))
+    }
+
+    fn spawn<F>(self, serve: fn(Self) -> F) -> Task<()>
+    where
+        F: Future<Output = Result<(), String>> + 'static,
+    {
+        let (name, shard, reactor) = (self.name, self.shard.clone(), self.shard.reactor.clone());
+        let closing = shard.lifecycle.closing.notified();
+        let serving = async move {
+            shard.lifecycle.serving_gate.pass().await;
+            if let Err(problem) = Box::pin(serve(self)).await {
+                warn!("no {name}: {problem}");
+            }
+        };
+        reactor.spawn(Queue::Background, async move {
+            race(serving, closing).await;
+        })
+    }
+
+    /// This broker is dialed at its own socket: in a container, its advertised address may only
+    /// work from outside.
+    fn cluster(&self) -> Result<Cluster, String> {
+        let access = access::choose(&self.shard.config)?;
+        let own = self.listeners.iter().find(|listener| listener.name == access.listener);
+        let own = own.ok_or_else(|| format!("the listener {} is not open", access.listener))?;
+        let (host, port) = (&own.advertised_host, own.advertised_port);
+        let address =
+            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        let config = ClientConfig {
+            client_id: format!("ringlane-{}", self.name),
+            connect_timeout: Duration::from_secs(2),
+            request_timeout: Duration::from_secs(20),
+            retry_timeout: Duration::from_secs(5),
+            ..ClientConfig::new([address])
+        };
+        let mut cluster = Cluster::new(&self.shard.reactor, config);
+        let cores = own.cores.iter().map(|core| (core.address().port(), core.address()));
+        for (port, bound) in cores.chain([(port, own.shared.address())]) {
+            cluster.dialer = cluster.dialer.with_route(host, port, reachable(bound));
+        }
+        cluster.tls = self.shard.transport.acceptor(&access.listener);
+        cluster.mechanisms = access.mechanisms;
+        Ok(cluster)
+    }
+
+    fn guard(&self) -> Guard {
+        let advertised = self.listeners.iter().map(|listener| listener.advertised_host.as_str());
+        let allowed = self.shard.config.http_allowed_hosts.split_terminator(',');
+        Guard::new(advertised.chain(allowed).map(str::to_owned))
+    }
+
+    async fn listen(&self, cluster: &Cluster) -> Result<(Listener, ServerConfig), String> {
+        let (name, HttpListener { address, has_tls }) = (self.name, self.at);
+        let setting = format!("ringlane.{name}.listener");
+        let listening = ringlane_http::listen(&self.shard.reactor, address).await;
+        let (listener, address) = listening.map_err(|error| {
+            format!(
+                "cannot listen on {address}: {error}; set {setting} to a free port, or to nothing"
+            )
+        })?;
+        info!("{name}: {}://{}/", if has_tls { "https" } else { "http" }, reachable(address));
+        let is_exposed = !address.ip().to_canonical().is_loopback();
+        if is_exposed && !cluster.needs_login() {
+            warn!("anyone who reaches {address} can use the {name} without a login; see {setting}");
+        } else if is_exposed && !has_tls {
+            warn!("passwords reach the {name} unencrypted; set {setting}=https://{address}");
+        }
+        let mut config = ServerConfig::default();
+        config.tls = self.shard.transport.acceptor(TLS_LISTENER).filter(|_| has_tls);
+        Ok((listener, config))
+    }
+}
+
+/// Returns an address at which this host reaches a socket that is bound to `bound`.
+fn reachable(bound: SocketAddr) -> SocketAddr {
+    if bound.ip().is_unspecified() { (Ipv4Addr::LOCALHOST, bound.port()).into() } else { bound }
+}

@@ -151,6 +151,8 @@ apis! {
     PushTelemetry => telemetry::push_telemetry, [anyone];
     ListConfigResources => admin::list_config_resources, [DescribeConfigs Cluster];
     DescribeTopicPartitions => discovery::describe_topic_partitions, [Describe Topic];
+    ShareGroupHeartbeat => groups::share_group_heartbeat, [Read Group, Describe Topic];
+    ShareGroupDescribe => groups::share_group_describe, [Describe Group, Describe Topic];
     ShareFetch => share::share_fetch, [Read Group, Read Topic];
     ShareAcknowledge => share::share_acknowledge, [Read Group, Read Topic];
     AddRaftVoter => admin::add_raft_voter, [Alter Cluster] audited;

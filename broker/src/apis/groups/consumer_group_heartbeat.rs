@@ -17,6 +17,9 @@ use crate::group::{Error, Groups, HeartbeatResponse, Partitions};
 use crate::security::{Operation, Resource, Session};
 use crate::shard::Shard;
 
+/// Bounds the work of one heartbeat.
+const OWNED_PARTITIONS_MAX: usize = 250_000;
+
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: ConsumerGroupHeartbeatRequest = request.decode()?;
     let member_id = member_id(&request, &message);
@@ -65,7 +68,7 @@ async fn heartbeat(
         client_host: format!("/{}", request.session.address.ip()),
         rebalance_timeout_ms: Some(message.rebalance_timeout_ms).filter(|ms| *ms != -1),
         assignor: message.server_assignor.map(str::to_owned),
-        owned: message.topic_partitions.as_deref().map(owned),
+        owned: message.topic_partitions.as_deref().map(owned).transpose()?,
     };
     heartbeat.validate()?;
     let (principal, address) = (request.session.principal.clone(), request.session.address);
@@ -102,12 +105,16 @@ async fn resolve(shard: &Shard, text: Option<&str>) -> Result<Option<Pattern>, E
     resolved.await.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?
 }
 
-fn owned(topics: &[TopicPartitions]) -> Partitions {
+fn owned(topics: &[TopicPartitions]) -> Result<Partitions, Error> {
+    if topics.iter().map(|it| it.partitions.len().max(1)).sum::<usize>() > OWNED_PARTITIONS_MAX {
+        let message = format!("A member can own at most {OWNED_PARTITIONS_MAX} partitions.");
+        return Err(Error::invalid_request(message));
+    }
     let mut owned = Partitions::new();
     for topic in topics {
         owned.entry(TopicId(topic.topic_id.0)).or_default().extend(&topic.partitions);
     }
-    owned
+    Ok(owned)
 }
 
 fn assignment(partitions: Partitions) -> Assignment {

@@ -8,6 +8,7 @@ use ringlane_wire::messages::delete_groups::{
 };
 use serde_json::json;
 
+use super::share_state;
 use crate::apis::{Handled, Request, groups};
 use crate::group::Answer;
 use crate::security::{Operation, Resource};
@@ -28,6 +29,12 @@ pub(crate) async fn handle(request: Request) -> Handled {
 async fn delete(request: &Request, group_id: &str) -> ErrorCode {
     if let Err(error_code) = request.require(Operation::Delete, Resource::group(group_id)) {
         return error_code;
+    }
+    // A share group loses its state first. Other groups are not found here.
+    if let Err(error) = share_state::delete(&request.shard, group_id, None).await
+        && error.code != ErrorCode::GROUP_ID_NOT_FOUND
+    {
+        return error.code;
     }
     let name = group_id.to_owned();
     let answer = groups::ask(&request.shard, group_id, move |groups, token, now| {

@@ -1,0 +1,95 @@
+//! Creates, resets and deletes the state of a share group's partitions. The group's coordinator
+//! records each change before and after the share coordinators carry it out.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use ringlane_batch::TopicId;
+use ringlane_wire::ErrorCode;
+
+use crate::apis::groups;
+use crate::group::share::{self, StateChange};
+use crate::group::{Effects, Error, Groups, TopicPartitions};
+use crate::shard::Shard;
+use crate::share::persister;
+
+/// The state epoch that leaves existing state alone, so a late retry loses no acknowledgement.
+const IF_ABSENT: i32 = 0;
+
+/// A state epoch, and the start offsets that replace the state of some partitions.
+type Reset<'a> = (i32, &'a [(TopicId, i32, i64)]);
+
+/// Returns the partitions that have state.
+pub(crate) async fn partitions(
+    shard: &Rc<Shard>,
+    group_id: &str,
+) -> Result<Vec<TopicPartitions>, Error> {
+    let id = group_id.to_owned();
+    let act = move |groups: &mut Groups, _| (share::partitions(groups, &id), Effects::default());
+    groups::with(shard, group_id, act).await?
+}
+
+/// Sets the start offsets of a group without members, which is created if it does not exist.
+pub(crate) async fn alter_offsets(
+    shard: &Rc<Shard>,
+    group_id: &str,
+    offsets: Vec<(TopicId, i32, i64)>,
+) -> Result<(), Error> {
+    let (id, topics) = (group_id.to_owned(), offsets.iter().map(|(topic, ..)| *topic).collect());
+    let act = move |groups: &mut Groups, now| share::begin_reset(groups, &id, &topics, now);
+    let (epoch, change) = groups::write(shard, group_id, act).await?;
+    carry_out(shard, group_id, change, Some((epoch, &offsets))).await
+}
+
+/// Deletes the state of some topics in a group without members. Returns those that had state.
+pub(crate) async fn delete_offsets(
+    shard: &Rc<Shard>,
+    group_id: &str,
+    topics: Vec<TopicId>,
+) -> Result<Vec<TopicId>, Error> {
+    delete(shard, group_id, Some(topics)).await
+}
+
+/// Like [`delete_offsets`]. `None` stands for all topics.
+pub(super) async fn delete(
+    shard: &Rc<Shard>,
+    group_id: &str,
+    topics: Option<Vec<TopicId>>,
+) -> Result<Vec<TopicId>, Error> {
+    let (id, topics) = (group_id.to_owned(), topics.map(BTreeSet::from_iter));
+    let act = move |all: &mut Groups, now| share::begin_deletion(all, &id, topics.as_ref(), now);
+    let change = groups::write(shard, group_id, act).await?;
+    let deleted = change.delete.clone();
+    carry_out(shard, group_id, change, None).await.map(|()| deleted)
+}
+
+/// Sends a change to the share coordinators, and reports its result to the group.
+pub(super) async fn carry_out(
+    shard: &Rc<Shard>,
+    group_id: &str,
+    change: StateChange,
+    reset: Option<Reset<'_>>,
+) -> Result<(), Error> {
+    let result = Box::pin(persist(shard, group_id, &change, reset)).await;
+    let (id, succeeded) = (group_id.to_owned(), result.is_ok());
+    let act = move |all: &mut Groups, now| share::finish_change(all, &id, &change, succeeded, now);
+    groups::write(shard, group_id, act).await?;
+    Ok(result?)
+}
+
+async fn persist(
+    shard: &Rc<Shard>,
+    group_id: &str,
+    change: &StateChange,
+    reset: Option<Reset<'_>>,
+) -> Result<(), ErrorCode> {
+    let image = shard.image.current();
+    let topics = change.delete.iter().filter_map(|id| image.topic_by_id(*id));
+    let deleted = topics.flat_map(|it| (0..it.partitions.len() as i32).map(|index| (it.id, index)));
+    persister::delete(shard, group_id, &deleted.collect::<Vec<_>>()).await?;
+    let writes = reset.into_iter().chain([(IF_ABSENT, &change.initialize[..])]);
+    for (epoch, offsets) in writes.filter(|(_, offsets)| !offsets.is_empty()) {
+        persister::initialize(shard, group_id, epoch, offsets).await?;
+    }
+    Ok(())
+}

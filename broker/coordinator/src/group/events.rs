@@ -11,7 +11,7 @@ use super::coordinator::Groups;
 use super::effects::Effects;
 use super::entry::{Entry, Group, Variant};
 use super::error::{AppendError, Error, GroupError};
-use super::group_log::{Changes, GroupLog, Stored};
+use super::group_log::{Changes, GroupLog, Stored, fits_one_batch};
 use super::metadata::GroupType;
 use super::modern::{AnyGroup, Context, ModernGroup};
 use super::records::{GroupMetadata, RecordKey};
@@ -85,13 +85,15 @@ fn prepare<K: Variant>(
     creates: bool,
     now: Now,
 ) -> Result<(), Error> {
+    if !creates {
+        read::<K>(groups, id)?;
+    }
     let unavailable = |message| Error::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, message);
     match groups.entries.get(id) {
         Some(entry) if entry.group.is_dead() => Err(unavailable("The group is being deleted.")),
         Some(entry) if entry.log.is_paused(now.instant) => {
             Err(unavailable("The group's last change could not be stored."))
         }
-        _ if !creates => read::<K>(groups, id).map(drop),
         Some(_) => Ok(()),
         None => groups.create(id, now).map_err(|_| {
             unavailable("Too many groups: see ringlane.group.max.groups.per.partition.")
@@ -170,11 +172,17 @@ fn downgrade_if_due(groups: &mut Groups, id: &str, now: Now, effects: &mut Effec
     let Some(group) = Consumer::of(&groups.entries[id].group) else { return };
     let (metadata, max_size) = (&*groups.metadata, groups.config.max_size);
     let Some(classic) = consumer::downgrade(group, id, metadata, max_size, now) else { return };
-    info!(group = id, "downgrading a consumer group to a classic group");
     let must_rebalance = !group.is_stable();
     let mut record = classic.conversion_record();
     record.leader.take_if(|_| must_rebalance);
-    become_classic(groups, id, classic, Some(record));
+    let mut changes = groups.entries[id].log.tombstones();
+    changes.push((RecordKey::CLASSIC, Some(record.encode().map(Into::into))));
+    if !fits_one_batch(&changes, id, metadata.batch_bytes_max()) {
+        // Classic members work in a consumer group, too.
+        return;
+    }
+    info!(group = id, "downgrading a consumer group to a classic group");
+    become_classic(groups, id, classic, changes);
     groups.with_group(id, now, effects, |group, turn| group.resume(must_rebalance, turn));
 }
 
@@ -182,16 +190,14 @@ fn downgrade_if_due(groups: &mut Groups, id: &str, now: Now, effects: &mut Effec
 pub(super) fn reset_to_classic(groups: &mut Groups, id: &str, now: Now, effects: &mut Effects) {
     assert!(groups.entries[id].group.is_empty(), "members are never dropped");
     let classic = ClassicGroup::new(id.to_owned(), now);
-    become_classic(groups, id, classic, None);
+    let tombstones = groups.entries[id].log.tombstones();
+    become_classic(groups, id, classic, tombstones);
     flush(groups, id, now, effects);
 }
 
-fn become_classic(groups: &mut Groups, id: &str, new: ClassicGroup, record: Option<GroupMetadata>) {
+fn become_classic(groups: &mut Groups, id: &str, new: ClassicGroup, changes: Changes) {
     let entry = groups.entry_mut(id);
-    // Kafka's order: members' records go before the group's.
-    let tombstones = entry.log.keys().into_iter().rev().map(|key| (key, None));
-    let record = record.map(|it| (RecordKey::CLASSIC, Some(it.encode().map(Into::into))));
-    entry.log.push(tombstones.chain(record).collect());
+    entry.log.push(changes);
     entry.group = new.into();
     groups.update_timer(id);
 }

@@ -57,6 +57,14 @@ fn size(key: &RecordKey, value: Option<&Bytes>) -> usize {
     RECORD_OVERHEAD_BYTES + key.len_bytes() + value.map_or(0, Bytes::len)
 }
 
+fn total_size(changes: &Changes) -> usize {
+    changes.iter().map(|(key, value)| size(key, value.iter().flatten().next())).sum()
+}
+
+pub(super) fn fits_one_batch(changes: &Changes, group_id: &str, batch_bytes_max: usize) -> bool {
+    BATCH_OVERHEAD_BYTES + total_size(changes) + changes.len() * group_id.len() <= batch_bytes_max
+}
+
 impl GroupLog {
     pub(super) fn new(committed: Stored) -> Self {
         let bytes = committed.iter().map(|(key, value)| size(key, Some(value))).sum();
@@ -85,10 +93,14 @@ impl GroupLog {
         self.committed.keys().chain(queued).cloned().collect()
     }
 
+    /// Returns tombstones for all keys. As in Kafka, the members' come before the group's.
+    pub(super) fn tombstones(&self) -> Changes {
+        self.keys().into_iter().rev().map(|key| (key, None)).collect()
+    }
+
     pub(super) fn push(&mut self, changes: Changes) {
         assert!(!changes.is_empty(), "a write has records");
-        let sizes = changes.iter().map(|(key, value)| size(key, value.iter().flatten().next()));
-        let bytes = sizes.sum();
+        let bytes = total_size(&changes);
         self.bytes += bytes;
         self.queue.push_back(Write { changes, bytes, responses: Vec::new() });
     }

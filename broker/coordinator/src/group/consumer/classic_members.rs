@@ -60,6 +60,7 @@ fn validate_join(
     if !(cx.settings.allows_upgrade || cx.settings.allows_downgrade)
         || request.protocol_type != PROTOCOL_TYPE
         || request.protocols.len() > PROTOCOLS_MAX
+        || request.protocols.iter().any(|it| it.metadata.len() > cx.metadata.batch_bytes_max())
         || !request.protocols.iter().any(is_common)
     {
         return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL.into());

@@ -30,6 +30,7 @@ impl<K: Kind> ModernGroup<K> {
         if cost > INLINE_COST_MAX && cx.settings.offloads_assignor {
             let job = cx.start_job(Box::new(move || Box::new(run())));
             let deadline = now + JOB_TIMEOUT;
+            self.assigned_at = Some(now);
             self.running = Some(RunningAssignment { job, epoch: self.epoch, deadline });
         } else {
             self.install(self.epoch, run(), cx);

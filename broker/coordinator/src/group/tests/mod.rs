@@ -4,6 +4,7 @@
 mod coordinator;
 mod driving;
 mod membership;
+mod modern;
 mod offsets;
 mod properties;
 mod rebalances;

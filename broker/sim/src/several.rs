@@ -13,6 +13,7 @@ mod disks;
 mod guarded;
 mod images_are_equal;
 mod logins;
+mod mixed_group;
 pub mod network;
 mod one_leader_in_an_epoch;
 mod operator;

@@ -132,7 +132,7 @@ async fn change_acls(client: &mut Client, name: &str, rng: &mut Rng) -> bool {
     }
 }
 
-async fn create_topic(client: &mut Client, spec: &TopicSpec) {
+pub(super) async fn create_topic(client: &mut Client, spec: &TopicSpec) {
     while let Err(failure) = client.create_topic(spec).await {
         if failure.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) {
             return;

@@ -160,6 +160,7 @@ impl Clients {
         let cleaned = cleanup::start(brokers, &work, faults, replicas_max.min(replicas), &mut own);
         start_operators(brokers, &work, faults, can_miss_one, rng);
         super::streams::start(brokers, &work, replicas_max);
+        super::mixed_group::start(brokers, &work, replicas_max);
         let guarded = Guarded::default();
         if faults.contains(&Fault::AclChange) {
             guarded::enable(brokers);

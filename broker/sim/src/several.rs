@@ -7,6 +7,7 @@
 
 pub mod backups;
 mod balancing;
+mod browser;
 #[cfg(test)]
 mod contradictions;
 mod disks;

@@ -60,3 +60,30 @@ fn a_port_that_is_taken_costs_the_metrics_and_nothing_else() {
         launch.log().contains("no metrics: cannot listen on").then_some(())
     });
 }
+
+#[test]
+fn a_second_broker_starts_without_its_console() {
+    let (first, second) = (Directory::new(), Directory::new());
+    let own = set(&["ringlane.console.listener=127.0.0.1:0"]);
+    let taken = Launch::new(&first, &[arguments(&first), own].concat());
+    let console = wait_until("it says where the console is", || {
+        Some(taken.log().split_once("console: http://")?.1.split_once('/')?.0.to_owned())
+    });
+    let same = set(&[&format!("ringlane.console.listener={console}")]);
+    let mut launch = Launch::new(&second, &[arguments(&second), same].concat());
+    wait_until("it says so", || launch.log().contains("no console: cannot listen").then_some(()));
+    assert_serves(&wait_until("it is ready", || launch.address()));
+}
+
+#[test]
+fn a_json_log_has_only_json_even_if_the_startup_fails() {
+    let directory = Directory::new();
+    let wrong = set(&["ringlane.http.broker.listener.name=OTHER"]);
+    let way = ["env", "RINGLANE_LOG_FORMAT=json"];
+    let launch = Launch::by_way_of(&way, &directory, &[arguments(&directory), wrong].concat());
+    let has_failed = |log: &String| log.contains("must be one of") && log.ends_with('\n');
+    for line in wait_until("it fails", || Some(launch.log()).filter(has_failed)).lines() {
+        let event: serde_json::Value = serde_json::from_str(line).expect(line);
+        assert!(["timestamp", "level", "message"].iter().all(|key| event[key].is_string()));
+    }
+}

@@ -169,6 +169,7 @@ impl Clients {
                 guarded.clone().run(work, client, rng, replicas_max)
             });
         }
+        super::browser::start(brokers, &work);
         let logins = Logins::start(brokers, &work);
         Self { work, shop, cleaned, guarded, logins }
     }

@@ -9,6 +9,7 @@ mod best_log_leads;
 mod broker_is_removed;
 mod client_instance_reconnects;
 mod cluster_forms;
+mod console;
 mod consumer_groups;
 mod coordinator_below_min_isr;
 mod coordinator_is_cut_off;

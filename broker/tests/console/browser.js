@@ -1,0 +1,78 @@
+// Drives the console as a person does: by labels, roles and text.
+
+const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const axe = require("axe-core");
+const { chromium } = require("playwright-core");
+
+const { CHROMIUM, CONSOLE, RINGLANE } = process.env;
+
+const ringlane = (command, input = "") =>
+  execFileSync(RINGLANE, command.split(" "), { input, encoding: "utf8", stdio: "pipe" });
+
+class User {
+  constructor(page) {
+    this.page = page;
+    this.dialog = page.getByRole("dialog");
+  }
+
+  async open(hash) {
+    await this.page.goto("about:blank");
+    await this.page.goto(CONSOLE + hash);
+  }
+
+  sees(text) {
+    return this.page.getByText(text).filter({ visible: true }).first().waitFor();
+  }
+
+  click(name, within = this.page) {
+    return within.getByRole("button", { name, exact: true }).first().click();
+  }
+
+  /** Fills the controls with these names, and presses the button `verb`. */
+  async submit(values, verb, within = this.page) {
+    for (const [name, value] of Object.entries(values)) {
+      const control = within.locator(`[name=${name}]`);
+      const isChoice = await control.evaluate((element) => element.matches("select"));
+      await (isChoice ? control.selectOption(value) : control.fill(value));
+    }
+    await this.click(verb, within);
+  }
+
+  async change(opener, values, verb) {
+    await this.click(opener);
+    await this.submit(values, verb, this.dialog);
+    await this.dialog.waitFor({ state: "detached" });
+  }
+
+  async checkAccessibility() {
+    await this.page.evaluate(`window.axe || (() => { ${axe.source} })(); 0`);
+    const { violations } = await this.page.evaluate("axe.run({ preload: false })");
+    const found = violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`);
+    assert.deepEqual(found, [], `${this.page.url()}: ${found.join("\n")}`);
+    const fits = "document.documentElement.scrollWidth <= innerWidth";
+    assert(await this.page.evaluate(fits), `${this.page.url()} scrolls sideways`);
+  }
+}
+
+/** Runs `scenario`. Any exception in the page, policy violation or foreign request fails it. */
+async function run(scenario) {
+  const browser = await chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu"] });
+  // The test's own CA is not in the browser's store.
+  const page = await browser.newPage({ ignoreHTTPSErrors: true, timezoneId: "Asia/Tokyo" });
+  const problems = [];
+  page.on("pageerror", (error) => problems.push(error.stack));
+  page.on("request", (request) => request.url().includes(CONSOLE) || problems.push(request.url()));
+  page.on("console", (line) => /Policy|Trusted/.test(line.text()) && problems.push(line.text()));
+  try {
+    await scenario(new User(page), page);
+    assert.deepEqual(problems, []);
+  } catch (error) {
+    console.error((await page.innerText("body")).replace(/\s+/g, " ").slice(-900), problems, error);
+    process.exitCode = 1;
+  } finally {
+    await browser.close();
+  }
+}
+
+module.exports = { ringlane, run };

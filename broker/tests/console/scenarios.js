@@ -1,0 +1,167 @@
+// What people do in the console. `run` calls these in order, on one data directory.
+
+const assert = require("node:assert/strict");
+const { ringlane, run } = require("./browser.js");
+
+const MARKUP = "<img/src=x/onerror=alert(1)>&?#";
+
+const produce = (topic, records) =>
+  ringlane(`produce ${topic} --json`, records.map((it) => JSON.stringify(it)).join("\n"));
+
+async function records(user, page) {
+  ringlane("topic create orders --partitions 3 --config retention.ms=-1");
+  const start = Date.parse("2024-01-01T00:00:00Z");
+  const order = (_, n) => ({ key: `${n}`, value: `order ${n}.`, timestamp: start + n * 60e3 });
+  produce("orders", Array.from({ length: 120 }, order));
+  await user.open("#topics");
+  await page.getByRole("link", { name: "orders" }).click();
+  await user.sees("50 records shown · 70 more to read");
+  assert.match(await page.locator("tbody tr").first().innerText(), /order 119/);
+  await user.click("Load more");
+  await user.sees("100 records shown");
+  await user.submit({ from: "time", time: "2024-01-01T10:55" }, "Search");
+  await user.sees(/^5 records shown/);
+  await page.reload();
+  await user.sees(/^5 records shown/);
+  await user.submit({ from: "oldest", filter: "ORDER 7." }, "Search");
+  await user.sees("1 record shown · 120 offsets searched");
+  await user.submit({ filter: "fresh" }, "Live tail");
+  await user.sees("0 records shown");
+  produce("orders", [{ value: "other" }, { value: "fresh bread" }]);
+  await user.sees("fresh bread");
+  await user.sees("1 record shown · 122 offsets searched");
+}
+
+async function contents(user, page) {
+  ringlane("topic create odd --partitions 1");
+  produce("odd", [
+    { key: MARKUP, value: `{"id":9007199254740993,"id":1.10,"html":"${MARKUP}"}` },
+    { value_base64: "AP9oaQ==" },
+    { key: "tombstone", value: null },
+    { value: `${"long ".repeat(20_000)}the end` },
+  ]);
+  await user.open("#topic?name=odd");
+  const expected = ['"id": 9007199254740993, "id": 1.10', "00 ff 68 69 ..hi", "null", "the end"];
+  for (const [offset, text] of expected.entries()) {
+    await user.click(`${offset}`);
+    await user.dialog.getByText(text).first().waitFor();
+    assert.equal(await page.locator("main img, dialog img").count(), 0);
+    if (offset === 0) await user.checkAccessibility();
+    await page.keyboard.press("Escape");
+  }
+  await user.open("#topic?name=odd&tab=settings&q=max.compaction.lag");
+  await user.sees("9223372036854775807");
+}
+
+async function changes(user, page) {
+  await user.open("#topics");
+  await user.change("Create topic", { topic: "new", settings: "retention.ms=7200000" }, "Create");
+  await page.getByRole("link", { name: "new", exact: true }).click();
+  await user.sees("No records found.");
+  await user.change("Produce record", { value: "from the page", headers: "a=b" }, "Produce");
+  await user.sees("1 record shown");
+  await user.change("Add partitions", { count: "4" }, "Add");
+  await user.open("#topic?name=new&tab=settings&q=retention.ms");
+  await user.sees("2 h");
+  await user.click("Edit");
+  await user.submit({ value: "soon" }, "Save");
+  await user.sees("INVALID_CONFIG");
+  await user.submit({ value: "10800000" }, "Save");
+  await user.sees("3 h");
+  assert.match(ringlane(`consume new --until-end --group ${MARKUP}`), /from the page/);
+  await user.open("#groups");
+  await page.getByRole("link", { name: MARKUP }).click();
+  await user.sees("Lag0");
+  await user.change("Reset offsets", { from: "oldest" }, "Reset");
+  await user.sees("Lag1");
+  await user.change("Delete group", {}, "Delete");
+  await user.sees("No groups to show.");
+  await user.open("#topic?name=new");
+  await user.change("Delete topic", { name: "new" }, "Delete");
+  assert.doesNotMatch(ringlane("topic list"), /new/);
+}
+
+/** Only the page is under test here. broker/benches/console creates real topics. */
+async function manyTopics(user, page) {
+  const topic = (_, n) => ({ name: `topic-${n}`, partitions: 1, replication: 1, records: n });
+  const json = Array.from({ length: 10_000 }, topic);
+  json[77].records = "9007199254740993";
+  await page.route("**/api/topics*", (route) => route.fulfill({ json }));
+  await user.open("#topics");
+  await user.sees("1–50 of 10,000");
+  assert.equal(await page.locator("tbody tr").count(), 50);
+  await user.click("Records");
+  await user.sees("9,007,199,254,740,993");
+  await page.keyboard.type("/topic-99");
+  await user.sees("1–50 of 111");
+}
+
+const PAGES = {
+  "#overview": /In [\d.]+ .*B\/s/,
+  "#broker?id=1": /^\d+%$/,
+  "#broker?id=1&tab=settings&q=node.id": "node.id",
+  "#topics": "orders",
+  "#topic?name=odd": "tombstone",
+  "#topic?name=orders&tab=partitions": "Broker 1",
+  "#groups": "orders",
+  "#group?id=billing": "No consumer is running.",
+  "#transactions": "No transactions",
+  "#moves": "No partition is moving.",
+  "#mirrors": "No mirrors.",
+  "#tiering": "Tiered storage is off",
+  "#security?tab=acls": "Every client may do everything",
+  "#topic?name=missing": "UNKNOWN_TOPIC_OR_PARTITION",
+};
+
+async function appearance(user, page) {
+  ringlane("consume orders --until-end --group billing");
+  await user.open("#security");
+  for (const [hash, text] of Object.entries(PAGES)) {
+    await page.evaluate((hash) => (location.hash = hash), hash);
+    await user.sees(text);
+    for (const [colorScheme, width] of Object.entries({ dark: 360, light: 1280 })) {
+      await page.emulateMedia({ colorScheme });
+      await page.setViewportSize({ width, height: 800 });
+      await user.checkAccessibility();
+    }
+  }
+}
+
+async function readOnly(user, page) {
+  await user.open("#topic?name=orders");
+  await user.sees("fresh bread");
+  assert.equal(await page.getByRole("button", { name: /Delete|Produce|Add/ }).count(), 0);
+  await user.open("");
+  await user.sees("1 of 1");
+  await page.context().setOffline(true);
+  await user.sees("What you see is out of date.");
+  await page.context().setOffline(false);
+  await page.getByRole("alert").waitFor({ state: "detached" });
+}
+
+async function secured(user, page) {
+  await user.open("#security");
+  await user.submit({ user: "admin", password: "wrong" }, "Log in");
+  await user.sees("rejected these credentials");
+  await user.checkAccessibility();
+  await user.submit({ password: "first" }, "Log in");
+  await user.change("Set password", { user: "reader", password: "zwölf" }, "Save");
+  await page.getByRole("link", { name: "reader" }).click();
+  const grant = (resource_name) =>
+    user.change("Add ACL", { principal: "User:reader", resource_name }, "Add");
+  await grant("odd");
+  await user.change("Delete", {}, "Delete");
+  await grant("orders");
+  await user.click("Log out");
+  await user.sees("Use your Kafka credentials.");
+  await user.open("");
+  await user.submit({ user: "reader", password: "zwölf" }, "Log in");
+  await user.sees("orders");
+  assert.equal(await page.locator("tbody tr").count(), 1);
+  await user.open("#topic?name=orders");
+  await user.sees("fresh bread");
+  await user.open("#topic?name=odd");
+  await user.sees("You lack the permission");
+}
+
+run({ records, contents, changes, manyTopics, appearance, readOnly, secured }[process.argv[2]]);

@@ -1,0 +1,347 @@
+# For `promtool test rules`. Each alert fires for the cluster "ringlane" once its time has passed,
+# and not for the healthy cluster "ringlane-ok".
+rule_files: [../../monitoring/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - series: up{job="ringlane",instance="a"}
+        values: 0+0x40
+      - series: up{job="ringlane-ok",instance="a"}
+        values: 1+0x40
+    alert_rule_test:
+      - { alertname: RinglaneBrokerDown, eval_time: 4m }
+      - alertname: RinglaneBrokerDown
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ringlane, instance: a }
+            exp_annotations:
+              summary: "a does not serve metrics."
+              description: "It is down, unreachable or still recovering. Its /ready says which."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_healthy{job="ringlane",instance="a"}
+        values: 0+0x40
+      - series: ringlane_healthy{job="ringlane-ok",instance="a"}
+        values: 1+0x40
+    alert_rule_test:
+      - { alertname: RinglaneUnhealthy, eval_time: 4m }
+      - alertname: RinglaneUnhealthy
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, instance: a }
+            exp_annotations:
+              summary: "a fails its health check."
+              description: "Its /health names the cause."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_active_controller{job="ringlane",instance="a"}
+        values: 0+0x40
+      - series: ringlane_active_controller{job="ringlane-ok",instance="a"}
+        values: 1+0x40
+    alert_rule_test:
+      - { alertname: RinglaneNoActiveController, eval_time: 0m }
+      - alertname: RinglaneNoActiveController
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ringlane }
+            exp_annotations:
+              summary: "No controller is active."
+              description: >-
+                Leaders cannot be elected, and metadata cannot change. Start a majority of the
+                controllers.
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_partitions_without_leader{job="ringlane",instance="a"}
+        values: 2+0x40
+      - series: ringlane_partitions_without_leader{job="ringlane-ok",instance="a"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglanePartitionsOffline, eval_time: 0m }
+      - alertname: RinglanePartitionsOffline
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ringlane }
+            exp_annotations:
+              summary: "2 partitions have no leader."
+              description: >-
+                Start the brokers that hold them. `ringlane cluster status` lists them.
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_partitions_below_min_isr{job="ringlane",instance="a"}
+        values: 2+0x40
+      - series: ringlane_partitions_below_min_isr{job="ringlane-ok",instance="a"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneBelowMinIsr, eval_time: 0m }
+      - alertname: RinglaneBelowMinIsr
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ringlane }
+            exp_annotations:
+              summary: "2 partitions reject acks=all."
+              description: "Too few replicas are in sync. `ringlane cluster status` lists them."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_replicas_out_of_sync{job="ringlane",instance="a"}
+        values: 2+0x40
+      - series: ringlane_replicas_out_of_sync{job="ringlane-ok",instance="a"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneReplicasOutOfSync, eval_time: 14m }
+      - alertname: RinglaneReplicasOutOfSync
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane }
+            exp_annotations:
+              summary: "2 replicas are out of sync."
+              description: >-
+                Unless they are being moved, another failure may make their partitions unavailable.
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_brokers_unreachable{job="ringlane",instance="a"}
+        values: 2+0x40
+      - series: ringlane_brokers_unreachable{job="ringlane-ok",instance="a"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneBrokersUnreachable, eval_time: 4m }
+      - alertname: RinglaneBrokersUnreachable
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, instance: a }
+            exp_annotations:
+              summary: "a cannot reach 2 live brokers."
+              description: "Check the network and advertised.listeners."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_log_directory_online{job="ringlane",instance="a",directory="/d"}
+        values: 0+0x40
+      - series: ringlane_log_directory_online{job="ringlane-ok",instance="a",directory="/d"}
+        values: 1+0x40
+    alert_rule_test:
+      - { alertname: RinglaneDiskFailed, eval_time: 0m }
+      - alertname: RinglaneDiskFailed
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ringlane, instance: a, directory: /d }
+            exp_annotations:
+              summary: "/d on a is offline."
+              description: "The broker's log has the I/O error. Repair or replace the disk."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_volume_free_bytes{job="ringlane",instance="a",directory="/d"}
+        values: 9+0x40
+      - series: ringlane_volume_bytes{job="ringlane",instance="a",directory="/d"}
+        values: 100+0x40
+      - series: ringlane_volume_free_bytes{job="ringlane-ok",instance="a",directory="/d"}
+        values: 11+0x40
+      - series: ringlane_volume_bytes{job="ringlane-ok",instance="a",directory="/d"}
+        values: 100+0x40
+    alert_rule_test:
+      - { alertname: RinglaneDiskAlmostFull, eval_time: 4m }
+      - alertname: RinglaneDiskAlmostFull
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ringlane, instance: a, directory: /d }
+            exp_annotations:
+              summary: "/d on a is over 90 % full."
+              description: "A full disk rejects writes. Lower retention, rebalance, or add space."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_volume_free_bytes{job="ringlane",instance="a",directory="/d"}
+        values: 300-2x40
+      - series: ringlane_volume_bytes{job="ringlane",instance="a",directory="/d"}
+        values: 1000+0x40
+      - series: ringlane_volume_free_bytes{job="ringlane-ok",instance="a",directory="/d"}
+        values: 300+0x40
+      - series: ringlane_volume_bytes{job="ringlane-ok",instance="a",directory="/d"}
+        values: 1000+0x40
+    alert_rule_test:
+      - { alertname: RinglaneDiskFillingUp, eval_time: 29m }
+      - alertname: RinglaneDiskFillingUp
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, instance: a, directory: /d }
+            exp_annotations:
+              summary: "/d on a fills within 6 hours."
+              description: "Lower retention, rebalance, or add space."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_replicas_faulty{job="ringlane",instance="a",fault="damaged"}
+        values: 2+0x40
+      - series: ringlane_replicas_faulty{job="ringlane-ok",instance="a",fault="damaged"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneReplicasFaulty, eval_time: 14m }
+      - alertname: RinglaneReplicasFaulty
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, instance: a, fault: damaged }
+            exp_annotations:
+              summary: "a has damaged replicas."
+              description: "The broker's log says why it cannot repair them."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_shard_cpu_seconds_total{job="ringlane",instance="a",shard="0"}
+        values: 0+58x40
+      - series: ringlane_shard_cpu_seconds_total{job="ringlane-ok",instance="a",shard="0"}
+        values: 0+50x40
+    alert_rule_test:
+      - { alertname: RinglaneCoreSaturated, eval_time: 14m }
+      - alertname: RinglaneCoreSaturated
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, instance: a, shard: "0" }
+            exp_annotations:
+              summary: "Core 0 of a is saturated."
+              description: "Run `ringlane cluster rebalance`, or add partitions or cores."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_partitions_with_late_transactions{job="ringlane",instance="a"}
+        values: 2+0x40
+      - series: ringlane_partitions_with_late_transactions{job="ringlane-ok",instance="a"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneTransactionHangs, eval_time: 4m }
+      - alertname: RinglaneTransactionHangs
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, instance: a }
+            exp_annotations:
+              summary: "A transaction hangs on a."
+              description: >-
+                It blocks read_committed consumers. Find it with `ringlane transaction`.
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_partition_end_offset{job="ringlane",instance="a",topic="t",partition="0"}
+        values: 20000+100x40
+      - series:
+          ringlane_group_offset{job="ringlane",instance="b",group="g",topic="t",partition="0"}
+        values: 0+10x40
+      - series:
+          ringlane_partition_end_offset{job="ringlane-ok",instance="a",topic="t",partition="0"}
+        values: 20000+100x40
+      - series:
+          ringlane_group_offset{job="ringlane-ok",instance="b",group="g",topic="t",partition="0"}
+        values: 0+200x40
+    alert_rule_test:
+      - { alertname: RinglaneGroupFallsBehind, eval_time: 14m }
+      - alertname: RinglaneGroupFallsBehind
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, group: g, topic: t }
+            exp_annotations:
+              summary: "The lag of g in t keeps growing."
+              description: "Start or add consumers, or delete the group if it is unused."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_share_pending_dead_letters{job="ringlane",instance="a",group="g"}
+        values: 2+0x40
+      - series: ringlane_share_pending_dead_letters{job="ringlane-ok",instance="a",group="g"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneDeadLettersPending, eval_time: 4m }
+      - alertname: RinglaneDeadLettersPending
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, group: g }
+            exp_annotations:
+              summary: "The share group g cannot write its dead letters."
+              description: "Check that its dead-letter topic exists and takes writes."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_tls_certificate_expiry_timestamp_seconds{
+          job="ringlane",instance="a",listener="SSL"}
+        values: 86400+0x40
+      - series: ringlane_tls_certificate_expiry_timestamp_seconds{
+          job="ringlane-ok",instance="a",listener="SSL"}
+        values: 8640000+0x40
+    alert_rule_test:
+      - { alertname: RinglaneCertificateExpires, eval_time: 4m }
+      - alertname: RinglaneCertificateExpires
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, instance: a, listener: SSL }
+            exp_annotations:
+              summary: "The certificate of SSL expires within 14 days."
+              description: "Replace its key store. The broker reloads it without a restart."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_tls_reload_failing{job="ringlane",instance="a",listener="SSL"}
+        values: 1+0x40
+      - series: ringlane_tls_reload_failing{job="ringlane-ok",instance="a",listener="SSL"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneTlsReloadFails, eval_time: 4m }
+      - alertname: RinglaneTlsReloadFails
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, instance: a, listener: SSL }
+            exp_annotations:
+              summary: "a rejects the new keys of SSL."
+              description: >-
+                The old keys stay in use until a restart. The broker's log has the cause.
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_balancer_blocked_replicas{job="ringlane",instance="a"}
+        values: 2+0x40
+      - series: ringlane_balancer_blocked_replicas{job="ringlane-ok",instance="a"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneMovesBlocked, eval_time: 14m }
+      - alertname: RinglaneMovesBlocked
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane }
+            exp_annotations:
+              summary: "2 replicas cannot leave their broker."
+              description: "`ringlane cluster moves` gives the reason for each."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_remote_store_up{job="ringlane",instance="a"}
+        values: 0+0x40
+      - series: ringlane_remote_store_up{job="ringlane-ok",instance="a"}
+        values: 1+0x40
+    alert_rule_test:
+      - { alertname: RinglaneRemoteStoreDown, eval_time: 9m }
+      - alertname: RinglaneRemoteStoreDown
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, instance: a }
+            exp_annotations:
+              summary: "a cannot use the object store."
+              description: >-
+                Local disks fill, and old records are unreadable. The broker's log has the cause.
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_mirror_source_up{job="ringlane",instance="a",mirror="m"}
+        values: 0+0x40
+      - series: ringlane_mirror_source_up{job="ringlane-ok",instance="a",mirror="m"}
+        values: 1+0x40
+    alert_rule_test:
+      - { alertname: RinglaneMirrorFails, eval_time: 9m }
+      - alertname: RinglaneMirrorFails
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, mirror: m }
+            exp_annotations:
+              summary: "The mirror m does not follow its source."
+              description: "`ringlane mirror status` names the cause."

@@ -39,9 +39,12 @@ struct Parcel {
 pub(super) async fn run(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     let (for_release, for_adoption) = (image.clone(), image.clone());
     let release = move |shard: &Rc<Shard>| release_all(shard.clone(), for_release.clone());
-    let parcels = shard.router.call_all(shard, release).await.concat();
+    let (parcels, kept): (Vec<_>, Vec<_>) =
+        shard.router.call_all(shard, release).await.into_iter().unzip();
+    let parcels = parcels.concat();
     move_back(shard, image, &parcels);
-    let mut pending: BTreeSet<_> = parcels.iter().map(|parcel| parcel.key).collect();
+    let mut pending: BTreeSet<_> =
+        parcels.iter().map(|parcel| parcel.key).chain(kept.concat()).collect();
     let adopt =
         move |shard: &Rc<Shard>| adopt_all(shard.clone(), for_adoption.clone(), parcels.clone());
     for adopted in shard.router.call_all(shard, adopt).await.concat() {
@@ -55,12 +58,24 @@ fn own_core(shard: &Shard) -> CoreIndex {
     CoreIndex(shard.reactor.shard().0)
 }
 
-async fn release_all(shard: Rc<Shard>, image: Arc<ClusterImage>) -> Vec<Parcel> {
+/// Also returns the partitions that stay, because a newer image lets them lead here again: a leader
+/// must not lose its state within an epoch.
+async fn release_all(
+    shard: Rc<Shard>,
+    image: Arc<ClusterImage>,
+) -> (Vec<Parcel>, Vec<PartitionKey>) {
     let has_moved = |key| core_of(&shard, &image, key).is_some_and(|to| to != own_core(&shard));
     // The new shard finds by itself that it cannot open these.
     shard.partitions.forget_offline(has_moved);
     let mut all: Vec<_> = shard.logs.handovers.departing.take().into_values().collect();
+    let mut kept = Vec::new();
     for partition in shard.partitions.remove(has_moved) {
+        if partition.leads() {
+            kept.push(partition.key);
+            part_of(&shard, &image, partition.key).update(&partition);
+            shard.partitions.take_up(partition);
+            continue;
+        }
         roles::resign(&shard, &partition);
         shard.logs.relocations.cancel(partition.key);
         partition.stop();
@@ -70,7 +85,7 @@ async fn release_all(shard: Rc<Shard>, image: Arc<ClusterImage>) -> Vec<Parcel> 
     let own = shard.clone();
     let release = async move |departing: Departing| release(&own, &image, departing).await;
     let parcels = shard.reactor.for_each(Queue::Client, AT_ONCE_MAX, all, release).await;
-    parcels.into_iter().flatten().collect()
+    (parcels.into_iter().flatten().collect(), kept)
 }
 
 /// Returns `None` if the replica was deleted or has returned meanwhile.

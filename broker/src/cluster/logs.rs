@@ -106,7 +106,7 @@ impl TopicPart {
         self.topic.partition(index).expect("an owned partition is in its topic")
     }
 
-    fn update(&self, partition: &Partition) {
+    pub(super) fn update(&self, partition: &Partition) {
         partition.set_config(self.config.clone(), self.log_config.clone());
     }
 

@@ -165,6 +165,9 @@ apis! {
     StreamsGroupHeartbeat => groups::streams_group_heartbeat,
         [Read Group, Describe Topic, Create Topic, Create Cluster] audited;
     StreamsGroupDescribe => groups::streams_group_describe, [Describe Group, Describe Topic];
+    DescribeShareGroupOffsets => share::describe_offsets, [Describe Group, Describe Topic];
+    AlterShareGroupOffsets => share::alter_offsets, [Read Group, Read Topic] audited;
+    DeleteShareGroupOffsets => share::delete_offsets, [Delete Group, Read Topic] audited;
     StreamsGroupTopologyDescriptionUpdate => groups::streams_topology_description, [Read Group];
     UnregisterController => admin::unregister_controller, [Alter Cluster] audited;
     Manage => manage,

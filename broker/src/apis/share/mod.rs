@@ -2,7 +2,10 @@
 //! membership are in `groups`.
 
 mod acknowledgements;
+pub(super) mod alter_offsets;
+pub(super) mod delete_offsets;
 pub(super) mod delete_state;
+pub(super) mod describe_offsets;
 pub(super) mod initialize_state;
 pub(super) mod log_bounds;
 mod queues;

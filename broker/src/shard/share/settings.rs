@@ -12,11 +12,12 @@ use crate::config::{BrokerConfig, GroupSettings};
 use crate::shard::Shard;
 
 /// Clients choose group ids, so the cache is cleared at this size.
-const CACHED_GROUPS_MAX: usize = 4096;
+const CACHE_BYTES_MAX: usize = 8 << 20;
 
 #[derive(Default)]
 pub(super) struct Cache {
     image_version: Cell<u64>,
+    bytes: Cell<usize>,
     groups: RefCell<BTreeMap<String, Rc<ShareSettings>>>,
 }
 
@@ -44,7 +45,8 @@ impl ShareSettings {
         let (cache, image) = (&shard.share.settings, shard.image.current());
         let mut groups = cache.groups.borrow_mut();
         let is_outdated = cache.image_version.replace(image.version()) != image.version();
-        if is_outdated || groups.len() > CACHED_GROUPS_MAX {
+        if is_outdated || cache.bytes.get() > CACHE_BYTES_MAX {
+            cache.bytes.set(0);
             groups.clear();
         }
         if let Some(settings) = groups.get(group) {
@@ -58,6 +60,7 @@ impl ShareSettings {
             survey: Survey::default(),
             group: resolved,
         });
+        cache.bytes.set(cache.bytes.get() + group.len() + size_of::<Self>());
         groups.insert(group.to_owned(), settings.clone());
         settings
     }

@@ -19,6 +19,7 @@ pub mod page;
 pub mod paper;
 pub mod percentiles;
 pub mod proc;
+mod queue;
 pub mod record;
 pub mod report;
 pub mod result;

@@ -5,6 +5,7 @@ mod diff;
 mod failure;
 mod history;
 mod paper;
+mod queue;
 mod run;
 mod scenario;
 mod sweep;
@@ -42,6 +43,7 @@ enum Command {
     Diff(diff::Diff),
     History(history::History),
     Paper(paper::Paper),
+    Queue(queue::Queue),
 }
 
 /// Parses the arguments and carries them out.
@@ -53,6 +55,7 @@ pub fn run() -> ExitCode {
         Command::Diff(diff) => diff.run(),
         Command::History(history) => history.run(),
         Command::Paper(paper) => paper.run(),
+        Command::Queue(queue) => queue.run(),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -175,7 +175,7 @@ fn check_cpus(cpus: Vec<usize>) -> Result<Vec<usize>, Failure> {
 }
 
 /// Returns the process behind the first address where something may answer, if it is on this host.
-fn pid_of(target: &str) -> Option<u32> {
+pub(super) fn pid_of(target: &str) -> Option<u32> {
     let resolved = addresses(target).filter_map(|address| {
         let (host, port) = address.rsplit_once(':')?;
         let host = host.trim_start_matches('[').trim_end_matches(']');

@@ -31,7 +31,7 @@ const ACKS_TIMEOUT_MS: i32 = 30_000;
 ///
 /// # Errors
 /// Those of `work` as a sentence; when there can be no shard.
-pub(super) fn on_shard<T, F>(
+pub(crate) fn on_shard<T, F>(
     cpu: usize,
     work: impl Fn(Reactor) -> F + Send + Clone + 'static,
 ) -> Result<T, String>

@@ -136,6 +136,23 @@ impl Client {
         }
     }
 
+    /// Returns a `ringlane-client` with the same bootstrap servers and credentials.
+    pub(crate) async fn library(&self) -> ringlane_client::Client {
+        let brokers = match &self.bootstrap {
+            Bootstrap::One(broker) => std::slice::from_ref(broker),
+            Bootstrap::Several(brokers, _) => brokers,
+        };
+        let port = brokers[0].port();
+        let addresses = brokers.iter().enumerate().map(|(index, broker)| {
+            let host =
+                if self.uses_names { bootstrap_name(index) } else { broker.ip().to_string() };
+            format!("{host}:{port}")
+        });
+        let dialer = crate::credentials::dialer(&self.reactor, port).await.expect("valid keys");
+        let config = ringlane_client::ClientConfig::new(addresses);
+        ringlane_client::Client::new_with(&self.reactor, config, dialer)
+    }
+
     /// Where it runs.
     pub fn reactor(&self) -> &Reactor {
         &self.reactor

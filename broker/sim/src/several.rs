@@ -18,6 +18,7 @@ mod mixed_group;
 pub mod network;
 mod one_leader_in_an_epoch;
 mod operator;
+mod queues;
 mod replicas_are_equal;
 mod secured;
 pub mod seeds;

@@ -3,7 +3,7 @@
 #
 #   KAFKA_BOOTSTRAP=host:port   check a broker that already runs (stock Kafka must pass every check too)
 #   RINGLANE=path               the broker to start (default: the release build)
-#   CLIENTS_PORT=port           where the broker listens that is started alone (default: a free port)
+#   CLIENTS_PORT=port           where the first broker listens (default: a free port)
 #   CLIENTS_CACHE=dir           where downloaded clients are kept (default: ~/.cache/ringlane-clients)
 # The scripts that source it use what it sets.
 # shellcheck shell=bash disable=SC2034
@@ -53,6 +53,7 @@ start_cluster() {
   stop_brokers
   local port node voters=""
   port=$(PYTHONPATH=$root/broker/benches python3 -B -c 'import common; print(common.free_port(6))')
+  port=${CLIENTS_PORT:-$port}
   for node in 1 2 3; do voters+=,$node@127.0.0.1:$((port + 2 + node)); done
   for node in 1 2 3; do
     launch "node.id=$node" "controller.quorum.voters=${voters:1}" controller.listener.names=CONTROLLER \

@@ -13,6 +13,7 @@ use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::guarded::{self, Guarded};
 use super::logins::{self, Logins};
+use super::queues::Queues;
 use super::secured::{self, Security};
 use super::{
     Brokers, balancing, images_are_equal, network, one_leader_in_an_epoch, operator,
@@ -51,6 +52,7 @@ struct Clients {
     cleaned: Vec<cleanup::Topic>,
     guarded: Guarded,
     logins: Logins,
+    queues: Queues,
 }
 
 /// Runs `seed` with `count` brokers; on failure prints how to replay it.
@@ -171,7 +173,8 @@ impl Clients {
         }
         super::browser::start(brokers, &work);
         let logins = Logins::start(brokers, &work);
-        Self { work, shop, cleaned, guarded, logins }
+        let queues = Queues::start(brokers, &work, replicas_max.min(replicas));
+        Self { work, shop, cleaned, guarded, logins, queues }
     }
 
     async fn audit(self, mut client: Client) -> Result<(), Violation> {
@@ -180,6 +183,7 @@ impl Clients {
             shop.audit(&mut client).await?;
         }
         self.guarded.audit(&mut client).await;
+        Box::pin(self.queues.audit(&mut client)).await;
         for topic in &self.cleaned {
             cleanup::audit(topic, &mut client).await;
         }

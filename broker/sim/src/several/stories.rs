@@ -27,6 +27,7 @@ mod min_insync_replicas;
 mod network_fails;
 mod new_disk_and_killed;
 mod power_cut_everywhere;
+mod queues;
 mod quorum_is_described;
 mod quorum_is_recovered;
 mod quotas;

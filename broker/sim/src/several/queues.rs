@@ -1,0 +1,191 @@
+//! A workload for share groups. Its members accept, release, reject, renew, overrun their locks
+//! and crash, on topics with delays, priorities and dead letters. `ledger` has the invariants.
+
+mod ledger;
+mod member;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_batch::{BatchBuilder, BatchFields, Codec, Header, TimestampMs};
+use ringlane_client::groups::{self, GroupType};
+use ringlane_client::{Admin, ConfigChange};
+use ringlane_reactor::{Queue, Rng};
+
+use super::Brokers;
+use crate::client::{Acks, Client, ProduceSpec, TopicSpec};
+use crate::workload::{Work, create_topic_with, pause, retry_after};
+use ledger::Ledger;
+
+const GROUP: &str = "workers";
+const TOPICS: [&str; 2] = ["queue-high", "queue-low"];
+const DEAD_LETTERS: &str = "dlq.queue";
+const BATCHES_MAX: usize = 40;
+const LOCK: Duration = Duration::from_secs(2);
+
+/// Makes the state topic small and often compacted, and allows short locks.
+pub(super) fn configure(brokers: &mut Brokers) {
+    brokers.set("share.coordinator.state.topic.num.partitions=2");
+    brokers.set("share.coordinator.state.topic.segment.bytes=8192");
+    brokers.set("log.cleaner.backoff.ms=500");
+    brokers.set("group.share.min.record.lock.duration.ms=1000");
+}
+
+/// Changes group settings, each given as `key=value`.
+pub(super) async fn set_group(client: &ringlane_client::Client, group: &str, settings: &[&str]) {
+    let pairs = settings.iter().filter_map(|setting| setting.split_once('='));
+    let changes: Vec<_> = pairs.map(|(key, to)| ConfigChange::Set(key.into(), to.into())).collect();
+    // A new cluster refuses them until it has raised its metadata level.
+    while let Err(error) = Admin::new(client).alter_group_configs(group, &changes).await {
+        tracing::info!("cannot configure the share group yet: {error}");
+        client.reactor().sleep(Duration::from_millis(500)).await;
+    }
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Queues {
+    ledger: Rc<RefCell<Ledger>>,
+    /// The start offsets of the group once it has drained its topics.
+    drained: Rc<RefCell<BTreeMap<String, i64>>>,
+}
+
+impl Queues {
+    /// Starts the workload in one seed of four.
+    pub(super) fn start(brokers: &mut Brokers, work: &Work, replicas: i16) -> Self {
+        let queues = Self::default();
+        let mut rng = Rng::new(brokers.simulation.seed() ^ 0x7175_6575_6573_0000);
+        if rng.one_in(4) {
+            tracing::info!("starting a share group");
+            configure(brokers);
+            let ranges_max = if rng.one_in(4) { 3 } else { 10_000 };
+            brokers.set(&format!("ringlane.share.partition.max.waiting.ranges={ranges_max}"));
+            let own = queues.clone();
+            work.spawn(brokers, "queues".into(), rng, move |work, client, rng| {
+                own.clone().run(work, client, rng, replicas)
+            });
+        }
+        queues
+    }
+
+    /// The members share one host, and so the clock of the ledger.
+    async fn run(self, work: Work, mut client: Client, mut rng: Rng, replicas: i16) {
+        let library = client.library().await;
+        // A broker that knows the topics then knows the settings.
+        set_group(&library, GROUP, &draw_settings(&mut rng)).await;
+        for name in TOPICS.into_iter().chain([DEAD_LETTERS]) {
+            let settings = [
+                ("errors.deadletterqueue.group.enable", (name == DEAD_LETTERS).to_string()),
+                // Clocks jump.
+                ("message.timestamp.after.max.ms", i64::MAX.to_string()),
+            ];
+            let spec = TopicSpec { replicas, ..TopicSpec::durable(name, 1) };
+            create_topic_with(&work, &mut client, &spec, &settings).await;
+        }
+        let mut members = Vec::new();
+        for _ in 0..2 + rng.below(2) {
+            let own = Rng::new(rng.next_u64());
+            let member = member::run(client.library().await, self.ledger.clone(), own);
+            members.push(client.reactor().spawn(Queue::Client, member));
+        }
+        produce(&work, &mut client, &mut rng).await;
+        self.drain(&mut client, &library).await;
+    }
+
+    async fn drain(&self, client: &mut Client, library: &ringlane_client::Client) {
+        for topic in TOPICS {
+            let end = read_all(client, topic).await.len() as i64;
+            while start_offset(library, topic).await < Some(end) {
+                client.reactor().sleep(Duration::from_secs(1)).await;
+            }
+            tracing::info!(topic, end, "the share group has drained a topic");
+            self.drained.borrow_mut().insert(topic.to_owned(), end);
+        }
+        // The offsets that were described may still be on their way to the other replicas.
+        client.reactor().sleep(LOCK).await;
+    }
+
+    /// Checks that every record was accepted or has a dead letter, and that it stays settled.
+    pub(super) async fn audit(&self, client: &mut Client) {
+        let drained = self.drained.borrow().clone();
+        for (topic, end) in drained {
+            let (library, dead) = (client.library().await, read_all(client, DEAD_LETTERS).await);
+            for value in &read_all(client, &topic).await[..end as usize] {
+                self.ledger.borrow().check_settled(value, dead.contains(value));
+            }
+            let mut start = None;
+            for _ in 0..20 {
+                start = start_offset(&library, &topic).await;
+                if start.is_some() {
+                    break;
+                }
+                client.back_off().await;
+            }
+            assert!(start >= Some(end), "queues: {topic} was drained to {end}, now at {start:?}");
+        }
+    }
+}
+
+fn draw_settings(rng: &mut Rng) -> Vec<&'static str> {
+    let always = [
+        "share.auto.offset.reset=earliest",
+        "share.record.lock.duration.ms=2000",
+        "share.delivery.count.limit=10",
+        "errors.deadletterqueue.topic.name=dlq.queue",
+        "errors.deadletterqueue.copy.record.enable=true",
+        "ringlane.share.retry.backoff.max.ms=400",
+    ];
+    let sometimes = [
+        "share.isolation.level=read_committed",
+        "ringlane.share.retry.backoff.ms=50",
+        "ringlane.share.delay.max.ms=10000",
+        "ringlane.share.topic.priority=queue-high",
+    ];
+    always.into_iter().chain(sometimes.into_iter().filter(|_| rng.one_in(2))).collect()
+}
+
+/// Sends each batch once, so that every value in the logs is unique.
+async fn produce(work: &Work, client: &mut Client, rng: &mut Rng) {
+    for number in (0..BATCHES_MAX).take_while(|number| *number < 5 || !work.is_stopping()) {
+        let mut builder = BatchBuilder::new(Codec::None);
+        for index in 0..1 + rng.below(8) {
+            let prefix = if rng.one_in(25) { member::POISON } else { "job" };
+            let (value, delay) =
+                (format!("{prefix}-{number}-{index}"), rng.below(20_000).to_string());
+            let header = Header { key: b"ringlane-delay-ms", value: Some(delay.as_bytes()) };
+            let now = TimestampMs(client.reactor().wall_clock_ms());
+            let headers = rng.one_in(3).then_some(header);
+            builder.append(now, None, Some(value.as_bytes()), headers.as_slice());
+        }
+        let (topic, batch) =
+            (TOPICS[rng.below(2) as usize], builder.finish(&BatchFields::default()));
+        let spec = ProduceSpec { topic, partition: 0, acks: Acks::All, batch };
+        if let Err(failure) = client.produce(&spec).await {
+            retry_after(client, &failure, "producing to a queue").await;
+        }
+        pause(client, rng, 1500).await;
+    }
+    while !work.is_stopping() {
+        pause(client, rng, 1500).await;
+    }
+}
+
+async fn start_offset(library: &ringlane_client::Client, topic: &str) -> Option<i64> {
+    let offsets = groups::offsets(library, GROUP, GroupType::Share).await.ok()?;
+    offsets.iter().find(|found| found.topic == topic).map(|found| found.offset)
+}
+
+/// Returns the values of a topic's first partition.
+pub(super) async fn read_all(client: &mut Client, topic: &str) -> Vec<String> {
+    let mut values = Vec::new();
+    loop {
+        match client.fetch(topic, 0, values.len() as i64, 0).await {
+            Ok(fetched) if fetched.records.is_empty() => return values,
+            Ok(fetched) => {
+                values.extend(fetched.records.iter().map(|it| it.value.escape_ascii().to_string()));
+            }
+            Err(failure) => retry_after(client, &failure, "reading a queue").await,
+        }
+    }
+}

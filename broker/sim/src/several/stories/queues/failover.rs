@@ -1,0 +1,51 @@
+//! Acknowledgements outlive leaders and coordinators.
+
+use ringlane_reactor::sim::CrashKind;
+
+use super::protocol::Session;
+use super::*;
+use crate::several::operator;
+use crate::several::stories::leader_and_follower;
+
+#[test]
+fn acknowledgements_and_delivery_counts_survive_a_power_cut_everywhere() {
+    let mut brokers = start(&[], &[]);
+    run(&mut brokers, async |client| {
+        produce(client, (TOPIC, 0), &["a", "b", "c", "d"]).await;
+        let mut consumer = join(client);
+        let records = consumer.poll().await.unwrap();
+        consumer.acknowledge(&records, 0..1, Acknowledge::Accept).await.unwrap();
+        consumer.acknowledge(&records, 1..2, Acknowledge::Release).await.unwrap();
+        consumer.acknowledge(&records, 2..4, Acknowledge::Reject).await.unwrap();
+    });
+    brokers.nodes().for_each(|node| brokers.crash(node, CrashKind::Power));
+    brokers.start();
+    brokers.wait_in_sync();
+    assert_eq!(run(&mut brokers, progress), (Some(1), Some(1)));
+    assert_eq!(run(&mut brokers, drain), ["b/2"]);
+}
+
+#[test]
+fn a_leader_that_is_cut_off_delivers_nothing_that_its_successor_could_settle() {
+    let mut brokers = start(&[], &[]);
+    run(&mut brokers, async |client| reset(client, 0).await.unwrap());
+    let (leader, _) = leader_and_follower(&mut brokers);
+    operator::lead_everything(&mut brokers, leader);
+    let mut session = brokers.client_of(leader, Session::open);
+    run(&mut brokers, async |client| produce(client, (TOPIC, 0), &["a"]).await);
+    brokers.isolate(leader);
+    let fetched = brokers.client(|_| async move { session.try_fetch(|_| {}).await });
+    assert_eq!(fetched.map_or(0, |fetched| fetched.records), 0);
+    brokers.heal();
+    brokers.wait_in_sync();
+    assert_eq!(run(&mut brokers, drain).len(), 1);
+}
+
+#[test]
+fn the_records_of_a_crashed_member_are_released_before_their_locks_expire() {
+    run(&mut start(&[], &[]), async |client| {
+        produce(client, (TOPIC, 0), &["a"]).await;
+        join(client).poll().await.unwrap();
+        assert_eq!(drain(client).await, ["a/2"]);
+    });
+}

@@ -1,0 +1,118 @@
+//! Dead letters, back-off, delays, priorities and transactions.
+
+use ringlane_client::{ConfigChange, ConfigResource};
+use ringlane_reactor::sim::CrashKind;
+
+use super::*;
+use crate::several::stories::leader_and_follower;
+
+const DEAD_LETTERS: &[&str] = &[
+    "errors.deadletterqueue.topic.name=dlq.orders",
+    "errors.deadletterqueue.copy.record.enable=true",
+    "share.delivery.count.limit=2",
+    "share.record.lock.duration.ms=1000",
+];
+
+fn dead_letters(brokers: &mut Brokers) -> Vec<String> {
+    brokers.simulation.run_for(SECOND * 3);
+    brokers.client(|mut client| async move { queues::read_all(&mut client, "dlq.orders").await })
+}
+
+#[test]
+fn a_rejected_record_is_settled_only_once_its_dead_letter_is_written() {
+    let mut brokers = start(DEAD_LETTERS, &[]);
+    run(&mut brokers, async |client| {
+        produce(client, (TOPIC, 0), &["bad"]).await;
+        let mut consumer = join(client);
+        let records = consumer.poll().await.unwrap();
+        consumer.acknowledge_all(&records, Acknowledge::Reject).await.unwrap();
+        Admin::new(client).create_topic(&NewTopic::new("dlq.orders", 1)).await.unwrap();
+    });
+    let (leader, _) = leader_and_follower(&mut brokers);
+    brokers.crash(leader, CrashKind::Power);
+    brokers.wait_without(leader);
+    run(&mut brokers, async |client| {
+        produce(client, (TOPIC, 0), &["good"]).await;
+        assert_eq!(drain(client).await, ["good/1"]);
+        assert_eq!(progress(client).await, (Some(0), Some(1)));
+        let enable = ConfigChange::Set("errors.deadletterqueue.group.enable".into(), "true".into());
+        let topic = ConfigResource::Topic("dlq.orders".into());
+        Admin::new(client).alter_configs(&topic, &[enable]).await.unwrap();
+    });
+    assert_eq!(dead_letters(&mut brokers), ["bad"]);
+    assert_eq!(run(&mut brokers, progress), (Some(2), Some(0)));
+}
+
+#[test]
+fn expired_locks_lead_to_a_dead_letter_in_a_topic_that_is_created_for_it() {
+    let mut brokers =
+        start(DEAD_LETTERS, &["errors.deadletterqueue.auto.create.topics.enable=true"]);
+    run(&mut brokers, async |client| {
+        produce(client, (TOPIC, 0), &["slow"]).await;
+        let mut consumer = join(client);
+        assert_eq!(values(&consumer.poll().await.unwrap()), ["slow/1"]);
+        assert_eq!(values(&consumer.poll().await.unwrap()), ["slow/2"]);
+    });
+    assert_eq!(dead_letters(&mut brokers), ["slow"]);
+}
+
+#[test]
+fn delayed_and_released_records_wake_a_waiting_fetch_when_they_are_due() {
+    let settings = &["ringlane.share.delay.max.ms=60000", "ringlane.share.retry.backoff.ms=2000"];
+    run(&mut start(settings, &[]), async |client| {
+        let mut config = ShareConfig::new(GROUP, [TOPIC]);
+        config.max_wait = SECOND * 20;
+        let mut consumer = ShareConsumer::new(client, config);
+        assert!(client.reactor().timeout(SECOND * 4, consumer.poll()).await.is_err());
+        let began = client.reactor().now();
+        produce(client, (TOPIC, 0), &["a+5100", "b"]).await;
+        for (expected, second) in [("b/1", 0), ("b/2", 2), ("a+5100/1", 5), ("b/3", 6)] {
+            let records = consumer.poll().await.unwrap();
+            assert_eq!(values(&records), [expected]);
+            assert_eq!((client.reactor().now() - began).as_secs(), second, "{expected}");
+            consumer.acknowledge_all(&records, Acknowledge::Release).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_topic_waits_while_one_of_higher_priority_has_records_on_another_broker() {
+    run(&mut start(&["ringlane.share.topic.priority=unused,orders"], &[]), async |client| {
+        for topic in ["low", "unused"] {
+            Admin::new(client).create_topic(&NewTopic::new(topic, 3)).await.unwrap();
+            for partition in 0..3 {
+                produce(client, (topic, partition), &["x"]).await;
+            }
+        }
+        produce(client, (TOPIC, 0), &["x"; 8]).await;
+        let mut config = ShareConfig::new(GROUP, ["low", TOPIC]);
+        (config.records_max, config.is_strict) = (1, true);
+        let (mut consumer, mut topics) = (ShareConsumer::new(client, config), Vec::new());
+        for _ in 0..11 {
+            let records = consumer.poll().await.unwrap();
+            client.reactor().sleep(SECOND / 5).await;
+            consumer.acknowledge_all(&records, Acknowledge::Accept).await.unwrap();
+            topics.push(records.topic.to_string());
+        }
+        // The others are free as soon as the last urgent record is locked.
+        assert_eq!(topics[..7], [TOPIC; 7], "{topics:?}");
+    });
+}
+
+#[test]
+fn read_committed_waits_for_open_transactions_and_skips_aborted_ones() {
+    run(&mut start(&["share.isolation.level=read_committed"], &[]), async |client| {
+        let config = ProducerConfig { transactional_id: Some("t".into()), ..Default::default() };
+        let producer = Producer::new(client, config);
+        producer.init_transactions().await.unwrap();
+        producer.begin_transaction().unwrap();
+        send(&producer, (TOPIC, 0), &["aborted"]).await;
+        producer.abort_transaction().await.unwrap();
+        producer.begin_transaction().unwrap();
+        send(&producer, (TOPIC, 0), &["committed"]).await;
+        assert_eq!(drain(client).await, NOTHING);
+        producer.commit_transaction().await.unwrap();
+        assert_eq!(drain(client).await, ["committed/1"]);
+        assert_eq!(progress(client).await, (Some(4), Some(0)));
+    });
+}

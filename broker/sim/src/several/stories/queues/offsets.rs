@@ -1,0 +1,49 @@
+//! Where a share group starts, and how an operator moves it.
+
+use ringlane_wire::ErrorCode;
+
+use super::*;
+
+#[test]
+fn a_leader_drops_its_state_after_a_reset_or_a_deletion() {
+    run(&mut start(&[], &[]), async |client| {
+        produce(client, (TOPIC, 0), &["a", "b"]).await;
+        let mut member = join(client);
+        member.poll().await.unwrap();
+        assert_eq!(reset(client, 1).await.unwrap_err().code(), Some(ErrorCode::NON_EMPTY_GROUP));
+        member.close().await.unwrap();
+        assert_eq!(drain(client).await, ["a/2", "b/2"]);
+        Admin::new(client).delete_group(GROUP).await.unwrap();
+        queues::set_group(client, GROUP, &["share.auto.offset.reset=by_duration:PT1H"]).await;
+        assert_eq!(drain(client).await, ["a/1", "b/1"]);
+        reset(client, 1).await.unwrap();
+        assert_eq!(drain(client).await, ["b/1"]);
+        groups::delete_offsets(client, GROUP, GroupType::Share, TOPIC).await.unwrap();
+        assert_eq!(progress(client).await, (None, None));
+        assert_eq!(drain(client).await, ["a/1", "b/1"]);
+    });
+}
+
+#[test]
+fn a_group_that_is_ahead_of_the_log_skips_no_new_records() {
+    run(&mut start(&[], &[]), async |client| {
+        reset(client, i64::MAX).await.unwrap();
+        assert_eq!(drain(client).await, NOTHING);
+        produce(client, (TOPIC, 0), &["a"]).await;
+        assert_eq!(drain(client).await, ["a/1"]);
+    });
+}
+
+/// KAFKA-20742.
+#[test]
+fn latest_skips_old_records_but_none_of_an_added_partition() {
+    run(&mut start(&["share.auto.offset.reset=latest"], &[]), async |client| {
+        produce(client, (TOPIC, 0), &["old"]).await;
+        assert_eq!(drain(client).await, NOTHING);
+        Admin::new(client).create_partitions(TOPIC, 2).await.unwrap();
+        client.reactor().sleep(SECOND).await;
+        client.refresh(&[TOPIC]).await.unwrap();
+        produce(client, (TOPIC, 1), &["new"]).await;
+        assert_eq!(values(&join(client).poll().await.unwrap()), ["new/1"]);
+    });
+}

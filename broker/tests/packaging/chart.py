@@ -125,6 +125,7 @@ def scale(release):
     after = until(lambda: len((status := release.status())["brokers"]) == 4 and status)
     assert after["cluster"] == before["cluster"] and len(after["quorum"]["voters"]) == 3
     assert "decommission 3" in release.apply(fails=True)
+    release.pods[0].ringlane("cluster", "decommission", 3)
     release.apply("decommissioned={3}")
     release.pods.pop().stop()
     until(lambda: release.pods[0].ringlane("broker", "unregister", 3))

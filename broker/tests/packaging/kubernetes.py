@@ -21,10 +21,11 @@ def start_api_server():
         f"""kube-apiserver --etcd-servers=http://127.0.0.1:2379 --bind-address={GATEWAY} --advertise-address={GATEWAY}
             --secure-port={PORT} --endpoint-reconciler-type=none --service-cluster-ip-range=10.78.0.0/24
             --tls-cert-file={KEYS}/tls.crt --tls-private-key-file={KEYS}/tls.key --token-auth-file={KEYS}/tokens
-            --authorization-mode=RBAC --service-account-issuer=test --service-account-key-file={KEYS}/tls.key
+            --authorization-mode=RBAC --service-account-issuer=test --service-account-key-file={KEYS}/tls.crt
             --service-account-signing-key-file={KEYS}/tls.key""",
     ]
-    processes = [subprocess.Popen(command.split(), stderr=subprocess.DEVNULL) for command in commands]
+    with (KEYS / "log").open("w") as log:
+        processes = [subprocess.Popen(command.split(), stderr=log) for command in commands]
     config = {
         "clusters": [
             {"name": "own", "cluster": {"server": f"https://{GATEWAY}:{PORT}", "certificate-authority": f"{KEYS}/ca.crt"}}
@@ -35,7 +36,8 @@ def start_api_server():
     }
     write(WORK / ".kube/config", json.dumps(config)).chmod(0o600)
     probe = ["curl", "-fsS", "--cacert", KEYS / "ca.crt", f"https://{GATEWAY}:{PORT}/readyz"]
-    until(lambda: run(*probe), 300)
+    until(lambda: processes[1].poll() or run(*probe), 300)
+    assert processes[1].poll() is None, (KEYS / "log").read_text()[-2000:]
     return processes
 
 

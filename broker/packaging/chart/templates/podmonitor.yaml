@@ -4,7 +4,6 @@ kind: PodMonitor
 metadata: {{- include "ringlane.metadata" (list . "") | nindent 2 }}
     {{- with .Values.podMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
-  jobLabel: app.kubernetes.io/instance
   selector:
     matchLabels: {{- include "ringlane.selector" . | nindent 6 }}
   podMetricsEndpoints:

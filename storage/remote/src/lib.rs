@@ -1,1 +1,34 @@
 //! Tiered storage: object stores, the bucket's format, uploads and cached reads.
+//!
+//! A partition's history is a tree of immutable objects (`format`). Its [`Head`] names the root,
+//! and lives in the cluster's metadata, where only the current leader can replace it. The
+//! [`Archiver`] uploads objects under new names, commits a new head, and only then deletes
+//! anything. The [`Reader`] follows a head through a bounded cache. This crate knows nothing of
+//! requests or the controller: the broker implements [`Leader`].
+
+mod archiver;
+mod cache;
+pub mod catalog;
+mod error;
+pub mod format;
+mod head;
+mod limits;
+mod lru;
+pub mod owner;
+mod reader;
+mod store;
+mod sweep;
+mod tree;
+mod upload;
+pub mod verify;
+
+pub use archiver::{Archiver, Leader, LocalFuture, Policy};
+pub use cache::{Cache, CacheConfig, OnMiss};
+pub use error::Error;
+pub use head::Head;
+pub use reader::{ReadRequest, Reader, Records};
+pub use store::{Listing, Location, Store, StoreConfig, StoreMetrics, check_endpoint};
+pub use sweep::delete_topic;
+
+#[cfg(test)]
+mod tests;

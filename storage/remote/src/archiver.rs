@@ -1,0 +1,353 @@
+//! A leader's work on the store. Each turn follows one order: upload segments, pages and a manifest
+//! under new names; commit the head; delete what the new manifest has dropped. A crash or a lost
+//! response at any point leaves only orphans.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_batch::{HighWatermark, LeaderEpoch, Offset};
+use ringlane_reactor::Instant;
+use ringlane_storage::{Log, LogKey, Retention};
+use tracing::{error, warn};
+
+use crate::cache::{Cache, OnMiss};
+use crate::catalog;
+use crate::error::Error;
+use crate::format::{Directory, Entry, Manifest, ObjectId, TopicDescription, document};
+use crate::head::Head;
+use crate::sweep::sweep;
+use crate::upload::Uploader;
+
+/// One turn deletes at most about this many objects.
+const TURN_DELETIONS: usize = 1024;
+
+/// A future that stays on its shard.
+pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+/// A replica that leads its partition in one epoch.
+pub trait Leader {
+    /// Returns its log.
+    fn log(&self) -> &Log;
+
+    /// Returns the epoch.
+    fn epoch(&self) -> LeaderEpoch;
+
+    /// Returns the last stable offset.
+    fn stable_end(&self) -> Offset;
+
+    /// Returns the newest committed head that this broker knows.
+    fn head(&self) -> Option<Rc<Head>>;
+
+    /// Checks that the cluster still owns the store, and that no later epoch is known.
+    fn confirm(&self) -> LocalFuture<'_, Result<(), Error>>;
+
+    /// Durably replaces the head by what `change` makes of the current one. Fails with
+    /// [`Error::Fenced`] if that is `None`, or if the epoch has ended.
+    fn commit<'a>(
+        &'a self,
+        change: &'a dyn Fn(Head) -> Option<Head>,
+    ) -> LocalFuture<'a, Result<(), Error>>;
+}
+
+/// What the settings ask of a partition.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Policy {
+    /// What its manifests say of the topic.
+    pub topic: TopicDescription,
+    /// `remote.storage.enable`.
+    pub is_enabled: bool,
+    /// The opposite of `remote.log.copy.disable`.
+    pub copies: bool,
+    /// Segments are uploaded once they are beyond these bounds. `None` uploads them at once.
+    pub copy_lag: Option<Retention>,
+    /// The bounds of the whole log.
+    pub retention: Retention,
+    /// The cluster has assigned only lower producer ids.
+    pub next_producer_id: i64,
+    /// How often orphans are looked for when nothing has failed.
+    pub sweep_interval: Duration,
+}
+
+impl Policy {
+    /// Returns the policy that uploads everything at once, and keeps it.
+    pub fn new(topic: TopicDescription) -> Self {
+        Self {
+            topic,
+            is_enabled: true,
+            copies: true,
+            copy_lag: None,
+            retention: Retention::UNLIMITED,
+            next_producer_id: 0,
+            sweep_interval: Duration::from_secs(3600),
+        }
+    }
+}
+
+/// What is known of a partition whose manifests were compared with its head.
+#[derive(Clone, Copy)]
+struct Progress {
+    epoch: LeaderEpoch,
+    next_sweep: Instant,
+    /// A failed turn or an earlier leader may have left objects with this serial.
+    orphan_serial: Option<u64>,
+}
+
+/// Uploads and expires the remote data of one shard's partitions.
+pub struct Archiver {
+    cache: Rc<Cache>,
+    uploader: Uploader,
+    progress: RefCell<BTreeMap<LogKey, Progress>>,
+}
+
+impl Archiver {
+    /// Returns an archiver for the store of `cache`.
+    pub fn new(cache: &Rc<Cache>) -> Self {
+        let uploader = Uploader::new(cache.store());
+        Self { cache: cache.clone(), uploader, progress: RefCell::default() }
+    }
+
+    /// Limits the uploads of records.
+    pub fn set_rate(&self, bytes_per_second: u64) {
+        self.uploader.quota.set_rate(bytes_per_second);
+    }
+
+    /// Forgets the partitions that are not to be kept. Their next turn looks for orphans.
+    pub fn retain(&self, is_kept: impl Fn(LogKey) -> bool) {
+        self.progress.borrow_mut().retain(|key, _| is_kept(*key));
+    }
+
+    /// Does a bounded part of what is due, and returns whether more is. An idle partition causes no
+    /// request. Turns of the same partition must not overlap.
+    pub fn turn<'a>(
+        &'a self,
+        leader: &'a dyn Leader,
+        policy: &'a Policy,
+    ) -> LocalFuture<'a, Result<bool, Error>> {
+        Box::pin(async move {
+            let key = leader.log().key();
+            let directory = Directory::new(&policy.topic.name, key);
+            let (cache, uploader) = (&self.cache, &self.uploader);
+            let turn = Turn { cache, uploader, leader, policy, directory };
+            let known = self.progress.borrow().get(&key).copied();
+            let mut progress = match known.filter(|known| known.epoch == leader.epoch()) {
+                Some(known) => known,
+                None => turn.begin_epoch().await?,
+            };
+            let result = turn.run(&mut progress).await;
+            self.progress.borrow_mut().insert(key, progress);
+            result
+        })
+    }
+}
+
+struct Turn<'a> {
+    cache: &'a Rc<Cache>,
+    uploader: &'a Uploader,
+    leader: &'a dyn Leader,
+    policy: &'a Policy,
+    directory: Directory,
+}
+
+impl Turn<'_> {
+    fn head(&self) -> Result<Rc<Head>, Error> {
+        self.leader.head().ok_or(Error::Fenced)
+    }
+
+    fn local_start(&self) -> Offset {
+        self.leader.log().log_start().offset()
+    }
+
+    async fn begin_epoch(&self) -> Result<Progress, Error> {
+        // The head exists before any object, so that the deletion of the topic finds them all.
+        self.leader.commit(&Some).await?;
+        let head = self.head()?;
+        let manifests = catalog::manifest_ids(self.cache.store(), &self.directory).await?;
+        // One serial ahead is usually a manifest that an earlier leader could not commit.
+        let is_outdated = head.manifest.is_some_and(|id| !manifests.contains(&id))
+            || !head.is_empty() && head.end < self.local_start();
+        let expected = head.serial + u64::from(!is_outdated);
+        if let Some(newest) = manifests.last().filter(|newest| newest.serial > expected) {
+            self.adopt(&head, *newest).await?;
+        }
+        let (epoch, next_sweep) = (self.leader.epoch(), self.cache.reactor().now());
+        Ok(Progress { epoch, next_sweep, orphan_serial: Some(self.head()?.serial + 1) })
+    }
+
+    /// Catches up with the store after the cluster's metadata went back in time. The sweep would
+    /// otherwise take the newer objects for orphans.
+    async fn adopt(&self, old: &Head, id: ObjectId) -> Result<(), Error> {
+        if !self.policy.is_enabled {
+            return self.commit(old, Head::empty(&old.topic, id.serial + 1)).await;
+        }
+        let new = Head::of(&*self.cache.manifest(&self.directory, id, OnMiss::Wait).await?);
+        let (key, end) = (self.directory.manifest(id), new.end);
+        if new.epoch_at(end) >= Some(self.leader.epoch()) || !new.is_continued_by(self.leader.log())
+        {
+            return Err(Error::Log(format!(
+                "{key} has records up to offset {end} that this log does not continue, so nothing \
+                 is uploaded or deleted; if the cluster was started from a backup, use \
+                 `ringlane remote restore` on an empty cluster instead"
+            )));
+        }
+        self.commit(old, new).await?;
+        warn!("the cluster's metadata was older than the remote store, and now names {key}");
+        Ok(())
+    }
+
+    async fn run(&self, progress: &mut Progress) -> Result<bool, Error> {
+        let head = self.head()?;
+        let has_more = if self.policy.is_enabled { self.advance(&head).await } else { Ok(false) };
+        let has_more = has_more.inspect_err(|_| progress.orphan_serial = Some(head.serial + 1))?;
+        let (head, now) = (self.head()?, self.cache.reactor().now());
+        let has_orphans = progress.orphan_serial.is_some_and(|serial| serial <= head.serial);
+        if !has_more && has_orphans || progress.next_sweep <= now {
+            self.leader.confirm().await?;
+            sweep(self.cache, &self.directory, &head).await?;
+            progress.next_sweep = now + self.policy.sweep_interval;
+            progress.orphan_serial.take_if(|_| has_orphans);
+        }
+        Ok(has_more)
+    }
+
+    /// Writes and commits the next manifest if one is due. Returns whether another one is.
+    async fn advance(&self, head: &Head) -> Result<bool, Error> {
+        let until = self.upload_end(head).await?;
+        if !self.is_due(head, until) {
+            return Ok(false);
+        }
+        let mut manifest = self.successor(head).await?;
+        // The first manifest precedes all segments, so segments without one are known to be damage.
+        let uploaded =
+            if head.manifest.is_some() { self.upload(&mut manifest, until).await } else { Ok(()) };
+        if manifest.end <= head.end && !self.is_due(head, Offset::ZERO) {
+            return uploaded.map(|()| false);
+        }
+        let garbage = self.trim(&mut manifest).await?;
+        let new = self.write(manifest).await?;
+        self.commit(head, new).await?;
+        if let Some(replaced) = head.manifest {
+            self.cache.store().delete(&self.directory.manifest(replaced)).await?;
+        }
+        self.cache.store().delete_all(&garbage).await?;
+        uploaded?;
+        Ok(self.is_due(&*self.head()?, until))
+    }
+
+    /// Returns the end of the closed segments that are stable, durable and old enough.
+    async fn upload_end(&self, head: &Head) -> Result<Offset, Error> {
+        let (log, mut end) = (self.leader.log(), self.leader.stable_end());
+        if !self.policy.copies {
+            return Ok(Offset::ZERO);
+        }
+        if let Some(lag) = self.policy.copy_lag {
+            end = log.expired_end(lag, HighWatermark::at(end)).await.map_err(Error::log)?;
+        }
+        let end = log.segment_base(end);
+        if end > head.end.max(log.durable_end().offset()) {
+            log.checkpoint().await.map_err(Error::log)?;
+        }
+        Ok(end)
+    }
+
+    fn is_due(&self, head: &Head, until: Offset) -> bool {
+        let total_bytes = head.bytes + self.leader.log().bytes_from(head.end);
+        head.manifest.is_none()
+            || head.end.max(self.local_start()) < until
+            || head.manifest_start < head.log_start(self.local_start())
+            || head.oldest.is_some_and(|oldest| self.is_expired(&oldest, head.start, total_bytes))
+            || head.topic_checksum != self.policy.topic.checksum()
+    }
+
+    /// `total_bytes` counts each record once: failed uploads and local copies are not in it.
+    fn is_expired(&self, oldest: &Entry, start: Offset, total_bytes: u64) -> bool {
+        let Retention { ms, bytes } = self.policy.retention;
+        let age_ms = self.cache.reactor().wall_clock_ms().saturating_sub(oldest.newest_ms());
+        oldest.end <= start
+            || ms >= 0 && age_ms > ms
+            || u64::try_from(bytes).is_ok_and(|bytes| total_bytes - oldest.bytes >= bytes)
+    }
+
+    fn new_id(&self, serial: u64) -> ObjectId {
+        ObjectId::new(self.cache.reactor(), serial, self.leader.epoch())
+    }
+
+    /// Returns a copy of the head's manifest with the next serial.
+    async fn successor(&self, head: &Head) -> Result<Manifest, Error> {
+        let (id, topic) = (self.new_id(head.serial + 1), self.policy.topic.clone());
+        let mut manifest = match head.manifest {
+            Some(old) => {
+                let old = self.cache.manifest(&self.directory, old, OnMiss::Wait).await?;
+                Manifest { id, topic, ..(*old).clone() }
+            }
+            None => Manifest::new(id, topic),
+        };
+        manifest.advance_start(head.log_start(self.local_start()));
+        manifest.next_producer_id = manifest.next_producer_id.max(self.policy.next_producer_id);
+        Ok(manifest)
+    }
+
+    async fn upload(&self, manifest: &mut Manifest, until: Offset) -> Result<(), Error> {
+        let (log, from) = (self.leader.log(), manifest.end.max(self.local_start()));
+        let end = self.head()?.end.max(manifest.end);
+        if end < from && from < until {
+            let log = log.directory();
+            error!(log = %log.display(), "offsets {end}..{from} were lost before their upload");
+        }
+        let epochs = log.epochs();
+        let uploaded = self.uploader.upload(log, from..until, &self.directory, manifest).await;
+        manifest.add_epochs(&epochs);
+        uploaded
+    }
+
+    /// Drops expired segments from the manifest. Returns the keys that it no longer names.
+    async fn trim(&self, manifest: &mut Manifest) -> Result<Vec<String>, Error> {
+        let local_bytes = self.leader.log().bytes_from(manifest.end);
+        let mut garbage = Vec::new();
+        while let Some(&oldest) = manifest.entries.first() {
+            if oldest.is_page() {
+                let entries = self.cache.page(&self.directory, oldest, OnMiss::Wait).await?;
+                manifest.entries.splice(..1, entries.iter().copied());
+            } else if garbage.len() < TURN_DELETIONS
+                && self.is_expired(&oldest, manifest.start, manifest.bytes() + local_bytes)
+            {
+                manifest.entries.remove(0);
+                manifest.advance_start(oldest.end);
+            } else {
+                break;
+            }
+            garbage.push(oldest.key(&self.directory));
+        }
+        Ok(garbage)
+    }
+
+    /// Stores the manifest after its new pages, and returns its head.
+    async fn write(&self, mut manifest: Manifest) -> Result<Head, Error> {
+        let store = self.cache.store();
+        while let Some((page, entries)) = manifest.fold(self.new_id(manifest.id.serial)) {
+            store.put(&page.key(&self.directory), document::encode(&entries)).await?;
+        }
+        // A restore may find the manifest although it is never committed.
+        self.leader.confirm().await?;
+        let (key, object) = (self.directory.manifest(manifest.id), document::encode(&manifest));
+        store.put(&key, object.clone()).await?;
+        let head = Head::of(&manifest);
+        self.cache.insert(&key, Rc::new(manifest), object.len());
+        Ok(head)
+    }
+
+    /// Replaces `old`, and keeps a log start that DeleteRecords has committed meanwhile.
+    async fn commit(&self, old: &Head, mut new: Head) -> Result<(), Error> {
+        assert!(new.serial > old.serial, "a serial is committed once");
+        if old.is_restored && new.end == old.end {
+            new.mark_restored();
+        }
+        let change = |current: Head| {
+            (current.serial == old.serial).then(|| new.clone().starting_at(current.start))
+        };
+        self.leader.commit(&change).await
+    }
+}

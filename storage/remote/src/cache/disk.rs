@@ -1,0 +1,116 @@
+//! Keeps downloaded blocks in files, within a budget. Nothing is synced and any step may fail:
+//! readers verify checksums, and a startup begins with an empty directory.
+
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use ringlane_reactor::{Disk, OpenOptions, Reactor};
+
+use crate::lru::Lru;
+
+/// What a file counts for at least, so that the number of files is bounded, too.
+const FILE_BYTES_MIN: u64 = 64 << 10;
+/// The cache leaves this much of its file system to the logs.
+const FREE_BYTES_MIN: u64 = 1 << 30;
+
+pub(super) struct DiskCache {
+    disk: Disk,
+    /// Holds one directory for each shard.
+    root: PathBuf,
+    directory: PathBuf,
+    bytes_max: u64,
+    /// The number that names each file.
+    files: RefCell<Lru<u64>>,
+    next_file: Cell<u64>,
+}
+
+impl DiskCache {
+    pub(super) fn new(reactor: &Reactor, root: PathBuf, bytes_max: u64) -> Self {
+        let directory = root.join(format!("shard.{}", reactor.shard().0));
+        let files = RefCell::new(Lru::new(bytes_max));
+        Self { disk: reactor.disk(), root, directory, bytes_max, files, next_file: Cell::new(0) }
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.files.borrow().bytes()
+    }
+
+    /// Removes the files of an earlier process, which may have had more shards.
+    pub(super) async fn clear(&self, reactor: &Reactor) {
+        for entry in self.disk.list(&self.root).await.unwrap_or_default() {
+            let shard = entry.name.strip_prefix("shard.").and_then(|id| id.parse::<u16>().ok());
+            if shard.is_some_and(|shard| shard % reactor.shard_count() == reactor.shard().0) {
+                _ = self.disk.remove_dir_all(&self.root.join(entry.name)).await;
+            }
+        }
+    }
+
+    /// Returns whether the block is cached, and protects it from the next evictions.
+    pub(super) fn touch(&self, name: &str) -> bool {
+        self.files.borrow_mut().touch(name).is_some()
+    }
+
+    pub(super) async fn read(&self, name: &str, len: usize) -> Option<Vec<u8>> {
+        let file = self.files.borrow_mut().touch(name)?;
+        let file = self.disk.open(&self.path(file), OpenOptions::READ).await.ok()?;
+        file.read_at(vec![0; len], 0).await.ok()
+    }
+
+    pub(super) async fn write(&self, name: &str, block: Arc<Vec<u8>>) {
+        let bytes = (block.len() as u64).max(FILE_BYTES_MIN);
+        if bytes > self.bytes_max || self.is_short_of_space() {
+            return;
+        }
+        let file = self.next_file.replace(self.next_file.get() + 1);
+        let evicted = self.files.borrow_mut().insert(name, file, bytes);
+        for file in evicted {
+            self.remove(file).await;
+        }
+        let written = self.create(file, block).await;
+        if let Err(error) = &written {
+            tracing::warn!("cannot cache remote data in {}: {error}", self.directory.display());
+        }
+        // It may have been evicted before its file existed.
+        let is_kept = self.files.borrow_mut().touch(name) == Some(file);
+        if written.is_err() || !is_kept {
+            self.remove(file).await;
+        }
+    }
+
+    /// Evicts files while their file system is nearly full.
+    pub(super) async fn yield_space(&self) {
+        while self.bytes() > 0 && self.is_short_of_space() {
+            let Some(file) = self.files.borrow_mut().pop() else { return };
+            self.remove(file).await;
+        }
+    }
+
+    fn is_short_of_space(&self) -> bool {
+        let space = self.disk.space(&self.directory);
+        space.is_ok_and(|space| space.free_bytes < FREE_BYTES_MIN.min(space.total_bytes / 10))
+    }
+
+    async fn create(&self, file: u64, block: Arc<Vec<u8>>) -> io::Result<()> {
+        let path = self.path(file);
+        let file = match self.disk.open(&path, OpenOptions::CREATE_EMPTY).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                // A log directory that has vanished must not be created again.
+                self.disk.metadata(self.root.parent().unwrap_or(&self.root)).await?;
+                self.disk.create_dir_all(&self.directory).await?;
+                self.disk.open(&path, OpenOptions::CREATE_EMPTY).await?
+            }
+            opened => opened?,
+        };
+        file.write_behind(block, 0).await
+    }
+
+    async fn remove(&self, file: u64) {
+        _ = self.disk.remove_file(&self.path(file)).await;
+    }
+
+    fn path(&self, file: u64) -> PathBuf {
+        self.directory.join(format!("{file}.block"))
+    }
+}

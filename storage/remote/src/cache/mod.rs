@@ -1,0 +1,295 @@
+//! A shard's cache of remote objects, which never change. Metadata is kept in memory, and blocks
+//! in memory and on disk. Readers of the same item share one download, which outlives them.
+
+mod disk;
+
+use std::any::Any;
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ringlane_reactor::{Notify, Queue, Reactor};
+
+use crate::error::Error;
+use crate::format::{Block, Directory, Entry, Manifest, ObjectId, SegmentIndex, document};
+use crate::limits::{Quota, Semaphore};
+use crate::lru::Lru;
+use crate::store::Store;
+use disk::DiskCache;
+
+const METADATA_BYTES_MAX: u64 = 8 << 20;
+const BLOCK_BYTES_MAX: u64 = 32 << 20;
+/// What an item's name and bookkeeping take.
+const OVERHEAD_BYTES: u64 = 512;
+/// Of blocks, and as many of metadata.
+const DOWNLOADS_MAX: usize = 12;
+/// Read-ahead leaves the other downloads to reads that wait.
+const READ_AHEAD_DOWNLOADS_MAX: usize = 10;
+
+/// Where a shard caches blocks.
+#[derive(Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct CacheConfig {
+    /// A directory that the shards of one broker share.
+    pub directory: PathBuf,
+    /// The budget of this shard. 0 caches only in memory.
+    pub disk_bytes_max: u64,
+}
+
+/// What a read does if it needs the store.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OnMiss {
+    /// It waits for a download.
+    Wait,
+    /// It fails with [`Error::NotCached`].
+    Fail,
+}
+
+type Item = Rc<dyn Any>;
+type Decode = Box<dyn FnOnce(&str, &[u8]) -> Result<Item, Error>>;
+
+#[derive(Default)]
+struct Download {
+    result: OnceCell<Result<Item, Error>>,
+    finished: Notify,
+}
+
+impl Download {
+    async fn wait(&self) -> Result<Item, Error> {
+        loop {
+            if let Some(result) = self.result.get() {
+                return result.clone();
+            }
+            self.finished.notified().await;
+        }
+    }
+}
+
+/// Lets responses and the write to the disk cache share a block.
+struct SharedBlock(Arc<Vec<u8>>);
+
+impl AsRef<[u8]> for SharedBlock {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+/// The cache. Calls may overlap and may be dropped.
+pub struct Cache {
+    store: Store,
+    metadata: RefCell<Lru<Item>>,
+    blocks: RefCell<Lru<Bytes>>,
+    disk: DiskCache,
+    downloads: RefCell<BTreeMap<String, Rc<Download>>>,
+    metadata_permits: Rc<Semaphore>,
+    block_permits: Rc<Semaphore>,
+    quota: Quota,
+}
+
+impl Cache {
+    /// Returns an empty cache of `store`.
+    pub fn new(store: &Store, config: CacheConfig) -> Rc<Self> {
+        Rc::new(Self {
+            store: store.clone(),
+            metadata: RefCell::new(Lru::new(METADATA_BYTES_MAX)),
+            blocks: RefCell::new(Lru::new(BLOCK_BYTES_MAX)),
+            disk: DiskCache::new(store.reactor(), config.directory, config.disk_bytes_max),
+            downloads: RefCell::default(),
+            metadata_permits: Semaphore::new(DOWNLOADS_MAX),
+            block_permits: Semaphore::new(DOWNLOADS_MAX),
+            quota: Quota::unlimited(),
+        })
+    }
+
+    /// Returns the store.
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// Returns the shard's reactor.
+    pub fn reactor(&self) -> &Reactor {
+        self.store.reactor()
+    }
+
+    /// Limits the downloads of records.
+    pub fn set_rate(&self, bytes_per_second: u64) {
+        self.quota.set_rate(bytes_per_second);
+    }
+
+    /// Returns how much of the disk budget is used.
+    pub fn disk_bytes(&self) -> u64 {
+        self.disk.bytes()
+    }
+
+    /// Returns how much memory the cached items take.
+    pub fn memory_bytes(&self) -> u64 {
+        self.metadata.borrow().bytes() + self.blocks.borrow().bytes()
+    }
+
+    /// Removes the files of an earlier process.
+    pub async fn clear_disk(&self) {
+        self.disk.clear(self.reactor()).await;
+    }
+
+    /// Evicts files while their file system is nearly full.
+    pub async fn yield_space(&self) {
+        self.disk.yield_space().await;
+    }
+
+    pub(crate) async fn manifest(
+        self: &Rc<Self>,
+        directory: &Directory,
+        id: ObjectId,
+        on_miss: OnMiss,
+    ) -> Result<Rc<Manifest>, Error> {
+        let decode: Decode = Box::new(move |key, bytes| {
+            let manifest: Manifest = document::decode(key, bytes)?;
+            if manifest.id != id {
+                return Err(Error::corrupt(key, "it holds another manifest"));
+            }
+            Ok(Rc::new(manifest))
+        });
+        self.metadata(directory.manifest(id), None, decode, on_miss).await.map(downcast)
+    }
+
+    pub(crate) async fn page(
+        self: &Rc<Self>,
+        directory: &Directory,
+        page: Entry,
+        on_miss: OnMiss,
+    ) -> Result<Rc<Vec<Entry>>, Error> {
+        let decode: Decode = Box::new(move |key, bytes| {
+            let entries: Vec<Entry> = document::decode(key, bytes)?;
+            if Entry::of_page(page.id, &entries) != Some(page) {
+                return Err(Error::corrupt(key, "it is not the page that its manifest names"));
+            }
+            Ok(Rc::new(entries))
+        });
+        self.metadata(page.key(directory), None, decode, on_miss).await.map(downcast)
+    }
+
+    pub(crate) async fn index(
+        self: &Rc<Self>,
+        key: &str,
+        segment: Entry,
+        on_miss: OnMiss,
+    ) -> Result<Rc<SegmentIndex>, Error> {
+        let decode: Decode =
+            Box::new(move |key, bytes| Ok(Rc::new(SegmentIndex::decode(key, &segment, bytes)?)));
+        let range = Some(SegmentIndex::range(&segment));
+        self.metadata(key.to_owned(), range, decode, on_miss).await.map(downcast)
+    }
+
+    /// Caches a manifest or page that takes `bytes` in the store.
+    pub(crate) fn insert(&self, key: &str, item: Item, bytes: usize) {
+        self.metadata.borrow_mut().insert(key, item, bytes as u64 + OVERHEAD_BYTES);
+    }
+
+    async fn metadata(
+        self: &Rc<Self>,
+        key: String,
+        range: Option<Range<u64>>,
+        decode: Decode,
+        on_miss: OnMiss,
+    ) -> Result<Item, Error> {
+        if let Some(item) = self.metadata.borrow_mut().touch(&key) {
+            return Ok(item);
+        }
+        if on_miss == OnMiss::Fail {
+            return Err(Error::NotCached);
+        }
+        let (cache, name) = (self.clone(), key.clone());
+        let download = async move {
+            let _permit = cache.metadata_permits.acquire().await;
+            let result = cache.store.get(&key, range).await.and_then(|bytes| {
+                decode(&key, &bytes).inspect(|item| cache.insert(&key, item.clone(), bytes.len()))
+            });
+            cache.finish(&key, result);
+        };
+        self.start(name, download).wait().await
+    }
+
+    /// Returns a block of the segment at `key`, with a verified checksum.
+    pub(crate) async fn block(
+        self: &Rc<Self>,
+        key: &str,
+        block: Block,
+        on_miss: OnMiss,
+    ) -> Result<Bytes, Error> {
+        let name = block_name(key, &block);
+        if let Some(bytes) = self.blocks.borrow_mut().touch(&name) {
+            return Ok(bytes);
+        }
+        let on_disk = self.disk.read(&name, block.bytes as usize).await;
+        if let Some(bytes) = on_disk.filter(|bytes| block.check(key, bytes).is_ok()) {
+            return Ok(self.keep_block(&name, bytes.into()));
+        }
+        if on_miss == OnMiss::Fail {
+            return Err(Error::NotCached);
+        }
+        let download = self.start(name, self.clone().download_block(key.to_owned(), block));
+        download.wait().await.map(|item| (*downcast::<Bytes>(item)).clone())
+    }
+
+    /// Returns whether there is capacity for downloads that no read waits for yet.
+    pub(crate) fn may_read_ahead(&self) -> bool {
+        self.downloads.borrow().len().max(self.block_permits.demand()) < READ_AHEAD_DOWNLOADS_MAX
+    }
+
+    /// Starts the download of a block if it is not cached and there is capacity.
+    pub(crate) fn prefetch(self: &Rc<Self>, key: &str, block: Block) {
+        let name = block_name(key, &block);
+        let is_cached = self.blocks.borrow_mut().touch(&name).is_some() || self.disk.touch(&name);
+        if !is_cached && self.may_read_ahead() {
+            self.start(name, self.clone().download_block(key.to_owned(), block));
+        }
+    }
+
+    async fn download_block(self: Rc<Self>, key: String, block: Block) {
+        let name = block_name(&key, &block);
+        let _permit = self.block_permits.acquire().await;
+        self.quota.take(self.reactor(), block.bytes.into()).await;
+        let bytes = self.store.get(&key, Some(block.range())).await;
+        let shared = match bytes.and_then(|bytes| block.check(&key, &bytes).map(|()| bytes)) {
+            Ok(bytes) => Arc::new(Vec::from(bytes)),
+            Err(error) => return self.finish(&name, Err(error)),
+        };
+        let bytes = self.keep_block(&name, Bytes::from_owner(SharedBlock(shared.clone())));
+        self.finish(&name, Ok(Rc::new(bytes)));
+        self.disk.write(&name, shared).await;
+    }
+
+    fn keep_block(&self, name: &str, bytes: Bytes) -> Bytes {
+        self.blocks.borrow_mut().insert(name, bytes.clone(), bytes.len() as u64 + OVERHEAD_BYTES);
+        bytes
+    }
+
+    /// Spawns `work`, which calls [`Cache::finish`], unless the item is being downloaded.
+    fn start(&self, name: String, work: impl Future<Output = ()> + 'static) -> Rc<Download> {
+        if let Some(running) = self.downloads.borrow().get(&name) {
+            return running.clone();
+        }
+        let download = Rc::<Download>::default();
+        self.downloads.borrow_mut().insert(name, download.clone());
+        self.reactor().spawn(Queue::Replication, work).detach();
+        download
+    }
+
+    fn finish(&self, name: &str, result: Result<Item, Error>) {
+        let download = self.downloads.borrow_mut().remove(name).expect("it was started");
+        assert!(download.result.set(result).is_ok(), "a download finishes once");
+        download.finished.notify_all();
+    }
+}
+
+fn block_name(key: &str, block: &Block) -> String {
+    format!("{key}#{}", block.position)
+}
+
+fn downcast<T: 'static>(item: Item) -> Rc<T> {
+    item.downcast().expect("the name of an item determines its type")
+}

@@ -1,0 +1,12 @@
+//! The objects in a bucket, without I/O. `docs/reference/bucket.md` describes them.
+
+pub(crate) mod document;
+mod manifest;
+mod names;
+mod segment;
+
+pub use manifest::{Entry, Epoch, Manifest, TopicDescription};
+pub use names::{Directory, ObjectId};
+pub(crate) use names::{MANIFESTS, PAGES, SEGMENTS, TOPICS, parse_entry_name, topic_directory};
+pub use segment::{Aborted, SegmentBuilder};
+pub(crate) use segment::{Block, SegmentIndex};

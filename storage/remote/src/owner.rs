@@ -1,0 +1,102 @@
+//! Binds a store to one cluster. The store has a [`Marker`], and the cluster's metadata a
+//! [`Claim`]. A random token joins them, because operators copy cluster ids.
+
+use ringlane_reactor::Reactor;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, optional};
+use crate::format::document;
+use crate::store::Store;
+
+const KEY: &str = "cluster.json";
+
+/// Says which cluster may write to a store.
+#[derive(Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
+pub struct Marker {
+    /// The owner's id, for people.
+    pub cluster_id: String,
+    token: String,
+    /// Tells this store from another one that the same cluster has marked.
+    store_id: String,
+}
+
+/// Says which store a cluster uses.
+#[derive(Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
+pub struct Claim {
+    token: String,
+    /// The store's id and URL, once it is marked.
+    store: Option<(String, String)>,
+}
+
+fn random_id(reactor: &Reactor) -> String {
+    let mut bytes = [0; 16];
+    reactor.fill_secure(&mut bytes);
+    format!("{:032x}", u128::from_be_bytes(bytes))
+}
+
+/// Returns the marker of a store that some cluster has used.
+pub async fn marker(store: &Store) -> Result<Option<Marker>, Error> {
+    let bytes = optional(store.get(KEY, None).await)?;
+    bytes.map(|bytes| document::decode(KEY, &bytes)).transpose()
+}
+
+impl Claim {
+    /// Returns the claim of a cluster that has no store yet.
+    pub fn new(reactor: &Reactor) -> Self {
+        Self { token: random_id(reactor), store: None }
+    }
+
+    /// Checks that the store is this cluster's, and marks an unused one. A cluster can change to
+    /// another store only if it has no remote data. Returns the claim, which must be committed if
+    /// it has changed.
+    pub async fn check(
+        &self,
+        store: &Store,
+        cluster_id: &str,
+        has_data: &dyn Fn() -> bool,
+    ) -> Result<Self, Error> {
+        let url = store.location().to_string();
+        let may_bind = || self.store.as_ref().is_none_or(|(_, old)| *old != url && !has_data());
+        let mut found = marker(store).await?;
+        if found.is_none() && may_bind() {
+            store.put_if_absent(KEY, document::encode(&self.marker(store, cluster_id))).await?;
+            found = marker(store).await?;
+        }
+        let is_bound = |to: &Marker| self.store.as_ref().is_some_and(|(id, _)| *id == to.store_id);
+        match found {
+            Some(found) if found.token != self.token => Err(Error::NotOwner(format!(
+                "{url} belongs to another cluster, with id {}; give each cluster its own prefix in \
+                 ringlane.remote.url, or, if that cluster is gone, run \
+                 `ringlane remote restore --take-over`",
+                found.cluster_id
+            ))),
+            Some(found) if is_bound(&found) => Ok(self.clone()),
+            Some(found) if may_bind() => Ok(self.bound_to(store, found)),
+            _ => Err(Error::NotOwner(format!(
+                "{url} lacks the {KEY} that this cluster wrote to {}; all brokers must reach the \
+                 same store, so check ringlane.remote.url, the endpoint or the mount",
+                self.store.as_ref().map_or(&url, |(_, old)| old)
+            ))),
+        }
+    }
+
+    /// Makes the store this cluster's. Its previous owner stops at its next check. Returns the
+    /// claim to commit.
+    pub async fn take_over(&self, store: &Store, cluster_id: &str) -> Result<Self, Error> {
+        let marker = self.marker(store, cluster_id);
+        // Only this call creates a directory that is missing.
+        store.put_if_absent(KEY, document::encode(&marker)).await?;
+        store.put(KEY, document::encode(&marker)).await?;
+        Ok(self.bound_to(store, marker))
+    }
+
+    fn marker(&self, store: &Store, cluster_id: &str) -> Marker {
+        let (cluster_id, token) = (cluster_id.to_owned(), self.token.clone());
+        Marker { cluster_id, token, store_id: random_id(store.reactor()) }
+    }
+
+    fn bound_to(&self, store: &Store, marker: Marker) -> Self {
+        let store = Some((marker.store_id, store.location().to_string()));
+        Self { token: self.token.clone(), store }
+    }
+}

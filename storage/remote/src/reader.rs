@@ -1,0 +1,230 @@
+//! Reads the remote records of a partition by offset and by time.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use ringlane_batch::{BatchError, Offset, ProducerId, batches};
+use ringlane_reactor::Queue;
+use ringlane_storage::{AbortedTransaction, LogKey, TimestampedOffset};
+
+use crate::cache::{Cache, OnMiss};
+use crate::error::Error;
+use crate::format::{Aborted, Directory, Entry, SegmentIndex};
+use crate::head::Head;
+use crate::tree::Walk;
+
+/// Read-ahead covers the rest of the current segment, and further segments up to these bounds.
+const READ_AHEAD_BYTES: u64 = 12 << 20;
+const READ_AHEAD_SEGMENTS: usize = 8;
+/// Every batch was decompressed and checked when it was appended.
+const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
+
+/// What a consumer wants.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadRequest {
+    /// The first batch holds this offset, or follows it.
+    pub from: Offset,
+    /// No batch begins here or later.
+    pub until: Offset,
+    /// The limit of the batches' size.
+    pub bytes_max: usize,
+    /// Whether the first batch may be larger.
+    pub at_least_one: bool,
+}
+
+/// The result of a read, which ends with its segment at the latest.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Records {
+    /// Whole batches, as slices that follow each other.
+    pub batches: Vec<Bytes>,
+    /// The offset after the last batch, or the requested offset if there is none.
+    pub next_offset: Offset,
+    /// The aborted transactions that overlap the batches.
+    pub aborted: Vec<AbortedTransaction>,
+}
+
+/// Reads what one head commits. Its objects may be deleted once there is a newer head.
+#[derive(Clone)]
+pub struct Reader {
+    cache: Rc<Cache>,
+    directory: Directory,
+    head: Rc<Head>,
+}
+
+impl Reader {
+    /// Returns a reader of the partition `key`.
+    pub fn new(cache: Rc<Cache>, key: LogKey, head: Rc<Head>) -> Self {
+        Self { cache, directory: Directory::new(&head.topic, key), head }
+    }
+
+    async fn walk(&self, on_miss: OnMiss) -> Result<Walk<'_>, Error> {
+        let Self { cache, directory, head } = self;
+        let Some(id) = head.manifest else { return Ok(Walk::new(cache, directory, &[], on_miss)) };
+        let manifest = cache.manifest(directory, id, on_miss).await?;
+        Ok(Walk::new(cache, directory, &manifest.entries, on_miss))
+    }
+
+    /// Reads batches. `on_miss` applies to the first block: the read ends before a later block
+    /// that is not cached. A read that finishes a block starts the download of the next ones.
+    pub async fn read(&self, request: ReadRequest, on_miss: OnMiss) -> Result<Records, Error> {
+        let from = request.from;
+        let mut records = Records { batches: Vec::new(), next_offset: from, aborted: Vec::new() };
+        let segment = self.walk(on_miss).await?.next_segment(&|entry| entry.end > from).await?;
+        let Some(segment) = segment else { return Ok(records) };
+        let key = segment.key(&self.directory);
+        let index = self.cache.index(&key, segment, on_miss).await?;
+        let (mut rest, mut is_sequential) = (request, false);
+        for block in index.blocks.iter().filter(|block| block.end > from) {
+            let on_miss = if is_sequential { OnMiss::Fail } else { on_miss };
+            let bytes = match self.cache.block(&key, *block, on_miss).await {
+                Err(_) if is_sequential => break,
+                bytes => bytes?,
+            };
+            let taken = take(&bytes, &mut rest).map_err(|error| Error::corrupt(&key, error))?;
+            records.batches.extend(Some(taken).filter(|taken| !taken.is_empty()));
+            if rest.from < block.end {
+                break;
+            }
+            is_sequential = true;
+        }
+        if is_sequential && self.cache.may_read_ahead() {
+            self.spawn(self.clone().read_ahead(rest.from..request.until));
+        }
+        Ok(Records { next_offset: rest.from, aborted: aborted(&index, from..rest.from), ..records })
+    }
+
+    /// The read that needs the data repeats a failed download, and reports its error.
+    fn spawn(&self, work: impl Future<Output = Result<(), Error>> + 'static) {
+        self.cache.reactor().spawn(Queue::Replication, work).detach();
+    }
+
+    async fn read_ahead(self, offsets: Range<Offset>) -> Result<(), Error> {
+        let (mut walk, mut bytes) = (self.walk(OnMiss::Wait).await?, 0);
+        for _ in 0..READ_AHEAD_SEGMENTS {
+            let segment = walk.next_segment(&|entry| overlaps(entry, &offsets)).await?;
+            let Some(segment) = segment.filter(|_| bytes < READ_AHEAD_BYTES) else { break };
+            if segment.base >= offsets.start {
+                bytes += segment.bytes;
+            }
+            let (cache, key) = (self.cache.clone(), segment.key(&self.directory));
+            self.spawn(prefetch(cache, key, segment, offsets.start));
+        }
+        Ok(())
+    }
+
+    /// Finds the first record before `until` whose timestamp is at least `timestamp`.
+    pub async fn offset_for_timestamp(
+        &self,
+        timestamp: i64,
+        until: Offset,
+    ) -> Result<Option<TimestampedOffset>, Error> {
+        let offsets = self.head.start..until.min(self.head.end);
+        if offsets.is_empty() || self.head.max_timestamp < timestamp {
+            return Ok(None);
+        }
+        let is_wanted = |at: &Entry| at.max_timestamp >= timestamp && overlaps(at, &offsets);
+        let mut walk = self.walk(OnMiss::Wait).await?;
+        while let Some(segment) = walk.next_segment(&is_wanted).await? {
+            let key = segment.key(&self.directory);
+            let index = self.cache.index(&key, segment, OnMiss::Wait).await?;
+            let blocks = index.blocks.iter().filter(|block| block.end > offsets.start);
+            for block in blocks.filter(|block| block.max_timestamp >= timestamp) {
+                let bytes = self.cache.block(&key, *block, OnMiss::Wait).await?;
+                let found = find_timestamp(&bytes, timestamp, &offsets);
+                if let Some(found) = found.map_err(|error| Error::corrupt(&key, error))? {
+                    return Ok(Some(found));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Finds the first record before `until` with the largest timestamp, if that is at least
+    /// `least`.
+    pub async fn max_timestamp(
+        &self,
+        least: i64,
+        until: Offset,
+    ) -> Result<Option<TimestampedOffset>, Error> {
+        // The first probe finds it, unless the record with the head's timestamp was deleted.
+        let (mut low, mut high, mut best) = (least.max(0), self.head.max_timestamp, None);
+        let mut probe = high;
+        while low <= high {
+            match self.offset_for_timestamp(probe, until).await? {
+                Some(found) if found.timestamp.0 >= high => return Ok(Some(found)),
+                Some(found) => (low, best) = (found.timestamp.0 + 1, Some(found)),
+                None => high = probe - 1,
+            }
+            probe = low.midpoint(high);
+        }
+        Ok(best)
+    }
+}
+
+async fn prefetch(cache: Rc<Cache>, key: String, segment: Entry, from: Offset) -> Result<(), Error> {
+    let index = cache.index(&key, segment, OnMiss::Wait).await?;
+    for block in index.blocks.iter().filter(|block| block.end > from) {
+        cache.prefetch(&key, *block);
+    }
+    Ok(())
+}
+
+fn overlaps(entry: &Entry, offsets: &Range<Offset>) -> bool {
+    entry.end > offsets.start && entry.base < offsets.end
+}
+
+/// Returns the batches of `block` that `rest` wants, and reduces `rest` by them.
+fn take(block: &Bytes, rest: &mut ReadRequest) -> Result<Bytes, BatchError> {
+    let (mut start, mut len) = (0, 0);
+    for batch in batches(block) {
+        let batch = batch?;
+        if len == 0 && batch.next_offset() <= rest.from {
+            start += batch.len();
+            continue;
+        }
+        if batch.base_offset() >= rest.until || batch.len() > rest.bytes_max && !rest.at_least_one {
+            break;
+        }
+        len += batch.len();
+        rest.bytes_max = rest.bytes_max.saturating_sub(batch.len());
+        (rest.from, rest.at_least_one) = (batch.next_offset(), false);
+    }
+    let taken = block.slice(start..start + len);
+    // A response is charged for its own bytes, so a small one must not keep a whole block alive.
+    Ok(if len < block.len() / 3 { Bytes::copy_from_slice(&taken) } else { taken })
+}
+
+fn aborted(index: &SegmentIndex, offsets: Range<Offset>) -> Vec<AbortedTransaction> {
+    let overlaps = |one: &&Aborted| one.2 >= offsets.start && one.1 < offsets.end;
+    let convert = |&Aborted(producer, first_offset, last_offset): &Aborted| AbortedTransaction {
+        producer_id: ProducerId(producer),
+        first_offset,
+        last_offset,
+        // Only searches in the local log's index use it.
+        last_stable_offset: Offset::ZERO,
+    };
+    index.aborted.iter().filter(overlaps).map(convert).collect()
+}
+
+fn find_timestamp(
+    block: &[u8],
+    least: i64,
+    offsets: &Range<Offset>,
+) -> Result<Option<TimestampedOffset>, BatchError> {
+    for batch in batches(block) {
+        let batch = batch?;
+        if batch.max_timestamp().0 < least || batch.next_offset() <= offsets.start {
+            continue;
+        }
+        for record in batch.records(DECOMPRESSED_BYTES_MAX)?.iter() {
+            let ringlane_batch::Record { offset, timestamp, .. } = record?;
+            if timestamp.0 >= least && offsets.contains(&offset) {
+                let leader_epoch = batch.leader_epoch();
+                return Ok(Some(TimestampedOffset { offset, timestamp, leader_epoch }));
+            }
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,126 @@
+//! A store in a directory: one file for each object.
+
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ringlane_reactor::{Disk, OpenOptions, Reactor};
+
+use super::response::Listing;
+use crate::error::{Error, optional};
+
+/// The shard copies this much at a time for the worker that writes it.
+const WRITE_BYTES: usize = 1 << 20;
+
+pub(super) struct FileStore {
+    disk: Disk,
+    root: PathBuf,
+}
+
+impl FileStore {
+    pub(super) fn new(reactor: &Reactor, root: PathBuf) -> Self {
+        Self { disk: reactor.disk(), root }
+    }
+
+    pub(super) async fn put(&self, key: &str, body: &[u8], if_absent: bool) -> Result<(), Error> {
+        let path = self.root.join(key);
+        let written =
+            if if_absent { self.create(&path, body).await } else { self.write(&path, body).await };
+        written.map_err(|error| failure("write", &path, &error))
+    }
+
+    async fn create(&self, path: &Path, body: &[u8]) -> io::Result<()> {
+        self.disk.create_dir_all(&self.root).await?;
+        let _lock = self.disk.lock(&self.root.join(".lock")).await?;
+        match self.disk.metadata(path).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.disk.sync_file_system(&self.root).await.or_else(ignore_refusal)?;
+                self.write(path, body).await
+            }
+            found => found.map(drop),
+        }
+    }
+
+    async fn write(&self, path: &Path, body: &[u8]) -> io::Result<()> {
+        // A store that was moved or unmounted must not be created again.
+        self.disk.metadata(&self.root).await?;
+        self.disk.create_dir_all(path.parent().unwrap_or(&self.root)).await?;
+        let temporary = path.with_extension("tmp");
+        if let Err(error) = self.write_and_sync(&temporary, body).await {
+            // If this fails, too, the file is collected as an orphan.
+            _ = self.disk.remove_file(&temporary).await;
+            return Err(error);
+        }
+        self.disk.rename(&temporary, path).await?;
+        // Whoever created the directories may have crashed before syncing them.
+        for directory in path.ancestors().skip(1).take_while(|at| at.starts_with(&self.root)) {
+            self.disk.sync_dir(directory).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_and_sync(&self, path: &Path, body: &[u8]) -> io::Result<()> {
+        let file = self.disk.open(path, OpenOptions::CREATE_EMPTY).await?;
+        for (index, part) in body.chunks(WRITE_BYTES).enumerate() {
+            file.write_behind(Arc::new(part.to_vec()), (index * WRITE_BYTES) as u64).await?;
+        }
+        file.sync_data().await
+    }
+
+    pub(super) async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, Error> {
+        let path = self.root.join(key);
+        let read = async {
+            let len = self.disk.metadata(&path).await?.len;
+            let Range { start, end } = range.unwrap_or(0..len);
+            let file = self.disk.open(&path, OpenOptions::READ).await?;
+            file.read_at(vec![0; end.min(len).saturating_sub(start) as usize], start).await
+        };
+        self.checked("read", key, read.await).map(Bytes::from)
+    }
+
+    pub(super) async fn delete(&self, key: &str) -> Result<(), Error> {
+        self.checked("delete", key, self.disk.remove_file(&self.root.join(key)).await)
+    }
+
+    pub(super) async fn remove_directory(&self, directory: &str) -> Result<(), Error> {
+        let path = self.root.join(directory.trim_end_matches('/'));
+        self.checked("delete", directory, self.disk.remove_dir_all(&path).await)
+    }
+
+    pub(super) async fn list(&self, directory: &str) -> Result<Listing, Error> {
+        let listed = self.disk.list(&self.root.join(directory.trim_end_matches('/'))).await;
+        let mut listing = Listing::default();
+        for entry in optional(self.checked("list", directory, listed))?.unwrap_or_default() {
+            let names = if entry.is_dir { &mut listing.directories } else { &mut listing.objects };
+            names.push(entry.name);
+        }
+        listing.objects.sort_unstable();
+        listing.directories.sort_unstable();
+        Ok(listing)
+    }
+
+    fn checked<T>(&self, tried: &str, key: &str, result: io::Result<T>) -> Result<T, Error> {
+        result.map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => Error::NotFound(key.to_owned()),
+            _ => failure(tried, &self.root.join(key), &error),
+        })
+    }
+}
+
+/// Some containers forbid `syncfs`.
+fn ignore_refusal(error: io::Error) -> io::Result<()> {
+    let refusals = [io::ErrorKind::PermissionDenied, io::ErrorKind::Unsupported];
+    if refusals.contains(&error.kind()) { Ok(()) } else { Err(error) }
+}
+
+fn failure(tried: &str, path: &Path, error: &io::Error) -> Error {
+    let message = format!("cannot {tried} {}: {error}", path.display());
+    match error.kind() {
+        io::ErrorKind::PermissionDenied | io::ErrorKind::NotADirectory => {
+            Error::Config(format!("{message}; check ringlane.remote.url and its permissions"))
+        }
+        _ => Error::Unavailable(message),
+    }
+}

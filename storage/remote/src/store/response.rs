@@ -1,0 +1,119 @@
+//! Interprets the responses of S3: listings, and errors with their likely cause.
+
+use ringlane_http::Response;
+use roxmltree::{Document, Node};
+
+use crate::error::Error;
+
+/// S3 tolerates 15 minutes.
+const CLOCK_SKEW_SECONDS_MAX: u64 = 14 * 60;
+
+/// A part of a directory. Names are relative to it, and in order.
+#[derive(Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct Listing {
+    /// The objects.
+    pub objects: Vec<String>,
+    /// The subdirectories, without a slash.
+    pub directories: Vec<String>,
+    /// The token of the next part, unless this is the last.
+    pub next: Option<String>,
+}
+
+/// Parses the response to ListObjectsV2 for `prefix`.
+pub(super) fn listing(body: &[u8], prefix: &str) -> Option<Listing> {
+    let document = Document::parse(std::str::from_utf8(body).ok()?).ok()?;
+    let root = Some(document.root_element()).filter(|at| at.has_tag_name("ListBucketResult"))?;
+    let names = |parent: &str, field: &str| -> Vec<String> {
+        let keys = root.children().filter(|node| node.has_tag_name(parent));
+        let names = keys.filter_map(|node| text_of(node, field)?.strip_prefix(prefix));
+        let names = names.map(|name| name.trim_end_matches('/').to_owned());
+        names.filter(|name| !name.is_empty()).collect()
+    };
+    let is_truncated = text_of(root, "IsTruncated") == Some("true");
+    let next = if is_truncated { Some(text_of(root, "NextContinuationToken")?) } else { None };
+    let (objects, directories) = (names("Contents", "Key"), names("CommonPrefixes", "Prefix"));
+    Some(Listing { objects, directories, next: next.map(str::to_owned) })
+}
+
+fn text_of<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
+    node.descendants().find(|node| node.has_tag_name(name))?.text()
+}
+
+/// Returns the text of the first XML element with this name.
+pub(super) fn element(body: &[u8], name: &str) -> Option<String> {
+    let document = Document::parse(std::str::from_utf8(body).ok()?.trim_start()).ok()?;
+    text_of(document.root(), name).map(|text| text.trim().to_owned())
+}
+
+/// What an error message says of the request.
+pub(super) struct Attempt<'a> {
+    pub(super) method: &'a str,
+    pub(super) key: &'a str,
+    pub(super) bucket: &'a str,
+    pub(super) endpoint: &'a str,
+    pub(super) region: &'a str,
+    /// Where the credentials came from.
+    pub(super) source: &'a str,
+    pub(super) now_ms: i64,
+}
+
+/// Returns the error of a response that is no success.
+pub(super) fn diagnose(response: &Response, attempt: &Attempt<'_>) -> Error {
+    let Attempt { method, key, bucket, endpoint, .. } = attempt;
+    let status = response.status().as_u16();
+    let [code, message] =
+        ["Code", "Message"].map(|name| element(response.body(), name).unwrap_or_default());
+    let said = format!("HTTP {status} {code:.64} {message:.200}");
+    let said = said.trim_end();
+    let is_transient = matches!(status, 200 | 408 | 409 | 429 | 500 | 502..)
+        || matches!(&*code, "RequestTimeout" | "IncompleteBody" | "BadDigest")
+        || code.ends_with("ChecksumMismatch");
+    if code == "NoSuchKey" {
+        Error::NotFound((*key).to_owned())
+    } else if status == 416 {
+        Error::corrupt(key, "it is shorter than its manifest says")
+    } else if is_transient {
+        Error::Unavailable(format!("{method} in bucket {bucket} at {endpoint}: {said}"))
+    } else {
+        Error::Config(format!("{} ({said})", cause(response, &code, attempt)))
+    }
+}
+
+fn cause(response: &Response, code: &str, attempt: &Attempt<'_>) -> String {
+    let Attempt { method, bucket, endpoint, region, source, now_ms, .. } = attempt;
+    let header = |name: &str| response.headers().get(name)?.to_str().ok();
+    let date = header("date").and_then(|date| jiff::fmt::rfc2822::parse(date).ok());
+    let skew = date.map_or(0, |date| date.timestamp().as_second().abs_diff(now_ms / 1000));
+    let actual = header("x-amz-bucket-region").map(str::to_owned);
+    let actual = actual.or_else(|| element(response.body(), "Region"));
+    if skew > CLOCK_SKEW_SECONDS_MAX {
+        return format!(
+            "this host's clock differs from that of {endpoint} by {skew} s; synchronise the clocks"
+        );
+    }
+    if let Some(actual) = actual.filter(|actual| actual != region) {
+        return format!(
+            "bucket {bucket} is in region {actual:.64}, not {region}; set ringlane.remote.region"
+        );
+    }
+    match code {
+        "NoSuchBucket" | "InvalidBucketName" => format!(
+            "bucket {bucket} does not exist at {endpoint}; create it or correct ringlane.remote.url"
+        ),
+        "InvalidAccessKeyId" => format!("{endpoint} does not know the access key id from {source}"),
+        "SignatureDoesNotMatch" => format!("{endpoint} rejects the secret access key from {source}"),
+        "ExpiredToken" | "InvalidToken" | "InvalidTokenId" => {
+            format!("the session token from {source} is expired or invalid")
+        }
+        "RequestTimeTooSkewed" => format!("this host's clock differs from that of {endpoint}"),
+        "AccessDenied" => format!(
+            "the credentials from {source} may not {method} in bucket {bucket}; allow \
+             s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket"
+        ),
+        _ => format!(
+            "{endpoint} rejects {method} in bucket {bucket}; check ringlane.remote.endpoint and \
+             ringlane.remote.region"
+        ),
+    }
+}

@@ -1,0 +1,200 @@
+//! A store with the API of S3. `rusty-s3` signs the requests. Each object is one PUT: there are no
+//! multipart uploads, whose completion is ambiguous and whose parts leak.
+
+use std::cell::OnceCell;
+use std::ops::Range;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use ringlane_http::http::{self, StatusCode};
+use ringlane_http::{Client, ClientConfig, Request, Response};
+use ringlane_reactor::{Queue, Reactor};
+use ringlane_transport::{TlsContext, TlsRole, TlsSource};
+use rusty_s3::{Bucket, Method, UrlStyle};
+
+use super::config::{StoreConfig, amazon_endpoint, parse_endpoint};
+use super::credentials::{self, Credentials, Provider};
+use super::response::{self, Attempt, Listing};
+use crate::error::Error;
+
+const SIGNATURE_SECONDS: u64 = 15 * 60;
+const IDLE_CONNECTIONS_MAX: usize = 16;
+/// The shard checksums this much between two turns of its other tasks.
+const CHECKSUM_BYTES: usize = 512 << 10;
+
+pub(super) struct S3Store {
+    reactor: Reactor,
+    bucket: String,
+    prefix: String,
+    config: StoreConfig,
+    session: OnceCell<Session>,
+}
+
+/// What follows from the settings once their files are read.
+struct Session {
+    client: Client,
+    endpoint: String,
+    bucket: Bucket,
+    credentials: Provider,
+}
+
+/// A request before it is signed. `query` and `headers` are sorted by name.
+struct Call<'a> {
+    method: Method,
+    /// `None` addresses the bucket.
+    key: Option<&'a str>,
+    query: Vec<(&'a str, &'a str)>,
+    headers: Vec<(&'a str, &'a str)>,
+    body: Bytes,
+}
+
+impl<'a> Call<'a> {
+    fn new(method: Method, key: Option<&'a str>) -> Self {
+        Self { method, key, query: Vec::new(), headers: Vec::new(), body: Bytes::new() }
+    }
+}
+
+impl S3Store {
+    pub(super) fn new(reactor: &Reactor, bucket: &str, prefix: &str, config: StoreConfig) -> Self {
+        let (bucket, prefix) = (bucket.to_owned(), prefix.to_owned());
+        Self { reactor: reactor.clone(), bucket, prefix, config, session: OnceCell::new() }
+    }
+
+    pub(super) async fn put(&self, key: &str, body: &Bytes, if_absent: bool) -> Result<(), Error> {
+        let mut crc = 0;
+        for part in body.chunks(CHECKSUM_BYTES) {
+            crc = crc32c::crc32c_append(crc, part);
+            self.reactor.yield_now().await;
+        }
+        let checksum = BASE64_STANDARD.encode(crc.to_be_bytes());
+        let mut call = Call { body: body.clone(), ..Call::new(Method::Put, Some(key)) };
+        call.headers.extend(if_absent.then_some(("if-none-match", "*")));
+        call.headers.push(("x-amz-checksum-crc32c", &checksum));
+        self.send(&call).await.map(drop)
+    }
+
+    pub(super) async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, Error> {
+        let range = range.map(|at| format!("bytes={}-{}", at.start, at.end.saturating_sub(1)));
+        let mut call = Call::new(Method::Get, Some(key));
+        call.headers.extend(range.as_deref().map(|range| ("range", range)));
+        self.send(&call).await
+    }
+
+    pub(super) async fn delete(&self, key: &str) -> Result<(), Error> {
+        self.send(&Call::new(Method::Delete, Some(key))).await.map(drop)
+    }
+
+    pub(super) async fn list(&self, directory: &str, token: Option<&str>) -> Result<Listing, Error> {
+        let prefix = format!("{}{directory}", self.prefix);
+        let mut call = Call::new(Method::Get, None);
+        call.query.extend(token.map(|token| ("continuation-token", token)));
+        call.query.extend([("delimiter", "/"), ("list-type", "2"), ("prefix", prefix.as_str())]);
+        let listing = response::listing(&self.send(&call).await?, &prefix);
+        listing.ok_or_else(|| Error::Unavailable(format!("the listing of {prefix} is malformed")))
+    }
+
+    async fn send(&self, call: &Call<'_>) -> Result<Bytes, Error> {
+        let Session { client, endpoint, bucket, credentials: provider } = self.session().await?;
+        let credentials = provider.current().await?;
+        let response = client.send(self.sign(bucket, call, &credentials)?).await;
+        let response = response.map_err(|error| {
+            let message = format!("no response from {endpoint}: {error}");
+            if error.is_transient() { Error::Unavailable(message) } else { Error::Config(message) }
+        })?;
+        if is_success(call, &response) {
+            return Ok(response.into_body());
+        }
+        let attempt = Attempt {
+            method: call.key.map_or("LIST", |_| call.method.to_str()),
+            key: call.key.unwrap_or_default(),
+            bucket: &self.bucket,
+            endpoint,
+            region: bucket.region(),
+            source: &credentials.source,
+            now_ms: self.reactor.wall_clock_ms(),
+        };
+        let error = response::diagnose(&response, &attempt);
+        if matches!(error, Error::Config(_)) {
+            provider.refresh_soon();
+        }
+        Err(error)
+    }
+
+    fn sign(&self, bucket: &Bucket, call: &Call<'_>, by: &Credentials) -> Result<Request, Error> {
+        let url = match call.key {
+            Some(key) => bucket.object_url(&format!("{}{key}", self.prefix)).map_err(invalid)?,
+            None => bucket.base_url().clone(),
+        };
+        let url = rusty_s3::signing::sign(
+            &jiff::Timestamp::from_millisecond(self.reactor.wall_clock_ms()).map_err(invalid)?,
+            call.method,
+            url,
+            &by.key_id,
+            &by.secret,
+            by.token.as_deref(),
+            bucket.region(),
+            SIGNATURE_SECONDS,
+            call.query.iter().copied(),
+            call.headers.iter().copied(),
+        );
+        let mut request = http::Request::builder().method(call.method.to_str()).uri(url.as_str());
+        for (name, value) in &call.headers {
+            request = request.header(*name, *value);
+        }
+        request.body(call.body.clone()).map_err(invalid)
+    }
+
+    async fn session(&self) -> Result<&Session, Error> {
+        if let Some(session) = self.session.get() {
+            return Ok(session);
+        }
+        let session = Box::pin(self.new_session()).await?;
+        Ok(self.session.get_or_init(|| session))
+    }
+
+    async fn new_session(&self) -> Result<Session, Error> {
+        let config = &self.config;
+        let region = credentials::region(&self.reactor, config).await;
+        let given = config.endpoint.as_deref().or(config.endpoint_variable("S3"));
+        let endpoint = given.map_or_else(|| amazon_endpoint("s3", &region), str::to_owned);
+        let url = parse_endpoint(&endpoint).map_err(|text| invalid(format!("the endpoint {text}")))?;
+        // Amazon's wildcard certificate does not cover a bucket name with dots.
+        let in_path = given.is_some() || self.bucket.contains('.');
+        let style = if in_path { UrlStyle::Path } else { UrlStyle::VirtualHost };
+        let client = self.new_client(url.scheme() == "https").await?;
+        let credentials = Provider::new(&self.reactor, &client, config, &region);
+        let bucket = Bucket::new(url, style, self.bucket.clone(), region).map_err(invalid)?;
+        Ok(Session { client, endpoint, bucket, credentials })
+    }
+
+    async fn new_client(&self, is_encrypted: bool) -> Result<Client, Error> {
+        let mut config = ClientConfig::default();
+        config.request_timeout = self.config.request_timeout;
+        // A block holds at least one batch, however large.
+        config.body_bytes_max = i32::MAX as usize;
+        config.idle_connections_max = IDLE_CONNECTIONS_MAX;
+        config.queue = Queue::Replication;
+        if let Some(path) = self.config.variable("AWS_CA_BUNDLE").filter(|_| is_encrypted) {
+            let failed = |error| Error::Config(format!("cannot use AWS_CA_BUNDLE: {error}"));
+            let properties = [("ssl.truststore.location", path)].into_iter().collect();
+            let source = TlsSource::read(&self.reactor, &properties).await.map_err(failed)?;
+            let context = TlsContext::build(&self.reactor, source, TlsRole::Client).await;
+            config.tls = Some(context.map_err(failed)?);
+        }
+        Ok(Client::new(&self.reactor, config))
+    }
+}
+
+fn is_success(call: &Call<'_>, response: &Response) -> bool {
+    if response.status() == StatusCode::PRECONDITION_FAILED {
+        return call.headers.contains(&("if-none-match", "*"));
+    }
+    // A stored object is confirmed without a body. One is an error, or a page of some proxy.
+    let is_put = matches!(call.method, Method::Put);
+    response.status().is_success() && (!is_put || response.body().trim_ascii().is_empty())
+}
+
+fn invalid(error: impl std::fmt::Display) -> Error {
+    Error::Config(format!("cannot build a request to the remote store: {error}"))
+}

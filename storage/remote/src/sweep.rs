@@ -1,0 +1,86 @@
+//! Deletes objects that no manifest will ever name.
+//!
+//! An object can enter the tree only with the manifest whose serial is in its name. If a committed
+//! head has reached that serial and lacks the object, all later heads lack it, too. This holds for
+//! an outdated head as well, so a deposed leader deletes nothing that its successor needs.
+
+use std::rc::Rc;
+
+use ringlane_batch::TopicId;
+
+use crate::cache::{Cache, OnMiss};
+use crate::error::Error;
+use crate::format::{
+    Directory, Entry, MANIFESTS, ObjectId, PAGES, SEGMENTS, parse_entry_name, topic_directory,
+};
+use crate::head::Head;
+use crate::store::Store;
+use crate::tree::Walk;
+
+/// Deletes the orphans of a partition. Names that Ringlane does not write are left alone.
+pub(crate) async fn sweep(
+    cache: &Rc<Cache>,
+    directory: &Directory,
+    head: &Head,
+) -> Result<(), Error> {
+    let entries = match head.manifest {
+        Some(id) => cache.manifest(directory, id, OnMiss::Wait).await?.entries.clone(),
+        None => Vec::new(),
+    };
+    // Manifests go first, so that a restore finds none whose segments are gone.
+    let is_replaced = async |name: &str| {
+        let id = ObjectId::parse(name);
+        Ok(id.is_some_and(|id| id.serial <= head.serial && Some(id) != head.manifest))
+    };
+    delete_where(cache.store(), &directory.join(MANIFESTS), is_replaced).await?;
+    let is_orphan = async |name: &str| {
+        let named = parse_entry_name(name).filter(|(_, id)| id.serial <= head.serial);
+        let Some((base, id)) = named else { return Ok(false) };
+        let holds_base = |entry: &Entry| (entry.base..entry.end).contains(&base);
+        let mut walk = Walk::new(cache, directory, &entries, OnMiss::Wait);
+        while let Some(entry) = walk.next_entry(&holds_base).await? {
+            if entry.id == id {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    };
+    delete_where(cache.store(), &directory.join(PAGES), &is_orphan).await?;
+    delete_where(cache.store(), &directory.join(SEGMENTS), &is_orphan).await
+}
+
+/// Deletes all objects of a deleted topic. Its manifests go first, so that it cannot be restored.
+pub async fn delete_topic(store: &Store, name: &str, id: TopicId) -> Result<(), Error> {
+    let topic = topic_directory(name, id);
+    let partitions = store.list_all(&topic).await?.directories;
+    for kind in [MANIFESTS, PAGES, SEGMENTS] {
+        for partition in &partitions {
+            let directory = format!("{topic}{partition}/{kind}");
+            delete_where(store, &directory, async |_| Ok(true)).await?;
+        }
+    }
+    store.remove_directory(&topic).await
+}
+
+async fn delete_where(
+    store: &Store,
+    directory: &str,
+    is_garbage: impl AsyncFn(&str) -> Result<bool, Error>,
+) -> Result<(), Error> {
+    let mut token = None;
+    loop {
+        let listing = store.list(directory, token.as_deref()).await?;
+        for names in listing.objects.chunks(128) {
+            let mut garbage = Vec::new();
+            for name in names {
+                garbage.extend(is_garbage(name).await?.then(|| format!("{directory}{name}")));
+            }
+            store.delete_all(&garbage).await?;
+            store.reactor().yield_now().await;
+        }
+        token = listing.next;
+        if token.is_none() {
+            return Ok(());
+        }
+    }
+}

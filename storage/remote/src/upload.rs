@@ -1,0 +1,137 @@
+//! Copies a range of a log into remote segments, several at a time and in bounded memory.
+
+use std::cell::Cell;
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ringlane_batch::{Offset, batches};
+use ringlane_reactor::{Queue, Task};
+use ringlane_storage::Log;
+
+use crate::error::Error;
+use crate::format::{Aborted, Directory, Entry, Manifest, ObjectId, SegmentBuilder};
+use crate::limits::{Quota, Semaphore};
+use crate::store::Store;
+
+/// A local segment becomes remote segments of at most this size, unless one batch is larger.
+const SEGMENT_BYTES: usize = 8 << 20;
+/// Room for a usual index.
+const INDEX_BYTES: usize = 4 << 10;
+/// The shard reads and checks this much between two turns of its other tasks.
+const READ_BYTES: usize = 512 << 10;
+const UPLOADS_MAX: usize = 4;
+/// Progress is committed after this many segments or this long, and other partitions get a turn.
+const TURN_SEGMENTS: usize = 256;
+const TURN: Duration = Duration::from_secs(2);
+
+/// What a manifest takes from a segment.
+struct Segment {
+    entry: Entry,
+    aborting: Vec<i64>,
+    max_producer_id: i64,
+}
+
+type Upload = Task<Result<Segment, Error>>;
+
+pub(crate) struct Uploader {
+    store: Store,
+    buffers: Rc<Semaphore>,
+    pub(crate) quota: Quota,
+}
+
+impl Uploader {
+    pub(crate) fn new(store: &Store) -> Self {
+        let buffers = Semaphore::new(UPLOADS_MAX);
+        Self { store: store.clone(), buffers, quota: Quota::unlimited() }
+    }
+
+    /// Uploads a first part of `offsets`, in which every transaction has ended. Adds the segments
+    /// before the first failure to `manifest`.
+    pub(crate) async fn upload(
+        &self,
+        log: &Log,
+        offsets: Range<Offset>,
+        directory: &Directory,
+        manifest: &mut Manifest,
+    ) -> Result<(), Error> {
+        let mut uploads = Vec::new();
+        let started = self.start(log, offsets, directory, manifest.id, &mut uploads).await;
+        for upload in uploads {
+            let Segment { entry, aborting, max_producer_id } = upload.await?;
+            assert!(entry.base >= manifest.end, "remote segments do not overlap");
+            manifest.entries.push(entry);
+            (manifest.end, manifest.aborting) = (entry.end, aborting);
+            let next_producer_id = max_producer_id.saturating_add(1);
+            manifest.next_producer_id = manifest.next_producer_id.max(next_producer_id);
+        }
+        started
+    }
+
+    async fn start(
+        &self,
+        log: &Log,
+        mut offsets: Range<Offset>,
+        directory: &Directory,
+        manifest: ObjectId,
+        uploads: &mut Vec<Upload>,
+    ) -> Result<(), Error> {
+        let reactor = self.store.reactor();
+        let (deadline, has_failed) = (reactor.now() + TURN, Rc::new(Cell::new(false)));
+        while !offsets.is_empty() && uploads.len() < TURN_SEGMENTS && !has_failed.get() {
+            let buffer = self.buffers.acquire().await;
+            let id = ObjectId::new(reactor, manifest.serial, manifest.epoch);
+            let Some((segment, object)) = self.build(log, &offsets, id).await? else { break };
+            offsets.start = segment.entry.end;
+            self.quota.take(reactor, segment.entry.bytes).await;
+            let (store, key) = (self.store.clone(), segment.entry.key(directory));
+            let has_failed = has_failed.clone();
+            uploads.push(reactor.spawn(Queue::Replication, async move {
+                let stored = store.put(&key, object).await;
+                drop(buffer);
+                stored.inspect_err(|_| has_failed.set(true)).map(|()| segment)
+            }));
+            if reactor.now() >= deadline {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the first segment of `offsets`. The log verifies each batch, so damage stays local.
+    async fn build(
+        &self,
+        log: &Log,
+        offsets: &Range<Offset>,
+        id: ObjectId,
+    ) -> Result<Option<(Segment, Bytes)>, Error> {
+        let (base, roll) = (offsets.start, log.segment_end(offsets.start).min(offsets.end));
+        let capacity = SEGMENT_BYTES.min(log.config().segment_bytes as usize) + INDEX_BYTES;
+        let (mut builder, mut max_producer_id) = (SegmentBuilder::new(base, capacity), -1);
+        'full: while builder.end() < roll {
+            let read = log.read_for_upload(builder.end(), READ_BYTES, offsets.end).await;
+            let Some(read) = read.map_err(Error::log)?.batches.pop() else { break };
+            for batch in batches(&read) {
+                let batch = batch.map_err(Error::log)?;
+                if builder.len_bytes() > 0 && builder.len_bytes() + batch.len() > SEGMENT_BYTES {
+                    break 'full;
+                }
+                builder.push(&batch);
+                max_producer_id = batch.producer_id().0.max(max_producer_id);
+            }
+            self.store.reactor().yield_now().await;
+        }
+        let end = builder.end();
+        if end == base {
+            return Ok(None);
+        }
+        let aborted = log.aborted_transactions(base, end).await.map_err(Error::log)?;
+        let aborted: Vec<Aborted> = (aborted.iter())
+            .map(|one| Aborted(one.producer_id.0, one.first_offset, one.last_offset))
+            .collect();
+        let aborting = aborted.iter().filter(|one| one.2 >= end).map(|one| one.0).collect();
+        let (entry, object) = builder.finish(id, aborted);
+        Ok(Some((Segment { entry, aborting, max_producer_id }, object)))
+    }
+}

@@ -1,0 +1,189 @@
+//! Checks a store against its own manifests. It only reads, and the cluster may be running.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use ringlane_batch::{Offset, batches};
+use ringlane_reactor::{Queue, Task};
+use serde::Serialize;
+
+use crate::cache::{Cache, OnMiss};
+use crate::catalog::{newest_manifest, partitions, topic_ids};
+use crate::error::Error;
+use crate::format::{Directory, Entry, Manifest, SEGMENTS, SegmentIndex, parse_entry_name};
+use crate::store::Store;
+use crate::tree::Walk;
+
+const SEGMENTS_AT_ONCE: usize = 8;
+/// The check of a partition ends after this many.
+const PROBLEMS_MAX: usize = 100;
+
+/// How much of each segment is read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Depth {
+    /// Only its index.
+    Indexes,
+    /// Every batch.
+    Records,
+}
+
+/// The result for one partition.
+#[derive(Serialize, Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct Report {
+    /// The topic's name.
+    pub topic: String,
+    /// The topic's id.
+    pub topic_id: String,
+    /// The partition's index.
+    pub partition: i32,
+    /// The log start offset.
+    pub start_offset: i64,
+    /// The offset after the last uploaded record.
+    pub end_offset: i64,
+    /// How many segments the manifest names.
+    pub segments: u64,
+    /// The size of their batches.
+    pub bytes: u64,
+    /// How many more segments there are. The leader deletes them.
+    pub orphans: u64,
+    /// What is missing or damaged.
+    pub problems: Vec<String>,
+}
+
+/// Checks every partition of the topics with this name.
+///
+/// # Errors
+/// When the store cannot be read at all. Damage is in the reports.
+pub async fn topic(cache: &Rc<Cache>, name: &str, depth: Depth) -> Result<Vec<Report>, Error> {
+    let mut reports = Vec::new();
+    for id in topic_ids(cache.store(), name).await? {
+        for index in partitions(cache.store(), name, id).await? {
+            let (topic, topic_id) = (name.to_owned(), id.to_string());
+            let report = Report { topic, topic_id, partition: index.0, ..Report::default() };
+            let directory = Directory::new(name, (id, index));
+            let mut check = Check { cache, directory: &directory, depth, report };
+            match newest_manifest(cache, &directory).await {
+                Ok(Some(manifest)) => check.run(&manifest).await?,
+                Ok(None) => continue,
+                Err(error) => check.note(error).await?,
+            }
+            reports.push(check.report);
+        }
+    }
+    Ok(reports)
+}
+
+struct Check<'a> {
+    cache: &'a Rc<Cache>,
+    directory: &'a Directory,
+    depth: Depth,
+    report: Report,
+}
+
+impl Check<'_> {
+    async fn run(&mut self, manifest: &Manifest) -> Result<(), Error> {
+        (self.report.start_offset, self.report.end_offset) = (manifest.start.0, manifest.end.0);
+        self.report.segments = manifest.entries.iter().map(|entry| entry.segments).sum();
+        self.report.bytes = manifest.bytes();
+        self.report.orphans = self.count_segments().await?.saturating_sub(self.report.segments);
+        let mut walk = Walk::new(self.cache, self.directory, &manifest.entries, OnMiss::Wait);
+        let (mut running, mut expected) = (VecDeque::new(), Some(manifest.start));
+        while self.report.problems.len() < PROBLEMS_MAX {
+            match walk.next_segment(&|entry| entry.end > manifest.start).await {
+                Ok(Some(segment)) => {
+                    self.note_gap(expected.replace(segment.end), segment.base);
+                    running.push_back(self.spawn(segment));
+                    self.finish(&mut running, SEGMENTS_AT_ONCE - 1).await?;
+                }
+                Ok(None) => {
+                    self.note_gap(expected, manifest.end);
+                    break;
+                }
+                Err(error) => {
+                    expected = None;
+                    self.note(error).await?;
+                }
+            }
+        }
+        self.finish(&mut running, 0).await
+    }
+
+    fn spawn(&self, segment: Entry) -> Task<Result<(), Error>> {
+        let (store, key) = (self.cache.store().clone(), segment.key(self.directory));
+        self.cache.reactor().spawn(Queue::Client, check_segment(store, key, segment, self.depth))
+    }
+
+    /// Waits until only `left` checks are running.
+    async fn finish(
+        &mut self,
+        running: &mut VecDeque<Task<Result<(), Error>>>,
+        left: usize,
+    ) -> Result<(), Error> {
+        for check in running.drain(..running.len().saturating_sub(left)) {
+            if let Err(error) = check.await {
+                self.note(error).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn count_segments(&self) -> Result<u64, Error> {
+        let (directory, mut token, mut count) = (self.directory.join(SEGMENTS), None, 0);
+        loop {
+            let listing = self.cache.store().list(&directory, token.as_deref()).await?;
+            count += listing.objects.len() as u64;
+            token = listing.next;
+            if token.is_none() {
+                return Ok(count);
+            }
+        }
+    }
+
+    fn note_gap(&mut self, expected: Option<Offset>, found: Offset) {
+        if let Some(expected) = expected.filter(|expected| *expected < found) {
+            self.report.problems.push(format!("no segment has the offsets {expected}..{found}"));
+        }
+    }
+
+    async fn note(&mut self, error: Error) -> Result<(), Error> {
+        match &error {
+            _ if error.is_of_store() => return Err(error),
+            Error::NotFound(key) if self.has_expired(key).await => {}
+            _ => self.report.problems.push(error.to_string()),
+        }
+        Ok(())
+    }
+
+    /// Returns whether retention has dropped an object since the check began.
+    async fn has_expired(&self, key: &str) -> bool {
+        let named = key.rsplit('/').next().and_then(parse_entry_name);
+        let Some((base, id)) = named else { return false };
+        let Ok(Some(now)) = newest_manifest(self.cache, self.directory).await else { return false };
+        now.entries.first().is_none_or(|oldest| base <= oldest.base && id != oldest.id)
+    }
+}
+
+async fn check_segment(store: Store, key: String, entry: Entry, depth: Depth) -> Result<(), Error> {
+    let range = SegmentIndex::range(&entry);
+    if depth == Depth::Indexes {
+        return SegmentIndex::decode(&key, &entry, &store.get(&key, Some(range)).await?).map(drop);
+    }
+    let object = store.get(&key, None).await?;
+    if object.len() as u64 != range.end {
+        let reason = format!("it has {} bytes instead of {}", object.len(), range.end);
+        return Err(Error::corrupt(&key, reason));
+    }
+    let (records, index) = object.split_at(range.start as usize);
+    for block in SegmentIndex::decode(&key, &entry, index)?.blocks {
+        let bytes = records.get(block.position as usize..block.range().end as usize);
+        block.check(&key, bytes.unwrap_or_default())?;
+    }
+    let mut next = entry.base;
+    for batch in batches(records) {
+        let valid = batch.ok().filter(|batch| batch.crc_is_valid() && batch.next_offset() > next);
+        let damaged = || Error::corrupt(&key, format!("the batch at offset {next} is damaged"));
+        next = valid.ok_or_else(damaged)?.next_offset();
+    }
+    Ok(())
+}

@@ -342,9 +342,7 @@ impl Turn<'_> {
     /// Replaces `old`, and keeps a log start that DeleteRecords has committed meanwhile.
     async fn commit(&self, old: &Head, mut new: Head) -> Result<(), Error> {
         assert!(new.serial > old.serial, "a serial is committed once");
-        if old.is_restored && new.end == old.end {
-            new.mark_restored();
-        }
+        new.is_restored = old.is_restored && new.end == old.end;
         let change = |current: Head| {
             (current.serial == old.serial).then(|| new.clone().starting_at(current.start))
         };

@@ -81,13 +81,6 @@ impl Head {
         }
     }
 
-    /// Notes that a restore has made it. The producers of its transactions never write again, so
-    /// no marker is needed.
-    pub fn mark_restored(&mut self) {
-        self.is_restored = true;
-        self.aborting.clear();
-    }
-
     /// Returns the bytes of its metadata record.
     pub fn encode(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a head has no maps")

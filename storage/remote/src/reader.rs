@@ -59,6 +59,11 @@ impl Reader {
         Self { cache, directory: Directory::new(&head.topic, key), head }
     }
 
+    /// Returns the serial of its head.
+    pub fn serial(&self) -> u64 {
+        self.head.serial
+    }
+
     async fn walk(&self, on_miss: OnMiss) -> Result<Walk<'_>, Error> {
         let Self { cache, directory, head } = self;
         let Some(id) = head.manifest else { return Ok(Walk::new(cache, directory, &[], on_miss)) };

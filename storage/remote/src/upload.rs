@@ -21,6 +21,8 @@ const SEGMENT_BYTES: usize = 8 << 20;
 const INDEX_BYTES: usize = 4 << 10;
 /// The shard reads and checks this much between two turns of its other tasks.
 const READ_BYTES: usize = 512 << 10;
+/// No cluster assigns ids from here on. Mirrors give them to the batches that they copy.
+const FOREIGN_PRODUCER_IDS: i64 = 1 << 62;
 const UPLOADS_MAX: usize = 4;
 /// Progress is committed after this many segments or this long, and other partitions get a turn.
 const TURN_SEGMENTS: usize = 256;
@@ -118,7 +120,7 @@ impl Uploader {
                     break 'full;
                 }
                 builder.push(&batch);
-                max_producer_id = batch.producer_id().0.max(max_producer_id);
+                if batch.producer_id().0 < FOREIGN_PRODUCER_IDS { max_producer_id = batch.producer_id().0.max(max_producer_id); }
             }
             self.store.reactor().yield_now().await;
         }

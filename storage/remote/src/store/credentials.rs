@@ -154,7 +154,7 @@ impl Provider {
 
     /// Calls AssumeRoleWithWebIdentity. The token's file is read each time, because it rotates.
     async fn assume_role(&self, path: &str, role: &str) -> Result<Credentials, Error> {
-        let token = read(&self.reactor, path).await.map_err(|error| unreadable(path, &error))?;
+        let token = read(&self.reactor, path).await.map_err(|error| no_credentials(path, error))?;
         let session = self.config.variable("AWS_ROLE_SESSION_NAME").unwrap_or("ringlane");
         let form = form_urlencoded::Serializer::new(String::new())
             .extend_pairs([("Action", "AssumeRoleWithWebIdentity"), ("Version", "2011-06-15")])
@@ -188,7 +188,7 @@ impl Provider {
 
     async fn container_request(&self, url: String) -> Result<Builder, Error> {
         let token = match self.config.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
-            Some(path) => Some(read(&self.reactor, path).await.map_err(|e| unreadable(path, &e))?),
+            Some(path) => Some(read(&self.reactor, path).await.map_err(|e| no_credentials(path, e))?),
             None => self.config.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(str::to_owned),
         };
         Ok(token.into_iter().fold(Request::get(url), |to, token| to.header("authorization", token)))
@@ -251,7 +251,7 @@ async fn profile(
             Ok(text) => settings.extend(section(&text, profile_name(config))),
             // A service often has no access to its home.
             Err(error) if named.is_none() || error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(unreadable(path, &error)),
+            Err(error) => return Err(no_credentials(path, error)),
         }
     }
     Ok(settings)
@@ -276,10 +276,6 @@ fn section(text: &str, name: &str) -> Vec<(String, String)> {
 async fn read(reactor: &Reactor, path: &str) -> io::Result<String> {
     let bytes = reactor.disk().read(Path::new(path), FILE_BYTES_MAX).await?;
     Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim().to_owned())
-}
-
-fn unreadable(path: &str, error: &io::Error) -> Error {
-    no_credentials(path, error)
 }
 
 fn no_credentials(source: &str, reason: impl std::fmt::Display) -> Error {

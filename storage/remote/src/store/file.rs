@@ -36,7 +36,9 @@ impl FileStore {
         let _lock = self.disk.lock(&self.root.join(".lock")).await?;
         match self.disk.metadata(path).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                self.disk.sync_file_system(&self.root).await.or_else(ignore_refusal)?;
+                for parent in self.root.ancestors().skip(1) {
+// One that cannot be opened was not created here.
+_ = self.disk.sync_dir(parent).await; }
                 self.write(path, body).await
             }
             found => found.map(drop),
@@ -44,7 +46,7 @@ impl FileStore {
     }
 
     async fn write(&self, path: &Path, body: &[u8]) -> io::Result<()> {
-        // A store that was moved or unmounted must not be created again.
+        // A store that was moved must not be created again.
         self.disk.metadata(&self.root).await?;
         self.disk.create_dir_all(path.parent().unwrap_or(&self.root)).await?;
         let temporary = path.with_extension("tmp");
@@ -107,12 +109,6 @@ impl FileStore {
             _ => failure(tried, &self.root.join(key), &error),
         })
     }
-}
-
-/// Some containers forbid `syncfs`.
-fn ignore_refusal(error: io::Error) -> io::Result<()> {
-    let refusals = [io::ErrorKind::PermissionDenied, io::ErrorKind::Unsupported];
-    if refusals.contains(&error.kind()) { Ok(()) } else { Err(error) }
 }
 
 fn failure(tried: &str, path: &Path, error: &io::Error) -> Error {

@@ -1,0 +1,74 @@
+//! A shard's state of tiered storage, and the keys of its records in the cluster's metadata.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::rc::Rc;
+
+use ringlane_batch::{PartitionIndex, TopicId};
+use ringlane_controller::{ClusterImage, LeaderRecord, RecordKind, RecordValue};
+use ringlane_reactor::{OneshotSender, Reactor};
+use ringlane_remote::{Cache, CacheConfig, Error, Store};
+
+use super::cluster::client::InterBrokerClient;
+use crate::config::{BrokerConfig, store_config};
+use crate::partition::PartitionKey;
+
+/// No partition's directory can have this name.
+const CACHE_DIRECTORY: &str = "remote.cache";
+
+/// A change of a head, and who waits for its result.
+pub(crate) type Proposal = (LeaderRecord, OneshotSender<Result<(), Error>>);
+
+#[derive(Default)]
+pub(crate) struct TieringState {
+    /// The way to the store. `None` if tiered storage is off.
+    pub(crate) cache: Option<Rc<Cache>>,
+    /// Why the latest round could not use the store.
+    pub(crate) store_error: RefCell<Option<Error>>,
+    /// The led partitions whose latest turn failed for a reason of their own.
+    pub(crate) errors: RefCell<BTreeMap<PartitionKey, Error>>,
+    /// Changes of heads that will go to the controller together.
+    pub(crate) proposals: RefCell<Vec<Proposal>>,
+    pub(crate) is_proposing: Cell<bool>,
+    /// Connections of its own, so that transaction markers never queue behind a disk read.
+    pub(crate) client: InterBrokerClient,
+}
+
+impl TieringState {
+    pub(super) fn new(reactor: &Reactor, config: &BrokerConfig) -> Self {
+        let store = config.remote_log_storage_system_enable.then(|| store_config(config));
+        let cache = store.flatten().map(|store| {
+            let parents = [config.remote_cache_dir.as_str()].into_iter();
+            let mut parents = parents.chain(config.log_dirs.split(',')).map(str::trim);
+            let parent = PathBuf::from(parents.find(|path| !path.is_empty()).unwrap_or_default());
+            let mut cache = CacheConfig::default();
+            cache.directory = parent.join(CACHE_DIRECTORY);
+            cache.disk_bytes_max = config.remote_cache_bytes as u64 / reactor.shard_count() as u64;
+            Cache::new(&Store::new(reactor, store), cache)
+        });
+        Self { cache, ..Self::default() }
+    }
+}
+
+/// Returns the key of a partition in [`RecordKind::REMOTE_HEADS`].
+pub(crate) fn head_key((topic, index): PartitionKey) -> Vec<u8> {
+    [&topic.0[..], &index.0.to_be_bytes()].concat()
+}
+
+/// Reverses [`head_key`].
+pub(crate) fn parse_head_key(key: &[u8]) -> Option<PartitionKey> {
+    let (topic, index) = key.split_first_chunk()?;
+    Some((TopicId(*topic), PartitionIndex(i32::from_be_bytes(index.try_into().ok()?))))
+}
+
+/// Returns the record with a partition's head.
+pub(crate) fn head_record(image: &ClusterImage, key: PartitionKey) -> Option<&RecordValue> {
+    image.record(RecordKind::REMOTE_HEADS, &head_key(key))
+}
+
+/// Returns the lowest producer id that no restored topic has used.
+pub(crate) fn producer_id_floor(image: &ClusterImage) -> i64 {
+    let record = image.record(RecordKind::RESTORED_PRODUCER_IDS, &[]);
+    record.and_then(|record| serde_json::from_slice(&record.bytes).ok()).unwrap_or(0)
+}

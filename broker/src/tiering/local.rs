@@ -1,0 +1,63 @@
+//! Removes records from the local log of a tiered partition, always after its head allows it.
+
+use std::rc::Rc;
+
+use ringlane_batch::{HighWatermark, Offset};
+use ringlane_remote::Head;
+use ringlane_storage::StorageError;
+
+use super::heads;
+use crate::config::TopicConfig;
+use crate::config::tiering::local_retention;
+use crate::partition::Partition;
+use crate::shard::Shard;
+
+/// Why the log start has not moved.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DeleteError {
+    #[error(transparent)]
+    Local(#[from] StorageError),
+    #[error(transparent)]
+    Head(#[from] ringlane_remote::Error),
+}
+
+/// Advances the log start of any led partition, durably, and returns it. The store is not needed:
+/// the next round deletes the objects.
+pub(crate) async fn delete_records_before(
+    shard: &Rc<Shard>,
+    partition: &Partition,
+    offset: Offset,
+) -> Result<Offset, DeleteError> {
+    let epoch = partition.leader_epoch();
+    let advance_head = async || {
+        if !partition.is_tiered() {
+            return Ok(());
+        }
+        let advance = |head: Head| Some(head.starting_at(offset));
+        Box::pin(heads::commit(shard, partition, epoch, &advance)).await
+    };
+    advance_head().await?;
+    partition.delete_records_before(offset.min(partition.high_watermark().offset())).await?;
+    // Tiering may have been enabled meanwhile.
+    advance_head().await?;
+    Ok(partition.log_start())
+}
+
+/// Applies local retention. Followers take the resulting local log start from their leader.
+pub(super) async fn evict(partition: &Partition, config: &TopicConfig) -> Result<(), StorageError> {
+    let Some(head) = partition.remote_head() else { return Ok(()) };
+    let (log, before) = (&partition.log, partition.local_log_start());
+    let limit = |end: Offset| HighWatermark::at(end.min(partition.retention_limit().offset()));
+    if limit(head.start).offset() > before {
+        partition.delete_records_before(limit(head.start).offset()).await?;
+    }
+    if config.remote_log_copy_disable && head.is_empty() {
+        log.enforce_retention(partition.retention_limit()).await?;
+    } else {
+        log.retain(local_retention(config), limit(head.end)).await?;
+    }
+    if partition.local_log_start() > before {
+        partition.log_start_moved();
+    }
+    Ok(())
+}

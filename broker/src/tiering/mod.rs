@@ -1,0 +1,15 @@
+//! Tiered storage (KIP-405): joins `ringlane-remote` to partitions, settings and the controller.
+//! `docs/internals/tiering.md` explains why nothing is lost.
+
+mod admission;
+mod deleted_topics;
+mod heads;
+mod local;
+pub(crate) mod ownership;
+pub(crate) mod restore;
+mod rounds;
+pub(crate) mod status;
+
+pub(crate) use admission::check_topic;
+pub(crate) use local::{DeleteError, delete_records_before};
+pub(crate) use rounds::run;

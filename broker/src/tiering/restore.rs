@@ -1,0 +1,125 @@
+//! Creates a topic from its manifests. No record is copied: the topic keeps its id, its heads name
+//! the old objects, and its logs start where those end.
+
+use std::rc::Rc;
+
+use ringlane_client::remote::{Restore, Restored};
+use ringlane_controller::{
+    ClusterImage, Command, Extension, Fence, NewTopic, Outcome, RecordChange, RecordKind,
+    Transition, validate_topic_name,
+};
+use ringlane_remote::Error;
+use ringlane_remote::catalog::{self, StoredTopic};
+use tracing::info;
+
+use super::heads::{submit, value};
+use super::ownership;
+use crate::config::{TopicConfig, tiering};
+use crate::shard::Shard;
+use crate::shard::tiering::{head_key, head_record, producer_id_floor};
+
+/// Returns `None` if the store has no such topic, or this cluster has deleted it.
+pub(crate) async fn restore(shard: &Rc<Shard>, call: &Restore) -> Result<Option<Restored>, Error> {
+    validate_topic_name(&call.topic).map_err(Error::Config)?;
+    if !call.dry_run {
+        ownership::check(shard).await?;
+    }
+    let stored = catalog::topic(ownership::cache(shard)?, &call.topic).await?;
+    let image = shard.image.current();
+    let Some(stored) = stored.filter(|stored| !is_deleted(&image, stored)) else { return Ok(None) };
+    if let Some(topic) = image.topic_by_id(stored.id) {
+        let mut restored = summary(&stored, topic.replication_factor() as i16);
+        restored.existed = true;
+        return Ok(Some(restored));
+    }
+    let topic = new_topic(shard, &image, &stored, call).map_err(Error::Config)?;
+    let restored = summary(&stored, topic.replication_factor);
+    if !call.dry_run {
+        raise_producer_ids(shard, stored.next_producer_id).await?;
+        submit(shard, Extension::TransitionTopics(transition(topic, stored))).await?;
+        info!(topic = call.topic, bytes = restored.bytes, "restored from the remote store");
+    }
+    Ok(Some(restored))
+}
+
+fn is_deleted(image: &ClusterImage, stored: &StoredTopic) -> bool {
+    let mut keys = stored.heads.iter().map(|(index, _)| (stored.id, *index));
+    image.record(RecordKind::REMOTE_DELETIONS, &stored.id.0).is_some()
+        || image.topic_by_id(stored.id).is_none() && keys.any(|at| head_record(image, at).is_some())
+}
+
+/// Returns the topic to create, if the controller would accept it now.
+fn new_topic(
+    shard: &Shard,
+    image: &ClusterImage,
+    stored: &StoredTopic,
+    call: &Restore,
+) -> Result<NewTopic, String> {
+    let (settings, original) = (shard.settings(image), &stored.description);
+    let mut configs = original.configs.clone();
+    configs.extend(call.configs.clone());
+    configs.iter().try_for_each(|(key, value)| TopicConfig::check(key, value, &settings))?;
+    let config = TopicConfig::resolve(&settings, &configs);
+    if !config.remote_storage_enable {
+        return Err("a restored topic needs remote.storage.enable=true".to_owned());
+    }
+    tiering::check_topic(&settings, &config, false)?;
+    let brokers = i16::try_from(image.brokers().len()).unwrap_or(i16::MAX);
+    let topic = NewTopic {
+        name: original.name.clone(),
+        id: stored.id,
+        partition_count: original.partitions,
+        replication_factor: (call.replication_factor)
+            .unwrap_or(original.replication_factor.min(brokers)),
+        assignments: Vec::new(),
+        configs,
+    };
+    let create = Command::CreateTopics(vec![topic.clone()]);
+    if let (_, Outcome::TopicsCreated(results)) =
+        ringlane_controller::apply(image.clone(), image.version() + 1, &create)
+        && let Some(Err(error)) = results.first()
+    {
+        return Err(error.to_string());
+    }
+    Ok(topic)
+}
+
+fn summary(stored: &StoredTopic, replication_factor: i16) -> Restored {
+    let mut restored = Restored::default();
+    restored.topic.clone_from(&stored.description.name);
+    restored.replication_factor = replication_factor;
+    restored.offsets = vec![(0, 0); stored.description.partitions.max(0) as usize];
+    for (index, head) in &stored.heads {
+        if let Some(offsets) = restored.offsets.get_mut(index.0 as usize) {
+            *offsets = (head.start.0, head.end.0);
+            restored.bytes += head.bytes;
+        }
+    }
+    restored
+}
+
+/// Moves new blocks of ids above `floor`, and makes the shards drop the blocks that they hold.
+async fn raise_producer_ids(shard: &Rc<Shard>, floor: i64) -> Result<(), Error> {
+    if floor > producer_id_floor(&shard.image.current()) {
+        submit(shard, Extension::AllocateProducerIdsFrom((shard.broker(), floor))).await?;
+        let floor = value(floor.to_string().into());
+        let put = RecordChange::put(RecordKind::RESTORED_PRODUCER_IDS, Vec::new(), floor);
+        submit(shard, Extension::AlterRecords(vec![put])).await?;
+    }
+    Ok(())
+}
+
+/// Heads without their topic would mean its deletion, so both appear in one command.
+fn transition(topic: NewTopic, stored: StoredTopic) -> Transition {
+    let heads = stored.heads.into_iter().map(|(index, mut head)| {
+        head.is_restored = true;
+        let key = head_key((stored.id, index));
+        RecordChange::put(RecordKind::REMOTE_HEADS, key, value(head.encode())).expecting(None)
+    });
+    let deletion = RecordChange::delete(RecordKind::REMOTE_DELETIONS, stored.id.0.to_vec());
+    Transition {
+        records: heads.chain([deletion.expecting(None)]).collect(),
+        created: vec![topic],
+        fenced: vec![Fence { topic: stored.id, epoch_min: stored.last_epoch.0.saturating_add(1) }],
+    }
+}

@@ -1,0 +1,230 @@
+//! The task of each shard that gives its tiered partitions their turns.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_batch::{LeaderEpoch, Offset};
+use ringlane_controller::{MetadataLevel, RecordKind, Topic};
+use ringlane_reactor::Queue;
+use ringlane_remote::format::TopicDescription;
+use ringlane_remote::{Archiver, Error, Head, Leader, LocalFuture, Policy};
+use ringlane_storage::Log;
+use tracing::{error, info, warn};
+
+use super::{deleted_topics, heads, local, ownership};
+use crate::config::TopicConfig;
+use crate::config::tiering::{copy_lag, local_retention, total_retention};
+use crate::partition::Partition;
+use crate::shard::{CONTROLLER_SHARD, Shard};
+
+const PARTITIONS_AT_ONCE: usize = 32;
+/// The longest pause after a round that could not use the store.
+const RETRY: Duration = Duration::from_secs(2);
+
+/// Runs as long as the shard lives, unless the cluster has never used tiered storage.
+pub(crate) async fn run(shard: Rc<Shard>) {
+    let (reactor, cache) = (&shard.reactor, shard.tiering.cache.as_ref());
+    if cache.is_none() && shard.image.current().records(RecordKind::REMOTE_HEADS).next().is_none() {
+        return;
+    }
+    let archiver = cache.map(|cache| Rc::new(Archiver::new(cache)));
+    let interval = Duration::from_millis(shard.config.remote_log_manager_task_interval_ms as u64);
+    if let Some((cache, archiver)) = cache.zip(archiver.clone()) {
+        reactor.spawn(Queue::Background, follow_quotas(shard.clone(), archiver)).detach();
+        cache.clear_disk().await;
+    }
+    if cache.is_some() && reactor.shard() == CONTROLLER_SHARD {
+        reactor.spawn(Queue::Background, deleted_topics::run(shard.clone(), interval)).detach();
+    }
+    while shard.image.current().metadata_level() < MetadataLevel::V2 {
+        shard.image.changed().await;
+    }
+    loop {
+        let (archiver, store_error) = (archiver.clone(), RefCell::default());
+        let round = Rc::new(Round { shard: shard.clone(), archiver, store_error });
+        let has_more = round.run().await;
+        if round.store_error.borrow().is_some() {
+            reactor.sleep(interval.min(RETRY)).await;
+        } else if !has_more {
+            reactor.sleep(interval).await;
+        }
+    }
+}
+
+async fn follow_quotas(shard: Rc<Shard>, archiver: Rc<Archiver>) {
+    while let Some(cache) = &shard.tiering.cache {
+        let (changed, settings) = (shard.image.changed(), shard.settings(&shard.image.current()));
+        let share = |rate: i64| rate as u64 / u64::from(shard.reactor.shard_count());
+        archiver.set_rate(share(settings.remote_copy_max_bytes_per_second));
+        cache.set_rate(share(settings.remote_fetch_max_bytes_per_second));
+        changed.await;
+    }
+}
+
+struct Round {
+    shard: Rc<Shard>,
+    archiver: Option<Rc<Archiver>>,
+    /// Once the store has failed, the remaining partitions do only their local work.
+    store_error: RefCell<Option<Error>>,
+}
+
+impl Round {
+    /// Returns whether a partition has more to do.
+    async fn run(self: &Rc<Self>) -> bool {
+        let (shard, mut partitions) = (&self.shard, self.shard.partitions.all());
+        partitions.retain(|one| one.is_tiered() || one.remote_head().is_some());
+        let is_led = |key| shard.partitions.find(key).is_some_and(|partition| partition.leads());
+        shard.tiering.errors.borrow_mut().retain(|key, _| is_led(*key));
+        if let Some((cache, archiver)) = shard.tiering.cache.as_ref().zip(self.archiver.as_ref()) {
+            archiver.retain(is_led);
+            cache.yield_space().await;
+        }
+        let needs_store = self.archiver.is_some() || partitions.iter().any(|one| one.is_tiered());
+        if needs_store && let Err(error) = ownership::check(shard).await {
+            self.fail(error);
+        }
+        // A partition whose objects always fail must not always come before the same others.
+        let first = shard.reactor.random_u64() as usize % partitions.len().max(1);
+        partitions.rotate_left(first);
+        let round = self.clone();
+        let visit = async move |partition: Rc<Partition>| round.visit(&partition).await;
+        let all = shard.reactor.for_each(Queue::Replication, PARTITIONS_AT_ONCE, partitions, visit);
+        let has_more = all.await.contains(&Some(true));
+        if self.store_error.borrow().is_none() && shard.tiering.store_error.take().is_some() {
+            info!("the remote store is available again");
+        }
+        has_more
+    }
+
+    fn fail(&self, error: Error) {
+        let before = self.shard.tiering.store_error.replace(Some(error.clone()));
+        let is_same_outage =
+            matches!((&before, &error), (Some(Error::Unavailable(_)), Error::Unavailable(_)));
+        if before.as_ref() != Some(&error) && !is_same_outage {
+            error!("uploads are paused, and segments stay on the local disk: {error}");
+        }
+        self.store_error.replace(Some(error));
+    }
+
+    async fn visit(&self, partition: &Partition) -> Option<bool> {
+        // The partition's own copy of the settings may be older than its head.
+        let (shard, image) = (&self.shard, self.shard.image.current());
+        let is_online = || partition.log.is_offline().is_none();
+        let topic = image.topic_by_id(partition.key.0).filter(|_| is_online())?;
+        let config = TopicConfig::resolve(&shard.settings(&image), &topic.configs);
+        let leader = LeaderInEpoch { shard, partition, epoch: partition.leader_epoch() };
+        let has_more = partition.leads() && self.note(&leader, self.lead(&leader, topic, &config).await);
+        // A local copy may be the last one if the store is not the one that was uploaded to.
+        let may_evict = matches!(&*self.store_error.borrow(), None | Some(Error::Unavailable(_)));
+        if config.remote_storage_enable
+            && may_evict
+            && let Err(error) = local::evict(partition, &config).await
+            && is_online()
+        {
+            let (topic, partition) = (&partition.topic, partition.key.1.0);
+            warn!(%topic, partition, "cannot remove uploaded segments: {error}");
+        }
+        Some(has_more)
+    }
+
+    async fn lead(
+        &self,
+        leader: &LeaderInEpoch<'_>,
+        topic: &Topic,
+        config: &TopicConfig,
+    ) -> Result<bool, Error> {
+        let LeaderInEpoch { shard, partition, .. } = leader;
+        if config.remote_storage_enable {
+            // Only closed segments are uploaded, so an idle log would otherwise never expire.
+            let (retention, end) = (local_retention(config), partition.high_watermark());
+            let rolled = partition.log.roll_if_expired(retention, end).await;
+            rolled.map_err(|error| Error::Log(format!("cannot roll the log: {error}")))?;
+        } else if leader.head().is_some_and(|head| head.manifest.is_some()) {
+            self.archiver.iter().for_each(|archiver| archiver.retain(|key| key != partition.key));
+            let clear = |old: Head| Head::empty(&old.topic, old.serial + 1).starting_at(old.start);
+            leader.commit(&|old| Some(clear(old))).await?;
+        }
+        self.store_error.borrow().clone().map_or(Ok(()), Err)?;
+        let Some(archiver) = &self.archiver else { return Ok(false) };
+        archiver.turn(leader, &policy(shard, topic, config)).await
+    }
+
+    /// Records the result of a turn. Returns whether the partition has more to do.
+    fn note(&self, leader: &LeaderInEpoch<'_>, result: Result<bool, Error>) -> bool {
+        let (partition, errors) = (leader.partition, &self.shard.tiering.errors);
+        match &result {
+            Ok(_) => _ = errors.borrow_mut().remove(&partition.key),
+            Err(error) if self.store_error.borrow().as_ref() == Some(error) => {}
+            Err(error) if error.is_of_store() => self.fail(error.clone()),
+            Err(error) if *error == Error::Fenced || !heads::leads_in(partition, leader.epoch) => {}
+            Err(error) => {
+                if errors.borrow_mut().insert(partition.key, error.clone()).as_ref() != Some(error) {
+                    let (topic, partition) = (&partition.topic, partition.key.1.0);
+                    warn!(%topic, partition, "segments stay on the local disk: {error}");
+                }
+            }
+        }
+        result.unwrap_or(false)
+    }
+}
+
+fn policy(shard: &Shard, topic: &Topic, config: &TopicConfig) -> Policy {
+    let mut configs = topic.configs.clone();
+    configs.retain(|key, _| !key.ends_with(".throttled.replicas"));
+    // The defaults of a cluster that restores the topic must not expire its records.
+    let retention = total_retention(config);
+    configs.entry("retention.ms".to_owned()).or_insert(retention.ms.to_string());
+    configs.entry("retention.bytes".to_owned()).or_insert(retention.bytes.to_string());
+    let mut policy = Policy::new(TopicDescription {
+        name: topic.name.clone(),
+        partitions: topic.partitions.len() as i32,
+        replication_factor: topic.replication_factor() as i16,
+        configs,
+    });
+    policy.is_enabled = config.remote_storage_enable;
+    policy.copies = !config.remote_log_copy_disable;
+    policy.copy_lag = copy_lag(config);
+    policy.retention = retention;
+    policy.next_producer_id = shard.image.current().next_producer_id();
+    policy.sweep_interval = Duration::from_millis(shard.config.remote_sweep_interval_ms as u64);
+    policy
+}
+
+struct LeaderInEpoch<'a> {
+    shard: &'a Rc<Shard>,
+    partition: &'a Partition,
+    epoch: LeaderEpoch,
+}
+
+impl Leader for LeaderInEpoch<'_> {
+    fn log(&self) -> &Log {
+        &self.partition.log
+    }
+
+    fn epoch(&self) -> LeaderEpoch {
+        self.epoch
+    }
+
+    fn stable_end(&self) -> Offset {
+        self.partition.last_stable_offset().offset()
+    }
+
+    fn head(&self) -> Option<Rc<Head>> {
+        self.partition.remote_head()
+    }
+
+    fn confirm(&self) -> LocalFuture<'_, Result<(), Error>> {
+        Box::pin(async {
+            ownership::check(self.shard).await?;
+            heads::leads_in(self.partition, self.epoch).then_some(()).ok_or(Error::Fenced)
+        })
+    }
+
+    fn commit<'a>(
+        &'a self,
+        change: &'a dyn Fn(Head) -> Option<Head>,
+    ) -> LocalFuture<'a, Result<(), Error>> {
+        Box::pin(heads::commit(self.shard, self.partition, self.epoch, change))
+    }
+}

@@ -1,0 +1,53 @@
+//! Collects the state of tiered storage from all shards, for `ringlane remote` and the metrics.
+
+use std::rc::Rc;
+
+use ringlane_batch::Offset;
+use ringlane_client::remote::{BrokerStatus, Status, TopicStatus};
+
+use super::ownership;
+use crate::partition::Partition;
+use crate::shard::Shard;
+
+/// Returns the status of this broker and of the partitions that it leads.
+pub(crate) async fn of_broker(shard: &Rc<Shard>) -> Status {
+    let job = |shard: &Rc<Shard>| std::future::ready(of_shard(shard));
+    let (mut status, mut broker) = (Status::default(), BrokerStatus::default());
+    for (error, part) in shard.router.call_all(shard, job).await {
+        broker.error = broker.error.or(error);
+        part.topics.into_iter().for_each(|(name, topic)| status.add_topic(name, topic));
+    }
+    broker.id = shard.broker().0;
+    match ownership::cache(shard) {
+        Ok(cache) => broker.url = Some(cache.store().location().to_string()),
+        Err(error) if !status.topics.is_empty() => broker.error = Some(error.to_string()),
+        Err(_) => {}
+    }
+    status.brokers.push(broker);
+    status
+}
+
+fn of_shard(shard: &Shard) -> (Option<String>, Status) {
+    let mut status = Status::default();
+    for partition in shard.partitions.all().iter().filter(|one| one.is_tiered() && one.leads()) {
+        status.add_topic(partition.topic.to_string(), of_partition(shard, partition));
+    }
+    (shard.tiering.store_error.borrow().as_ref().map(ToString::to_string), status)
+}
+
+fn of_partition(shard: &Shard, partition: &Partition) -> TopicStatus {
+    let (log, mut status, mut end) = (&partition.log, TopicStatus::default(), Offset::ZERO);
+    if let Some(head) = partition.remote_head() {
+        (status.remote_bytes, status.remote_segments, end) = (head.bytes, head.segments, head.end);
+    }
+    status.local_bytes = log.size_bytes();
+    if !partition.config().remote_log_copy_disable {
+        let bytes_from = |offset| log.bytes_from(log.segment_base(offset));
+        status.pending_bytes = bytes_from(end).saturating_sub(bytes_from(partition.log_end()));
+    }
+    let error = shard.tiering.errors.borrow().get(&partition.key).cloned();
+    let error = error.or_else(|| partition.remote.get()?.damage());
+    status.failing_partitions = error.is_some().into();
+    status.error = error.map(|error| format!("partition {}: {error}", partition.key.1));
+    status
+}

@@ -1,0 +1,196 @@
+//! The calls of tiered storage: its status, and the restore of topics from the remote store.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ringlane_reactor::Queue;
+use serde::{Deserialize, Serialize};
+
+use crate::client::Client;
+use crate::cluster;
+use crate::error::Error;
+use crate::manage::{self, Call};
+use crate::metadata::NodeId;
+
+const BROKERS_AT_ONCE: usize = 64;
+const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Asks one broker about its store and the tiered partitions that it leads.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Describe {}
+
+impl Call for Describe {
+    const NAME: &str = "remote.describe";
+    type Response = Status;
+}
+
+/// The state of tiered storage on some brokers.
+#[derive(Serialize, Deserialize, Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct Status {
+    /// The brokers that responded.
+    pub brokers: Vec<BrokerStatus>,
+    /// The live brokers that did not.
+    pub unreachable: Vec<NodeId>,
+    /// The sums over the partitions that the brokers lead, by topic name.
+    pub topics: BTreeMap<String, TopicStatus>,
+}
+
+/// A broker's access to the store.
+#[derive(Serialize, Deserialize, Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct BrokerStatus {
+    /// The broker.
+    pub id: NodeId,
+    /// Its store. `None` if tiered storage is off there.
+    pub url: Option<String>,
+    /// Why it cannot use the store.
+    pub error: Option<String>,
+}
+
+/// The sizes of a tiered topic, counting one replica.
+#[derive(Serialize, Deserialize, Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct TopicStatus {
+    /// The bytes in the store.
+    pub remote_bytes: u64,
+    /// The segments in the store.
+    pub remote_segments: u64,
+    /// The bytes on the leaders' disks.
+    pub local_bytes: u64,
+    /// The bytes of closed segments that are not uploaded yet.
+    pub pending_bytes: u64,
+    /// How many partitions have an error of their own.
+    pub failing_partitions: u64,
+    /// One of those errors.
+    pub error: Option<String>,
+}
+
+impl Status {
+    /// Adds the status of other partitions of a topic.
+    pub fn add_topic(&mut self, name: String, other: TopicStatus) {
+        let topic = self.topics.entry(name).or_default();
+        topic.remote_bytes += other.remote_bytes;
+        topic.remote_segments += other.remote_segments;
+        topic.local_bytes += other.local_bytes;
+        topic.pending_bytes += other.pending_bytes;
+        topic.failing_partitions += other.failing_partitions;
+        topic.error = topic.error.take().or(other.error);
+    }
+
+    /// Returns a sentence for each error of a broker or a topic.
+    pub fn problems(&self) -> Vec<String> {
+        let brokers = self.brokers.iter().filter_map(|broker| {
+            Some(format!("broker {}: {}", broker.id, broker.error.as_ref()?))
+        });
+        let topics = (self.topics.iter())
+            .filter_map(|(name, topic)| Some(format!("topic {name}: {}", topic.error.as_ref()?)));
+        brokers.chain(topics).collect()
+    }
+}
+
+/// Collects the status of all live brokers.
+///
+/// # Errors
+/// The cluster is unreachable, or no broker accepts the call.
+pub async fn status(client: &Client) -> Result<Status, Error> {
+    let brokers = cluster::describe(client).await?.brokers;
+    let live = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id);
+    status_of(client, live.collect()).await
+}
+
+/// Collects the status of these brokers.
+///
+/// # Errors
+/// No broker accepts the call.
+pub async fn status_of(client: &Client, brokers: Vec<NodeId>) -> Result<Status, Error> {
+    let shared = client.clone();
+    let ask = async move |id: NodeId| {
+        let call = manage::call_node(&shared, id, &Describe {});
+        (id, shared.reactor().timeout(STATUS_TIMEOUT, call).await.ok())
+    };
+    let (mut all, mut error) = (Status::default(), None);
+    for (id, result) in client.reactor().for_each(Queue::Client, BROKERS_AT_ONCE, brokers, ask).await
+    {
+        if let Some(Ok(one)) = result {
+            all.brokers.extend(one.brokers);
+            one.topics.into_iter().for_each(|(name, topic)| all.add_topic(name, topic));
+        } else {
+            all.unreachable.push(id);
+            error = error.or(result.and_then(Result::err));
+        }
+    }
+    error.filter(|_| all.brokers.is_empty()).map_or(Ok(all), Err)
+}
+
+/// Lists the names of the topics in the store, whichever cluster owns it.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct ListTopics {}
+
+impl Call for ListTopics {
+    const NAME: &str = "remote.list";
+    type Response = Vec<String>;
+}
+
+/// Makes this cluster the owner of its store. The previous owner must be gone.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct TakeOver {}
+
+impl Call for TakeOver {
+    const NAME: &str = "remote.take_over";
+    type Response = ();
+}
+
+/// Creates a topic from its manifests. Returns `None` if the store has none.
+#[derive(Serialize, Deserialize, Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct Restore {
+    /// The topic's name.
+    pub topic: String,
+    /// By default the original one, as far as there are brokers.
+    pub replication_factor: Option<i16>,
+    /// Settings that replace the original ones.
+    pub configs: BTreeMap<String, String>,
+    /// Only reports what would be restored.
+    pub dry_run: bool,
+}
+
+impl Call for Restore {
+    const NAME: &str = "remote.restore";
+    type Response = Option<Restored>;
+}
+
+/// A topic that was restored, or would be.
+#[derive(Serialize, Deserialize, Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct Restored {
+    /// Its name.
+    pub topic: String,
+    /// How many replicas each partition has.
+    pub replication_factor: i16,
+    /// The start and end offset of each partition.
+    pub offsets: Vec<(i64, i64)>,
+    /// The size of its records.
+    pub bytes: u64,
+    /// The cluster had this very topic already, and nothing was changed.
+    pub existed: bool,
+}
+
+/// Between brokers: asks a leader for the producer state at its local log start. Returns a
+/// snapshot in Base64, or `None` if the partition is not tiered.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct ProducerState {
+    /// The topic's id.
+    pub topic_id: [u8; 16],
+    /// The partition's index.
+    pub partition: i32,
+    /// The epoch that the caller follows.
+    pub leader_epoch: i32,
+    /// Where the caller's empty log starts.
+    pub offset: i64,
+}
+
+impl Call for ProducerState {
+    const NAME: &str = "remote.producers";
+    type Response = Option<String>;
+}

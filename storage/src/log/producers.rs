@@ -1,0 +1,61 @@
+//! Carries producer state to a replica that copies a log from its start. The batches that built
+//! the state may be only in a remote store, while retries and transactions still depend on them.
+
+use ringlane_batch::Offset;
+
+use super::Log;
+use super::truncate::checkpoint_when_there_is_room;
+use crate::checkpoint::log_part::checkpoint_log;
+use crate::error::StorageError;
+use crate::kafka_files::producer_snapshot;
+use crate::producer_state::ProducerState;
+use crate::recovery::aborted::{SegmentFile, follow};
+use crate::recovery::start::read_snapshot;
+
+/// See [`Log::producers_at`].
+pub(super) async fn snapshot_at(log: &Log, offset: Offset) -> Result<Option<Vec<u8>>, StorageError> {
+    let _files_guard = log.0.files_mutex.lock().await;
+    let segment = {
+        let state = log.0.state.borrow();
+        let first = &state.segments[0];
+        SegmentFile { base: first.base, len: first.file_len() }
+    };
+    if offset < segment.base || offset > log.log_start().offset() {
+        return Ok(None);
+    }
+    let has_snapshot = || log.0.state.borrow().snapshots.contains(&segment.base);
+    if !has_snapshot() {
+        // The snapshot of a roll is written by the next checkpoint.
+        checkpoint_log(log).await?;
+    }
+    let (disk, dir, mut producers) = (&log.0.disk, log.directory(), ProducerState::default());
+    if has_snapshot() {
+        match read_snapshot(disk, &dir, segment.base, 0).await? {
+            Ok(found) => producers = found,
+            Err(reason) => tracing::warn!(log = %dir.display(), reason, "skipped a snapshot"),
+        }
+    }
+    let followed = follow(disk, &dir, &segment, offset, &mut producers, &mut Vec::new()).await;
+    followed.map_err(StorageError::io("read a segment in", &dir))?;
+    Ok(Some(producer_snapshot::encode(&producers)))
+}
+
+/// See [`Log::inherit_producers`].
+pub(super) async fn inherit(log: &Log, offset: Offset, snapshot: &[u8]) -> Result<(), StorageError> {
+    let producers = producer_snapshot::decode(snapshot, log.0.reactor.wall_clock_ms());
+    let producers = producers.map_err(|reason| StorageError::corrupt(&log.directory(), reason))?;
+    let _files_guard = log.0.files_mutex.lock().await;
+    let _append_guard = log.0.append_mutex.lock().await;
+    if producers.producers.is_empty() || log.size_bytes() > 0 || log.log_end().offset() != offset {
+        return Ok(());
+    }
+    // A round that is under way could otherwise write an older snapshot of the same offset.
+    checkpoint_when_there_is_room(log).await?;
+    {
+        let mut state = log.0.state.borrow_mut();
+        state.producers = producers;
+        // A truncation rebuilds the producers from this file.
+        state.checkpoint.add_snapshot(offset, snapshot.to_vec());
+    }
+    checkpoint_when_there_is_room(log).await
+}

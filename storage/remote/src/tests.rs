@@ -1,1 +1,308 @@
-//! x
+//! The archiver, the reader and the cache together, on a simulated disk that holds log and store.
+
+use std::cell::{Cell, RefCell};
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ringlane_batch::{
+    BatchBuilder, BatchFields, Codec, HighWatermark, LeaderEpoch, Offset, PartitionIndex,
+    TimestampMs, TopicId, batches,
+};
+use ringlane_reactor::Reactor;
+use ringlane_reactor::sim::{Options, Simulation};
+use ringlane_storage::journal::JournalConfig;
+use ringlane_storage::{
+    Log, LogConfig, LogKey, LogManager, LogManagerConfig, Origin, Recovered, Retention,
+};
+
+use crate::format::{Directory, Entry, Manifest, ObjectId, SEGMENTS, TopicDescription};
+use crate::verify::{Depth, Report};
+use crate::*;
+
+const KEY: LogKey = (TopicId([9; 16]), PartitionIndex(0));
+const NO_LIMIT: Offset = Offset(i64::MAX);
+
+pub(crate) fn simulate(test: impl AsyncFnOnce(Reactor) + 'static) {
+    let mut simulation = Simulation::new(Options::seed(1));
+    let host = simulation.host("host", Ipv4Addr::LOCALHOST.into(), 1);
+    simulation.block_on(host, |reactor| test(reactor));
+}
+
+fn topic() -> TopicDescription {
+    let (name, configs) = ("t".to_owned(), Default::default());
+    TopicDescription { name, partitions: 1, replication_factor: 1, configs }
+}
+
+/// A leader with a controller of its own.
+struct Replica {
+    log: Log,
+    store: Store,
+    archiver: Archiver,
+    policy: Policy,
+    epoch: LeaderEpoch,
+    head: RefCell<Head>,
+    fails_commits: Cell<bool>,
+}
+
+impl Leader for Replica {
+    fn log(&self) -> &Log {
+        &self.log
+    }
+
+    fn epoch(&self) -> LeaderEpoch {
+        self.epoch
+    }
+
+    fn stable_end(&self) -> Offset {
+        self.log.log_end().offset()
+    }
+
+    fn head(&self) -> Option<Rc<Head>> {
+        Head::decode(&self.head.borrow().encode()).map(Rc::new)
+    }
+
+    fn confirm(&self) -> LocalFuture<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn commit<'a>(
+        &'a self,
+        change: &'a dyn Fn(Head) -> Option<Head>,
+    ) -> LocalFuture<'a, Result<(), Error>> {
+        let new = change(self.head.borrow().clone()).filter(|_| !self.fails_commits.get());
+        Box::pin(async { new.map(|new| drop(self.head.replace(new))).ok_or(Error::Fenced) })
+    }
+}
+
+impl Replica {
+    async fn new(reactor: &Reactor, segment_bytes: u64) -> Self {
+        let (data, disk) = (Path::new("/data"), reactor.disk());
+        disk.create_dir_all(&data.join("store")).await.unwrap();
+        let recovered = Arc::new(Recovered::read(&disk, data).await.unwrap());
+        let journal = JournalConfig { file_bytes: 32 << 10, files: 3, group_bytes_max: 8 << 10 };
+        let config = LogManagerConfig { journal, ..LogManagerConfig::default() };
+        let manager = LogManager::new(reactor, data, recovered, config);
+        manager.checkpoint_recovered_logs().await.unwrap();
+        manager.open_journal().await.unwrap();
+        let config = LogConfig { segment_bytes, durable: false, ..LogConfig::default() };
+        let log = Log::create(&manager, &data.join("t-0"), KEY, config).await.unwrap();
+        let store = Store::new(reactor, StoreConfig::new(Location::File(data.join("store"))));
+        let archiver = Archiver::new(&Cache::new(&store, CacheConfig::default()));
+        let (policy, head) = (Policy::new(topic()), RefCell::new(Head::empty("t", 0)));
+        Self { log, store, archiver, policy, epoch: LeaderEpoch(0), head, fails_commits: false.into() }
+    }
+
+    /// Appends a batch of two records for each timestamp, and closes the segment.
+    async fn append(&self, timestamps: impl IntoIterator<Item = i64>, value_bytes: usize) {
+        for timestamp in timestamps {
+            let mut batch = BatchBuilder::new(Codec::None);
+            batch.append(TimestampMs(timestamp), None, Some(&vec![7; value_bytes]), &[]);
+            batch.append(TimestampMs(timestamp / 2), None, None, &[]);
+            let mut batch = batch.finish(&BatchFields::default()).to_vec();
+            self.log.append(&mut batch, self.epoch, Origin::Client, 0).await.unwrap();
+        }
+        let (nothing, end) = (Retention { ms: -1, bytes: 0 }, HighWatermark::at(self.stable_end()));
+        self.log.roll_if_expired(nothing, end).await.unwrap();
+    }
+
+    async fn archive(&self) -> Result<(), Error> {
+        while self.archiver.turn(self, &self.policy).await? {}
+        Ok(())
+    }
+
+    fn cache(&self, disk_bytes_max: u64) -> Rc<Cache> {
+        Cache::new(&self.store, CacheConfig { directory: "/data/cache".into(), disk_bytes_max })
+    }
+
+    fn reader(&self, cache: &Rc<Cache>) -> Reader {
+        Reader::new(cache.clone(), KEY, self.head().unwrap())
+    }
+
+    /// Returns the base offset of each batch from `from` on.
+    async fn read(&self, cache: &Rc<Cache>, from: i64) -> Result<Vec<i64>, Error> {
+        let (reader, mut from, mut bases) = (self.reader(cache), Offset(from), Vec::new());
+        while from < self.head().unwrap().end {
+            let request = ReadRequest { from, until: NO_LIMIT, bytes_max: 200, at_least_one: true };
+            let records = reader.read(request, OnMiss::Wait).await?;
+            let all = records.batches.iter().flat_map(|bytes| batches(bytes));
+            bases.extend(all.map(|batch| batch.unwrap().base_offset().0));
+            from = records.next_offset;
+        }
+        Ok(bases)
+    }
+
+    async fn verify(&self) -> Report {
+        verify::topic(&self.cache(0), "t", Depth::Records).await.unwrap().remove(0)
+    }
+
+    async fn keys(&self, kind: &str) -> Vec<String> {
+        let directory = Directory::new("t", KEY).join(kind);
+        let names = self.store.list_all(&directory).await.unwrap().objects;
+        names.iter().map(|name| format!("{directory}{name}")).collect()
+    }
+}
+
+#[test]
+fn reads_searches_and_deletions_cross_pages() {
+    simulate(async |reactor| {
+        let replica = Replica::new(&reactor, 100).await;
+        let times: Vec<i64> = (0..140).map(|n| n * 7919 % 1000).collect();
+        replica.append(times.clone(), 1).await;
+        let records: Vec<(i64, i64)> = (0..).zip(times.iter().flat_map(|t| [*t, t / 2])).collect();
+        for (start, pages) in [(0, 2), (75, 1), (275, 0)] {
+            replica.commit(&|head| Some(head.starting_at(Offset(start)))).await.unwrap();
+            replica.archive().await.unwrap();
+            let (cache, rest) = (replica.cache(0), &records[start as usize..]);
+            let bases = Vec::from_iter((start / 2 * 2..280).step_by(2));
+            assert_eq!(replica.keys(SEGMENTS).await.len(), bases.len());
+            assert_eq!(replica.keys("pages/").await.len(), pages);
+            assert_eq!(replica.read(&cache, start).await, Ok(bases));
+            let first = |time| rest.iter().find(|record| record.1 >= time).map(|record| record.0);
+            for time in [0, 500, 990, 1000] {
+                let found = replica.reader(&cache).offset_for_timestamp(time, NO_LIMIT).await;
+                assert_eq!(found.unwrap().map(|found| found.offset.0), first(time));
+            }
+            let found = replica.reader(&cache).max_timestamp(0, NO_LIMIT).await.unwrap().unwrap();
+            assert_eq!(Some(found.offset.0), rest.iter().map(|one| one.1).max().and_then(first));
+            assert_eq!(replica.verify().await.problems, [""; 0]);
+        }
+    });
+}
+
+#[test]
+fn a_manifest_of_100_000_segments_stays_small() {
+    let id = ObjectId::parse("1-0-0").unwrap();
+    let mut manifest = Manifest::new(id, topic());
+    for base in 0..100_000 {
+        let (base, end, bytes, segments) = (Offset(base), Offset(base + 1), 1, 1);
+        let entry = Entry { level: 0, id, base, end, bytes, index_bytes: 1, segments, max_timestamp: 1 };
+        manifest.entries.push(entry);
+        while end.0 % 50 == 0 && manifest.fold(id).is_some() {}
+    }
+    let head = Head::of(&manifest);
+    assert_eq!(head.segments, 100_000);
+    assert!(manifest.entries.len() < 200 && head.encode().len() < 512);
+}
+
+#[test]
+fn a_sweep_with_an_outdated_head_spares_newer_objects_and_a_current_one_finds_orphans() {
+    simulate(async |reactor| {
+        let replica = Replica::new(&reactor, 100).await;
+        replica.append([1], 1).await;
+        replica.archive().await.unwrap();
+        let (old, cache) = (replica.head().unwrap(), replica.cache(0));
+        replica.read(&cache, 0).await.unwrap();
+        replica.append([2, 3], 1).await;
+        replica.fails_commits.set(true);
+        assert_eq!(replica.archive().await, Err(Error::Fenced));
+        replica.fails_commits.set(false);
+        replica.archive().await.unwrap();
+        sweep::sweep(&cache, &Directory::new("t", KEY), &old).await.unwrap();
+        let report = replica.verify().await;
+        assert_eq!((report.segments, report.orphans, report.problems.len()), (3, 0, 0));
+        assert_eq!(replica.keys("manifests/").await.len(), 1);
+    });
+}
+
+#[test]
+fn metadata_that_went_back_in_time_catches_up_with_the_store() {
+    simulate(async |reactor| {
+        let mut replica = Replica::new(&reactor, 100).await;
+        replica.archive().await.unwrap();
+        let old = replica.head.borrow().clone();
+        replica.append([1, 2], 1).await;
+        replica.archive().await.unwrap();
+        replica.log.delete_records_before(Offset(4), HighWatermark(4)).await.unwrap();
+        (replica.head, replica.epoch) = (old.into(), LeaderEpoch(1));
+        replica.archive().await.unwrap();
+        assert_eq!(replica.read(&replica.cache(0), 0).await, Ok(vec![0, 2]));
+    });
+}
+
+#[test]
+fn a_log_with_other_records_at_the_uploaded_end_does_not_continue_the_head() {
+    simulate(async |reactor| {
+        let mut replica = Replica::new(&reactor, 100).await;
+        replica.append([1, 2], 1).await;
+        replica.archive().await.unwrap();
+        assert!(replica.head.borrow().is_continued_by(&replica.log));
+        replica.log.truncate_to(Offset(2)).await.unwrap();
+        replica.epoch = LeaderEpoch(1);
+        replica.append([3, 4], 1).await;
+        assert!(!replica.head.borrow().is_continued_by(&replica.log));
+    });
+}
+
+#[test]
+fn damaged_and_missing_objects_are_named_and_never_served() {
+    simulate(async |reactor| {
+        let replica = Replica::new(&reactor, 100).await;
+        replica.append([1, 2, 3], 1).await;
+        replica.archive().await.unwrap();
+        let (store, keys) = (&replica.store, replica.keys(SEGMENTS).await);
+        let mut object = store.get(&keys[1], None).await.unwrap().to_vec();
+        // The leader epoch, which the batch's own checksum does not cover.
+        object[15] ^= 1;
+        store.put(&keys[1], object.into()).await.unwrap();
+        store.delete(&keys[0]).await.unwrap();
+        let (cache, problems) = (replica.cache(0), replica.verify().await.problems);
+        assert!(problems.len() == 2 && (0..2).all(|at| problems[at].contains(&keys[at])));
+        assert!(matches!(replica.read(&cache, 0).await, Err(Error::NotFound(_))));
+        assert!(matches!(replica.read(&cache, 2).await, Err(Error::Corrupt { .. })));
+        assert_eq!(replica.read(&cache, 4).await, Ok(vec![4]));
+    });
+}
+
+#[test]
+fn the_cache_stays_within_its_bounds_and_serves_from_disk() {
+    simulate(async |reactor| {
+        let replica = Replica::new(&reactor, 1 << 30).await;
+        replica.append(0..44, 1_000_000).await;
+        replica.archive().await.unwrap();
+        for (disk_bytes, downloads_again) in [(64 << 20, false), (5 << 20, true)] {
+            let cache = replica.cache(disk_bytes);
+            cache.clear_disk().await;
+            assert_eq!(replica.read(&cache, 0).await.unwrap().len(), 44);
+            let requests = replica.store.metrics().requests;
+            replica.read(&cache, 0).await.unwrap();
+            assert_eq!(replica.store.metrics().requests > requests, downloads_again);
+            reactor.sleep(Duration::from_secs(1)).await;
+            let files = reactor.disk().list(&PathBuf::from("/data/cache/shard.0")).await.unwrap();
+            assert!(files.iter().map(|file| file.len).sum::<u64>() <= disk_bytes);
+            assert!(cache.memory_bytes() < 33 << 20);
+        }
+    });
+}
+
+#[test]
+fn quotas_and_the_copy_lag_hold_transfers_back() {
+    simulate(async |reactor| {
+        let mut replica = Replica::new(&reactor, 1100).await;
+        replica.append(0..13, 930).await;
+        replica.policy.copy_lag = Some(Retention { ms: -1, bytes: 2000 });
+        let (cache, began) = (replica.cache(0), reactor.now());
+        replica.archiver.set_rate(1000);
+        cache.set_rate(500);
+        replica.archive().await.unwrap();
+        assert_eq!((reactor.now() - began).as_secs(), 10);
+        assert_eq!(replica.read(&cache, 0).await.unwrap().len(), 11);
+        assert_eq!((reactor.now() - began).as_secs(), 30);
+    });
+}
+
+#[test]
+fn a_cluster_uses_only_the_store_that_it_has_marked() {
+    simulate(async |reactor| {
+        let [first, second] = ["file:///a", "file:///b"]
+            .map(|url| Store::new(&reactor, StoreConfig::new(url.parse().unwrap())));
+        let claim = owner::Claim::new(&reactor).check(&first, "id", &|| false).await.unwrap();
+        assert_eq!(claim.check(&first, "id", &|| true).await, Ok(claim.clone()));
+        let twin = owner::Claim::new(&reactor).check(&first, "id", &|| false).await;
+        assert!(matches!(twin, Err(Error::NotOwner(_))), "the same cluster id is not enough");
+        assert!(matches!(claim.check(&second, "id", &|| true).await, Err(Error::NotOwner(_))));
+        assert!(claim.check(&second, "id", &|| false).await.is_ok());
+    });
+}

@@ -1,1 +1,169 @@
-//! x
+//! The S3 client and its credentials against a mock on the loopback of a simulated host.
+
+use std::cell::RefCell;
+use std::path::Path;
+
+use ringlane_http::http::StatusCode;
+use ringlane_http::{Query, Request, Response, ServerConfig, TEXT};
+
+use super::*;
+use crate::tests::simulate;
+
+const MOCK: &str = "http://127.0.0.1:9000";
+const LIFETIME_MS: i64 = 100_000;
+
+fn respond(status: u16, body: String) -> Response {
+    ringlane_http::response(StatusCode::from_u16(status).unwrap(), TEXT, body)
+}
+
+/// Issues credentials whose key id is the caller's token. The object `who` holds the key id that
+/// signed its request, and `STATUS/CODE` fails so.
+fn mock(request: &Request, now_ms: i64) -> Response {
+    let expires = jiff::Timestamp::from_millisecond(now_ms + LIFETIME_MS).unwrap();
+    let json = |header: &str| {
+        let id = request.headers()[header].to_str().unwrap();
+        format!(r#"{{"AccessKeyId":"{id}","SecretAccessKey":"s","Expiration":"{expires}"}}"#)
+    };
+    let body = match request.uri().path().split('/').skip(1).collect::<Vec<_>>()[..] {
+        [""] => {
+            let id = std::str::from_utf8(request.body()).unwrap().rsplit('=').next().unwrap();
+            format!(
+                "<R><AccessKeyId>{id}</AccessKeyId><SecretAccessKey>s</SecretAccessKey>\
+                 <Expiration>{expires}</Expiration></R>"
+            )
+        }
+        ["container"] => json("authorization"),
+        ["latest", "api", "token"] => "instance".to_owned(),
+        ["latest", .., ""] => "role\n".to_owned(),
+        ["latest", .., "role"] => json("x-aws-ec2-metadata-token"),
+        [_, status, code] => {
+            let body = format!("<Error><Code>{code}</Code></Error>");
+            let mut response = respond(status.parse().unwrap(), body);
+            let (name, value) = match code {
+                "Skewed" => ("date", "Mon, 01 Jan 2001 00:00:00 GMT"),
+                "Moved" => ("x-amz-bucket-region", "eu-west-3"),
+                _ => return response,
+            };
+            response.headers_mut().insert(name, value.parse().unwrap());
+            return response;
+        }
+        _ => Query::of(request.uri()).get("X-Amz-Credential").unwrap().to_owned(),
+    };
+    respond(200, body)
+}
+
+/// Starts the mock. Returns the paths that it is asked for.
+async fn serve(reactor: &Reactor) -> Rc<RefCell<Vec<String>>> {
+    let address = MOCK["http://".len()..].parse().unwrap();
+    let (listener, _) = ringlane_http::listen(reactor, address).await.unwrap();
+    let (paths, own) = (Rc::<RefCell<Vec<String>>>::default(), reactor.clone());
+    let (seen, clock) = (paths.clone(), reactor.clone());
+    let handle = move |request: Request| {
+        seen.borrow_mut().push(request.uri().path().to_owned());
+        std::future::ready(mock(&request, clock.wall_clock_ms()))
+    };
+    let serve = async move { ringlane_http::serve(&own, listener, ServerConfig::default(), handle).await };
+    reactor.spawn(Queue::Client, serve).detach();
+    paths
+}
+
+fn store(reactor: &Reactor, instance_role: bool, variables: &[(&str, &str)]) -> Store {
+    let mut config = StoreConfig::new("s3://history".parse().unwrap());
+    let mocks = [("AWS_ENDPOINT_URL", MOCK), ("AWS_EC2_METADATA_SERVICE_ENDPOINT", MOCK)];
+    let all = mocks.iter().chain(variables);
+    config.environment.extend(all.map(|(name, value)| (name.to_string(), value.to_string())));
+    config.instance_role = instance_role;
+    Store::new(reactor, config)
+}
+
+async fn who(store: &Store) -> Result<String, Error> {
+    let credential = store.get("who", None).await?;
+    Ok(String::from_utf8_lossy(&credential).split('/').next().unwrap().to_owned())
+}
+
+#[test]
+fn a_web_identity_is_refreshed_and_outlasts_a_failed_refresh() {
+    simulate(async |reactor| {
+        serve(&reactor).await;
+        let variables = [("AWS_WEB_IDENTITY_TOKEN_FILE", "/token"), ("AWS_ROLE_ARN", "arn:r")];
+        let (store, path) = (store(&reactor, false, &variables), Path::new("/token"));
+        for (token, id) in [("a\n", "a"), ("b", "a"), ("c", "c")] {
+            reactor.disk().replace(path, token.as_bytes()).await.unwrap();
+            assert_eq!(who(&store).await.unwrap(), id);
+            reactor.sleep(Duration::from_secs(30)).await;
+        }
+        reactor.disk().remove_file(path).await.unwrap();
+        for is_valid in [true, false] {
+            reactor.sleep(Duration::from_secs(40)).await;
+            assert_eq!(who(&store).await.is_ok(), is_valid);
+        }
+    });
+}
+
+#[test]
+fn a_profile_is_read_as_saved_and_read_again() {
+    simulate(async |reactor| {
+        serve(&reactor).await;
+        let variables = [("AWS_SHARED_CREDENTIALS_FILE", "/keys"), ("AWS_PROFILE", "p")];
+        let store = store(&reactor, false, &variables);
+        for id in ["old", "new"] {
+            let text = format!(
+                "\u{feff}[p]\r\nAWS_Access_Key_Id = {id} # rotated\r\naws_secret_access_key=s\r\n\
+                 [default]\r\naws_access_key_id=other\r\n"
+            );
+            reactor.disk().replace(Path::new("/keys"), text.as_bytes()).await.unwrap();
+            assert_eq!(who(&store).await.unwrap(), id);
+            reactor.sleep(Duration::from_secs(61)).await;
+        }
+    });
+}
+
+#[test]
+fn a_metadata_service_is_asked_only_after_opting_in() {
+    simulate(async |reactor| {
+        let (paths, url) = (serve(&reactor).await, format!("{MOCK}/container"));
+        let container = [
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI", url.as_str()),
+            ("AWS_CONTAINER_AUTHORIZATION_TOKEN", "container"),
+        ];
+        for (variables, id) in [(&container[..], "container"), (&[], "instance")] {
+            paths.take();
+            let error = who(&store(&reactor, false, variables)).await.unwrap_err();
+            assert!(error.to_string().contains("instance.role") && paths.take().is_empty());
+            assert_eq!(who(&store(&reactor, true, variables)).await.unwrap(), id);
+        }
+    });
+}
+
+#[test]
+fn errors_name_their_cause_and_only_transient_ones_are_retried() {
+    simulate(async |reactor| {
+        let paths = serve(&reactor).await;
+        let keys = [("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "hunter2")];
+        let store = store(&reactor, false, &keys);
+        for (key, named, requests) in [
+            ("404/NoSuchBucket", "bucket history does not exist", 1),
+            ("403/InvalidAccessKeyId", "access key id", 1),
+            ("403/SignatureDoesNotMatch", "secret access key", 1),
+            ("403/Skewed", "clock", 1),
+            ("301/Moved", "region eu-west-3", 1),
+            ("503/SlowDown", "SlowDown", 4),
+            ("200/InternalError", "unavailable", 4),
+        ] {
+            let error = store.put(key, Bytes::new()).await.unwrap_err().to_string();
+            assert!(error.contains(named) && !error.contains("hunter2"), "{error}");
+            assert_eq!(paths.take().len(), requests, "{error}");
+        }
+    });
+}
+
+#[test]
+fn urls_are_normalised_or_refused() {
+    let shown = |url: &str| url.parse::<Location>().map(|location| location.to_string());
+    assert_eq!(shown("s3://b//x/y").unwrap(), "s3://b/x/y/");
+    assert_eq!(shown("file:///x/y/").unwrap(), "file:///x/y");
+    for wrong in ["s3://", "s3://host:9000/b", "s3://b/../c", "file://x", "/x"] {
+        assert!(shown(wrong).is_err(), "{wrong}");
+    }
+    assert!(check_endpoint("localhost:9000").is_err() && check_endpoint(MOCK).is_ok());
+}

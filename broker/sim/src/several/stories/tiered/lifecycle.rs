@@ -1,0 +1,126 @@
+//! Outages, restarts and deletions of a tiered topic on one broker.
+
+use ringlane_client::remote::Describe;
+use ringlane_reactor::sim::CrashKind;
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::IncrementalAlterConfigsRequest;
+use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
+
+use super::*;
+use crate::client::admin::delete_records;
+use crate::several::object_store::audit;
+use crate::several::stories::put;
+
+fn alter(brokers: &mut Brokers, name: &'static str, value: &'static str) -> ErrorCode {
+    brokers.client(move |mut client| async move {
+        let configs = vec![AlterableConfig { name, config_operation: 0, value: Some(value) }];
+        let resources = vec![AlterConfigsResource { resource_type: 2, resource_name: TOPIC, configs }];
+        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+        let frame = client.ask(&request).await.expect("a good network");
+        decode::<IncrementalAlterConfigsRequest<'_>>(&frame).responses[0].error_code
+    })
+}
+
+fn with_two_remote_records() -> (Brokers, Rc<ObjectStore>) {
+    let (mut brokers, store) = cluster(1, 1, &["log.retention.check.interval.ms=500"]);
+    for value in ["one", "two"] {
+        let offset = put(&mut brokers, value);
+        evict(&mut brokers, offset + 1);
+    }
+    (brokers, store)
+}
+
+#[test]
+fn an_outage_keeps_local_segments_and_a_restart_keeps_the_log_start() {
+    let (mut brokers, store) = with_two_remote_records();
+    store.is_down.set(true);
+    put(&mut brokers, "three");
+    brokers.crash(1, CrashKind::Power);
+    brokers.start();
+    rounds(&mut brokers);
+    let special = [EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, -6];
+    assert_eq!(special.map(|at| offset(&mut brokers, at)), [0, 2, 1, 2]);
+    let status = call(&mut brokers, &Describe {}).expect("a status");
+    assert!(status.problems()[0].contains("unavailable") && status.topics[TOPIC].pending_bytes > 0);
+    store.is_down.set(false);
+    evict(&mut brokers, 3);
+    assert_eq!(committed(&mut brokers), ["one", "two", "three"]);
+    assert_eq!([1, 2, -3].map(|time| offset(&mut brokers, time)), [0, -1, 0]);
+    assert_eq!(call(&mut brokers, &Describe {}).expect("a status").problems(), [""; 0]);
+}
+
+#[test]
+fn failed_uploads_do_not_count_toward_retention() {
+    let (mut brokers, store) = with_two_remote_records();
+    alter(&mut brokers, "retention.bytes", "200");
+    store.held.set(Some("manifests/"));
+    put(&mut brokers, "six");
+    assert!(brokers.simulation.run_until(|_| segments(&store) > 4, Duration::from_secs(60)));
+    assert_eq!(offset(&mut brokers, EARLIEST_LOCAL), 2, "evicted before its manifest");
+    store.held.set(None);
+    evict(&mut brokers, 3);
+    assert_eq!(audit(&mut brokers)[0].segments, 3);
+    put(&mut brokers, "ten");
+    evict(&mut brokers, 4);
+    assert_eq!(committed(&mut brokers), ["two", "six", "ten"]);
+}
+
+#[test]
+fn deletions_reach_the_bucket_after_an_outage_and_spare_a_new_topic_of_the_name() {
+    let (mut brokers, store) = with_two_remote_records();
+    store.is_down.set(true);
+    let delete = |mut client: Client| async move { delete_records(&mut client, TOPIC, 0, 1).await };
+    assert_eq!(brokers.client(delete).expect("no store is needed"), 1);
+    store.is_down.set(false);
+    rounds(&mut brokers);
+    assert_eq!((segments(&store), committed(&mut brokers)), (1, vec!["two".to_owned()]));
+    store.is_down.set(true);
+    brokers.client(|mut client| async move { client.delete_topic(TOPIC).await }).expect("deleted");
+    create(&mut brokers, 1).expect("created");
+    put(&mut brokers, "new");
+    brokers.crash(1, CrashKind::Power);
+    brokers.start();
+    store.is_down.set(false);
+    rounds(&mut brokers);
+    assert_eq!((segments(&store), committed(&mut brokers)), (1, vec!["new".to_owned()]));
+    alter(&mut brokers, "retention.ms", "1");
+    rounds(&mut brokers);
+    assert_eq!((segments(&store), offset(&mut brokers, EARLIEST)), (0, 1));
+}
+
+#[test]
+fn tiering_is_paused_disabled_and_enabled_again() {
+    let (mut brokers, store) = with_two_remote_records();
+    alter(&mut brokers, "local.retention.bytes", "-2");
+    alter(&mut brokers, "remote.log.copy.disable", "true");
+    alter(&mut brokers, "segment.bytes", "100");
+    for value in ["three", "four"] {
+        put(&mut brokers, value);
+    }
+    rounds(&mut brokers);
+    assert_eq!((segments(&store), committed(&mut brokers).len()), (2, 4));
+    assert_eq!(alter(&mut brokers, "remote.storage.enable", "false"), ErrorCode::INVALID_CONFIG);
+    alter(&mut brokers, "remote.log.delete.on.disable", "true");
+    alter(&mut brokers, "remote.storage.enable", "false");
+    rounds(&mut brokers);
+    assert_eq!((store.objects.borrow().len(), offset(&mut brokers, EARLIEST)), (1, 2));
+    alter(&mut brokers, "remote.log.copy.disable", "false");
+    alter(&mut brokers, "local.retention.bytes", "0");
+    alter(&mut brokers, "remote.storage.enable", "true");
+    evict(&mut brokers, 4);
+    assert_eq!(committed(&mut brokers), ["three", "four"]);
+}
+
+#[test]
+fn a_fetch_ends_at_its_deadline_while_the_store_stalls() {
+    let (mut brokers, store) = with_two_remote_records();
+    let fetch = |mut client: Client| async move {
+        client.fetch(TOPIC, 0, 0, 0).await.expect("no error").records.len()
+    };
+    store.held.set(Some("segments/"));
+    let began = brokers.simulation.now();
+    assert_eq!(brokers.client(fetch), 0);
+    assert!((500..600).contains(&(brokers.simulation.now() - began).as_millis()));
+    store.held.set(None);
+    assert_eq!(brokers.client(fetch), 1);
+}

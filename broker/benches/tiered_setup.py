@@ -1,0 +1,139 @@
+"""MinIO and tiered brokers on loopback, for `tiered.py` and `broker/tests/tiering/run`.
+
+MINIO names the server's binary; by default it is installed from conda-forge with micromamba.
+TIERED_PORT is the first of 60 ports; by default free ones are chosen.
+"""
+
+import atexit
+import itertools
+import json
+import os
+import pathlib
+import subprocess
+import time
+from collections.abc import Callable
+from typing import Any
+
+import common
+
+KEY_ID, SECRET = "testuser", os.urandom(12).hex()
+PORTS = itertools.count(int(os.environ.get("TIERED_PORT") or common.free_port(60)))
+# The developer's own AWS settings must not reach a broker.
+ENVIRONMENT = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET}
+CURL = ["curl", "-sf", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3"]
+CURL += ["-u", f"{KEY_ID}:{SECRET}", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+
+
+def wait(what: str, condition: Callable[[], object], seconds: float = 90) -> None:
+    deadline = time.monotonic() + seconds
+    while not condition():
+        assert time.monotonic() < deadline, f"gave up waiting until {what}"
+        time.sleep(0.2)
+
+
+def ringlane(*arguments: object, **variables: str) -> subprocess.CompletedProcess[str]:
+    command, env = [str(common.binary()), *map(str, arguments)], ENVIRONMENT | variables
+    return subprocess.run(command, capture_output=True, text=True, env=env, check=False)
+
+
+class Process:
+    """A server that can be killed and started again."""
+
+    def __init__(self, command: list[str], env: dict[str, str], log: pathlib.Path) -> None:
+        self.command, self.env, self.log = command, env, log
+        self.start()
+        atexit.register(self.kill)
+
+    def start(self) -> None:
+        with self.log.open("a") as log:
+            self.child = subprocess.Popen(
+                self.command, env=self.env, stdout=subprocess.PIPE, stderr=log
+            )
+
+    def kill(self) -> None:
+        self.child.kill()
+        self.child.wait()
+
+    def ready(self) -> None:
+        assert self.child.stdout and self.child.stdout.readline(), self.log.read_text()
+
+
+class Minio(Process):
+    """A server with the bucket `history`."""
+
+    def __init__(self, folder: pathlib.Path) -> None:
+        prefix = common.VENV.parent / "minio"
+        binary = os.environ.get("MINIO", f"{prefix}/bin/minio")
+        if not os.path.exists(binary):
+            install = ["create", "-qy", "-p", str(prefix), "-c", "conda-forge", "minio-server"]
+            subprocess.run(["micromamba", *install], check=True)
+        address, self.data = f"127.0.0.1:{next(PORTS)}", folder / "minio"
+        self.endpoint = f"http://{address}"
+        env = {"MINIO_ROOT_USER": KEY_ID, "MINIO_ROOT_PASSWORD": SECRET, "HOME": str(folder)}
+        env |= {f"MINIO_{name}": "off" for name in ("UPDATE", "CALLHOME_ENABLE", "BROWSER")}
+        command = [binary, "server", "--quiet", "--address", address, str(self.data)]
+        super().__init__(command, env, folder / "minio.log")
+        create = [*CURL, "-X", "PUT", f"{self.endpoint}/history"]
+        wait("MinIO has the bucket", lambda: subprocess.call(create) == 0)
+
+    def settings(self) -> list[str]:
+        return ["ringlane.remote.url=s3://history/a b", f"ringlane.remote.endpoint={self.endpoint}"]
+
+    def segments(self) -> list[str]:
+        """The URLs of all segments. MinIO keeps a directory for each object."""
+        paths = [at for at, _, _ in os.walk(self.data / "history")]
+        urls = [at.replace(str(self.data), self.endpoint) for at in paths]
+        return sorted(url.replace(" ", "%20") for url in urls if url.endswith(".segment"))
+
+
+class Cluster:
+    """Brokers of one shard each, unless the settings say otherwise."""
+
+    def __init__(self, folder: pathlib.Path, count: int, settings: list[str]) -> None:
+        folder.mkdir()
+        ports = {node: (next(PORTS), next(PORTS)) for node in range(1, count + 1)}
+        voters = ",".join(f"{node}@127.0.0.1:{both[1]}" for node, both in ports.items())
+        self.bootstrap = ",".join(f"127.0.0.1:{both[0]}" for both in ports.values())
+        self.folder, self.brokers = folder, []
+        for node, (client, controller) in ports.items():
+            own = [
+                f"node.id={node}",
+                f"log.dirs={folder}/{node}",
+                f"listeners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}",
+                f"controller.quorum.voters={voters}",
+                "controller.listener.names=CONTROLLER",
+                f"default.replication.factor={count}",
+                "ringlane.metrics.listener=",
+                "ringlane.shards=1",
+                "log.segment.delete.delay.ms=0",
+                "remote.log.storage.system.enable=true",
+                "remote.log.manager.task.interval.ms=300",
+            ]
+            command = [str(common.binary()), "start", *(f"--set={one}" for one in own + settings)]
+            self.brokers.append(Process(command, ENVIRONMENT, folder / f"{node}.log"))
+        for broker in self.brokers:
+            broker.ready()
+
+    def run(self, *arguments: object) -> subprocess.CompletedProcess[str]:
+        return ringlane(*arguments, "--bootstrap", self.bootstrap)
+
+    def must(self, *arguments: object) -> str:
+        result = self.run(*arguments)
+        assert result.returncode == 0, result.stdout + result.stderr
+        return result.stdout
+
+    def create(self, topic: str, partitions: int, *settings: str) -> None:
+        own = [f"--set={one}" for one in ("remote.storage.enable=true", *settings)]
+        self.must("topic", "create", topic, "--partitions", partitions, *own)
+
+    def status(self, topic: str) -> Any:
+        return json.loads(self.must("remote", "status", "--json"))["topics"].get(topic, {})
+
+    def evict(self, topic: str) -> None:
+        """Waits until the topic's records are only in the store."""
+        self.must("topic", "alter", topic, "--set=local.retention.bytes=0")
+        wait(f"{topic} is uploaded", lambda: self.status(topic).get("local_bytes") == 0, 600)
+
+    def kill(self) -> None:
+        for broker in self.brokers:
+            broker.kill()

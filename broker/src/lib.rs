@@ -23,6 +23,7 @@ pub mod server;
 mod shard;
 mod share;
 mod start_error;
+mod tiering;
 
 pub use logs::misnamed;
 pub use replication::REPLICATION_ERROR_CAUSES;

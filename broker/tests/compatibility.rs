@@ -64,6 +64,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ),
     ("Balancing", "ringlane.balance."),
     ("Compaction", "log.cleaner."),
+    ("Tiered storage", "remote. ringlane.remote. log.local."),
     ("Fetches", "fetch. max.incremental. ringlane.fetch. ringlane.tail."),
     ("Share groups", "group.share. share. ringlane.share. errors."),
     ("Streams groups", "group.streams."),
@@ -72,7 +73,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Quotas and metrics", "quota. controller.quota. telemetry. ringlane.metrics."),
     ("Console", "ringlane.console. ringlane.http."),
     ("Shards", "ringlane.shards ringlane.reactor ringlane.core. ringlane.spin. ringlane.receive."),
-    ("Accepted for compatibility", "preallocate remote. local. max.decompressed. message."),
+    ("Accepted for compatibility", "preallocate max.decompressed. message."),
 ];
 
 fn subject(name: &str) -> &'static str {

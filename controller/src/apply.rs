@@ -108,6 +108,7 @@ pub fn apply_extension(
         Extension::TransitionTopics(change) => transition::apply(&mut image, change),
         Extension::Balance(step) => balancing::step(&mut image, step),
         Extension::AlterRecords(changes) => records::alter(&mut image, changes),
+        Extension::AlterLeaderRecords(all) => records::alter_as_leaders(&mut image, all),
         Extension::ReportLogEnds(reports) => unclean::report_log_ends(&mut image, reports),
         Extension::ReportStaleReplicas(stale) => unclean::report_stale(&mut image, stale),
         Extension::AllocateProducerIdsFrom((broker, lowest)) => {

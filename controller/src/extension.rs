@@ -12,6 +12,7 @@ use crate::command::Command;
 use crate::features::MetadataLevel;
 use crate::growth::Growth;
 use crate::image::BrokerId;
+use crate::leader_record::LeaderRecord;
 use crate::log_ends::{LogReports, StaleReplicas};
 use crate::record::RecordChange;
 use crate::replica_fault::{FaultReport, LeaderTransfer, ReplicaRelease};
@@ -89,6 +90,8 @@ extensions! {
     36 => Balance(BalanceStep) since V2;
     /// Changes records, creates topics and raises leader epochs atomically. Answered by `Done`.
     52 => TransitionTopics(Transition) since V2;
+    /// Makes each change whose proposer still leads. Answered by `ConfigsAltered`.
+    46 => AlterLeaderRecords(Vec<LeaderRecord>) since V2;
 }
 
 impl Extension {

@@ -13,6 +13,7 @@ mod features;
 mod growth;
 mod image;
 mod leader_election;
+mod leader_record;
 mod log_ends;
 mod member;
 mod metadata;
@@ -45,6 +46,7 @@ pub use growth::Growth;
 pub use image::{
     Broker, BrokerId, ClusterImage, CoreEndpoint, CoreIndex, Endpoint, Partition, Replica, Topic,
 };
+pub use leader_record::LeaderRecord;
 pub use log_ends::{
     LogEnd, LogReport, LogReports, StaleReplicas, awaits_log_ends, has_outdated_isr,
 };

@@ -53,6 +53,14 @@ impl RecordKind {
     pub const BROKER_MODES: Self = Self(36);
     /// The balancer's `state` and `findings`, as JSON.
     pub const BALANCER: Self = Self(37);
+    /// The committed remote state of each tiered partition, by topic id and big-endian index.
+    pub const REMOTE_HEADS: Self = Self(46);
+    /// With an empty key: which remote store the cluster owns.
+    pub const REMOTE_CLAIM: Self = Self(47);
+    /// By topic id: the name and deletion time of a topic whose remote objects are being deleted.
+    pub const REMOTE_DELETIONS: Self = Self(48);
+    /// With an empty key: the lowest producer id that no restored topic has used.
+    pub const RESTORED_PRODUCER_IDS: Self = Self(49);
 }
 
 /// The value of a record.
@@ -123,6 +131,15 @@ impl RecordTable {
         self.keys().filter(move |key| {
             while others.next_if(|other| other < key).is_some() {}
             others.next_if_eq(key).is_none()
+        })
+    }
+
+    /// Returns the keys that were written since `earlier`, in order and in linear time.
+    pub fn keys_changed_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a [u8]> {
+        let mut old = earlier.0.iter().flat_map(|table| table.iter()).peekable();
+        self.0.iter().flat_map(|table| table.iter()).filter_map(move |(key, value)| {
+            while old.next_if(|(other, _)| *other < key).is_some() {}
+            old.next_if(|(_, other)| Arc::ptr_eq(other, value)).is_none().then_some(&**key)
         })
     }
 

@@ -43,6 +43,7 @@ pub use kafka_files::meta_properties::MetaProperties;
 pub use kafka_files::names::{can_have_copy, partition_directory_name, stray_directory_name};
 pub use log::handover::Handover;
 pub use log::patch::Patch;
+pub use log::retention::Retention;
 pub use log::{
     AcknowledgeableListener, Fetched, Log, NewLog, Origin, Pace, Relocation, Span,
     TimestampedOffset,

@@ -11,6 +11,7 @@ pub(crate) mod durability;
 pub(crate) mod handover;
 mod lifecycle;
 pub(crate) mod patch;
+mod producers;
 pub(crate) mod read;
 pub(crate) mod relocation;
 pub(crate) mod replace;
@@ -45,6 +46,7 @@ use crate::types::{
     AbortedTransaction, Appended, DamagedRange, LogKey, OpenTransaction, TransactionVersion,
 };
 use batch_cache::BatchCache;
+use retention::Retention;
 use state::LogState;
 use sync::register_if_wanted;
 
@@ -118,6 +120,18 @@ impl Log {
     pub fn segment_end(&self, offset: Offset) -> Offset {
         let state = self.0.state.borrow();
         state.segment_end(state.segment_index(offset.max(state.segments[0].base)))
+    }
+
+    /// Returns where the segment begins that holds `offset`, or the nearest one.
+    pub fn segment_base(&self, offset: Offset) -> Offset {
+        read::segment_base(self, offset)
+    }
+
+    /// Returns the size of the segments that begin at `offset` or later.
+    pub fn bytes_from(&self, offset: Offset) -> u64 {
+        let state = self.0.state.borrow();
+        let later = state.segments.iter().rev().take_while(|segment| segment.base >= offset);
+        later.map(|segment| segment.len).sum()
     }
 
     /// Returns the end of what survives a power cut. On a log that is not durable it lags behind
@@ -389,6 +403,20 @@ impl Log {
         read::read(self, from, max_bytes, Offset(i64::MAX), true, read::Reader::Follower).await
     }
 
+    /// Reads as [`Log::read`] does, but does not count as a lagging consumer, for whom appends
+    /// would go through the page cache.
+    ///
+    /// # Errors
+    /// As [`Log::read`].
+    pub async fn read_for_upload(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        until: Offset,
+    ) -> Result<Fetched, ReadError> {
+        read::read(self, from, max_bytes, until, true, read::Reader::Upload).await
+    }
+
     /// Returns the offset after the last tombstone or transaction marker that compaction purged,
     /// here or in the log that this one was copied from. A replica that ends before it cannot catch
     /// up by appending.
@@ -508,7 +536,64 @@ impl Log {
         &self,
         high_watermark: HighWatermark,
     ) -> Result<usize, StorageError> {
-        retention::enforce_retention(self, high_watermark).await
+        retention::enforce_retention(self, None, high_watermark).await
+    }
+
+    /// Like [`Log::enforce_retention`], with other bounds than those of the log's settings.
+    ///
+    /// # Errors
+    /// The disk's, or `Offline`.
+    pub async fn retain(
+        &self,
+        retention: Retention,
+        limit: HighWatermark,
+    ) -> Result<usize, StorageError> {
+        retention::enforce_retention(self, Some(retention), limit).await
+    }
+
+    /// Returns the offset before which [`Log::retain`] would remove the segments.
+    ///
+    /// # Errors
+    /// The disk's, or `Offline`.
+    pub async fn expired_end(
+        &self,
+        retention: Retention,
+        limit: HighWatermark,
+    ) -> Result<Offset, StorageError> {
+        retention::expired_end(self, retention, limit).await
+    }
+
+    /// Rolls the active segment if [`Log::retain`] would remove it, but removes nothing.
+    ///
+    /// # Errors
+    /// The disk's, or `Offline`.
+    pub async fn roll_if_expired(
+        &self,
+        retention: Retention,
+        limit: HighWatermark,
+    ) -> Result<(), StorageError> {
+        retention::roll_if_expired(self, retention, limit).await
+    }
+
+    /// Returns a snapshot of the producers before `offset`, where a copy of this log starts. `None`
+    /// unless `offset` lies between the base of the first segment and the log start.
+    ///
+    /// # Errors
+    /// The disk's, or `Offline`.
+    pub async fn producers_at(&self, offset: Offset) -> Result<Option<Vec<u8>>, StorageError> {
+        producers::snapshot_at(self, offset).await
+    }
+
+    /// Durably adopts the result of [`Log::producers_at`], if this log is still empty at `offset`.
+    ///
+    /// # Errors
+    /// The disk's, `Offline`, or `Corrupt` for a damaged snapshot.
+    pub async fn inherit_producers(
+        &self,
+        offset: Offset,
+        snapshot: &[u8],
+    ) -> Result<(), StorageError> {
+        producers::inherit(self, offset, snapshot).await
     }
 
     /// Moves the log's start to `offset`: reads before it are out of range, and segments wholly

@@ -144,7 +144,9 @@ async fn read_log(
         log.epoch = leader.epoch;
         let Some(last) = fetched.records.last() else {
             let is_late = client.reactor().now() >= deadline;
-            if log.high_watermark >= promised_end || is_late || !leader.has_rivals() {
+            let is_shown = log.high_watermark >= promised_end || !leader.has_rivals();
+            // A fetch of remote records is empty until they are downloaded.
+            if is_shown && position >= fetched.high_watermark || is_late {
                 return Ok(log);
             }
             client.back_off().await;

@@ -16,6 +16,7 @@ mod images_are_equal;
 mod logins;
 mod mixed_group;
 pub mod network;
+mod object_store;
 mod one_leader_in_an_epoch;
 mod operator;
 mod queues;

@@ -56,6 +56,8 @@ pub(crate) struct Habits {
     pub(crate) uses_names: bool,
     /// Whether even a partition with one replica may get another leader.
     pub(crate) expects_reassignments: bool,
+    /// Whether some of their topics use tiered storage.
+    pub(crate) tiers: bool,
     /// The longest key with which producers enlarge some batches.
     pub(crate) padding_bytes_max: u64,
 }
@@ -68,6 +70,7 @@ impl Default for Habits {
             follows_hints: false,
             uses_names: false,
             expects_reassignments: false,
+            tiers: false,
             padding_bytes_max: 0,
         }
     }
@@ -158,6 +161,12 @@ impl Plan {
 }
 
 impl Work {
+    /// Whether the topic is tiered, unless it is compacted.
+    pub(crate) fn may_tier(&self, topic: &str) -> bool {
+        let prefixes = ["topic-0", "topic-1", "passing-", "cleaned-", "receipts"];
+        self.habits.tiers && prefixes.iter().any(|prefix| topic.starts_with(prefix))
+    }
+
     /// Tells the clients to finish what they began and to begin nothing more.
     pub fn stop(&self) {
         self.stopping.set(true);

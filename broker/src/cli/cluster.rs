@@ -81,7 +81,17 @@ impl Cluster {
 
 async fn status(client: Client, args: Status) -> Result<(), Failure> {
     let state = survey::survey(&client).await?;
-    let printed = if args.json { print_json(&state.json()) } else { print(state.text(args.all)) };
+    let remote = survey::remote_problems(&client, &state).await;
+    let printed = if args.json {
+        let mut json = state.json();
+        if !remote.is_empty() {
+            json["tiered_storage_problems"] = remote.into();
+        }
+        print_json(&json)
+    } else {
+        let remote = remote.iter().map(|problem| format!("Tiered storage, {problem}\n"));
+        print(remote.chain([state.text(args.all)]).collect::<String>())
+    };
     let faults = state.faults();
     if state.lacks_controller() || args.check && !faults.is_empty() {
         return Err(format!("the cluster is not healthy: {}", faults.join(", ")).into());

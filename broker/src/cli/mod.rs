@@ -24,6 +24,7 @@ mod produce;
 mod profile;
 mod progress;
 mod quota;
+mod remote;
 mod rows;
 mod security;
 mod selection;
@@ -59,6 +60,7 @@ enum Command {
     ClientMetrics(client_metrics::ClientMetrics),
     Broker(broker::Broker),
     Cluster(cluster::Cluster),
+    Remote(remote::Remote),
     Security(security::Security),
     Log(log::Log),
     Tune(tune::Tune),
@@ -85,6 +87,7 @@ pub(crate) fn run() -> ExitCode {
         Command::ClientMetrics(metrics) => metrics.run(),
         Command::Broker(broker) => broker.run(),
         Command::Cluster(cluster) => cluster.run(),
+        Command::Remote(remote) => remote.run(),
         Command::Security(security) => security.run(),
         Command::Log(log) => log.run(),
         Command::Tune(tune) => tune.run(),

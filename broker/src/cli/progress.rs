@@ -81,7 +81,7 @@ impl Counts {
     }
 }
 
-fn in_units(bytes: u64) -> String {
+pub(crate) fn in_units(bytes: u64) -> String {
     match bytes {
         0..10_000 => format!("{bytes} bytes"),
         10_000..10_000_000 => format!("{:.1} KiB", bytes as f64 / 1024.0),

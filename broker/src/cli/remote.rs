@@ -64,11 +64,11 @@ impl Remote {
 
 async fn status(client: Client, args: Status) -> Result<(), Failure> {
     let status = remote::status(&client).await?;
-    if args.json { print_json(&json!(status)) } else { print(text(&status)) }?;
+    let printed = if args.json { print_json(&json!(status)) } else { print(text(&status)) };
     if args.check && !(status.problems().is_empty() && status.unreachable.is_empty()) {
         return Err("tiered storage is not healthy".to_owned().into());
     }
-    Ok(())
+    printed
 }
 
 fn text(status: &remote::Status) -> String {

@@ -118,6 +118,8 @@ impl TopicPart {
 
 /// The part of a topic's settings that its logs follow.
 fn log_config(config: &TopicConfig, producer_id_expiration_ms: i32) -> LogConfig {
+    // The broker's default policy may have changed since tiering was enabled.
+    let compacts = config.cleanup_policy.compact && !config.remote_storage_enable;
     LogConfig {
         segment_jitter_ms: config.segment_jitter_ms,
         retention_ms: config.retention_ms,
@@ -133,7 +135,7 @@ fn log_config(config: &TopicConfig, producer_id_expiration_ms: i32) -> LogConfig
         durable: config.durable,
         flush_messages: config.flush_messages as u64,
         flush_ms: config.flush_ms,
-        compaction: config.cleanup_policy.compact.then_some(CompactionConfig {
+        compaction: compacts.then_some(CompactionConfig {
             min_cleanable_dirty_ratio: config.min_cleanable_dirty_ratio,
             min_compaction_lag_ms: config.min_compaction_lag_ms,
             max_compaction_lag_ms: config.max_compaction_lag_ms,

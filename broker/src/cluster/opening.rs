@@ -276,6 +276,7 @@ fn take_up(
     if shard.partitions.take_up(partition.clone()) {
         info!(name = missing.directory_name(), "its log is created: the partition is online");
     }
+    super::remote_heads::take(shard, &image, &partition);
     take_role(shard, &image, topic, &partition);
 }
 

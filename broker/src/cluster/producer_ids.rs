@@ -9,13 +9,15 @@ use ringlane_controller::{Command, Outcome};
 use super::ControllerUnavailable;
 use crate::cluster;
 use crate::shard::Shard;
+use crate::shard::tiering::producer_id_floor;
 
 /// A producer id that nobody had before.
 ///
 /// # Errors
 /// When the controller cannot give out a block.
 pub(crate) async fn allocate(shard: &Rc<Shard>) -> Result<ProducerId, ControllerUnavailable> {
-    if let Some(id) = shard.cluster.producer_ids.take() {
+    let floor = producer_id_floor(&shard.image.current());
+    if let Some(id) = shard.cluster.producer_ids.take().filter(|id| id.0 >= floor) {
         return Ok(id);
     }
     let command = Command::AllocateProducerIds { broker: shard.broker() };

@@ -7,6 +7,7 @@ use ringlane_batch::PartitionIndex;
 use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::Queue;
 
+use super::remote_heads;
 use crate::coordinator::{
     OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, group_config, group_metadata,
     transaction_config,
@@ -20,6 +21,7 @@ use crate::shard::Shard;
 pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     let before = shard.image.current();
     shard.image.set(image.clone());
+    remote_heads::take_all(shard, &before, image);
     shard.groups.set_metadata(|| group_metadata(shard.settings(image), image.clone()));
     let throttle = || shard.settings(image).balance_throttled_rate;
     shard.replication.throttles.balancer.update(image, shard.broker(), throttle);
@@ -75,10 +77,26 @@ pub(super) fn take_role(
     if state.isr.contains(&shard.broker()) && image.is_live(shard.broker()) {
         partition.in_sync_at.set(image.version());
     }
+    if remote_heads::must_restart(partition, state.leader == Some(shard.broker())) {
+        return restart_log(shard, assignment, partition.clone());
+    }
     if partition.update(assignment) {
         replication::await_followers(shard, image, partition);
+        remote_heads::close_aborted(shard, partition);
         take_office(shard, image, partition);
     }
+}
+
+/// Leaves a replica without a role until its log continues the uploaded records.
+fn restart_log(shard: &Rc<Shard>, assignment: Assignment<'_>, partition: Rc<Partition>) {
+    let state = &ringlane_controller::Partition { leader: None, ..assignment.state.clone() };
+    partition.update(Assignment { state, ..assignment });
+    let task_shard = shard.clone();
+    let restart = async move {
+        remote_heads::restart(&task_shard, &partition).await;
+        take_role_later(&task_shard, partition);
+    };
+    shard.reactor.spawn(Queue::Replication, restart).detach();
 }
 
 /// Gives a partition the role that the newest image has for it, once its log has been cut.

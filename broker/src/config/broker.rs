@@ -143,6 +143,49 @@ settings! {
         "Size of a partition above which its oldest segments are deleted. -1 means no size limit.";
     fixed log_retention_check_interval_ms: i64 = 300_000, "log.retention.check.interval.ms", within(1, i64::MAX),
         "Time between checks for segments that retention can delete.";
+    fixed remote_log_storage_system_enable: bool = false,
+        "remote.log.storage.system.enable", any,
+        "Allow topics to use tiered storage (KIP-405). Needs ringlane.remote.url.";
+    fixed remote_url: String = String::new(), "ringlane.remote.url", any,
+        "The remote store: s3://BUCKET/PREFIX, or file:///PATH of a directory that all brokers \
+         share. Each cluster needs its own prefix.";
+    fixed remote_endpoint: String = String::new(), "ringlane.remote.endpoint", any,
+        "The URL of the S3 server. Empty means AWS_ENDPOINT_URL, or else Amazon S3.";
+    fixed remote_region: String = String::new(), "ringlane.remote.region", any,
+        "The bucket's region. Empty means AWS_REGION, that of the AWS profile, or us-east-1.";
+    fixed remote_instance_role_enable: bool = false, "ringlane.remote.instance.role.enable", any,
+        "Without other credentials, ask the metadata service of the instance or container.";
+    fixed remote_request_timeout_ms: i32 = 30_000,
+        "ringlane.remote.request.timeout.ms", within(1, i32::MAX),
+        "Time after which a request to S3 is abandoned and repeated.";
+    fixed remote_cache_bytes: i64 = 1 << 30, "ringlane.remote.cache.bytes", within(0, i64::MAX),
+        "Disk space for downloaded records. 0 caches only in memory.";
+    fixed remote_cache_dir: String = String::new(), "ringlane.remote.cache.dir", any,
+        "An existing directory for the folder remote.cache. Empty means the first of log.dirs.";
+    fixed remote_sweep_interval_ms: i32 = 21_600_000,
+        "ringlane.remote.sweep.interval.ms", within(1, i32::MAX),
+        "Time between searches for orphaned objects. An election or a failed upload causes one, \
+         too.";
+    fixed remote_log_manager_task_interval_ms: i64 = 30_000,
+        "remote.log.manager.task.interval.ms", within(1, i32::MAX as i64),
+        "Time between the uploads and retention checks of tiered topics.";
+    dynamic remote_copy_max_bytes_per_second: i64 = i64::MAX,
+        "remote.log.manager.copy.max.bytes.per.second", within(1, i64::MAX),
+        "Maximum rate of this broker's uploads, divided among its shards.";
+    dynamic remote_fetch_max_bytes_per_second: i64 = i64::MAX,
+        "remote.log.manager.fetch.max.bytes.per.second", within(1, i64::MAX),
+        "Maximum rate of this broker's downloads, divided among its shards.";
+    dynamic remote_fetch_max_wait_ms: i32 = 500, "remote.fetch.max.wait.ms", within(1, i32::MAX),
+        "How long a fetch without any records waits for a download, even beyond its own limit.";
+    dynamic remote_list_offsets_request_timeout_ms: i64 = 30_000,
+        "remote.list.offsets.request.timeout.ms", within(1, i32::MAX as i64),
+        "How long ListOffsets searches remote records, unless the request has its own limit.";
+    dynamic log_local_retention_ms: i64 = -2, "log.local.retention.ms", within(-2, i64::MAX),
+        "An uploaded segment leaves the local disk when its newest record is older than this. -2 \
+         means retention.ms.";
+    dynamic log_local_retention_bytes: i64 = -2, "log.local.retention.bytes", within(-2, i64::MAX),
+        "Local size of a partition above which uploaded segments leave the disk. -2 means \
+         retention.bytes.";
     dynamic log_segment_delete_delay_ms: i64 = 60_000, "log.segment.delete.delay.ms", within(0, i64::MAX),
         "How long the files of a deleted segment stay on disk, with the suffix .deleted.";
     dynamic log_index_interval_bytes: i32 = 4096, "log.index.interval.bytes", within(0, i32::MAX),

@@ -95,6 +95,7 @@ fn build(all: Vec<Property>, source_warnings: Vec<String>) -> Result<Loaded, Con
     check_between_brokers(&given, &fault)?;
     check_log_dirs(&config, &fault)?;
     check_compaction_lags(&config, &fault)?;
+    super::tiering::check_broker(&config, &fault)?;
     Ok(Loaded { config, warnings, given })
 }
 

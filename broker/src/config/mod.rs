@@ -19,6 +19,7 @@ mod policy;
 mod security;
 pub(crate) mod stored_names;
 pub(crate) mod table;
+pub(crate) mod tiering;
 mod topic;
 pub(crate) mod value;
 mod write_once;
@@ -35,6 +36,7 @@ pub use policy::{CleanupPolicy, CompressionType, RACK_AWARE_SELECTOR, ThrottledR
 pub(crate) use security::security_setting;
 pub use security::{SECURITY_SETTINGS, SecuritySetting};
 pub use table::Setting;
+pub use tiering::store_config;
 pub(crate) use topic::LEGACY_TOPIC_KEYS;
 pub use topic::{TopicConfig, broker_synonym};
 pub use value::{Endpoint, Type};

@@ -42,6 +42,9 @@ pub(super) fn find(key: &str) -> Option<Known> {
         key if CONTROLLERS.iter().any(|prefix| key.starts_with(prefix)) => {
             Known::WithoutEffect(CONTROLLER)
         }
+        key if ["remote.log.", "rsm.", "rlmm."].iter().any(|prefix| key.starts_with(prefix)) => {
+            Known::WithoutEffect("tiered storage is built in, see docs/tiered-storage.md")
+        }
         key if key.starts_with("replica.") => Known::WithoutEffect(STREAM),
         key if key.starts_with("quota.") => {
             Known::WithoutEffect("quotas are set while the broker runs: see `ringlane quota`")
@@ -85,5 +88,4 @@ const NOT_BUILT_YET: &[&str] = &[
     "offsets.load.",
     "offsets.retention.check",
     "offsets.topic.",
-    "remote.log.",
 ];

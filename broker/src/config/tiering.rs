@@ -82,7 +82,11 @@ pub(crate) fn check_topic(
     check_bounds("bytes", bytes, topic.remote_log_copy_disable)
 }
 
-fn check_bounds(unit: &str, [total, local, lag]: [i64; 3], is_read_only: bool) -> Result<(), String> {
+fn check_bounds(
+    unit: &str,
+    [total, local, lag]: [i64; 3],
+    is_read_only: bool,
+) -> Result<(), String> {
     let local = if local == AS_TOTAL { total } else { local };
     let invalid = |key: &str, value: i64, rule: String| {
         Err(format!("Invalid value {value} for configuration {key}.{unit}: {rule}"))

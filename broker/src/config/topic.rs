@@ -84,27 +84,26 @@ settings! {
     dynamic preallocate: bool = false,
         "preallocate", only(false, "Ringlane does not preallocate segment files"),
         "Whether segment files are created at their full size. Only the default is accepted.";
-    dynamic remote_storage_enable: bool = false,
-        "remote.storage.enable", only(false, NO_TIERING),
-        "Belongs to tiered storage. Only the default is accepted.";
-    dynamic remote_log_copy_disable: bool = false,
-        "remote.log.copy.disable", only(false, NO_TIERING),
-        "Belongs to tiered storage. Only the default is accepted.";
-    dynamic remote_log_delete_on_disable: bool = false,
-        "remote.log.delete.on.disable", only(false, NO_TIERING),
-        "Belongs to tiered storage. Only the default is accepted.";
-    dynamic remote_copy_lag_ms: i64 = 0,
-        "remote.copy.lag.ms", only(0, NO_TIERING),
-        "Belongs to tiered storage. Only the default is accepted.";
-    dynamic remote_copy_lag_bytes: i64 = -1,
-        "remote.copy.lag.bytes", only(-1, NO_TIERING),
-        "Belongs to tiered storage. Only the default is accepted.";
-    dynamic local_retention_ms: i64 = -2,
-        "local.retention.ms", only(-2, NO_TIERING),
-        "Belongs to tiered storage. Only the default is accepted.";
-    dynamic local_retention_bytes: i64 = -2,
-        "local.retention.bytes", only(-2, NO_TIERING),
-        "Belongs to tiered storage. Only the default is accepted.";
+    dynamic remote_storage_enable: bool = false, "remote.storage.enable", any,
+        "Upload closed segments to the remote store. Not for compacted topics.";
+    dynamic remote_log_copy_disable: bool = false, "remote.log.copy.disable", any,
+        "Stop uploading. The remote records stay readable until they expire.";
+    dynamic remote_log_delete_on_disable: bool = false, "remote.log.delete.on.disable", any,
+        "Allow remote.storage.enable=false, which deletes the remote records.";
+    dynamic remote_copy_lag_ms: i64 = 0, "remote.copy.lag.ms", within(-1, i64::MAX),
+        "A segment is uploaded when its newest record is this old, or by remote.copy.lag.bytes. \
+         -1 means local.retention.ms.";
+    dynamic remote_copy_lag_bytes: i64 = -1, "remote.copy.lag.bytes", within(-1, i64::MAX),
+        "A segment is uploaded when this many bytes follow it, or by remote.copy.lag.ms. -1 means \
+         local.retention.bytes.";
+    dynamic local_retention_ms: i64 = broker.log_local_retention_ms,
+        "local.retention.ms", within(-2, i64::MAX),
+        "An uploaded segment leaves the local disk when its newest record is older than this. -2 \
+         means retention.ms.";
+    dynamic local_retention_bytes: i64 = broker.log_local_retention_bytes,
+        "local.retention.bytes", within(-2, i64::MAX),
+        "Local size of a partition above which uploaded segments leave the disk. -2 means \
+         retention.bytes.";
     dynamic errors_deadletterqueue_group_enable: bool = false,
         "errors.deadletterqueue.group.enable", any,
         "Allows share groups to write dead letters to this topic.";
@@ -126,7 +125,6 @@ settings! {
 
 /// Kafka's default of `max.decompressed.message.bytes`: the largest array of a JVM.
 const RECORD_BYTES_MAX: i32 = i32::MAX - 8;
-const NO_TIERING: &str = "Ringlane has no tiered storage";
 const LIMIT_PER_BATCH: &str = "Ringlane limits the decompressed size of batches, not of records";
 
 /// Settings that Kafka 4.0 removed. They are described only where a topic sets them, so that a tool
@@ -169,6 +167,8 @@ pub fn broker_synonym(topic_key: &str) -> &str {
         "segment.jitter.ms" => "log.roll.jitter.ms",
         "retention.ms" => "log.retention.ms",
         "retention.bytes" => "log.retention.bytes",
+        "local.retention.ms" => "log.local.retention.ms",
+        "local.retention.bytes" => "log.local.retention.bytes",
         "file.delete.delay.ms" => "log.segment.delete.delay.ms",
         "message.timestamp.before.max.ms" => "log.message.timestamp.before.max.ms",
         "message.timestamp.after.max.ms" => "log.message.timestamp.after.max.ms",
@@ -257,13 +257,6 @@ mod tests {
         let broker = BrokerConfig::defaults();
         for (key, default, other) in [
             ("preallocate", "false", "true"),
-            ("remote.storage.enable", "false", "true"),
-            ("remote.log.copy.disable", "false", "true"),
-            ("remote.log.delete.on.disable", "false", "true"),
-            ("remote.copy.lag.ms", "0", "1"),
-            ("remote.copy.lag.bytes", "-1", "1"),
-            ("local.retention.ms", "-2", "1"),
-            ("local.retention.bytes", "-2", "1"),
             ("max.decompressed.message.bytes", "2147483639", "1"),
             ("message.format.version", "2.8-IV1", "0.10.2"),
         ] {

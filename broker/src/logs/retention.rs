@@ -11,7 +11,8 @@ pub(crate) async fn run(shard: Rc<Shard>) {
     loop {
         shard.reactor.sleep(interval).await;
         for partition in shard.partitions.all() {
-            if partition.log.is_offline().is_some() {
+            // A tiered log loses a segment only after its upload, in `tiering`.
+            if partition.log.is_offline().is_some() || partition.is_tiered() {
                 continue;
             }
             match partition.log.enforce_retention(partition.retention_limit()).await {

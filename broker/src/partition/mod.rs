@@ -10,7 +10,7 @@
 //! (`replicas.rs`). A follower is told it. Invariant, asserted where it moves: log start ≤ high
 //! watermark ≤ log end. It goes back only where an unclean election cut the log.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
@@ -35,6 +35,7 @@ mod divergence;
 mod follower_progress;
 mod full_disks;
 mod reading;
+mod remote;
 mod replicas;
 mod replication;
 mod visible;
@@ -45,6 +46,7 @@ pub(crate) use divergence::{Divergence, LogSummary, common_end};
 pub(crate) use follower_progress::{Ack, Subscriber};
 pub(crate) use full_disks::FullDisks;
 pub(crate) use reading::{Allowed, Batches, Read, ReadPoint};
+pub(crate) use remote::RemoteLog;
 use replicas::Replicas;
 pub(crate) use replication::Alignment;
 use visible::VisibleBytes;
@@ -87,6 +89,8 @@ pub(crate) struct Partition {
     pub(crate) key: PartitionKey,
     /// For replication and log maintenance. Handlers use the partition's methods instead.
     pub(crate) log: Log,
+    /// The records before the local log, once the partition has been tiered.
+    pub(crate) remote: OnceCell<Rc<RemoteLog>>,
     /// Set while a leader that restarted after a crash waits for its followers.
     pub(crate) append_gate: RefCell<Option<Rc<AppendGate>>>,
     /// A metadata version at which this process was live and in the ISR, or 0.
@@ -180,6 +184,7 @@ impl Partition {
             key,
             recovered_end: log_end,
             log,
+            remote: OnceCell::new(),
             append_gate: RefCell::default(),
             in_sync_at: Cell::new(0),
             role: RefCell::new(Role::Follower(None)),
@@ -288,7 +293,7 @@ impl Partition {
         self.leader_epoch.set(state.leader_epoch);
         self.log.fence(state.leader_epoch);
         let (led, leads) = (self.leads(), state.leader == Some(own));
-        if leads && is_new_epoch {
+        if leads && (is_new_epoch || !led) {
             self.log.assign_epoch(state.leader_epoch);
         }
         if leads && !led {
@@ -340,7 +345,8 @@ impl Partition {
         self.log.begin_verification(producer.id, producer.epoch, first_sequence, version)
     }
 
-    /// Advances this replica's log start to `offset`, durably, and returns the new log start.
+    /// Advances the local log start to `offset`, durably, and returns it. Remote records stay:
+    /// `tiering::delete_records_before` deletes in both tiers.
     pub(crate) async fn delete_records_before(
         &self,
         offset: Offset,

@@ -1,13 +1,16 @@
 //! Reads and lookups of a partition. Handlers use these, and never the log itself.
 //!
 //! Batches come from memory if the reader keeps up, from the file without a copy if the page cache
-//! has them, and otherwise from a copy whose checksums the log verifies.
+//! has them, and otherwise from a copy whose checksums the log verifies. Offsets before the local
+//! log come from the remote store (`remote.rs`).
 
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlane_batch::{HighWatermark, LeaderEpoch, Offset, ProducerId, TimestampMs};
 use ringlane_reactor::FileRange;
+use ringlane_remote::{Head, ReadRequest};
 use ringlane_storage::{AbortedTransaction, ProducerEntry, ReadError, TimestampedOffset};
 
 use super::{Partition, PartitionKey};
@@ -89,7 +92,7 @@ impl ReadPoint {
             offset,
             leader_epoch: partition.leader_epoch(),
             read_committed,
-            log_start: log.log_start().offset(),
+            log_start: partition.log_start(),
             last_stable: log.last_stable_offset(high_watermark).offset(),
             high_watermark: high_watermark.offset(),
             log_end: log.log_end().offset(),
@@ -112,10 +115,12 @@ impl ReadPoint {
     pub(crate) fn growth(&self, partition: &Partition) -> Option<u64> {
         let is_same = partition.leader_epoch() == self.leader_epoch
             && !partition.is_gone()
-            && partition.log.is_offline().is_none()
-            && partition.log.log_start().offset() <= self.offset;
+            && partition.log.is_offline().is_none();
         if !is_same {
             return None;
+        }
+        if self.offset < partition.local_log_start() {
+            return partition.remote.get()?.is_loading(self.offset).then_some(0);
         }
         let readable_end = if self.read_committed {
             partition.last_stable_offset().offset()
@@ -216,13 +221,40 @@ impl Partition {
             // It ends where it can, and what is behind that may be there for no longer wait.
             return read(Batches::File(span.range), span.next_offset, span.next_offset < until);
         }
-        let fetched = self.log.read(from, bytes_max, until, at_least_one).await?;
+        let fetched = match self.log.read(from, bytes_max, until, at_least_one).await {
+            Err(ReadError::OffsetOutOfRange { .. }) if self.is_remote(from) => {
+                return Ok(Box::pin(self.read_remote(from, until, allowed)).await?.0);
+            }
+            fetched => fetched?,
+        };
         if fetched.next_offset >= until {
             self.log.enable_batch_cache();
         }
         let read_to = fetched.next_offset.max(self.log.segment_end(from));
         let has_more = !fetched.batches.is_empty() && read_to < until;
         read(Batches::Memory(fetched.batches), fetched.next_offset, has_more)
+    }
+
+    /// Returns no batches, and `from` as the next offset, while they are being downloaded.
+    async fn read_remote(
+        &self,
+        from: Offset,
+        until: Offset,
+        allowed: Allowed,
+    ) -> Result<(Read, Vec<AbortedTransaction>), ReadError> {
+        let remote = self.remote.get().filter(|_| self.leads()).ok_or(ReadError::Closed)?;
+        if from >= remote.head().end.max(self.log_start()) {
+            // Local segments were lost before their upload. Consumers skip the gap.
+            return Box::pin(self.read_committed(self.local_log_start(), until, allowed)).await;
+        }
+        let Allowed { bytes_max, at_least_one, .. } = allowed;
+        let request = ReadRequest { from, until, bytes_max, at_least_one };
+        let (batches, next_offset, aborted) = match remote.read(self, request).await? {
+            Some(records) => (records.batches, records.next_offset, records.aborted),
+            None => (Vec::new(), from, Vec::new()),
+        };
+        let has_more = from < next_offset && next_offset < until;
+        Ok((Read { batches: Batches::Memory(batches), next_offset, has_more }, aborted))
     }
 
     /// Returns batches from `from` on for a follower, which also gets what is not committed yet, and
@@ -258,6 +290,9 @@ impl Partition {
         allowed: Allowed,
     ) -> Result<(Read, Vec<AbortedTransaction>), ReadError> {
         loop {
+            if self.is_remote(offset) {
+                return Box::pin(self.read_remote(offset, until, allowed)).await;
+            }
             let compactions = self.log.compaction_count();
             let read = self.read(offset, until, allowed).await?;
             if read.batches.len() == 0 {
@@ -265,7 +300,7 @@ impl Partition {
             }
             let aborted = self.log.aborted_transactions(offset, read.next_offset).await?;
             // Compaction or deletion between the two reads may have dropped these batches' entries.
-            if self.log.compaction_count() == compactions && offset >= self.log_start() {
+            if self.log.compaction_count() == compactions && offset >= self.local_log_start() {
                 return Ok((read, aborted));
             }
         }
@@ -273,7 +308,29 @@ impl Partition {
 
     /// Returns the first offset that clients can read.
     pub(crate) fn log_start(&self) -> Offset {
+        let local = self.local_log_start();
+        self.remote.get().map_or(local, |remote| remote.head().log_start(local))
+    }
+
+    /// Returns the first offset on this replica's disk.
+    pub(crate) fn local_log_start(&self) -> Offset {
         self.log.log_start().offset()
+    }
+
+    /// Returns the committed state of the remote records.
+    pub(crate) fn remote_head(&self) -> Option<Rc<Head>> {
+        self.remote.get().map(|remote| remote.head())
+    }
+
+    /// Returns whether the partition has remote records, or is to get some.
+    pub(crate) fn is_tiered(&self) -> bool {
+        self.config.borrow().remote_storage_enable
+            || self.remote_head().is_some_and(|head| head.manifest.is_some())
+    }
+
+    /// Returns whether only the remote store can have `offset`.
+    pub(crate) fn is_remote(&self, offset: Offset) -> bool {
+        self.remote.get().is_some() && offset < self.local_log_start()
     }
 
     /// Returns the offset of the next record to be appended.
@@ -283,12 +340,18 @@ impl Partition {
 
     /// Returns the leader epoch in which `offset` was written, if it is known.
     pub(crate) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        if self.is_remote(offset) {
+            return self.remote_head()?.epoch_at(offset);
+        }
         Some(self.log.epoch_at(offset)).filter(|epoch| *epoch != LeaderEpoch::NONE)
     }
 
     /// Returns the latest epoch up to `epoch`, and its end offset (KIP-279).
     pub(crate) fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        self.log.end_offset_for_epoch(epoch)
+        let local = self.log.end_offset_for_epoch(epoch)?;
+        // The local log takes every epoch before its first one to end at its start.
+        let head = self.remote_head().filter(|_| local.1 <= self.local_log_start());
+        Some(head.map_or(local, |head| head.epoch_end(epoch, local.1)))
     }
 
     /// Finds the first record at or after `timestamp`. It may be above the high watermark.
@@ -296,12 +359,18 @@ impl Partition {
         &self,
         timestamp: TimestampMs,
     ) -> Result<Option<TimestampedOffset>, ReadError> {
-        self.log.offset_for_timestamp(timestamp).await
+        match self.remote.get().filter(|_| self.is_tiered()) {
+            Some(remote) => Box::pin(remote.search(self, Some(timestamp))).await,
+            None => self.log.offset_for_timestamp(timestamp).await,
+        }
     }
 
     /// Finds the record with the largest timestamp. It may be above the high watermark.
     pub(crate) async fn max_timestamp(&self) -> Result<Option<TimestampedOffset>, ReadError> {
-        self.log.max_timestamp().await
+        match self.remote.get().filter(|_| self.is_tiered()) {
+            Some(remote) => Box::pin(remote.search(self, None)).await,
+            None => self.log.max_timestamp().await,
+        }
     }
 
     /// Returns the state of each idempotent or transactional producer.

@@ -3,6 +3,7 @@
 
 mod incoming;
 mod outgoing;
+mod producers;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -58,7 +58,7 @@ pub(super) fn protects(
     if log.end <= partition.log.log_end().offset() {
         return false;
     }
-    let (own, image) = (partition.summary(), shard.image.current());
+    let (own, image) = (with_remote_epoch(partition), shard.image.current());
     let Some(state) = image.partition(&partition.topic, partition.key.1) else { return false };
     // An electable follower takes over after the ordinary comparison.
     let is_electable = state.isr.iter().chain(&state.elr).any(|other| *other == follower.broker);
@@ -76,6 +76,20 @@ pub(super) fn protects(
         hand_over(shard, partition, follower);
     }
     must_yield
+}
+
+/// Returns the leader's summary. If its log starts where the uploaded records end, their last epoch
+/// is added: a log that was restarted there has none to compare.
+fn with_remote_epoch(partition: &Partition) -> LogSummary {
+    let mut own = partition.summary();
+    if let Some(head) = partition.remote_head().filter(|head| head.end == own.start)
+        && let Some(epoch) = head.epoch_at(head.end)
+        && own.epochs.first().is_none_or(|first| first.0 > epoch)
+    {
+        own.epochs.insert(0, (epoch, head.start));
+        own.start = Offset::ZERO;
+    }
+    own
 }
 
 /// Returns whether the follower's records continue those that the leader has before `end`.

@@ -20,7 +20,7 @@ const READ_BYTES: usize = 1 << 20;
 ///
 /// # Errors
 /// The disk's. The records must stay in the log then.
-pub(super) async fn save(shard: &Shard, partition: &Partition, from: Offset) -> io::Result<()> {
+pub(crate) async fn save(shard: &Shard, partition: &Partition, from: Offset) -> io::Result<()> {
     let log = &partition.log;
     let (from, end) = (from.max(log.log_start().offset()), log.log_end().offset());
     let is_committed = from < partition.high_watermark().offset();

@@ -183,6 +183,7 @@ async fn page(shard: Rc<Shard>) -> String {
         page.add(Family::Groups, &[state], count);
     }
     tls_metrics::add(&mut page, &shard);
+    super::remote_metrics::add(&mut page, &shard).await;
     let transactions = transaction_metrics::add_totals(&mut page, &shard).await;
     add_partitions(&mut page, &shard, &all).await;
     transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;

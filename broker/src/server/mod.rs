@@ -48,6 +48,7 @@ mod deprecated;
 mod metrics;
 mod metrics_endpoint;
 mod probes;
+mod remote_metrics;
 mod services;
 mod share_metrics;
 mod tls_metrics;
@@ -526,6 +527,7 @@ async fn begin_work(shard: &Rc<Shard>) {
         shard.reactor.spawn(Queue::Client, effects).detach();
         spawn(Box::pin(crate::share::remove_deleted_topics(shard.clone())));
         spawn(Box::pin(retention::run(shard.clone())));
+        shard.reactor.spawn(Queue::Replication, crate::tiering::run(shard.clone())).detach();
         spawn(Box::pin(cluster::report_log_ends(shard.clone())));
         shard.reactor.spawn(Queue::Replication, disks::run(shard.clone())).detach();
         spawn(Box::pin(scrub::run(shard.clone())));

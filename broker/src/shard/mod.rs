@@ -17,6 +17,7 @@ mod published;
 pub(crate) mod replication;
 mod router;
 pub(crate) mod share;
+pub(crate) mod tiering;
 mod transactions;
 mod transport;
 
@@ -46,6 +47,7 @@ use published::Published;
 use replication::ReplicationState;
 use router::Router;
 use share::ShareState;
+use tiering::TieringState;
 use transactions::TransactionsState;
 use transport::Transport;
 
@@ -92,6 +94,7 @@ pub(crate) struct Shard {
     pub(crate) partitions: Partitions,
     pub(crate) logs: LogsState,
     pub(crate) replication: ReplicationState,
+    pub(crate) tiering: TieringState,
     /// One group coordinator for each partition of `__consumer_offsets` that the shard leads.
     pub(crate) groups: Coordinators<Groups>,
     pub(crate) share: ShareState,
@@ -126,6 +129,7 @@ impl Shard {
             partitions: Partitions::default(),
             logs: LogsState::new(Cleaner::new(reactor, cleaner_config(&config, shards))),
             replication: ReplicationState::default(),
+            tiering: TieringState::new(reactor, &config),
             groups: Coordinators::default(),
             share: ShareState::default(),
             transactions: TransactionsState::default(),

@@ -61,3 +61,17 @@ pub(super) async fn evict(partition: &Partition, config: &TopicConfig) -> Result
     }
     Ok(())
 }
+
+/// Returns the producer state that the evicted records have left, for a follower whose log starts
+/// at `offset`. `None` if it needs none.
+pub(crate) async fn producers_at(
+    partition: &Partition,
+    offset: Offset,
+) -> Result<Option<Vec<u8>>, String> {
+    // If the topic was once compacted, a transaction could stay open for want of its marker.
+    if partition.remote_head().is_none() || partition.log.purged_end() > offset {
+        return Ok(None);
+    }
+    let snapshot = partition.log.producers_at(offset).await.map_err(|error| error.to_string())?;
+    snapshot.map(Some).ok_or_else(|| format!("the leader's log no longer starts at {offset}"))
+}

@@ -11,5 +11,5 @@ mod rounds;
 pub(crate) mod status;
 
 pub(crate) use admission::check_topic;
-pub(crate) use local::{DeleteError, delete_records_before};
+pub(crate) use local::{DeleteError, delete_records_before, producers_at};
 pub(crate) use rounds::run;

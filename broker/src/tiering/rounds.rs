@@ -114,7 +114,8 @@ impl Round {
         let topic = image.topic_by_id(partition.key.0).filter(|_| is_online())?;
         let config = TopicConfig::resolve(&shard.settings(&image), &topic.configs);
         let leader = LeaderInEpoch { shard, partition, epoch: partition.leader_epoch() };
-        let has_more = partition.leads() && self.note(&leader, self.lead(&leader, topic, &config).await);
+        let has_more =
+            partition.leads() && self.note(&leader, self.lead(&leader, topic, &config).await);
         // A local copy may be the last one if the store is not the one that was uploaded to.
         let may_evict = matches!(&*self.store_error.borrow(), None | Some(Error::Unavailable(_)));
         if config.remote_storage_enable
@@ -159,7 +160,8 @@ impl Round {
             Err(error) if error.is_of_store() => self.fail(error.clone()),
             Err(error) if *error == Error::Fenced || !heads::leads_in(partition, leader.epoch) => {}
             Err(error) => {
-                if errors.borrow_mut().insert(partition.key, error.clone()).as_ref() != Some(error) {
+                if errors.borrow_mut().insert(partition.key, error.clone()).as_ref() != Some(error)
+                {
                     let (topic, partition) = (&partition.topic, partition.key.1.0);
                     warn!(%topic, partition, "segments stay on the local disk: {error}");
                 }

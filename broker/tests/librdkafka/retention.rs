@@ -199,7 +199,8 @@ fn settings_that_cannot_be_are_refused() {
         ("retention.ms", "-2"),
         ("segment.jitter.ms", "-1"),
         ("message.timestamp.after.max.ms", "-1"),
-        ("local.retention.ms", "1"),
+        ("local.retention.ms", "-3"),
+        ("remote.storage.enable", "true"),
     ] {
         let created = create_topic(&broker.address, "never", 1, &[(key, value)]);
         assert_eq!(created, Err(RDKafkaErrorCode::InvalidConfig), "{key}={value}");

@@ -48,6 +48,7 @@ mod offsets;
 mod pool;
 mod producer;
 mod race;
+pub mod remote;
 pub mod route;
 pub mod share;
 pub mod transactions;

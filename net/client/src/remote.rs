@@ -80,9 +80,10 @@ impl Status {
 
     /// Returns a sentence for each error of a broker or a topic.
     pub fn problems(&self) -> Vec<String> {
-        let brokers = self.brokers.iter().filter_map(|broker| {
-            Some(format!("broker {}: {}", broker.id, broker.error.as_ref()?))
-        });
+        let brokers = self
+            .brokers
+            .iter()
+            .filter_map(|broker| Some(format!("broker {}: {}", broker.id, broker.error.as_ref()?)));
         let topics = (self.topics.iter())
             .filter_map(|(name, topic)| Some(format!("topic {name}: {}", topic.error.as_ref()?)));
         brokers.chain(topics).collect()
@@ -110,7 +111,8 @@ pub async fn status_of(client: &Client, brokers: Vec<NodeId>) -> Result<Status, 
         (id, shared.reactor().timeout(STATUS_TIMEOUT, call).await.ok())
     };
     let (mut all, mut error) = (Status::default(), None);
-    for (id, result) in client.reactor().for_each(Queue::Client, BROKERS_AT_ONCE, brokers, ask).await
+    for (id, result) in
+        client.reactor().for_each(Queue::Client, BROKERS_AT_ONCE, brokers, ask).await
     {
         if let Some(Ok(one)) = result {
             all.brokers.extend(one.brokers);

@@ -18,6 +18,7 @@ use crate::catalog;
 use crate::error::Error;
 use crate::format::{Directory, Entry, Manifest, ObjectId, TopicDescription, document};
 use crate::head::Head;
+use crate::reader::{ReadRequest, Reader};
 use crate::sweep::sweep;
 use crate::upload::Uploader;
 
@@ -185,8 +186,7 @@ impl Turn<'_> {
         }
         let new = Head::of(&*self.cache.manifest(&self.directory, id, OnMiss::Wait).await?);
         let (key, end) = (self.directory.manifest(id), new.end);
-        if new.epoch_at(end) >= Some(self.leader.epoch()) || !new.is_continued_by(self.leader.log())
-        {
+        if !new.is_continued_by(self.leader.log()) || !self.has_last_batch_of(&new).await? {
             return Err(Error::Log(format!(
                 "{key} has records up to offset {end} that this log does not continue, so nothing \
                  is uploaded or deleted; if the cluster was started from a backup, use \
@@ -196,6 +196,19 @@ impl Turn<'_> {
         self.commit(old, new).await?;
         warn!("the cluster's metadata was older than the remote store, and now names {key}");
         Ok(())
+    }
+
+    /// Compares the last uploaded batch with the local one, because metadata that went back in time
+    /// assigns leader epochs again.
+    async fn has_last_batch_of(&self, head: &Head) -> Result<bool, Error> {
+        let (log, from, until) = (self.leader.log(), head.end.plus(-1), head.end);
+        if from < self.local_start() {
+            return Ok(true);
+        }
+        let reader = Reader::new(self.cache.clone(), log.key(), Rc::new(head.clone()));
+        let request = ReadRequest { from, until, bytes_max: 0, at_least_one: true };
+        let local = log.read_for_upload(from, 1, until).await.map_err(Error::log)?;
+        Ok(reader.read(request, OnMiss::Wait).await?.batches == local.batches)
     }
 
     async fn run(&self, progress: &mut Progress) -> Result<bool, Error> {

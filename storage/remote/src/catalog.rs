@@ -41,7 +41,8 @@ impl StoredTopic {
     fn add(&mut self, index: PartitionIndex, manifest: &Manifest) {
         let partitions = self.description.partitions.max(manifest.topic.partitions);
         if manifest.id.written_ms() > self.written_ms {
-            (self.written_ms, self.description) = (manifest.id.written_ms(), manifest.topic.clone());
+            (self.written_ms, self.description) =
+                (manifest.id.written_ms(), manifest.topic.clone());
         }
         self.description.partitions = partitions;
         self.last_epoch = self.last_epoch.max(manifest.id.epoch);

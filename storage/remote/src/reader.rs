@@ -168,7 +168,12 @@ impl Reader {
     }
 }
 
-async fn prefetch(cache: Rc<Cache>, key: String, segment: Entry, from: Offset) -> Result<(), Error> {
+async fn prefetch(
+    cache: Rc<Cache>,
+    key: String,
+    segment: Entry,
+    from: Offset,
+) -> Result<(), Error> {
     let index = cache.index(&key, segment, OnMiss::Wait).await?;
     for block in index.blocks.iter().filter(|block| block.end > from) {
         cache.prefetch(&key, *block);

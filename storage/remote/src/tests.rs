@@ -92,7 +92,15 @@ impl Replica {
         let store = Store::new(reactor, StoreConfig::new(Location::File(data.join("store"))));
         let archiver = Archiver::new(&Cache::new(&store, CacheConfig::default()));
         let (policy, head) = (Policy::new(topic()), RefCell::new(Head::empty("t", 0)));
-        Self { log, store, archiver, policy, epoch: LeaderEpoch(0), head, fails_commits: false.into() }
+        Self {
+            log,
+            store,
+            archiver,
+            policy,
+            epoch: LeaderEpoch(0),
+            head,
+            fails_commits: false.into(),
+        }
     }
 
     /// Appends a batch of two records for each timestamp, and closes the segment.
@@ -178,7 +186,8 @@ fn a_manifest_of_100_000_segments_stays_small() {
     let mut manifest = Manifest::new(id, topic());
     for base in 0..100_000 {
         let (base, end, bytes, segments) = (Offset(base), Offset(base + 1), 1, 1);
-        let entry = Entry { level: 0, id, base, end, bytes, index_bytes: 1, segments, max_timestamp: 1 };
+        let entry =
+            Entry { level: 0, id, base, end, bytes, index_bytes: 1, segments, max_timestamp: 1 };
         manifest.entries.push(entry);
         while end.0 % 50 == 0 && manifest.fold(id).is_some() {}
     }

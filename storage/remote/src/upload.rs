@@ -120,7 +120,9 @@ impl Uploader {
                     break 'full;
                 }
                 builder.push(&batch);
-                if batch.producer_id().0 < FOREIGN_PRODUCER_IDS { max_producer_id = batch.producer_id().0.max(max_producer_id); }
+                if batch.producer_id().0 < FOREIGN_PRODUCER_IDS {
+                    max_producer_id = batch.producer_id().0.max(max_producer_id);
+                }
             }
             self.store.reactor().yield_now().await;
         }

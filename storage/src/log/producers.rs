@@ -13,7 +13,10 @@ use crate::recovery::aborted::{SegmentFile, follow};
 use crate::recovery::start::read_snapshot;
 
 /// See [`Log::producers_at`].
-pub(super) async fn snapshot_at(log: &Log, offset: Offset) -> Result<Option<Vec<u8>>, StorageError> {
+pub(super) async fn snapshot_at(
+    log: &Log,
+    offset: Offset,
+) -> Result<Option<Vec<u8>>, StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
     let segment = {
         let state = log.0.state.borrow();
@@ -41,7 +44,11 @@ pub(super) async fn snapshot_at(log: &Log, offset: Offset) -> Result<Option<Vec<
 }
 
 /// See [`Log::inherit_producers`].
-pub(super) async fn inherit(log: &Log, offset: Offset, snapshot: &[u8]) -> Result<(), StorageError> {
+pub(super) async fn inherit(
+    log: &Log,
+    offset: Offset,
+    snapshot: &[u8],
+) -> Result<(), StorageError> {
     let producers = producer_snapshot::decode(snapshot, log.0.reactor.wall_clock_ms());
     let producers = producers.map_err(|reason| StorageError::corrupt(&log.directory(), reason))?;
     let _files_guard = log.0.files_mutex.lock().await;

@@ -101,6 +101,8 @@ pub(crate) enum Reader {
     Consumer,
     /// Gets their empty batches, which carry producers' sequences and leader epochs.
     Follower,
+    /// Skips them, and reads each segment once.
+    Upload,
 }
 
 /// See [`Log::read`].
@@ -133,7 +135,7 @@ pub(crate) async fn read(
             // The segment has no records, and more follows. librdkafka would take an answer without
             // records for one that is too small.
             Some((Trusted::Batches(bytes, next_offset), segment_end))
-                if reader == Reader::Consumer
+                if reader != Reader::Follower
                     && next_offset == segment_end
                     && next_offset < until
                     && is_empty(&bytes) =>
@@ -141,7 +143,9 @@ pub(crate) async fn read(
                 at = next_offset;
             }
             Some((Trusted::Batches(bytes, next_offset), _)) => {
-                note_file_read(log, from);
+                if reader != Reader::Upload {
+                    note_file_read(log, from);
+                }
                 return Ok(Fetched { batches: vec![bytes], next_offset, log_end });
             }
             // A segment ends where the next one begins, so a batch is missing.
@@ -168,7 +172,7 @@ pub(crate) async fn read(
 }
 
 /// Returns the base of the segment that holds `offset`.
-fn segment_base(log: &Log, offset: Offset) -> Offset {
+pub(super) fn segment_base(log: &Log, offset: Offset) -> Offset {
     let state = log.0.state.borrow();
     state.segments[state.segment_index(offset.max(state.segments[0].base))].base
 }

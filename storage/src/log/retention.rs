@@ -19,6 +19,20 @@ use crate::error::{AppendError, ReadError, StorageError};
 use crate::journal::{DurabilityListener, EntryHead, EntryKind};
 use crate::kafka_files::names::{FileKind, deleted_file};
 
+/// Bounds of age and size, in the units of `retention.ms` and `retention.bytes`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Retention {
+    /// Negative for no bound.
+    pub ms: i64,
+    /// Negative for no bound.
+    pub bytes: i64,
+}
+
+impl Retention {
+    /// Retains everything.
+    pub const UNLIMITED: Self = Self { ms: -1, bytes: -1 };
+}
+
 /// The bounds of retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Policy {
@@ -129,20 +143,48 @@ fn beyond_size(removable: &[Facts], all: &[Facts], retention_bytes: Option<u64>)
     removable.iter().take_while(fits).count()
 }
 
-/// See [`Log::enforce_retention`].
+/// See [`Log::expired_end`].
+pub(super) async fn expired_end(
+    log: &Log,
+    bounds: Retention,
+    limit: HighWatermark,
+) -> Result<Offset, StorageError> {
+    let _files_guard = log.0.files_mutex.lock().await;
+    let (count, _) = expired(log, Some(bounds), limit).await?;
+    let state = log.0.state.borrow();
+    let end = count.checked_sub(1).map_or(state.segments[0].base, |last| state.segment_end(last));
+    Ok(end.min(limit.offset()))
+}
+
+/// See [`Log::roll_if_expired`].
+pub(super) async fn roll_if_expired(
+    log: &Log,
+    bounds: Retention,
+    limit: HighWatermark,
+) -> Result<(), StorageError> {
+    let _files_guard = log.0.files_mutex.lock().await;
+    let (count, looked_at) = expired(log, Some(bounds), limit).await?;
+    if count == looked_at && log.is_offline().is_none() {
+        roll_expired(log, Some(bounds), limit).await?;
+    }
+    Ok(())
+}
+
+/// See [`Log::enforce_retention`]. `bounds` replace those of the log's settings.
 pub(crate) async fn enforce_retention(
     log: &Log,
+    bounds: Option<Retention>,
     high_watermark: HighWatermark,
 ) -> Result<usize, StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
     if let Some(reason) = log.is_offline() {
         return Err(StorageError::Offline(reason));
     }
-    let (mut count, looked_at) = expired(log, high_watermark).await?;
+    let (mut count, looked_at) = expired(log, bounds, high_watermark).await?;
     // The active segment takes batches in the meantime, and may have been rolled. The next check
     // covers it.
     let was_rolled = looked_at < log.segment_count();
-    if count == looked_at && (was_rolled || !roll_expired(log, high_watermark).await?) {
+    if count == looked_at && (was_rolled || !roll_expired(log, bounds, high_watermark).await?) {
         count -= 1;
     }
     if count == 0 {
@@ -165,11 +207,15 @@ pub(crate) async fn enforce_retention(
 }
 
 /// Returns how many of the oldest segments have to go, and how many there were.
-async fn expired(log: &Log, high_watermark: HighWatermark) -> Result<(usize, usize), StorageError> {
+async fn expired(
+    log: &Log,
+    bounds: Option<Retention>,
+    high_watermark: HighWatermark,
+) -> Result<(usize, usize), StorageError> {
     let mut facts = facts_of(&log.0.state.borrow(), log.0.opened_ms);
     loop {
         let now_ms = log.0.reactor.wall_clock_ms();
-        let decision = decide_for(&log.0.state.borrow(), &facts, high_watermark, now_ms);
+        let decision = decide_for(&log.0.state.borrow(), &facts, bounds, high_watermark, now_ms);
         match decision {
             Decision::Remove(count) => return Ok((count, facts.len())),
             Decision::Ask(index) => {
@@ -181,13 +227,17 @@ async fn expired(log: &Log, high_watermark: HighWatermark) -> Result<(usize, usi
 
 /// Rolls the active segment if all segments still have to go while appends are blocked. Returns
 /// whether it did. On a full device it cannot.
-async fn roll_expired(log: &Log, high_watermark: HighWatermark) -> Result<bool, StorageError> {
+async fn roll_expired(
+    log: &Log,
+    bounds: Option<Retention>,
+    high_watermark: HighWatermark,
+) -> Result<bool, StorageError> {
     let _append_guard = log.0.append_mutex.lock().await;
     let now_ms = log.0.reactor.wall_clock_ms();
     let all = {
         let state = log.0.state.borrow();
         let facts = facts_of(&state, log.0.opened_ms);
-        decide_for(&state, &facts, high_watermark, now_ms) == Decision::Remove(facts.len())
+        decide_for(&state, &facts, bounds, high_watermark, now_ms) == Decision::Remove(facts.len())
     };
     if !all {
         return Ok(false);
@@ -235,10 +285,11 @@ fn stand_in_ms(state: &LogState, index: usize, opened_ms: i64) -> i64 {
 fn decide_for(
     state: &LogState,
     facts: &[Facts],
+    bounds: Option<Retention>,
     high_watermark: HighWatermark,
     now_ms: i64,
 ) -> Decision {
-    let policy = Policy::of(&state.config);
+    let policy = bounds.map_or(Policy::of(&state.config), |own| Policy::new(own.ms, own.bytes));
     decide(facts, policy, state.offsets().start, high_watermark, now_ms)
 }
 

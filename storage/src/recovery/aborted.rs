@@ -209,7 +209,8 @@ pub(crate) async fn find_aborted(
     Ok(found)
 }
 
-async fn follow(
+/// Applies the batches of a segment before `until` to `producers`, and collects what they abort.
+pub(crate) async fn follow(
     disk: &Disk,
     dir: &Path,
     segment: &SegmentFile,

@@ -179,7 +179,7 @@ async fn at_newest_snapshot(
 }
 
 /// Returns the producers in the snapshot of `offset`, or the fault in it.
-pub(super) async fn read_snapshot(
+pub(crate) async fn read_snapshot(
     disk: &Disk,
     dir: &Path,
     offset: Offset,

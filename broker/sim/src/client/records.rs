@@ -294,7 +294,7 @@ impl Client {
         self.list_offset(topic, partition, EARLIEST).await
     }
 
-    async fn list_offset(
+    pub(crate) async fn list_offset(
         &mut self,
         topic: &str,
         partition: i32,

@@ -129,15 +129,19 @@ impl ObjectStore {
     }
 
     fn list(&self, query: &Query) -> Response {
-        let [prefix, after] = ["prefix", "continuation-token"].map(|at| query.get(at).unwrap_or(""));
+        let [prefix, after] =
+            ["prefix", "continuation-token"].map(|at| query.get(at).unwrap_or(""));
         let objects = self.objects.borrow();
         let names = objects.keys().filter_map(|key| key.strip_prefix(prefix));
         let names = names.filter_map(|name| name.split_inclusive('/').next());
         let names: BTreeSet<&str> = names.filter(|name| *name > after).collect();
         let mut xml = format!("<IsTruncated>{}</IsTruncated>", names.len() > KEYS_MAX);
         for name in names.iter().take(KEYS_MAX) {
-            let (outer, inner) =
-                if name.ends_with('/') { ("CommonPrefixes", "Prefix") } else { ("Contents", "Key") };
+            let (outer, inner) = if name.ends_with('/') {
+                ("CommonPrefixes", "Prefix")
+            } else {
+                ("Contents", "Key")
+            };
             xml += &format!("<{outer}><{inner}>{prefix}{name}</{inner}></{outer}>");
         }
         if let Some(last) = names.iter().nth(KEYS_MAX - 1) {

@@ -4,6 +4,7 @@
 mod nemesis;
 #[cfg(test)]
 mod tests;
+mod tiered;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -150,6 +151,7 @@ impl Clients {
             follows_hints: !rng.one_in(3),
             padding_bytes_max: Writing::of_seed(brokers.simulation.seed()).padding_bytes_max,
             uses_names: faults.contains(&Fault::NewAddress),
+            tiers: tiered::is_on(brokers),
             expects_reassignments: faults.contains(&Fault::Reassignment)
                 || faults.contains(&Fault::Balancing),
         };
@@ -172,6 +174,9 @@ impl Clients {
             });
         }
         super::browser::start(brokers, &work);
+        if habits.tiers {
+            tiered::start(brokers, &work);
+        }
         let logins = Logins::start(brokers, &work);
         let queues = Queues::start(brokers, &work, replicas_max.min(replicas));
         Self { work, shop, cleaned, guarded, logins, queues }
@@ -246,6 +251,9 @@ impl Run {
             self.nemesis.brokers.client(|client| async move { shop.serve_everyone(client).await });
         }
         self.audit_every_replica();
+        if tiered::is_on(&self.nemesis.brokers) {
+            super::object_store::audit(&mut self.nemesis.brokers);
+        }
         self.compare_disks();
     }
 
@@ -312,6 +320,7 @@ impl Run {
         // Each replica compacts and removes segments by itself.
         let is_cleaned = |name: &str| name.starts_with("__") || name.starts_with(cleanup::PREFIX);
         partitions.retain(|partition| !is_cleaned(&partition.topic));
+        partitions.retain(|partition| !self.clients.work.may_tier(&partition.topic));
         let ledger = self.clients.work.oracle.facts();
         let checked = replicas_are_equal::check(&partitions, &replicas)
             .and_then(|()| one_leader_in_an_epoch::check(&brokers.elections, &ledger, &replicas))

@@ -39,6 +39,7 @@ mod sasl;
 mod secured_listeners;
 mod stalled_producer;
 mod streams_groups;
+mod tiered;
 mod transaction_markers;
 mod wrong_directory;
 

@@ -82,6 +82,10 @@ pub(crate) async fn create_with(
     settings: &[(&str, String)],
 ) -> bool {
     work.oracle.creating(&spec.name, spec.partitions, spec.durable);
+    let is_compacted = settings.iter().any(|(_, value)| value.contains("compact"));
+    let is_tiered = work.may_tier(&spec.name) && !is_compacted;
+    let tiering = is_tiered.then(|| ("remote.storage.enable", "true".to_owned()));
+    let settings = &[settings, tiering.as_slice()].concat();
     let mut at_once = true;
     loop {
         match client.create_topic_with(spec, settings).await {
@@ -93,7 +97,8 @@ pub(crate) async fn create_with(
             Err(Failure::Code(code)) => {
                 // Too few brokers are alive yet, or none.
                 let lacks_brokers = code == ErrorCode::INVALID_REPLICATION_FACTOR;
-                assert!(passes(code) || lacks_brokers, "creating a topic: {code}");
+                let lacks_level = is_tiered && code == ErrorCode::INVALID_CONFIG;
+                assert!(passes(code) || lacks_brokers || lacks_level, "creating a topic: {code}");
             }
             Err(Failure::Io(_)) => {}
         }

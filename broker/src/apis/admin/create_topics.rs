@@ -180,6 +180,7 @@ fn wish(
     // A topic without settings of its own is made whatever the broker's are, as in Kafka.
     if !configs.is_empty() {
         TopicConfig::check_together(settings, &configs)
+            .and_then(|()| crate::tiering::check_topic(shard, settings, None, &configs))
             .map_err(|text| (ErrorCode::INVALID_CONFIG, text))?;
     }
     // KIP-464: -1 leaves the choice to the broker, except where the replicas are assigned by hand.

@@ -141,7 +141,9 @@ fn alteration(
         changes.push(change(&target, config, &settings, image)?);
     }
     if let ConfigResource::Topic(name) = &target {
-        TopicConfig::check_together(&settings, &overrides_after(image, name, &changes))
+        let overrides = overrides_after(image, name, &changes);
+        TopicConfig::check_together(&settings, &overrides)
+            .and_then(|()| crate::tiering::check_topic(shard, &settings, Some(name), &overrides))
             .map_err(|text| (ErrorCode::INVALID_CONFIG, text))?;
     }
     Ok(ConfigAlteration { resource: target, changes })

@@ -3,6 +3,7 @@
 
 mod balance;
 mod monitor;
+mod remote;
 mod share;
 
 use ringlane_client::manage::Call;
@@ -43,6 +44,11 @@ calls! {
     monitor::health, Describe;
     monitor::sample, Describe;
     monitor::usage, Describe;
+    remote::describe, Describe;
+    remote::list, Alter;
+    remote::producers, ClusterAction;
+    remote::restore, Alter;
+    remote::take_over, Alter;
 }
 
 pub(crate) async fn handle(request: Request) -> Handled {

@@ -63,16 +63,9 @@ async fn producers_here(
     call: ProducerState,
 ) -> Result<Option<String>, Failure> {
     let partition = topics::led(&shard, key, call.leader_epoch).map_err(errors::with_message)?;
-    let offset = Offset(call.offset);
-    // If the topic was once compacted, a transaction could stay open for want of its marker.
-    if partition.remote_head().is_none() || partition.log.purged_end() > offset {
-        return Ok(None);
-    }
-    match partition.log.producers_at(offset).await {
-        Ok(Some(snapshot)) => Ok(Some(BASE64_STANDARD.encode(snapshot))),
-        Ok(None) => Err(errors::with_message(ErrorCode::OFFSET_OUT_OF_RANGE)),
-        Err(error) => Err((ErrorCode::KAFKA_STORAGE_ERROR, error.to_string())),
-    }
+    let snapshot = tiering::producers_at(&partition, Offset(call.offset)).await;
+    let snapshot = snapshot.map_err(|reason| (ErrorCode::KAFKA_STORAGE_ERROR, reason))?;
+    Ok(snapshot.map(|snapshot| BASE64_STANDARD.encode(snapshot)))
 }
 
 /// The store's client has retried already, so the code is one that callers do not retry.

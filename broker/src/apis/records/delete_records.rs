@@ -20,6 +20,7 @@ use crate::apis::{Handled, Request, Started, topics};
 use crate::partition::{Partition, PartitionKey};
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
+use crate::tiering::{self, DeleteError};
 
 /// Asks for all that is visible to go.
 const HIGH_WATERMARK: i64 = -1;
@@ -94,9 +95,9 @@ async fn delete_here(shard: Rc<Shard>, works: Vec<Work>, timeout: Duration) -> V
     reactor.for_each(Queue::Client, AT_ONCE_MAX, works, delete).await
 }
 
-async fn delete(shard: &Shard, work: &Work, timeout: Duration) -> Deleted {
+async fn delete(shard: &Rc<Shard>, work: &Work, timeout: Duration) -> Deleted {
     let partition = topics::led(shard, work.key, -1)?;
-    let start = delete_on_leader(&partition, work).await?;
+    let start = delete_on_leader(shard, &partition, work).await?;
     match shard.reactor.timeout(timeout, partition.deleted_on_followers(Offset(start))).await {
         Ok(Ok(())) => Ok(start),
         Ok(Err(_)) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
@@ -105,7 +106,7 @@ async fn delete(shard: &Shard, work: &Work, timeout: Duration) -> Deleted {
 }
 
 /// Kafka's `Partition.deleteRecordsOnLeader`.
-async fn delete_on_leader(partition: &Partition, work: &Work) -> Deleted {
+async fn delete_on_leader(shard: &Rc<Shard>, partition: &Partition, work: &Work) -> Deleted {
     if !partition.config().cleanup_policy.lets_clients_delete() {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
@@ -122,8 +123,9 @@ async fn delete_on_leader(partition: &Partition, work: &Work) -> Deleted {
     if offset < Offset::ZERO || offset > high_watermark.offset() {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
-    match partition.delete_records_before(offset).await {
+    match tiering::delete_records_before(shard, partition, offset).await {
         Ok(start) => Ok(start.0),
+        Err(DeleteError::Head(_)) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         Err(_) if partition.is_stopping() => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         Err(error) => {
             tracing::warn!(topic = %partition.topic, "cannot delete records: {error}");

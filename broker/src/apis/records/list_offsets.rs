@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_batch::{LeaderEpoch, Offset, TimestampMs};
 use ringlane_controller::ClusterImage;
-use ringlane_reactor::ShardId;
+use ringlane_reactor::{Queue, ShardId};
 use ringlane_storage::TimestampedOffset;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::list_offsets::{
@@ -25,11 +26,14 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 /// KIP-734.
 const MAX_TIMESTAMP: i64 = -3;
-/// KIP-405: the earliest offset on this broker's own disk, where all of them are.
+/// KIP-405: the earliest offset on this broker's own disk.
 const EARLIEST_LOCAL: i64 = -4;
-/// KIP-1005, KIP-1023: of what was moved to tiered storage, which there is none of.
+/// KIP-1005: the last offset in the remote store.
 const LATEST_TIERED: i64 = -5;
+/// KIP-1023: the offset after that.
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
+
+const REMOTE_SEARCHES_AT_ONCE: usize = 8;
 
 struct Work {
     key: PartitionKey,
@@ -41,7 +45,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let shard = request.shard.clone();
     let message: ListOffsetsRequest = request.decode()?;
     let works = locate_all(&request, &message, &shard.image.current());
-    let mut results = scatter(&shard, works, look_up_here).await.results().await.into_iter();
+    let timeout_ms = message.timeout_ms;
+    let job = move |shard, works| look_up_here(shard, works, timeout_ms);
+    let mut results = scatter(&shard, works, job).await.results().await.into_iter();
     let topics = message.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut results);
         let partitions = partitions.map(|(asked, result)| response(&request, asked, result));
@@ -113,12 +119,36 @@ fn response(
 async fn look_up_here(
     shard: Rc<Shard>,
     works: Vec<Work>,
+    timeout_ms: i32,
 ) -> Vec<PartitionResult<Option<TimestampedOffset>>> {
+    let is_search =
+        |work: &Work| work.asked.timestamp >= 0 || work.asked.timestamp == MAX_TIMESTAMP;
+    if shard.tiering.cache.is_some() && works.iter().any(is_search) {
+        return Box::pin(search_tiers(shard, works, timeout_ms)).await;
+    }
     let mut results = Vec::with_capacity(works.len());
     for work in works {
         results.push(look_up(&shard, &work).await);
     }
     results
+}
+
+/// KIP-1075: searches that may wait for the remote store overlap, and have a deadline.
+async fn search_tiers(
+    shard: Rc<Shard>,
+    works: Vec<Work>,
+    timeout_ms: i32,
+) -> Vec<PartitionResult<Option<TimestampedOffset>>> {
+    let default_ms = shard.settings(&shard.image.current()).remote_list_offsets_request_timeout_ms;
+    let timeout_ms = if timeout_ms > 0 { timeout_ms as u64 } else { default_ms as u64 };
+    let reactor = shard.reactor.clone();
+    let deadline = reactor.now() + Duration::from_millis(timeout_ms);
+    let search = async move |work: Work| {
+        let left = deadline.saturating_since(shard.reactor.now());
+        let found = shard.reactor.timeout(left, look_up(&shard, &work)).await;
+        found.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT))
+    };
+    reactor.for_each(Queue::Client, REMOTE_SEARCHES_AT_ONCE, works, search).await
 }
 
 async fn look_up(shard: &Shard, work: &Work) -> PartitionResult<Option<TimestampedOffset>> {
@@ -139,13 +169,15 @@ async fn look_up(shard: &Shard, work: &Work) -> PartitionResult<Option<Timestamp
         let leader_epoch = epoch.unwrap_or(partition.leader_epoch());
         Ok(Some(TimestampedOffset { offset, timestamp: TimestampMs::NONE, leader_epoch }))
     };
+    let at = |offset: Offset| without_timestamp(offset, partition.epoch_at(offset));
+    let uploaded_end = partition.remote_head().filter(|head| !head.is_empty()).map(|head| head.end);
     let found = match timestamp {
         LATEST => return without_timestamp(visible, None),
-        EARLIEST | EARLIEST_LOCAL => {
-            let offset = partition.log_start();
-            return without_timestamp(offset, partition.epoch_at(offset));
-        }
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(None),
+        EARLIEST => return at(partition.log_start()),
+        EARLIEST_LOCAL => return at(partition.local_log_start().max(partition.log_start())),
+        LATEST_TIERED => return uploaded_end.map_or(Ok(None), |end| at(end.plus(-1))),
+        EARLIEST_PENDING_UPLOAD if !partition.is_tiered() => return Ok(None),
+        EARLIEST_PENDING_UPLOAD => return at(uploaded_end.unwrap_or(partition.log_start())),
         MAX_TIMESTAMP => partition.max_timestamp().await.map_err(failed)?,
         at => partition.offset_for_timestamp(TimestampMs(at)).await.map_err(failed)?,
     };

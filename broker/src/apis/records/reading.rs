@@ -59,6 +59,8 @@ pub(super) struct ReadResult {
     /// Whether more is visible, which only another read gives: of a later segment, or behind what
     /// is sent from the file.
     pub(super) has_more: bool,
+    /// Whether the offset is remote. Without batches, they are being downloaded.
+    pub(super) is_remote: bool,
 }
 
 impl From<ErrorCode> for ReadResult {
@@ -74,6 +76,7 @@ impl From<ErrorCode> for ReadResult {
             aborted: None,
             batches: Batches::default(),
             has_more: false,
+            is_remote: false,
         }
     }
 }
@@ -156,7 +159,7 @@ async fn read_partition(
         first_offset: aborted.first_offset.0,
     });
     result.aborted = wanted.read_committed.then(|| aborted.collect());
-    ReadResult { batches, has_more, ..result }
+    ReadResult { batches, has_more, is_remote: partition.is_remote(wanted.offset), ..result }
 }
 
 fn check_offset(partition: &Partition, point: &ReadPoint, offset: Offset) -> Result<(), ErrorCode> {
@@ -166,6 +169,10 @@ fn check_offset(partition: &Partition, point: &ReadPoint, offset: Offset) -> Res
     // the end of the log.
     if is_ahead || offset >= point.high_watermark && partition.is_undecided() {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
+    }
+    // A follower may learn of an eviction before it learns of the upload.
+    if partition.is_remote(offset) && !partition.leads() {
+        return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
     if offset > point.log_end || offset < point.log_start {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ringlane_client::cluster::{self, BrokerDescription};
-use ringlane_client::{Client, ClientConfig, Connection, Error, NodeId};
+use ringlane_client::{Client, ClientConfig, Connection, Error, NodeId, remote};
 use ringlane_reactor::Queue;
 
 use super::state::State;
@@ -39,6 +39,13 @@ pub(super) async fn survey(client: &Client) -> Result<State, Error> {
         }
     }
     Ok(state)
+}
+
+/// Returns the errors of tiered storage. Kafka and older releases report none.
+pub(super) async fn remote_problems(client: &Client, state: &State) -> Vec<String> {
+    let live = state.cluster.brokers.iter().filter(|broker| !broker.is_fenced);
+    let reachable = live.map(|broker| broker.id).filter(|id| !state.unreachable.contains(id));
+    remote::status_of(client, reachable.collect()).await.unwrap_or_default().problems()
 }
 
 /// Asks one broker for everything. An older cluster does not know all of it.

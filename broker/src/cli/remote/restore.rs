@@ -67,7 +67,9 @@ impl Restore {
             topics = self.call_each(&client, &names, false).await?;
         }
         if topics.is_empty() {
-            return Err("the remote store has no topics; check ringlane.remote.url".to_owned().into());
+            return Err("the remote store has no topics; check ringlane.remote.url"
+                .to_owned()
+                .into());
         }
         if self.json { print_json(&json!(topics)) } else { print(self.table(&topics)) }
     }
@@ -95,7 +97,8 @@ impl Restore {
     }
 
     fn table(&self, topics: &[Restored]) -> String {
-        let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICAS", "OFFSETS", "SIZE", "RESULT"]);
+        let mut table =
+            Table::new(&["TOPIC", "PARTITIONS", "REPLICAS", "OFFSETS", "SIZE", "RESULT"]);
         let done = if self.dry_run { "would be restored" } else { "restored" };
         for topic in topics {
             table.row(vec![

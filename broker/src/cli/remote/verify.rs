@@ -83,7 +83,9 @@ impl Verify {
         let url = store.location().to_string();
         if self.json {
             let ok = problems == 0;
-            print_json(&json!({ "url": url, "cluster_id": cluster_id, "ok": ok, "partitions": reports }))?;
+            print_json(
+                &json!({ "url": url, "cluster_id": cluster_id, "ok": ok, "partitions": reports }),
+            )?;
         } else {
             print(format!("{url} belongs to cluster {cluster_id}.\n\n{}", text(&reports)))?;
         }

@@ -180,6 +180,9 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
         "Allow every operation on a resource that has no ACL.";
     "principal.builder.class" = "", Class(&[PRINCIPAL_BUILDER]),
         "Only Kafka's default is supported.";
+    "ringlane.remote.access.key.id" = "", Text,
+        "The access key id of the remote store. Takes precedence over AWS_ACCESS_KEY_ID.";
+    "ringlane.remote.secret.access.key" = "", Text, "The secret of that access key.";
     "ringlane.audit.log.file" = "", Text, "The file of the audit log. Empty disables it.";
     "ringlane.audit.log.max.bytes" = "104857600", AtLeast(4096),
         "Size at which the audit log is rotated.";

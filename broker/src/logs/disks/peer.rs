@@ -15,9 +15,9 @@ use crate::shard::{InterBrokerClient, Shard};
 
 /// The first version of Fetch that names topics by id.
 const FETCH_VERSION: i16 = 13;
-const LIST_OFFSETS_VERSION: i16 = 7;
-/// The timestamp by which ListOffsets asks for the log start.
-const EARLIEST: i64 = -2;
+const LIST_OFFSETS_VERSION: i16 = 8;
+/// The timestamp by which ListOffsets asks for the start of the local log.
+const EARLIEST_LOCAL: i64 = -4;
 const FETCH_BYTES: i32 = 1 << 20;
 
 /// Another replica of a partition.
@@ -52,9 +52,9 @@ impl Peer<'_> {
         None
     }
 
-    /// Returns the log start offset of a leader.
+    /// Returns the local log start offset of a leader.
     pub(crate) async fn log_start(&self) -> Option<Offset> {
-        self.list_offset(EARLIEST).await
+        self.list_offset(EARLIEST_LOCAL).await
     }
 
     /// Returns the high watermark of a leader. ListOffsets withholds it from the election until it

@@ -9,7 +9,7 @@ use ringlane_reactor::Queue;
 use ringlane_storage::{AppendError, Origin};
 use tracing::{info, warn};
 
-use super::{Follower, follows};
+use super::{Follower, follows, producers};
 use crate::partition::{Alignment, LogSummary, Observer, Partition};
 use crate::replication::errors::Cause;
 use crate::replication::message::{Align, LeaderMessage, Position, V2};
@@ -80,6 +80,14 @@ impl Follower {
             info!(%topic, partition, "this replica cannot catch up, and copies the log again");
         }
         if let Err(error) = partition.align(alignment).await {
+            return self.fail(header, &partition, Cause::TruncateFailed, &error);
+        }
+        let is_new = matches!(alignment, Alignment::Reset { .. }) || !self.is_electable(&partition);
+        if is_new
+            && producers::may_be_missing(&self.shard, &partition)
+            && let Err(error) = Box::pin(producers::inherit(&self.shard, &partition)).await
+        {
+            let error = format!("cannot copy the leader's producer state: {error}");
             return self.fail(header, &partition, Cause::TruncateFailed, &error);
         }
         let end = partition.log.log_end().offset();

@@ -33,7 +33,8 @@ pub(super) fn may_be_missing(shard: &Shard, partition: &Partition) -> bool {
 pub(super) async fn inherit(shard: &Shard, partition: &Partition) -> Result<(), Box<dyn Error>> {
     let (offset, epoch) = (partition.log_end(), partition.leader_epoch());
     let (topic_id, index) = (partition.key.0.0, partition.key.1.0);
-    let call = ProducerState { topic_id, partition: index, leader_epoch: epoch.0, offset: offset.0 };
+    let call =
+        ProducerState { topic_id, partition: index, leader_epoch: epoch.0, offset: offset.0 };
     let (leader, image) = (partition.followed().ok_or("no leader")?, shard.image.current());
     let endpoint = peers::endpoint(&image, &shard.config, leader, None).ok_or("no address")?;
     let request = ManageRequest { name: ProducerState::NAME, body: &manage::encode(&call)? };

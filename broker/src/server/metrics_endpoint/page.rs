@@ -102,6 +102,28 @@ families! {
     CheckpointSeconds: Counter, "checkpoint_sync_seconds_total", ["directory"], "What their syncs took.";
     CheckpointSecondsMax: Gauge, "checkpoint_sync_seconds_max", ["directory"], "The longest of them since the start.";
     Groups: Gauge, "groups", ["state"], "Consumer groups that this broker coordinates.";
+    RemoteStoreUp: Gauge, "remote_store_up", [],
+        "1 if this broker can use the remote store, else 0.";
+    RemoteRequests: Counter, "remote_requests_total", [],
+        "Requests to the remote store, retries included.";
+    RemoteErrors: Counter, "remote_errors_total", [],
+        "Requests to the remote store that failed.";
+    RemoteUploadedBytes: Counter, "remote_uploaded_bytes_total", [],
+        "Bytes written to the remote store.";
+    RemoteDownloadedBytes: Counter, "remote_downloaded_bytes_total", [],
+        "Bytes read from the remote store.";
+    RemoteCacheDiskBytes: Gauge, "remote_cache_disk_bytes", [],
+        "Disk space of the cache of remote data.";
+    RemoteCacheMemoryBytes: Gauge, "remote_cache_memory_bytes", [],
+        "Memory of the cache of remote data.";
+    RemoteBytes: Gauge, "remote_bytes", ["topic"],
+        "Remote size of the partitions led here.";
+    RemoteSegments: Gauge, "remote_segments", ["topic"],
+        "Remote segments of the partitions led here.";
+    RemotePendingBytes: Gauge, "remote_pending_bytes", ["topic"],
+        "Size of their closed segments that are not uploaded yet.";
+    RemoteFailingPartitions: Gauge, "remote_failing_partitions", ["topic"],
+        "Partitions led here that cannot upload, or have damaged remote data.";
     OpenTransactions: Gauge, "transactions_open", [],
         "Transactions coordinated here that are ongoing or wait for their markers.";
     TransactionAge: Gauge, "transaction_age_seconds_max", [],

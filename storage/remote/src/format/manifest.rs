@@ -35,7 +35,10 @@ impl TopicDescription {
 
 /// A leader epoch and its first offset.
 #[derive(Serialize, Deserialize, Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Epoch(#[serde(with = "AsEpoch")] pub LeaderEpoch, #[serde(with = "AsOffset")] pub Offset);
+pub struct Epoch(
+    #[serde(with = "AsEpoch")] pub LeaderEpoch,
+    #[serde(with = "AsOffset")] pub Offset,
+);
 
 /// A segment, or a page of entries.
 #[derive(Serialize, Deserialize, Clone, Copy, PartialEq, Eq, Debug)]
@@ -64,7 +67,8 @@ pub struct Entry {
 impl Entry {
     /// Returns the key of its object.
     pub fn key(&self, directory: &Directory) -> String {
-        let (kind, extension) = if self.is_page() { (PAGES, "json") } else { (SEGMENTS, "segment") };
+        let (kind, extension) =
+            if self.is_page() { (PAGES, "json") } else { (SEGMENTS, "segment") };
         directory.join(&format!("{kind}{:020}-{}.{extension}", self.base.0, self.id))
     }
 

@@ -122,7 +122,8 @@ impl Provider {
         }
         let names = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
         let source = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-        if let Some(found) = Credentials::of(source, names, |at| config.variable(at).map(Into::into))
+        if let Some(found) =
+            Credentials::of(source, names, |at| config.variable(at).map(Into::into))
         {
             return Ok(found);
         }
@@ -188,7 +189,9 @@ impl Provider {
 
     async fn container_request(&self, url: String) -> Result<Builder, Error> {
         let token = match self.config.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
-            Some(path) => Some(read(&self.reactor, path).await.map_err(|e| no_credentials(path, e))?),
+            Some(path) => {
+                Some(read(&self.reactor, path).await.map_err(|e| no_credentials(path, e))?)
+            }
             None => self.config.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(str::to_owned),
         };
         Ok(token.into_iter().fold(Request::get(url), |to, token| to.header("authorization", token)))

@@ -37,8 +37,9 @@ impl FileStore {
         match self.disk.metadata(path).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 for parent in self.root.ancestors().skip(1) {
-// One that cannot be opened was not created here.
-_ = self.disk.sync_dir(parent).await; }
+                    // One that cannot be opened was not created here.
+                    _ = self.disk.sync_dir(parent).await;
+                }
                 self.write(path, body).await
             }
             found => found.map(drop),

@@ -102,7 +102,9 @@ fn cause(response: &Response, code: &str, attempt: &Attempt<'_>) -> String {
             "bucket {bucket} does not exist at {endpoint}; create it or correct ringlane.remote.url"
         ),
         "InvalidAccessKeyId" => format!("{endpoint} does not know the access key id from {source}"),
-        "SignatureDoesNotMatch" => format!("{endpoint} rejects the secret access key from {source}"),
+        "SignatureDoesNotMatch" => {
+            format!("{endpoint} rejects the secret access key from {source}")
+        }
         "ExpiredToken" | "InvalidToken" | "InvalidTokenId" => {
             format!("the session token from {source} is expired or invalid")
         }

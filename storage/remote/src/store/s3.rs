@@ -85,7 +85,11 @@ impl S3Store {
         self.send(&Call::new(Method::Delete, Some(key))).await.map(drop)
     }
 
-    pub(super) async fn list(&self, directory: &str, token: Option<&str>) -> Result<Listing, Error> {
+    pub(super) async fn list(
+        &self,
+        directory: &str,
+        token: Option<&str>,
+    ) -> Result<Listing, Error> {
         let prefix = format!("{}{directory}", self.prefix);
         let mut call = Call::new(Method::Get, None);
         call.query.extend(token.map(|token| ("continuation-token", token)));
@@ -123,7 +127,7 @@ impl S3Store {
 
     fn sign(&self, bucket: &Bucket, call: &Call<'_>, by: &Credentials) -> Result<Request, Error> {
         let url = match call.key {
-            Some(key) => bucket.object_url(&format!("{}{key}", self.prefix)).map_err(invalid)?,
+            Some(key) => bucket.object_url(&format!("{}{key}", self.prefix)),
             None => bucket.base_url().clone(),
         };
         let url = rusty_s3::signing::sign(
@@ -158,7 +162,8 @@ impl S3Store {
         let region = credentials::region(&self.reactor, config).await;
         let given = config.endpoint.as_deref().or(config.endpoint_variable("S3"));
         let endpoint = given.map_or_else(|| amazon_endpoint("s3", &region), str::to_owned);
-        let url = parse_endpoint(&endpoint).map_err(|text| invalid(format!("the endpoint {text}")))?;
+        let url =
+            parse_endpoint(&endpoint).map_err(|text| invalid(format!("the endpoint {text}")))?;
         // Amazon's wildcard certificate does not cover a bucket name with dots.
         let in_path = given.is_some() || self.bucket.contains('.');
         let style = if in_path { UrlStyle::Path } else { UrlStyle::VirtualHost };

@@ -62,7 +62,8 @@ async fn serve(reactor: &Reactor) -> Rc<RefCell<Vec<String>>> {
         seen.borrow_mut().push(request.uri().path().to_owned());
         std::future::ready(mock(&request, clock.wall_clock_ms()))
     };
-    let serve = async move { ringlane_http::serve(&own, listener, ServerConfig::default(), handle).await };
+    let serve =
+        async move { ringlane_http::serve(&own, listener, ServerConfig::default(), handle).await };
     reactor.spawn(Queue::Client, serve).detach();
     paths
 }

@@ -12,7 +12,9 @@ use ringlane_reactor::sim::Options;
 use ringlane_wire::messages::ManageRequest;
 
 use super::{TOPIC, insist};
-use crate::client::{Client, Dialect, Failure, Isolation, TopicSpec, TransactionalProducer, decode};
+use crate::client::{
+    Client, Dialect, Failure, Isolation, TopicSpec, TransactionalProducer, decode,
+};
 use crate::several::Brokers;
 use crate::several::object_store::ObjectStore;
 
@@ -38,7 +40,8 @@ fn cluster(count: i32, replicas: i16, settings: &[&str]) -> (Brokers, Rc<ObjectS
 
 fn create(brokers: &mut Brokers, replicas: i16) -> Result<(), Failure> {
     let topic = TopicSpec { replicas, ..TopicSpec::durable(TOPIC, 1) };
-    let settings = [("remote.storage.enable", "true".into()), ("local.retention.bytes", "0".into())];
+    let settings =
+        [("remote.storage.enable", "true".into()), ("local.retention.bytes", "0".into())];
     brokers.client(|mut client| async move { client.create_topic_with(&topic, &settings).await })
 }
 

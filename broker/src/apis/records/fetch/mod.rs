@@ -105,17 +105,22 @@ impl Fetch {
     /// Reads until there are enough bytes, an error, or no time left.
     async fn fill(&mut self) {
         let shard = self.request.shard.clone();
-        let mut growth = None;
+        let (mut growth, mut download_deadline) = (None, None);
         for count in 1.. {
-            let missing_bytes = self.read(&shard, growth).await;
+            let (mut missing_bytes, mut deadline) =
+                (self.read(&shard, growth).await, self.deadline);
+            if self.awaits_download() {
+                let least = download_deadline.get_or_insert_with(|| remote_deadline(&shard));
+                (missing_bytes, deadline) = (missing_bytes.max(1), deadline.max(*least));
+            }
             let is_last = missing_bytes == 0 || count == READS_MAX || self.reads.is_empty();
-            if is_last || shard.reactor.now() >= self.deadline {
+            if is_last || shard.reactor.now() >= deadline {
                 return;
             }
             // A waiting fetch must not hold memory that others need, so it reads these again.
             self.memory = None;
             self.results.iter_mut().for_each(|result| result.batches = Batches::default());
-            growth = wait_for_bytes(&shard, &self.points(), missing_bytes, self.deadline).await;
+            growth = wait_for_bytes(&shard, &self.points(), missing_bytes, deadline).await;
         }
     }
 
@@ -150,6 +155,12 @@ impl Fetch {
         self.bytes_min.min(share_bytes).saturating_sub(self.sum(Batches::len)) as u64
     }
 
+    /// Returns whether the response would be empty only because remote records are not cached yet.
+    fn awaits_download(&self) -> bool {
+        self.results.iter().any(|result| result.is_remote)
+            && self.results.iter().all(|result| !result.is_urgent() && result.batches.len() == 0)
+    }
+
     fn sum(&self, bytes: impl Fn(&Batches) -> usize) -> usize {
         self.results.iter().map(|result| bytes(&result.batches)).sum()
     }
@@ -164,6 +175,11 @@ impl Fetch {
             .map(|(owner, reads)| (*owner, reads.iter().map(point).collect()))
             .collect()
     }
+}
+
+fn remote_deadline(shard: &Shard) -> Instant {
+    let wait_ms = shard.settings(&shard.image.current()).remote_fetch_max_wait_ms;
+    shard.reactor.now() + Duration::from_millis(wait_ms as u64)
 }
 
 fn without_idle(reads: &[PartitionRead], growth: &Growth) -> Vec<PartitionRead> {

@@ -14,7 +14,8 @@ use crate::several::stories::put;
 fn alter(brokers: &mut Brokers, name: &'static str, value: &'static str) -> ErrorCode {
     brokers.client(move |mut client| async move {
         let configs = vec![AlterableConfig { name, config_operation: 0, value: Some(value) }];
-        let resources = vec![AlterConfigsResource { resource_type: 2, resource_name: TOPIC, configs }];
+        let resources =
+            vec![AlterConfigsResource { resource_type: 2, resource_name: TOPIC, configs }];
         let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
         let frame = client.ask(&request).await.expect("a good network");
         decode::<IncrementalAlterConfigsRequest<'_>>(&frame).responses[0].error_code

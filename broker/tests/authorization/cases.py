@@ -33,6 +33,7 @@ JOIN: dict[str, Any] = {
     "subscribed_topic_names": "$topic_names", "source_topics": "$topic_names", "name": "$missing",
     "partitions": 0, "topic_partitions": [], "active_tasks": [], "standby_tasks": [],
     "warmup_tasks": [], "repartition_source_topics": [], "topic_configs": [],
+    "copartition_groups": [], "client_tags": None, "task_offsets": None, "task_end_offsets": None,
 }
 QUEUE = {"group_id": "$queue", "topic_name": "$topic", "member_id": "A" * 21 + "Q"}
 CREATE = "Create:Topic Create:Cluster"
@@ -48,6 +49,17 @@ KNOWN_DIFFERENCES: list[tuple[str, set[str], set[str]]] = [
     ("DescribeConfigs", {".results.configs.name is present"}, set()),
     # Ringlane's denial repeats the requested name.
     ("DescribeUserScramCredentials", set(), {".results.user=shared.topic"}),
+    # Ringlane's first heartbeat waits for the share state, and so already has partitions.
+    ("ShareGroupHeartbeat", set(), {".assignment.topic_partitions.topic_id is present"}),
+    # Kafka reveals the id of a topic that it denies.
+    ("AlterShareGroupOffsets", {".responses.topic_id is present"}, set()),
+    # For an unknown topic, Kafka first complains of its missing state. Ringlane deletes state also
+    # after its topic is gone.
+    *(
+        (api + "ShareGroupState", {f".results.partitions.error_code={kafka}"},
+         {f".results.partitions.error_code={ringlane}"})
+        for api, kafka, ringlane in (("Read", 42, 3), ("Write", 42, 3), ("Delete", 3, 0))
+    ),
 ]
 
 CASES = [

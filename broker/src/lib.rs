@@ -12,6 +12,7 @@ mod connection;
 mod coordinator;
 mod logs;
 mod markers;
+mod mirror;
 mod partition;
 mod pattern;
 mod peers;

@@ -45,7 +45,7 @@ impl RecordKind {
     pub const MIRROR_REWINDS: Self = Self(55);
     /// Why a mirrored partition is stopped, by topic id and big-endian index.
     pub const MIRROR_STOPS: Self = Self(56);
-    /// Empty markers of copied ACLs, by the mirror's name, a zero byte and the ACL's key.
+    /// The ACLs that mirrors have created, by the mirror's name, a zero byte and the ACL's key.
     pub const MIRROR_ACLS: Self = Self(57);
     /// The settings that each group overrides, by group id.
     pub const GROUP_CONFIGS: Self = Self(28);

@@ -1,1 +1,30 @@
 //! Copies topics from another Kafka-compatible cluster with the same offsets.
+//!
+//! Each shard copies the partitions that it leads (`copy`). One broker supervises: it follows the
+//! source's topics, settings, ACLs and group offsets, and promotes (`supervisor`). All durable
+//! state is in the logs and in metadata records (`stored`), so either job can move at any time.
+//! The crate sees its broker only through [`Host`].
+
+mod batch;
+mod check;
+mod copy;
+mod error;
+mod host;
+mod join;
+mod lineage;
+mod local_groups;
+mod manage;
+mod message;
+mod selection;
+mod service;
+mod source;
+mod stored;
+mod supervisor;
+mod verify;
+
+pub use error::Error;
+pub use host::{Acl, Committed, Host, Key, LocalFuture, Offsets, OpenTransaction, Replica};
+pub use lineage::{DescribeLineage, Lineage};
+pub use message::{Envelope, Reply};
+pub use service::Service;
+pub use stored::{Access, access, is_mirror, rewind_offset};

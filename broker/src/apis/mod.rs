@@ -14,6 +14,7 @@ mod errors;
 mod groups;
 mod isolated;
 mod listeners;
+pub(crate) mod local;
 mod manage;
 mod metadata_records;
 mod peer;

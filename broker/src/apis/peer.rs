@@ -11,6 +11,8 @@ use crate::security::Session;
 /// The client at the other end of a connection.
 pub(crate) struct Peer {
     pub(crate) address: SocketAddr,
+    /// A task of this broker, without a connection. It is allowed everything.
+    pub(super) is_own_broker: bool,
     session: RefCell<Rc<Session>>,
     /// When its next request may be taken up, if it has used more than its quota.
     pub(crate) paused_until: Cell<Option<Instant>>,
@@ -40,6 +42,7 @@ impl Peer {
     pub(crate) fn new(address: SocketAddr, listener: Rc<str>) -> Self {
         Self {
             address,
+            is_own_broker: false,
             session: RefCell::new(Rc::new(Session::anonymous(address, listener))),
             paused_until: Cell::default(),
             has_stale_metadata: Cell::default(),

@@ -27,6 +27,10 @@ pub(super) fn find(image: &ClusterImage, name: &str, id: Uuid) -> Result<Arc<Top
     image.topic_by_id(TopicId(id.0)).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_ID)
 }
 
+/// Why a mirror topic takes no change.
+pub(super) const READ_ONLY_MIRROR: &str =
+    "The topic is a read-only mirror; `ringlane mirror promote` makes it writable.";
+
 /// KIP-516: from this version on Produce and Fetch name topics by their ids alone.
 pub(super) const BY_ID_FROM: i16 = 13;
 

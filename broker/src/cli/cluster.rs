@@ -1,6 +1,6 @@
 //! `ringlane cluster`: whether a cluster is well, and if not, what is wrong with it.
 
-mod balance;
+pub(super) mod balance;
 mod elect;
 mod features;
 mod recover;

@@ -18,6 +18,7 @@ mod failure;
 mod generate;
 mod group;
 mod log;
+mod mirror;
 mod output;
 mod position;
 mod produce;
@@ -61,6 +62,7 @@ enum Command {
     Broker(broker::Broker),
     Cluster(cluster::Cluster),
     Remote(remote::Remote),
+    Mirror(mirror::Mirror),
     Security(security::Security),
     Log(log::Log),
     Tune(tune::Tune),
@@ -88,6 +90,7 @@ pub(crate) fn run() -> ExitCode {
         Command::Broker(broker) => broker.run(),
         Command::Cluster(cluster) => cluster.run(),
         Command::Remote(remote) => remote.run(),
+        Command::Mirror(mirror) => mirror.run(),
         Command::Security(security) => security.run(),
         Command::Log(log) => log.run(),
         Command::Tune(tune) => tune.run(),

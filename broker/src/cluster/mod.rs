@@ -13,6 +13,7 @@ mod internal_topics;
 pub(crate) mod liveness;
 mod log_ends;
 mod logs;
+pub(crate) mod mirroring;
 pub(crate) mod nodes;
 mod opening;
 pub(crate) mod preferred_leaders;

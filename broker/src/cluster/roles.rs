@@ -63,7 +63,7 @@ pub(super) fn take_role(
     topic: &Topic,
     partition: &Rc<Partition>,
 ) {
-    if partition.is_being_cut() {
+    if partition.is_being_cut() || !super::mirroring::admit(shard, image, partition) {
         return take_role_later(shard, partition.clone());
     }
     let Some(state) = topic.partition(partition.key.1) else { return };
@@ -103,6 +103,7 @@ fn restart_log(shard: &Rc<Shard>, assignment: Assignment<'_>, partition: Rc<Part
 fn take_role_later(shard: &Rc<Shard>, partition: Rc<Partition>) {
     let task_shard = shard.clone();
     let later = async move {
+        super::mirroring::rewind(&task_shard, &partition).await;
         partition.cut_ended().await;
         let image = task_shard.image.current();
         let topic = image.topic_by_id(partition.key.0).filter(|_| !partition.is_gone());

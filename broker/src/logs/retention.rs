@@ -12,7 +12,11 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         shard.reactor.sleep(interval).await;
         for partition in shard.partitions.all() {
             // A tiered log loses a segment only after its upload, in `tiering`.
-            if partition.log.is_offline().is_some() || partition.is_tiered() {
+            // A mirror's log start follows its source.
+            if partition.log.is_offline().is_some()
+                || partition.is_tiered()
+                || partition.is_mirror()
+            {
                 continue;
             }
             match partition.log.enforce_retention(partition.retention_limit()).await {

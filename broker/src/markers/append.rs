@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use ringlane_batch::{EndMarker, PartitionIndex, TimestampMs};
+use ringlane_mirror::Access;
 use ringlane_reactor::ShardId;
 use ringlane_storage::{AppendError, Origin};
 use ringlane_wire::ErrorCode;
@@ -37,6 +38,10 @@ pub(crate) async fn submit(
 
 async fn append(shard: &Shard, key: PartitionKey, marker: Marker) -> Result<(), ErrorCode> {
     let partition = writable(shard, key)?;
+    if partition.access.get() == Access::Mirror {
+        // It has become a mirror, and its source has ended the transaction.
+        return Ok(());
+    }
     // A group coordinator that is still loading would miss the marker.
     let groups = shard.groups.find(key.1).filter(|groups| groups.log.is_of(key));
     if let Some(groups) = &groups {

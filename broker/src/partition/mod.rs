@@ -21,6 +21,7 @@ use ringlane_batch::{
     HighWatermark, LastStableOffset, LeaderEpoch, Offset, PartitionIndex, Sequence, TopicId,
 };
 use ringlane_controller::BrokerId;
+use ringlane_mirror::Access;
 use ringlane_reactor::{Notified, Notify};
 use ringlane_storage::{
     AcknowledgeableListener, AppendError, Appended, Log, LogConfig, Origin, StorageError,
@@ -95,6 +96,8 @@ pub(crate) struct Partition {
     pub(crate) append_gate: RefCell<Option<Rc<AppendGate>>>,
     /// A metadata version at which this process was live and in the ISR, or 0.
     pub(crate) in_sync_at: Cell<u64>,
+    /// Whether only a mirror may append.
+    pub(crate) access: Cell<Access>,
     role: RefCell<Role>,
     leader_epoch: Cell<LeaderEpoch>,
     /// The epoch since which this broker leads without a break, and where the log ended then.
@@ -187,6 +190,7 @@ impl Partition {
             remote: OnceCell::new(),
             append_gate: RefCell::default(),
             in_sync_at: Cell::new(0),
+            access: Cell::default(),
             role: RefCell::new(Role::Follower(None)),
             leader_epoch: Cell::new(LeaderEpoch::NONE),
             elected: Cell::new((LeaderEpoch::NONE, Offset::ZERO)),
@@ -216,6 +220,11 @@ impl Partition {
     /// Returns whether this replica leads.
     pub(crate) fn leads(&self) -> bool {
         matches!(&*self.role.borrow(), Role::Leader(_))
+    }
+
+    /// Returns whether it belongs to a mirror, and so takes no other appends.
+    pub(crate) fn is_mirror(&self) -> bool {
+        self.access.get() != Access::Writable
     }
 
     /// Returns whom this replica follows.
@@ -371,7 +380,7 @@ impl Partition {
             // Boxed, so that the usual append does not carry its state.
             Box::pin(self.pass_append_gate()).await;
         }
-        if origin != Origin::Replication && !self.leads() {
+        if origin != Origin::Replication && (!self.leads() || self.is_mirror()) {
             // Another was elected since the request was admitted. The batch must not get its epoch.
             let (found, current) = (self.elected.get().0, epoch);
             return Err(AppendError::FencedLeaderEpoch { found, current });

@@ -186,6 +186,14 @@ impl Partition {
         self.is_unfit.get() || self.log.is_offline().is_some()
     }
 
+    /// Neither leads nor follows until the next update, and fences the epochs before `epoch`.
+    pub(crate) fn suspend(&self, epoch: ringlane_batch::LeaderEpoch) {
+        self.log.fence(epoch);
+        *self.role.borrow_mut() = super::Role::Follower(None);
+        self.tell_waiting();
+        self.changed.notify_all();
+    }
+
     /// Truncates or empties the log. Calls must not overlap, and must be awaited to their end.
     ///
     /// # Errors

@@ -192,5 +192,7 @@ impl Follower {
 }
 
 fn follows(partition: &Partition, header: Header) -> bool {
-    !partition.leads() && partition.leader_epoch() == header.leader_epoch && !partition.is_gone()
+    partition.followed().is_some()
+        && partition.leader_epoch() == header.leader_epoch
+        && !partition.is_gone()
 }

@@ -28,4 +28,4 @@ pub(crate) use follower::follow;
 pub(crate) use isr::keep_in_sync;
 pub(crate) use leader::serve;
 pub(crate) use restarted_leader::await_followers;
-pub(crate) use truncated::{save as save_truncated, save_segments};
+pub(crate) use truncated::{save as save_truncated, save_segments, save_tail};

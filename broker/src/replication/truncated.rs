@@ -27,14 +27,7 @@ pub(crate) async fn save(shard: &Shard, partition: &Partition, from: Offset) -> 
     if from >= end || partition.accepts_loss() || !is_committed && !may_be_fork(shard, partition) {
         return Ok(());
     }
-    // The name identifies the records, so a repeated attempt replaces the files of the first.
-    let name = format!("{}.{}.{}", partition.key.0, log.epoch_at(Offset(end.0 - 1)).0, end.0);
-    let disk = shard.reactor.disk();
-    let write = async {
-        let directory = create_directory(&disk, &log.directory(), &name).await?;
-        copy(&disk, log, from..end, &directory).await.map(|()| directory)
-    };
-    let directory = partition.as_truncation(Box::pin(write)).await?;
+    let directory = save_tail(shard, partition, from).await?;
     let (topic, partition, path) = (&partition.topic, partition.key.1.0, directory.display());
     let saved = format!(
         "they are saved in {path} and truncated; read the files with `ringlane log dump --records`"
@@ -49,6 +42,27 @@ pub(crate) async fn save(shard: &Shard, partition: &Partition, from: Offset) -> 
         );
     }
     Ok(())
+}
+
+/// Durably saves the records from `from` on, and returns their directory.
+///
+/// # Errors
+/// The disk's.
+pub(crate) async fn save_tail(
+    shard: &Shard,
+    partition: &Partition,
+    from: Offset,
+) -> io::Result<PathBuf> {
+    let log = &partition.log;
+    let (from, end) = (from.max(log.log_start().offset()), log.log_end().offset());
+    // The name identifies the records, so a repeated attempt replaces the files of the first.
+    let name = format!("{}.{}.{}", partition.key.0, log.epoch_at(Offset(end.0 - 1)).0, end.0);
+    let disk = shard.reactor.disk();
+    let write = async {
+        let directory = create_directory(&disk, &log.directory(), &name).await?;
+        copy(&disk, log, from..end, &directory).await.map(|()| directory)
+    };
+    partition.as_truncation(Box::pin(write)).await
 }
 
 /// Returns whether another replica has restarted, perhaps on a snapshot, since this one was in

@@ -185,6 +185,7 @@ async fn page(shard: Rc<Shard>) -> String {
     tls_metrics::add(&mut page, &shard);
     super::remote_metrics::add(&mut page, &shard).await;
     let transactions = transaction_metrics::add_totals(&mut page, &shard).await;
+    super::mirror_metrics::add(&mut page, &shard);
     add_partitions(&mut page, &shard, &all).await;
     transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;
     share_metrics::add(&mut page, &shard, ROWS_AT_ONCE).await;

@@ -47,6 +47,7 @@ mod closing;
 mod deprecated;
 mod metrics;
 mod metrics_endpoint;
+mod mirror_metrics;
 mod probes;
 mod remote_metrics;
 mod services;
@@ -532,6 +533,8 @@ async fn begin_work(shard: &Rc<Shard>) {
         shard.reactor.spawn(Queue::Replication, disks::run(shard.clone())).detach();
         spawn(Box::pin(scrub::run(shard.clone())));
         spawn(Box::pin(relocation::run(shard.clone())));
+        let mirrors = crate::mirror::run(shard.clone(), crate::apis::local::call_locally);
+        shard.reactor.spawn(Queue::Replication, mirrors).detach();
         let keep_in_sync = replication::keep_in_sync(shard.clone());
         shard.reactor.spawn(Queue::Replication, keep_in_sync).detach();
         std::future::ready(())

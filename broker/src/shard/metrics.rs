@@ -66,6 +66,7 @@ counters! {
     bytes_sent, "Bytes to clients.";
     bytes_spliced, "Of these, records that went from file to socket without a copy.";
     requests, "Requests begun.";
+    mirror_bytes, "Bytes that mirrors appended to partitions led here.";
     batches_appended, "Record batches appended.";
     partitions_read, "Partitions read for fetches, each time that they were.";
     share_records_delivered, "Deliveries of records to share groups, repeated ones included.";

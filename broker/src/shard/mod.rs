@@ -12,6 +12,7 @@ pub mod loggers;
 mod logs;
 pub(crate) mod memory;
 pub(crate) mod metrics;
+mod mirrors;
 mod partitions;
 mod published;
 pub(crate) mod replication;
@@ -94,6 +95,7 @@ pub(crate) struct Shard {
     pub(crate) partitions: Partitions,
     pub(crate) logs: LogsState,
     pub(crate) replication: ReplicationState,
+    pub(crate) mirrors: mirrors::Mirrors,
     pub(crate) tiering: TieringState,
     /// One group coordinator for each partition of `__consumer_offsets` that the shard leads.
     pub(crate) groups: Coordinators<Groups>,
@@ -129,6 +131,7 @@ impl Shard {
             partitions: Partitions::default(),
             logs: LogsState::new(Cleaner::new(reactor, cleaner_config(&config, shards))),
             replication: ReplicationState::default(),
+            mirrors: mirrors::Mirrors::default(),
             tiering: TieringState::new(reactor, &config),
             groups: Coordinators::default(),
             share: ShareState::default(),

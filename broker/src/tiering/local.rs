@@ -51,7 +51,7 @@ pub(super) async fn evict(partition: &Partition, config: &TopicConfig) -> Result
     if limit(head.start).offset() > before {
         partition.delete_records_before(limit(head.start).offset()).await?;
     }
-    if config.remote_log_copy_disable && head.is_empty() {
+    if config.remote_log_copy_disable && head.is_empty() && !partition.is_mirror() {
         log.enforce_retention(partition.retention_limit()).await?;
     } else {
         log.retain(local_retention(config), limit(head.end)).await?;

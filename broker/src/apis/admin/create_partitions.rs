@@ -11,7 +11,7 @@ use ringlane_wire::messages::create_partitions::{
 use serde_json::json;
 
 use crate::apis::errors::{self, Fate};
-use crate::apis::{Handled, Request};
+use crate::apis::{Handled, Request, topics};
 use crate::cluster::{self, Mode, nodes};
 use crate::security::{Operation, Resource};
 
@@ -65,6 +65,9 @@ async fn admit(
     topic: &CreatePartitionsTopic<'_>,
 ) -> Result<(), (ErrorCode, String)> {
     request.require(Operation::Alter, Resource::topic(topic.name)).map_err(errors::with_message)?;
+    if image.topic(topic.name).is_some_and(|topic| ringlane_mirror::is_mirror(image, topic.id)) {
+        return Err((ErrorCode::POLICY_VIOLATION, topics::READ_ONLY_MIRROR.to_owned()));
+    }
     let present = image.topic(topic.name).map(|topic| topic.partitions.len());
     let wanted = usize::try_from(topic.count).unwrap_or(0);
     match wanted.saturating_sub(present.unwrap_or(wanted)) {

@@ -2,6 +2,7 @@
 //! [`Call`], and audits what it changes.
 
 mod balance;
+mod mirror;
 mod monitor;
 mod remote;
 mod share;
@@ -33,6 +34,14 @@ macro_rules! calls {
 }
 
 calls! {
+    mirror::alter, Alter;
+    mirror::check, Alter;
+    mirror::create, Alter;
+    mirror::internal, ClusterAction;
+    mirror::lineage, Describe;
+    mirror::promote, Alter;
+    mirror::status, Describe;
+    mirror::verify, Alter;
     share::due_rank, ClusterAction;
     share::log_bounds, ClusterAction;
     balance::change, Alter;

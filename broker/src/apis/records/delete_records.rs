@@ -107,7 +107,7 @@ async fn delete(shard: &Rc<Shard>, work: &Work, timeout: Duration) -> Deleted {
 
 /// Kafka's `Partition.deleteRecordsOnLeader`.
 async fn delete_on_leader(shard: &Rc<Shard>, partition: &Partition, work: &Work) -> Deleted {
-    if !partition.config().cleanup_policy.lets_clients_delete() {
+    if !partition.config().cleanup_policy.lets_clients_delete() || partition.is_mirror() {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
     let high_watermark = partition.high_watermark();

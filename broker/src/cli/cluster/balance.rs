@@ -234,7 +234,7 @@ fn explain(error: Error) -> Failure {
     }
 }
 
-fn parse_rate(text: &str) -> Result<i64, String> {
+pub(crate) fn parse_rate(text: &str) -> Result<i64, String> {
     let text = text.trim_end_matches("/s").to_ascii_lowercase();
     if text == "none" {
         return Ok(i64::MAX);

@@ -136,6 +136,14 @@ families! {
         "When the first certificate of the trust store expires, in Unix time.";
     TlsReloadFailing: Gauge, "tls_reload_failing", ["listener"],
         "1 while a changed key store or trust store is rejected and the old one stays in use.";
+    MirrorSourceUp: Gauge, "mirror_source_up", ["mirror"],
+        "1 if a mirror's source responds. Only the lowest live broker reports on mirrors.";
+    MirrorStopped: Gauge, "mirror_stopped_partitions", ["mirror"],
+        "Partitions whose source no longer continues the copy.";
+    MirrorErrors: Gauge, "mirror_errors", ["mirror"],
+        "Errors in a mirror's status, including one for each skipped or failing topic.";
+    MirrorLag: Gauge, "mirror_lag", ["mirror", "topic"],
+        "Offsets that remain to be copied, by the source's last known ends.";
     StableOffsetLag: Gauge, "last_stable_offset_lag_records", ["topic", "partition"],
         "High watermark minus last stable offset of a partition led here.";
     FollowerLag: Gauge, "follower_lag_records", ["topic", "partition"], "Records that the slowest replica of a partition led here lacks.";

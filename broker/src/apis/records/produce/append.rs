@@ -77,6 +77,9 @@ async fn try_append(
     options: &AppendOptions,
 ) -> Result<AppendedBatch, ProduceResult> {
     let partition = topics::led(shard, work.key, LeaderEpoch::NONE.0)?;
+    if partition.is_mirror() {
+        return Err(mirror_error(&partition));
+    }
     let config = partition.config();
     if options.acks == ACKS_ALL && !partition.has_enough_in_sync() {
         return Err(ErrorCode::NOT_ENOUGH_REPLICAS.into());
@@ -114,6 +117,14 @@ async fn try_append(
     };
     shard.metrics.batches_appended.increment();
     Ok(AppendedBatch { partition, epoch, appended })
+}
+
+#[cold]
+fn mirror_error(partition: &Partition) -> ProduceResult {
+    let is_changing = partition.access.get() == ringlane_mirror::Access::Changing;
+    let code =
+        if is_changing { ErrorCode::NOT_ENOUGH_REPLICAS } else { ErrorCode::POLICY_VIOLATION };
+    ProduceResult::error(code, Some(topics::READ_ONLY_MIRROR.to_owned()))
 }
 
 fn append_error(partition: &Partition, error: &AppendError) -> ProduceResult {

@@ -1,0 +1,171 @@
+//! What mirroring needs from the shard that it runs on.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
+use ringlane_controller::{
+    BrokerId, ClusterImage, Command, CommandError, Extension, Outcome, RecordChange,
+};
+use ringlane_reactor::{Notified, Reactor};
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Result};
+use crate::message::{Body, Envelope, Message, Reply};
+
+/// A future that stays on its shard.
+pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+/// A partition of this cluster.
+pub type Key = (TopicId, PartitionIndex);
+
+/// One shard of a broker. Every future may be dropped half-way.
+pub trait Host {
+    /// The shard's reactor.
+    fn reactor(&self) -> &Reactor;
+    /// The broker's id.
+    fn broker(&self) -> BrokerId;
+    /// The brokers of the cluster, including those that have yet to start.
+    fn broker_count(&self) -> usize;
+    /// The image whose roles the shard has taken.
+    fn image(&self) -> Arc<ClusterImage>;
+    /// Ready at the next image.
+    fn image_changed(&self) -> Notified;
+    /// Returns the partition if this shard leads it.
+    fn replica(&self, key: Key) -> Option<Rc<dyn Replica>>;
+    /// The partitions that this shard leads and that take no writes.
+    fn read_only_replicas(&self) -> Vec<Rc<dyn Replica>>;
+    /// Proposes a command, and waits until this broker has applied it.
+    fn submit(&self, command: Command) -> LocalFuture<'_, Result<Outcome>>;
+    /// Like [`Host::submit`].
+    fn submit_extension(&self, extension: Extension) -> LocalFuture<'_, Result<Outcome>>;
+    /// Has a shard of any broker [serve](crate::Service::serve) a message.
+    fn send(&self, to: BrokerId, envelope: Envelope) -> LocalFuture<'_, Result<Reply>>;
+    /// Serves a Kafka request in this process, without authorization. Frames have no length.
+    fn call_locally(&self, frame: Bytes) -> LocalFuture<'_, Result<Bytes>>;
+    /// Returns a group's coordinator, after creating the offsets topic if need be.
+    fn coordinator<'a>(&'a self, group: &'a str) -> LocalFuture<'a, Result<BrokerId>>;
+    /// The default of every topic setting.
+    fn topic_defaults(&self) -> BTreeMap<String, String>;
+    /// Returns why a topic cannot have this setting.
+    fn reject_setting(&self, key: &str, value: &str) -> Option<String>;
+    /// Whether the broker has an authorizer.
+    fn enforces_acls(&self) -> bool;
+    /// Returns the record key of an ACL that is valid here.
+    fn acl_key(&self, acl: &Acl) -> Option<Vec<u8>>;
+}
+
+/// A partition in one epoch of this shard's leadership.
+pub trait Replica {
+    /// Which partition.
+    fn key(&self) -> Key;
+    /// The epoch in which it was looked up.
+    fn epoch(&self) -> LeaderEpoch;
+    /// Whether the shard still leads it in that epoch.
+    fn is_leading(&self) -> bool;
+    /// Whether an earlier leader may have had a higher high watermark.
+    fn is_undecided(&self) -> bool;
+    /// Whether its cleanup policy includes compaction.
+    fn is_compacted(&self) -> bool;
+    /// Whether it accepts producers' records.
+    fn is_writable(&self) -> bool;
+    /// Ends a promotion, if the epoch still lasts.
+    fn make_writable(&self);
+    /// Its current offsets.
+    fn offsets(&self) -> Offsets;
+    /// The epoch of its last batch.
+    fn last_epoch(&self) -> Option<LeaderEpoch>;
+    /// The transactions that have records and no marker.
+    fn open_transactions(&self) -> Vec<OpenTransaction>;
+    /// Whether that producer is among them.
+    fn has_transaction(&self, producer: ProducerId) -> bool;
+    /// Appends one batch at its own offset, stamped with [`Replica::epoch`]. Fails in a later one.
+    fn append<'a>(&'a self, batch: &'a mut [u8]) -> LocalFuture<'a, Result<()>>;
+    /// Ready when the high watermark or the role may have changed.
+    fn changed(&self) -> LocalFuture<'static, ()>;
+    /// Advances the log start, at most to the high watermark.
+    fn trim(&self, start: Offset) -> LocalFuture<'static, Result<()>>;
+    /// Reads the last batch, even an uncommitted one. Empty if the local log has none.
+    fn last_batch(&self) -> LocalFuture<'_, Result<Vec<u8>>>;
+    /// Reads as a `read_committed` consumer.
+    fn read_committed(&self, from: Offset, bytes_max: usize) -> LocalFuture<'_, Result<Committed>>;
+}
+
+/// The offsets of a log, in ascending order.
+#[derive(Clone, Copy, Debug)]
+pub struct Offsets {
+    /// The log start.
+    pub start: Offset,
+    /// The last stable offset.
+    pub last_stable: Offset,
+    /// The high watermark.
+    pub high_watermark: Offset,
+    /// The log end.
+    pub end: Offset,
+}
+
+/// A transaction without a marker in one partition.
+#[derive(Clone, Copy, Debug)]
+pub struct OpenTransaction {
+    /// Its producer.
+    pub producer_id: ProducerId,
+    /// The producer's epoch.
+    pub producer_epoch: ProducerEpoch,
+    /// The coordinator epoch of the producer's last marker.
+    pub coordinator_epoch: i32,
+    /// Its first offset.
+    pub start: Offset,
+}
+
+/// The result of a `read_committed` read.
+#[derive(Default)]
+pub struct Committed {
+    /// Batches, of which the last may be incomplete.
+    pub batches: Vec<u8>,
+    /// The first offset and the producer of each aborted transaction among them.
+    pub aborted: Vec<(Offset, ProducerId)>,
+}
+
+/// An ACL with the protocol's codes.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Acl {
+    /// The type of the resources.
+    pub resource_type: i8,
+    /// Literal or prefixed.
+    pub pattern: i8,
+    /// A name, a prefix or `*`.
+    pub name: String,
+    /// Such as `User:alice`.
+    pub principal: String,
+    /// An address or `*`.
+    pub host: String,
+    /// The operation.
+    pub operation: i8,
+    /// Allow or deny.
+    pub permission: i8,
+}
+
+/// Submits a command that is answered by `Done`.
+pub(crate) async fn commit(host: &dyn Host, extension: Extension) -> Result<()> {
+    match host.submit_extension(extension).await? {
+        Outcome::Refused(CommandError::InvalidUpdateVersion) => {
+            Err(Error::unavailable("the mirror was changed at the same time"))
+        }
+        Outcome::Refused(error) => Err(Error::Invalid(error.to_string())),
+        _ => Ok(()),
+    }
+}
+
+/// Makes all changes or none.
+pub(crate) async fn store(host: &dyn Host, changes: Vec<RecordChange>) -> Result<()> {
+    if changes.is_empty() { Ok(()) } else { commit(host, Extension::AlterRecords(changes)).await }
+}
+
+/// Sends a message to one shard of a broker.
+pub(crate) async fn ask(host: &dyn Host, to: (BrokerId, u16), message: Message) -> Result<Body> {
+    let (version, sender) = (host.image().version(), host.broker().0);
+    Ok(host.send(to.0, Envelope { core: to.1, version, sender, message }).await?.0)
+}

@@ -1,0 +1,61 @@
+//! What a Ringlane source has copied from the cluster that asks. That prevents cycles, and says
+//! where the way back begins.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ringlane_client::manage::Call;
+use ringlane_client::mirror::MirrorState;
+use ringlane_controller::{ClusterImage, RecordKind};
+use serde::{Deserialize, Serialize};
+
+use crate::stored::{self, Phase};
+
+/// The call.
+#[derive(Serialize, Deserialize)]
+pub struct DescribeLineage {
+    pub(crate) cluster_id: String,
+}
+
+/// Its response.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Lineage {
+    /// By the source's names.
+    pub(crate) topics: BTreeMap<String, Descendant>,
+    /// The keys of the ACLs that still follow the asking cluster.
+    pub(crate) acls: BTreeSet<Vec<u8>>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Descendant {
+    /// The topic's id in the asking cluster.
+    pub(crate) origin: [u8; 16],
+    /// Where each partition was promoted, if it was.
+    pub(crate) forks: Option<Vec<i64>>,
+}
+
+impl Call for DescribeLineage {
+    const NAME: &'static str = "mirror.lineage";
+    type Response = Lineage;
+}
+
+impl DescribeLineage {
+    /// Returns the response of the cluster with this image.
+    pub fn respond(&self, image: &ClusterImage) -> Lineage {
+        let links = stored::links(image).filter(|(_, it)| it.source_cluster_id == self.cluster_id);
+        let topics = links.filter_map(|(id, link)| {
+            let topic = image.topic_by_id(id)?;
+            let forks = || stored::keys(topic).map_while(|key| stored::fork(image, key)).collect();
+            let forks = (link.phase == Phase::Promoted).then(forks);
+            Some((topic.name.clone(), Descendant { origin: link.source_id, forks }))
+        });
+        let is_following = |name: &&str| {
+            stored::mirror(image, name).is_ok_and(|mirror| {
+                mirror.source_cluster_id == self.cluster_id && mirror.state != MirrorState::Promoted
+            })
+        };
+        let following: Vec<_> = stored::mirror_names(image).filter(is_following).collect();
+        let owned = image.records(RecordKind::MIRROR_ACLS).map(|(key, _)| stored::acl_owner(key));
+        let acls = owned.filter(|(owner, _)| following.contains(owner)).map(|it| it.1.to_vec());
+        Lineage { topics: topics.collect(), acls: acls.collect() }
+    }
+}

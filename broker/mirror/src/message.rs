@@ -1,0 +1,125 @@
+//! What the brokers of one cluster send each other about mirrors.
+
+use ringlane_client::manage::Call;
+use ringlane_client::mirror::{Audit, MirrorStatus, Promote, Promotion, Status, Verify};
+use serde::{Deserialize, Serialize};
+
+use crate::error::Error;
+
+/// A message for one shard.
+#[derive(Serialize, Deserialize)]
+pub struct Envelope {
+    /// The shard.
+    pub core: u16,
+    /// The sender's image. The receiver waits until it has that, too.
+    pub(crate) version: u64,
+    pub(crate) sender: i32,
+    pub(crate) message: Message,
+}
+
+impl Envelope {
+    /// The number of [lanes](Self::lane).
+    pub const LANES: usize = 3;
+
+    /// A connection serves its requests in order, so kinds that wait need their own.
+    pub fn lane(&self) -> usize {
+        match self.message {
+            Message::Status(_) | Message::Promote(_) => 0,
+            Message::Verify(_) => 1,
+            _ => 2,
+        }
+    }
+}
+
+impl Call for Envelope {
+    const NAME: &'static str = "mirror.internal";
+    type Response = Reply;
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Message {
+    /// To the supervisor.
+    Status(Status),
+    /// To the supervisor.
+    Promote(Promote),
+    /// To the partition's leader.
+    Verify(Verify),
+    /// To a shard that leads partitions.
+    Survey(Survey),
+    /// To a group coordinator: commits offsets, and returns those from before.
+    Groups(Vec<(String, Vec<Commit>)>),
+    /// To a group coordinator: lowers all offsets in a topic to these ends.
+    Clamp(String, Vec<i64>),
+}
+
+/// The response to an [`Envelope`].
+#[derive(Serialize, Deserialize)]
+pub struct Reply(pub(crate) Body);
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Body {
+    Status(Vec<MirrorStatus>),
+    Promotion(Promotion),
+    Audit(Option<Audit>),
+    /// In the order of the survey. `None` for a partition that the shard does not lead.
+    Positions(Vec<Option<Position>>, Demand),
+    Groups(Vec<Result<LocalGroup, String>>),
+    Done,
+}
+
+pub(crate) fn mismatch() -> Error {
+    Error::unavailable("a broker has responded to another question")
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Survey {
+    pub(crate) mirror: String,
+    /// Topic ids and indexes.
+    pub(crate) partitions: Vec<([u8; 16], Vec<i32>)>,
+    /// The fraction of the mirror's throttle that the shard may use.
+    pub(crate) share: Option<f64>,
+}
+
+/// What a leader reports of one partition.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) start: i64,
+    pub(crate) high_watermark: i64,
+    pub(crate) end: i64,
+    pub(crate) is_undecided: bool,
+    pub(crate) is_writable: bool,
+    /// The source's current leader is known to continue this log.
+    pub(crate) is_checked: bool,
+    pub(crate) source_end: Option<i64>,
+    /// The source's ids of the producers with open transactions.
+    pub(crate) open: Vec<i64>,
+    pub(crate) error: Option<String>,
+}
+
+/// The bytes per second that a shard copies. `None` if the throttle holds it back.
+pub(crate) type Demand = Option<u64>;
+
+/// A committed offset.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct GroupOffset {
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
+    pub(crate) leader_epoch: i32,
+    pub(crate) metadata: String,
+}
+
+/// Applies only while the group still has the `expected` offset, so a late one changes nothing.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Commit {
+    pub(crate) to: GroupOffset,
+    pub(crate) expected: Option<i64>,
+}
+
+/// A group of this cluster.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct LocalGroup {
+    pub(crate) had_members: bool,
+    pub(crate) has_members: bool,
+    pub(crate) offsets: Vec<GroupOffset>,
+}

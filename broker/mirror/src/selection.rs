@@ -1,0 +1,64 @@
+//! Which topics and groups a mirror selects.
+
+use regex::{Regex, RegexBuilder};
+use ringlane_client::mirror::Spec;
+
+use crate::error::{Error, Result};
+
+const PATTERN_BYTES_MAX: usize = 64 << 10;
+
+/// State of the source's own brokers, which not every source marks as internal.
+const INTERNAL_PREFIXES: [&str; 8] = [
+    "__cluster_metadata",
+    "__consumer_offsets",
+    "__redpanda",
+    "__remote_log_metadata",
+    "__ringlane",
+    "__share_group_state",
+    "__transaction_state",
+    "_redpanda.",
+];
+
+/// Regular expressions for whole names.
+pub(crate) struct Patterns(Option<Regex>);
+
+impl Patterns {
+    pub(crate) fn new(patterns: &[String]) -> Result<Self> {
+        let all: Vec<_> = patterns.iter().map(|pattern| format!("^(?:{pattern})$")).collect();
+        let all = Some(all.join("|")).filter(|all| all.len() <= PATTERN_BYTES_MAX);
+        let regex = all.and_then(|all| RegexBuilder::new(&all).build().ok()).ok_or_else(|| {
+            Error::Invalid(format!(
+                "{:.200} is no regular expression, or too long; write .* for any text",
+                patterns.join(" ")
+            ))
+        })?;
+        Ok(Self((!patterns.is_empty()).then_some(regex)))
+    }
+
+    /// Without patterns, every name is included.
+    pub(crate) fn includes(&self, name: &str) -> bool {
+        self.0.as_ref().is_none_or(|regex| regex.is_match(name))
+    }
+}
+
+pub(crate) struct Selection {
+    topics: Patterns,
+    exclude: Patterns,
+    pub(crate) groups: Patterns,
+}
+
+impl Selection {
+    pub(crate) fn new(spec: &Spec) -> Result<Self> {
+        Ok(Self {
+            topics: Patterns::new(&spec.topics)?,
+            exclude: Patterns::new(&spec.exclude)?,
+            groups: Patterns::new(&spec.groups)?,
+        })
+    }
+
+    pub(crate) fn has_topic(&self, name: &str) -> bool {
+        let is_excluded = self.exclude.0.is_some() && self.exclude.includes(name)
+            || INTERNAL_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+        self.topics.includes(name) && !is_excluded
+    }
+}

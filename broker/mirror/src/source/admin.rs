@@ -1,0 +1,125 @@
+//! Reads a source's settings, ACLs, transactions and lineage.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ringlane_client::Error as ClientError;
+use ringlane_client::manage::{self, Call};
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::describe_configs::{DescribeConfigsResource, DescribeConfigsResult};
+use ringlane_wire::messages::{
+    DescribeAclsRequest, DescribeConfigsRequest, ListTransactionsRequest, ManageRequest,
+};
+
+use super::{Purpose, Source, call};
+use crate::error::{Error, Result};
+use crate::host::Acl;
+use crate::lineage::{DescribeLineage, Lineage};
+
+/// In an ACL filter.
+const ANY: i8 = 1;
+const TOPIC_RESOURCE: i8 = 2;
+const TOPIC_CONFIG_SOURCE: i8 = 1;
+
+/// The effective value of a topic's setting.
+#[derive(Clone, Debug)]
+pub(crate) struct Setting {
+    pub(crate) key: String,
+    pub(crate) value: String,
+    /// The topic sets it, and does not inherit it from the brokers.
+    pub(crate) is_explicit: bool,
+}
+
+/// Returns the settings of each topic, in order.
+pub(crate) async fn settings(
+    source: &Source,
+    topics: &[&str],
+) -> Result<Vec<Result<Vec<Setting>>>> {
+    let resources = topics.iter().map(|resource_name| DescribeConfigsResource {
+        resource_type: TOPIC_RESOURCE,
+        resource_name,
+        configuration_keys: None,
+    });
+    let request = DescribeConfigsRequest { resources: resources.collect(), ..Default::default() };
+    let answer = call(&source.any().await?, 4, &request).await?;
+    let response = answer.decode::<DescribeConfigsRequest<'_>>()?;
+    let found: BTreeMap<_, _> = response.results.iter().map(|it| (it.resource_name, it)).collect();
+    Ok(topics.iter().map(|name| settings_of(found.get(name).copied())).collect())
+}
+
+fn settings_of(result: Option<&DescribeConfigsResult<'_>>) -> Result<Vec<Setting>> {
+    let code = result.map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |result| result.error_code);
+    let Some(result) = result.filter(|_| code.is_none()) else {
+        return Err(Error::Source(format!(
+            "cannot read the topic's settings ({}); the mirror's user needs DescribeConfigs on it",
+            code.name()
+        )));
+    };
+    let settings = result.configs.iter().filter_map(|config| {
+        let is_explicit = config.config_source == TOPIC_CONFIG_SOURCE;
+        Some(Setting { key: config.name.to_owned(), value: config.value?.to_owned(), is_explicit })
+    });
+    Ok(settings.collect())
+}
+
+/// Returns all ACLs, or `None` if the source has no authorizer.
+pub(crate) async fn acls(source: &Source) -> Result<Option<Vec<Acl>>> {
+    let request = DescribeAclsRequest {
+        resource_type_filter: ANY,
+        resource_name_filter: None,
+        pattern_type_filter: ANY,
+        principal_filter: None,
+        host_filter: None,
+        operation: ANY,
+        permission_type: ANY,
+    };
+    let answer = match call(&source.any().await?, 3, &request).await {
+        Err(ClientError::Unsupported { .. }) => return Ok(None),
+        answer => answer?,
+    };
+    let response = answer.decode::<DescribeAclsRequest<'_>>()?;
+    if response.error_code == ErrorCode::SECURITY_DISABLED {
+        return Ok(None);
+    }
+    let remedy = "allow the mirror's user Describe on the cluster, or use --no-acls";
+    answer.check(response.error_code, "", Some(remedy))?;
+    let acls = response.resources.iter().flat_map(|resource| {
+        resource.acls.iter().map(|acl| Acl {
+            resource_type: resource.resource_type,
+            pattern: resource.pattern_type,
+            name: resource.resource_name.to_owned(),
+            principal: acl.principal.to_owned(),
+            host: acl.host.to_owned(),
+            operation: acl.operation,
+            permission: acl.permission_type,
+        })
+    });
+    Ok(Some(acls.collect()))
+}
+
+/// Returns the producers whose transactions are in `state`, as far as the user may describe them.
+pub(crate) async fn transactions(source: &Source, state: &str) -> Result<BTreeSet<i64>> {
+    let request = ListTransactionsRequest { state_filters: vec![state], ..Default::default() };
+    let mut producers = BTreeSet::new();
+    for node in source.nodes() {
+        let answer = call(&source.node(Purpose::Control, node).await?, 0, &request).await?;
+        let response = answer.decode::<ListTransactionsRequest<'_>>()?;
+        answer.check(response.error_code, "", None)?;
+        producers.extend(response.transaction_states.iter().map(|it| it.producer_id));
+    }
+    Ok(producers)
+}
+
+/// Returns what the source has copied from the cluster `own_id`: nothing, unless it is Ringlane
+/// and the user may describe it.
+pub(crate) async fn lineage(source: &Source, own_id: &str) -> Result<Lineage> {
+    const UNTOLD: [ErrorCode; 2] =
+        [ErrorCode::UNSUPPORTED_VERSION, ErrorCode::CLUSTER_AUTHORIZATION_FAILED];
+    let body = manage::encode(&DescribeLineage { cluster_id: own_id.to_owned() })?;
+    let request = ManageRequest { name: DescribeLineage::NAME, body: &body };
+    let answer = source.any().await?.call(&request).await;
+    match answer.and_then(|answer| manage::decode::<DescribeLineage>(&answer)) {
+        Err(ClientError::Unsupported { .. }) => Ok(Lineage::default()),
+        Err(ClientError::Refused(it)) if UNTOLD.contains(&it.code) => Ok(Lineage::default()),
+        lineage => Ok(lineage?),
+    }
+}

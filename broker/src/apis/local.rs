@@ -1,0 +1,33 @@
+//! Serves a request of the broker's own tasks, without a connection. It needs neither a login nor
+//! an ACL, nor an advertised address that the broker itself can reach.
+
+use std::future::poll_fn;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+
+use bytes::Bytes;
+use ringlane_reactor::Part;
+
+use super::{Answer, Client, LocalFuture, Peer, start};
+use crate::shard::Shard;
+
+/// Takes and returns a frame without its length. `None` where a connection would be closed.
+pub(crate) fn call_locally(shard: Rc<Shard>, frame: Bytes) -> LocalFuture<Option<Bytes>> {
+    Box::pin(async move {
+        let listener: Rc<str> = shard.config.inter_broker_listener().into();
+        let mut peer = Peer::new(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), listener.clone());
+        peer.is_own_broker = true;
+        let account = shard.clients.memory.open(shard.reactor.now());
+        account.leave();
+        let held = Rc::new(account.take(frame.len()));
+        let client = Client { peer: &Rc::new(peer), listener: &listener };
+        let mut started = start(&shard, &client, &held, frame).await.ok()?;
+        let Answer::Send(parts) = poll_fn(|cx| started.poll(cx)).await else { return None };
+        let mut response = Vec::new();
+        for part in parts {
+            let Part::Bytes(bytes) = part else { return None };
+            response.extend_from_slice(&bytes);
+        }
+        Some(Bytes::from(response).slice(4..))
+    })
+}

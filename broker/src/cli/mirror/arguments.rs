@@ -1,0 +1,173 @@
+//! The arguments that define a mirror and select its topics.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use regex::RegexSet;
+use ringlane_client::mirror::{Change, Credentials, Spec, TopicStatus};
+use ringlane_client::{Client, Dialer, Properties};
+use ringlane_transport::TlsSource;
+
+use crate::cli::cluster::balance::parse_rate;
+use crate::cli::failure::Failure;
+
+#[derive(Args, Clone)]
+pub(super) struct Definition {
+    /// Brokers of the cluster to copy, separated by commas. Every broker here must reach them.
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', required = true)]
+    source: Vec<String>,
+    /// Kafka client properties for a secured source. They and the stores that they name are read
+    /// here, kept in the cluster's metadata, and never shown again.
+    #[arg(long, value_name = "FILE")]
+    source_config: Option<PathBuf>,
+    /// Only these topics, present and future: names or regular expressions, separated by commas.
+    #[arg(long, alias = "topic", value_name = "PATTERN")]
+    topics: Vec<String>,
+    /// Not these topics.
+    #[arg(long, value_name = "PATTERN")]
+    exclude: Vec<String>,
+    /// Put this before the name of each copy, so that one cluster can hold several sources.
+    #[arg(long, value_name = "TEXT")]
+    prefix: Option<String>,
+    /// Copy the offsets of these groups only.
+    #[arg(long, value_name = "PATTERN")]
+    groups: Vec<String>,
+    /// Copy no group offsets.
+    #[arg(long, conflicts_with = "groups")]
+    no_groups: bool,
+    /// Copy no ACLs.
+    #[arg(long)]
+    no_acls: bool,
+    /// Replicas of each copy. The default is the source's, as far as there are brokers.
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(i16).range(1..))]
+    replication_factor: Option<i16>,
+    /// Bytes per second for the whole mirror, such as 50MiB.
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    throttle: Option<u64>,
+    /// On the way back after a failover: save the records that the source never received in
+    /// truncated/ of the log directories, and remove them from their topics.
+    #[arg(long)]
+    truncate: bool,
+}
+
+#[derive(Args, Clone)]
+#[group(required = true, multiple = true)]
+pub(super) struct Changes {
+    /// Bytes per second for the whole mirror, such as 50MiB. `none` removes the limit.
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    throttle: Option<u64>,
+    /// Other addresses of the same source.
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    source: Vec<String>,
+    /// Other credentials. They are tried before they replace the old ones.
+    #[arg(long, value_name = "FILE")]
+    source_config: Option<PathBuf>,
+    /// Select these topics from now on. Existing copies continue until they are deleted.
+    #[arg(long, alias = "topic", value_name = "PATTERN")]
+    topics: Vec<String>,
+    /// Leave these topics out from now on. '' leaves out none.
+    #[arg(long, value_name = "PATTERN")]
+    exclude: Vec<String>,
+    /// As in `create`.
+    #[arg(long)]
+    truncate: bool,
+}
+
+#[derive(Args, Clone)]
+pub(super) struct Topics {
+    /// The mirror's name.
+    pub(super) name: String,
+    /// Only these copies: names or regular expressions, separated by commas.
+    #[arg(long, alias = "topic", value_name = "PATTERN")]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    topics: Vec<String>,
+}
+
+impl Definition {
+    pub(super) async fn spec(&self, client: &Client) -> Result<Spec, Failure> {
+        let mut spec = Spec::default();
+        if let Some(path) = &self.source_config {
+            spec.credentials = credentials(client, path).await?;
+        }
+        (spec.source, spec.groups) = (split(&self.source), split(&self.groups));
+        (spec.topics, spec.exclude) = (split(&self.topics), split(&self.exclude));
+        spec.prefix = self.prefix.clone().unwrap_or_default();
+        (spec.skips_groups, spec.skips_acls) = (self.no_groups, self.no_acls);
+        spec.replication_factor = self.replication_factor;
+        (spec.throttle, spec.truncates) = (self.throttle.unwrap_or(0), self.truncate);
+        Ok(spec)
+    }
+}
+
+impl Changes {
+    pub(super) async fn list(&self, client: &Client) -> Result<Vec<Change>, Failure> {
+        let given = |values: &[String]| (!values.is_empty()).then(|| split(values));
+        let mut changes = Vec::from_iter(self.throttle.map(Change::Throttle));
+        changes.extend(given(&self.source).map(Change::Source));
+        changes.extend(given(&self.topics).map(Change::Topics));
+        changes.extend(given(&self.exclude).map(Change::Exclude));
+        changes.extend(self.truncate.then_some(Change::Truncate));
+        if let Some(path) = &self.source_config {
+            changes.push(Change::Credentials(credentials(client, path).await?));
+        }
+        Ok(changes)
+    }
+}
+
+impl Topics {
+    pub(super) fn patterns(&self) -> Vec<String> {
+        split(&self.topics)
+    }
+
+    pub(super) fn select(&self, mut all: Vec<TopicStatus>) -> Result<Vec<TopicStatus>, Failure> {
+        let patterns = RegexSet::new(self.patterns().iter().map(|it| format!("^(?:{it})$")));
+        let patterns = patterns.map_err(|error| Failure::Usage(format!("--topics: {error}")))?;
+        all.retain(|topic| patterns.is_empty() || patterns.is_match(&topic.name));
+        if all.is_empty() {
+            return Err(format!("the mirror {} has no such topics", self.name).into());
+        }
+        Ok(all)
+    }
+}
+
+/// Splits at commas, except in a repetition such as `{1,3}`.
+fn split(values: &[String]) -> Vec<String> {
+    let parts = values.iter().flat_map(|value| {
+        let mut is_inside = false;
+        value.split(move |next| {
+            is_inside = next == '{' || is_inside && next != '}';
+            next == ',' && !is_inside
+        })
+    });
+    parts.map(|part| part.trim().to_owned()).collect()
+}
+
+async fn credentials(client: &Client, path: &Path) -> Result<Credentials, String> {
+    let read = async {
+        let properties = Properties::read(path)?;
+        // Here, errors can name the line.
+        Dialer::for_client(client.reactor(), &properties).await?;
+        TlsSource::read(client.reactor(), &properties).await?.inline()
+    };
+    let inline = read.await.map_err(|error| format!("--source-config: {error}"))?;
+    let prefixes = ["security.protocol", "ssl.", "sasl.", "enable.ssl.", "client.id"];
+    let keys = inline.keys().filter(|key| prefixes.iter().any(|prefix| key.starts_with(prefix)));
+    Ok(Credentials(keys.filter_map(|key| Some((key.into(), inline.get(key)?.into()))).collect()))
+}
+
+fn with_unit(text: &str, units: &[(&str, u64)]) -> Option<u64> {
+    let (digits, unit) =
+        text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
+    let (_, factor) = units.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit.trim()))?;
+    digits.parse::<u64>().ok()?.checked_mul(*factor)
+}
+
+fn rate(text: &str) -> Result<u64, String> {
+    parse_rate(text).map(|rate| if rate == i64::MAX { 0 } else { rate.unsigned_abs() })
+}
+
+pub(super) fn millis(text: &str) -> Result<i64, &'static str> {
+    let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
+    let millis = with_unit(text, &units).and_then(|millis| i64::try_from(millis).ok());
+    millis.filter(|millis| *millis > 0).ok_or("expected a time such as 30s, 10m, 1h or 1d")
+}

@@ -1,0 +1,171 @@
+//! Runs the crate `ringlane_mirror` on a shard.
+
+mod replica;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ringlane_client::manage::{self, Call};
+use ringlane_controller::{BrokerId, ClusterImage, Command, Extension, Outcome};
+use ringlane_mirror::{Envelope, Error, Host, Key, LocalFuture, Replica, Reply, Service};
+use ringlane_reactor::{Notified, Reactor, ShardId};
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::ManageRequest;
+
+use crate::cluster::{self, ControllerUnavailable, topic_creation};
+use crate::config::TopicConfig;
+use crate::coordinator::{OFFSETS_TOPIC, partition_of};
+use crate::peers;
+use crate::security::{Acl, Operation, PatternType, Permission, ResourceType};
+use crate::shard::{InterBrokerClient, Shard};
+
+type Result<T> = std::result::Result<T, Error>;
+
+/// Serves a request frame in this process. It is passed in, because handlers import this module.
+pub(crate) type LocalCall = fn(Rc<Shard>, Bytes) -> LocalFuture<'static, Option<Bytes>>;
+
+struct ShardHost {
+    shard: Rc<Shard>,
+    local_call: LocalCall,
+    /// Not the shard's own client: transaction markers must not wait behind these calls.
+    clients: [InterBrokerClient; Envelope::LANES],
+}
+
+/// Runs for as long as the shard lives.
+pub(crate) async fn run(shard: Rc<Shard>, local_call: LocalCall) {
+    let host = ShardHost { shard: shard.clone(), local_call, clients: Default::default() };
+    let service = Rc::new(Service::new(Rc::new(host)));
+    shard.mirrors.0.replace(Rc::downgrade(&service));
+    service.run().await;
+}
+
+/// Passes a message to the shard of this broker that it is for.
+pub(crate) async fn deliver(shard: &Rc<Shard>, envelope: Envelope) -> Result<Reply> {
+    let to = ShardId(envelope.core);
+    if to.0 >= shard.reactor.shard_count() {
+        return Err(Error::unavailable("the broker has restarted with fewer cores"));
+    }
+    let job = move |shard: &Rc<Shard>| {
+        let service = shard.mirrors.service();
+        async move { service?.serve(envelope).await }
+    };
+    shard.router.call(shard, to, job).await
+}
+
+fn no_controller(_: ControllerUnavailable) -> Error {
+    Error::unavailable("no active controller responded; the change may still take effect")
+}
+
+impl ShardHost {
+    async fn send_to_other(&self, to: BrokerId, envelope: Envelope) -> Result<Reply> {
+        let (shard, image) = (&self.shard, self.image());
+        let endpoint = peers::endpoint(&image, &shard.config, to, None);
+        let endpoint = endpoint.ok_or_else(|| Error::unavailable("a broker has no address"))?;
+        let body = manage::encode(&envelope).map_err(Error::unavailable)?;
+        let request = ManageRequest { name: Envelope::NAME, body: &body };
+        let answer = self.clients[envelope.lane()].call(shard, to, endpoint, 0, &request).await;
+        answer.and_then(|answer| manage::decode::<Envelope>(&answer)).map_err(|error| match error {
+            ringlane_client::Error::Refused(it) if it.code == ErrorCode::INVALID_REQUEST => {
+                Error::Invalid(it.message.unwrap_or_default())
+            }
+            error => Error::unavailable(error),
+        })
+    }
+}
+
+impl Host for ShardHost {
+    fn reactor(&self) -> &Reactor {
+        &self.shard.reactor
+    }
+
+    fn broker(&self) -> BrokerId {
+        self.shard.broker()
+    }
+
+    fn broker_count(&self) -> usize {
+        self.image().brokers().len().max(self.shard.config.listed_broker_count())
+    }
+
+    fn image(&self) -> Arc<ClusterImage> {
+        self.shard.image.current()
+    }
+
+    fn image_changed(&self) -> Notified {
+        self.shard.image.changed()
+    }
+
+    fn replica(&self, key: Key) -> Option<Rc<dyn Replica>> {
+        replica::of(&self.shard, self.shard.partitions.find(key)?)
+    }
+
+    fn read_only_replicas(&self) -> Vec<Rc<dyn Replica>> {
+        let read_only = self.shard.partitions.all().into_iter().filter(|it| it.is_mirror());
+        read_only.filter_map(|partition| replica::of(&self.shard, partition)).collect()
+    }
+
+    fn submit(&self, command: Command) -> LocalFuture<'_, Result<Outcome>> {
+        Box::pin(async move { cluster::submit(&self.shard, command).await.map_err(no_controller) })
+    }
+
+    fn submit_extension(&self, extension: Extension) -> LocalFuture<'_, Result<Outcome>> {
+        Box::pin(async move {
+            cluster::submit_extension(&self.shard, extension).await.map_err(no_controller)
+        })
+    }
+
+    fn send(&self, to: BrokerId, envelope: Envelope) -> LocalFuture<'_, Result<Reply>> {
+        if to == self.broker() {
+            return Box::pin(deliver(&self.shard, envelope));
+        }
+        Box::pin(self.send_to_other(to, envelope))
+    }
+
+    fn call_locally(&self, frame: Bytes) -> LocalFuture<'_, Result<Bytes>> {
+        let response = (self.local_call)(self.shard.clone(), frame);
+        Box::pin(async { response.await.ok_or_else(|| Error::unavailable("a request failed")) })
+    }
+
+    fn coordinator<'a>(&'a self, group: &'a str) -> LocalFuture<'a, Result<BrokerId>> {
+        Box::pin(async move {
+            if self.image().topic(OFFSETS_TOPIC).is_none() {
+                let names = [OFFSETS_TOPIC.to_owned()];
+                let created = topic_creation::create_with_defaults(&self.shard, &names).await;
+                created.map_err(no_controller)?;
+            }
+            let image = self.image();
+            let index = partition_of(&image, OFFSETS_TOPIC, group).ok();
+            let leader = index.and_then(|index| image.partition(OFFSETS_TOPIC, index)?.leader);
+            leader
+                .ok_or_else(|| Error::unavailable(format!("group {group} has no coordinator here")))
+        })
+    }
+
+    fn topic_defaults(&self) -> BTreeMap<String, String> {
+        let defaults = TopicConfig::defaults(&self.shard.settings(&self.image()));
+        let names = TopicConfig::SETTINGS.iter().map(|setting| setting.name);
+        names.filter_map(|name| Some((name.to_owned(), defaults.show(name)?))).collect()
+    }
+
+    fn reject_setting(&self, key: &str, value: &str) -> Option<String> {
+        TopicConfig::check(key, value, &self.shard.config).err()
+    }
+
+    fn enforces_acls(&self) -> bool {
+        self.shard.authorizer.is_enabled()
+    }
+
+    fn acl_key(&self, acl: &ringlane_mirror::Acl) -> Option<Vec<u8>> {
+        let acl = Acl {
+            resource_type: ResourceType::from_code(acl.resource_type)?,
+            pattern: PatternType::from_code(acl.pattern)?,
+            resource_name: acl.name.clone(),
+            principal: acl.principal.clone(),
+            host: acl.host.clone(),
+            operation: Operation::from_code(acl.operation)?,
+            permission: Permission::from_code(acl.permission)?,
+        };
+        acl.validate().is_ok().then(|| acl.to_key())
+    }
+}

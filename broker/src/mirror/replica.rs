@@ -1,0 +1,140 @@
+//! A led partition as the mirror sees it: bound to one leader epoch.
+
+use std::rc::Rc;
+
+use ringlane_batch::{BatchView, LeaderEpoch, Offset, ProducerId, stamp};
+use ringlane_mirror::{
+    Access, Committed, Error, Key, LocalFuture, Offsets, OpenTransaction, Replica,
+};
+use ringlane_storage::{Origin, ReadError};
+
+use super::Result;
+use crate::cluster::mirroring::{last_epoch, open_transactions};
+use crate::partition::{Allowed, Batches, Partition};
+use crate::shard::{Shard, detach};
+use crate::tiering;
+
+struct Led {
+    shard: Rc<Shard>,
+    partition: Rc<Partition>,
+    epoch: LeaderEpoch,
+}
+
+pub(super) fn of(shard: &Rc<Shard>, partition: Rc<Partition>) -> Option<Rc<dyn Replica>> {
+    let led = Led { shard: shard.clone(), epoch: partition.leader_epoch(), partition };
+    if led.is_leading() { Some(Rc::new(led)) } else { None }
+}
+
+impl Led {
+    fn check_epoch(&self) -> Result<()> {
+        if self.is_leading() { Ok(()) } else { Err(Error::unavailable("the leader has changed")) }
+    }
+}
+
+impl Replica for Led {
+    fn key(&self) -> Key {
+        self.partition.key
+    }
+
+    fn epoch(&self) -> LeaderEpoch {
+        self.epoch
+    }
+
+    fn is_leading(&self) -> bool {
+        let partition = &self.partition;
+        let is_closing = partition.is_gone() || partition.is_stopping();
+        partition.leads() && partition.leader_epoch() == self.epoch && !is_closing
+    }
+
+    fn is_undecided(&self) -> bool {
+        self.partition.is_undecided()
+    }
+
+    fn is_compacted(&self) -> bool {
+        self.partition.config().cleanup_policy.compact
+    }
+
+    fn is_writable(&self) -> bool {
+        !self.partition.is_mirror()
+    }
+
+    fn make_writable(&self) {
+        if self.is_leading() {
+            self.partition.access.set(Access::Writable);
+        }
+    }
+
+    fn offsets(&self) -> Offsets {
+        Offsets {
+            start: self.partition.log_start(),
+            last_stable: self.partition.last_stable_offset().offset(),
+            high_watermark: self.partition.high_watermark().offset(),
+            end: self.partition.log_end(),
+        }
+    }
+
+    fn last_epoch(&self) -> Option<LeaderEpoch> {
+        last_epoch(&self.partition)
+    }
+
+    fn open_transactions(&self) -> Vec<OpenTransaction> {
+        open_transactions(&self.partition)
+    }
+
+    fn has_transaction(&self, producer: ProducerId) -> bool {
+        self.partition.log.transaction_of(producer).is_some()
+    }
+
+    /// The log takes the batch as a follower's would, so it keeps its offsets and timestamps.
+    fn append<'a>(&'a self, batch: &'a mut [u8]) -> LocalFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.check_epoch()?;
+            let base_offset = BatchView::parse(batch).map_err(Error::unavailable)?.base_offset();
+            stamp(batch, base_offset, self.epoch);
+            let now_ms = self.shard.reactor.wall_clock_ms();
+            let appended = self.partition.append(batch, Origin::Replication, now_ms).await;
+            appended.map_err(|error| Error::unavailable(format!("cannot append: {error}")))?;
+            self.shard.metrics.mirror_bytes.add(batch.len() as u64);
+            Ok(())
+        })
+    }
+
+    fn changed(&self) -> LocalFuture<'static, ()> {
+        Box::pin(self.partition.changed())
+    }
+
+    fn trim(&self, start: Offset) -> LocalFuture<'static, Result<()>> {
+        let (shard, partition) = (self.shard.clone(), self.partition.clone());
+        let led = Self { shard, partition, epoch: self.epoch };
+        let trim = async move {
+            led.check_epoch()?;
+            let deleted = tiering::delete_records_before(&led.shard, &led.partition, start).await;
+            deleted.map_err(Error::unavailable)?;
+            led.partition.log_start_moved();
+            Ok(())
+        };
+        // A deletion must not be dropped half-way.
+        Box::pin(detach(&self.shard, trim, ()))
+    }
+
+    fn last_batch(&self) -> LocalFuture<'_, Result<Vec<u8>>> {
+        Box::pin(async {
+            match self.partition.log.read_for_follower(self.partition.log_end().plus(-1), 1).await {
+                Err(ReadError::OffsetOutOfRange { .. }) => Ok(Vec::new()),
+                read => Ok(read.map_err(Error::unavailable)?.batches.concat()),
+            }
+        })
+    }
+
+    fn read_committed(&self, from: Offset, bytes_max: usize) -> LocalFuture<'_, Result<Committed>> {
+        Box::pin(async move {
+            let allowed = Allowed { bytes_max, at_least_one: true, span_bytes_min: usize::MAX };
+            let until = self.partition.last_stable_offset().offset();
+            let read = self.partition.read_committed(from, until, allowed).await;
+            let (read, aborted) = read.map_err(Error::unavailable)?;
+            let Batches::Memory(batches) = read.batches else { return Ok(Committed::default()) };
+            let aborted = aborted.iter().map(|it| (it.first_offset, it.producer_id)).collect();
+            Ok(Committed { batches: batches.concat(), aborted })
+        })
+    }
+}

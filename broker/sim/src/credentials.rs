@@ -58,13 +58,19 @@ fn generate() -> Result<Keys, rcgen::Error> {
 
 /// Returns the dialer of `User:client` for the listener at `port`.
 pub(crate) async fn dialer(reactor: &Reactor, port: u16) -> io::Result<Dialer> {
+    Ok(Box::pin(Dialer::for_client(reactor, &client_properties(port))).await?)
+}
+
+/// Returns the settings behind [`dialer`].
+pub(crate) fn client_properties(port: u16) -> Properties {
     let Some((protocol, _)) = PORTS.into_iter().find(|(_, secured)| *secured == port) else {
-        return Ok(Dialer::default());
+        return Properties::default();
     };
     let mut properties = Properties::from_iter(KEYS.client.clone());
     // Clients are told IP addresses, which some runs change.
     properties.insert("ssl.endpoint.identification.algorithm", "");
     properties.insert("sasl.mechanism", "PLAIN");
     properties.insert("sasl.jaas.config", format!("{PLAIN} username=client password=tulip;"));
-    Ok(Box::pin(Dialer::load(reactor, protocol, &properties)).await?)
+    properties.insert("security.protocol", protocol.to_string());
+    properties
 }

@@ -14,6 +14,7 @@ mod disks;
 mod guarded;
 mod images_are_equal;
 mod logins;
+mod mirroring;
 mod mixed_group;
 pub mod network;
 mod object_store;

@@ -1,6 +1,7 @@
 //! One seed, one run: several brokers, their clients, and faults that meet them at any time and
 //! together. Afterwards every replica leads and is audited, from its cache and from its disk.
 
+mod mirrored;
 mod nemesis;
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,7 @@ use crate::seeds::{Outcome, draw_options, draw_reading, draw_shards, try_with};
 use crate::transactions::Shop;
 use crate::workload::{Habits, Plan, Work, move_logs};
 use crate::writing::Writing;
+use mirrored::Mirrored;
 use nemesis::Nemesis;
 
 /// The most faults that are injected in one run.
@@ -39,6 +41,7 @@ const PIECES_BETWEEN_BROKERS: u64 = 20;
 struct Run {
     nemesis: Nemesis,
     clients: Clients,
+    mirrored: Option<Mirrored>,
     /// Whether every partition has enough replicas to lose one.
     can_miss_one: bool,
     is_balancing: bool,
@@ -92,6 +95,7 @@ pub fn run_with(seed: u64, count: i32, faults: &[Fault]) -> Outcome {
         if let Some(fault) = injected.get(run.nemesis.rng.below(injected.len() as u64) as usize) {
             run.nemesis.inject(*fault);
         }
+        run.with_mirror(Mirrored::inject);
         run.nemesis.pause();
         run.nemesis.relieve();
     }
@@ -232,14 +236,29 @@ impl Run {
         tracing::info!(?faults, ?options, "starting a run");
         let mut brokers = draw_brokers(options, count, faults, &mut rng);
         let clients = Clients::start(&mut brokers, faults, can_miss_one, &mut rng);
+        let mirrored = Mirrored::start(&mut brokers, &clients.work);
         let mut nemesis = Nemesis::new(brokers, options, clients.work.oracle.clone(), rng);
         nemesis.boot_stopped();
         nemesis.pause();
-        Self { nemesis, clients, can_miss_one, is_balancing: faults.contains(&Fault::Balancing) }
+        Self {
+            nemesis,
+            clients,
+            mirrored,
+            can_miss_one,
+            is_balancing: faults.contains(&Fault::Balancing),
+        }
+    }
+
+    fn with_mirror(&mut self, act: fn(&mut Mirrored, &mut Brokers)) {
+        if let Some(mirrored) = &mut self.mirrored {
+            act(mirrored, &mut self.nemesis.brokers);
+        }
     }
 
     fn verify(&mut self) {
+        self.with_mirror(Mirrored::calm);
         self.finish();
+        self.with_mirror(Mirrored::promote);
         if self.is_balancing {
             balancing::finish(&mut self.nemesis.brokers);
         }
@@ -301,6 +320,7 @@ impl Run {
     }
 
     fn audit(&mut self) {
+        self.with_mirror(|mirrored, brokers| mirrored.audit(brokers));
         let clients = self.clients.clone();
         let audited = self.nemesis.brokers.client(|client| clients.audit(client));
         audited.unwrap_or_else(|violation| panic!("{violation}"));

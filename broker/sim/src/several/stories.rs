@@ -24,6 +24,7 @@ mod leader_is_killed;
 mod lost_disk;
 mod metadata_level;
 mod min_insync_replicas;
+mod mirrors;
 mod network_fails;
 mod new_disk_and_killed;
 mod power_cut_everywhere;

@@ -1,0 +1,54 @@
+//! After a failover, the former source copies only what it lacks.
+
+use ringlane_reactor::sim::CrashKind;
+
+use super::*;
+use crate::several::operator;
+use crate::several::stories::assert_equal_replicas;
+
+#[test]
+fn a_topic_moves_back_and_forth() {
+    let mut pair = Pair::new(1, 1);
+    for value in ["a", "b", "c"] {
+        pair.source(|source| write(source, value));
+        pair.mirror();
+        pair.promote(false);
+        pair.alter(Change::Delete);
+        pair.reverse();
+    }
+    assert_eq!(pair.source(read), "0:a 1:b 2:c");
+    // The wrong direction.
+    pair.reverse();
+    pair.mirror_with(|spec| spec.truncates = true);
+    pair.reaches(TopicState::Skipped, "promoted here later");
+}
+
+#[test]
+fn records_that_were_never_copied_are_saved_and_truncated_on_request() {
+    let mut pair = Pair::new(3, 1);
+    pair.source(|source| (write(source, "a"), transact(source, "open", None)));
+    pair.mirror();
+    pair.alter(Change::Pause);
+    pair.source(|source| (write(source, "lost too"), commit(source, 4)));
+    pair.promote(true);
+    write(&mut pair.copy, "b c");
+
+    pair.reverse();
+    pair.mirror_with(|_| {});
+    pair.reaches(TopicState::Skipped, "2 offsets here that the source never received");
+    pair.copy.crash(3, CrashKind::Power);
+    pair.alter(Change::Truncate);
+    pair.until(|pair| read(&mut pair.copy) == "0:a 3:b 4:c");
+    pair.promote(false);
+    assert_eq!((committed(&mut pair.copy), write(&mut pair.copy, "d")), (Some(2), 5));
+
+    // This replica has missed the whole way back.
+    let mut brokers = pair.copy;
+    brokers.start();
+    operator::lead_everything(&mut brokers, 3);
+    assert_eq!(read(&mut brokers), "0:a 3:b 4:c 5:d");
+    for host in brokers.members.iter().map(|member| member.host) {
+        assert!(brokers.simulation.files(host).iter().any(|path| path.contains("/truncated/")));
+    }
+    assert_equal_replicas(brokers);
+}

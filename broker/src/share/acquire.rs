@@ -138,9 +138,13 @@ impl Reader<'_> {
         for _ in 0..READS_MAX {
             let Some(due) = next_read(queue, self.demand, self.progress.position) else { break };
             let size = (self.read_size(&due), true);
-            let read = read(&queue.partition, due.start, self.demand.read_committed, size).await?;
+            let read = read(&queue.partition, due.start, self.demand.read_committed, size).await;
+            let has_batches = read.as_ref().is_ok_and(|read| !read.0.is_empty());
+            let since = queue.reads.blocked_since.get().unwrap_or_else(|| shard.reactor.now());
+            queue.reads.blocked_since.set((!has_batches).then_some(since));
+            let read = read?;
             shard.metrics.partitions_read.increment();
-            if read.0.is_empty() || queue.is_deposed() {
+            if !has_batches || queue.is_deposed() {
                 queue.pause(shard, shard.reactor.now() + DOWNLOAD_PAUSE);
                 break;
             }

@@ -21,8 +21,8 @@ use crate::shard::share::{ShareQueue, ShareSettings};
 const SURVEY_LIFETIME: Duration = Duration::from_millis(50);
 /// A broker that takes longer counts as having no due records.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
-/// A queue that is loading counts as having due records for this long.
-const LOAD_GRACE: Duration = Duration::from_secs(1);
+/// A queue that is loading or cannot read counts as having due records for this long.
+const GRACE: Duration = Duration::from_secs(1);
 
 /// Pauses `queue` if a topic of higher priority has due records. It must run to its end.
 pub(crate) async fn yield_to_higher(shard: &Rc<Shard>, queue: &ShareQueue, of: &ShareSettings) {
@@ -88,7 +88,8 @@ fn due_rank_on_shard(shard: &Rc<Shard>, group: &Arc<str>) -> Option<usize> {
 fn has_due_records(queue: &ShareQueue, settings: &ShareSettings, now: Instant) -> bool {
     let end = queue.readable_end(settings.read_committed);
     let is_due = queue.inspect(|machine| machine.has_due_records(end));
-    is_due.unwrap_or(end > queue.partition.log_start() && now < queue.opened_at + LOAD_GRACE)
+    is_due.unwrap_or(end > queue.partition.log_start() && now < queue.opened_at + GRACE)
         && now < queue.reads.fetched_at.get() + settings.policy.lock_duration
+        && queue.reads.blocked_since.get().is_none_or(|since| now < since + GRACE)
         && !queue.writes.borrow().is_stalled
 }

@@ -28,7 +28,7 @@ const LOCK: Duration = Duration::from_secs(2);
 /// Makes the state topic small and often compacted, and allows short locks.
 pub(super) fn configure(brokers: &mut Brokers) {
     brokers.set("share.coordinator.state.topic.num.partitions=2");
-    brokers.set("share.coordinator.state.topic.segment.bytes=8192");
+    brokers.set("share.coordinator.state.topic.segment.bytes=4096");
     brokers.set("log.cleaner.backoff.ms=500");
     brokers.set("group.share.min.record.lock.duration.ms=1000");
 }
@@ -147,7 +147,7 @@ fn draw_settings(rng: &mut Rng) -> Vec<&'static str> {
 
 /// Sends each batch once, so that every value in the logs is unique.
 async fn produce(work: &Work, client: &mut Client, rng: &mut Rng) {
-    for number in (0..BATCHES_MAX).take_while(|number| *number < 5 || !work.is_stopping()) {
+    for number in (0..BATCHES_MAX).take_while(|number| *number < 12 || !work.is_stopping()) {
         let mut builder = BatchBuilder::new(Codec::None);
         for index in 0..1 + rng.below(8) {
             let prefix = if rng.one_in(25) { member::POISON } else { "job" };
@@ -164,7 +164,7 @@ async fn produce(work: &Work, client: &mut Client, rng: &mut Rng) {
         if let Err(failure) = client.produce(&spec).await {
             retry_after(client, &failure, "producing to a queue").await;
         }
-        pause(client, rng, 1500).await;
+        pause(client, rng, if number < 12 { 200 } else { 1500 }).await;
     }
     while !work.is_stopping() {
         pause(client, rng, 1500).await;

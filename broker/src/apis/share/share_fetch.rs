@@ -125,7 +125,8 @@ impl Fetch {
         let bytes_max = shard.config.fetch_max_bytes.min(message.max_bytes).max(0) as usize;
         let demand = Demand {
             owner: Owner { member: key.1.clone(), session: session.id },
-            records: message.max_records.into(),
+            // Unlike Fetch, Kafka's ShareFetch returns nothing for a limit of 0 bytes.
+            records: if message.max_bytes > 0 { message.max_records.into() } else { 0 },
             bytes: bytes_max.min(request.fetched_bytes_max()),
             is_first: true,
             is_strict: message.share_acquire_mode == RECORD_LIMIT,

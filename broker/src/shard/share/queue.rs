@@ -51,6 +51,8 @@ pub(crate) struct Reads {
     pub(crate) is_busy: Cell<bool>,
     paused_until: Cell<Option<Instant>>,
     pub(crate) fetched_at: Cell<Instant>,
+    /// Since when reads fail, or wait for tiered storage.
+    pub(crate) blocked_since: Cell<Option<Instant>>,
     /// When a fetch last found nothing to read, and the log end at that time.
     pub(crate) idle: Cell<Option<(Instant, Offset)>>,
     /// The size of the last batch, and its bytes for each offset.

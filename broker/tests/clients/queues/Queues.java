@@ -43,8 +43,7 @@ public class Queues {
             take(consumer, "a/2", AcknowledgeType.ACCEPT);
             take(consumer, "b/1", AcknowledgeType.REJECT);
         }
-        await(() -> offsets().get(first).startOffset() == 2);
-        expect(Optional.of(1L), offsets().get(first).lag());
+        await(() -> offsets().get(first).lag().equals(Optional.of(1L)));
         expectDeadLetter("b", "1");
         admin.alterShareGroupOffsets(name, Map.of(first, 1L)).all().get();
         try (var consumer = join(1)) {

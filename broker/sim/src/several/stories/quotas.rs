@@ -15,7 +15,7 @@ type Quota = (&'static str, &'static str);
 const IP: Quota = ("ip", "connection_creation_rate");
 const USER: Quota = ("user", "controller_mutation_rate");
 
-fn limit(
+pub(super) fn limit(
     brokers: &mut Brokers,
     (entity_type, key): Quota,
     entity_name: Option<&'static str>,

@@ -31,7 +31,7 @@ fn start(seed: u64, count: i32, store: &Rc<ObjectStore>, settings: &[&str]) -> B
 }
 
 /// Returns a cluster with the topic.
-fn cluster(count: i32, replicas: i16, settings: &[&str]) -> (Brokers, Rc<ObjectStore>) {
+pub(super) fn cluster(count: i32, replicas: i16, settings: &[&str]) -> (Brokers, Rc<ObjectStore>) {
     let store = Rc::default();
     let mut brokers = start(1, count, &store, settings);
     create(&mut brokers, replicas).expect("tiering is on");
@@ -57,7 +57,7 @@ fn rounds(brokers: &mut Brokers) {
 }
 
 /// Waits until the records before `end` are only in the store.
-fn evict(brokers: &mut Brokers, end: i64) {
+pub(super) fn evict(brokers: &mut Brokers, end: i64) {
     let deadline = brokers.simulation.now() + Duration::from_secs(60);
     while offset(brokers, EARLIEST_LOCAL) < end {
         assert!(brokers.simulation.now() < deadline, "the records before {end} stay on disk");

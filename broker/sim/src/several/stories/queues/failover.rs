@@ -32,13 +32,20 @@ fn a_leader_that_is_cut_off_delivers_nothing_that_its_successor_could_settle() {
     let (leader, _) = leader_and_follower(&mut brokers);
     operator::lead_everything(&mut brokers, leader);
     let mut session = brokers.client_of(leader, Session::open);
-    run(&mut brokers, async |client| produce(client, (TOPIC, 0), &["a"]).await);
+    run(&mut brokers, async |client| {
+        produce(client, (TOPIC, 0), &["a"]).await;
+        produce(client, (TOPIC, 0), &["b"]).await;
+    });
+    let mut session = brokers.client(|_| async move {
+        assert_eq!(session.fetch(|request| request.max_records = 1).await.records, 1);
+        session
+    });
     brokers.isolate(leader);
     let fetched = brokers.client(|_| async move { session.try_fetch(|_| {}).await });
     assert_eq!(fetched.map_or(0, |fetched| fetched.records), 0);
     brokers.heal();
     brokers.wait_in_sync();
-    assert_eq!(run(&mut brokers, drain).len(), 1);
+    assert_eq!(run(&mut brokers, drain).len(), 2);
 }
 
 #[test]

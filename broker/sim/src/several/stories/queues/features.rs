@@ -1,10 +1,10 @@
-//! Dead letters, back-off, delays, priorities and transactions.
+//! Dead letters, back-off, delays, priorities, transactions, tiered storage and quotas.
 
 use ringlane_client::{ConfigChange, ConfigResource};
 use ringlane_reactor::sim::CrashKind;
 
 use super::*;
-use crate::several::stories::leader_and_follower;
+use crate::several::stories::{leader_and_follower, put, quotas, tiered};
 
 const DEAD_LETTERS: &[&str] = &[
     "errors.deadletterqueue.topic.name=dlq.orders",
@@ -114,5 +114,39 @@ fn read_committed_waits_for_open_transactions_and_skips_aborted_ones() {
         producer.commit_transaction().await.unwrap();
         assert_eq!(drain(client).await, ["committed/1"]);
         assert_eq!(progress(client).await, (Some(4), Some(0)));
+    });
+}
+
+#[test]
+fn a_tiered_topic_is_delivered_and_holds_back_no_other_while_its_store_is_down() {
+    let (mut brokers, store) =
+        tiered::cluster(1, 1, &["share.coordinator.state.topic.num.partitions=1"]);
+    put(&mut brokers, "remote");
+    tiered::evict(&mut brokers, 1);
+    store.is_down.set(true);
+    run(&mut brokers, async move |client| {
+        let settings = ["share.auto.offset.reset=earliest", "ringlane.share.topic.priority=orders"];
+        queues::set_group(client, GROUP, &settings).await;
+        Admin::new(client).create_topic(&NewTopic::new("low", 1)).await.unwrap();
+        produce(client, ("low", 0), &["local"]).await;
+        let mut consumer = ShareConsumer::new(client, ShareConfig::new(GROUP, ["low", TOPIC]));
+        assert_eq!(values(&consumer.poll().await.unwrap()), ["local/1"]);
+        store.is_down.set(false);
+        assert_eq!(values(&consumer.poll().await.unwrap()), ["remote/1"]);
+    });
+}
+
+#[test]
+fn a_fetch_quota_slows_a_member_down_and_costs_no_deliveries() {
+    let mut brokers = start(&[], &[]);
+    quotas::limit(&mut brokers, ("client-id", "consumer_byte_rate"), None, Some(100.0));
+    run(&mut brokers, async |client| {
+        let (mut consumer, mut times) = (join(client), Vec::new());
+        for _ in 0..2 {
+            produce(client, (TOPIC, 0), &[&"x".repeat(1500)]).await;
+            assert_eq!(consumer.poll().await.unwrap().acquired[0].1, 1);
+            times.push(client.reactor().now());
+        }
+        assert!(times[1] - times[0] > SECOND * 3, "{times:?}");
     });
 }

@@ -55,7 +55,7 @@ impl Session {
         })
     }
 
-    async fn fetch(&mut self, change: Change) -> Fetched {
+    pub(super) async fn fetch(&mut self, change: Change) -> Fetched {
         self.try_fetch(change).await.expect("a good network")
     }
 }
@@ -115,6 +115,7 @@ fn a_fetch_keeps_to_its_limits_of_bytes() {
             produce(&client, (TOPIC, 0), &["a"]).await;
         }
         let began = client.reactor().now();
+        assert_eq!(session.fetch(|it| it.max_bytes = 0).await.records, 0);
         assert_eq!(session.fetch(|it| it.max_bytes = 1).await.records, 1);
         assert_eq!(session.fetch(|it| (it.min_bytes, it.max_records) = (100, 1)).await.records, 1);
         assert!(client.reactor().now() < began + SECOND);

@@ -9,6 +9,7 @@ import { mirrorsPage } from "./pages/mirrors.js";
 import { movesPage } from "./pages/moves.js";
 import { overviewPage } from "./pages/overview.js";
 import { securityPage } from "./pages/security.js";
+import { tieringPage } from "./pages/tiering.js";
 import { topicPage } from "./pages/topic.js";
 import { topicsPage } from "./pages/topics.js";
 import { transactionsPage } from "./pages/transactions.js";
@@ -28,6 +29,7 @@ const PAGES = [
   { name: "transactions", render: transactionsPage },
   { name: "moves", render: movesPage },
   { name: "mirrors", render: mirrorsPage },
+  { name: "tiering", render: tieringPage },
   { name: "security", render: securityPage },
 ];
 
@@ -50,6 +52,7 @@ function route() {
   const main = h("main", { tabindex: -1 }, page?.render(view) ?? heading("No such page"));
   document.body.replaceChildren(sidebar(session, page?.section ?? view.page), main, toasts);
   document.title = `${main.querySelector("h1")?.textContent} · Ringlane`;
+  scrollTo(0, 0);
   main.focus({ preventScroll: true });
 }
 

@@ -21,6 +21,7 @@ interface Resources {
   transaction: Transaction;
   moves: Balance;
   mirrors: Mirror[];
+  tiering: Tiering;
   users: User[];
   acls: Acl[] | null;
 }
@@ -58,6 +59,7 @@ interface Health {
   brokers: Broker[];
   topics: number;
   partitions: number;
+  internal_partitions: number;
   faults: Partial<Record<Fault, number>>;
   examples: [Fault, string, number][];
 }
@@ -241,6 +243,20 @@ interface Mirror {
   last_contact_ms: number | null;
   errors: string[];
   topics: { name: string; state: string; lag: Int | null; error: string | null }[];
+}
+
+interface Tiering {
+  brokers: { id: number; url: string | null; error: string | null }[];
+  unreachable: number[];
+  topics: Record<string, TieredTopic>;
+}
+
+interface TieredTopic {
+  local_bytes: Int;
+  pending_bytes: Int;
+  remote_bytes: Int;
+  remote_segments: number;
+  error: string | null;
 }
 
 interface User {

@@ -45,6 +45,7 @@ routes! {
     POST "moves/plan", Read, cluster::plan;
     POST "moves", Write, cluster::change;
     GET "mirrors", Read, cluster::mirrors;
+    GET "tiering", Read, cluster::tiering;
     GET "transactions", Read, cluster::transactions;
     GET "transaction", Read, cluster::transaction;
     GET "topics", Read, topics::list;

@@ -28,6 +28,7 @@ assets! {
     "pages/records.js",
     "pages/security.js",
     "pages/settings.js",
+    "pages/tiering.js",
     "pages/topic.js",
     "pages/topics.js",
     "pages/transactions.js",

@@ -39,13 +39,15 @@ pub struct Health {
     pub controller: Option<i32>,
     /// The registered brokers.
     pub brokers: Vec<Broker>,
-    /// The number of topics.
+    /// The number of topics, without those whose names begin with two underscores.
     pub topics: usize,
-    /// The number of partitions.
+    /// The number of their partitions.
     pub partitions: usize,
+    /// The number of all other partitions.
+    pub internal_partitions: usize,
     /// The number of partitions whose worst fault is the key.
     pub faults: BTreeMap<Fault, usize>,
-    /// Some of these, of topics that the caller may describe: fault, topic and partition.
+    /// One of these for some topics that the caller may describe: fault, topic and partition.
     pub examples: Vec<(Fault, String, i32)>,
 }
 

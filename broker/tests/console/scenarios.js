@@ -162,6 +162,13 @@ async function secured(user, page) {
   await user.sees("fresh bread");
   await user.open("#topic?name=odd");
   await user.sees("You lack the permission");
+  await user.click("Log out");
+  await user.submit({ token: "not.a.token" }, "Use token");
+  await user.sees("rejected these credentials");
+  await user.submit({ token: process.env.TOKEN }, "Use token");
+  await user.sees("You lack the permission");
+  await user.open("#topic?name=orders");
+  await user.sees("fresh bread");
 }
 
 run({ records, contents, changes, manyTopics, appearance, readOnly, secured }[process.argv[2]]);

@@ -38,7 +38,7 @@ function loadPanel(view, id) {
       summary,
       problem && notice("warn", problem),
       figures({
-        Address: broker.address ?? UNKNOWN,
+        Address: h("code", broker.address ?? UNKNOWN),
         Rack: broker.rack ?? UNKNOWN,
         Version: sample?.version ?? UNKNOWN,
         Replicas: count(broker.replicas),

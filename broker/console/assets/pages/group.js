@@ -17,7 +17,7 @@ const PROGRESS = [
   { title: "Next offset", style: "number", cell: nextRecordLink },
   numeric("End", (it) => it.end),
   numeric("Lag", (it) => it.lag),
-  { title: "Member", style: "clip", cell: (it) => it.members.join(", ") || UNKNOWN },
+  { title: "Client", style: "clip", cell: (it) => it.members.join(", ") || UNKNOWN },
 ];
 
 /** @type {Column<Member>[]} */
@@ -117,7 +117,10 @@ export function groupPage(view) {
         Epoch: count(group.epoch),
       }),
     );
-    offsets.show(progress);
+    const clients = new Map(group.members.map((member) => [member.id, member.client_id]));
+    offsets.show(
+      progress.map((it) => ({ ...it, members: it.members.map((id) => clients.get(id) || id) })),
+    );
     members.show(group.members);
   };
   const actions = [

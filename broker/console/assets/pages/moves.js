@@ -48,7 +48,14 @@ const BLOCKED = [
 /** @type {Column<BrokerShare>[]} */
 const BROKERS = [
   { title: "Broker", cell: (it) => brokerLink(it.id) },
-  { title: "State", cell: (it) => [stateBadge(it.state), " ", !it.live && stateBadge("fenced")] },
+  {
+    title: "State",
+    cell: (it) => [
+      (it.live || it.state !== "active") && stateBadge(it.state),
+      " ",
+      !it.live && stateBadge("fenced"),
+    ],
+  },
   { title: "Replicas on each core", style: "wrap", cell: (it) => it.core_replicas.join(" · ") },
   numeric("Replicas", (it) => it.replicas),
   numeric("Leaders", (it) => it.leaders),
@@ -93,7 +100,7 @@ const totals = (status) => [
     Moving: count(status.moves.length),
     Queued: [
       count(status.queued_moves),
-      status.queued_moves > 0 && h("small", bytes(status.queued_bytes)),
+      status.queued_moves > 0 && h("small", ` ${bytes(status.queued_bytes)}`),
     ],
     Completed: count(status.completed_moves),
     Throttle: status.throttle_bytes_per_second

@@ -1,7 +1,7 @@
 // The cluster at a glance: what is wrong, the load, and each broker.
 
 import { ApiError, get } from "../api.js";
-import { UNKNOWN, byteRate, count, percent, plural, rate } from "../format.js";
+import { UNKNOWN, byteRate, count, percent, plural, rate, sum } from "../format.js";
 import { record, samplePauseMs, total } from "../history.js";
 import { LoadCharts } from "../ui/charts.js";
 import { h, update } from "../ui/dom.js";
@@ -48,7 +48,7 @@ const COLUMNS = [
     title: "CPU of each core",
     cell: (row) => h("div.cores", row.loads[0]?.cores.map(coreTile) ?? UNKNOWN),
   },
-  numeric("Leaders", (row) => row.core_leaders.reduce((a, b) => a + b, 0)),
+  numeric("Leaders", (row) => sum(row.core_leaders)),
   numeric("Replicas", (row) => row.replicas),
   numeric("In", (row) => total(row.loads, "received_bytes"), byteRate),
   numeric("Out", (row) => total(row.loads, "sent_bytes"), byteRate),
@@ -121,11 +121,11 @@ function verdict([worst]) {
 }
 
 /** @type {(health: Health, loads: Load[]) => Child} */
-function totals({ brokers, topics, partitions }, loads) {
+function totals({ brokers, topics, partitions, internal_partitions: internal }, loads) {
   return figures({
     "Live brokers": `${brokers.filter((broker) => !broker.is_fenced).length} of ${brokers.length}`,
     Topics: count(topics),
-    Partitions: count(partitions),
+    Partitions: [count(partitions), internal > 0 && h("small", ` + ${count(internal)} internal`)],
     Connections: count(total(loads, "connections")),
     Requests: rate(total(loads, "requests")),
   });

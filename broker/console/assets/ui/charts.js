@@ -17,7 +17,7 @@ const MINUTE_MS = 60_000;
 /** @param {number} value */
 function roundUp(value) {
   const unit = 1024 ** Math.floor(Math.log2(value) / 10);
-  const step = 2 * 10 ** Math.floor(Math.log10(value / unit / 2)) * unit;
+  const step = 2 * 10 ** Math.max(0, Math.floor(Math.log10(value / unit / 2))) * unit;
   return Math.ceil(value / step) * step;
 }
 

@@ -17,6 +17,7 @@ const SECTIONS = {
   transactions: "M7 4H4v16h3M17 4h3v16h-3M8 12l3 3 5-6",
   moves: "M4 8h16l-4-4M20 16H4l4 4",
   mirrors: "M12 3v18M8 7v10H3zM16 7v10h5z",
+  tiering: "M12 4l9 5-9 5-9-5zM3 15l9 5 9-5",
   security: "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3",
 };
 

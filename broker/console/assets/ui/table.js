@@ -1,4 +1,4 @@
-// A table that filters, sorts and pages. Only one page is in the document, however many rows it has.
+// A table that filters, sorts and pages. Only one page is in the document.
 
 import { count } from "../format.js";
 import { h, update } from "./dom.js";

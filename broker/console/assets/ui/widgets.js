@@ -82,7 +82,9 @@ export const meter = (fraction, text = percent(fraction), tone = "") =>
 
 /**
  * Shows the panel that the parameter `tab` names, or the first.
- * @type {(view: View, params: Record<string, string>, panels: Record<string, () => Child>) => Child}
+ * @param {View} view
+ * @param {Record<string, string>} params
+ * @param {Record<string, () => Child>} panels
  */
 export function tabs(view, params, panels) {
   const titles = Object.keys(panels);

@@ -1,7 +1,7 @@
-//! The cluster as a whole: health and load, moves, mirrors and transactions.
+//! The cluster as a whole: health and load, moves, mirrors, tiering and transactions.
 
 use futures_util::future::join_all;
-use ringlane_client::{balance, manage, mirror, transactions};
+use ringlane_client::{balance, manage, mirror, remote, transactions};
 use serde::Serialize;
 
 use crate::context::{Context, Reply};
@@ -50,6 +50,10 @@ pub(super) async fn change(context: Context) -> Reply {
 
 pub(super) async fn mirrors(context: Context) -> Reply {
     Ok(Json::of(&mirror::status(&context.client).await?))
+}
+
+pub(super) async fn tiering(context: Context) -> Reply {
+    Ok(Json::of(&remote::status(&context.client).await?))
 }
 
 pub(super) async fn transactions(context: Context) -> Reply {

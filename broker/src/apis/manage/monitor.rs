@@ -35,23 +35,31 @@ pub(super) async fn health(request: &Request, _: DescribeHealth) -> Result<Healt
     let image = shard.image.current();
     health.cluster_id = image.cluster_id().to_owned();
     health.brokers = image.brokers().map(|broker| describe(broker, &request.listener)).collect();
-    for topic in image.topics() {
-        health.topics += 1;
-        health.partitions += topic.partitions.len();
+    for (row, topic) in image.topics().enumerate() {
+        if topic.name.starts_with("__") {
+            health.internal_partitions += topic.partitions.len();
+        } else {
+            health.topics += 1;
+            health.partitions += topic.partitions.len();
+        }
         for (index, partition) in (0..).zip(&topic.partitions) {
             count_replicas(&mut health.brokers, partition);
             let Some(fault) = fault(&image, topic, partition) else { continue };
-            let count = health.faults.entry(fault).or_default();
-            *count += 1;
-            if *count <= EXAMPLES_PER_FAULT_MAX && may_describe(request, &topic.name) {
+            *health.faults.entry(fault).or_default() += 1;
+            if lacks_example(&health, fault, &topic.name) && may_describe(request, &topic.name) {
                 health.examples.push((fault, topic.name.clone(), index));
             }
         }
-        if health.topics.is_multiple_of(ROWS_AT_ONCE) {
+        if (row + 1).is_multiple_of(ROWS_AT_ONCE) {
             shard.reactor.yield_now().await;
         }
     }
     Ok(health)
+}
+
+fn lacks_example(health: &Health, fault: Fault, topic: &str) -> bool {
+    let mut examples = health.examples.iter().filter(|(known, ..)| *known == fault);
+    examples.clone().count() < EXAMPLES_PER_FAULT_MAX && examples.all(|(_, name, _)| name != topic)
 }
 
 fn describe(registered: &ringlane_controller::Broker, listener: &str) -> Broker {

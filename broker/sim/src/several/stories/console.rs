@@ -55,6 +55,8 @@ async fn search_all(browser: &Browser, mut search: Value) -> [Vec<i64>; 2] {
 #[test]
 fn paging_returns_each_record_once_in_both_directions() {
     let mut brokers = cluster(1);
+    brokers.set("log.segment.bytes=1048576");
+    brokers.set("ringlane.journal.file.bytes=1048576");
     brokers.start();
     brokers.client(|mut client| async move {
         client.create_topic(&TopicSpec::durable(TOPIC, 2)).await.unwrap();

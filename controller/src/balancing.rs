@@ -69,6 +69,13 @@ pub enum BalanceAction {
     Lead(BrokerId),
     /// Gives a replica to another core of its broker.
     MoveCore(Replica, CoreIndex),
+    /// Like `Complete`, but other replicas go than the reassignment was to remove.
+    CompleteWithout {
+        /// The target of the reassignment.
+        to: Vec<BrokerId>,
+        /// As many replicas as it was to remove.
+        dropped: Vec<BrokerId>,
+    },
 }
 
 impl BalanceAction {
@@ -77,6 +84,11 @@ impl BalanceAction {
         let Some(topic) = image.topic_by_id(id.topic) else { return false };
         let Some(state) = topic.partition(id.partition) else { return false };
         let is_moving_to = |to: &[BrokerId]| state.is_being_reassigned() && state.target() == to;
+        let can_complete = |dropped: &[BrokerId]| {
+            dropped.len() == state.removing.len()
+                && state.adding.iter().all(|broker| state.isr.contains(broker))
+                && can_drop(image, topic, state, dropped)
+        };
         match self {
             Self::MoveCore(replica, core) => {
                 let cores = image.broker(replica.broker).map_or(0, |broker| broker.core_count);
@@ -93,11 +105,8 @@ impl BalanceAction {
                     && to.len() == from.len()
                     && to.iter().all(|broker| state.is_on(*broker) || image.is_eligible(*broker))
             }
-            Self::Complete(to) => {
-                is_moving_to(to)
-                    && state.adding.iter().all(|broker| state.isr.contains(broker))
-                    && can_drop(image, topic, state, &state.removing)
-            }
+            Self::Complete(to) => is_moving_to(to) && can_complete(&state.removing),
+            Self::CompleteWithout { to, dropped } => is_moving_to(to) && can_complete(dropped),
             Self::Revert(to) => is_moving_to(to) && can_drop(image, topic, state, &state.adding),
             Self::Lead(broker) => {
                 let replica = state.replicas.iter().find(|replica| replica.broker == *broker);

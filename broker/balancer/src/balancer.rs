@@ -81,7 +81,7 @@ impl Balancer {
         let mut state = stored.clone();
         self.observe(image, settings, &mut state, now);
         let mut actions = self.scan(image, &mut state);
-        actions.extend(self.moves.supervise(image, settings, &mut state, now));
+        actions.extend(self.moves.supervise(image, settings, &self.dead, &mut state, now));
         actions.extend(self.moves.start(image, settings, &mut state));
         actions.extend(self.finish(image, &mut state));
         if state.moves.len() < stored.moves.len() {
@@ -122,6 +122,7 @@ impl Balancer {
         }
         if std::mem::take(&mut self.wants_rebalance) {
             state.begin_work();
+            self.survey_at = now;
             state.rebalance.get_or_insert(Rebalance::Continuous);
         }
         state.rebalance.take_if(|kind| *kind == Rebalance::Continuous && !settings.continuous);
@@ -197,6 +198,7 @@ impl Balancer {
         self.rates = None;
         let is_old = |baseline: &Survey| now.saturating_sub(baseline.time) >= settings.interval;
         if !settings.continuous {
+            self.baseline = None;
             Next::Idle
         } else if self.baseline.as_ref().is_none_or(is_old) {
             Next::Survey
@@ -207,28 +209,39 @@ impl Balancer {
 
     /// Takes a survey that began at `image`, and plans. This may take seconds in a large cluster.
     pub fn surveyed(&mut self, image: &ClusterImage, settings: &Settings, survey: Survey) {
-        let measured = self.baseline.take().map(|baseline| survey.rates_since(&baseline));
-        let Some(rates) = self.rates.take().or(measured) else {
+        let Some(baseline) = self.baseline.take() else {
             self.survey_at = survey.time + MEASURING_WINDOW;
             self.baseline = Some(survey);
             return;
         };
-        let model = Model::new(image, settings, &survey, &rates, &self.dead);
         let state = State::of(image);
-        self.rates = Some(rates);
+        let is_check = settings.continuous
+            && state.rebalance.is_none()
+            && state.moves.is_empty()
+            && survey.time.saturating_sub(baseline.time) >= settings.interval;
+        self.rates.take_if(|_| is_check);
+        let rates = self.rates.get_or_insert_with(|| survey.rates_since(&baseline));
+        let model = Model::new(image, settings, &survey, rates, &self.dead);
         if state.rebalance.is_some() || self.must_evacuate() {
             self.backoff = (self.backoff * 2).clamp(REPLAN_BACKOFF, REPLAN_BACKOFF_MAX);
             self.survey_at = survey.time + self.backoff;
-            return self.plan(image, &model, &state);
+            self.plan(image, &model, &state);
         }
+        // A partition whose leader has changed has no rate, and would make its brokers look idle.
+        if is_check && self.moves.queue.is_empty() && survey.has_leaders_of(&baseline) {
+            self.check(&model);
+        }
+        self.baseline = Some(if is_check { survey } else { baseline });
+    }
+
+    /// Decides whether continuous balancing starts a rebalance.
+    fn check(&mut self, model: &Model) {
         if model.pause().is_none() {
             let wide = Some(WIDE_TOLERANCE);
-            let needed = plan(&model, Goals { brokers: wide, cores: wide });
+            let needed = plan(model, Goals { brokers: wide, cores: wide });
             self.wants_rebalance = !needed.moves.is_empty() || !needed.core_moves.is_empty();
-            self.findings = Some(Findings { notes: needed.notes, ..Findings::default() });
+            self.findings.get_or_insert_default().notes = needed.notes;
         }
-        self.survey_at = survey.time;
-        self.baseline = Some(survey);
     }
 
     fn plan(&mut self, image: &ClusterImage, model: &Model, state: &State) {

@@ -93,5 +93,5 @@ fn danger(
         "wait until its other replicas are in sync and out of maintenance"
     };
     (left < minimum)
-        .then(|| format!("{left} in-sync replicas would remain, and it needs {minimum}; {remedy}"))
+        .then(|| format!("its ISR would shrink to {left}, and it needs {minimum}; {remedy}"))
 }

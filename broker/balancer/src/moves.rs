@@ -1,6 +1,6 @@
 //! Starts planned moves, a few for each broker, and completes or reverts the started ones.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use ringlane_client::balance::Reason;
@@ -9,7 +9,7 @@ use ringlane_controller::{
 };
 
 use crate::leaders::Actions;
-use crate::model::Settings;
+use crate::model::{Settings, Standing};
 use crate::planner::PlannedMove;
 use crate::state::{StartedMove, State, numbers, partition};
 
@@ -34,6 +34,7 @@ impl Moves {
         &mut self,
         image: &ClusterImage,
         settings: &Settings,
+        dead: &BTreeSet<BrokerId>,
         state: &mut State,
         now: Duration,
     ) -> Actions {
@@ -50,12 +51,14 @@ impl Moves {
             self.stalled_since.extend(since.map(|since| (id, since)));
             let is_given_up = since.is_some_and(|since| now >= since + STALL_MAX)
                 || !is_wanted(image, settings, state, &started, current);
-            let complete = BalanceAction::Complete(current.target());
+            let mut ends =
+                [BalanceAction::Complete(current.target()), divert(image, dead, current)]
+                    .into_iter();
             let revert = BalanceAction::Revert(current.target());
             if is_given_up && revert.is_possible(image, id) {
                 actions.extend([(id, revert), (id, restore_order(&started, current))]);
-            } else if complete.is_possible(image, id) {
-                actions.push((id, complete));
+            } else if let Some(end) = ends.find(|end| end.is_possible(image, id)) {
+                actions.push((id, end));
             }
             state.moves.push(started);
         }
@@ -106,6 +109,18 @@ fn incoming(image: &ClusterImage, state: &State) -> BTreeMap<BrokerId, usize> {
         }
     }
     counts
+}
+
+/// Lets the new replicas replace lost ones instead of those that they were meant for. The move
+/// would otherwise wait for brokers that never return, and their replacement for the move.
+fn divert(image: &ClusterImage, dead: &BTreeSet<BrokerId>, current: &Partition) -> BalanceAction {
+    let is_lost =
+        |id: &BrokerId| !image.is_live(*id) && Standing::of(image, *id, dead).is_leaving();
+    let mut dropped = current.removing.clone();
+    dropped.extend(current.target().into_iter().filter(is_lost));
+    dropped.sort_by_key(|broker| current.isr.contains(broker));
+    dropped.truncate(current.removing.len());
+    BalanceAction::CompleteWithout { to: current.target(), dropped }
 }
 
 /// A reassignment puts the replicas that go last, which would change the preferred leader.

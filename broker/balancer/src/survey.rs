@@ -107,6 +107,18 @@ impl Survey {
         self.replica(broker, id).map_or(0, |replica| replica.size)
     }
 
+    /// Returns whether every partition that `earlier` knows is still in the same leader epoch.
+    pub(crate) fn has_leaders_of(&self, earlier: &Self) -> bool {
+        let epoch = |replica: &ReplicaReport| replica.written.map(|(epoch, _)| epoch);
+        self.reports.iter().all(|(broker, report)| {
+            let is_same = |now: &ReplicaReport| match earlier.replica(*broker, now.id()) {
+                Some(before) => epoch(before) == epoch(now),
+                None => epoch(now).is_none_or(|epoch| epoch == 0),
+            };
+            report.replicas.iter().all(is_same)
+        })
+    }
+
     /// Returns the write rates of the partitions that have had the same leader since `earlier`.
     pub(crate) fn rates_since(&self, earlier: &Self) -> Rates {
         let seconds = self.time.saturating_sub(earlier.time).as_secs_f64().max(0.001);

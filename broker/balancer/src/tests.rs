@@ -323,3 +323,36 @@ fn a_copy_gains_at_its_rate_however_fast_the_partition_grows() {
         assert!((sent - 1000 * appended_per_ms).abs_diff(1_000_000) <= 20_000, "{sent}");
     }
 }
+
+#[test]
+fn a_move_that_waits_for_a_lost_broker_replaces_that_one_first() {
+    let mut cluster = Cluster::new(4, &[&[1, 2]]);
+    cluster.begin(Change::Decommission(1));
+    cluster.fence(2, true);
+    cluster.is_copying = true;
+    assert_eq!(replica_counts(&cluster.run(10)), [1, 1, 1, 0]);
+    cluster.ask(Change::Decommission(2));
+    assert_eq!(replica_counts(&cluster.run(20)), [0, 0, 1, 1]);
+}
+
+#[test]
+fn a_blocked_replica_does_not_stop_continuous_balancing() {
+    let mut cluster = Cluster::new(3, &[&[1], &[1], &[3]]);
+    cluster.settings.continuous = true;
+    cluster.fence(3, true);
+    let status = cluster.run(200);
+    assert_eq!((replica_counts(&status), status.blocked.len()), (vec![1, 1, 1], 1));
+}
+
+#[test]
+fn a_rate_is_measured_only_within_one_leader_epoch() {
+    let survey = |seconds, epoch, count| {
+        let written = Some((epoch, count));
+        let replicas = vec![ReplicaReport { topic: 1, index: 0, size: 0, written, pinned: false }];
+        let reports = [(BrokerId(1), Report { replicas, ..Report::default() })].into();
+        Survey { time: SECOND * seconds, version: 0, reports }
+    };
+    let (first, same, other) = (survey(1, 5, 100), survey(3, 5, 300), survey(3, 6, 9000));
+    assert!(same.has_leaders_of(&first) && same.rates_since(&first).into_values().eq([100]));
+    assert!(!other.has_leaders_of(&first) && other.rates_since(&first).is_empty());
+}

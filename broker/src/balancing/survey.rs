@@ -17,6 +17,8 @@ use crate::shard::{CONTROLLER_SHARD, Shard};
 /// How long a broker waits for the logs of the requested image before it reports older ones.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 const RESPONSE_MAX: Duration = Duration::from_secs(5);
+/// A status should not wait long for a broker that hangs.
+const PROGRESS_MAX: Duration = Duration::from_secs(1);
 
 pub(super) fn now(shard: &Shard) -> Duration {
     Duration::from_nanos(shard.reactor.now().as_nanos())
@@ -37,7 +39,8 @@ async fn ask(shard: &Rc<Shard>, broker: BrokerId, call: Measure) -> Option<(Brok
     if broker == shard.broker() {
         return Some((broker, report(shard, call).await));
     }
-    let response = shard.reactor.timeout(RESPONSE_MAX, calls::call(shard, broker, &call)).await;
+    let limit = if call.only_moving { PROGRESS_MAX } else { RESPONSE_MAX };
+    let response = shard.reactor.timeout(limit, calls::call(shard, broker, &call)).await;
     Some((broker, response.ok()?.ok()?))
 }
 

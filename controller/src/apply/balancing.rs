@@ -35,6 +35,9 @@ fn act(image: &mut ClusterImage, loads: &mut CoreLoads, id: PartitionId, action:
             return drop(reassignment::reassign(image, loads, false, &start));
         }
         BalanceAction::Complete(_) => end_reassignment(image, &mut after, &before.removing),
+        BalanceAction::CompleteWithout { dropped, .. } => {
+            end_reassignment(image, &mut after, dropped)
+        }
         BalanceAction::Revert(_) => end_reassignment(image, &mut after, &before.adding),
         BalanceAction::Lead(broker) => after.leader = Some(*broker),
         BalanceAction::MoveCore(moved, core) => {

@@ -1,5 +1,7 @@
 //! Places replicas on brokers, within the limits of racks and disks.
 
+use std::collections::BTreeSet;
+
 use ringlane_client::balance::Reason;
 use ringlane_controller::{BrokerId, PartitionId};
 
@@ -69,8 +71,8 @@ impl<'a> Placer<'a> {
                     Err(why) => blocked.push((before.items[at].id, before.nodes[from].id, why)),
                 }
             }
-            let is_narrower = self.spread(&self.model.items[at]) < self.spread(&before.items[at]);
-            if is_narrower && self.notes.is_empty() {
+            let spread = |model: &Model| self.spread(model.items[at].replicas.iter().copied());
+            if spread(&self.model) < spread(before) && self.notes.is_empty() {
                 self.notes.push(FEWER_RACKS.to_owned());
             }
         }
@@ -84,15 +86,20 @@ impl<'a> Placer<'a> {
         if item.hold == Some(Hold::Leaderless) {
             return Err(LEADERLESS.to_owned());
         }
-        let others = (0..nodes.len()).filter(|to| !item.replicas.contains(to));
-        let staying = others.filter(|to| !nodes[*to].standing.is_leaving());
-        let best = staying.min_by_key(|to| self.crowding(at, from, *to)).ok_or(TOO_FEW_BROKERS)?;
-        let own = item.replicas.iter().filter(|other| self.racks[**other] == self.racks[from]);
-        let crowding_max = self.crowding(at, from, best).max(own.count() - 1);
+        let staying = (0..nodes.len()).filter(|to| !nodes[*to].standing.is_leaving());
+        let needed = self.spread(item.replicas.clone()).min(self.spread(staying.clone()));
+        let others = item.replicas.iter().copied().filter(|other| *other != from);
+        let keeps_spread = |to: &usize| self.spread(others.clone().chain([*to])) >= needed;
+        let mut able: Vec<_> =
+            staying.filter(|to| !item.replicas.contains(to)).filter(keeps_spread).collect();
+        let crowding = |to: &usize| self.crowding(at, from, *to);
+        able.sort_by_key(crowding);
+        let best = *able.first().ok_or(TOO_FEW_BROKERS)?;
         let percent = self.model.disk_max_percent;
         let found =
             [percent, percent.max(EVACUATION_MAX_PERCENT)].into_iter().find_map(|percent| {
-                (0..=crowding_max).find_map(|crowding| self.target(at, from, crowding, percent))
+                let mut groups = able.chunk_by(|a, b| crowding(a) == crowding(b));
+                groups.find_map(|group| self.best_fit(item, group.iter().copied(), percent))
             });
         found.ok_or_else(|| {
             let why = match nodes[best].standing {
@@ -104,10 +111,9 @@ impl<'a> Placer<'a> {
     }
 
     pub(super) fn rebalance(&mut self, order: &[usize], tolerance: f64) {
-        let percent = self.model.disk_max_percent;
         self.for_each_replica(order, Reason::Rack, |placer, at, from| {
             let mut better = 0..placer.crowding(at, from, from);
-            better.find_map(|crowding| placer.target(at, from, crowding, percent))
+            better.find_map(|crowding| placer.target(at, from, crowding))
         });
         let mut largest = order.to_vec();
         largest.retain(|at| self.model.items[*at].size > 0);
@@ -164,19 +170,30 @@ impl<'a> Placer<'a> {
 
     /// Returns the best broker that spreads the partition over racks at least as well as `from`.
     fn equal_target(&self, at: usize, from: usize) -> Option<usize> {
-        self.target(at, from, self.crowding(at, from, from), self.model.disk_max_percent)
+        self.target(at, from, self.crowding(at, from, from))
     }
 
-    fn target(&self, at: usize, from: usize, crowding_max: usize, percent: u64) -> Option<usize> {
+    fn target(&self, at: usize, from: usize, crowding_max: usize) -> Option<usize> {
         let item = &self.model.items[at];
-        let fitting = self.model.nodes.iter().enumerate().filter(|(to, node)| {
+        let others = (0..self.model.nodes.len()).filter(|to| !item.replicas.contains(to));
+        let able = others.filter(|to| self.crowding(at, from, *to) <= crowding_max);
+        self.best_fit(item, able, self.model.disk_max_percent)
+    }
+
+    /// Returns the least loaded of `nodes` that takes a replica without exceeding `percent`.
+    fn best_fit(
+        &self,
+        item: &Item,
+        nodes: impl Iterator<Item = usize>,
+        percent: u64,
+    ) -> Option<usize> {
+        let fitting = nodes.filter(|to| {
+            let node = &self.model.nodes[*to];
             node.standing == Standing::Available
-                && !item.replicas.contains(to)
-                && self.crowding(at, from, *to) <= crowding_max
                 && item.size < node.disk.least_free_bytes
                 && node.disk.used_bytes + item.size <= limit(node, percent)
         });
-        self.scale.lightest(weight(item), fitting.map(|(to, _)| to))
+        self.scale.lightest(weight(item), fitting)
     }
 
     /// Returns how many replicas that stay, other than `from`, are in the rack of `to`.
@@ -186,9 +203,9 @@ impl<'a> Placer<'a> {
         near.filter(|other| !self.model.nodes[**other].standing.is_leaving()).count()
     }
 
-    fn spread(&self, item: &Item) -> usize {
-        let racks = item.replicas.iter().map(|node| self.racks[*node]);
-        racks.collect::<std::collections::BTreeSet<_>>().len()
+    /// Returns in how many racks the nodes are.
+    fn spread(&self, nodes: impl IntoIterator<Item = usize>) -> usize {
+        nodes.into_iter().map(|node| self.racks[node]).collect::<BTreeSet<_>>().len()
     }
 
     fn is_too_full(&self, node: usize) -> bool {

@@ -175,3 +175,12 @@ fn a_replica_waits_for_the_only_broker_that_keeps_its_racks() {
     let planned = plan(&model, Goals::default());
     assert!(planned.moves.is_empty() && planned.blocked[0].2.contains("broker 3, which lacks"));
 }
+
+#[test]
+fn two_replicas_that_leave_together_stay_in_two_racks() {
+    let mut model = cluster("abbba");
+    add(&mut model, &[0, 1], GIB, 0);
+    (model.nodes[0].standing, model.nodes[1].standing) = (LEAVING, LEAVING);
+    model.nodes[4].disk.used_bytes = 900 * GIB;
+    assert_eq!(plan(&model, Goals::default()).after.items[0].replicas, [4, 2]);
+}

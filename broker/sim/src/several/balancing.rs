@@ -47,13 +47,17 @@ pub(super) fn start(brokers: &mut Brokers, work: &Work) {
 }
 
 async fn operate(work: Work, mut client: Client, mut rng: Rng) {
+    let mut has_begun = false;
     for _ in 0..OPERATIONS_MAX {
-        pause(&client, &mut rng, 1_000).await;
+        pause(&client, &mut rng, 700).await;
         if work.is_stopping() {
             return;
         }
-        match operate_once(&mut client, &mut rng).await {
-            Ok(()) => coverage::count(Fault::Balancing),
+        match operate_once(&mut client, &mut rng, has_begun).await {
+            Ok(()) => {
+                has_begun = true;
+                coverage::count(Fault::Balancing);
+            }
             // The change is impossible, or this broker has not caught up with a new cluster.
             Err(Failure::Code(
                 ErrorCode::INVALID_REQUEST
@@ -65,18 +69,18 @@ async fn operate(work: Work, mut client: Client, mut rng: Rng) {
     }
 }
 
-async fn operate_once(client: &mut Client, rng: &mut Rng) -> Result<(), Failure> {
+async fn operate_once(client: &mut Client, rng: &mut Rng, has_begun: bool) -> Result<(), Failure> {
     let brokers = call(client, &Describe::default()).await?.brokers;
     let broker = &brokers[rng.below(brokers.len() as u64) as usize];
-    // Each change makes the balancer measure again, so they are rare.
-    let change = match (rng.below(24), broker.state) {
+    // Each change makes the balancer measure again, so they are rare after the first.
+    let change = match (rng.below(if has_begun { 36 } else { 5 }), broker.state) {
         (..12, BrokerState::Maintenance) => Change::EndMaintenance(broker.id),
-        (..12, BrokerState::Decommissioned) | (..3, BrokerState::Decommissioning) => {
+        (..12, BrokerState::Decommissioned) | (..2, BrokerState::Decommissioning) => {
             Change::CancelDecommission(broker.id)
         }
         (0, _) => Change::StartMaintenance(broker.id),
-        (1, _) => Change::Decommission(broker.id),
-        (2, _) => Change::CancelRebalance,
+        (1 | 2, _) => Change::Decommission(broker.id),
+        (5, _) => Change::CancelRebalance,
         (3 | 4, _) => Change::Rebalance,
         _ => return shuffle_cores(client, rng, broker.id, broker.core_replicas.len()).await,
     };

@@ -239,6 +239,10 @@ impl Run {
         let mirrored = Mirrored::start(&mut brokers, &clients.work);
         let mut nemesis = Nemesis::new(brokers, options, clients.work.oracle.clone(), rng);
         nemesis.boot_stopped();
+        if faults.contains(&Fault::Balancing) {
+            // The balancer measures this long before its first move.
+            nemesis.brokers.simulation.run_for(Duration::from_secs(3));
+        }
         nemesis.pause();
         Self {
             nemesis,

@@ -41,7 +41,7 @@ fn assign(brokers: &mut Brokers, replicas: &[i32]) {
     brokers.wait_in_sync();
 }
 
-/// Writes `count` batches to each partition, about ten a second.
+/// Writes `count` batches to each partition, at most ten a second.
 async fn load(mut client: Client, partitions: &'static [i32], count: usize) {
     let batch = batch_of(&[vec![b'x'; BATCH_BYTES]], Codec::None, None);
     for _ in 0..count {
@@ -56,15 +56,27 @@ async fn load(mut client: Client, partitions: &'static [i32], count: usize) {
 
 #[test]
 fn a_throttled_decommission_finishes_under_a_load_above_the_throttle() {
-    let mut brokers = started(3, &["ringlane.balance.throttled.rate=25000"]);
+    let mut brokers = started(3, &["ringlane.balance.throttled.rate=20000"]);
     create(&mut brokers, 1);
     assign(&mut brokers, &[3]);
-    ask(&mut brokers, Change::Decommission(3));
-    brokers.client(|client| load(client, &[0], 60));
-    let moving = &ask(&mut brokers, Describe::default()).moves[0];
-    assert!(0 < moving.copied_bytes && moving.copied_bytes < moving.size_bytes, "{moving:?}");
-    brokers.client(|client| load(client, &[0], 60));
-    assert_eq!(ask(&mut brokers, Describe::default()).brokers[2].replicas, 0);
+    brokers.client_of(3, async |mut client| {
+        let reactor = client.reactor().clone();
+        let _load = reactor.spawn(Queue::Client, load(client.restarted(), &[0], 999));
+        call(&mut client, &Change::Decommission(3)).await.unwrap();
+        let mut sizes = Vec::new();
+        while sizes.len() < 60 {
+            let status = call(&mut client, &Describe::default()).await.unwrap();
+            if status.brokers[2].replicas == 0 {
+                break;
+            }
+            sizes.extend(status.moves.iter().map(|it| (reactor.now(), it.size_bytes as f64)));
+            reactor.sleep(Duration::from_millis(250)).await;
+        }
+        let ((began, backlog), (ended, size)) = (sizes[0], sizes[sizes.len() - 1]);
+        let allowed = 20_000.0 * (ended - began).as_secs_f64();
+        assert!(size - backlog > allowed, "the load is too low: {sizes:?}");
+        assert!((0.6..1.2).contains(&(allowed / backlog)), "{sizes:?}");
+    });
 }
 
 #[test]

@@ -34,7 +34,7 @@ pub(super) async fn until_done(
     json: bool,
 ) -> Result<(), Failure> {
     let (reactor, mut progress) = (client.reactor(), Progress::default());
-    let mut unblocked_at = reactor.now();
+    let (mut unblocked_at, mut is_first) = (reactor.now(), true);
     let (status, result) = loop {
         let status = balance::status(client).await?;
         match if status.version < version { Verdict::Going } else { judge(&status, change) } {
@@ -43,7 +43,10 @@ pub(super) async fn until_done(
             Verdict::Blocked(why) | Verdict::Failed(why) => break (status, Err(why)),
             Verdict::Done(summary) => break (status, Ok(summary)),
         }
-        progress.show(&status, reactor.now());
+        // The first status is from before the balancer has reacted.
+        if !std::mem::take(&mut is_first) {
+            progress.show(&status, reactor.now());
+        }
         reactor.sleep(POLL_INTERVAL).await;
     };
     overwrite_line("");

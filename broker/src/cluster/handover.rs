@@ -201,7 +201,8 @@ fn resume(shard: &Rc<Shard>, part: &TopicPart, parcel: &Parcel, log: Log) {
     partition.in_sync_at.set(parcel.in_sync_at);
     shard.partitions.take_up(partition.clone());
     let image = shard.image.current();
-    roles::take_role(shard, &image, image.topic_by_id(key.0).unwrap_or(&part.topic), &partition);
+    let topic = image.topic_by_id(key.0).unwrap_or(&part.topic);
+    roles::take_first_role(shard, &image, topic, &partition);
 }
 
 async fn complete_all(shard: Rc<Shard>, pending: BTreeSet<PartitionKey>) {

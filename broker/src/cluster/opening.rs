@@ -12,7 +12,7 @@ use ringlane_storage::{Log, LogManager, NewLog, RecoveryReport, StorageError, re
 use tracing::{error, info, warn};
 
 use super::logs::{AT_ONCE_MAX, TopicPart};
-use super::roles::take_role;
+use super::roles::take_first_role;
 use crate::partition::{Partition, PartitionKey};
 use crate::race::join_all;
 use crate::shard::Shard;
@@ -276,8 +276,7 @@ fn take_up(
     if shard.partitions.take_up(partition.clone()) {
         info!(name = missing.directory_name(), "its log is created: the partition is online");
     }
-    super::remote_heads::take(shard, &image, &partition);
-    take_role(shard, &image, topic, &partition);
+    take_first_role(shard, &image, topic, &partition);
 }
 
 /// The log cannot be opened. Where the whole directory is offline, one line has said so.

@@ -56,6 +56,17 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     }
 }
 
+/// Applies all of `image` to a partition that this shard has just opened or adopted.
+pub(super) fn take_first_role(
+    shard: &Rc<Shard>,
+    image: &ClusterImage,
+    topic: &Topic,
+    partition: &Rc<Partition>,
+) {
+    remote_heads::take(shard, image, partition);
+    take_role(shard, image, topic, partition);
+}
+
 /// Gives a partition the role that `image` has for it.
 pub(super) fn take_role(
     shard: &Rc<Shard>,

@@ -11,7 +11,7 @@ use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::create_acls::AclCreation;
 
-use super::{TOPIC, all, assert_equal_replicas, create, insist, leader_and_follower, put};
+use super::{TOPIC, all, assert_equal_replicas, create, insist, leader_and_follower, put, tiered};
 use crate::client::{Acks, Client, ProduceSpec, TopicSpec, admin, batch_of};
 use crate::several::balancing::{call, set, wait_for};
 use crate::several::{Brokers, guarded};
@@ -151,6 +151,15 @@ fn leaders_and_followers_change_cores_and_stay_in_sync() {
     put(&mut brokers, "four");
     assert_eq!(all(&mut brokers), ["one", "two", "three", "four"]);
     assert_equal_replicas(brokers);
+}
+
+#[test]
+fn a_tiered_partition_serves_its_remote_records_on_the_new_core() {
+    let (mut brokers, _store) = tiered::cluster(1, 1, &[]);
+    put(&mut brokers, "one");
+    tiered::evict(&mut brokers, 1);
+    ask(&mut brokers, set_core(1, 1));
+    assert_eq!(tiered::committed(&mut brokers), ["one"]);
 }
 
 #[test]

@@ -66,7 +66,7 @@ pub(super) fn evict(brokers: &mut Brokers, end: i64) {
 }
 
 /// Returns all that a `read_committed` consumer sees.
-fn committed(brokers: &mut Brokers) -> Vec<String> {
+pub(super) fn committed(brokers: &mut Brokers) -> Vec<String> {
     let (mut next, end) = (offset(brokers, EARLIEST), offset(brokers, -1));
     brokers.client(move |mut client| async move {
         let mut values = Vec::new();

@@ -16,7 +16,7 @@ use super::probes::{self, Probes};
 use super::{share_metrics, tls_metrics, transaction_metrics};
 use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
-use crate::group::Effects;
+use crate::group::{Effects, GroupSummary};
 use crate::shard::Shard;
 use crate::shard::metrics::Requests;
 
@@ -76,8 +76,7 @@ struct PartitionFigures {
 }
 
 struct GroupFigures {
-    name: String,
-    state: &'static str,
+    summary: GroupSummary,
     /// Topic, partition and the next offset to read.
     offsets: Vec<(String, i32, i64)>,
 }
@@ -153,7 +152,7 @@ fn groups(shard: &Shard) -> Vec<GroupFigures> {
                 let offsets =
                     offsets.map(|(topic, index, at)| (topic.to_owned(), index, at.offset));
                 let offsets = offsets.collect();
-                GroupFigures { name: group.group_id, state: group.state, offsets }
+                GroupFigures { summary: group, offsets }
             });
             (listed.collect::<Vec<_>>(), Effects::default())
         });
@@ -175,13 +174,7 @@ async fn page(shard: Rc<Shard>) -> String {
     add_faults(&mut page, &all);
     page.add(Family::OfflineLogs, &[], all.iter().map(|shard| shard.offline_logs).sum::<usize>());
     add_directories(&mut page, &shard, &all);
-    let mut states = BTreeMap::<&str, usize>::new();
-    for group in all.iter().flat_map(|shard| &shard.groups) {
-        *states.entry(group.state).or_default() += 1;
-    }
-    for (state, count) in states {
-        page.add(Family::Groups, &[state], count);
-    }
+    add_group_counts(&mut page, &all);
     tls_metrics::add(&mut page, &shard);
     super::remote_metrics::add(&mut page, &shard).await;
     let transactions = transaction_metrics::add_totals(&mut page, &shard).await;
@@ -189,6 +182,7 @@ async fn page(shard: Rc<Shard>) -> String {
     add_partitions(&mut page, &shard, &all).await;
     transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;
     share_metrics::add(&mut page, &shard, ROWS_AT_ONCE).await;
+    add_group_sizes(&mut page, &shard, &all).await;
     add_clients(&mut page, &shard, &all).await;
     page.finish()
 }
@@ -330,11 +324,38 @@ async fn add_partitions(page: &mut Page, shard: &Shard, all: &[Figures]) {
     let groups = all.iter().flat_map(|shard| &shard.groups);
     let offsets = groups.flat_map(|group| group.offsets.iter().map(move |offset| (group, offset)));
     for (row, (group, (topic, index, offset))) in offsets.enumerate() {
-        let labels = [group.name.as_str(), topic, &index.to_string()];
+        let labels = [group.summary.group_id.as_str(), topic, &index.to_string()];
         page.add(Family::GroupOffset, &labels, offset);
         if let Some(end) = ends.get(&(topic.as_str(), *index)) {
             page.add(Family::GroupLag, &labels, (end - offset).max(0));
         }
+        if row % ROWS_AT_ONCE == 0 {
+            shard.reactor.yield_now().await;
+        }
+    }
+}
+
+fn add_group_counts(page: &mut Page, all: &[Figures]) {
+    let mut states = BTreeMap::<&str, BTreeMap<&str, usize>>::new();
+    for GroupFigures { summary, .. } in all.iter().flat_map(|shard| &shard.groups) {
+        *states
+            .entry(summary.state)
+            .or_default()
+            .entry(summary.group_type.as_str())
+            .or_default() += 1;
+    }
+    for (state, types) in states {
+        page.add(Family::Groups, &[state], types.values().sum::<usize>());
+        for (group_type, count) in types {
+            page.add(Family::GroupsByType, &[group_type, state], count);
+        }
+    }
+}
+
+async fn add_group_sizes(page: &mut Page, shard: &Shard, all: &[Figures]) {
+    for (row, group) in all.iter().flat_map(|shard| &shard.groups).enumerate() {
+        let GroupSummary { group_id, group_type, member_count, .. } = &group.summary;
+        page.add(Family::GroupMembers, &[group_id.as_str(), group_type.as_str()], member_count);
         if row % ROWS_AT_ONCE == 0 {
             shard.reactor.yield_now().await;
         }

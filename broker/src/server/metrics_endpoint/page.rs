@@ -101,7 +101,9 @@ families! {
     Checkpoints: Counter, "checkpoints_total", ["directory"], "Rounds of checkpoints.";
     CheckpointSeconds: Counter, "checkpoint_sync_seconds_total", ["directory"], "What their syncs took.";
     CheckpointSecondsMax: Gauge, "checkpoint_sync_seconds_max", ["directory"], "The longest of them since the start.";
-    Groups: Gauge, "groups", ["state"], "Consumer groups that this broker coordinates.";
+    Groups: Gauge, "groups", ["state"], "Groups that this broker coordinates.";
+    GroupsByType: Gauge, "groups_by_type", ["type", "state"],
+        "The same by type: classic, consumer, share or streams.";
     RemoteStoreUp: Gauge, "remote_store_up", [],
         "1 if this broker can use the remote store, else 0.";
     RemoteRequests: Counter, "remote_requests_total", [],
@@ -149,6 +151,8 @@ families! {
     FollowerLag: Gauge, "follower_lag_records", ["topic", "partition"], "Records that the slowest replica of a partition led here lacks.";
     EndOffset: Gauge, "partition_end_offset", ["topic", "partition"], "End of the visible records of a partition that this broker has a replica of.";
     PartitionBytes: Gauge, "partition_bytes", ["topic", "partition"], "Size of its log here.";
+    GroupMembers: Gauge, "group_members", ["group", "type"],
+        "Members of a group. On the group's coordinator.";
     GroupOffset: Gauge, "group_offset", ["group", "topic", "partition"], "Offset that a group has committed. On the group's coordinator.";
     GroupLag: Gauge, "group_lag_records", ["group", "topic", "partition"], "Records behind that offset, where the coordinator has a replica of the partition.";
     ShareSessions: Gauge, "share_sessions", [], "Open share sessions.";

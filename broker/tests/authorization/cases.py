@@ -26,7 +26,7 @@ BROKER = {"resource_type": 4, "resource_name": "1"}
 RETENTION = [{"name": "retention.ms", "value": "86400001"}]
 USER_QUOTA = {"entity_type": "user", "entity_name": "$missing", "key": "producer_byte_rate"}
 IP_QUOTA = {"entity_type": "ip", "entity_name": "192.0.2.1", "key": "connection_creation_rate"}
-GROUP = {"resource_type": 32, "resource_name": "$group_id"}
+GROUP: dict[str, Any] = {"resource_type": 32, "resource_name": "$group_id"}
 STANDBYS = [{"name": "streams.num.standby.replicas", "value": "1"}]
 JOIN: dict[str, Any] = {
     "member_id": "m", "process_id": "p", "rebalance_timeout_ms": 60_000, "topology": {},
@@ -35,7 +35,7 @@ JOIN: dict[str, Any] = {
     "warmup_tasks": [], "repartition_source_topics": [], "topic_configs": [],
     "copartition_groups": [], "client_tags": None, "task_offsets": None, "task_end_offsets": None,
 }
-QUEUE = {"group_id": "$queue", "topic_name": "$topic", "member_id": "A" * 21 + "Q"}
+QUEUE: dict[str, Any] = {"group_id": "$queue", "topic_name": "$topic", "member_id": "A" * 21 + "Q"}
 CREATE = "Create:Topic Create:Cluster"
 DELETE = "Describe:Topic Delete:Topic Delete:Cluster"
 

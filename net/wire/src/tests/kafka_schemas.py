@@ -27,7 +27,8 @@ def bounds(versions):
 def field_line(field, versions, depth):
     line = f"{'  ' * depth}{snake_case(field['name'])} {field['type']} {versions}"
     if field.get("nullableVersions", "none") != "none":
-        line += f" nullable {field['nullableVersions']}"
+        nullable = field["nullableVersions"]
+        line += " nullable " + (f"{nullable}-{nullable}" if nullable.isdigit() else nullable)
     if str(field.get("ignorable")).lower() == "true":
         line += " ignorable"
     if "tag" in field:

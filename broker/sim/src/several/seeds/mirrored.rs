@@ -109,6 +109,8 @@ impl Mirrored {
     pub(super) fn promote(&mut self, brokers: &mut Brokers) {
         self.on(false, brokers, |copy| copy.client(promote));
         let own = self.on(false, brokers, |copy| copy.client(state));
+        // Aborts the open transaction at the source, too, so that its group offsets are stable.
+        self.on(true, brokers, |source| source.client(|it| async { drop(begin(it).await) }));
         let mut theirs = self.on(true, brokers, |source| source.client(state));
         // A deletion that was not acknowledged may have been undone by an election.
         let (trimmed, start) = (&mut theirs.0[0], own.0[0].start);

@@ -36,6 +36,10 @@ use crate::shard::Shard;
 
 use leadership::is_latest_leader;
 
+/// A follower that is slow for a moment fails one check. librdkafka would pass the resulting
+/// NOT_COORDINATOR to the application.
+const LEADERSHIP_CHECKS_MAX: usize = 3;
+
 /// Kafka's code for a group's refusal.
 pub(super) fn code(error: GroupError) -> ErrorCode {
     match error {
@@ -132,7 +136,8 @@ pub(super) async fn with<T: Send + 'static>(
     coordinators::with(shard, of, group_id, act).await
 }
 
-/// The same, where an outdated answer does harm: who writes exactly once would write again.
+/// Like [`with`], but confirms leadership first. Stale offsets would make an exactly-once
+/// application reprocess records.
 pub(super) async fn with_latest<T: Send + 'static>(
     shard: &Rc<Shard>,
     group_id: &str,
@@ -141,10 +146,12 @@ pub(super) async fn with_latest<T: Send + 'static>(
     let job = move |shard: &Rc<Shard>, coordinator: Rc<Coordinator<Groups>>| {
         let shard = shard.clone();
         async move {
-            match is_latest_leader(&shard, coordinator.log.partition()).await {
-                true => coordinator.with(act),
-                false => Err(ErrorCode::NOT_COORDINATOR),
+            for _ in 0..LEADERSHIP_CHECKS_MAX {
+                if is_latest_leader(&shard, coordinator.log.partition()).await {
+                    return coordinator.with(act);
+                }
             }
+            Err(ErrorCode::NOT_COORDINATOR)
         }
     };
     coordinators::call(shard, of, group_id, job, ()).await

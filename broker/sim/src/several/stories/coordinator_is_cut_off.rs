@@ -2,10 +2,13 @@
 //! tell offsets that its successor has replaced: who reads and writes exactly once would begin
 //! there.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use super::{SEEDS, TOPIC, create, insist};
 use crate::client::{Client, Failure, Member};
+use crate::cluster::{World, run_process};
 use crate::several::Brokers;
 
 const GROUP: &str = "readers";
@@ -47,4 +50,26 @@ fn a_coordinator_that_is_cut_off_tells_no_outdated_offsets() {
         });
         assert_eq!(found, Some(8), "seed {seed}");
     }
+}
+
+#[test]
+fn a_follower_that_pauses_only_delays_an_offset_fetch() {
+    let mut brokers = Brokers::serving(0);
+    create(&mut brokers, 3);
+    let coordinator = brokers.client(|mut client| async move {
+        insist(&mut client, async |client| commit(client, 7).await).await;
+        insist(&mut client, async |client| client.find_coordinator(GROUP).await).await
+    });
+    brokers.wait_in_sync();
+    let (host, found) = (brokers.client_host(), Rc::new(Cell::new(None)));
+    brokers.isolate(brokers.node_at(coordinator) % 3 + 1);
+    let result = found.clone();
+    run_process(&mut brokers.simulation, host, move |reactor| {
+        let (mut client, result) = (Client::new(&reactor, coordinator), result.clone());
+        async move { result.set(client.committed(GROUP, TOPIC, 0).await.ok()) }
+    });
+    brokers.simulation.run_for(Duration::from_millis(1_200));
+    brokers.heal();
+    brokers.simulation.run_for(Duration::from_secs(3));
+    assert_eq!(found.get(), Some(Some(7)));
 }

@@ -193,3 +193,11 @@ fn a_broker_that_steps_down_sends_everybody_away() {
     assert_eq!(shell.join_error(waits), GroupError::NotCoordinator);
     assert_eq!(shell.commit_result(commits), Err(GroupError::NotCoordinator));
 }
+
+/// Trait objects in the state could take these from the released API unnoticed.
+#[test]
+fn the_state_machine_keeps_its_auto_traits() {
+    fn check<T: Send + Sync + Unpin + std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    check::<Groups>();
+    check::<Replay>();
+}

@@ -34,6 +34,7 @@ pub(super) fn start(brokers: &mut Brokers, work: &Work, replicas: i16) {
     let Some(mut rng) = of_seed(brokers.simulation.seed()) else { return };
     brokers.set(&format!("group.consumer.min.session.timeout.ms={SESSION_TIMEOUT_MS}"));
     brokers.set(&format!("group.consumer.session.timeout.ms={SESSION_TIMEOUT_MS}"));
+    brokers.set(&format!("group.consumer.assignment.interval.ms={}", 200 * rng.below(2)));
     if rng.one_in(4) {
         brokers.set("group.consumer.migration.policy=upgrade");
     }
@@ -64,7 +65,7 @@ impl Process {
             let mut consumer = Consumer::draw(self.number, &mut self.rng);
             self.consume(&mut consumer).await;
             self.ownership.borrow_mut().set(self.number, &[]);
-            if !self.rng.one_in(8) {
+            if !self.rng.one_in(16) {
                 _ = consumer.leave(&mut self.client).await;
             }
             self.client.back_off().await;
@@ -84,9 +85,9 @@ impl Process {
 
     /// Takes part until the member restarts, or must drop its partitions.
     async fn consume(&mut self, consumer: &mut Consumer) {
-        while !self.has_converged() && (self.work.is_stopping() || !self.rng.one_in(15)) {
+        while !self.has_converged() && (self.work.is_stopping() || !self.rng.one_in(8)) {
             match self.step(consumer).await {
-                Ok(()) => pause(&self.client, &mut self.rng, 1_000).await,
+                Ok(()) => pause(&self.client, &mut self.rng, 400).await,
                 Err(failure) if ends_membership(consumer, &failure) => return,
                 Err(_) => self.client.back_off().await,
             }

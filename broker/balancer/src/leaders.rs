@@ -85,7 +85,7 @@ fn danger(
     away: &BTreeSet<BrokerId>,
 ) -> Option<String> {
     let count = state.replicas.len();
-    let minimum = image.min_in_sync(image.topic_by_id(id.topic)?, count);
+    let minimum = image.min_in_sync_of(image.topic_by_id(id.topic)?, state);
     let left = state.isr.iter().filter(|broker| !away.contains(broker)).count();
     let remedy = if count == minimum {
         "raise the replication factor, or accept the outage"

@@ -83,7 +83,7 @@ pub(super) fn take_role(
     let has_moved = state.core_on(shard.broker()).is_some_and(|core| core.0 != here);
     let idle = has_moved.then(|| ringlane_controller::Partition { leader: None, ..state.clone() });
     let state = idle.as_ref().unwrap_or(state);
-    let min_in_sync = image.min_in_sync(topic, state.replicas.len());
+    let min_in_sync = image.min_in_sync_of(topic, state);
     let assignment = Assignment { own: shard.broker(), state, min_in_sync };
     if state.isr.contains(&shard.broker()) && image.is_live(shard.broker()) {
         partition.in_sync_at.set(image.version());

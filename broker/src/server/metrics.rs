@@ -229,7 +229,7 @@ impl Roles {
                 if partition.leader == Some(own) {
                     roles.led += 1;
                     roles.out_of_sync += replicas.saturating_sub(in_sync);
-                    let least = image.min_in_sync(topic, replicas);
+                    let least = image.min_in_sync_of(topic, partition);
                     roles.below_min_isr += usize::from(in_sync < least);
                 }
             }

@@ -46,7 +46,7 @@ fn act(image: &mut ClusterImage, loads: &mut CoreLoads, id: PartitionId, action:
             after.leader_epoch.0 += i32::from(before.leader == Some(moved.broker));
         }
     }
-    let (leader, rules) = (after.leader, elections::rules(image, topic, after.replicas.len()));
+    let (leader, rules) = (after.leader, elections::rules(image, topic, &after));
     let electorate = Electorate { image, restart: None };
     if let Some(mut after) = leader_election::settle(before, after, leader, &electorate, rules) {
         reassignment::fence_removed(image, before, &mut after);

@@ -72,7 +72,7 @@ fn change(
     let mut after = before.clone();
     let Some(leader) = decide(image, &mut after) else { return };
     let electorate = Electorate { image, restart: None };
-    let rules = elections::rules(image, topic, after.replicas.len());
+    let rules = elections::rules(image, topic, &after);
     if let Some(after) = leader_election::settle(before, after, Some(leader), &electorate, rules) {
         let after = reassignment::after_election(image, after);
         elections::put(image, id, after);

@@ -66,12 +66,12 @@ impl Brokers for Electorate<'_> {
     }
 }
 
-/// Returns the rules for a partition of `topic` with that many replicas.
-pub(super) fn rules(image: &ClusterImage, topic: &Topic, replica_count: usize) -> Rules {
+/// Returns the rules for a partition of `topic`.
+pub(super) fn rules(image: &ClusterImage, topic: &Topic, partition: &Partition) -> Rules {
     let survives_crash = image.is_durable(topic);
     let all_know_it = || image.brokers().all(|broker| broker.settings.contains_key(BEGAN));
     Rules {
-        min_in_sync: image.min_in_sync(topic, replica_count),
+        min_in_sync: image.min_in_sync_of(topic, partition),
         // From level 2 on, `unclean.rs` compares the logs first.
         allow_unclean: image.metadata_level() < MetadataLevel::V2
             && image.allows_unclean_leader(topic),
@@ -88,7 +88,7 @@ pub(super) fn is_in_doubt(image: &ClusterImage, broker: BrokerId) -> bool {
     }
     image.topics().any(|topic| {
         topic.partitions.iter().filter(|partition| partition.leader.is_none()).any(|partition| {
-            let rules = rules(image, topic, partition.replicas.len());
+            let rules = rules(image, topic, partition);
             leader_election::is_in_doubt(partition, &electorate, rules, broker)
         })
     })
@@ -116,7 +116,7 @@ pub(super) fn reconsider_all(image: &mut ClusterImage, restart: Option<Restart>)
     image.change_topics(|topic| {
         let change = |(index, partition): (i32, &Partition)| {
             let id = PartitionId { topic: topic.id, partition: PartitionIndex(index) };
-            let rules = rules(&deciding, topic, partition.replicas.len());
+            let rules = rules(&deciding, topic, partition);
             reconsider(id, partition, &electorate, rules)
         };
         let changes: Vec<_> = (0..).zip(&topic.partitions).map(change).collect();
@@ -162,7 +162,7 @@ pub(super) fn elect(
     }
     let partition = &topic.partitions[index];
     let electorate = Electorate { image, restart: None };
-    let rules = rules(image, topic, partition.replicas.len());
+    let rules = rules(image, topic, partition);
     let changed = if unclean {
         if partition.leader.is_some() {
             return Err(CommandError::ElectionNotNeeded);

@@ -36,7 +36,7 @@ fn alter(
     let isr = change.isr.iter().map(|&(broker, _)| broker).collect();
     let after = reassignment::advance(image, Partition { isr, ..partition.clone() });
     let electorate = Electorate { image, restart: None };
-    let rules = elections::rules(image, topic, after.replicas.len());
+    let rules = elections::rules(image, topic, &after);
     // The end of a reassignment may remove the leader.
     let keeps_leading = after.isr.contains(&leader);
     let next = || {
@@ -119,7 +119,7 @@ pub(super) fn report_lost(
             after.leader_epoch = LeaderEpoch(after.leader_epoch.0 + 1);
         }
         let electorate = Electorate { image, restart: None };
-        let rules = elections::rules(image, topic, after.replicas.len());
+        let rules = elections::rules(image, topic, &after);
         let elected = elections::reconsider(id, &after, &electorate, rules);
         elections::put(image, id, elected.unwrap_or(after));
     }

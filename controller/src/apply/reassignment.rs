@@ -37,7 +37,7 @@ pub(super) fn reassign(
     check_clean(image, topic, partition, &aimed, asked)?;
     let after = advance(image, aimed);
     let electorate = Electorate { image, restart: None };
-    let rules = elections::rules(image, topic, after.replicas.len());
+    let rules = elections::rules(image, topic, &after);
     let stays = partition.leader.filter(|leader| after.isr.contains(leader));
     let next = || {
         let mut replicas = after.replicas.iter().map(|replica| replica.broker);

@@ -102,7 +102,7 @@ pub(super) fn elect(image: &mut ClusterImage, id: PartitionId) -> Result<(), Com
     let candidates = Election::of(image, id).candidates(image, partition).unwrap_or_default();
     let leader = log_ends::best(&candidates).ok_or(CommandError::EligibleLeadersNotAvailable)?;
     let electorate = Electorate { image, restart: None };
-    let rules = elections::rules(image, topic, partition.replicas.len());
+    let rules = elections::rules(image, topic, partition);
     let after = Partition { isr: Vec::new(), elr: Vec::new(), ..partition.clone() };
     let elected = leader_election::settle(partition, after, Some(leader), &electorate, rules);
     let elected = reassignment::after_election(image, elected.expect("a leader is a change"));

@@ -91,7 +91,7 @@ fn fault(image: &ClusterImage, topic: &Topic, partition: &Partition) -> Option<F
     let (replicas, in_sync) = (partition.replicas.len(), partition.isr.len());
     if partition.leader.is_none() {
         Some(Fault::Offline)
-    } else if in_sync < replicas && in_sync < image.min_in_sync(topic, replicas) {
+    } else if in_sync < replicas && in_sync < image.min_in_sync_of(topic, partition) {
         Some(Fault::BelowMinIsr)
     } else {
         (in_sync + partition.adding.len() < replicas).then_some(Fault::UnderReplicated)

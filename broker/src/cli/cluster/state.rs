@@ -92,9 +92,11 @@ impl State {
         controller.into_iter().chain(brokers).chain(partitions).collect()
     }
 
-    fn problem(&self, topic: &str, info: &PartitionInfo) -> Option<Problem> {
+    /// `replaced` is the number of replicas that a move replaces, which do not raise the minimum.
+    fn problem(&self, topic: &str, info: &PartitionInfo, replaced: usize) -> Option<Problem> {
         let (replicas, in_sync) = (info.replicas.len(), info.isr.len());
-        let least = self.min_in_sync.get(topic).copied().unwrap_or(1).min(replicas);
+        let least = self.min_in_sync.get(topic).copied().unwrap_or(1);
+        let least = least.min(replicas.saturating_sub(replaced));
         if info.leader.is_none() {
             Some(Problem::NoLeader)
         } else if in_sync < least {
@@ -106,8 +108,12 @@ impl State {
 
     /// Returns the partitions that need attention, the worst first.
     fn cases(&self) -> Vec<Case<'_>> {
+        let moving: BTreeMap<_, _> =
+            self.moving.iter().map(|it| ((&it.topic, it.partition), it)).collect();
         let found = self.partitions.iter().filter_map(|((topic, partition), info)| {
-            let problem = self.problem(topic, info)?;
+            let moving = moving.get(&(topic, *partition));
+            let replaced = moving.map_or(0, |it| it.adding.len().min(it.removing.len()));
+            let problem = self.problem(topic, info, replaced)?;
             Some(Case { problem, topic, partition: *partition, info })
         });
         let mut cases: Vec<_> = found.collect();

@@ -129,7 +129,7 @@ fn check(image: &ClusterImage) {
             let in_sync = || partition.isr.iter().chain(&partition.elr);
             assert!(in_sync().all(|id| brokers.contains(id)));
             assert!(partition.elr.iter().all(|id| !partition.isr.contains(id)));
-            let min_in_sync = image.min_in_sync(topic, partition.replicas.len());
+            let min_in_sync = image.min_in_sync_of(topic, partition);
             assert!(partition.elr.is_empty() || partition.isr.len() < min_in_sync);
             let moving = partition.adding.iter().chain(&partition.removing);
             assert!(moving.clone().all(|id| brokers.contains(id)), "what moves is a replica");

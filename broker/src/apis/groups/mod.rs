@@ -24,6 +24,7 @@ pub(super) mod sync_group;
 pub(super) mod txn_offset_commit;
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_wire::ErrorCode;
 
@@ -36,9 +37,10 @@ use crate::shard::Shard;
 
 use leadership::is_latest_leader;
 
-/// A follower that is slow for a moment fails one check. librdkafka would pass the resulting
-/// NOT_COORDINATOR to the application.
-const LEADERSHIP_CHECKS_MAX: usize = 3;
+/// How long a failed leadership check is repeated. A follower that is slow for a moment fails it,
+/// and librdkafka would pass the resulting NOT_COORDINATOR to the application.
+const LEADERSHIP_WAIT: Duration = Duration::from_secs(3);
+const LEADERSHIP_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Kafka's code for a group's refusal.
 pub(super) fn code(error: GroupError) -> ErrorCode {
@@ -146,12 +148,14 @@ pub(super) async fn with_latest<T: Send + 'static>(
     let job = move |shard: &Rc<Shard>, coordinator: Rc<Coordinator<Groups>>| {
         let shard = shard.clone();
         async move {
-            for _ in 0..LEADERSHIP_CHECKS_MAX {
-                if is_latest_leader(&shard, coordinator.log.partition()).await {
-                    return coordinator.with(act);
+            let deadline = shard.reactor.now() + LEADERSHIP_WAIT;
+            while !is_latest_leader(&shard, coordinator.log.partition()).await {
+                if !coordinator.is_loaded() || shard.reactor.now() >= deadline {
+                    return Err(ErrorCode::NOT_COORDINATOR);
                 }
+                shard.reactor.sleep(LEADERSHIP_BACKOFF).await;
             }
-            Err(ErrorCode::NOT_COORDINATOR)
+            coordinator.with(act)
         }
     };
     coordinators::call(shard, of, group_id, job, ()).await

@@ -104,6 +104,7 @@ class Cluster:
                 "controller.listener.names=CONTROLLER",
                 f"default.replication.factor={count}",
                 "ringlane.metrics.listener=",
+                "ringlane.console.listener=",
                 "ringlane.shards=1",
                 "log.segment.delete.delay.ms=0",
                 "remote.log.storage.system.enable=true",
@@ -123,7 +124,7 @@ class Cluster:
         return result.stdout
 
     def create(self, topic: str, partitions: int, *settings: str) -> None:
-        own = [f"--set={one}" for one in ("remote.storage.enable=true", *settings)]
+        own = [f"--config={one}" for one in ("remote.storage.enable=true", *settings)]
         self.must("topic", "create", topic, "--partitions", partitions, *own)
 
     def status(self, topic: str) -> Any:

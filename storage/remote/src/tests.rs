@@ -27,7 +27,7 @@ const NO_LIMIT: Offset = Offset(i64::MAX);
 
 pub(crate) fn simulate(test: impl AsyncFnOnce(Reactor) + 'static) {
     let mut simulation = Simulation::new(Options::seed(1));
-    let host = simulation.host("host", Ipv4Addr::LOCALHOST.into(), 1);
+    let host = simulation.host("host", Ipv4Addr::new(10, 0, 0, 1).into(), 1);
     simulation.block_on(host, |reactor| test(reactor));
 }
 

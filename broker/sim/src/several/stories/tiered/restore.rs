@@ -16,6 +16,8 @@ fn producer_id(brokers: &mut Brokers) -> i64 {
 #[test]
 fn a_second_cluster_is_refused_until_it_takes_over_and_then_restores_the_offsets() {
     let (mut old, store) = cluster(1, 1, &[]);
+    // Producer ids follow the clock, so the new cluster starts with lower ones.
+    old.jump_wall_clock(1, 3_600_000);
     put(&mut old, "one");
     let used = upload_half_of_an_abort(&mut old).identity().id;
     let (objects, mut new) = (store.objects.borrow().clone(), start(2, 3, &store, &[]));
@@ -24,7 +26,8 @@ fn a_second_cluster_is_refused_until_it_takes_over_and_then_restores_the_offsets
     (restore.topic, restore.replication_factor) = (TOPIC.to_owned(), Some(3));
     assert_eq!(create(&mut new, 1).expect_err("refused").code(), Some(ErrorCode::INVALID_CONFIG));
     assert!(call(&mut new, &restore).expect_err("refused").contains("another cluster"));
-    assert!(producer_id(&mut new) <= used && *store.objects.borrow() == objects);
+    assert!(producer_id(&mut new) <= used);
+    assert!(*store.objects.borrow() == objects);
 
     call(&mut new, &TakeOver {}).expect("taken");
     rounds(&mut new);

@@ -59,6 +59,7 @@ def system_calls(name):
 
 def hardening(host):
     run("systemd-analyze", "security", "--offline=yes", "--threshold=20", host.root / UNIT)
+    assert "PrivateTmp" not in unit(host), "records in /tmp would be deleted at every stop"
     allowed = set().union(*map(system_calls, unit(host)["SystemCallFilter"].split()))
     # The broker is the last program of the trace. An old strace has no name for cachestat.
     trace = TRACE.read_text().rpartition("execve(")[2].replace("syscall_0x1c3", "cachestat")

@@ -137,6 +137,7 @@ def refusals(release):
         "voters=1": "fixed at installation",
         "clusterId=other": "fixed at installation",
         "replicas=2": "at least voters",
+        "replicas=4,decommissioned={3}": "take it out of decommissioned",
         "replicaCount=5": "replicaCount",
         "auth.secretName=": "would need no login",
         "config.listeners=x": "sets listeners itself",
@@ -146,10 +147,21 @@ def refusals(release):
     release.apply("external.type=LoadBalancer,external.host=kafka-{id}.test,onePerNode=false")
 
 
+def console_with_tls_alone():
+    release = Release("tls-ringlane", "tls.secretName=alone,replicas=1,voters=1")
+    keys = certificate(WORK / "alone", "DNS:*.tls-ringlane-pods.default.svc.cluster.local")
+    create("Secret", {"name": "alone"}, stringData={file.name: file.read_text() for file in keys.iterdir()})
+    release.apply()
+    pod = release.add_pod()
+    until(lambda: pod.run("curl", "-fsS", "http://127.0.0.1:9480/api/overview"), 30)
+
+
 def checks():
     servers = start_api_server()
     check("helm lint", prepare)
     check("three brokers with default values", install, Release("plain-ringlane", "clusterId=chosen"))
+    remove_hosts()
+    check("the console with TLS and without logins", console_with_tls_alone)
     remove_hosts()
     release = Release("ringlane", SECURED)
     check("three brokers with TLS, logins and racks", install, release)

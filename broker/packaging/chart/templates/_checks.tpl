@@ -10,6 +10,12 @@ voters={{ .Values.voters }} clusterId={{ .Values.clusterId }} protocol={{ includ
   {{- fail "replicas must be at least voters; for a single broker, install with voters=1" }}
 {{- end }}
 
+{{- range .Values.decommissioned }}
+  {{- if lt (int .) (int $.Values.replicas) }}
+    {{- fail (printf "broker %d would run, and could later be removed with its replicas: take it out of decommissioned" (int .)) }}
+  {{- end }}
+{{- end }}
+
 {{- $external := .Values.external }}
 {{- if and $external.enabled (not .Values.auth.secretName) (not $external.allowAnonymous) }}
   {{- fail "external access would need no login: set auth.secretName or external.allowAnonymous" }}

@@ -32,6 +32,10 @@ ssl.keystore.certificate.chain=${directory:/run/tls:tls.crt}
 {{- end }}
 listener.name.controller.ssl.client.auth=required
 listener.name.internal.ssl.client.auth=required
+{{- /* The console takes a listener without a login only if it is named, as INTERNAL has one. */}}
+{{- if not (or .Values.auth.secretName (regexMatch "client.auth|protocol.map" (keys .Values.config | join " "))) }}
+ringlane.http.broker.listener.name=CLIENT
+{{- end }}
 {{- end }}
 {{- if .Values.auth.secretName }}
 sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256

@@ -20,10 +20,11 @@ const upsert = () => ({
       input("password", { type: "password", autocomplete: "new-password", required: true }),
     ),
     field("Mechanism", select("mechanism", ["SCRAM-SHA-512", "SCRAM-SHA-256"])),
+    h("p.muted", "This also replaces a password that the user has for the other mechanism."),
   ],
   async submit({ user, password, mechanism }) {
     await post("user", { user, mechanism }, { password });
-    return `Saved the ${mechanism} password of ${user}.`;
+    return `Saved the password of ${user}.`;
   },
 });
 

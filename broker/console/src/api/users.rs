@@ -32,13 +32,21 @@ pub(super) async fn list(context: Context) -> Reply {
     Ok(Json::of(&rows.collect::<Vec<_>>()))
 }
 
+/// Also replaces the user's other credential, with which the old password would stay valid.
 pub(super) async fn set(context: Context) -> Reply {
     let NewPassword { password } = context.body()?;
     if password.is_empty() {
         return Err(ApiError::invalid("The password is empty."));
     }
-    let users = ScramUsers::new(&context.client);
-    users.set(context.text("user")?, hash(&context)?, &password, ITERATIONS).await?;
+    let (users, user) = (ScramUsers::new(&context.client), context.text("user")?);
+    let (chosen, existing) = (hash(&context)?, users.list().await?);
+    for hash in Hash::ALL {
+        let old = existing.iter().find(|it| it.user == user && it.hash == hash);
+        if old.is_some() || hash == chosen {
+            let iterations = old.and_then(|old| old.iterations.try_into().ok());
+            users.set(user, hash, &password, iterations.unwrap_or(ITERATIONS)).await?;
+        }
+    }
     Ok(Json::done())
 }
 

@@ -55,8 +55,7 @@ impl ScramUsers {
         listed.await
     }
 
-    /// Creates or replaces a credential. The password is salted here, which blocks the shard for
-    /// some milliseconds.
+    /// Creates or replaces a credential. The password is salted here, on a compute thread.
     ///
     /// # Errors
     /// `Refused`: UNACCEPTABLE_CREDENTIAL, CLUSTER_AUTHORIZATION_FAILED.
@@ -69,7 +68,11 @@ impl ScramUsers {
     ) -> Result<(), Error> {
         let mut salt = [0; 24];
         self.client.reactor().fill_secure(&mut salt);
-        let salted_password = hash.salt_password(password, &salt, iterations.into());
+        let password = password.to_owned();
+        let derive = move || hash.salt_password(&password, &salt, iterations.into());
+        let salted_password = self.client.reactor().compute(derive).await;
+        let salted_password = salted_password
+            .map_err(|error| Error::Invalid(format!("cannot hash the password: {error}")))?;
         let upsertions = vec![ScramCredentialUpsertion {
             name: user,
             mechanism: hash.code(),

@@ -106,7 +106,7 @@ const PAGES = {
   "#groups": "orders",
   "#group?id=billing": "No consumer is running.",
   "#transactions": "No transactions",
-  "#moves": "No partition is moving.",
+  "#moves": "Paused",
   "#mirrors": "No mirrors.",
   "#tiering": "Tiered storage is off",
   "#security?tab=acls": "Every client may do everything",
@@ -115,6 +115,7 @@ const PAGES = {
 
 async function appearance(user, page) {
   ringlane("consume orders --until-end --group billing");
+  ringlane("cluster moves --throttle 0");
   await user.open("#security");
   for (const [hash, text] of Object.entries(PAGES)) {
     await page.evaluate((hash) => (location.hash = hash), hash);

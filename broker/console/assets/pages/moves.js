@@ -91,6 +91,12 @@ const cancellation = () => ({
   submit: () => post("moves", {}, "cancel_rebalance").then(() => "The rebalance is cancelled."),
 });
 
+/** @param {Int | null} rate */
+function throttle(rate) {
+  if (rate === null) return "None";
+  return rate === 0 ? "Paused" : byteRate(rate);
+}
+
 /** @param {Balance} status */
 const totals = (status) => [
   status.paused && notice("warn", status.paused),
@@ -103,9 +109,7 @@ const totals = (status) => [
       status.queued_moves > 0 && h("small", ` ${bytes(status.queued_bytes)}`),
     ],
     Completed: count(status.completed_moves),
-    Throttle: status.throttle_bytes_per_second
-      ? byteRate(status.throttle_bytes_per_second)
-      : "None",
+    Throttle: throttle(status.throttle_bytes_per_second),
   }),
 ];
 

@@ -116,7 +116,14 @@ pub(super) async fn create(context: Context) -> Reply {
 }
 
 pub(super) async fn delete(context: Context) -> Reply {
-    context.admin().delete_topic(context.text("topic")?).await?;
+    let topic = context.topic().await?;
+    if topic.is_internal {
+        return Err(ApiError::invalid(
+            "The cluster keeps the state of its groups or transactions in this topic. To delete it \
+             all the same, use ringlane topic delete --internal.",
+        ));
+    }
+    context.admin().delete_topic(&topic.name).await?;
     Ok(Json::done())
 }
 

@@ -166,6 +166,39 @@ fn a_session_has_the_rights_of_its_user_and_ends_with_the_password() {
 }
 
 #[test]
+fn a_new_password_replaces_the_old_one_for_every_mechanism() {
+    let settings =
+        ["ringlane.console.listener=https://0.0.0.0:9480", "ringlane.console.writable=true"];
+    secured(SecurityProtocol::SaslSsl, &settings).client(|client| async move {
+        let admin = log_in(&client, "node", "rose").await;
+        for (bits, password) in [(256, "old"), (512, "new")] {
+            let path = format!("user?user=guest&mechanism=SCRAM-SHA-{bits}");
+            assert_eq!(admin.call("POST", &path, &json!({ "password": password })).await.0, 200);
+        }
+        for (password, status) in [("old", 401), ("new", 200)] {
+            assert_eq!(log_in(&client, "guest", password).await.get("topics").await.0, status);
+        }
+    });
+}
+
+#[test]
+fn internal_topics_are_not_deleted() {
+    let mut brokers = cluster(1);
+    brokers.set("ringlane.console.writable=true");
+    brokers.start();
+    create(&mut brokers, 1);
+    brokers.client(|client| async move {
+        let browser = open(&client);
+        // Looking for the group's coordinator creates the topic.
+        assert_eq!(browser.get("group?id=missing").await.0, 404);
+        for (topic, status) in [("__consumer_offsets", 400), (TOPIC, 200)] {
+            let path = format!("topic?topic={topic}");
+            assert_eq!(browser.call("DELETE", &path, &Value::Null).await.0, status, "{topic}");
+        }
+    });
+}
+
+#[test]
 fn the_console_never_uses_the_certificate_of_its_broker() {
     let mut brokers = secured(SecurityProtocol::Ssl, &["ssl.client.auth=requested"]);
     assert_eq!(get(&mut brokers, 1, 9480, "/api/settings?topic=orders").0, 403);

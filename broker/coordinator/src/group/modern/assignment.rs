@@ -7,7 +7,7 @@ use ringlane_wire::group_records::TargetAssignmentMetadataValue;
 use super::context::Context;
 use super::group::{ModernGroup, RunningAssignment};
 use super::kind::{Kind, Plan, Targets};
-use super::member::{Assignment, Current, Held, MemberState};
+use super::member::{Assignment, Current, Held, Member, MemberState};
 use crate::group::config::millis;
 use crate::group::job::JOB_TIMEOUT;
 use crate::group::records::encode_value;
@@ -84,10 +84,15 @@ impl<K: Kind> ModernGroup<K> {
     ) -> bool {
         let member = &self.members[member_id];
         let is_done = member.is_reconciled_to(self.target_epoch) && !member.must_reconcile;
-        if is_done || may_own_any(owned, &member.current.revoking) {
+        let is_revoking = may_own_any(owned, &member.current.revoking);
+        if is_done || (is_revoking && !member.must_reconcile) {
             return false;
         }
-        let mut next = self.next_step(member_id, owned, cx);
+        let mut next = if is_revoking {
+            self.revoke_unwanted(member, cx)
+        } else {
+            self.next_step(member_id, owned, cx)
+        };
         let has_changed = next.assigned != member.current.assigned;
         if next != member.current {
             next.previous_epoch = member.current.epoch;
@@ -101,6 +106,17 @@ impl<K: Kind> ModernGroup<K> {
         has_changed
     }
 
+    /// Extends a revocation in progress by the topics that the member no longer subscribes to.
+    fn revoke_unwanted(&self, member: &Member<K>, cx: &Context<'_>) -> Current<K::Key> {
+        let mut next = Current { assigned: Held::new(), ..member.current.clone() };
+        for (key, held) in &member.current.assigned {
+            let keeps = self.kind.wants(member, key, cx);
+            let side = if keeps { &mut next.assigned } else { &mut next.revoking };
+            side.entry(key.clone()).or_default().extend(held);
+        }
+        next
+    }
+
     /// Returns what a member holds next, given that it has completed its last revocation.
     fn next_step(
         &self,
@@ -111,12 +127,22 @@ impl<K: Kind> ModernGroup<K> {
         let member = &self.members[member_id];
         let Current { epoch, previous_epoch, .. } = member.current;
         let mut next = Current { epoch, previous_epoch, ..Current::default() };
+        let is_target = |key: &K::Key, partition| {
+            member.target.get(key).is_some_and(|target| target.contains(&partition))
+        };
         for (key, held) in &member.current.assigned {
-            let target = member.target.get(key).filter(|_| self.kind.wants(member, key, cx));
-            for (partition, since) in held {
-                let keeps = target.is_some_and(|target| target.contains(partition));
+            let is_wanted = self.kind.wants(member, key, cx);
+            let (promoted, demoted) = (K::promoted(key), K::demoted(key));
+            for (&partition, &since) in held {
+                let keeps =
+                    is_wanted && promoted.iter().chain([key]).any(|it| is_target(it, partition));
                 let side = if keeps { &mut next.assigned } else { &mut next.revoking };
-                side.entry(key.clone()).or_default().insert(*partition, *since);
+                side.entry(key.clone()).or_default().insert(partition, since);
+                if let Some(key) = demoted.as_ref().filter(|key| is_target(key, partition))
+                    && !K::is_blocked(self, member_id, key, partition)
+                {
+                    next.assigned.entry(key.clone()).or_default().insert(partition, epoch);
+                }
             }
         }
         if K::IS_EXCLUSIVE && may_own_any(owned, &next.revoking) {
@@ -131,6 +157,7 @@ impl<K: Kind> ModernGroup<K> {
                 next.assigned.entry(key.clone()).or_default().insert(partition, next.epoch);
             }
         }
+        drop_promoted::<K>(&mut next.assigned);
         next
     }
 
@@ -141,6 +168,16 @@ impl<K: Kind> ModernGroup<K> {
         let all = wanted.flat_map(|(key, partitions)| partitions.iter().map(move |it| (key, *it)));
         all.filter(|(key, partition)| !member.current.is_assigned(key, *partition)).collect()
     }
+}
+
+/// Removes the partitions that are also held under their [`Kind::promoted`] key.
+fn drop_promoted<K: Kind>(held: &mut Held<K::Key>) {
+    let promoted =
+        held.keys().filter_map(|key| Some((key.clone(), held.get(&K::promoted(key)?)?.clone())));
+    for (key, promoted) in promoted.collect::<Vec<_>>() {
+        held.entry(key).or_default().retain(|partition, _| !promoted.contains_key(partition));
+    }
+    held.retain(|_, partitions| !partitions.is_empty());
 }
 
 /// A member that does not report its partitions may still own all of them.

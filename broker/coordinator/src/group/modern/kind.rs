@@ -79,6 +79,16 @@ pub(crate) trait Kind: Debug + Default + Sized + 'static {
         true
     }
 
+    /// Returns the key that a member exchanges `key` for in one step, without revoking it first.
+    fn promoted(_key: &Self::Key) -> Option<Self::Key> {
+        None
+    }
+
+    /// Returns the key that a member gets already while it revokes `key`.
+    fn demoted(_key: &Self::Key) -> Option<Self::Key> {
+        None
+    }
+
     /// Returns whether a member must wait for a partition of its target.
     fn is_blocked(
         group: &ModernGroup<Self>,

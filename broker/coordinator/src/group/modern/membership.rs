@@ -148,10 +148,13 @@ impl<K: Kind> ModernGroup<K> {
         self.kind.remove_details(&member.profile.details, cx);
         self.last_leave_ms = Some(cx.now.wall_clock_ms);
         self.bump_epoch(cx);
-        cx.split();
         if self.members.is_empty() {
+            // Nothing is left to assign (KAFKA-20442).
+            self.set_target_epoch(self.epoch, cx);
+            self.running = None;
             self.skip_assignment_interval();
         }
+        cx.split();
     }
 
     pub(crate) fn renew_session(&mut self, member_id: &str, cx: &Context<'_>) {
@@ -210,7 +213,11 @@ fn validate_epoch<K: Kind>(
 ) -> Result<(), Error> {
     let current = &member.current;
     let is_subset = |owned: &Assignment<K::Key>| {
-        owned.iter().all(|(key, owned)| owned.iter().all(|it| current.is_assigned(key, *it)))
+        owned.iter().all(|(key, owned)| {
+            let promoted = K::promoted(key);
+            let keys = || promoted.iter().chain([key]);
+            owned.iter().all(|partition| keys().any(|key| current.is_assigned(key, *partition)))
+        })
     };
     let missed_response =
         || epoch == current.previous_epoch && (!K::IS_EXCLUSIVE || owned.is_some_and(is_subset));

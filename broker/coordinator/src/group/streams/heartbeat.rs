@@ -30,8 +30,9 @@ pub fn heartbeat(groups: &mut Groups, request: &Heartbeat, now: Now) -> Written<
         if request.epoch >= JOIN_EPOCH {
             return stay(group, request, cx);
         }
-        group.leave(request.identity(), cx)?;
+        // The member may have been removed for the same failure that it reports.
         note_shutdown(&mut group.kind, request);
+        group.leave(request.identity(), cx)?;
         Ok(Response { epoch: request.epoch, ..Response::default() })
     })
 }

@@ -82,6 +82,15 @@ impl Kind for Streams {
         self.endpoints.take_if(|_| details.endpoint.is_some());
     }
 
+    /// A client that is told to give up a task closes it, and so loses its stores in memory.
+    fn promoted((role, subtopology): &Key) -> Option<Key> {
+        (*role != Role::Active).then(|| (Role::Active, subtopology.clone()))
+    }
+
+    fn demoted((role, subtopology): &Key) -> Option<Key> {
+        (*role == Role::Active).then(|| (Role::Standby, subtopology.clone()))
+    }
+
     /// A task has one active copy in the group, and one copy of any role in a process.
     fn is_blocked(group: &ModernGroup<Self>, member_id: &str, key: &Key, partition: i32) -> bool {
         let process = |id: &str| &group.members()[id].profile.details.process_id;

@@ -1,6 +1,6 @@
 //! Streams groups, driven through their wire messages.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -213,6 +213,44 @@ fn a_process_never_has_two_copies_while_members_and_coordinators_change() {
         }
         assert_eq!((app.copies().len(), &*app.state()), (8, "Stable"));
     }
+}
+
+/// A client keeps a task's state only if one response takes the old role and gives the new one.
+#[test]
+fn a_member_keeps_its_copy_of_a_task_while_its_role_changes() {
+    let mut app = App::new(READY);
+    app.change(|cluster| cluster.settings.standby_count = 1);
+    app.settle(&["a", "b"]);
+    let stateful = |app: &App| {
+        let copies = app.copies().into_iter().filter(|copy| copy.2.starts_with("1_"));
+        BTreeSet::from_iter(copies.map(|(id, _, task)| (id, task)))
+    };
+    let before = stateful(&app);
+    assert_eq!(before.len(), 4);
+    app.try_beat("b", |it| it.member_epoch = -1).expect("valid");
+    let unaware = app.members["a"].clone();
+    app.beat("a");
+    // That response is lost.
+    app.members.insert("a", unaware);
+    app.beat("a");
+    assert_eq!((app.copies().len(), &*app.state()), (6, "Stable"));
+    for id in ["b", "a", "b"].repeat(3) {
+        app.beat(id);
+        app.fail_over();
+        assert_eq!(stateful(&app).iter().filter(|copy| copy.0 == "a").count(), 2);
+    }
+    assert_eq!((stateful(&app), &*app.state()), (before, "Stable"));
+}
+
+#[test]
+fn a_member_that_was_removed_can_still_shut_its_application_down() {
+    let mut app = App::new(READY);
+    app.settle(&["a"]);
+    let leave = |it: &mut Request<'_>| {
+        (it.member_epoch, it.topology, it.shutdown_application) = (-1, None, true);
+    };
+    assert_eq!(app.try_beat("b", leave).err(), Some(ErrorCode::UNKNOWN_MEMBER_ID));
+    assert!(app.beat("a").statuses.contains_key(&Status::ShutdownApplication));
 }
 
 #[test]

@@ -18,6 +18,30 @@ fn a_partition_moves_only_after_its_owner_has_revoked_it() {
 }
 
 #[test]
+fn a_member_that_is_revoking_loses_an_unsubscribed_topic_at_once() {
+    let (mut world, mut ann, mut bob) = (World::new(), member("ann"), member("bob"));
+    world.beat(&mut ann);
+    world.beat(&mut bob);
+    assert_eq!(world.beat(&mut ann.clone()), [0, 1]);
+    ann.request.topics = names(&["other"]);
+    assert_eq!((world.beat(&mut ann), world.beat(&mut bob)), (vec![], vec![]));
+    assert_eq!((world.beat(&mut ann), world.beat(&mut bob)), (vec![], vec![0, 1, 2, 3]));
+}
+
+/// KAFKA-20442
+#[test]
+fn a_member_that_leaves_last_leaves_no_assignment_pending() {
+    let mut world = World::new();
+    let [ann] = world.converge([member("ann")]);
+    world.change(|cluster| cluster.topics.insert(TOPIC, 3_000));
+    world.beat(&mut ann.clone());
+    world.leave(ann, -1);
+    world.run_jobs();
+    world.fail_over();
+    assert_eq!((world.group().epoch, world.group().target_epoch), (4, 4));
+}
+
+#[test]
 fn members_that_are_silent_or_do_not_revoke_are_removed() {
     for (is_silent, timeout_ms) in [(true, 45_000), (false, 20_000)] {
         let (mut world, mut ann, mut bob) = (World::new(), member("ann"), member("bob"));

@@ -4,6 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
+use std::net::IpAddr;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use ringlane_http::Client;
 use ringlane_http::http::Request;
 use ringlane_http::http::request::Builder;
 use ringlane_reactor::{Instant, Reactor};
+use url::Url;
 
 use super::config::{StoreConfig, amazon_endpoint};
 use super::response::element;
@@ -26,6 +28,12 @@ const REREAD: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_secs(1);
 const CONTAINER_SERVICE: &str = "http://169.254.170.2";
 const INSTANCE_SERVICE: &str = "http://169.254.169.254";
+/// Beside loopback, the hosts with which the agents of ECS and EKS may be called without TLS.
+const CONTAINER_HOSTS: [&str; 4] =
+    ["localhost", "169.254.170.2", "169.254.170.23", "[fd00:ec2::23]"];
+/// The keys by which a profile names a source of credentials that is not built.
+const UNSUPPORTED_KEYS: [&str; 4] =
+    ["role_arn", "credential_process", "sso_session", "sso_start_url"];
 
 pub(super) struct Credentials {
     pub(super) key_id: String,
@@ -150,7 +158,18 @@ impl Provider {
         }
         let names = ["aws_access_key_id", "aws_secret_access_key", "aws_session_token"];
         let source = format!("the AWS profile {}", profile_name(&self.config));
-        Ok(Credentials::of(&source, names, |name| profile.get(name).cloned()))
+        let keys = Credentials::of(&source, names, |name| profile.get(name).cloned());
+        // The next source would be another identity than the operator has chosen.
+        let is_chosen = |key: &&str| keys.is_none() || *key == "role_arn";
+        let mut chosen = UNSUPPORTED_KEYS.into_iter().filter(is_chosen);
+        if let Some(key) = chosen.find(|key| profile.contains_key(*key)) {
+            let reason = format!("its {key} is not supported; use keys or a web identity");
+            return Err(no_credentials(&source, reason));
+        }
+        if profile.is_empty() && profile_name(&self.config) != "default" {
+            return Err(no_credentials(&source, "no file has this profile; check AWS_PROFILE"));
+        }
+        Ok(keys)
     }
 
     /// Calls AssumeRoleWithWebIdentity. The token's file is read each time, because it rotates.
@@ -188,6 +207,10 @@ impl Provider {
     }
 
     async fn container_request(&self, url: String) -> Result<Builder, Error> {
+        if !is_confidential(&url) {
+            let reason = "it must use HTTPS, loopback, or the address of the ECS or EKS agent";
+            return Err(no_credentials("the URI in AWS_CONTAINER_CREDENTIALS_*", reason));
+        }
         let token = match self.config.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
             Some(path) => {
                 Some(read(&self.reactor, path).await.map_err(|e| no_credentials(path, e))?)
@@ -202,6 +225,10 @@ impl Provider {
         let service = self.config.variable("AWS_EC2_METADATA_SERVICE_ENDPOINT");
         let service = service.unwrap_or(INSTANCE_SERVICE).trim_end_matches('/');
         let source = "the instance metadata service";
+        let disabled = self.config.variable("AWS_EC2_METADATA_DISABLED");
+        if disabled.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            return Err(no_credentials(source, "AWS_EC2_METADATA_DISABLED is true"));
+        }
         let session = Request::put(format!("{service}/latest/api/token"))
             .header("x-aws-ec2-metadata-token-ttl-seconds", "60");
         let token = self.call(source, session, Bytes::new()).await?;
@@ -222,6 +249,16 @@ impl Provider {
         }
         Ok(String::from_utf8_lossy(response.body()).trim().to_owned())
     }
+}
+
+/// Returns whether a token and credentials may travel to and from `url`.
+pub(super) fn is_confidential(url: &str) -> bool {
+    let Ok(url) = Url::parse(url) else { return false };
+    let host = url.host_str().unwrap_or_default();
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    url.scheme() == "https"
+        || CONTAINER_HOSTS.contains(&host)
+        || address.is_ok_and(|address| address.is_loopback())
 }
 
 /// Returns the region of the settings, the environment or the profile, or else `us-east-1`.

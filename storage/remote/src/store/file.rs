@@ -3,25 +3,58 @@
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Disk, OpenOptions, Reactor};
+use ringlane_reactor::{Disk, OpenOptions, Queue, Reactor, oneshot};
 
 use super::response::Listing;
 use crate::error::{Error, optional};
+use crate::limits::Semaphore;
 
 /// The shard copies this much at a time for the worker that writes it.
 const WRITE_BYTES: usize = 1 << 20;
+/// A mount that hangs keeps a thread for each call, and the shard's logs need the others.
+const CALLS_MAX: usize = 8;
 
 pub(super) struct FileStore {
+    reactor: Reactor,
     disk: Disk,
     root: PathBuf,
+    timeout: Duration,
+    permits: Rc<Semaphore>,
 }
 
 impl FileStore {
-    pub(super) fn new(reactor: &Reactor, root: PathBuf) -> Self {
-        Self { disk: reactor.disk(), root }
+    pub(super) fn new(reactor: &Reactor, root: PathBuf, timeout: Duration) -> Rc<Self> {
+        let (disk, permits) = (reactor.disk(), Semaphore::new(CALLS_MAX));
+        Rc::new(Self { reactor: reactor.clone(), disk, root, timeout, permits })
+    }
+
+    /// Runs `work` on `key` with a deadline. A system call cannot be cancelled, so the work goes on
+    /// after that, and keeps its permit.
+    pub(super) async fn call<T: Send + 'static>(
+        self: &Rc<Self>,
+        key: &str,
+        work: impl AsyncFnOnce(&Self, &str) -> Result<T, Error> + 'static,
+    ) -> Result<T, Error> {
+        let call = async {
+            let (permit, (sender, result)) = (self.permits.acquire().await, oneshot());
+            let (store, key) = (self.clone(), key.to_owned());
+            let work = async move {
+                _ = sender.send(work(&store, &key).await);
+                drop(permit);
+            };
+            self.reactor.spawn(Queue::Replication, work).detach();
+            result.await
+        };
+        let Ok(Some(result)) = self.reactor.timeout(self.timeout, call).await else {
+            let (root, timeout) = (self.root.display(), self.timeout);
+            return Err(Error::Unavailable(format!("{root} has not responded in {timeout:?}")));
+        };
+        result
     }
 
     pub(super) async fn put(&self, key: &str, body: &[u8], if_absent: bool) -> Result<(), Error> {
@@ -50,7 +83,8 @@ impl FileStore {
         // A store that was moved must not be created again.
         self.disk.metadata(&self.root).await?;
         self.disk.create_dir_all(path.parent().unwrap_or(&self.root)).await?;
-        let temporary = path.with_extension("tmp");
+        // An attempt that has timed out may still be writing.
+        let temporary = path.with_extension(format!("{:016x}.tmp", self.reactor.random_u64()));
         if let Err(error) = self.write_and_sync(&temporary, body).await {
             // If this fails, too, the file is collected as an orphan.
             _ = self.disk.remove_file(&temporary).await;

@@ -51,7 +51,7 @@ struct Shared {
 }
 
 enum Backend {
-    File(FileStore),
+    File(Rc<FileStore>),
     S3(Box<S3Store>),
 }
 
@@ -60,7 +60,9 @@ impl Store {
     pub fn new(reactor: &Reactor, config: StoreConfig) -> Self {
         let location = config.location.clone();
         let backend = match &location {
-            Location::File(root) => Backend::File(FileStore::new(reactor, root.clone())),
+            Location::File(root) => {
+                Backend::File(FileStore::new(reactor, root.clone(), config.request_timeout))
+            }
             Location::S3 { bucket, prefix } => {
                 Backend::S3(Box::new(S3Store::new(reactor, bucket, prefix, config)))
             }
@@ -96,7 +98,12 @@ impl Store {
 
     async fn write(&self, key: &str, body: Bytes, if_absent: bool) -> Result<(), Error> {
         let attempt = async || match &self.0.backend {
-            Backend::File(store) => store.put(key, &body, if_absent).await,
+            Backend::File(store) => {
+                let body = body.clone();
+                store
+                    .call(key, async move |store, key| store.put(key, &body, if_absent).await)
+                    .await
+            }
             Backend::S3(store) => store.put(key, &body, if_absent).await,
         };
         self.retry(attempt).await?;
@@ -107,7 +114,10 @@ impl Store {
     /// Reads an object, or exactly the bytes of `range`.
     pub async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, Error> {
         let attempt = async || match &self.0.backend {
-            Backend::File(store) => store.get(key, range.clone()).await,
+            Backend::File(store) => {
+                let range = range.clone();
+                store.call(key, async move |store, key| store.get(key, range).await).await
+            }
             Backend::S3(store) => store.get(key, range.clone()).await,
         };
         let bytes = self.retry(attempt).await?;
@@ -121,7 +131,9 @@ impl Store {
     /// Deletes an object, if it exists.
     pub async fn delete(&self, key: &str) -> Result<(), Error> {
         let attempt = async || match &self.0.backend {
-            Backend::File(store) => store.delete(key).await,
+            Backend::File(store) => {
+                store.call(key, async |store, key| store.delete(key).await).await
+            }
             Backend::S3(store) => store.delete(key).await,
         };
         optional(self.retry(attempt).await).map(drop)
@@ -143,7 +155,9 @@ impl Store {
     /// previous part.
     pub async fn list(&self, directory: &str, token: Option<&str>) -> Result<Listing, Error> {
         let attempt = async || match &self.0.backend {
-            Backend::File(store) => store.list(directory).await,
+            Backend::File(store) => {
+                store.call(directory, async |store, key| store.list(key).await).await
+            }
             Backend::S3(store) => store.list(directory, token).await,
         };
         self.retry(attempt).await
@@ -164,7 +178,11 @@ impl Store {
     /// Removes a directory whose objects were deleted. Only a file system has any.
     pub(crate) async fn remove_directory(&self, directory: &str) -> Result<(), Error> {
         match &self.0.backend {
-            Backend::File(store) => optional(store.remove_directory(directory).await).map(drop),
+            Backend::File(store) => {
+                let removed =
+                    store.call(directory, async |store, key| store.remove_directory(key).await);
+                optional(removed.await).map(drop)
+            }
             Backend::S3(_) => Ok(()),
         }
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use ringlane_http::http::StatusCode;
 use ringlane_http::{Query, Request, Response, ServerConfig, TEXT};
+use ringlane_reactor::sim::{DiskFaults, Options, Simulation};
 
 use super::*;
 use crate::tests::simulate;
@@ -137,6 +138,33 @@ fn a_metadata_service_is_asked_only_after_opting_in() {
 }
 
 #[test]
+fn a_source_that_cannot_be_used_is_not_replaced_by_another_identity() {
+    simulate(async |reactor| {
+        let paths = serve(&reactor).await;
+        let text = "[profile role]\nrole_arn=r\naws_access_key_id=id\naws_secret_access_key=s\n\
+                    [profile process]\ncredential_process=p\n[profile sso]\nsso_session=s\n";
+        reactor.disk().replace(Path::new("/config"), text.as_bytes()).await.unwrap();
+        for (variable, named) in [
+            (("AWS_PROFILE", "role"), "role_arn"),
+            (("AWS_PROFILE", "process"), "credential_process"),
+            (("AWS_PROFILE", "sso"), "sso_session"),
+            (("AWS_PROFILE", "typo"), "typo"),
+            (("AWS_EC2_METADATA_DISABLED", "True"), "AWS_EC2_METADATA_DISABLED"),
+        ] {
+            let store = store(&reactor, true, &[("AWS_CONFIG_FILE", "/config"), variable]);
+            let error = who(&store).await.expect_err(named).to_string();
+            assert!(error.contains(named) && paths.take().is_empty(), "{error}");
+        }
+    });
+}
+
+#[test]
+fn a_container_token_leaves_the_host_only_with_tls() {
+    let urls = [MOCK, "http://[::1]/", "https://host.invalid/", "http://localhost.invalid/", "/"];
+    assert_eq!(urls.map(credentials::is_confidential), [true, true, true, false, false]);
+}
+
+#[test]
 fn errors_name_their_cause_and_only_transient_ones_are_retried() {
     simulate(async |reactor| {
         let paths = serve(&reactor).await;
@@ -156,6 +184,25 @@ fn errors_name_their_cause_and_only_transient_ones_are_retried() {
             assert_eq!(paths.take().len(), requests, "{error}");
         }
     });
+}
+
+#[test]
+fn a_directory_that_hangs_is_unavailable_and_takes_few_threads() {
+    let mut simulation = Simulation::new(Options::seed(1));
+    let host = simulation.host("host", [10, 0, 0, 1].into(), 1);
+    let faults = DiskFaults { latency_max: Duration::from_secs(30), ..DiskFaults::default() };
+    simulation.set_disk_faults(host, faults);
+    let results = simulation.block_on(host, async |reactor: Reactor| {
+        let mut config = StoreConfig::new("file:///mount".parse().unwrap());
+        config.request_timeout = Duration::from_millis(1);
+        let store = Store::new(&reactor, config);
+        let delete = async move |key: u8| store.delete(&key.to_string()).await;
+        let results = reactor.for_each(Queue::Client, 40, (0..40).collect(), delete).await;
+        reactor.sleep(Duration::from_secs(300)).await;
+        results
+    });
+    assert!(results.iter().all(|result| matches!(result, Err(Error::Unavailable(_)))));
+    assert!((1..16).contains(&simulation.disk_operations(host)));
 }
 
 #[test]

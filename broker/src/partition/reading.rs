@@ -245,6 +245,7 @@ impl Partition {
         let remote = self.remote.get().filter(|_| self.leads()).ok_or(ReadError::Closed)?;
         if from >= remote.head().end.max(self.log_start()) {
             // Local segments were lost before their upload. Consumers skip the gap.
+            remote.confirm_gap(self)?;
             return Box::pin(self.read_committed(self.local_log_start(), until, allowed)).await;
         }
         let Allowed { bytes_max, at_least_one, .. } = allowed;

@@ -3,12 +3,12 @@
 //! A read never waits for the store, because one fetch reads many partitions. On a cache miss it
 //! returns nothing and starts a download, whose end wakes the waiting fetches.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_batch::{LogStartOffset, Offset, TimestampMs};
+use ringlane_batch::{LeaderEpoch, LogStartOffset, Offset, TimestampMs};
 use ringlane_reactor::{Instant, Queue};
 use ringlane_remote::{Cache, Error, Head, OnMiss, ReadRequest, Reader, Records};
 use ringlane_storage::{ReadError, TimestampedOffset};
@@ -27,6 +27,8 @@ pub(crate) struct RemoteLog {
     /// `None` if tiered storage is off on this broker.
     cache: Option<Rc<Cache>>,
     head: RefCell<Rc<Head>>,
+    /// The latest epoch in which this leader has found that the store is not ahead of the head.
+    pub(crate) compared_in: Cell<LeaderEpoch>,
     loading: RefCell<BTreeSet<Offset>>,
     failed: RefCell<BTreeMap<Offset, (Instant, Error)>>,
     /// The latest offset whose object was missing or corrupt, until it is read or deleted.
@@ -42,6 +44,7 @@ impl RemoteLog {
                 partition: Rc::downgrade(partition),
                 cache: cache.cloned(),
                 head: RefCell::new(head.clone()),
+                compared_in: Cell::new(LeaderEpoch::NONE),
                 loading: RefCell::default(),
                 failed: RefCell::default(),
                 damage: RefCell::default(),
@@ -64,6 +67,18 @@ impl RemoteLog {
     pub(super) fn is_loading(&self, offset: Offset) -> bool {
         let loading = self.loading.borrow();
         loading.contains(&offset) || loading.len() >= LOADS_MAX
+    }
+
+    /// Checks that the records between the head and the local log are lost. If the cluster's
+    /// metadata went back in time, the store still has them.
+    pub(super) fn confirm_gap(&self, partition: &Partition) -> Result<(), ReadError> {
+        if self.compared_in.get() == partition.leader_epoch() {
+            return Ok(());
+        }
+        let (from, to) = (self.head().end, partition.local_log_start());
+        Err(ReadError::Disk(format!(
+            "offsets {from}..{to} are yet to be found in the remote store"
+        )))
     }
 
     fn cache(&self) -> Result<&Rc<Cache>, ReadError> {

@@ -6,6 +6,7 @@ use ringlane_controller::MetadataLevel;
 use ringlane_remote::Error;
 
 use crate::config::{BrokerConfig, TopicConfig, tiering};
+use crate::coordinator::internal_topic;
 use crate::shard::Shard;
 
 /// Checks the `overrides` of a new topic, or those that the `existing` one is about to get.
@@ -25,6 +26,12 @@ pub(crate) fn check_topic(
     tiering::check_topic(settings, &config, was_enabled)?;
     if was_enabled || !config.remote_storage_enable {
         return Ok(());
+    }
+    if existing.and_then(internal_topic).is_some() {
+        return Err(
+            "An internal topic cannot be tiered: its coordinator reads only the local log."
+                .to_owned(),
+        );
     }
     if image.metadata_level() < MetadataLevel::V2 {
         return Err("Tiered storage needs all nodes upgraded; finish the upgrade first.".to_owned());

@@ -54,7 +54,9 @@ pub(super) async fn evict(partition: &Partition, config: &TopicConfig) -> Result
     if config.remote_log_copy_disable && head.is_empty() && !partition.is_mirror() {
         log.enforce_retention(partition.retention_limit()).await?;
     } else {
-        log.retain(local_retention(config), limit(head.end)).await?;
+        // A mirror compares its last batch with the source's, also while the store is down.
+        let end = partition.log_end().plus(-i64::from(partition.is_mirror()));
+        log.retain(local_retention(config), limit(head.end.min(end))).await?;
     }
     if partition.local_log_start() > before {
         partition.log_start_moved();

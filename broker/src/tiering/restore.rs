@@ -1,8 +1,10 @@
 //! Creates a topic from its manifests. No record is copied: the topic keeps its id, its heads name
 //! the old objects, and its logs start where those end.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use ringlane_batch::TopicId;
 use ringlane_client::remote::{Restore, Restored};
 use ringlane_controller::{
     ClusterImage, Command, Extension, Fence, NewTopic, Outcome, RecordChange, RecordKind,
@@ -18,6 +20,13 @@ use crate::config::{TopicConfig, tiering};
 use crate::shard::Shard;
 use crate::shard::tiering::{head_key, head_record, producer_id_floor};
 
+/// An election writes no manifest, so the old cluster had later leader epochs than the store knows.
+/// A client that has seen one would ignore a lower epoch, and miss the truncation in an equal one.
+const EPOCH_MARGIN: i32 = 100_000;
+/// The same holds for producer ids. A producer that has outlived the old cluster still uses its id,
+/// and would make a new producer's batches look like duplicates.
+const PRODUCER_ID_MARGIN: i64 = 100_000_000;
+
 /// Returns `None` if the store has no such topic, or this cluster has deleted it.
 pub(crate) async fn restore(shard: &Rc<Shard>, call: &Restore) -> Result<Option<Restored>, Error> {
     validate_topic_name(&call.topic).map_err(Error::Config)?;
@@ -30,12 +39,22 @@ pub(crate) async fn restore(shard: &Rc<Shard>, call: &Restore) -> Result<Option<
     if let Some(topic) = image.topic_by_id(stored.id) {
         let mut restored = summary(&stored, topic.replication_factor() as i16);
         restored.existed = true;
+        let is_kept = |id: &&TopicId| image.record(RecordKind::REMOTE_DELETIONS, &id.0).is_none();
+        let hidden = |id| {
+            format!(
+                "the store also has an older topic of this name, with id {id}, which cannot be \
+                 restored while this one exists; `ringlane remote verify` shows both"
+            )
+        };
+        restored.warnings.extend(stored.older_ids.iter().filter(is_kept).map(hidden));
         return Ok(Some(restored));
     }
     let topic = new_topic(shard, &image, &stored, call).map_err(Error::Config)?;
-    let restored = summary(&stored, topic.replication_factor);
+    let mut restored = summary(&stored, topic.replication_factor);
+    restored.warnings.extend(absent_partitions(&stored));
     if !call.dry_run {
-        raise_producer_ids(shard, stored.next_producer_id).await?;
+        let floor = stored.next_producer_id.saturating_add(PRODUCER_ID_MARGIN);
+        raise_producer_ids(shard, floor).await?;
         submit(shard, Extension::TransitionTopics(transition(topic, stored))).await?;
         info!(topic = call.topic, bytes = restored.bytes, "restored from the remote store");
     }
@@ -98,6 +117,18 @@ fn summary(stored: &StoredTopic, replication_factor: i16) -> Restored {
     restored
 }
 
+fn absent_partitions(stored: &StoredTopic) -> Option<String> {
+    let present: BTreeSet<i32> = stored.heads.iter().map(|(index, _)| index.0).collect();
+    let absent = (0..stored.description.partitions).filter(|index| !present.contains(index));
+    let absent: Vec<i32> = absent.collect();
+    (!absent.is_empty()).then(|| {
+        format!(
+            "the store has nothing of partitions {absent:?}, so they start empty at offset 0; \
+             unless they were new, the store or its copy is incomplete"
+        )
+    })
+}
+
 /// Moves new blocks of ids above `floor`, and makes the shards drop the blocks that they hold.
 async fn raise_producer_ids(shard: &Rc<Shard>, floor: i64) -> Result<(), Error> {
     if floor > producer_id_floor(&shard.image.current()) {
@@ -117,9 +148,10 @@ fn transition(topic: NewTopic, stored: StoredTopic) -> Transition {
         RecordChange::put(RecordKind::REMOTE_HEADS, key, value(head.encode())).expecting(None)
     });
     let deletion = RecordChange::delete(RecordKind::REMOTE_DELETIONS, stored.id.0.to_vec());
+    let epoch_min = stored.last_epoch.0.saturating_add(EPOCH_MARGIN);
     Transition {
         records: heads.chain([deletion.expecting(None)]).collect(),
         created: vec![topic],
-        fenced: vec![Fence { topic: stored.id, epoch_min: stored.last_epoch.0.saturating_add(1) }],
+        fenced: vec![Fence { topic: stored.id, epoch_min }],
     }
 }

@@ -104,6 +104,10 @@ impl Round {
         if before.as_ref() != Some(&error) && !is_same_outage {
             error!("uploads are paused, and segments stay on the local disk: {error}");
         }
+        if let (Error::NotOwner(_), Some(archiver)) = (&error, &self.archiver) {
+            // If this cluster gets the store back, another one may have written manifests.
+            archiver.retain(|_| false);
+        }
         self.store_error.replace(Some(error));
     }
 
@@ -116,10 +120,8 @@ impl Round {
         let leader = LeaderInEpoch { shard, partition, epoch: partition.leader_epoch() };
         let has_more =
             partition.leads() && self.note(&leader, self.lead(&leader, topic, &config).await);
-        // A local copy may be the last one if the store is not the one that was uploaded to.
-        let may_evict = matches!(&*self.store_error.borrow(), None | Some(Error::Unavailable(_)));
         if config.remote_storage_enable
-            && may_evict
+            && self.may_evict(partition)
             && let Err(error) = local::evict(partition, &config).await
             && is_online()
         {
@@ -127,6 +129,17 @@ impl Round {
             warn!(%topic, partition, "cannot remove uploaded segments: {error}");
         }
         Some(has_more)
+    }
+
+    /// A local copy may be the last one if the store is not the one that was uploaded to, or has
+    /// lost the partition's objects.
+    fn may_evict(&self, partition: &Partition) -> bool {
+        let errors = self.shard.tiering.errors.borrow();
+        matches!(&*self.store_error.borrow(), None | Some(Error::Unavailable(_)))
+            && !matches!(
+                errors.get(&partition.key),
+                Some(Error::NotFound(_) | Error::Corrupt { .. })
+            )
     }
 
     async fn lead(
@@ -155,7 +168,12 @@ impl Round {
     fn note(&self, leader: &LeaderInEpoch<'_>, result: Result<bool, Error>) -> bool {
         let (partition, errors) = (leader.partition, &self.shard.tiering.errors);
         match &result {
-            Ok(_) => _ = errors.borrow_mut().remove(&partition.key),
+            Ok(_) => {
+                errors.borrow_mut().remove(&partition.key);
+                if let Some(remote) = partition.remote.get() {
+                    remote.compared_in.set(leader.epoch);
+                }
+            }
             Err(error) if self.store_error.borrow().as_ref() == Some(error) => {}
             Err(error) if error.is_of_store() => self.fail(error.clone()),
             Err(error) if *error == Error::Fenced || !heads::leads_in(partition, leader.epoch) => {}

@@ -176,6 +176,8 @@ pub struct Restored {
     pub bytes: u64,
     /// The cluster had this very topic already, and nothing was changed.
     pub existed: bool,
+    /// What the store lacks of the topic, or has beside it.
+    pub warnings: Vec<String>,
 }
 
 /// Between brokers: asks a leader for the producer state at its local log start. Returns a

@@ -186,6 +186,13 @@ impl Turn<'_> {
         }
         let new = Head::of(&*self.cache.manifest(&self.directory, id, OnMiss::Wait).await?);
         let (key, end) = (self.directory.manifest(id), new.end);
+        if end < old.end && !old.is_empty() {
+            return Err(Error::Log(format!(
+                "{key} is newer than this cluster's manifest but lacks its records from offset \
+                 {end}, so nothing is uploaded or deleted; if a cluster that had taken the store \
+                 over wrote it, delete it"
+            )));
+        }
         if !new.is_continued_by(self.leader.log()) || !self.has_last_batch_of(&new).await? {
             return Err(Error::Log(format!(
                 "{key} has records up to offset {end} that this log does not continue, so nothing \

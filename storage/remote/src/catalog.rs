@@ -29,13 +29,15 @@ pub struct StoredTopic {
     pub last_epoch: LeaderEpoch,
     /// No batch has this producer id or a higher one.
     pub next_producer_id: i64,
+    /// The other topics of this name that the store has.
+    pub older_ids: Vec<TopicId>,
     written_ms: i64,
 }
 
 impl StoredTopic {
     fn new(id: TopicId, description: TopicDescription) -> Self {
-        let (heads, last_epoch) = (Vec::new(), LeaderEpoch::NONE);
-        Self { id, description, heads, last_epoch, next_producer_id: 0, written_ms: 0 }
+        let (heads, older_ids, last_epoch) = (Vec::new(), Vec::new(), LeaderEpoch::NONE);
+        Self { id, description, heads, last_epoch, next_producer_id: 0, older_ids, written_ms: 0 }
     }
 
     fn add(&mut self, index: PartitionIndex, manifest: &Manifest) {
@@ -66,8 +68,10 @@ pub async fn topic(cache: &Rc<Cache>, name: &str) -> Result<Option<StoredTopic>,
     for id in topic_ids(cache.store(), name).await? {
         all.extend(load_topic(cache, name, id).await?);
     }
-    let newest = all.into_iter().max_by_key(|(topic, _)| topic.written_ms);
-    newest.map(|(topic, missing)| missing.map_or(Ok(topic), Err)).transpose()
+    all.sort_by_key(|(topic, _)| topic.written_ms);
+    let Some((mut newest, missing)) = all.pop() else { return Ok(None) };
+    newest.older_ids.extend(all.iter().map(|(topic, _)| topic.id));
+    missing.map_or(Ok(Some(newest)), Err)
 }
 
 /// Returns the topic unless it has no manifest at all, and the error of one that is missing.

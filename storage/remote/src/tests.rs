@@ -232,6 +232,39 @@ fn metadata_that_went_back_in_time_catches_up_with_the_store() {
 }
 
 #[test]
+fn a_newer_manifest_that_ends_before_the_head_is_not_adopted() {
+    simulate(async |reactor| {
+        let mut replica = Replica::new(&reactor, 100).await;
+        replica.append([1], 1).await;
+        replica.archive().await.unwrap();
+        let (directory, id) = (Directory::new("t", KEY), replica.head().unwrap().manifest.unwrap());
+        let manifest = replica.cache(0).manifest(&directory, id, OnMiss::Wait).await.unwrap();
+        let foreign = Manifest { id: ObjectId::parse("9-0-0").unwrap(), ..(*manifest).clone() };
+        replica.append([2], 1).await;
+        replica.archive().await.unwrap();
+        replica.log.delete_records_before(Offset(4), HighWatermark(4)).await.unwrap();
+        let object = format::document::encode(&foreign);
+        replica.store.put(&directory.manifest(foreign.id), object).await.unwrap();
+        replica.epoch = LeaderEpoch(1);
+        let result = replica.archive().await;
+        assert_eq!(replica.read(&replica.cache(0), 0).await, Ok(vec![0, 2]));
+        assert!(matches!(result, Err(Error::Log(_))));
+    });
+}
+
+#[test]
+fn a_partition_that_the_store_lacks_altogether_is_a_problem() {
+    simulate(async |reactor| {
+        let mut replica = Replica::new(&reactor, 100).await;
+        replica.policy.topic.partitions = 2;
+        replica.archive().await.unwrap();
+        let reports = verify::topic(&replica.cache(0), "t", Depth::Indexes).await.unwrap();
+        let problems = reports.iter().map(|report| (report.partition, report.problems.len()));
+        assert_eq!(Vec::from_iter(problems), [(0, 0), (1, 1)]);
+    });
+}
+
+#[test]
 fn a_log_with_other_records_at_the_uploaded_end_does_not_continue_the_head() {
     simulate(async |reactor| {
         let mut replica = Replica::new(&reactor, 100).await;

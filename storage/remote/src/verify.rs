@@ -1,6 +1,6 @@
 //! Checks a store against its own manifests. It only reads, and the cluster may be running.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use ringlane_batch::{Offset, batches};
@@ -17,6 +17,8 @@ use crate::tree::Walk;
 const SEGMENTS_AT_ONCE: usize = 8;
 /// The check of a partition ends after this many.
 const PROBLEMS_MAX: usize = 100;
+const ABSENT: &str = "the store has nothing of this partition; a new one appears within \
+                      remote.log.manager.task.interval.ms";
 
 /// How much of each segment is read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -58,18 +60,28 @@ pub struct Report {
 pub async fn topic(cache: &Rc<Cache>, name: &str, depth: Depth) -> Result<Vec<Report>, Error> {
     let mut reports = Vec::new();
     for id in topic_ids(cache.store(), name).await? {
+        let (mut found, mut count) = (BTreeMap::new(), 0);
+        let blank = Report { topic: name.into(), topic_id: id.to_string(), ..Report::default() };
         for index in partitions(cache.store(), name, id).await? {
-            let (topic, topic_id) = (name.to_owned(), id.to_string());
-            let report = Report { topic, topic_id, partition: index.0, ..Report::default() };
+            let report = Report { partition: index.0, ..blank.clone() };
             let directory = Directory::new(name, (id, index));
             let mut check = Check { cache, directory: &directory, depth, report };
             match newest_manifest(cache, &directory).await {
-                Ok(Some(manifest)) => check.run(&manifest).await?,
+                Ok(Some(manifest)) => {
+                    count = count.max(manifest.topic.partitions);
+                    check.run(&manifest).await?;
+                }
                 Ok(None) => continue,
                 Err(error) => check.note(error).await?,
             }
-            reports.push(check.report);
+            found.insert(index.0, check.report);
         }
+        let absent = (0..count).filter(|partition| !found.contains_key(partition));
+        for partition in Vec::from_iter(absent.take(PROBLEMS_MAX)) {
+            let problems = vec![ABSENT.to_owned()];
+            found.insert(partition, Report { partition, problems, ..blank.clone() });
+        }
+        reports.extend(found.into_values());
     }
     Ok(reports)
 }

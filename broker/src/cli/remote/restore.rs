@@ -71,6 +71,11 @@ impl Restore {
                 .to_owned()
                 .into());
         }
+        for topic in &topics {
+            for warning in &topic.warnings {
+                tell(&format!("Warning: {}: {warning}", topic.topic));
+            }
+        }
         if self.json { print_json(&json!(topics)) } else { print(self.table(&topics)) }
     }
 

@@ -2,6 +2,7 @@
 
 mod elections;
 mod lifecycle;
+mod mirrors;
 mod restore;
 
 use std::rc::Rc;
@@ -9,7 +10,9 @@ use std::time::Duration;
 
 use ringlane_client::manage::Call;
 use ringlane_reactor::sim::Options;
-use ringlane_wire::messages::ManageRequest;
+use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
+use ringlane_wire::messages::{IncrementalAlterConfigsRequest, ManageRequest};
 
 use super::{TOPIC, insist};
 use crate::client::{
@@ -43,6 +46,26 @@ fn create(brokers: &mut Brokers, replicas: i16) -> Result<(), Failure> {
     let settings =
         [("remote.storage.enable", "true".into()), ("local.retention.bytes", "0".into())];
     brokers.client(|mut client| async move { client.create_topic_with(&topic, &settings).await })
+}
+
+fn alter(brokers: &mut Brokers, name: &'static str, value: &'static str) -> ErrorCode {
+    alter_topic(brokers, TOPIC, name, value)
+}
+
+fn alter_topic(
+    brokers: &mut Brokers,
+    topic: &'static str,
+    name: &'static str,
+    value: &'static str,
+) -> ErrorCode {
+    brokers.client(move |mut client| async move {
+        let configs = vec![AlterableConfig { name, config_operation: 0, value: Some(value) }];
+        let resources =
+            vec![AlterConfigsResource { resource_type: 2, resource_name: topic, configs }];
+        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+        let frame = client.ask(&request).await.expect("a good network");
+        decode::<IncrementalAlterConfigsRequest<'_>>(&frame).responses[0].error_code
+    })
 }
 
 fn offset(brokers: &mut Brokers, timestamp: i64) -> i64 {

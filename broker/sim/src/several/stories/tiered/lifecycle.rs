@@ -2,25 +2,11 @@
 
 use ringlane_client::remote::Describe;
 use ringlane_reactor::sim::CrashKind;
-use ringlane_wire::ErrorCode;
-use ringlane_wire::messages::IncrementalAlterConfigsRequest;
-use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 
 use super::*;
 use crate::client::admin::delete_records;
 use crate::several::object_store::audit;
 use crate::several::stories::put;
-
-fn alter(brokers: &mut Brokers, name: &'static str, value: &'static str) -> ErrorCode {
-    brokers.client(move |mut client| async move {
-        let configs = vec![AlterableConfig { name, config_operation: 0, value: Some(value) }];
-        let resources =
-            vec![AlterConfigsResource { resource_type: 2, resource_name: TOPIC, configs }];
-        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-        let frame = client.ask(&request).await.expect("a good network");
-        decode::<IncrementalAlterConfigsRequest<'_>>(&frame).responses[0].error_code
-    })
-}
 
 fn with_two_remote_records() -> (Brokers, Rc<ObjectStore>) {
     let (mut brokers, store) = cluster(1, 1, &["log.retention.check.interval.ms=500"]);
@@ -124,4 +110,31 @@ fn a_fetch_ends_at_its_deadline_while_the_store_stalls() {
     assert!((500..600).contains(&(brokers.simulation.now() - began).as_millis()));
     store.held.set(None);
     assert_eq!(brokers.client(fetch), 1);
+}
+
+#[test]
+fn local_copies_stay_while_the_manifest_is_missing() {
+    let (mut brokers, store) = cluster(1, 1, &[]);
+    alter(&mut brokers, "local.retention.bytes", "-2");
+    alter(&mut brokers, "segment.bytes", "100");
+    for value in ["one", "two"] {
+        put(&mut brokers, value);
+    }
+    rounds(&mut brokers);
+    assert_eq!(offset(&mut brokers, LATEST_TIERED), 0);
+    brokers.stop([1]);
+    store.objects.borrow_mut().retain(|key, _| key.ends_with("cluster.json"));
+    brokers.start();
+    alter(&mut brokers, "local.retention.bytes", "0");
+    rounds(&mut brokers);
+    assert_eq!(offset(&mut brokers, EARLIEST_LOCAL), 0);
+}
+
+#[test]
+fn an_internal_topic_is_never_tiered() {
+    let (mut brokers, _store) = cluster(1, 1, &[]);
+    begin(&mut brokers, "id", "one");
+    let mut set = |name, value| alter_topic(&mut brokers, "__transaction_state", name, value);
+    assert_eq!(set("cleanup.policy", "delete"), ErrorCode::NONE);
+    assert_eq!(set("remote.storage.enable", "true"), ErrorCode::INVALID_CONFIG);
 }

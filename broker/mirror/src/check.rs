@@ -174,7 +174,7 @@ async fn sample(source: &Source, planned: &Planned) -> Result<Option<String>> {
     let ranges = records::ranges(source, &targets).await.into_iter().collect::<Result<Vec<_>>>()?;
     let index = ranges.iter().position(|(start, end)| start < end).unwrap_or(0);
     let Some(target) = targets.get(index) else { return Ok(None) };
-    let fetched = records::read_committed(source, *target, ranges[index].0, 1).await?;
+    let fetched = records::read(source, *target, ranges[index].0, Bound::LastStable, 1).await?;
     batch::parse(&fetched.batches).map_err(Error::Source)?;
     let stable = records::list(source, &targets, Bound::LastStable).await;
     let open = stable.into_iter().zip(&ranges).position(|(at, it)| at.is_ok_and(|at| at < it.1));

@@ -143,15 +143,17 @@ fn fetch_request<'a>(reads: &[Read<'a>], options: FetchOptions, version: i16) ->
     }
 }
 
-/// Reads one partition as a `read_committed` consumer.
-pub(crate) async fn read_committed(
+/// Reads one partition up to its last stable offset or its high watermark.
+pub(crate) async fn read(
     source: &Source,
     target: Target<'_>,
     offset: i64,
+    until: Bound,
     bytes_max: usize,
 ) -> Result<Fetched> {
     let connection = source.node(Purpose::Fetch, target.leader.node).await?;
-    let options = FetchOptions { bytes_max, wait: Duration::ZERO, read_committed: true };
+    let read_committed = until == Bound::LastStable;
+    let options = FetchOptions { bytes_max, wait: Duration::ZERO, read_committed };
     let read = Read { target, offset, last_epoch: -1, bytes_max };
     let (mut results, pause) = fetch(&connection, &[read], options).await?;
     source.reactor.sleep(pause).await;

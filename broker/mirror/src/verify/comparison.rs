@@ -9,11 +9,12 @@ use ringlane_client::mirror::Audit;
 
 use super::digests::{Digest, digests};
 use super::ledger::{Ledger, Pair};
+use crate::batch;
 use crate::error::{Error, Result};
 use crate::host::{Committed, Replica};
 use crate::source::records::{self, Bound, Target};
-use crate::source::{Source, SourceTopic};
-use crate::stored::Link;
+use crate::source::{Source, SourceTopic, admin};
+use crate::stored::{Link, Stop};
 
 const READ_BYTES: usize = 1 << 20;
 const BACKOFF: Duration = Duration::from_millis(100);
@@ -34,12 +35,22 @@ struct Side {
     records: VecDeque<Digest>,
 }
 
+/// What the image says about the partition.
+pub(super) struct Subject {
+    /// Of the copy's cluster.
+    pub(super) cluster_id: String,
+    pub(super) link: Link,
+    /// Where it was promoted. Later records of the copy are its own.
+    pub(super) fork: Option<i64>,
+    pub(super) stop: Option<Stop>,
+}
+
 pub(super) struct Comparison {
     source: Rc<Source>,
     replica: Rc<dyn Replica>,
-    link: Link,
-    /// Where the partition was promoted. Later records of the copy are its own.
-    fork: Option<i64>,
+    subject: Subject,
+    /// The source's records from here on were never copied, so the copy has not compacted them.
+    lost_from: Option<i64>,
     topic: Option<SourceTopic>,
     sides: [Side; 2],
     ledger: Ledger,
@@ -49,12 +60,11 @@ impl Comparison {
     pub(super) fn new(
         source: Rc<Source>,
         replica: Rc<dyn Replica>,
-        link: Link,
-        fork: Option<i64>,
+        subject: Subject,
         window_ms: i64,
     ) -> Self {
-        let ledger = Ledger::new(window_ms, replica.is_compacted());
-        Self { source, replica, link, fork, topic: None, sides: Default::default(), ledger }
+        let (ledger, sides) = (Ledger::new(window_ms, replica.is_compacted()), Default::default());
+        Self { source, replica, subject, lost_from: None, topic: None, sides, ledger }
     }
 
     pub(super) async fn run(mut self) -> Result<Audit> {
@@ -62,23 +72,64 @@ impl Comparison {
         let [theirs, own] = &self.sides;
         let (start, source_end) = (theirs.start.max(own.start), theirs.high_watermark);
         // After a promotion, a record that only the source has is lost. Before, it is lag.
-        let end = if self.fork.is_some() { theirs.until } else { theirs.until.min(own.until) };
+        let is_promoted = self.subject.fork.is_some();
+        let end = if is_promoted { theirs.until } else { theirs.until.min(own.until) };
         self.compare_bounds(start);
-        self.merge(end).await?;
-        if self.ledger.has_unexplained() {
-            // Records that arrived meanwhile may have caused the compaction.
-            self.advance(true).await?;
+        if let Some(fork) = self.subject.fork.filter(|fork| *fork < source_end)
+            && !self.is_copied_back().await?
+        {
+            self.lost_from = Some(fork);
+            self.find_unstable(fork.max(end), source_end).await?;
+        }
+        loop {
             self.merge(end).await?;
+            if self.ledger.has_unexplained() {
+                // Records that arrived meanwhile may have caused the compaction.
+                self.advance(true).await?;
+                self.merge(end).await?;
+            }
+            if !self.ledger.end_pass() {
+                break;
+            }
+            self.sides = Default::default();
+            self.advance(true).await?;
         }
         let mut audit = self.ledger.finish();
         (audit.start, audit.end, audit.source_end) = (start.min(end), end, source_end);
         Ok(audit)
     }
 
+    /// Returns whether the source has become a mirror of the promoted topic.
+    async fn is_copied_back(&self) -> Result<bool> {
+        let lineage = admin::lineage(&self.source, &self.subject.cluster_id).await?;
+        Ok(lineage.topics.get(&self.subject.link.source_name).is_some_and(|it| it.forks.is_none()))
+    }
+
+    /// Looks for a record that an open transaction of the source hides from the comparison.
+    async fn find_unstable(&mut self, mut from: i64, end: i64) -> Result<()> {
+        while from < end {
+            let (target, until, before) = (self.target()?, Bound::HighWatermark, from);
+            let fetched = records::read(&self.source, target, from, until, READ_BYTES).await?;
+            let mut rest = &fetched.batches[..];
+            while let Some(next) = batch::parse(rest).map_err(Error::Source)? {
+                if !next.is_control() {
+                    let reason = "the copy lacks the record, which is not stable at the source";
+                    self.ledger.differ(from, reason);
+                    return Ok(());
+                }
+                (rest, from) = (&rest[next.len()..], from.max(next.next_offset().0));
+            }
+            if from == before {
+                return Err(Error::Source(format!("offset {from} cannot be read")));
+            }
+        }
+        Ok(())
+    }
+
     fn compare_bounds(&mut self, start: i64) {
         let [theirs, own] = &self.sides;
-        let copied = self.fork.unwrap_or(own.high_watermark);
-        if self.topic.as_ref().is_some_and(|topic| topic.replaces(self.link.source_id)) {
+        let copied = self.subject.fork.unwrap_or(own.high_watermark);
+        if self.topic.as_ref().is_some_and(|topic| topic.replaces(self.subject.link.source_id)) {
             self.ledger.differ(start, "the source's topic was re-created");
         }
         if theirs.high_watermark < copied {
@@ -86,6 +137,10 @@ impl Comparison {
         }
         if (1..theirs.start).contains(&self.replica.offsets().end.0) {
             self.ledger.differ(copied, "the source has trimmed records that the copy lacks");
+        }
+        // The source may have removed the records that differ.
+        if let Some(stop) = &self.subject.stop {
+            self.ledger.differ(copied, &format!("the partition is stopped: {}", stop.reason));
         }
     }
 
@@ -97,8 +152,11 @@ impl Comparison {
                 self.source.reactor.yield_now().await;
             }
             let Some((offset, pair)) = self.pop() else { break };
-            let is_own = pair[SOURCE].is_none() && self.fork.is_some_and(|fork| offset >= fork);
-            if offset < end && !is_own {
+            let is_from = |first: Option<i64>| first.is_some_and(|first| offset >= first);
+            let is_own = pair[SOURCE].is_none() && is_from(self.subject.fork);
+            if offset < end && !is_own && is_from(self.lost_from) {
+                self.ledger.add_exact(pair);
+            } else if offset < end && !is_own {
                 self.ledger.add(pair);
             } else if offset < end || self.ledger.has_unexplained() {
                 self.ledger.supersede(&pair);
@@ -147,12 +205,12 @@ impl Comparison {
     }
 
     fn target(&self) -> Result<Target<'_>> {
-        Target::new(&self.link.source_name, self.topic.as_ref(), self.replica.key().1.0)
+        Target::new(&self.subject.link.source_name, self.topic.as_ref(), self.replica.key().1.0)
     }
 
     async fn locate(&mut self) -> Result<()> {
         // The copy first, because it never passes the source.
-        let (own, name) = (self.replica.offsets(), self.link.source_name.as_str());
+        let (own, name) = (self.replica.offsets(), self.subject.link.source_name.as_str());
         self.topic = self.source.metadata(Some(&[name])).await?.remove(name);
         let (target, mut theirs) = (self.target()?, [0; 3]);
         for (index, at) in
@@ -175,8 +233,8 @@ impl Comparison {
         let read = if index == COPY {
             self.replica.read_committed(Offset(from), READ_BYTES).await?
         } else {
-            let fetched = records::read_committed(&self.source, self.target()?, from, READ_BYTES);
-            let fetched = fetched.await?;
+            let (target, until) = (self.target()?, Bound::LastStable);
+            let fetched = records::read(&self.source, target, from, until, READ_BYTES).await?;
             Committed { batches: fetched.batches.into(), aborted: fetched.aborted }
         };
         let fault = if index == COPY { Error::Unavailable } else { Error::Source };

@@ -1,7 +1,8 @@
 //! Tallies the records of both sides by time window, and finds the first difference.
 //!
 //! Each cluster compacts on its own schedule. A record that only one side has is therefore no
-//! difference if it is a tombstone, or if a later record has its key.
+//! difference if it is a tombstone, or if a later record has its key. If too many keys await that
+//! proof, a pass follows only the lowest hashes, and leaves the others to further passes.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,6 @@ use ringlane_client::mirror::{Audit, Difference, Tally, Window};
 use super::digests::Digest;
 
 const WINDOWS_MAX: usize = 256;
-/// Further records of one side count as compacted without proof.
 const UNEXPLAINED_MAX: usize = 1 << 18;
 
 /// The source's and the copy's record at one offset. At least one is there.
@@ -23,13 +23,16 @@ pub(super) struct Ledger {
     windows: BTreeMap<i64, [Tally; 2]>,
     /// By key: the records of one side that no later record has replaced yet.
     unexplained: BTreeMap<u64, Pair>,
+    /// The keys that this pass follows. Only the first begins with 0.
+    first_key: u64,
+    last_key: u64,
     compacted: u64,
     difference: Option<Difference>,
 }
 
 impl Ledger {
     pub(super) fn new(window_ms: i64, is_compacted: bool) -> Self {
-        Self { window_ms: window_ms.max(1), is_compacted, ..Self::default() }
+        Self { window_ms: window_ms.max(1), is_compacted, last_key: u64::MAX, ..Self::default() }
     }
 
     pub(super) fn has_unexplained(&self) -> bool {
@@ -39,22 +42,45 @@ impl Ledger {
     /// Notes that earlier records with these keys may be compacted.
     pub(super) fn supersede(&mut self, pair: &Pair) {
         for key in pair.iter().flatten().filter_map(|record| record.key) {
-            self.compacted += u64::from(self.unexplained.remove(&key).is_some());
+            self.unexplained.remove(&key);
         }
     }
 
     /// Takes pairs in the order of their offsets.
     pub(super) fn add(&mut self, pair: Pair) {
-        self.supersede(&pair);
         let record = match pair {
             [Some(record), None] | [None, Some(record)] if self.is_compacted => record,
-            _ => return self.count(pair),
+            _ => return self.add_exact(pair),
         };
-        let needs_proof = !record.is_tombstone && self.unexplained.len() < UNEXPLAINED_MAX;
-        match record.key.filter(|_| needs_proof) {
-            Some(key) => _ = self.unexplained.insert(key, pair),
-            None => self.compacted += 1,
+        self.supersede(&pair);
+        self.compacted += u64::from(self.first_key == 0);
+        let needs_proof =
+            |key: &u64| !record.is_tombstone && (self.first_key..=self.last_key).contains(key);
+        if let Some(key) = record.key.filter(needs_proof) {
+            self.unexplained.insert(key, pair);
         }
+        if self.unexplained.len() > UNEXPLAINED_MAX
+            && let Some((highest, _)) = self.unexplained.pop_last()
+        {
+            self.last_key = highest - 1;
+        }
+    }
+
+    /// Like [`Self::add`], where compaction is no excuse.
+    pub(super) fn add_exact(&mut self, pair: Pair) {
+        self.supersede(&pair);
+        if self.first_key == 0 {
+            self.count(pair);
+        }
+    }
+
+    /// Counts what stays unexplained. Returns whether all pairs must be added again.
+    pub(super) fn end_pass(&mut self) -> bool {
+        self.compacted = self.compacted.saturating_sub(self.unexplained.len() as u64);
+        std::mem::take(&mut self.unexplained).into_values().for_each(|pair| self.count(pair));
+        let Some(first_key) = self.last_key.checked_add(1) else { return false };
+        (self.first_key, self.last_key) = (first_key, u64::MAX);
+        true
     }
 
     fn count(&mut self, pair: Pair) {
@@ -92,8 +118,7 @@ impl Ledger {
         }
     }
 
-    pub(super) fn finish(mut self) -> Audit {
-        std::mem::take(&mut self.unexplained).into_values().for_each(|pair| self.count(pair));
+    pub(super) fn finish(self) -> Audit {
         let window =
             |(start_ms, [source, copy]): (i64, [Tally; 2])| Window { start_ms, source, copy };
         let mut audit = Audit::default();
@@ -113,10 +138,14 @@ mod tests {
         Some(Digest { offset, timestamp, key: Some(key), is_tombstone: false, checksum })
     }
 
-    fn audit(is_compacted: bool, pairs: impl IntoIterator<Item = Pair>) -> Audit {
+    fn audit(is_compacted: bool, pairs: impl IntoIterator<Item = Pair> + Clone) -> Audit {
         let mut ledger = Ledger::new(10, is_compacted);
-        pairs.into_iter().for_each(|pair| ledger.add(pair));
-        ledger.finish()
+        loop {
+            pairs.clone().into_iter().for_each(|pair| ledger.add(pair));
+            if !ledger.end_pass() {
+                return ledger.finish();
+            }
+        }
     }
 
     #[test]
@@ -125,6 +154,16 @@ mod tests {
         assert_eq!(audit(false, pairs).difference.unwrap().offset, 0);
         let compacted = audit(true, pairs);
         assert_eq!((compacted.compacted, compacted.difference.unwrap().offset), (1, 1));
+    }
+
+    #[test]
+    fn a_missing_record_is_found_among_more_compacted_keys_than_fit() {
+        let keys = UNEXPLAINED_MAX as i64 + 1;
+        let old = (0..keys).map(|key| [None, record(key, key as u64)]);
+        let new = (0..keys - 1).map(|key| [record(keys + key, key as u64); 2]);
+        let audit = audit(true, old.chain(new));
+        assert_eq!(audit.difference.unwrap().offset, keys - 1);
+        assert_eq!(audit.compacted, keys as u64 - 1);
     }
 
     #[test]

@@ -17,8 +17,8 @@ use ringlane_reactor::{Instant, Notify, Queue, Reactor};
 use crate::error::{Error, Result};
 use crate::host::Host;
 use crate::source::Source;
-use crate::stored::{self, Mirror};
-use comparison::Comparison;
+use crate::stored::{self, Cause, Mirror};
+use comparison::{Comparison, Subject};
 
 const POLL: Duration = Duration::from_millis(250);
 const LEASE: Duration = Duration::from_secs(10);
@@ -85,9 +85,15 @@ impl Audits {
         let key = (id, PartitionIndex(call.partition));
         let replica =
             host.replica(key).ok_or_else(|| Error::unavailable("the leader has changed"))?;
-        let fork = stored::fork(&image, key).filter(|_| !stored::is_mirror(&image, id));
+        let is_mirror = stored::is_mirror(&image, id);
+        let subject = Subject {
+            cluster_id: image.cluster_id().to_owned(),
+            link,
+            fork: stored::fork(&image, key).filter(|_| !is_mirror),
+            stop: stored::stop(&image, key).filter(|it| is_mirror && it.cause != Cause::Skipping),
+        };
         let source = self.source(host.reactor(), mirror);
-        Ok((source.clone(), Comparison::new(source, replica, link, fork, call.window_ms)))
+        Ok((source.clone(), Comparison::new(source, replica, subject, call.window_ms)))
     }
 
     fn source(&self, reactor: &Reactor, mirror: Mirror) -> Rc<Source> {

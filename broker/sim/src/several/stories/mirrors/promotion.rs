@@ -35,6 +35,17 @@ fn transactions_keep_their_outcome_and_open_ones_are_aborted() {
 }
 
 #[test]
+fn an_open_transaction_hides_no_forgotten_producer_from_verify() {
+    let mut pair = Pair::new(1, 1);
+    pair.source(|source| transact(source, "open", None));
+    pair.mirror();
+    pair.promote(false);
+    assert_eq!(pair.first_difference(), None);
+    pair.source(|source| write(source, "late"));
+    assert_eq!(pair.first_difference(), Some(1));
+}
+
+#[test]
 fn leader_epochs_pass_those_of_the_source() {
     let mut pair = Pair::new(1, 1);
     for _ in 0..3 {

@@ -104,6 +104,11 @@ impl Groups {
             if known.has_members {
                 warnings.push(format!("group {id} still has members at the source; stop them"));
             }
+            if known.keeps_own(&wanted[id]) && (due.is_empty() || !local.has_members) {
+                warnings.push(format!(
+                    "group {id} keeps offsets that were committed here and differ from the source's"
+                ));
+            }
             if !local.has_members {
                 commits.extend(split(due, commit_bytes).into_iter().map(|it| (id.clone(), it)));
             } else if !due.is_empty() {
@@ -129,8 +134,9 @@ impl Groups {
             let topic = &topics.get(&theirs.topic)?.topic;
             let key = (topic.id, PartitionIndex(theirs.partition));
             let position = positions.get(&key).filter(|position| !position.is_undecided)?;
-            // The source's offsets then count other records than the copy has.
-            if stored::stop(image, key).is_some_and(|stop| stop.cause != Cause::Trimmed) {
+            // Otherwise the source's offsets may count other records than the copy has.
+            let stop = stored::stop(image, key);
+            if !stop.map_or(position.is_checked, |stop| stop.cause == Cause::Trimmed) {
                 return None;
             }
             let offset = theirs.offset.min(position.high_watermark);
@@ -163,6 +169,11 @@ impl Known {
             }
         }
         due
+    }
+
+    /// Returns whether [`Self::due`] has left an offset alone that differs from the source's.
+    fn keeps_own(&self, wanted: &[Wanted]) -> bool {
+        wanted.iter().any(|(key, _)| self.history.get(key).is_some_and(|it| !it.is_written))
     }
 
     fn note_written(&mut self, wanted: &[Wanted]) {

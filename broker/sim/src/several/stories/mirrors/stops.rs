@@ -40,6 +40,37 @@ fn a_truncated_source_stays_stopped_after_the_evidence_is_gone() {
 }
 
 #[test]
+fn a_stopped_partition_is_not_equal_after_the_evidence_is_gone() {
+    let mut pair = truncated();
+    pair.alter(Change::Resume);
+    pair.reaches(TopicState::Stopped, "truncated to offset 1");
+    pair.source(|source| (write(source, "x y z"), trim(source, 3)));
+    assert_eq!(pair.first_difference(), Some(3));
+}
+
+#[test]
+fn group_offsets_in_a_recreated_topic_are_not_copied() {
+    for is_forced in [false, true] {
+        let mut pair = Pair::new(1, 1);
+        pair.source(|source| (write(source, "a b c"), commit(source, 1)));
+        pair.mirror();
+        pair.until(|pair| committed(&mut pair.copy) == Some(1));
+        pair.alter(Change::Pause);
+        pair.source(|source| {
+            source.client(async |mut it| it.delete_topic(TOPIC).await.unwrap());
+            (create(source, 1), write(source, "x y z"), commit(source, 3))
+        });
+        if is_forced {
+            pair.promote(true);
+        } else {
+            pair.alter(Change::Resume);
+            pair.reaches(TopicState::Stopped, "re-created");
+        }
+        assert_eq!(committed(&mut pair.copy), Some(1));
+    }
+}
+
+#[test]
 fn a_source_that_has_grown_again_in_the_same_epoch_is_found_out() {
     let mut pair = truncated();
     pair.source(|source| (write(source, "b y"), write(source, "z")));

@@ -112,6 +112,11 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Option<BatchView<'_>>, String> {
     Ok(Some(batch))
 }
 
+/// Returns whether compaction has removed records between `end` and the end of `batch`.
+pub(crate) fn lacks_records(batch: &BatchView<'_>, end: Offset) -> bool {
+    batch.base_offset() > end || batch.record_count() <= batch.last_offset_delta()
+}
+
 /// Covers everything that a consumer sees of a record.
 pub(crate) fn digest(record: &Record<'_>) -> u64 {
     let mut hasher = SipHasher13::new();

@@ -68,8 +68,14 @@ pub trait Replica {
     fn is_leading(&self) -> bool;
     /// Whether an earlier leader may have had a higher high watermark.
     fn is_undecided(&self) -> bool;
+    /// Its `delete.retention.ms`, if its cleanup policy includes compaction.
+    fn delete_retention_ms(&self) -> Option<i64>;
     /// Whether its cleanup policy includes compaction.
-    fn is_compacted(&self) -> bool;
+    fn is_compacted(&self) -> bool {
+        self.delete_retention_ms().is_some()
+    }
+    /// Whether it uploads, or has uploads that are not deleted yet. They cannot be truncated.
+    fn is_tiered(&self) -> bool;
     /// Whether it accepts producers' records.
     fn is_writable(&self) -> bool;
     /// Ends a promotion, if the epoch still lasts.

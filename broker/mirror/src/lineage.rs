@@ -31,6 +31,9 @@ pub(crate) struct Descendant {
     pub(crate) origin: [u8; 16],
     /// Where each partition was promoted, if it was.
     pub(crate) forks: Option<Vec<i64>>,
+    /// When it was promoted, if it was.
+    #[serde(default)]
+    pub(crate) promoted_ms: Option<i64>,
 }
 
 impl Call for DescribeLineage {
@@ -45,8 +48,9 @@ impl DescribeLineage {
         let topics = links.filter_map(|(id, link)| {
             let topic = image.topic_by_id(id)?;
             let forks = || stored::keys(topic).map_while(|key| stored::fork(image, key)).collect();
-            let forks = (link.phase == Phase::Promoted).then(forks);
-            Some((topic.name.clone(), Descendant { origin: link.source_id, forks }))
+            let forks: Option<Vec<i64>> = (link.phase == Phase::Promoted).then(forks);
+            let promoted_ms = forks.is_some().then_some(link.caught_up_ms);
+            Some((topic.name.clone(), Descendant { origin: link.source_id, forks, promoted_ms }))
         });
         let is_following = |name: &&str| {
             stored::mirror(image, name).is_ok_and(|mirror| {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use ringlane_batch::TopicId;
 use ringlane_client::mirror::{Alter, Change, Create, MirrorState, Spec};
 use ringlane_controller::{ClusterImage, RecordChange, RecordKind, validate_topic_name};
+use ringlane_sasl::jaas;
 
 use crate::error::{Error, Result};
 use crate::host::{Host, store};
@@ -47,9 +48,14 @@ fn validate(spec: &Spec) -> Result<()> {
 
 /// A token file would be sent to the source, and a key store would lend the broker's identity.
 fn names_a_file(key: &str, value: &str) -> bool {
+    // Parsed, because a quoted option may spell its name with escapes.
+    let has_location = |module: &jaas::Module| {
+        module.options("").any(|(key, value)| key.ends_with(".location") && !value.is_empty())
+    };
+    let modules = || jaas::parse_config(value).unwrap_or_default();
     key.ends_with(".location") && !value.is_empty()
         || key.ends_with(".url") && value.starts_with("file:")
-        || key.ends_with("jaas.config") && value.contains(".location")
+        || key.ends_with("jaas.config") && modules().iter().any(has_location)
 }
 
 /// Checks a spec, logs in to its source, and returns the mirror that it describes.
@@ -99,6 +105,7 @@ pub(crate) async fn alter(host: &dyn Host, Alter { name, changes }: Alter) -> Re
     let image = host.image();
     let before = stored::mirror(&image, &name)?;
     let (mut mirror, mut records) = (before.clone(), Vec::new());
+    let has_login = changes.iter().any(|change| matches!(change, Change::Credentials(_)));
     for change in changes {
         if matches!(change, Change::SkipTrimmed) {
             records = skip_trimmed(&image, &name);
@@ -108,6 +115,9 @@ pub(crate) async fn alter(host: &dyn Host, Alter { name, changes }: Alter) -> Re
     validate(&mirror.spec)?;
     let (old, new) = (&before.spec, &mirror.spec);
     let is_deleted = mirror.state == MirrorState::Deleted;
+    if !has_login && reveals_login(old, new) {
+        return invalid("a stored login is sent to no new address; give --source-config again");
+    }
     if !is_deleted && (old.source != new.source || old.credentials != new.credentials) {
         contact(host, new.clone(), Some(&mirror.source_cluster_id)).await?;
     }
@@ -120,6 +130,12 @@ pub(crate) async fn alter(host: &dyn Host, Alter { name, changes }: Alter) -> Re
     // A leader responds after it has applied the change: a paused mirror then copies nothing.
     survey(host, &name, &bare(&stored::unpromoted(&image, &name)), None).await;
     Ok(())
+}
+
+/// A broker logs in before it learns the cluster id, so any listener would get the password.
+fn reveals_login(old: &Spec, new: &Spec) -> bool {
+    new.credentials.0.keys().any(|key| key.starts_with("sasl."))
+        && new.source.iter().any(|address| !old.source.contains(address))
 }
 
 fn apply(mirror: &mut Mirror, change: Change) -> Result<()> {
@@ -152,7 +168,13 @@ fn skip_trimmed(image: &ClusterImage, name: &str) -> Vec<RecordChange> {
         let stop = stored::stop(image, key).filter(|stop| stop.cause == Cause::Trimmed)?;
         Some(stored::set_stop(image, key, Some(&Stop { cause: Cause::Skipping, ..stop })))
     });
-    changes.collect()
+    let is_overdue = |key| stored::stop(image, key).is_some_and(|it| it.cause == Cause::Purged);
+    let overdue = stored::unpromoted(image, name).into_iter();
+    let accepted = overdue.filter(|it| stored::keys(&it.topic).any(is_overdue)).map(|it| {
+        let link = Link { caught_up_ms: Link::ACCEPTED, ..it.link };
+        stored::set_link(image, it.topic.id, Some(&link))
+    });
+    changes.chain(accepted).collect()
 }
 
 /// Detaches the promoted topics from a mirror, whose name may be used again.
@@ -209,6 +231,7 @@ mod tests {
             ("ssl.keystore.location", "hunter2"),
             ("sasl.oauthbearer.token.endpoint.url", "file:hunter2"),
             ("sasl.jaas.config", "M required ssl.keystore.location=\"hunter2\";"),
+            ("sasl.jaas.config", r#"M required "ssl.keystore.\location"="hunter2";"#),
         ] {
             let mut spec = Spec::default();
             spec.credentials.0.insert(key.to_owned(), value.to_owned());

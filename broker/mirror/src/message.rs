@@ -88,9 +88,12 @@ pub(crate) struct Position {
     pub(crate) end: i64,
     pub(crate) is_undecided: bool,
     pub(crate) is_writable: bool,
+    pub(crate) is_tiered: bool,
     /// The source's current leader is known to continue this log.
     pub(crate) is_checked: bool,
     pub(crate) source_end: Option<i64>,
+    /// How far a compacted partition may be behind its source.
+    pub(crate) lag_ms_max: Option<i64>,
     /// The source's ids of the producers with open transactions.
     pub(crate) open: Vec<i64>,
     pub(crate) error: Option<String>,

@@ -31,6 +31,15 @@ pub(crate) struct Link {
     /// Zero if the source has no topic ids.
     pub(crate) source_id: [u8; 16],
     pub(crate) phase: Phase,
+    /// The copy has everything that the source had at this time, or it began then. Only renewed
+    /// for compacted topics, and set by the promotion.
+    #[serde(default)]
+    pub(crate) caught_up_ms: i64,
+}
+
+impl Link {
+    /// In `caught_up_ms`: the operator accepts what the copy misses until it has caught up.
+    pub(crate) const ACCEPTED: i64 = i64::MAX;
 }
 
 /// Every change of phase raises the topic's leader epochs.
@@ -62,6 +71,8 @@ pub(crate) enum Cause {
     Trimmed,
     /// Like `Trimmed`, and the operator has accepted the gap.
     Skipping,
+    /// The source may have purged tombstones and markers after the copy's end.
+    Purged,
 }
 
 /// Who may append to a partition.

@@ -105,7 +105,8 @@ enum Action {
     Resume {
         /// The mirror's name.
         name: String,
-        /// Accept the loss of records that the source deleted before they were copied.
+        /// Accept the loss of records that the source deleted before they were copied, and of
+        /// tombstones that it may have purged.
         #[arg(long)]
         skip_trimmed: bool,
     },

@@ -50,8 +50,13 @@ impl Replica for Led {
         self.partition.is_undecided()
     }
 
-    fn is_compacted(&self) -> bool {
-        self.partition.config().cleanup_policy.compact
+    fn delete_retention_ms(&self) -> Option<i64> {
+        let config = self.partition.config();
+        config.cleanup_policy.compact.then_some(config.delete_retention_ms)
+    }
+
+    fn is_tiered(&self) -> bool {
+        self.partition.is_tiered()
     }
 
     fn is_writable(&self) -> bool {

@@ -24,7 +24,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-balancer", &["controller", "client", "batch"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),
-    ("ringlane-mirror", &["controller", "client", "wire", "batch", "reactor"]),
+    ("ringlane-mirror", &["controller", "client", "sasl", "wire", "batch", "reactor"]),
     ("ringlane-share", &["wire", "batch", "reactor"]),
     (
         "ringlane",

@@ -29,8 +29,15 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 const MISSES_MIN: u32 = 4;
 /// A gap takes one segment for each [`SPAN_MAX`] offsets, until the log start passes it.
 const GAP_MAX: i64 = SPAN_MAX << 14;
+/// A shorter `delete.retention.ms` would stop a partition at every restart.
+const LAG_MS_MIN: i64 = 5 * 60_000;
 
 const REMEDY: &str = "delete the topic here to copy it again, or promote it with --force";
+
+/// Returns how far a compacted partition may be behind before it can miss tombstones and markers.
+pub(super) fn lag_ms_max(replica: &dyn Replica) -> Option<i64> {
+    Some(replica.delete_retention_ms()?.max(LAG_MS_MIN))
+}
 
 /// What a response leaves to be done.
 #[derive(PartialEq, Eq)]
@@ -111,9 +118,21 @@ impl Cursor {
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
-        now >= self.retry_at.get()
-            && self.cause() != Some(Cause::Diverged)
-            && self.replica.is_leading()
+        let is_stopped = || match self.cause() {
+            Some(Cause::Diverged) => true,
+            Some(Cause::Purged) => self.is_overdue(),
+            _ => false,
+        };
+        now >= self.retry_at.get() && self.replica.is_leading() && !is_stopped()
+    }
+
+    /// Returns whether the source has had the time to purge what the copy has not seen.
+    fn is_overdue(&self) -> bool {
+        lag_ms_max(&*self.replica).is_some_and(|max| {
+            let link = stored::link(&self.host.image(), self.replica.key().0);
+            let now_ms = self.host.reactor().wall_clock_ms();
+            link.is_some_and(|link| now_ms.saturating_sub(link.caught_up_ms) > max)
+        })
     }
 
     pub(super) fn awaits_commit(&self) -> bool {
@@ -163,6 +182,18 @@ impl Cursor {
     fn diverge(&self, offset: i64) {
         let cause = format!("the source was truncated and has diverged by offset {offset}");
         self.halt(Cause::Diverged, format!("{cause}; {REMEDY}"));
+    }
+
+    /// Without its tombstone a deleted key would live on, and without its marker an aborted
+    /// transaction would be committed by the producer's next one.
+    fn halt_as_overdue(&self) {
+        let (mirror, end) = (&self.link.mirror, self.end());
+        let reason = format!(
+            "the copy was behind for longer than delete.retention.ms, so tombstones and \
+             transaction markers from offset {end} on may be gone; delete the topic here to copy \
+             it again, or run `ringlane mirror resume {mirror} --skip-trimmed` and then `verify`"
+        );
+        self.halt(Cause::Purged, reason);
     }
 
     /// Ends a check.
@@ -303,10 +334,15 @@ impl Cursor {
         if !rest.is_empty() {
             self.awaited.set(end);
         }
+        let is_overdue = !rest.is_empty() && self.is_overdue();
         while let Some(next) = batch::parse(rest).map_err(Error::Source)? {
             rest = &rest[next.len()..];
             if next.next_offset() <= end {
                 continue;
+            }
+            if is_overdue && batch::lacks_records(&next, end) {
+                self.halt_as_overdue();
+                break;
             }
             if next.base_offset() >= end {
                 next.as_bytes().clone_into(&mut buffer);

@@ -115,8 +115,10 @@ fn position(replica: &dyn Replica, fetcher: Option<&Fetcher>) -> Position {
         end: offsets.end.0,
         is_undecided: replica.is_undecided(),
         is_writable: replica.is_writable(),
+        is_tiered: replica.is_tiered(),
         is_checked: cursor.as_ref().is_some_and(|cursor| cursor.is_checked.get()),
         source_end: cursor.as_ref().and_then(|cursor| cursor.source_end.get()),
+        lag_ms_max: cursor::lag_ms_max(replica),
         open: open.iter().map(|open| batch::original(open.producer_id).0).collect(),
         error: cursor.and_then(|cursor| cursor.error.borrow().clone()),
     }

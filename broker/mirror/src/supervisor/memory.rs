@@ -9,6 +9,7 @@ use tracing::warn;
 
 use super::groups::Groups;
 use super::plan::{self, Action, Skip};
+use super::progress::Progress;
 use super::round::Round;
 use super::{acls, topics};
 use crate::error::{Error, Result};
@@ -43,6 +44,7 @@ pub(super) enum Step {
     Topics,
     Acls,
     Groups,
+    Progress,
 }
 
 #[derive(Default)]
@@ -53,6 +55,7 @@ pub(super) struct Memory {
     pub(super) skipped: RefCell<Option<BTreeMap<String, (String, Skip)>>>,
     pub(super) errors: RefCell<BTreeMap<Step, Error>>,
     pub(super) groups: Groups,
+    pub(super) progress: Progress,
 }
 
 impl Memory {

@@ -5,6 +5,7 @@ pub(crate) mod acls;
 pub(crate) mod groups;
 mod memory;
 pub(crate) mod plan;
+mod progress;
 mod promotion;
 pub(crate) mod round;
 mod settings;
@@ -184,6 +185,11 @@ impl Supervisor {
             let written = memory.groups.write(round, &topics, &positions).await;
             _ = memory.note(round, Step::Groups, read.and(written));
         }
+        let passed = memory.progress.advance(round, &topics, &positions, |key| {
+            let observed = memory.observed.borrow().get(&key).copied();
+            Some(observed.filter(|it| it.is_fresh(reactor.now()))?.end)
+        });
+        _ = memory.note(round, Step::Progress, progress::store(round, passed).await);
         let status = status::build(round, memory, &positions);
         // A round that met timeouts or elections says nothing about the source's size.
         let is_typical = follows && is_whole && status.lag.is_some() && status.errors.is_empty();

@@ -25,6 +25,8 @@ pub(crate) struct Planned {
     pub(crate) source: SourceTopic,
     pub(crate) action: Action,
     pub(crate) settings: Translated,
+    /// When the source promoted its copy of this cluster's topic.
+    pub(crate) promoted_ms: Option<i64>,
 }
 
 pub(crate) enum Action {
@@ -77,7 +79,9 @@ pub(crate) async fn plan(round: &Round) -> Result<(Vec<Planned>, Lineage)> {
             Some(_) => return None,
             None => classify(round, &image, &lineage, &source_name, &source)?,
         };
-        Some(Planned { name, source_name, source, action, settings: Translated::default() })
+        let promoted_ms = lineage.topics.get(&source_name).and_then(|it| it.promoted_ms);
+        let settings = Translated::default();
+        Some(Planned { name, source_name, source, action, settings, promoted_ms })
     });
     let mut planned: Vec<_> = planned.collect();
     check_adoptions(round, &mut planned).await;
@@ -167,7 +171,7 @@ async fn check_adoptions(round: &Round, planned: &mut [Planned]) {
 
 /// Returns why an existing topic cannot continue from `forks`.
 fn obstacle(round: &Round, topic: &Topic, forks: &[i64], positions: &Positions) -> Option<Action> {
-    let (mut surplus, mut is_trimmed) = (0, false);
+    let (mut surplus, mut is_trimmed, mut is_tiered) = (0, false, false);
     for key in stored::keys(topic) {
         let Some(position) = positions.get(&key) else {
             return Some(Action::failed(format!("partition {} has no leader here", key.1)));
@@ -175,9 +179,10 @@ fn obstacle(round: &Round, topic: &Topic, forks: &[i64], positions: &Positions) 
         let fork = forks.get(key.1.0 as usize).copied().unwrap_or(0);
         surplus += (position.end - fork).max(0);
         is_trimmed |= position.start > fork;
+        is_tiered |= position.is_tiered;
     }
     let tiering = topic.configs.get("remote.storage.enable");
-    let is_tiered = tiering.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    is_tiered |= tiering.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
     let remedy = match surplus {
         0 => return None,
         _ if forks.is_empty() => {

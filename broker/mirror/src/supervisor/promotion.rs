@@ -235,7 +235,8 @@ impl Attempt<'_> {
         }
         let (mut records, mut fenced) = (Vec::new(), Vec::new());
         for Linked { topic, link } in topics {
-            let link = Link { phase: Phase::Promoted, ..link.clone() };
+            let caught_up_ms = round.host.reactor().wall_clock_ms();
+            let link = Link { phase: Phase::Promoted, caught_up_ms, ..link.clone() };
             records.push(stored::set_link(&image, topic.id, Some(&link)));
             let forks = stored::keys(topic).map(|key| positions[&key].high_watermark);
             records.push(stored::set_forks(topic.id, forks));

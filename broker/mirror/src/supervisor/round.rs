@@ -51,6 +51,10 @@ impl Round {
             source_name: source_name.to_owned(),
             source_id,
             phase,
+            caught_up_ms: match phase {
+                Phase::Adopting => 0,
+                Phase::Copying | Phase::Promoted => self.host.reactor().wall_clock_ms(),
+            },
         }
     }
 

@@ -85,7 +85,8 @@ async fn follow(round: &Round, planned: &Planned, topic: &Topic) -> Result<()> {
     let current = stored::link(&image, topic.id).filter(|link| link.phase == Phase::Copying);
     let Some(current) = current else { return Ok(()) };
     if current.mirror != round.name {
-        let link = link(round, planned, Phase::Copying);
+        let caught_up_ms = current.caught_up_ms;
+        let link = Link { caught_up_ms, ..link(round, planned, Phase::Copying) };
         round.commit(relink(&image, topic.id, Some(&link))).await?;
     }
     let changed = planned.settings.overrides.iter();
@@ -135,7 +136,11 @@ async fn adopt(
         }
     }
     let epoch = topic.partitions.iter().map(|it| it.leader_epoch.0).max().unwrap_or(0) + 1;
-    let mut transition = relink(before, topic.id, Some(&link(round, planned, Phase::Copying)));
+    let mut copying = link(round, planned, Phase::Copying);
+    if let Some(promoted_ms) = planned.promoted_ms.filter(|_| !forks.is_empty()) {
+        copying.caught_up_ms = promoted_ms;
+    }
+    let mut transition = relink(before, topic.id, Some(&copying));
     transition.fenced[0].epoch_min = epoch;
     // Also where the leader has no surplus: another replica may have an uncommitted one.
     transition.records.push(stored::add_rewind(before, topic.id, epoch, &ends));

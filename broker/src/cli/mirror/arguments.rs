@@ -56,7 +56,7 @@ pub(super) struct Changes {
     /// Bytes per second for the whole mirror, such as 50MiB. `none` removes the limit.
     #[arg(long, value_name = "RATE", value_parser = rate)]
     throttle: Option<u64>,
-    /// Other addresses of the same source.
+    /// Other addresses of the same source. With a SASL login, give --source-config again.
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     source: Vec<String>,
     /// Other credentials. They are tried before they replace the old ones.

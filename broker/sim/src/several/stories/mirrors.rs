@@ -1,5 +1,6 @@
 //! Two clusters, of which one mirrors the other.
 
+mod compaction;
 mod following;
 mod promotion;
 mod stops;

@@ -82,7 +82,7 @@ fn group_offsets_are_clamped_and_a_moved_group_keeps_its_own() {
     pair.source(|source| commit(source, 1));
     pair.until(|pair| committed(&mut pair.copy) == Some(1));
     commit(&mut pair.copy, 2);
-    pair.promote(false);
+    assert!(pair.promote(false).warnings.concat().contains("differ from the source's"));
     assert_eq!(committed(&mut pair.copy), Some(2));
 }
 
@@ -166,6 +166,14 @@ fn acls_follow_a_secured_source_and_guard_the_mirror() {
         it.client(async move |mut it| guarded::delete(&mut it, &acl()).await.unwrap())
     });
     pair.until(is_readable);
+
+    // The login would go to whoever listens at a new address.
+    let Spec { source, credentials, .. } = pair.spec();
+    let moved = || Change::Source([&source[..], &["10.0.0.1:1".into()]].concat());
+    let refused = pair.call(Alter { name: NAME.into(), changes: vec![moved()] });
+    assert!(refused.unwrap_err().1.contains("--source-config"));
+    let changes = vec![moved(), Change::Credentials(credentials)];
+    pair.call(Alter { name: NAME.into(), changes }).unwrap();
 
     let resource_type = ResourceType::Cluster.code();
     let describe = AclCreation { resource_type, ..guarded::acl(Allow, Describe, "kafka-cluster") };

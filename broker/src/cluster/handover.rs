@@ -5,6 +5,7 @@
 //! closed, the controller is asked to move it back, where the usual repairs apply.
 
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ use super::roles;
 use crate::partition::{Partition, PartitionKey};
 use crate::replication;
 use crate::shard::log_dirs::Place;
-use crate::shard::{Departing, Shard};
+use crate::shard::{Departing, Retry, Shard};
 
 /// What the new shard needs to continue a replica.
 #[derive(Clone)]
@@ -37,6 +38,7 @@ struct Parcel {
 
 /// Runs on the controller's shard, never beside another change of the shards' logs.
 pub(super) async fn run(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
+    pass_on_offline(shard, image).await;
     let (for_release, for_adoption) = (image.clone(), image.clone());
     let release = move |shard: &Rc<Shard>| release_all(shard.clone(), for_release.clone());
     let (parcels, kept): (Vec<_>, Vec<_>) =
@@ -58,18 +60,41 @@ fn own_core(shard: &Shard) -> CoreIndex {
     CoreIndex(shard.reactor.shard().0)
 }
 
+fn has_moved(shard: &Shard, image: &ClusterImage, key: PartitionKey) -> bool {
+    core_of(shard, image, key).is_some_and(|to| to != own_core(shard))
+}
+
+/// Keeps the logs that startup could not open offline on their new shards, which may repair them.
+async fn pass_on_offline(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
+    let (old, new) = (image.clone(), image.clone());
+    let take = move |shard: &Rc<Shard>| {
+        let moved = shard.partitions.forget_offline(|key| has_moved(shard, &old, key));
+        let mut watched = shard.logs.disks.watched.borrow_mut();
+        let with_health = |(key, offline)| {
+            (key, offline, watched.remove(&key).is_some_and(|health| health.is_corrupt))
+        };
+        ready(moved.into_iter().map(with_health).collect::<Vec<_>>())
+    };
+    let all = shard.router.call_all(shard, take).await.concat();
+    let give = move |shard: &Rc<Shard>| {
+        for (key, offline, is_corrupt) in all.iter().filter(|it| !has_moved(shard, &new, it.0)) {
+            shard.partitions.put_offline(*key, offline.clone());
+            shard.logs.disks.watch(*key, |health| health.is_corrupt = *is_corrupt);
+        }
+        ready(())
+    };
+    shard.router.call_all(shard, give).await;
+}
+
 /// Also returns the partitions that stay, because a newer image lets them lead here again: a leader
 /// must not lose its state within an epoch.
 async fn release_all(
     shard: Rc<Shard>,
     image: Arc<ClusterImage>,
 ) -> (Vec<Parcel>, Vec<PartitionKey>) {
-    let has_moved = |key| core_of(&shard, &image, key).is_some_and(|to| to != own_core(&shard));
-    // The new shard finds by itself that it cannot open these.
-    shard.partitions.forget_offline(has_moved);
     let mut all: Vec<_> = shard.logs.handovers.departing.take().into_values().collect();
     let mut kept = Vec::new();
-    for partition in shard.partitions.remove(has_moved) {
+    for partition in shard.partitions.remove(|key| has_moved(&shard, &image, key)) {
         if partition.leads() {
             kept.push(partition.key);
             part_of(&shard, &image, partition.key).update(&partition);
@@ -171,7 +196,7 @@ async fn adopt(shard: &Rc<Shard>, image: &ClusterImage, parcel: Parcel) -> Optio
                 warn!(name, from, to, "a replica cannot change cores, and is offline: {reason}");
             }
             // Without a place, no repair touches its files.
-            shard.partitions.stay_offline(key, Place::Missing, &reason);
+            shard.partitions.stay_offline(key, Place::Missing, &reason, Retry::WithTopic);
             shard.logs.disks.watch(key, |_| ());
             None
         }

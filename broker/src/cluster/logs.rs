@@ -47,6 +47,7 @@ pub(super) async fn settle(shard: &Rc<Shard>, image: &Arc<ClusterImage>, places:
                 Some(partition) if is_reconfigured => part.update(&partition),
                 Some(_) => {}
                 None if shard.logs.handovers.pending.borrow().contains(&(topic.id, index)) => {}
+                None if shard.partitions.needs_restart((topic.id, index)) => {}
                 None => {
                     let place = place(shard, (topic.id, index), places);
                     missing.push(Missing { part: part.clone(), index, place });

@@ -15,8 +15,8 @@ use super::logs::{AT_ONCE_MAX, TopicPart};
 use super::roles::take_first_role;
 use crate::partition::{Partition, PartitionKey};
 use crate::race::join_all;
-use crate::shard::Shard;
 use crate::shard::log_dirs::{ACCEPT_SEGMENT_LOSS, Place};
+use crate::shard::{Retry, Shard};
 
 /// From so many on, one look at all names is cheaper than one for each.
 const LISTED_MIN: usize = 16;
@@ -286,7 +286,8 @@ fn stay_offline(shard: &Shard, missing: &Missing, reason: &str) {
         error!(name, "the partition stays offline: {reason}");
     }
     shard.logs.disks.watch(missing.key(), |_| ());
-    shard.partitions.stay_offline(missing.key(), missing.place, reason);
+    let retry = if is_start(shard) { Retry::Never } else { Retry::WithTopic };
+    shard.partitions.stay_offline(missing.key(), missing.place, reason, retry);
 }
 
 /// The device is full, or there is no descriptor. Said once.

@@ -44,6 +44,7 @@ use loggers::LogFilter;
 use logs::LogsState;
 use metrics::Metrics;
 use partitions::Partitions;
+pub(crate) use partitions::Retry;
 use published::Published;
 use replication::ReplicationState;
 use router::Router;

@@ -24,11 +24,23 @@ pub(crate) struct Partitions {
 }
 
 /// A partition whose log cannot be opened.
-struct Offline {
+#[derive(Clone)]
+pub(crate) struct Offline {
     place: Place,
     reason: String,
-    /// The log is new, and the device was full: it is tried again.
-    waits_for_space: bool,
+    retry: Retry,
+}
+
+/// When a shard tries again to open or create a log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Retry {
+    /// Every second. The log is new, and the device was full.
+    WithSpace,
+    /// When its topic changes.
+    WithTopic,
+    /// Not before a restart or a repair. Only startup puts kept journal entries back, and tells the
+    /// controller of a log that is gone.
+    Never,
 }
 
 impl Partitions {
@@ -96,33 +108,42 @@ impl Partitions {
     }
 
     /// Notes that the log of a partition cannot be opened.
-    pub(crate) fn stay_offline(&self, key: PartitionKey, place: Place, reason: &str) {
-        let offline = Offline { place, reason: reason.to_owned(), waits_for_space: false };
+    pub(crate) fn stay_offline(&self, key: PartitionKey, place: Place, reason: &str, retry: Retry) {
+        self.put_offline(key, Offline { place, reason: reason.to_owned(), retry });
+    }
+
+    /// Takes over an offline partition from another shard.
+    pub(crate) fn put_offline(&self, key: PartitionKey, offline: Offline) {
         self.offline.borrow_mut().insert(key, offline);
+    }
+
+    /// Returns whether the partition is offline until a restart or a repair.
+    pub(crate) fn needs_restart(&self, key: PartitionKey) -> bool {
+        self.offline.borrow().get(&key).is_some_and(|offline| offline.retry == Retry::Never)
     }
 
     /// Notes that a new log finds no space. Returns whether that is news.
     pub(crate) fn begin_to_wait(&self, key: PartitionKey, place: Place, reason: &str) -> bool {
-        let offline = Offline { place, reason: reason.to_owned(), waits_for_space: true };
+        let offline = Offline { place, reason: reason.to_owned(), retry: Retry::WithSpace };
         let before = self.offline.borrow_mut().insert(key, offline);
-        before.is_none_or(|before| !before.waits_for_space)
+        before.is_none_or(|before| before.retry != Retry::WithSpace)
     }
 
     /// Returns the partitions whose logs found no space to be created in, and where they belong.
     pub(crate) fn waiting_for_space(&self) -> Vec<(PartitionKey, Place)> {
         let offline = self.offline.borrow();
-        let waiting = offline.iter().filter(|(_, offline)| offline.waits_for_space);
+        let waiting = offline.iter().filter(|(_, offline)| offline.retry == Retry::WithSpace);
         waiting.map(|(key, offline)| (*key, offline.place)).collect()
     }
 
     /// Returns whether there are any such partitions.
     pub(crate) fn wait_for_space(&self) -> bool {
-        self.offline.borrow().values().any(|offline| offline.waits_for_space)
+        self.offline.borrow().values().any(|offline| offline.retry == Retry::WithSpace)
     }
 
     /// Returns whether that partition is one of them.
     pub(crate) fn waits_for_space(&self, key: PartitionKey) -> bool {
-        self.offline.borrow().get(&key).is_some_and(|offline| offline.waits_for_space)
+        self.offline.borrow().get(&key).is_some_and(|offline| offline.retry == Retry::WithSpace)
     }
 
     /// Notes a partition that had records here before the start, and begins empty.
@@ -149,7 +170,7 @@ impl Partitions {
     pub(crate) fn take_up(&self, partition: Rc<Partition>) -> bool {
         let before = self.offline.borrow_mut().remove(&partition.key);
         self.by_key.borrow_mut().insert(partition.key, partition);
-        before.is_some_and(|offline| offline.waits_for_space)
+        before.is_some_and(|offline| offline.retry == Retry::WithSpace)
     }
 
     /// Takes out the partitions that are gone.
@@ -159,9 +180,16 @@ impl Partitions {
         keys.iter().filter_map(|key| by_key.remove(key)).collect()
     }
 
-    /// Forgets the offline partitions that another shard owns now.
-    pub(crate) fn forget_offline(&self, has_moved: impl Fn(PartitionKey) -> bool) {
-        self.offline.borrow_mut().retain(|key, _| !has_moved(*key));
+    /// Forgets the offline partitions that another shard owns now. Returns those that it must not
+    /// try to open.
+    pub(crate) fn forget_offline(
+        &self,
+        has_moved: impl Fn(PartitionKey) -> bool,
+    ) -> Vec<(PartitionKey, Offline)> {
+        let (moved, own): (BTreeMap<_, _>, _) =
+            self.offline.take().into_iter().partition(|(key, _)| has_moved(*key));
+        self.offline.replace(own);
+        moved.into_iter().filter(|(_, offline)| offline.retry == Retry::Never).collect()
     }
 
     /// Takes out those of a topic that are offline and gone, and returns where they belong.

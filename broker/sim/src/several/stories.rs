@@ -27,6 +27,7 @@ mod min_insync_replicas;
 mod mirrors;
 mod network_fails;
 mod new_disk_and_killed;
+mod offline_log;
 mod power_cut_everywhere;
 mod queues;
 mod quorum_is_described;

@@ -171,8 +171,8 @@ fn update_features(image: &mut ClusterImage, levels: &BTreeMap<String, i16>) -> 
     if image.metadata_level() < MetadataLevel::V2 {
         // Older nodes drop level 0, and all images must be equal.
         image.features.retain(|_, level| *level != 0);
-    } else if current < MetadataLevel::V2 {
-        // Per-broker settings count from here on, which can lower `min.insync.replicas`.
+    } else if current < image.metadata_level() {
+        // The rules of the new level can lower `min.insync.replicas`.
         elections::reconsider_all(image, None);
     }
     Outcome::Done

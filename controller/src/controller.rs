@@ -285,7 +285,7 @@ impl Controller {
         self.0.node.change_voter(member, votes).await
     }
 
-    /// Forgets a stopped controller that has no vote and is not a broker. Needs metadata level 2.
+    /// Forgets a stopped controller that has no vote and is not a broker. Needs metadata level 3.
     ///
     /// # Errors
     /// When there is no active controller, or it refuses: the text says why.

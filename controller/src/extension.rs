@@ -89,9 +89,9 @@ extensions! {
     /// Moves replicas and leaders, together with the balancer's records. Answered by `Done`.
     36 => Balance(BalanceStep) since V2;
     /// Changes records, creates topics and raises leader epochs atomically. Answered by `Done`.
-    52 => TransitionTopics(Transition) since V2;
+    52 => TransitionTopics(Transition) since V3;
     /// Makes each change whose proposer still leads. Answered by `ConfigsAltered`.
-    46 => AlterLeaderRecords(Vec<LeaderRecord>) since V2;
+    46 => AlterLeaderRecords(Vec<LeaderRecord>) since V3;
 }
 
 impl Extension {

@@ -18,8 +18,10 @@ impl MetadataLevel {
     pub const V1: Self = Self(1);
     /// Adds [`crate::Extension`] and metadata records.
     pub const V2: Self = Self(2);
+    /// Adds the commands of the balancer, of mirrors and of tiered storage, and new group types.
+    pub const V3: Self = Self(3);
     /// The highest level that this release supports.
-    pub const LATEST: Self = Self::V2;
+    pub const LATEST: Self = Self::V3;
 }
 
 impl fmt::Display for MetadataLevel {

@@ -306,11 +306,11 @@ impl ClusterImage {
         asked.unwrap_or(1).clamp(1, replica_count.max(1))
     }
 
-    /// Like [`Self::min_in_sync`], for `partition`. From level 2 on, a replica and its replacement
+    /// Like [`Self::min_in_sync`], for `partition`. From level 3 on, a replica and its replacement
     /// count as one: a move would otherwise stop the writes to a partition with few replicas.
     pub fn min_in_sync_of(&self, topic: &Topic, partition: &Partition) -> usize {
         let replaced = partition.adding.len().min(partition.removing.len());
-        let counts_once = replaced > 0 && self.metadata_level() >= MetadataLevel::V2;
+        let counts_once = replaced > 0 && self.metadata_level() >= MetadataLevel::V3;
         self.min_in_sync(topic, partition.replicas.len() - if counts_once { replaced } else { 0 })
     }
 

@@ -51,13 +51,13 @@ pub(crate) const SUPPORTED: &[Feature] = &[
 
 /// Returns the level in force.
 pub(crate) fn level(image: &ClusterImage, feature: &Feature) -> i16 {
-    if image.metadata_level() < MetadataLevel::V2 && is_group_protocol(feature.name) {
+    if image.metadata_level() < MetadataLevel::V3 && is_group_protocol(feature.name) {
         return 0;
     }
     image.features().get(feature.name).copied().unwrap_or(feature.unset)
 }
 
-/// These features are off at metadata level 1, where a coordinator may move to an older release
+/// These features are off below metadata level 3, where a coordinator may move to an older release
 /// that cannot read their records.
 pub(crate) fn is_group_protocol(feature: &str) -> bool {
     [GROUP.name, SHARE.name, STREAMS.name].contains(&feature)

@@ -27,7 +27,7 @@ fn misplaced(image: &ClusterImage, percentage: i32) -> Vec<PartitionId> {
             let can_lead = partition.isr.contains(&preferred)
                 && image.is_eligible(preferred)
                 && !BrokerMode::Maintenance.is_on(image, preferred);
-            if partition.leader != Some(preferred) && can_lead {
+            if partition.leader.is_some_and(|leader| leader != preferred) && can_lead {
                 let partition = PartitionIndex(index);
                 elsewhere.push(PartitionId { topic: topic.id, partition });
             }

@@ -33,7 +33,7 @@ pub(crate) fn check_topic(
                 .to_owned(),
         );
     }
-    if image.metadata_level() < MetadataLevel::V2 {
+    if image.metadata_level() < MetadataLevel::V3 {
         return Err("Tiered storage needs all nodes upgraded; finish the upgrade first.".to_owned());
     }
     match &*shard.tiering.store_error.borrow() {

@@ -37,7 +37,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
     if cache.is_some() && reactor.shard() == CONTROLLER_SHARD {
         reactor.spawn(Queue::Background, deleted_topics::run(shard.clone(), interval)).detach();
     }
-    while shard.image.current().metadata_level() < MetadataLevel::V2 {
+    while shard.image.current().metadata_level() < MetadataLevel::V3 {
         shard.image.changed().await;
     }
     loop {

@@ -108,7 +108,7 @@ def steps(cluster: Upgraded, old: pathlib.Path) -> Iterator[str]:
         yield "roll back"
         cluster.use(binary())
         cluster.roll(load.wait_for_progress)
-        cluster.wait_for_level(2)
+        cluster.wait_for_level(3)
         yield "upgrade; the metadata level rises by itself"
         yield from old_binary_is_refused(cluster, old)
         load.wait_for_progress()

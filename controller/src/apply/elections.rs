@@ -94,6 +94,13 @@ pub(super) fn is_in_doubt(image: &ClusterImage, broker: BrokerId) -> bool {
     })
 }
 
+/// Whether the partition has no leader although its ISR may name live brokers, which may lack
+/// committed records. Only an ordinary or an unclean election may end that.
+pub(super) fn distrusts_isr(image: &ClusterImage, id: PartitionId, partition: &Partition) -> bool {
+    has_outdated_isr(image, id)
+        || partition.leader.is_none() && image.metadata_level() >= MetadataLevel::V3
+}
+
 /// Holds an ordinary election, and completes a reassignment that waited only for the winner.
 /// Returns `None` if nothing changes.
 pub(super) fn reconsider(
@@ -176,7 +183,7 @@ pub(super) fn elect(
         if partition.leader == Some(preferred) {
             return Err(CommandError::ElectionNotNeeded);
         }
-        let is_in_sync = partition.isr.contains(&preferred) && !has_outdated_isr(image, id);
+        let is_in_sync = partition.isr.contains(&preferred) && !distrusts_isr(image, id, partition);
         if !is_in_sync || !image.is_eligible(preferred) || electorate.is_in_maintenance(preferred) {
             return Err(CommandError::PreferredLeaderNotAvailable);
         }

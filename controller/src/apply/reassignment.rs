@@ -7,7 +7,6 @@ use crate::command::{PartitionId, Reassignment};
 use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition, Replica, Topic};
 use crate::leader_election;
-use crate::log_ends::has_outdated_isr;
 use crate::outcome::CommandError;
 use crate::placement::CoreLoads;
 
@@ -43,7 +42,7 @@ pub(super) fn reassign(
         let mut replicas = after.replicas.iter().map(|replica| replica.broker);
         replicas.find(|broker| after.isr.contains(broker) && image.is_eligible(*broker))
     };
-    let leader = stays.or_else(next).filter(|_| !has_outdated_isr(image, id));
+    let leader = stays.or_else(next).filter(|_| !elections::distrusts_isr(image, id, partition));
     let settled = leader_election::settle(partition, after, leader, &electorate, rules);
     let Some(mut settled) = settled else { return Ok(()) };
     if is_v2 && leader.is_none() {

@@ -50,7 +50,7 @@ pub(super) enum Question {
     RemoveVoter { node: i32, directory: [u8; 16] },
     /// Which feature levels do you support?
     Features,
-    /// To the active controller, from metadata level 2 on: drop a stopped observer.
+    /// To the active controller, from metadata level 3 on: drop a stopped observer.
     Unregister { node: i32 },
 }
 

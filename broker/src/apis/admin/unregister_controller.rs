@@ -26,8 +26,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
 async fn unregister(request: &Request, node: i32) -> Result<(), (ErrorCode, String)> {
     request.require(Operation::Alter, Resource::CLUSTER).map_err(errors::with_message)?;
     let shard = &request.shard;
-    if shard.image.current().metadata_level() < MetadataLevel::V2 {
-        let text = format!("This needs {}; finish the upgrade first.", MetadataLevel::V2);
+    if shard.image.current().metadata_level() < MetadataLevel::V3 {
+        let text = format!("This needs {}; finish the upgrade first.", MetadataLevel::V3);
         return Err((ErrorCode::UNSUPPORTED_VERSION, text));
     }
     if !quorum::state(shard).await.members.iter().any(|known| known.member.node == node) {

@@ -146,11 +146,13 @@ fn check_cluster(
             return Err(format!("Node {node} does not respond; start it, or remove it."));
         }
     }
-    if (level == 0 || features::is_group_protocol(update.feature)) && metadata < MetadataLevel::V2 {
-        return Err(format!(
-            "Level {level} needs {}; finish the upgrade first.",
-            MetadataLevel::V2
-        ));
+    let needed = match level {
+        _ if features::is_group_protocol(update.feature) => MetadataLevel::V3,
+        0 => MetadataLevel::V2,
+        _ => MetadataLevel::V1,
+    };
+    if metadata < needed {
+        return Err(format!("Level {level} needs {needed}; finish the upgrade first."));
     }
     for Advertisement { node, features, .. } in nodes {
         let levels = features.levels(update.feature);

@@ -153,8 +153,9 @@ proptest! {
         let mut image = ClusterImage::default();
         for (at, command) in commands.iter().enumerate() {
             if at == upgrade_at {
+                let level = [MetadataLevel::V2, MetadataLevel::V3][at % 2];
                 let version = image.version() + 1;
-                image = apply_extension(image, version, &Extension::finalize(MetadataLevel::V2)).0;
+                image = apply_extension(image, version, &Extension::finalize(level)).0;
             }
             let command = &made_to_fit(&image, command);
             let version = image.version() + 1;

@@ -93,9 +93,12 @@ fn the_level_rises_when_the_last_node_allows_it() {
 fn the_new_group_protocols_are_off_until_the_upgrade_is_finished() {
     const FEATURES: [&str; 3] = ["group.version", "share.version", "streams.version"];
     let mut brokers = held(0);
-    assert_eq!(FEATURES.map(|feature| level(&mut brokers, feature)), [0; 3]);
-    assert_eq!(update(&mut brokers, FEATURES[0], 1, UPGRADE), ErrorCode::INVALID_UPDATE_VERSION);
-    assert_eq!(update(&mut brokers, METADATA, 2, UPGRADE), ErrorCode::NONE);
+    for next in [2, 3] {
+        assert_eq!(FEATURES.map(|feature| level(&mut brokers, feature)), [0; 3]);
+        let refused = update(&mut brokers, FEATURES[0], 1, UPGRADE);
+        assert_eq!(refused, ErrorCode::INVALID_UPDATE_VERSION);
+        assert_eq!(update(&mut brokers, METADATA, next, UPGRADE), ErrorCode::NONE);
+    }
     assert_eq!(update(&mut brokers, FEATURES[2], 0, DOWNGRADE), ErrorCode::NONE);
     assert_eq!(FEATURES.map(|feature| level(&mut brokers, feature)), [1, 2, 0]);
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ringlane_batch::{Offset, TimestampMs};
 use ringlane_reactor::{Instant, Queue};
 use ringlane_share::partition::SharePartition;
-use ringlane_share::state::{Operation, Response, UNRESOLVED};
+use ringlane_share::state::{Operation, Response, State, UNRESOLVED};
 use ringlane_wire::ErrorCode;
 use tracing::warn;
 
@@ -121,17 +121,16 @@ async fn load_and_store(
 /// Fences earlier leaders, and returns the state with a start offset that is stored.
 async fn load(shard: &Rc<Shard>, queue: &ShareQueue) -> Response {
     let log_end = queue.partition.log_end();
+    // The read replaces the previous leader's epoch.
+    let summary = call(shard, queue, Operation::Summarize).await?;
     let mut state = call(shard, queue, Operation::Read(queue.leader_epoch)).await?;
-    if state.end_offset() > queue.partition.log_end() {
-        // New records will get these offsets, and must not count as settled.
-        let (state_epoch, start_offset) =
-            (state.state_epoch.saturating_add(1), state.start_offset.min(log_end));
-        let (group, topic) = (&queue.key.group, &queue.partition.topic);
-        warn!(
-            ?group, %topic, partition = queue.key.partition.1.0,
-            "the share group is ahead of the log, and continues at offset {start_offset}"
-        );
-        call(shard, queue, Operation::Initialize { state_epoch, start_offset }).await?;
+    if queue.is_deposed() {
+        return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    }
+    let epoch_end = queue.partition.end_offset_for_epoch(summary.leader_epoch).map(|it| it.1);
+    let has_diverged = epoch_end.is_some_and(|end| state.settled_end_at(&summary) > Some(end));
+    if has_diverged || state.end_offset() > queue.partition.log_end() {
+        truncate(shard, queue, state, epoch_end.unwrap_or(log_end).min(log_end)).await?;
         return Err(ErrorCode::FENCED_STATE_EPOCH);
     }
     if state.start_offset == UNRESOLVED {
@@ -139,6 +138,27 @@ async fn load(shard: &Rc<Shard>, queue: &ShareQueue) -> Response {
         call(shard, queue, Operation::Write(state.clone())).await?;
     }
     Ok(state)
+}
+
+/// Stores `state` without the offsets from `end` on. The log has lost their records, and those
+/// that take their place must not count as settled.
+async fn truncate(
+    shard: &Rc<Shard>,
+    queue: &ShareQueue,
+    mut state: State,
+    end: Offset,
+) -> Response {
+    let (group, topic) = (&queue.key.group, &queue.partition.topic);
+    warn!(
+        ?group, %topic, partition = queue.key.partition.1.0,
+        "the share group is ahead of the log, and forgets its deliveries from offset {end} on"
+    );
+    state.truncate(end);
+    state.state_epoch = state.state_epoch.saturating_add(1);
+    let State { state_epoch, start_offset, .. } = state;
+    call(shard, queue, Operation::Initialize { state_epoch, start_offset }).await?;
+    call(shard, queue, Operation::Read(queue.leader_epoch)).await?;
+    call(shard, queue, Operation::Write(state)).await
 }
 
 /// Applies `share.auto.offset.reset`. `log_end` is that of the first fetch, so that `latest`

@@ -89,6 +89,14 @@ impl StateBatches {
         }
     }
 
+    /// Removes the offsets from `end` on.
+    pub(super) fn truncate(&mut self, end: Offset) {
+        self.0.truncate(self.0.partition_point(|batch| batch.offsets.start < end));
+        if let Some(last) = self.0.last_mut() {
+            last.offsets.end = last.offsets.end.min(end);
+        }
+    }
+
     pub(super) fn settled_count(&self) -> i32 {
         let settled = self.iter().filter(|batch| batch.state >= DeliveryState::Acknowledged);
         let counts = settled.map(|batch| batch.offsets.end.distance_from(batch.offsets.start));

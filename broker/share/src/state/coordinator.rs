@@ -195,7 +195,8 @@ fn initialize(old: Option<&State>, state_epoch: i32, start_offset: Offset) -> Re
     match old {
         Some(old) if old.state_epoch > state_epoch => Err(ErrorCode::FENCED_STATE_EPOCH),
         Some(old) if old.state_epoch == state_epoch => Ok(old.clone()),
-        _ => Ok(State { state_epoch, start_offset, settled_count: 0, ..summary(old) }),
+        // Without a leader epoch, because the start offset may lie in a later leader's records.
+        _ => Ok(State { state_epoch, start_offset, settled_count: 0, ..State::default() }),
     }
 }
 

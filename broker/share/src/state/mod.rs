@@ -51,7 +51,7 @@ impl fmt::Display for StateKey {
 pub struct State {
     /// Rises with each reset of the offsets.
     pub state_epoch: i32,
-    /// The epoch of the latest leader that has read the state. Only that one may write.
+    /// The epoch of the latest leader that has read this state epoch. Only that one may write.
     pub leader_epoch: LeaderEpoch,
     /// All records before this offset are settled.
     pub start_offset: Offset,
@@ -77,6 +77,22 @@ impl State {
     /// Returns the offset after the last one that the state says anything about.
     pub fn end_offset(&self) -> Offset {
         self.batches.last().map_or(self.start_offset, |last| last.offsets.end)
+    }
+
+    /// Returns the offset after the last settled one, if exactly these were settled when the
+    /// earlier `summary` was taken: then by leaders up to the summary's epoch.
+    pub fn settled_end_at(&self, summary: &Self) -> Option<Offset> {
+        let is_same = (self.state_epoch, self.start_offset, self.batches.settled_count())
+            == (summary.state_epoch, summary.start_offset, summary.settled_count);
+        let last = self.batches.iter().rfind(|batch| batch.state >= DeliveryState::Acknowledged);
+        is_same.then_some(last.map_or(self.start_offset, |last| last.offsets.end))
+    }
+
+    /// Forgets the offsets from `end` on.
+    pub fn truncate(&mut self, end: Offset) {
+        self.start_offset = self.start_offset.min(end);
+        self.batches.truncate(end);
+        self.settled_count = self.batches.settled_count();
     }
 
     /// Returns how many offsets of a log are not settled, unless the start offset is unresolved.

@@ -82,7 +82,19 @@ fn a_read_fences_earlier_leaders_also_after_a_failover_and_a_reset() {
     world.call(initialize(4, 9)).unwrap();
     assert_eq!(world.call(write(0, 2, 5, &[])), Err(ErrorCode::FENCED_STATE_EPOCH));
     assert_eq!(world.call(initialize(0, 0)), Err(ErrorCode::FENCED_STATE_EPOCH));
+    world.call(Operation::Read(LeaderEpoch(2))).unwrap();
     assert_eq!(world.call(Operation::Read(LeaderEpoch(1))), Err(ErrorCode::FENCED_LEADER_EPOCH));
+}
+
+#[test]
+fn a_summary_dates_only_a_state_in_which_nothing_was_settled_since() {
+    let mut world = World::with_ranges(2);
+    let summary = world.call(Operation::Summarize).unwrap();
+    let state = world.call(Operation::Read(LeaderEpoch(2))).unwrap();
+    assert_eq!(state.settled_end_at(&summary), Some(Offset(4)));
+    world.call(write(0, 2, 0, &[7])).unwrap();
+    let state = world.call(Operation::Read(LeaderEpoch(3))).unwrap();
+    assert_eq!(state.settled_end_at(&summary), None);
 }
 
 #[test]

@@ -56,3 +56,36 @@ fn the_records_of_a_crashed_member_are_released_before_their_locks_expire() {
         assert_eq!(drain(client).await, ["a/2"]);
     });
 }
+
+#[test]
+fn an_unclean_election_neither_skips_new_records_nor_repeats_settled_ones() {
+    let cases: [(&[&str], &[&str]); 2] = [(&[], &[]), (&["c", "d"], &["c/1", "d/1"])];
+    for (produced, expected) in cases {
+        let settings = [
+            "default.replication.factor=2",
+            "min.insync.replicas=1",
+            "unclean.leader.election.enable=true",
+        ];
+        let mut brokers = start(&["ringlane.share.delay.max.ms=3600000"], &settings);
+        let (leader, follower) = leader_and_follower(&mut brokers);
+        run(&mut brokers, async |client| {
+            produce(client, (TOPIC, 0), &["waits+3600000", "a"]).await;
+            assert_eq!(drain(client).await, ["a/1"]);
+        });
+        brokers.wait_in_sync();
+        brokers.stop([follower]);
+        brokers.wait_without(follower);
+        run(&mut brokers, async |client| {
+            produce(client, (TOPIC, 0), &["b"]).await;
+            assert_eq!(drain(client).await, ["b/1"]);
+        });
+        brokers.crash(leader, CrashKind::Power);
+        brokers.lose_disk(leader);
+        brokers.start();
+        brokers.wait_in_sync();
+        run(&mut brokers, async move |client| {
+            produce(client, (TOPIC, 0), produced).await;
+            assert_eq!(drain(client).await, expected);
+        });
+    }
+}

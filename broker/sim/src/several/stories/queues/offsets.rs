@@ -3,6 +3,8 @@
 use ringlane_wire::ErrorCode;
 
 use super::*;
+use crate::several::operator;
+use crate::several::stories::leader_and_follower;
 
 #[test]
 fn a_leader_drops_its_state_after_a_reset_or_a_deletion() {
@@ -31,6 +33,19 @@ fn a_group_that_is_ahead_of_the_log_skips_no_new_records() {
         assert_eq!(drain(client).await, NOTHING);
         produce(client, (TOPIC, 0), &["a"]).await;
         assert_eq!(drain(client).await, ["a/1"]);
+    });
+}
+
+#[test]
+fn a_reset_to_records_of_a_later_leader_is_not_taken_for_a_truncation() {
+    let mut brokers = start(&[], &[]);
+    assert_eq!(run(&mut brokers, drain), NOTHING);
+    let (_, follower) = leader_and_follower(&mut brokers);
+    operator::lead_everything(&mut brokers, follower);
+    run(&mut brokers, async |client| {
+        produce(client, (TOPIC, 0), &["a", "b"]).await;
+        reset(client, 1).await.unwrap();
+        assert_eq!(drain(client).await, ["b/1"]);
     });
 }
 

@@ -89,28 +89,34 @@ impl<'a> DeadLetters<'a> {
     }
 
     /// Adds the dead letters up to the end of `batch`, the next one of the log.
-    ///
-    /// # Errors
-    /// If its records cannot be decoded.
-    pub fn copy_from(&mut self, batch: &BatchView<'_>) -> Result<(), BatchError> {
-        if self.next_offset().is_none_or(|next| next >= batch.next_offset()) {
-            return Ok(());
+    pub fn copy_from(&mut self, batch: &BatchView<'_>) {
+        self.add_deleted(batch.base_offset());
+        if self.next_offset().is_some_and(|next| next < batch.next_offset()) {
+            // Mirrors copy batches without decoding them, and clients reject what is malformed.
+            let reason = if self.copy_records(batch).is_ok() { "deleted" } else { "malformed" };
+            self.add_without_copy(batch.next_offset(), reason);
         }
+    }
+
+    fn copy_records(&mut self, batch: &BatchView<'_>) -> Result<(), BatchError> {
         for record in batch.records(DECOMPRESSED_BYTES_MAX)?.iter() {
             let record = record?;
-            self.add_deleted(record.offset);
+            self.add_deleted(record.offset.min(batch.next_offset()));
             if self.next_offset() == Some(record.offset) {
                 self.add(Some(&record), None);
             }
         }
-        self.add_deleted(batch.next_offset());
         Ok(())
     }
 
     /// Adds the dead letters before `end`, whose records the log no longer has.
     pub fn add_deleted(&mut self, end: Offset) {
+        self.add_without_copy(end, "deleted");
+    }
+
+    fn add_without_copy(&mut self, end: Offset, reason: &str) {
         while self.next_offset().is_some_and(|next| next < end) {
-            self.add(None, Some("deleted"));
+            self.add(None, Some(reason));
         }
     }
 

@@ -94,7 +94,7 @@ async fn copy_records(
         let Some(from) = letters.next_offset() else { return Ok(()) };
         let (parts, _) = acquire::read(source, from, false, (READ_BYTES_MAX / 16, true)).await?;
         for batch in parts.iter().flat_map(|part| batches(part)) {
-            letters.copy_from(&batch?)?;
+            letters.copy_from(&batch?);
         }
         if parts.is_empty() {
             shard.reactor.sleep(DOWNLOAD_PAUSE).await;

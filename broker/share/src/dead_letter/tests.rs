@@ -24,7 +24,7 @@ fn letters(envelope: Envelope, values: &[Option<&[u8]>]) -> Vec<(Option<Vec<u8>>
     let dead =
         DeadRange { offsets: Offset(1)..Offset(4), delivery_count: 2, cause: Cause::Rejected };
     let mut letters = DeadLetters::new(envelope, [dead].into());
-    letters.copy_from(&BatchView::parse(&source).unwrap()).unwrap();
+    letters.copy_from(&BatchView::parse(&source).unwrap());
     let (batch, included) = letters.finish().unwrap();
     let view = BatchView::parse(&batch).unwrap();
     assert!(batch.len() <= envelope.bytes_max);
@@ -60,4 +60,20 @@ fn a_large_record_is_left_for_the_next_batch_compressed_or_not_copied() {
     let noise = (1..5000_u64).map(|n| (n.pow(3).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8);
     let omitted = letters(ENVELOPE, &[Some(&noise.collect::<Vec<_>>())]);
     assert!(omitted[0].1.ends_with("not.copied=too large;"));
+}
+
+#[test]
+fn a_batch_that_cannot_be_decoded_holds_back_no_dead_letter() {
+    let mut source = BatchBuilder::new(Codec::None);
+    source.append(TimestampMs(0), None, Some(b"value"), &[]);
+    let mut source = source.finish(&BatchFields::default()).to_vec();
+    // The first byte after the header is the record's length.
+    source[61] = 0x7e;
+    let dead =
+        DeadRange { offsets: Offset(0)..Offset(2), delivery_count: 1, cause: Cause::Rejected };
+    let mut letters = DeadLetters::new(ENVELOPE, [dead].into());
+    letters.copy_from(&BatchView::parse(&source).unwrap());
+    assert_eq!(letters.next_offset(), Some(Offset(1)));
+    let (batch, _) = letters.finish().unwrap();
+    assert!(batch.ends_with(b"not.copied\x12malformed"));
 }

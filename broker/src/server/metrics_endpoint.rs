@@ -15,7 +15,7 @@ pub(crate) use page::{Family, Page};
 /// The text of a response: with status 200, or as an error with 503.
 pub(crate) type Body = Result<String, String>;
 
-/// Further connections are closed at once.
+/// A further connection replaces a stalled one, or is closed at once.
 const CONNECTIONS_MAX: usize = 8;
 
 /// A client that takes longer is cut off.

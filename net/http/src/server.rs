@@ -30,7 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Closing with unread bytes resets the connection, and the client would not see its 413.
 const DISCARD_BYTES_MAX: usize = 16 << 20;
 
-/// A keep-alive connection that has been idle for this long gives way to a new one.
+/// A connection that has waited this long for its client gives way to a new one.
 const EVICTION_IDLE_MIN: Duration = Duration::from_secs(1);
 
 /// The limits of a server.
@@ -39,7 +39,7 @@ const EVICTION_IDLE_MIN: Duration = Duration::from_secs(1);
 pub struct ServerConfig {
     /// Makes it an HTTPS server.
     pub tls: Option<Rc<Acceptor>>,
-    /// A further connection replaces an idle one, or is closed at once.
+    /// A further connection replaces one that is idle or stalled, or is closed at once.
     pub connections_max: usize,
     /// A longer request line with headers gets 431.
     pub head_bytes_max: usize,
@@ -128,6 +128,8 @@ struct Server {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Accepted(Instant),
+    /// It has the head of a request, and waits for the body.
+    Receiving(Instant),
     Handling,
     Responded(Instant),
     Closed,
@@ -202,7 +204,7 @@ impl Server {
             let now = self.reactor.now();
             let since = match phase.get() {
                 Phase::Accepted(since) | Phase::Responded(since) => since,
-                Phase::Handling | Phase::Closed => now,
+                Phase::Receiving(_) | Phase::Handling | Phase::Closed => now,
             };
             if now >= since + self.config.idle_timeout {
                 return;
@@ -217,10 +219,11 @@ impl Server {
         peer: &Peer,
         phase: &Cell<Phase>,
     ) -> Result<http::Response<Full<Bytes>>, Abort> {
-        phase.set(Phase::Handling);
+        phase.set(Phase::Receiving(self.reactor.now()));
         request.extensions_mut().insert(peer.clone());
         let timed_out = || response(StatusCode::SERVICE_UNAVAILABLE, TEXT, "request timed out\n");
-        let handled = self.reactor.timeout(self.config.request_timeout, self.handle(request)).await;
+        let handling = self.handle(request, phase);
+        let handled = self.reactor.timeout(self.config.request_timeout, handling).await;
         let response = handled.unwrap_or_else(|_| timed_out());
         phase.set(Phase::Responded(self.reactor.now()));
         if response.extensions().get::<Abort>().is_some() {
@@ -229,11 +232,14 @@ impl Server {
         Ok(response.map(Full::new))
     }
 
-    async fn handle(&self, request: http::Request<Incoming>) -> Response {
+    async fn handle(&self, request: http::Request<Incoming>, phase: &Cell<Phase>) -> Response {
         let (head, mut incoming) = request.into_parts();
         let bytes_max = self.config.body_bytes_max;
         match body::read(&mut incoming, bytes_max).await {
-            Ok(Some(body)) => (self.handler)(Request::from_parts(head, body)).await,
+            Ok(Some(body)) => {
+                phase.set(Phase::Handling);
+                (self.handler)(Request::from_parts(head, body)).await
+            }
             Ok(None) => {
                 if !head.headers.contains_key(header::EXPECT) {
                     body::discard(&mut incoming, DISCARD_BYTES_MAX).await;
@@ -246,10 +252,16 @@ impl Server {
     }
 }
 
+/// Returns the connection to close at the limit. Clients that never complete a request must not
+/// keep others out: a supervisor kills a broker whose liveness probe is refused.
 fn longest_idle(connections: &[Connection], now: Instant) -> Option<usize> {
-    let idle = connections.iter().enumerate().filter_map(|(index, it)| match it.phase.get() {
-        Phase::Responded(since) if since + EVICTION_IDLE_MIN <= now => Some((since, index)),
-        _ => None,
+    let idle = connections.iter().enumerate().filter_map(|(index, connection)| {
+        let (has_request, since) = match connection.phase.get() {
+            Phase::Accepted(since) | Phase::Responded(since) => (false, since),
+            Phase::Receiving(since) => (true, since),
+            Phase::Handling | Phase::Closed => return None,
+        };
+        (since + EVICTION_IDLE_MIN <= now).then_some((has_request, since, index))
     });
-    idle.min().map(|(_, index)| index)
+    idle.min().map(|(.., index)| index)
 }

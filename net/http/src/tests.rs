@@ -117,6 +117,25 @@ fn an_idle_connection_gives_way_to_a_new_one() {
     });
 }
 
+#[test]
+fn a_stalled_client_gives_way_but_a_running_handler_does_not() {
+    simulate(|reactor| async move {
+        for (sent, gives_way) in [
+            ("G", true),
+            ("PUT / HTTP/1.1\r\nContent-Length: 2\r\n\r\na", true),
+            ("GET /hang HTTP/1.1\r\n\r\n", false),
+        ] {
+            let config = ServerConfig { connections_max: 1, ..ServerConfig::default() };
+            let _server = start(&reactor, config).await;
+            let stalled = reactor.connect(ADDRESS).await.unwrap();
+            stalled.write_all(vec![sent.into()]).await.unwrap();
+            reactor.sleep(Duration::from_secs(2)).await;
+            let probe = Client::new(&reactor, ClientConfig::default()).send(put("/", 0)).await;
+            assert_eq!(probe.is_ok(), gives_way, "{sent}");
+        }
+    });
+}
+
 async fn self_signed(reactor: &Reactor) -> TlsContext {
     let made = rcgen::generate_simple_self_signed(["10.0.0.1".to_owned()]).unwrap();
     let (key, certificate) = (made.signing_key.serialize_pem(), made.cert.pem());

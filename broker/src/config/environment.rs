@@ -17,6 +17,8 @@ pub const FROM_ENV: &str = "RINGLANE_FROM_ENV";
 const SECRETS: &str = "/etc/kafka/secrets";
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
+const CLIENT_AUTH: &str = "ssl.client.auth";
+const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 
 /// The variables of a process.
 #[derive(Default)]
@@ -51,16 +53,15 @@ impl Environment {
         let mut all = Vec::new();
         for (name, value) in &self.variables {
             if let Some((key, value)) = image_variable(name, value.trim()) {
-                all.push((2, Property::new(name, key, value)));
+                // Compose passes an unset `${VARIABLE}` as an empty value.
+                all.extend((!value.is_empty()).then(|| (1, Property::new(name, key, value))));
             } else if let Some(key) = key_of(name).filter(|_| !is_service_link(name, value)) {
-                let rank = u8::from(name.starts_with("KAFKA_CFG_"));
+                // Apache's shortcuts override its variables, and Bitnami's variables its shortcuts.
+                let rank = if name.starts_with(BITNAMI_PREFIX) { 2 } else { 0 };
                 all.push((rank, Property::new(name, key, unescape(value))));
             }
         }
-        // Compose passes an unset `${VARIABLE}` as an empty value.
-        all.retain(|(rank, it)| {
-            !it.value.is_empty() || (*rank < 2 && ![LISTENERS, ADVERTISED].contains(&&*it.key))
-        });
+        all.retain(|(_, it)| !it.value.is_empty() || ![LISTENERS, ADVERTISED].contains(&&*it.key));
         all.sort_by_key(|(rank, _)| *rank);
         all.into_iter().map(|(_, property)| property).collect()
     }
@@ -77,7 +78,11 @@ impl Environment {
 }
 
 /// Translates the variables that the images' scripts handle themselves.
-fn image_variable(name: &str, value: &str) -> Option<(&'static str, String)> {
+fn image_variable(name: &str, value: &str) -> Option<(String, String)> {
+    let listener = name.strip_prefix("KAFKA_TLS_").and_then(|it| it.strip_suffix("_CLIENT_AUTH"));
+    if let Some(listener) = listener.map(str::to_ascii_lowercase) {
+        return Some((format!("listener.name.{listener}.{CLIENT_AUTH}"), value.to_owned()));
+    }
     let path = format!("{SECRETS}/{value}");
     let (directory, file) = path.rsplit_once('/')?;
     let content = format!("${{directory:{directory}:{file}}}");
@@ -85,7 +90,7 @@ fn image_variable(name: &str, value: &str) -> Option<(&'static str, String)> {
         "CLUSTER_ID" | "KAFKA_CLUSTER_ID" | "KAFKA_KRAFT_CLUSTER_ID" => {
             ("ringlane.cluster.id", value.to_owned())
         }
-        "KAFKA_TLS_CLIENT_AUTH" => ("ssl.client.auth", value.to_owned()),
+        "KAFKA_TLS_CLIENT_AUTH" => (CLIENT_AUTH, value.to_owned()),
         "KAFKA_SSL_KEYSTORE_FILENAME" => ("ssl.keystore.location", path),
         "KAFKA_SSL_TRUSTSTORE_FILENAME" => ("ssl.truststore.location", path),
         "KAFKA_SSL_KEY_CREDENTIALS" => ("ssl.key.password", content),
@@ -93,12 +98,12 @@ fn image_variable(name: &str, value: &str) -> Option<(&'static str, String)> {
         "KAFKA_SSL_TRUSTSTORE_CREDENTIALS" => ("ssl.truststore.password", content),
         _ => return None,
     };
-    Some((key, if value.is_empty() { String::new() } else { translated }))
+    Some((key.to_owned(), if value.is_empty() { String::new() } else { translated }))
 }
 
 /// Returns the key that a variable stands for. Those of the JVM and its logging have none.
 fn key_of(name: &str) -> Option<String> {
-    let rest = name.strip_prefix("KAFKA_CFG_").or_else(|| name.strip_prefix("KAFKA_"))?;
+    let rest = name.strip_prefix(BITNAMI_PREFIX).or_else(|| name.strip_prefix("KAFKA_"))?;
     let is_exempt = name.ends_with("_OPTS")
         || ["VERSION", "HOME", "ENABLE_KRAFT"].contains(&rest)
         || ["JMX_", "LOG4J_", "TOOLS_LOG4J_"].iter().any(|prefix| rest.starts_with(prefix));
@@ -141,8 +146,8 @@ fn last_given<'a>(all: &'a [Property], setting: &str) -> Option<&'a Property> {
     all.iter().rfind(|property| setting_of(&property.key) == Some(setting))
 }
 
-/// Returns values for settings that `given` lacks: the advertised listeners on all interfaces, and
-/// the image's `defaults`.
+/// Returns values for settings that `given` lacks: the advertised listeners on all interfaces,
+/// Bitnami's demand for client certificates, and the image's `defaults`.
 pub(super) fn implied(given: &[Property], mut defaults: Vec<Property>) -> Vec<Property> {
     defaults.retain(|it| setting_of(&it.key).is_none_or(|name| last_given(given, name).is_none()));
     if last_given(given, LISTENERS).is_some() {
@@ -151,6 +156,13 @@ pub(super) fn implied(given: &[Property], mut defaults: Vec<Property>) -> Vec<Pr
     } else if let Some(advertised) = last_given(given, ADVERTISED) {
         let bound: Vec<String> = advertised.value.split(',').map(on_all_interfaces).collect();
         defaults.push(Property::new(&advertised.place, LISTENERS, bound.join(",")));
+    }
+    // There, certificates may be a cluster's only login without any variable that says so.
+    let has_bitnami_keys =
+        |it: &Property| it.place.starts_with(BITNAMI_PREFIX) && it.key.contains("ssl.keystore.");
+    if given.iter().any(has_bitnami_keys) && !given.iter().any(|it| it.key == CLIENT_AUTH) {
+        let place = "the default of KAFKA_TLS_CLIENT_AUTH";
+        defaults.push(Property::new(place, CLIENT_AUTH, "required"));
     }
     defaults
 }

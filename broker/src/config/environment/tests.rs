@@ -60,6 +60,23 @@ fn missing_listeners_are_the_advertised_ones() {
 }
 
 #[test]
+fn client_certificates_are_required_wherever_bitnami_requires_them() {
+    const KEYS: &str = "KAFKA_CFG_SSL_KEYSTORE_LOCATION=k";
+    for (keys, more, expected) in [
+        (KEYS, "", Some("required")),
+        (KEYS, "KAFKA_TLS_CLIENT_AUTH=", Some("required")),
+        (KEYS, "KAFKA_TLS_CLIENT_AUTH=none", Some("none")),
+        (KEYS, "KAFKA_TLS_CLIENT_AUTH=none KAFKA_TLS_SSL_CLIENT_AUTH=required", Some("required")),
+        (KEYS, "KAFKA_TLS_CLIENT_AUTH=none KAFKA_CFG_SSL_CLIENT_AUTH=required", Some("required")),
+        ("KAFKA_SSL_KEYSTORE_FILENAME=k", "", None),
+    ] {
+        let listener = "KAFKA_LISTENERS=SSL://:1 KAFKA_INTER_BROKER_LISTENER_NAME=SSL";
+        let config = load(&format!("{listener} {keys} {more}"), &[]).config;
+        assert_eq!(config.listener_properties("SSL").get(CLIENT_AUTH), expected, "{keys} {more}");
+    }
+}
+
+#[test]
 fn without_the_switch_variables_get_one_warning() {
     let environment = environment("KAFKA_NODE_ID=7 KAFKA_URL=x CLUSTER_ID=x");
     let loaded = load_with_environment(None, None, &environment, &[]).expect("valid");

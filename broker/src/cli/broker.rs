@@ -39,7 +39,7 @@ enum Command {
     Unregister {
         /// Its node.id.
         id: NodeId,
-        /// Also if it is running or still has replicas.
+        /// For Kafka: also if it is running or still has replicas. Ringlane always refuses that.
         #[arg(long)]
         force: bool,
     },
@@ -70,10 +70,10 @@ async fn check_unused(client: &Client, id: NodeId) -> Result<(), Failure> {
     let partitions = cluster::partitions(client).await?;
     if partitions.values().any(|partition| partition.replicas.contains(&id)) {
         let remedy = format!("move them with `ringlane cluster decommission {id}`");
-        return Err(format!("broker {id} still has replicas; {remedy}, or add --force").into());
+        return Err(format!("broker {id} still has replicas; {remedy}").into());
     }
     if route::live_brokers(client).await?.contains(&id) {
-        return Err(format!("broker {id} is running; stop it, or add --force").into());
+        return Err(format!("broker {id} is running; stop it first").into());
     }
     Ok(())
 }

@@ -21,9 +21,8 @@ const TROUBLE_MIN: Duration = Duration::from_secs(4);
 /// Which cluster to talk to.
 #[derive(Args, Clone)]
 pub(crate) struct Connect {
-    /// A broker of the cluster; more than one separated by commas. The default is
-    /// $RINGLANE_BOOTSTRAP, bootstrap.servers of --command-config or the profile, or
-    /// 127.0.0.1:9092.
+    /// A broker of the cluster; more than one separated by commas. The default is the address of
+    /// --profile or --command-config, $RINGLANE_BOOTSTRAP, the current profile, or 127.0.0.1:9092.
     // The alias is what Kafka's tools call it.
     #[arg(
         long,
@@ -100,8 +99,8 @@ impl Connect {
         self.chosen.get_or_init(|| self.choose()).clone()
     }
 
-    /// The current profile counts only if nothing else names a cluster, so that its credentials
-    /// are never sent to another one.
+    /// Arguments override the environment, and the current profile counts only if nothing else
+    /// names a cluster. So credentials go to another cluster than theirs only with --bootstrap.
     fn choose(&self) -> Result<Destination, String> {
         let servers = |of: &Properties| of.non_empty(BOOTSTRAP_KEY).map(String::from);
         let file = self.security.read()?;
@@ -109,8 +108,8 @@ impl Connect {
         let mut addresses = (!self.bootstrap.is_empty())
             .then(|| self.bootstrap.join(","))
             .or_else(|| profile.as_ref().and_then(servers))
-            .or_else(|| profile::variable("RINGLANE_BOOTSTRAP"))
-            .or_else(|| servers(&file));
+            .or_else(|| servers(&file))
+            .or_else(|| profile::variable("RINGLANE_BOOTSTRAP"));
         if addresses.is_none() && profile.is_none() {
             profile = profile::current()?.as_deref().map(read_profile).transpose()?;
             addresses = profile.as_ref().and_then(servers);

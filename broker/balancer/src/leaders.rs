@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_client::balance::Blocked;
 use ringlane_controller::{
-    BalanceAction, BrokerId, BrokerMode, ClusterImage, Partition, PartitionId,
+    BalanceAction, BrokerId, BrokerMode, ClusterImage, Partition, PartitionId, ReplicaFault,
 };
 
 use crate::state::{partitions, topic_name};
@@ -36,31 +36,40 @@ pub(crate) fn successors(image: &ClusterImage) -> Vec<(PartitionId, BrokerId)> {
 }
 
 /// Returns the elections that are due for brokers that begin or end a maintenance. Removes those
-/// from `returning` that lead their partitions again.
+/// from `returning` that have caught up and lead their partitions again.
 pub(crate) fn maintain(image: &ClusterImage, returning: &mut BTreeSet<i32>) -> Actions {
     let drained = successors(image).into_iter().take(AT_ONCE_MAX);
     let mut actions: Actions = drained.map(|(id, next)| (id, BalanceAction::Lead(next))).collect();
     if !returning.is_empty() {
-        let waiting: BTreeSet<_> = displaced(image).map(|(_, broker)| broker.0).collect();
-        returning.retain(|broker| waiting.contains(broker));
+        returning.retain(|broker| is_returning(image, BrokerId(*broker)));
         actions.extend(preferred(image, |broker| returning.contains(&broker.0)));
     }
     actions
 }
 
+/// Returns whether `broker` has yet to catch up with a partition, or to lead one that prefers it.
+/// A faulty replica does not count, because it may never do either.
+fn is_returning(image: &ClusterImage, broker: BrokerId) -> bool {
+    partitions(image).any(|(id, state)| {
+        let lags = !state.isr.contains(&broker) && !state.adding.contains(&broker);
+        let is_due = state.leader.is_some() && lags || displaced_leader(state) == Some(broker);
+        let mut own = state.replicas.iter().filter(|replica| replica.broker == broker);
+        is_due && own.any(|replica| ReplicaFault::of(image, id, *replica).is_none())
+    })
+}
+
 /// Returns the possible elections of those preferred leaders that `is_wanted` selects.
 pub(crate) fn preferred(image: &ClusterImage, is_wanted: impl Fn(BrokerId) -> bool) -> Actions {
-    let wanted = displaced(image).filter(|(_, broker)| is_wanted(*broker));
+    let displaced = partitions(image).filter_map(|(id, it)| Some((id, displaced_leader(it)?)));
+    let wanted = displaced.filter(|(_, broker)| is_wanted(*broker));
     let actions = wanted.map(|(id, broker)| (id, BalanceAction::Lead(broker)));
     actions.filter(|(id, action)| action.is_possible(image, *id)).take(AT_ONCE_MAX).collect()
 }
 
-/// Returns the partitions that are led by another than their preferred leader, with the latter.
-fn displaced(image: &ClusterImage) -> impl Iterator<Item = (PartitionId, BrokerId)> {
-    partitions(image).filter_map(|(id, state)| {
-        let preferred = state.replicas[0].broker;
-        (state.leader? != preferred && !state.is_being_reassigned()).then_some((id, preferred))
-    })
+/// Returns the preferred leader of a partition that another broker leads.
+fn displaced_leader(state: &Partition) -> Option<BrokerId> {
+    let preferred = state.replicas[0].broker;
+    (state.leader? != preferred && !state.is_being_reassigned()).then_some(preferred)
 }
 
 /// Returns the partitions that would become unavailable if the brokers in maintenance stopped.

@@ -26,7 +26,7 @@ pub(crate) struct State {
     pub(crate) rebalance: Option<Rebalance>,
     /// The reassignments that the balancer has started, and that its throttle applies to.
     pub(crate) moves: Vec<StartedMove>,
-    /// Brokers whose maintenance has ended, until they lead their partitions again.
+    /// Brokers whose maintenance has ended, until they are in sync and lead again.
     pub(crate) returning: BTreeSet<i32>,
     pub(crate) completed_moves: u64,
     pub(crate) completed_core_moves: u64,

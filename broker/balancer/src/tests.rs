@@ -297,6 +297,18 @@ fn a_broker_in_maintenance_leads_only_what_no_other_can() {
 }
 
 #[test]
+fn a_maintenance_ends_only_when_the_followers_have_caught_up_too() {
+    let mut cluster = Cluster::new(3, &[&[1, 2, 3]]);
+    cluster.begin(Change::StartMaintenance(2));
+    cluster.fence(2, true);
+    assert_eq!(cluster.begin(Change::EndMaintenance(2)).brokers[1].state, BrokerState::Returning);
+    cluster.fence(2, false);
+    assert_eq!(cluster.run(10).brokers[1].state, BrokerState::Returning);
+    cluster.is_copying = true;
+    assert_eq!(cluster.run(10).brokers[1].state, BrokerState::Active);
+}
+
+#[test]
 fn a_decommissioned_broker_gets_no_new_topics_and_its_id_can_be_used_again() {
     let mut cluster = Cluster::new(3, &[&[1, 2]]);
     cluster.ask(Change::Decommission(3));

@@ -30,9 +30,11 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     if is_cluster && have_brokers_changed {
         shard.cluster.brokers_changed_at.set(Some(shard.reactor.now()));
     }
-    // Both decide `min.insync.replicas`, and the brokers also whom a partition can follow.
-    let affects_all =
-        have_brokers_changed || image.broker_configs(None) != before.broker_configs(None);
+    // All of these decide `min.insync.replicas`, and the brokers also whom a partition can follow.
+    let mut scopes = image.brokers().map(|broker| Some(broker.id)).chain([None]);
+    let affects_all = have_brokers_changed
+        || image.metadata_level() != before.metadata_level()
+        || scopes.any(|scope| image.broker_configs(scope) != before.broker_configs(scope));
     let mut has_changed = affects_all || before.topics().len() != image.topics().len();
     for topic in image.topics() {
         let old = before.topic_by_id(topic.id).filter(|_| !affects_all);

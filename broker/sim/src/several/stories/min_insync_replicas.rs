@@ -2,11 +2,13 @@
 //! Once the other is back, it takes both.
 
 use ringlane_batch::Codec;
-use ringlane_reactor::sim::CrashKind;
+use ringlane_reactor::sim::{CrashKind, Options};
 use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::IncrementalAlterConfigsRequest;
+use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 
 use super::{SEEDS, TOPIC, all, assert_equal_replicas, create, insist, leader_and_follower, put};
-use crate::client::{Acks, Client, Failure, ProduceSpec, batch_of};
+use crate::client::{Acks, Client, Failure, ProduceSpec, batch_of, decode};
 use crate::several::Brokers;
 
 async fn produce(client: &mut Client, value: &str, acks: Acks) -> Result<i64, Failure> {
@@ -49,4 +51,28 @@ fn too_few_replicas_refuse_and_recover() {
         assert_eq!(all, ["one", "leader", "two"], "seed {seed}");
         assert_equal_replicas(brokers);
     }
+}
+
+#[test]
+fn the_minimum_of_one_broker_applies_at_once() {
+    let mut brokers = Brokers::new(Options::seed(0), 3);
+    brokers.set("min.insync.replicas=1");
+    brokers.start();
+    create(&mut brokers, 2);
+    let (leader, follower) = leader_and_follower(&mut brokers);
+    brokers.stop([follower]);
+    // Its fencing would make the leader read the setting again.
+    brokers.simulation.run_for(std::time::Duration::from_secs(5));
+    put(&mut brokers, "one");
+    let produced = brokers.client_of(leader, async move |mut client| {
+        let (name, resource_name) = ("min.insync.replicas", &leader.to_string());
+        let configs = vec![AlterableConfig { name, config_operation: 0, value: Some("2") }];
+        let resources = vec![AlterConfigsResource { resource_type: 4, resource_name, configs }];
+        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+        let frame = client.ask(&request).await.expect("a good network");
+        let response = decode::<IncrementalAlterConfigsRequest<'_>>(&frame);
+        assert_eq!(response.responses[0].error_code, ErrorCode::NONE);
+        produce(&mut client, "refused", Acks::All).await.map_err(|failure| failure.code())
+    });
+    assert_eq!(produced, Err(Some(ErrorCode::NOT_ENOUGH_REPLICAS)));
 }

@@ -13,6 +13,7 @@ use ringlane_remote::Head;
 use ringlane_storage::{Origin, TransactionVersion};
 use tracing::warn;
 
+use super::mirroring::open_transactions;
 use crate::partition::{Alignment, Partition, RemoteLog};
 use crate::replication;
 use crate::shard::Shard;
@@ -82,19 +83,24 @@ pub(super) async fn restart(shard: &Shard, partition: &Partition) {
     }
 }
 
-/// Writes the markers of uploaded, aborted transactions again if a restart has lost them. Consumers
-/// would otherwise drop the later transactions of those producers.
-pub(super) fn close_aborted(shard: &Shard, partition: &Rc<Partition>) {
+/// Writes the markers of uploaded transactions again if an unclean election or a restart of the log
+/// has lost them. The coordinator will not, so they would hang or end like their producers' next
+/// ones.
+pub(super) fn end_uploaded_transactions(shard: &Shard, partition: &Rc<Partition>) {
     let Some(head) = partition.remote_head().filter(|_| partition.leads()) else { return };
-    if partition.log_end() >= head.end.plus(head.aborting.len() as i64) {
+    let markers = lost_markers(&head, partition);
+    // A mirror copies the markers again.
+    if markers.is_empty() || partition.is_mirror() {
         return;
     }
     let (partition, now_ms) = (partition.clone(), shard.reactor.wall_clock_ms());
     let append = async move {
-        let producers = head.aborting.iter().map(|id| ProducerId(*id));
-        for id in producers.filter(|id| !partition.knows_producer(*id)) {
-            let marker = EndMarker { committed: false, coordinator_epoch: -1 };
-            let mut batch = marker.encode(id, ProducerEpoch(0), TimestampMs(now_ms));
+        for (id, producer_epoch, marker) in markers {
+            // The coordinator's marker and the producer's next transaction may have come first.
+            if !is_lost(&head, &partition, id) {
+                continue;
+            }
+            let mut batch = marker.encode(id, producer_epoch, TimestampMs(now_ms));
             let origin = Origin::Coordinator(TransactionVersion::V1);
             if let Err(error) = partition.append(&mut batch, origin, now_ms).await {
                 warn!(topic = %partition.topic, "cannot end the transaction of {id}: {error}");
@@ -102,4 +108,26 @@ pub(super) fn close_aborted(shard: &Shard, partition: &Rc<Partition>) {
         }
     };
     shard.reactor.spawn(Queue::Client, append).detach();
+}
+
+/// Every transaction that begins among the uploaded records has ended, and was committed unless the
+/// head lists it.
+fn lost_markers(head: &Head, partition: &Partition) -> Vec<(ProducerId, ProducerEpoch, EndMarker)> {
+    let open = open_transactions(partition).into_iter();
+    let open = open.map(|open| (open.producer_id, open.producer_epoch, open.coordinator_epoch));
+    let is_restarted = partition.log_end() < head.end.plus(head.aborting.len() as i64);
+    let unknown = head.aborting.iter().map(|id| (ProducerId(*id), ProducerEpoch(0), -1));
+    let unknown = unknown.filter(|(id, ..)| is_restarted && !partition.knows_producer(*id));
+    let lost = open.filter(|(id, ..)| is_lost(head, partition, *id)).chain(unknown);
+    let marker = |(id, epoch, coordinator_epoch): (ProducerId, _, _)| {
+        (id, epoch, EndMarker { committed: !head.aborting.contains(&id.0), coordinator_epoch })
+    };
+    lost.map(marker).collect()
+}
+
+fn is_lost(head: &Head, partition: &Partition, producer: ProducerId) -> bool {
+    match partition.log.transaction_of(producer) {
+        Some(open) => (head.start..head.end).contains(&open.first_offset),
+        None => !partition.knows_producer(producer),
+    }
 }

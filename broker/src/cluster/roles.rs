@@ -95,7 +95,7 @@ pub(super) fn take_role(
     }
     if partition.update(assignment) {
         replication::await_followers(shard, image, partition);
-        remote_heads::close_aborted(shard, partition);
+        remote_heads::end_uploaded_transactions(shard, partition);
         take_office(shard, image, partition);
     }
 }

@@ -97,3 +97,23 @@ fn an_unclean_leader_continues_after_the_uploaded_records() {
     lead_everything(&mut brokers, leader);
     assert_eq!(committed(&mut brokers), ["one", "two", "three"]);
 }
+
+#[test]
+fn an_unclean_leader_ends_uploaded_transactions_as_they_ended() {
+    for (commits, expected) in [(false, &["late"][..]), (true, &["early", "late"])] {
+        let unclean = ["min.insync.replicas=1", "unclean.leader.election.enable=true"];
+        let (mut brokers, _store) = cluster(3, 2, &unclean);
+        let early = begin(&mut brokers, "first", "early");
+        rounds(&mut brokers);
+        let late = begin(&mut brokers, "second", "late");
+        let (leader, stale) = leader_and_follower(&mut brokers);
+        brokers.stop([stale]);
+        end(&mut brokers, early, commits);
+        evict(&mut brokers, 1);
+        brokers.crash(leader, CrashKind::Power);
+        brokers.boot(stale);
+        end(&mut brokers, late, true);
+        evict(&mut brokers, 4);
+        assert_eq!(committed(&mut brokers), expected);
+    }
+}

@@ -87,7 +87,7 @@ extensions! {
     /// Moves leadership to followers with longer logs. Answered by `Done`.
     12 => TransferLeaders(Vec<LeaderTransfer>) since V2;
     /// Moves replicas and leaders, together with the balancer's records. Answered by `Done`.
-    36 => Balance(BalanceStep) since V2;
+    36 => Balance(BalanceStep) since V3;
     /// Changes records, creates topics and raises leader epochs atomically. Answered by `Done`.
     52 => TransitionTopics(Transition) since V3;
     /// Makes each change whose proposer still leads. Answered by `ConfigsAltered`.

@@ -53,7 +53,7 @@ pub enum ChangeError {
 /// # Errors
 /// When the change is impossible.
 pub fn change(image: &ClusterImage, change: Change) -> Result<BalanceStep, ChangeError> {
-    if image.metadata_level() < MetadataLevel::V2 {
+    if image.metadata_level() < MetadataLevel::V3 {
         return Err(ChangeError::Unsupported);
     }
     let mut state = State::of(image);
@@ -125,7 +125,7 @@ pub fn set_core(image: &ClusterImage, asked: &SetCore) -> Result<BalanceStep, Ch
     let unknown = || ChangeError::UnknownReplica(broker.0, asked.topic.clone(), partition.0);
     let topic = image.topic(&asked.topic).ok_or_else(unknown)?;
     let core = topic.partition(partition).and_then(|it| it.core_on(broker)).ok_or_else(unknown)?;
-    if image.metadata_level() < MetadataLevel::V2 {
+    if image.metadata_level() < MetadataLevel::V3 {
         return Err(ChangeError::Unsupported);
     } else if asked.core >= cores {
         return Err(ChangeError::UnknownCore(broker.0, cores - 1));

@@ -33,7 +33,7 @@ impl Cluster {
             ..Settings::default()
         };
         let mut cluster = Self { settings, is_copying: true, ..Self::default() };
-        cluster.extend(Extension::finalize(MetadataLevel::V2));
+        cluster.extend(Extension::finalize(MetadataLevel::V3));
         for id in 1..=brokers {
             cluster.submit(Command::RegisterBroker(BrokerRegistration {
                 broker: BrokerId(id),

@@ -36,7 +36,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
     loop {
         let (changed, image) = (shard.controller().changed(), shard.controller().image());
         let is_runner = Balancer::runner(&image) == Some(shard.broker());
-        if !is_runner || image.metadata_level() < MetadataLevel::V2 {
+        if !is_runner || image.metadata_level() < MetadataLevel::V3 {
             balancer = Balancer::default();
             changed.await;
             continue;

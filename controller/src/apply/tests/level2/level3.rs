@@ -1,7 +1,7 @@
 //! What metadata level 3 changes. Below it, images must equal those of the releases without it.
 
 use super::*;
-use crate::{AFTER_CRASH, AFTER_STOP, BEGAN, Transition};
+use crate::{AFTER_CRASH, AFTER_STOP, BEGAN, BalanceStep, Transition};
 
 fn restart(cluster: &mut Cluster, broker: i32, is_clean: bool) {
     let Command::RegisterBroker(plain) = registration(broker, 2) else { unreachable!() };
@@ -61,6 +61,7 @@ fn a_replica_and_its_replacement_count_as_one_from_level_3_on() {
 fn level_2_refuses_the_commands_that_its_releases_cannot_read() {
     let mut cluster = Cluster::new(&[1]);
     let commands = [
+        Extension::Balance(BalanceStep::default()),
         Extension::TransitionTopics(Transition::default()),
         Extension::AlterLeaderRecords(Vec::new()),
     ];

@@ -163,9 +163,9 @@ impl Topic {
         self.partitions.get(usize::try_from(index.0).ok()?)
     }
 
-    /// Replicas of each partition, as the first one has them.
+    /// Replicas of each partition, as the first one has them once its reassignment is complete.
     pub fn replication_factor(&self) -> usize {
-        self.partitions.first().map_or(0, |partition| partition.replicas.len())
+        self.partitions.first().map_or(0, |first| first.replicas.len() - first.removing.len())
     }
 }
 

@@ -7,6 +7,7 @@ use ringlane_batch::LeaderEpoch;
 use crate::apply::PARTITIONS_PER_COMMAND_MAX;
 use crate::balancing::BrokerMode;
 use crate::command::NewPartitions;
+use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition, Topic};
 use crate::outcome::CommandError;
 use crate::placement::{self, CoreLoads};
@@ -136,7 +137,12 @@ fn create(
     let present = topic.partitions.len();
     let additional = additional_count(topic, new)?;
     placer.check_room(additional)?;
-    let replicas = topic.replication_factor();
+    // Releases without level 3 also count the replicas that a reassignment removes.
+    let replicas = if image.metadata_level() < MetadataLevel::V3 {
+        topic.partitions[0].replicas.len()
+    } else {
+        topic.replication_factor()
+    };
     let assignments = match &new.assignments {
         Some(assignments) => {
             check_manual(image, assignments, additional, replicas)?;

@@ -45,6 +45,18 @@ fn a_reassignment_waits_for_the_replica_that_has_not_crashed() {
 }
 
 #[test]
+fn partitions_that_are_added_during_a_move_get_the_replication_factor_of_its_target() {
+    for (level, replicas) in [(MetadataLevel::V2, 3), (MetadataLevel::V3, 2)] {
+        let mut cluster = Cluster::new(&[1, 2]);
+        cluster.apply(Extension::finalize(level));
+        assert!(cluster.reassign(Some(&[1, 3])));
+        let more = NewPartitions { topic: "t".into(), total_count: 2, assignments: None };
+        cluster.apply(Command::CreatePartitions(vec![more]));
+        assert_eq!(cluster.0.topic("t").unwrap().partitions[1].replicas.len(), replicas);
+    }
+}
+
+#[test]
 fn a_replica_and_its_replacement_count_as_one_from_level_3_on() {
     let mut cluster = Cluster::new(&[1]);
     cluster.set(ConfigResource::Broker(None), "min.insync.replicas", "2");

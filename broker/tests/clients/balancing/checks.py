@@ -66,13 +66,25 @@ def service_broker() -> None:
 
 
 def remove_dead_broker() -> None:
+    cluster.run("topic", "create", "single", "-p", 4, "-r", 1)
+    cluster.run("group", "reset", "readers", "--topic", "single", "--to", "earliest")
     cluster.end(4, signal.SIGKILL, LIMIT_S)
+    wait_until("broker 4 is down", lambda: not cluster.is_live(4), LIMIT_S, 0.2)
+    group = cluster.run("group", "describe", "readers", "--json", "--timeout", 10)
+    lags = [partition["lag"] for partition in json.loads(group)["partitions"]]
+    check("an offline partition hides only its own lag", lags.count(0) == 3 and None in lags, group)
+    expect("decommission 4", "no live replica has its records", 1)
+    cluster.run("topic", "delete", "single")
     expect("decommission 4", "is unregistered")
     expect("status --check", "")
 
 
 def main() -> None:
-    cluster.settings = ["ringlane.shards=2", "ringlane.balance.disk.max.percent=100"]
+    cluster.settings = [
+        "ringlane.shards=2",
+        "ringlane.balance.disk.max.percent=100",
+        "offsets.topic.num.partitions=1",
+    ]
     cluster.start_all()
     wait_until("the brokers are there", lambda: cluster.is_whole(1), LIMIT_S)
     cluster.run("topic", "create", "orders", "-p", 8)

@@ -48,7 +48,7 @@ async fn stored(
 }
 
 /// Returns, in order, each partition that the group has an offset in or that a member reads. It
-/// does not wait for open transactions.
+/// does not wait for open transactions. A partition without a leader has no end.
 ///
 /// # Errors
 /// When the coordinator or a partition's leader does not respond.
@@ -66,6 +66,8 @@ pub async fn progress(client: &Client, group: &Group) -> Result<Vec<Progress>, E
             }
         }
     }
+    // Cached leaders may be outdated. `add_ends` deals with a topic that cannot be described.
+    let _ = client.refresh(&topics.keys().map(String::as_str).collect::<Vec<_>>()).await;
     for (topic, rows) in &mut topics {
         add_ends(client, topic, rows).await?;
     }
@@ -83,7 +85,8 @@ async fn add_ends(
     // A Kafka Streams task covers only those of its topics that have its partition.
     rows.retain(|partition, row| existing.contains(partition) || row.committed.is_some());
     let partitions = rows.range(existing).map(|(partition, _)| *partition);
-    let ends = find(client, topic, &Vec::from_iter(partitions), Position::Latest).await?;
+    let led = partitions.filter(|index| info.partitions[*index as usize].leader.is_some());
+    let ends = find(client, topic, &Vec::from_iter(led), Position::Latest).await?;
     for end in ends {
         let Some(row) = rows.get_mut(&end.partition) else { continue };
         row.end = Some(end.offset);

@@ -30,6 +30,13 @@ voters={{ .Values.voters }} clusterId={{ .Values.clusterId }} protocol={{ includ
   {{- end }}
 {{- end }}
 
+{{- /* Helm reads a number in a file as a float, which is exact only below 2^53. */}}
+{{- range $key, $value := .Values.config }}
+  {{- if and (kindIs "float64" $value) (ge $value 9007199254740992.0) }}
+    {{- fail (printf "Helm would round the value of %s: put it in quotes" $key) }}
+  {{- end }}
+{{- end }}
+
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ringlane.name" .) }}
   {{- $before := dig "metadata" "annotations" "ringlane/fixed" "" . }}
   {{- $after := include "ringlane.fixed" $ }}

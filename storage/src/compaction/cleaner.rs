@@ -33,6 +33,9 @@ const BACKOFF_MIN: Duration = Duration::from_millis(1);
 /// topic that is to shrink.
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How long after asking for a round the cleaner looks at the segments that it has sealed.
+const ROUND_WAIT: Duration = Duration::from_secs(2);
+
 /// A log to clean, if it is compacted at all.
 #[derive(Clone, Debug)]
 pub struct Cleanable {
@@ -100,12 +103,19 @@ impl Cleaner {
     pub async fn run(&self, logs: impl Fn() -> Vec<Cleanable>) {
         loop {
             if self.clean_dirtiest(logs()).await.is_none() {
-                let backoff =
-                    Duration::from_millis(self.config.borrow().backoff_ms).max(BACKOFF_MIN);
                 // Look again in either case.
-                let _ = self.reactor.timeout(backoff, self.config_changed.notified()).await;
+                let _ = self.reactor.timeout(self.backoff(), self.config_changed.notified()).await;
             }
         }
+    }
+
+    /// Returns the wait before the next look. Segments that only lack a checkpoint do not wait for
+    /// a second `log.cleaner.backoff.ms`.
+    fn backoff(&self) -> Duration {
+        let (now, backoff) =
+            (self.reactor.now(), Duration::from_millis(self.config.borrow().backoff_ms));
+        let sealed_at = self.round_wanted_at.get().map(|at| at + ROUND_WAIT).filter(|at| *at > now);
+        sealed_at.map_or(backoff, |at| backoff.min(at - now)).max(BACKOFF_MIN)
     }
 
     /// Runs one round: cleans the dirtiest of `logs`, as far as the memory for its keys goes. Tries

@@ -52,7 +52,8 @@ fn a_cleaner_that_waits_for_its_next_look_obeys_a_shorter_wait() {
     });
 }
 
-/// No round of checkpoints is due for a minute: nothing was appended to speak of.
+/// No round of checkpoints is due for a minute: nothing was appended to speak of. Like Kafka's, the
+/// cleaner does not need a second `log.cleaner.backoff.ms`.
 #[test]
 fn what_was_rolled_a_moment_ago_is_cleaned_soon() {
     let (mut simulation, host) = filled(4, 10, compacted(COMPACTION));
@@ -62,7 +63,7 @@ fn what_was_rolled_a_moment_ago_is_cleaned_soon() {
             put(&log, n, &format!("k{}", n % 10), Some(&[n as u8; 100])).await;
         }
         let (before, size) = (state(&log).await, log.size_bytes());
-        let config = CleanerConfig { backoff_ms: 10, ..CleanerConfig::default() };
+        let config = CleanerConfig { backoff_ms: 15_000, ..CleanerConfig::default() };
         let (cleaner, cleaned) = (Cleaner::new(&reactor, config), log.clone());
         let endless = reactor.spawn(ringlane_reactor::Queue::Background, async move {
             let last_stable = cleaned.log_end().offset();

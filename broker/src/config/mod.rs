@@ -32,6 +32,7 @@ pub use group::GroupSettings;
 pub use group_values::{OffsetReset, Words};
 pub use listeners::Served;
 pub use load::{Loaded, load, load_with_environment};
+pub(crate) use other_keys::reason_without_effect;
 pub use policy::{CleanupPolicy, CompressionType, RACK_AWARE_SELECTOR, ThrottledReplicas};
 pub(crate) use security::security_setting;
 pub use security::{SECURITY_SETTINGS, SecuritySetting};

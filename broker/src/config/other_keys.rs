@@ -2,6 +2,7 @@
 //! have no meaning here are known, so that a stock file starts with a warning for each line that it loses.
 
 use super::broker::BrokerConfig;
+use super::security;
 
 /// What a key comes to.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -66,6 +67,15 @@ pub(super) fn find(key: &str) -> Option<Known> {
         }
         _ => return None,
     })
+}
+
+/// Returns why `key` has no effect, if it is a broker setting of Kafka that Ringlane ignores.
+pub(crate) fn reason_without_effect(key: &str) -> Option<&'static str> {
+    match find(key) {
+        Some(Known::WithoutEffect(reason)) => Some(reason),
+        Some(_) => None,
+        None => security::reason_without_effect(key),
+    }
 }
 
 const CONTROLLERS: &[&str] = &[

@@ -21,7 +21,7 @@ use super::{broker_loggers, group_configs};
 use crate::apis::telemetry::client_metrics;
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::{self, Mode, topic_creation};
-use crate::config::{BrokerConfig, TopicConfig, Type, security_setting};
+use crate::config::{BrokerConfig, TopicConfig, Type, reason_without_effect, security_setting};
 use crate::security::Operation;
 use crate::shard::Shard;
 
@@ -262,8 +262,12 @@ fn known(target: &ConfigResource, key: &str) -> Result<(), Refused> {
     if is_security || settings.iter().any(|setting| setting.name == key) {
         return Ok(());
     }
-    let what = if matches!(target, ConfigResource::Topic(_)) { "topic" } else { "broker" };
-    Err((ErrorCode::INVALID_CONFIG, format!("Unknown {what} config name: {key}")))
+    let text = match (target, reason_without_effect(key)) {
+        (ConfigResource::Topic(_), _) => format!("Unknown topic config name: {key}"),
+        (_, Some(reason)) => format!("{key} has no effect: {reason}"),
+        (_, None) => format!("Unknown broker config name: {key}"),
+    };
+    Err((ErrorCode::INVALID_CONFIG, text))
 }
 
 fn check(
@@ -290,6 +294,24 @@ fn check(
             // Not INVALID_CONFIG as for a topic (`ConfigAdminManager.validateBrokerConfigChange`).
             let text = format!("Invalid value {value} for configuration {key}: {allowed}");
             Err((ErrorCode::INVALID_REQUEST, text))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_without_effect_is_refused_with_the_reason() {
+        for (key, expected) in [
+            ("num.io.threads", "has no effect: there is one shard a core"),
+            ("sasl.kerberos.min.time.before.relogin", "has no effect: credentials are renewed"),
+            ("no.such.key", "Unknown broker config name"),
+        ] {
+            let (code, text) = known(&ConfigResource::Broker(None), key).unwrap_err();
+            assert_eq!(code, ErrorCode::INVALID_CONFIG);
+            assert!(text.contains(expected), "{text}");
         }
     }
 }

@@ -169,3 +169,11 @@ pub(crate) fn security_setting(key: &str) -> Option<&'static SecuritySetting> {
         _ => None,
     }
 }
+
+/// Returns why `key` has no effect, if it is one of Kafka's security settings that are ignored.
+pub(in crate::config) fn reason_without_effect(key: &str) -> Option<&'static str> {
+    match Key::parse(key)?.meaning {
+        Meaning::WithoutEffect(reason) => Some(reason),
+        _ => None,
+    }
+}

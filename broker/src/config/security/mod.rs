@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ringlane_properties::{Properties, Property, PropertyError};
 
 pub(super) use check::{principals, set};
+pub(super) use keys::reason_without_effect;
 pub(crate) use keys::security_setting;
 use keys::{Key, Meaning};
 pub(super) use table::AUTHORIZERS;

@@ -539,7 +539,8 @@ impl Log {
         retention::enforce_retention(self, None, high_watermark).await
     }
 
-    /// Like [`Log::enforce_retention`], with other bounds than those of the log's settings.
+    /// Like [`Log::enforce_retention`], with the bounds of a tiered log's local part. A closed
+    /// segment ages from its closing or the log's opening, if its timestamps are later than both.
     ///
     /// # Errors
     /// The disk's, or `Offline`.

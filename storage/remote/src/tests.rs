@@ -336,6 +336,25 @@ fn quotas_and_the_copy_lag_hold_transfers_back() {
 }
 
 #[test]
+fn a_timestamp_in_the_future_delays_neither_the_upload_nor_the_eviction() {
+    simulate(async |reactor| {
+        let mut replica = Replica::new(&reactor, 1100).await;
+        let minute = Retention { ms: 60_000, bytes: -1 };
+        (replica.policy.copy_lag, replica.policy.retention) = (Some(minute), minute);
+        reactor.sleep(Duration::from_secs(100)).await;
+        replica.append([reactor.wall_clock_ms() + 3_600_000], 930).await;
+        for (seconds, end) in [(50, Offset(0)), (20, Offset(2))] {
+            reactor.sleep(Duration::from_secs(seconds)).await;
+            replica.archive().await.unwrap();
+            replica.log.retain(minute, HighWatermark::at(replica.stable_end())).await.unwrap();
+            assert_eq!((replica.head.borrow().end, replica.log.log_start().offset()), (end, end));
+        }
+        let kept = replica.read(&replica.cache(0), 0).await.unwrap();
+        assert_eq!(kept.len(), 1, "total retention goes by the timestamp");
+    });
+}
+
+#[test]
 fn a_cluster_uses_only_the_store_that_it_has_marked() {
     simulate(async |reactor| {
         let [first, second] = ["file:///a", "file:///b"]

@@ -215,7 +215,7 @@ async fn expired(
     let mut facts = facts_of(&log.0.state.borrow(), log.0.opened_ms);
     loop {
         let now_ms = log.0.reactor.wall_clock_ms();
-        let decision = decide_for(&log.0.state.borrow(), &facts, bounds, high_watermark, now_ms);
+        let decision = decide_for(log, &facts, bounds, high_watermark, now_ms);
         match decision {
             Decision::Remove(count) => return Ok((count, facts.len())),
             Decision::Ask(index) => {
@@ -234,12 +234,8 @@ async fn roll_expired(
 ) -> Result<bool, StorageError> {
     let _append_guard = log.0.append_mutex.lock().await;
     let now_ms = log.0.reactor.wall_clock_ms();
-    let all = {
-        let state = log.0.state.borrow();
-        let facts = facts_of(&state, log.0.opened_ms);
-        decide_for(&state, &facts, bounds, high_watermark, now_ms) == Decision::Remove(facts.len())
-    };
-    if !all {
+    let facts = facts_of(&log.0.state.borrow(), log.0.opened_ms);
+    if decide_for(log, &facts, bounds, high_watermark, now_ms) != Decision::Remove(facts.len()) {
         return Ok(false);
     }
     match log.roll(now_ms).await {
@@ -283,14 +279,25 @@ fn stand_in_ms(state: &LogState, index: usize, opened_ms: i64) -> i64 {
 }
 
 fn decide_for(
-    state: &LogState,
+    log: &Log,
     facts: &[Facts],
     bounds: Option<Retention>,
     high_watermark: HighWatermark,
     now_ms: i64,
 ) -> Decision {
-    let policy = bounds.map_or(Policy::of(&state.config), |own| Policy::new(own.ms, own.bytes));
-    decide(facts, policy, state.offsets().start, high_watermark, now_ms)
+    let state = log.0.state.borrow();
+    let start = state.offsets().start;
+    let Some(bounds) = bounds else {
+        return decide(facts, Policy::of(&state.config), start, high_watermark, now_ms);
+    };
+    // These bounds only move records to another tier. One timestamp in the future must not keep
+    // its segment, and all later ones, on the disk (KAFKA-20609).
+    let mut facts = facts.to_vec();
+    for (segment, next) in facts.iter_mut().zip(1..state.segments.len()) {
+        let closed_ms = stand_in_ms(&state, next, log.0.opened_ms);
+        segment.newest_ms = segment.newest_ms.map(|newest_ms| newest_ms.min(closed_ms));
+    }
+    decide(&facts, Policy::new(bounds.ms, bounds.bytes), start, high_watermark, now_ms)
 }
 
 /// No file waits longer than ten years for its removal. Larger times do not fit the clock.

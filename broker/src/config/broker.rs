@@ -157,7 +157,7 @@ settings! {
         "Without other credentials, ask the metadata service of the instance or container.";
     fixed remote_request_timeout_ms: i32 = 30_000,
         "ringlane.remote.request.timeout.ms", within(1, i32::MAX),
-        "Time after which a request to S3 is abandoned and repeated.";
+        "Time after which a request to S3 or to a file:// store is abandoned and repeated.";
     fixed remote_cache_bytes: i64 = 1 << 30, "ringlane.remote.cache.bytes", within(0, i64::MAX),
         "Disk space for downloaded records. 0 caches only in memory.";
     fixed remote_cache_dir: String = String::new(), "ringlane.remote.cache.dir", any,

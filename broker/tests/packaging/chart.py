@@ -144,7 +144,8 @@ def refusals(release):
         "external.type=LoadBalancer": "set external.host",
     }.items():
         assert error in release.apply(values, fails=True), values
-    rounded = write(WORK / "rounded.json", json.dumps(VALUES | {"config": {"log.retention.ms": 2**63 - 1}}))
+    large = VALUES | {"config": {"log.retention.ms": 2**63 - 1}}
+    rounded = write(WORK / "rounded.json", json.dumps(large))
     assert "put it in quotes" in run("helm", "template", CHART, "-f", rounded, fails=True)
     release.apply("external.type=LoadBalancer,external.host=kafka-{id}.test,onePerNode=false")
 

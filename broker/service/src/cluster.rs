@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ringlane_client::{Client, ClientConfig, Dialer};
 use ringlane_reactor::Reactor;
-use ringlane_sasl::Mechanism;
+use ringlane_sasl::{Mechanism, oauth};
 use ringlane_transport::Acceptor;
 use ringlane_wire::ErrorCode;
 
@@ -24,6 +24,8 @@ pub struct Cluster {
     pub tls: Option<Rc<Acceptor>>,
     /// The listener's SASL mechanisms. With none, callers are anonymous.
     pub mechanisms: Vec<Mechanism>,
+    /// The claim in which the listener finds the user of an OAuth token.
+    pub subject_claim: String,
 }
 
 /// What a caller logs in with. It has no `Debug`, to stay out of logs.
@@ -68,6 +70,15 @@ impl Credentials {
         scheme.eq_ignore_ascii_case("basic").then(|| Self::Password(user.into(), password.into()))
     }
 
+    /// Returns the user that these credentials claim to belong to.
+    pub(crate) fn user(&self, subject_claim: &str) -> Option<String> {
+        match self {
+            Self::Anonymous => None,
+            Self::Password(user, _) => Some(user.clone()),
+            Self::Token(token) => oauth::unverified_subject(token, subject_claim),
+        }
+    }
+
     /// SASL messages separate their fields with the bytes 0 and 1.
     fn is_well_formed(&self) -> bool {
         let is_field =
@@ -84,7 +95,8 @@ impl Cluster {
     /// A plaintext listener at the bootstrap address of `config`.
     pub fn new(reactor: &Reactor, config: ClientConfig) -> Self {
         let (reactor, dialer) = (reactor.clone(), Dialer::default());
-        Self { reactor, config, dialer, tls: None, mechanisms: Vec::new() }
+        let subject_claim = "sub".to_owned();
+        Self { reactor, config, dialer, tls: None, mechanisms: Vec::new(), subject_claim }
     }
 
     /// Whether callers must log in.
@@ -133,4 +145,15 @@ impl Cluster {
             _ => LoginError::Unavailable(error.to_string()),
         })
     }
+}
+
+#[test]
+fn a_token_belongs_to_the_user_in_the_listeners_claim() {
+    let claims =
+        base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(r#"{"sub":"7","azp":"a"}"#);
+    let token = Credentials::Token(format!("e30.{claims}.c2ln"));
+    assert_eq!(token.user("sub").as_deref(), Some("7"));
+    assert_eq!(token.user("azp").as_deref(), Some("a"));
+    assert_eq!(token.user("email"), None);
+    assert_eq!(Credentials::Token("opaque".into()).user("sub"), None);
 }

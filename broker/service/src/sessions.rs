@@ -62,7 +62,7 @@ struct Entry {
 /// The caller of a request.
 #[non_exhaustive]
 pub struct Session {
-    /// The name that came with a password.
+    /// The name that came with a password, or the subject of a token.
     pub user: Option<String>,
     /// Acts with the caller's ACLs.
     pub client: Client,
@@ -163,10 +163,7 @@ impl Sessions {
             return Err(LoginError::Busy);
         }
         let _in_progress = self.logins.clone();
-        let user = match credentials {
-            Credentials::Password(user, _) => Some(user.clone()),
-            _ => None,
-        };
+        let user = credentials.user(&self.cluster.subject_claim);
         let client = Box::pin(self.cluster.log_in(credentials)).await;
         if let Some(peer) = request.extensions().get::<Peer>() {
             self.log(peer.address.ip(), user.as_deref(), client.as_ref().err());
@@ -197,7 +194,7 @@ impl Sessions {
     /// Ends the least recently used session at a limit. One user cannot displace all others.
     fn make_room(&self, user: Option<&str>) {
         let mut table = self.table.borrow_mut();
-        let is_own = |entry: &Entry| user.is_some() && entry.user.as_deref() == user;
+        let is_own = |entry: &Entry| entry.user.as_deref() == user;
         let has_many = table.values().filter(|it| is_own(it)).count() >= SESSIONS_PER_USER_MAX;
         let is_full = table.len() >= SESSIONS_MAX;
         let candidates = table.iter().filter(|(_, it)| if has_many { is_own(it) } else { is_full });

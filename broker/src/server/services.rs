@@ -113,6 +113,10 @@ impl Service {
         }
         cluster.tls = self.shard.transport.acceptor(&access.listener);
         cluster.mechanisms = access.mechanisms;
+        let properties = self.shard.config.mechanism_properties(&access.listener, "OAUTHBEARER");
+        if let Some(claim) = properties.non_empty("sasl.oauthbearer.sub.claim.name") {
+            claim.clone_into(&mut cluster.subject_claim);
+        }
         Ok(cluster)
     }
 

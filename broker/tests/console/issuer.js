@@ -11,7 +11,7 @@ writeFileSync(
 );
 
 const now = Math.floor(Date.now() / 1000);
-const claims = { sub: "reader", aud: "kafka", iss: "test", iat: now, exp: now + 3600 };
+const claims = { uid: "reader", aud: "kafka", iss: "test", iat: now, exp: now + 3600 };
 const encode = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
 const signed = `${encode(header)}.${encode(claims)}`;
 console.log(`${signed}.${sign("sha256", Buffer.from(signed), privateKey).toString("base64url")}`);

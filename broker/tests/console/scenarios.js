@@ -172,4 +172,21 @@ async function secured(user, page) {
   await user.sees("fresh bread");
 }
 
-run({ records, contents, changes, manyTopics, appearance, readOnly, secured }[process.argv[2]]);
+async function manyLogins(user, page) {
+  await user.open("#topics");
+  await user.submit({ user: "admin", password: "first" }, "Log in");
+  await user.sees("orders");
+  // An open page polls, which keeps its session from being the least recently used.
+  await page.goto("about:blank");
+  const url = `${process.env.CONSOLE}api/session`;
+  for (let count = 0; count < 64; count++) {
+    assert((await page.request.post(url, { data: { token: process.env.TOKEN } })).ok());
+  }
+  await user.open("#topic?name=orders");
+  await user.sees("fresh bread");
+  const headers = { authorization: `Bearer ${process.env.TOKEN}` };
+  assert.equal((await (await page.request.get(url, { headers })).json()).user, "reader");
+}
+
+const all = { records, contents, changes, manyTopics, appearance, readOnly, secured, manyLogins };
+run(all[process.argv[2]]);

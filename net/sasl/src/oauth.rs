@@ -5,7 +5,7 @@ mod jwt;
 mod message;
 
 pub use jwks::KeySet;
-pub use jwt::{Claims, Validator, unverified_expiry_ms};
+pub use jwt::{Claims, Validator, unverified_expiry_ms, unverified_subject};
 pub use message::{Message, client_message};
 
 #[cfg(test)]

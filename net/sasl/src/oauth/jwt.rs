@@ -79,6 +79,11 @@ pub fn unverified_expiry_ms(token: &str) -> Option<i64> {
     time_ms(&object(token.split('.').nth(1)?).ok()?["exp"])
 }
 
+/// Returns the user that a JWT names in `claim`. Trust it only after a server accepts the token.
+pub fn unverified_subject(token: &str, claim: &str) -> Option<String> {
+    object(token.split('.').nth(1)?).ok()?[claim].as_str().map(str::to_owned)
+}
+
 fn verified_claims(token: &str, keys: &KeySet) -> Result<Value, Rejection> {
     let (signed, signature) = token.rsplit_once('.').ok_or(NOT_A_JWT)?;
     let (header, claims) = signed.split_once('.').ok_or(NOT_A_JWT)?;

@@ -124,7 +124,9 @@ impl Report {
             Ok(theirs) => theirs.unwrap_or_default(),
             Err(error) => {
                 let text = format!("{error}; without that, groups may also be hidden from it");
-                return self.add(Severity::Warning, "ACLs", text);
+                let is_needed = round.host.enforces_acls();
+                let severity = if is_needed { Severity::Error } else { Severity::Warning };
+                return self.add(severity, "ACLs", text);
             }
         };
         if !theirs.is_empty() && !round.host.enforces_acls() {

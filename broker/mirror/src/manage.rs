@@ -156,6 +156,7 @@ fn apply(mirror: &mut Mirror, change: Change) -> Result<()> {
         Change::Credentials(credentials) => spec.credentials = credentials,
         Change::Topics(patterns) => spec.topics = patterns,
         Change::Exclude(patterns) => spec.exclude = patterns,
+        Change::SkipAcls => spec.skips_acls = true,
         Change::Truncate => spec.truncates = true,
         _ => return invalid("this release does not know that change"),
     }

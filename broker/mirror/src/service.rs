@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_client::mirror::{
-    Alter, Audit, Check, Checked, Create, MirrorStatus, Promote, Promotion, Status, Verify,
+    Alter, Audit, Check, Checked, Create, MirrorStatus, Omissions, Promote, Promotion, Status,
+    TopicStatus, Verify,
 };
 use ringlane_client::race;
 use ringlane_controller::{BrokerId, RecordKind};
@@ -20,7 +21,7 @@ use crate::host::{Host, LocalFuture, ask, store};
 use crate::join::join_all;
 use crate::message::{Body, Envelope, Message, Reply, mismatch};
 use crate::supervisor::Supervisor;
-use crate::verify::Audits;
+use crate::verify::{Audits, omissions};
 use crate::{check, local_groups, manage, stored};
 
 /// Logs open one by one, and each would otherwise cause a pass over all.
@@ -164,6 +165,11 @@ impl Service {
             let reply = ask(&*self.host, (leader.broker, leader.core.0), Message::Verify(call));
             if let Body::Audit(audit) = reply.await? { Ok(audit) } else { Err(mismatch()) }
         })
+    }
+
+    /// See [`Omissions`].
+    pub fn omissions(&self, call: Omissions) -> LocalFuture<'_, Result<Vec<TopicStatus>>> {
+        Box::pin(async move { omissions::find(&*self.host, &call.name).await })
     }
 
     async fn ask_supervisor(&self, message: Message) -> Result<Body> {

@@ -8,7 +8,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use ringlane_client::manage::{self, Call};
 use ringlane_client::mirror::{
-    Alter, Audit, Change, Check, Create, MirrorStatus, Promote, Severity, Status, Verify,
+    Alter, Audit, Change, Check, Create, MirrorStatus, Omissions, Promote, Severity, Status,
+    TopicState, Verify,
 };
 use ringlane_client::{Client, Error};
 use ringlane_reactor::Queue;
@@ -80,7 +81,7 @@ enum Action {
     /// Read both clusters, and compare counts and checksums of the committed records.
     ///
     /// Fails with the first offset that differs. After a promotion, it also finds records that
-    /// producers still wrote to the source.
+    /// producers still wrote to the source, even in new topics and partitions.
     Verify {
         #[command(flatten)]
         topics: Topics,
@@ -191,7 +192,9 @@ impl Mirror {
         call(client, &Create { name: name.to_owned(), spec: from.spec(client).await? }).await?;
         let deadline = client.reactor().now() + FIRST_STATUS_TIMEOUT;
         let mut first = status(client, name).await?;
-        while first.lag.is_none() && client.reactor().now() < deadline {
+        let has_skipped =
+            |it: &MirrorStatus| it.topics.iter().any(|topic| topic.state == TopicState::Skipped);
+        while first.lag.is_none() && !has_skipped(&first) && client.reactor().now() < deadline {
             client.reactor().sleep(POLL).await;
             first = status(client, name).await?;
         }
@@ -226,7 +229,14 @@ impl Mirror {
         window_ms: i64,
     ) -> Result<(), Failure> {
         let (mut calls, mut problems) = (Vec::new(), Vec::new());
-        for topic in topics.select(status(client, &topics.name).await?.topics)? {
+        let mut all = status(client, &topics.name).await?.topics;
+        match call(client, &Omissions { name: topics.name.clone() }).await {
+            Ok(omitted) => all.extend(omitted),
+            Err(why) => problems.push(format!("the source's topics are not listed: {why}")),
+        }
+        for mut topic in topics.select(all)? {
+            // A partition that was added here after the promotion is no copy.
+            topic.partitions.retain(|it| topic.state != TopicState::Promoted || it.end.is_some());
             let skipped = topic.error.filter(|_| topic.partitions.is_empty());
             problems
                 .extend(skipped.map(|reason| format!("{} is not mirrored: {reason}", topic.name)));

@@ -114,6 +114,8 @@ pub enum Change {
     Exclude(Vec<String>),
     /// Sets [`Spec::truncates`].
     Truncate,
+    /// Sets [`Spec::skips_acls`]. The ACLs that were copied stay.
+    SkipAcls,
 }
 
 /// Describes mirrors.
@@ -148,6 +150,14 @@ pub struct Verify {
     pub token: u64,
 }
 
+/// Finds the source's records in topics and partitions that a promotion did not include, and that
+/// no [`Verify`] therefore covers. Each result has the reason as its error, and no partitions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Omissions {
+    /// The mirror.
+    pub name: String,
+}
+
 macro_rules! calls {
     ($($call:ty: $name:literal => $response:ty;)*) => {
         $(impl Call for $call {
@@ -164,4 +174,5 @@ calls! {
     Status: "mirror.status" => Vec<MirrorStatus>;
     Promote: "mirror.promote" => Promotion;
     Verify: "mirror.verify" => Option<Audit>;
+    Omissions: "mirror.omissions" => Vec<TopicStatus>;
 }

@@ -109,7 +109,7 @@ impl Memory {
         Ok(())
     }
 
-    /// Brings topics, settings and ACLs up to date. An error of the ACLs is only noted.
+    /// Brings topics, settings and ACLs up to date. An error of the ACLs only skips new topics.
     pub(super) async fn follow_topics(&self, round: &Round) -> Result<()> {
         let mut result = self.carry_out_plan(round).await;
         let topics = stored::unpromoted(&round.host.image(), &round.name);
@@ -123,7 +123,13 @@ impl Memory {
         let before = round.host.image();
         let (mut plan, lineage) = plan::plan(round).await?;
         // First, so that a denial is in force before its topic exists.
-        _ = self.note(round, Step::Acls, acls::sync(round, &plan, &lineage).await);
+        if let Err(error) = self.note(round, Step::Acls, acls::sync(round, &plan, &lineage).await) {
+            for planned in &mut plan {
+                if matches!(planned.action, Action::Create | Action::Adopt(..)) {
+                    planned.action = Action::failed(format!("its ACLs come first: {error}"));
+                }
+            }
+        }
         topics::apply(round, &before, &mut plan).await?;
         let skipped = plan.into_iter().filter_map(|planned| match planned.action {
             Action::Skip(skip) => Some((planned.name, (planned.source_name, skip))),

@@ -192,7 +192,9 @@ impl Supervisor {
         _ = memory.note(round, Step::Progress, progress::store(round, passed).await);
         let status = status::build(round, memory, &positions);
         // A round that met timeouts or elections says nothing about the source's size.
-        let is_typical = follows && is_whole && status.lag.is_some() && status.errors.is_empty();
+        let knows_lags =
+            status.topics.iter().all(|it| it.lag.is_some() || it.partitions.is_empty());
+        let is_typical = follows && is_whole && knows_lags && status.errors.is_empty();
         let factor =
             if is_typical && version == self.host.image().version() { PAUSE_FACTOR } else { 0 };
         self.latest.replace(Some((Rc::new(status), is_up)));

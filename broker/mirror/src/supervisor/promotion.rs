@@ -134,6 +134,10 @@ impl Attempt<'_> {
     fn skipped(&self) -> Result<Vec<String>> {
         let (patterns, skipped) = (Patterns::new(&self.call.topics)?, self.memory.skipped.borrow());
         let acls = self.memory.errors.borrow().get(&Step::Acls).cloned();
+        // They stop following at the promotion, so a revoked right would stay for good.
+        if let Some(error) = acls.as_ref().filter(|_| !self.call.force) {
+            return wait(format!("the ACLs are not up to date: {error}"));
+        }
         let mut warnings = Vec::from_iter(acls.map(|error| format!("ACLs may differ: {error}")));
         for (name, (_, skip)) in skipped.iter().flatten().filter(|it| patterns.includes(it.0)) {
             let text = format!("topic {name} is not mirrored: {}", skip.reason);

@@ -39,18 +39,20 @@ pub(super) fn build(round: &Round, memory: &Memory, positions: &Positions) -> Mi
         let errors: BTreeSet<_> =
             memory.errors.borrow().values().map(|it| it.to_string()).collect();
         status.errors = errors.into_iter().collect();
-        add_skipped(&mut status.topics, memory);
+        add_skipped(&mut status, memory);
     }
     status
 }
 
-fn add_skipped(topics: &mut Vec<TopicStatus>, memory: &Memory) {
+fn add_skipped(MirrorStatus { topics, lag, .. }: &mut MirrorStatus, memory: &Memory) {
     for (name, (source_name, skip)) in memory.skipped.borrow().iter().flatten() {
         let index = topics.binary_search_by(|topic| topic.name.cmp(name)).unwrap_or_else(|index| {
             let mut topic = TopicStatus::default();
             (topic.name, topic.source_name) = (name.clone(), source_name.clone());
             topic.state = TopicState::Skipped;
             topics.insert(index, topic);
+            // Its records remain to be copied, unless the name belongs to another topic.
+            *lag = lag.filter(|_| skip.is_conflict);
             index
         });
         topics[index].error = Some(skip.reason.clone());

@@ -3,6 +3,7 @@
 mod comparison;
 mod digests;
 mod ledger;
+pub(crate) mod omissions;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

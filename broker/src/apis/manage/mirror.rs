@@ -4,7 +4,8 @@
 use std::rc::Rc;
 
 use ringlane_client::mirror::{
-    Alter, Audit, Check, Checked, Create, MirrorStatus, Promote, Promotion, Status, Verify,
+    Alter, Audit, Check, Checked, Create, MirrorStatus, Omissions, Promote, Promotion, Status,
+    TopicStatus, Verify,
 };
 use ringlane_mirror::{DescribeLineage, Envelope, Error, Lineage, Reply, Service};
 use ringlane_wire::ErrorCode;
@@ -54,6 +55,13 @@ pub(super) async fn status(request: &Request, call: Status) -> Result<Vec<Mirror
 
 pub(super) async fn verify(request: &Request, call: Verify) -> Result<Option<Audit>, Failure> {
     service(request)?.verify(call).await.map_err(failure)
+}
+
+pub(super) async fn omissions(
+    request: &Request,
+    call: Omissions,
+) -> Result<Vec<TopicStatus>, Failure> {
+    service(request)?.omissions(call).await.map_err(failure)
 }
 
 pub(super) async fn lineage(request: &Request, call: DescribeLineage) -> Result<Lineage, Failure> {

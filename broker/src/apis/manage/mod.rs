@@ -39,6 +39,7 @@ calls! {
     mirror::create, Alter;
     mirror::internal, ClusterAction;
     mirror::lineage, Describe;
+    mirror::omissions, Alter;
     mirror::promote, Alter;
     mirror::status, Describe;
     mirror::verify, Alter;

@@ -68,6 +68,9 @@ pub(super) struct Changes {
     /// Leave these topics out from now on. '' leaves out none.
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<String>,
+    /// Copy no ACLs from now on. Those that were copied stay.
+    #[arg(long)]
+    no_acls: bool,
     /// As in `create`.
     #[arg(long)]
     truncate: bool,
@@ -106,6 +109,7 @@ impl Changes {
         changes.extend(given(&self.source).map(Change::Source));
         changes.extend(given(&self.topics).map(Change::Topics));
         changes.extend(given(&self.exclude).map(Change::Exclude));
+        changes.extend(self.no_acls.then_some(Change::SkipAcls));
         changes.extend(self.truncate.then_some(Change::Truncate));
         if let Some(path) = &self.source_config {
             changes.push(Change::Credentials(credentials(client, path).await?));

@@ -1,9 +1,9 @@
 //! What follows the source while a mirror runs, and who may manage it.
 
-use ringlane::security::Operation::{Describe, Read};
-use ringlane::security::Permission::Allow;
+use ringlane::security::Operation::{All, Describe, Read};
+use ringlane::security::Permission::{Allow, Deny};
 use ringlane::security::ResourceType;
-use ringlane_client::mirror::{Check, Severity};
+use ringlane_client::mirror::{Check, Omissions, Severity};
 use ringlane_client::{Admin, ClientConfig, ConfigChange, ConfigResource, SecurityProtocol};
 use ringlane_reactor::sim::CrashKind;
 use ringlane_wire::messages::create_acls::AclCreation;
@@ -145,6 +145,58 @@ fn clusters_that_mirror_each_other_with_prefixes_form_no_cycle() {
 }
 
 #[test]
+fn no_topic_is_created_or_promoted_while_the_acls_cannot_be_read() {
+    let mut pair = Pair::with(1, 1, guarded::enable);
+    pair.mirror();
+    let resource_type = ResourceType::Cluster.code();
+    let acls = [(Allow, All), (Deny, Describe)].map(|(permission, operation)| AclCreation {
+        resource_type,
+        ..guarded::acl(permission, operation, "kafka-cluster")
+    });
+    pair.source(|it| it.client(async move |mut it| guarded::create(&mut it, &acls).await.unwrap()));
+    pair.until(|pair| !pair.status().errors.is_empty());
+    let spec = pair.spec();
+    assert_eq!(pair.call(Check { spec }).unwrap().findings[0].severity, Severity::Error);
+    assert!(pair.try_promote(&[], false, 3).waiting_for.unwrap().contains("--no-acls"));
+    pair.source(|source| {
+        source.client(async |mut it| it.create_topic(&TopicSpec::durable("x", 1)).await.unwrap());
+    });
+    pair.reaches(TopicState::Skipped, "--no-acls");
+    assert_eq!(pair.status().lag, None);
+    pair.alter(Change::SkipAcls);
+    assert_eq!(pair.promote(false).partitions.len(), 2);
+}
+
+#[test]
+fn records_in_topics_and_partitions_that_the_source_adds_after_the_promotion_are_found() {
+    let mut pair = Pair::new(1, 1);
+    pair.source(|source| write(source, "a"));
+    pair.mirror();
+    pair.promote(false);
+    let omitted = |pair: &mut Pair| {
+        let topics = pair.call(Omissions { name: NAME.into() }).unwrap();
+        Vec::from_iter(topics.into_iter().map(|topic| topic.name))
+    };
+    let grow = async |admin: Admin| admin.create_partitions(TOPIC, 2).await.unwrap();
+    administer(&mut pair.copy, grow);
+    pair.source(|source| {
+        administer(source, grow);
+        source.client(async |mut it| it.create_topic(&TopicSpec::durable("x", 1)).await.unwrap());
+    });
+    assert!(omitted(&mut pair).is_empty());
+    for (topic, partition) in [(TOPIC, 1), ("x", 0)] {
+        let batch = batch_of(&[Vec::from("late")], Codec::None, None);
+        let spec = ProduceSpec { topic, partition, acks: Acks::All, batch };
+        pair.source(|source| {
+            source.client(async move |mut it| {
+                insist(&mut it, async |it| it.produce(&spec).await).await
+            })
+        });
+    }
+    assert_eq!(omitted(&mut pair), [TOPIC, "x"]);
+}
+
+#[test]
 fn acls_follow_a_secured_source_and_guard_the_mirror() {
     let security = Security {
         brokers: SecurityProtocol::SaslSsl,
@@ -180,10 +232,11 @@ fn acls_follow_a_secured_source_and_guard_the_mirror() {
     pair.copy.client(async |mut it| guarded::create(&mut it, &[describe]).await.unwrap());
     let (name, spec) = (pair.status().name, pair.spec());
     let errors = [
+        pair.call(Omissions { name: name.clone() }).err(),
         pair.call(Check { spec: spec.clone() }).err(),
         pair.call(Create { name: name.clone(), spec }).err(),
         pair.call(Alter { name: name.clone(), changes: vec![Change::Delete] }).err(),
         pair.call(Promote { name, topics: Vec::new(), force: true }).err(),
     ];
-    assert_eq!(errors.map(|error| error.unwrap().0), [ErrorCode::CLUSTER_AUTHORIZATION_FAILED; 4]);
+    assert_eq!(errors.map(|error| error.unwrap().0), [ErrorCode::CLUSTER_AUTHORIZATION_FAILED; 5]);
 }

@@ -30,18 +30,23 @@ impl Patch {
         Self { log: log.clone(), range: range.clone(), position, next_offset }
     }
 
-    /// Returns the offset from which batches are needed; `None` once the range is filled.
+    /// Returns the offset from which batches are needed; `None` once the range is filled, and the
+    /// source is known to have no other batch for it.
     pub fn next_offset(&self) -> Option<Offset> {
-        (self.position < self.range.positions.end).then_some(self.next_offset)
+        let DamagedRange { positions, offsets, .. } = &self.range;
+        // Batches that compaction removed here may be as long as those that replaced them.
+        let is_complete = self.position == positions.end && self.next_offset >= offsets.end;
+        (!is_complete).then_some(self.next_offset)
     }
 
     /// Advances over the batches in `records` that belong in the range, and returns their length.
-    /// `None` if there are none, or if one does not fit. The pass has failed then.
+    /// `None` if that makes no progress, or if they do not fit. The pass has failed then.
     pub fn check(&mut self, records: &[u8]) -> Option<usize> {
         let DamagedRange { positions, offsets, .. } = &self.range;
-        let mut len = 0;
+        let (mut len, from) = (0, self.next_offset);
         for batch in batches(records).map_while(Result::ok) {
             if batch.base_offset() >= offsets.end {
+                self.next_offset = offsets.end;
                 break;
             }
             // Two copies have the same batch wherever offset and leader epoch agree (KIP-101).
@@ -56,7 +61,8 @@ impl Patch {
             self.position += batch.len() as u64;
             self.next_offset = batch.next_offset();
         }
-        (len > 0).then_some(len)
+        let is_short = self.next_offset >= offsets.end && self.position < positions.end;
+        (self.next_offset > from && !is_short).then_some(len)
     }
 
     /// Checks the batches in `records` and writes them durably. After the last of them the range is

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::common::*;
-use ringlane_batch::{Offset, batches};
+use ringlane_batch::{LeaderEpoch, Offset, batches};
 use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{DiskFaults, HostId, Options, Simulation};
-use ringlane_storage::{DamagedRange, Log, Patch, ReadError, ScrubConfig, Scrubber};
+use ringlane_storage::{DamagedRange, Log, Origin, Patch, ReadError, ScrubConfig, Scrubber};
 
 /// A host with a closed log of 60 batches in segments of a dozen.
 fn with_log() -> (Simulation, HostId) {
@@ -266,4 +266,43 @@ fn only_the_same_batches_patch_a_damaged_range() {
         assert_eq!(refused(&log).await, [0; 0]);
     });
     assert_eq!(simulation.read_file(host, &file).unwrap(), whole);
+}
+
+/// A batch as a leader of epoch 0 has stamped it.
+fn stamped(offset: i64) -> Vec<u8> {
+    let mut bytes = batch(0);
+    bytes[..8].copy_from_slice(&offset.to_be_bytes());
+    bytes[12..16].fill(0);
+    bytes
+}
+
+/// Compaction has left one of the batches 1 and 2. Each response of the source ends after a batch.
+#[test]
+fn a_batch_that_compaction_has_removed_does_not_patch_another_of_its_length() {
+    for (retained, source, is_repaired) in [(2, [1, 2], false), (1, [1, 3], true)] {
+        let (mut simulation, host) = world(Options::seed(1));
+        simulation.block_on(host, async move |reactor: Reactor| {
+            let log = create(&reactor, small()).await;
+            for mut batch in [0, retained, 3].map(stamped) {
+                log.append(&mut batch, LeaderEpoch(0), Origin::Replication, 0).await.unwrap();
+            }
+            log.close().await.unwrap();
+        });
+        simulation.corrupt(host, dir().join("00000000000000000000.log"), len() + 70).unwrap();
+        simulation.block_on(host, async move |reactor: Reactor| {
+            let log = open(&reactor, small()).await;
+            log.read(Offset(1), 1, Offset(4), true).await.unwrap_err();
+            let range = log.damaged_ranges().remove(0);
+            let mut dry_run = Patch::new(&log, &range);
+            let fits = source.iter().all(|offset| {
+                dry_run.next_offset().is_none() || dry_run.check(&stamped(*offset)).is_some()
+            });
+            assert_eq!(fits, is_repaired, "from {source:?}");
+            let mut patch = Patch::new(&log, &range);
+            for offset in source.into_iter().filter(|_| fits) {
+                assert!(patch.write(&stamped(offset)).await.unwrap());
+            }
+            assert_eq!(log.damaged_ranges().is_empty(), is_repaired);
+        });
+    }
 }

@@ -119,9 +119,14 @@ pub(crate) async fn lower_checkpoint(
     dir: &Path,
     end: Offset,
 ) -> Result<(), StorageError> {
-    match read_checkpoint(disk, dir).await {
-        Some(cleaned) if cleaned > end => write_checkpoint(disk, dir, end).await,
-        _ => Ok(()),
+    match offset_checkpoint::read_offsets(disk, &path(dir)).await {
+        Ok(offsets) if offsets.values().all(|cleaned| *cleaned <= end) => Ok(()),
+        Ok(_) => write_checkpoint(disk, dir, end).await,
+        Err(StorageError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
+            Ok(())
+        }
+        // The next read may succeed, and find any claim.
+        Err(_) => write_checkpoint(disk, dir, Offset::ZERO).await,
     }
 }
 

@@ -5,6 +5,7 @@ mod beside;
 #[path = "../common/mod.rs"]
 mod common;
 mod failures;
+mod reset;
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -36,6 +36,9 @@ pub(crate) struct Rules {
     /// The last replica in sync does not lead after a crash that may have cost it records, while an
     /// eligible one may have them. In earlier releases it does.
     pub(crate) waits_for_eligible: bool,
+    /// A lower `min_in_sync` does not empty the ELR of a leaderless partition, which commits
+    /// nothing. Below metadata level 3 it does.
+    pub(crate) retains_eligible: bool,
 }
 
 /// Returns the state of `partition` after brokers or rules have changed, `None` when it stays.
@@ -124,8 +127,8 @@ pub(crate) fn settle(
     if let Some(leader) = leader.filter(|leader| !after.isr.contains(leader)) {
         after.isr = vec![leader];
     }
-    after.elr = if is_unclean { Vec::new() } else { eligible(before, &after, brokers, rules) };
     after.leader = leader;
+    after.elr = if is_unclean { Vec::new() } else { eligible(before, &after, brokers, rules) };
     let leads_anew = leader.is_some_and(|leader| brokers.has_restarted(leader));
     if after.leader != before.leader || leads_anew {
         after.leader_epoch = LeaderEpoch(after.leader_epoch.0 + 1);
@@ -146,7 +149,8 @@ fn eligible(
     brokers: &impl Brokers,
     rules: Rules,
 ) -> Vec<BrokerId> {
-    if after.isr.len() >= rules.min_in_sync {
+    let is_retained = rules.retains_eligible && before.leader.is_none() && after.leader.is_none();
+    if after.isr.len() >= rules.min_in_sync && !is_retained {
         return Vec::new();
     }
     let was_eligible =

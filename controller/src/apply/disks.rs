@@ -6,6 +6,7 @@ use ringlane_batch::LeaderEpoch;
 use crate::apply::elections::{self, Electorate};
 use crate::apply::{brokers, isr, reassignment};
 use crate::command::PartitionId;
+use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition};
 use crate::leader_election;
 use crate::outcome::Outcome;
@@ -29,6 +30,9 @@ pub(super) fn report_faults(image: &mut ClusterImage, report: &FaultReport) -> O
 }
 
 /// Removes replicas from the ISR and the ELR wherever another replica stays in one of them.
+///
+/// From metadata level 3 on it starts a new leader epoch. Otherwise a delayed proposal or
+/// acknowledgement could bring a replica into the ISR after it has deleted its log.
 pub(super) fn release(image: &mut ClusterImage, release: &ReplicaRelease) -> Outcome {
     let has_other = |id: &PartitionId| {
         elections::find(image, *id).is_ok_and(|(topic, index)| {
@@ -37,7 +41,16 @@ pub(super) fn release(image: &mut ClusterImage, release: &ReplicaRelease) -> Out
         })
     };
     let released: Vec<_> = release.partitions.iter().copied().filter(has_other).collect();
-    isr::report_lost(image, release.broker, release.epoch, &released)
+    let outcome = isr::report_lost(image, release.broker, release.epoch, &released);
+    if outcome == Outcome::Done && image.metadata_level() >= MetadataLevel::V3 {
+        for id in released {
+            change(image, id, |_, after| {
+                after.leader_epoch.0 += 1;
+                after.leader
+            });
+        }
+    }
+    outcome
 }
 
 /// Lets the named followers lead. The old leader stays in the ISR, because the follower's copy of

@@ -77,6 +77,7 @@ pub(super) fn rules(image: &ClusterImage, topic: &Topic, partition: &Partition) 
             && image.allows_unclean_leader(topic),
         survives_crash,
         waits_for_eligible: !survives_crash && all_know_it(),
+        retains_eligible: image.metadata_level() >= MetadataLevel::V3,
     }
 }
 

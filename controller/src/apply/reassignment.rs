@@ -97,7 +97,14 @@ fn check_clean(
     asked: &Reassignment,
 ) -> Result<(), CommandError> {
     let loses_isr = after.isr.is_empty() && !before.isr.is_empty();
-    let loses_elr = after.isr.is_empty() && after.elr.is_empty() && !before.elr.is_empty();
+    let electorate = Electorate { image, restart: None };
+    let rules = elections::rules(image, topic, before);
+    let is_trusted = |&broker: &BrokerId| {
+        image.metadata_level() < MetadataLevel::V3
+            || !leader_election::is_in_doubt(before, &electorate, rules, broker)
+    };
+    let needs_elr = !after.isr.iter().any(is_trusted);
+    let loses_elr = needs_elr && after.elr.is_empty() && !before.elr.is_empty();
     let is_refused = if image.metadata_level() >= MetadataLevel::V2 {
         (loses_isr || loses_elr) && !image.allows_unclean_leader(topic)
     } else {

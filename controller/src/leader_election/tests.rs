@@ -37,8 +37,13 @@ impl Brokers for World {
     }
 }
 
-const RULES: Rules =
-    Rules { min_in_sync: 1, allow_unclean: false, survives_crash: true, waits_for_eligible: true };
+const RULES: Rules = Rules {
+    min_in_sync: 1,
+    allow_unclean: false,
+    survives_crash: true,
+    waits_for_eligible: true,
+    retains_eligible: true,
+};
 
 fn without(gone: &[i32]) -> World {
     World { gone: gone.iter().copied().collect(), ..World::default() }

@@ -130,7 +130,8 @@ fn check(image: &ClusterImage) {
             assert!(in_sync().all(|id| brokers.contains(id)));
             assert!(partition.elr.iter().all(|id| !partition.isr.contains(id)));
             let min_in_sync = image.min_in_sync_of(topic, partition);
-            assert!(partition.elr.is_empty() || partition.isr.len() < min_in_sync);
+            let commits = partition.leader.is_some() && partition.isr.len() >= min_in_sync;
+            assert!(partition.elr.is_empty() || !commits);
             let moving = partition.adding.iter().chain(&partition.removing);
             assert!(moving.clone().all(|id| brokers.contains(id)), "what moves is a replica");
             let led = partition.leader.is_some();

@@ -1,5 +1,6 @@
 //! What metadata level 2 adds: records, Kafka's reassignment rule, best-log elections, growth.
 
+mod electable;
 mod level3;
 mod recovered;
 mod settings;

@@ -47,8 +47,8 @@ enum End {
     Gone,
     /// The client broke the protocol, or asked for the close with its request.
     Refused(String),
-    /// It was idle for too long, or in the way at the memory bound.
-    Closed,
+    /// The broker closed it for this reason: it was idle or stalled.
+    Closed(&'static str),
     /// The peer is a broker, and this was its first frame.
     Peer(Bytes, Box<Link>, Option<Box<Authentication>>),
 }
@@ -117,7 +117,7 @@ async fn serve(shard: Rc<Shard>, stream: Stream, client: Rc<Peer>, limits: Optio
     });
     let end = match race(read_requests(&connection), told_to_close).await {
         Either::First(end) => end,
-        Either::Second(Either::First(())) => End::Closed,
+        Either::Second(Either::First(reason)) => End::Closed(reason),
         // Without it nothing is answered any more, and the reader may be waiting for that.
         Either::Second(Either::Second(())) => End::Gone,
     };
@@ -139,12 +139,12 @@ async fn serve(shard: Rc<Shard>, stream: Stream, client: Rc<Peer>, limits: Optio
             shard.metrics.connections_refused.increment();
             info!(%peer, "connection closed: {reason}");
         }
-        (End::Closed, None) if shard.cluster.isolation.is_isolated() => {
+        (End::Closed(_), None) if shard.cluster.isolation.is_isolated() => {
             info!(%peer, "connection closed: this broker is cut off from the cluster");
         }
-        (End::Closed, None) => {
+        (End::Closed(reason), None) => {
             shard.metrics.connections_closed.increment();
-            info!(%peer, "connection closed: idle, or in the way at the memory bound");
+            info!(%peer, "connection closed: {reason}");
         }
         (End::Gone | End::Peer(..), None) => debug!(%peer, "connection ended"),
     }

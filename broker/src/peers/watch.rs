@@ -117,7 +117,7 @@ async fn fence(shard: &Shard, broker: BrokerId, epoch: i64) {
     if !is_alive {
         return;
     }
-    info!(broker = broker.0, "the process of a broker has ended: others take over what it led");
+    info!(broker = broker.0, "broker process exited: electing new leaders for its partitions");
     let command = Command::FenceBroker { broker, epoch, fenced: true };
     if let Err(error) = shard.controller().submit(command).await {
         warn!(broker = broker.0, "the controller cannot fence a broker: {error}");

@@ -35,7 +35,8 @@ pub(crate) struct Account {
     has_left: Cell<bool>,
     /// Rings when the connection is to close for memory's sake.
     evict: Notify,
-    evicted: Cell<bool>,
+    /// Why it is to close, for the log.
+    evicted: Cell<Option<&'static str>>,
 }
 
 /// All accounts of a shard.
@@ -74,7 +75,7 @@ impl Ledger {
             is_sending: Cell::new(false),
             has_left: Cell::new(false),
             evict: Notify::new(),
-            evicted: Cell::new(false),
+            evicted: Cell::new(None),
         });
         self.accounts.borrow_mut().insert(number, Rc::downgrade(&account));
         account
@@ -87,7 +88,7 @@ impl Ledger {
         for account in self.accounts.borrow().values().filter_map(Weak::upgrade) {
             let progressed_at = account.progressed_at.get();
             if progressed_at + idle <= now {
-                account.close();
+                account.close("connections.max.idle.ms exceeded");
             } else {
                 oldest =
                     Some(oldest.map_or(progressed_at, |oldest: Instant| oldest.min(progressed_at)));
@@ -117,11 +118,12 @@ impl Ledger {
             .filter_map(Weak::upgrade)
             .filter(|account| account.waits_for_client() && account.held_bytes.get() > 0)
             .collect();
-        if !self.is_full_of_left() && !waiting.iter().any(|account| account.evicted.get()) {
+        if !self.is_full_of_left() && !waiting.iter().any(|account| account.evicted.get().is_some())
+        {
             let is_stale = |account: &&Rc<Account>| account.progressed_at.get() + STALE <= now;
             let victim = waiting.iter().filter(is_stale).max_by_key(|held| held.held_bytes.get());
             if let Some(account) = victim {
-                account.close();
+                account.close("stalled at queued.max.request.bytes");
             }
         }
         let first = waiting.iter().map(|account| account.progressed_at.get()).min();
@@ -184,12 +186,12 @@ impl Account {
     /// Closes the connection if no bytes have moved for `silence`.
     pub(crate) fn close_if_silent(&self, now: Instant, silence: Duration) {
         if self.progressed_at.get() + silence <= now {
-            self.close();
+            self.close("silent after AddOffsetsToTxn");
         }
     }
 
-    fn close(&self) {
-        self.evicted.set(true);
+    fn close(&self, reason: &'static str) {
+        self.evicted.set(Some(reason));
         self.evict.notify_all();
     }
 
@@ -224,9 +226,12 @@ impl Account {
         self.take(wanted_bytes.min((room / 4).max(least_bytes)))
     }
 
-    /// Ready when this connection is told to close.
-    pub(crate) async fn evicted(&self) {
-        while !self.evicted.get() {
+    /// Ready when this connection is told to close, with the reason.
+    pub(crate) async fn evicted(&self) -> &'static str {
+        loop {
+            if let Some(reason) = self.evicted.get() {
+                return reason;
+            }
             self.evict.notified().await;
         }
     }

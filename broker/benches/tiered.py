@@ -4,6 +4,7 @@
 tiered.py read [MB]          a cold historical read beside a parallel download from the same MinIO
 tiered.py start [SEGMENTS]   startup time and memory as the number of remote segments grows
 
+Further arguments are broker settings, as KEY=VALUE.
 `start` uses a file:// store, and syncs every segment: set TMPDIR=/dev/shm.
 """
 
@@ -94,7 +95,8 @@ def read(megabytes: int = 1000) -> None:
 
 def start(segments: int = 100_000) -> None:
     folder, written = common.scratch(), 0
-    cluster = Cluster(folder / "cluster", 1, [f"ringlane.remote.url=file://{folder}/store"])
+    settings = [f"ringlane.remote.url=file://{folder}/store", *sys.argv[3:]]
+    cluster = Cluster(folder / "cluster", 1, settings)
     cluster.create("t", 1, "segment.bytes=100")
     for target in (segments // 100, segments):
         while written < target:

@@ -72,7 +72,7 @@ impl Follower {
             // Retention has outdated the subscription.
             Some(end) if end < log.start => return self.following.end(header, State::New),
             // After an unclean election. Earlier records were removed in favour of those that go.
-            Some(end) if end < partition.log.compacted_end() => return self.discard(header, None),
+            Some(end) if end < self.compacted_end(&partition) => return self.discard(header, None),
             Some(end) => Alignment::Truncate(end),
         };
         if matches!(alignment, Alignment::Reset { .. }) && log.start < log.end {
@@ -104,6 +104,17 @@ impl Follower {
             }
         });
         self.following.ready.mark_ready(header.key);
+    }
+
+    /// Returns the offset before which a record may have replaced another one. Leaders do not say
+    /// how far the batches that they send were compacted, so any committed record may have.
+    fn compacted_end(&self, partition: &Partition) -> Offset {
+        let log = &partition.log;
+        if log.config().compaction.is_some() && !self.is_electable(partition) {
+            log.compacted_end().max(partition.high_watermark().offset())
+        } else {
+            log.compacted_end()
+        }
     }
 
     /// Ends the subscription, and makes the next one empty the log. The leader then removes this

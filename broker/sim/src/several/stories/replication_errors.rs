@@ -38,6 +38,7 @@ scenarios! {
     failover_after_delete_records => ["connection_lost"],
     consumer_is_ahead_of_a_restarted_leader => ["connection_lost"],
     tombstone_is_purged_while_a_follower_is_away => ["missed_purge"],
+    unclean_election_truncates_a_compacted_copy => ["logs_diverged"],
     retention_overtakes_a_follower => ["offset_out_of_range"],
     leader_cannot_read => ["read_failed"],
     follower_cannot_append => ["append_failed", "replica_unfit"],
@@ -232,6 +233,44 @@ fn tombstone_is_purged_while_a_follower_is_away(seed: u64) {
         scene.wait(Duration::from_secs(3));
     }
     scene.assert_served(20..scene.end);
+}
+
+/// The follower never compacts by itself, but the log that it copied lacks the replaced records.
+fn unclean_election_truncates_a_compacted_copy(seed: u64) {
+    // Five voters, so that two can be down.
+    let mut brokers = Brokers::new(Options::seed(seed), 5);
+    let settings = [
+        "log.segment.bytes=300",
+        "log.cleanup.policy=compact",
+        "log.cleaner.backoff.ms=100",
+        "log.cleaner.min.cleanable.ratio=0.01",
+        "min.insync.replicas=1",
+        "unclean.leader.election.enable=true",
+    ];
+    settings.iter().for_each(|setting| brokers.set(setting));
+    brokers.start();
+    create(&mut brokers, 3);
+    let replicas = brokers.wait_in_sync().remove(0).replicas;
+    let [leader, follower, outdated] = replicas[..] else { panic!("three replicas") };
+    let mut scene = Scene { brokers, leader, follower, end: 0 };
+    for stopped in [follower, outdated] {
+        scene.brokers.stop([stopped]);
+        scene.put_keys(0, Some(b"value"));
+    }
+    while scene.read()[0].0 < 10 {
+        assert!(scene.end < 300, "the first records are never compacted");
+        scene.put();
+        scene.wait(Duration::from_secs(3));
+    }
+    scene.brokers.set("log.cleaner.backoff.ms=600000");
+    scene.brokers.boot(follower);
+    scene.wait(SETTLE);
+    scene.brokers.stop([follower]);
+    scene.brokers.crash(leader, CrashKind::Process);
+    scene.brokers.boot(outdated);
+    scene.wait(SETTLE);
+    assert_eq!(scene.read().len(), 10, "the outdated replica leads");
+    scene.assert_served(0..10);
 }
 
 fn retention_overtakes_a_follower(seed: u64) {

@@ -1,0 +1,157 @@
+//! Avro's binary encoding to its JSON encoding.
+//!
+//! Every value writes at least one byte, so the limit of the output also ends a block that claims
+//! billions of empty items.
+
+use super::model::{Model, NodeId, Record, Type};
+use crate::error::{Result, invalid};
+use crate::limits::{Output, deeper};
+use crate::varint::{read_zigzag, take};
+
+pub(super) fn decode(model: &Model, payload: &[u8], out: &mut Output) -> Result<()> {
+    // Confluent's serializers write a schema of plain bytes without a length.
+    if matches!(model.nodes[model.root].ty, Type::Bytes) {
+        return out.serialize(&latin1(payload));
+    }
+    let mut decoder = Decoder { model, input: payload, out };
+    decoder.value(model.root, 0)?;
+    match decoder.input.len() {
+        0 => Ok(()),
+        extra => Err(invalid!("the payload has {extra} bytes after its value")),
+    }
+}
+
+struct Decoder<'a> {
+    model: &'a Model,
+    input: &'a [u8],
+    out: &'a mut Output,
+}
+
+impl<'a> Decoder<'a> {
+    fn value(&mut self, id: NodeId, depth: usize) -> Result<()> {
+        match &self.model.nodes[id].ty {
+            Type::Array(items) => self.blocks(*items, false, deeper(depth)?),
+            Type::Map(values) => self.blocks(*values, true, deeper(depth)?),
+            Type::Record(record) => self.record(record, deeper(depth)?),
+            Type::Union(branches) => self.union(branches, depth),
+            scalar => self.scalar(scalar),
+        }
+    }
+
+    fn scalar(&mut self, ty: &Type) -> Result<()> {
+        match ty {
+            Type::Boolean => match self.array()? {
+                [byte @ (0 | 1)] => self.out.serialize(&(byte == 1)),
+                [byte] => Err(invalid!("the payload has {byte} for a boolean")),
+            },
+            Type::Int | Type::Long => self.out.serialize(&read_zigzag(&mut self.input)?),
+            Type::Float => {
+                let number = f32::from_le_bytes(self.array()?);
+                if number.is_finite() {
+                    self.out.serialize(&number)
+                } else {
+                    self.word(number.into())
+                }
+            }
+            Type::Double => {
+                let number = f64::from_le_bytes(self.array()?);
+                if number.is_finite() { self.out.serialize(&number) } else { self.word(number) }
+            }
+            Type::Bytes => self.sized().and_then(|bytes| self.out.serialize(&latin1(bytes))),
+            Type::Fixed(size) => {
+                self.out.serialize(&latin1(take(&mut self.input, (*size).into())?))
+            }
+            Type::String => self.string(),
+            Type::Enum(enumeration) => {
+                let symbol = self.choice(&enumeration.symbols, "an enum")?;
+                self.out.serialize(symbol)
+            }
+            _ => self.out.push("null"),
+        }
+    }
+
+    /// Writes a number that JSON lacks as Java does.
+    fn word(&mut self, number: f64) -> Result<()> {
+        let infinity = if number > 0.0 { "Infinity" } else { "-Infinity" };
+        self.out.serialize(if number.is_nan() { "NaN" } else { infinity })
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
+        let mut bytes = [0; N];
+        bytes.copy_from_slice(take(&mut self.input, N as u64)?);
+        Ok(bytes)
+    }
+
+    fn sized(&mut self) -> Result<&'a [u8]> {
+        let length = read_zigzag(&mut self.input)?;
+        take(&mut self.input, length.cast_unsigned())
+    }
+
+    fn string(&mut self) -> Result<()> {
+        let text = str::from_utf8(self.sized()?);
+        self.out
+            .serialize(text.map_err(|_| invalid!("the payload has a string that is not UTF-8"))?)
+    }
+
+    fn choice<'c, T>(&mut self, choices: &'c [T], of: &str) -> Result<&'c T> {
+        let index = read_zigzag(&mut self.input)?;
+        let choice = usize::try_from(index).ok().and_then(|index| choices.get(index));
+        choice
+            .ok_or_else(|| invalid!("the payload has index {index} for {of} of {}", choices.len()))
+    }
+
+    fn union(&mut self, branches: &[NodeId], depth: usize) -> Result<()> {
+        let branch = *self.choice(branches, "a union")?;
+        let node = &self.model.nodes[branch];
+        if matches!(node.ty, Type::Null) {
+            return self.out.push("null");
+        }
+        self.out.push("{")?;
+        self.out.serialize(node.label())?;
+        self.out.push(":")?;
+        self.value(branch, deeper(depth)?)?;
+        self.out.push("}")
+    }
+
+    fn record(&mut self, record: &Record, depth: usize) -> Result<()> {
+        self.out.push("{")?;
+        for (index, field) in record.fields.iter().enumerate() {
+            self.out.push(if index == 0 { "" } else { "," })?;
+            self.out.serialize(&field.name)?;
+            self.out.push(":")?;
+            self.value(field.ty, depth).map_err(|error| error.within(&field.name))?;
+        }
+        self.out.push("}")
+    }
+
+    fn blocks(&mut self, items: NodeId, is_map: bool, depth: usize) -> Result<()> {
+        self.out.push(if is_map { "{" } else { "[" })?;
+        let mut separator = "";
+        loop {
+            let count = read_zigzag(&mut self.input)?;
+            if count == 0 {
+                return self.out.push(if is_map { "}" } else { "]" });
+            }
+            if count.unsigned_abs() > self.out.max_bytes() as u64 {
+                return Err(self.out.overflow());
+            }
+            if count < 0 {
+                // The block's size in bytes, for readers that skip it.
+                read_zigzag(&mut self.input)?;
+            }
+            for _ in 0..count.unsigned_abs() {
+                self.out.push(std::mem::replace(&mut separator, ","))?;
+                if is_map {
+                    self.string()?;
+                    self.out.push(":")?;
+                }
+                self.value(items, depth)?;
+            }
+        }
+    }
+}
+
+/// Avro's JSON has one character for each byte.
+fn latin1(bytes: &[u8]) -> String {
+    bytes.iter().copied().map(char::from).collect()
+}

@@ -1,0 +1,159 @@
+//! Prints the model with the keys and names that Avro's Java library would write.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::model::{Attributes, Field, Model, Node, NodeId, Type, split_name};
+use crate::json_text::{Members, Ordered};
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Style {
+    Stored,
+    /// With sorted properties and aliases.
+    Normalized,
+    /// Only names and types, for `apache-avro` to validate. Referenced types become placeholders.
+    Structure,
+}
+
+pub(super) fn print(model: &Model, style: Style) -> Ordered {
+    Printer { model, style, defined: BTreeSet::new(), namespaces: BTreeMap::new() }
+        .schema(model.root, "")
+}
+
+struct Printer<'a> {
+    model: &'a Model,
+    style: Style,
+    defined: BTreeSet<NodeId>,
+    namespaces: BTreeMap<&'a str, usize>,
+}
+
+fn member(key: &str, value: impl Into<serde_json::Value>) -> (String, Ordered) {
+    (key.to_owned(), Ordered::scalar(value))
+}
+
+impl<'a> Printer<'a> {
+    fn schema(&mut self, id: NodeId, namespace: &str) -> Ordered {
+        let node = &self.model.nodes[id];
+        if !node.name.is_empty() {
+            return self.named(id, namespace);
+        }
+        let mut members = vec![member("type", node.ty.keyword())];
+        match &node.ty {
+            Type::Array(items) => members.push(("items".into(), self.schema(*items, namespace))),
+            Type::Map(values) => members.push(("values".into(), self.schema(*values, namespace))),
+            Type::Union(branches) => {
+                let branches = branches.iter().map(|branch| self.schema(*branch, namespace));
+                return Ordered::Array(branches.collect());
+            }
+            _ => {}
+        }
+        members.extend(self.properties(&node.attributes));
+        if members.len() == 1 { members.remove(0).1 } else { Ordered::Object(members) }
+    }
+
+    fn named(&mut self, id: NodeId, enclosing: &str) -> Ordered {
+        let node: &'a Node = &self.model.nodes[id];
+        let is_referenced = id < self.model.first_own;
+        if self.style == Style::Structure {
+            // Java allows any namespace, and connectors put host names there: each gets a number.
+            let (namespace, simple) = split_name(&node.name);
+            let count = self.namespaces.len();
+            let number = *self.namespaces.entry(namespace).or_insert(count);
+            let name = format!("n{number}.{}", ascii(simple));
+            if !self.defined.insert(id) {
+                return Ordered::scalar(name);
+            }
+            let placeholder = || vec![member("type", "fixed"), member("size", 1)];
+            let mut members = if is_referenced { placeholder() } else { self.definition(node, "") };
+            members.push(member("name", name));
+            return Ordered::Object(members);
+        }
+        if is_referenced || !self.defined.insert(id) {
+            let (namespace, simple) = split_name(&node.name);
+            let is_short = namespace == enclosing && Type::primitive(simple).is_none();
+            return Ordered::scalar(if is_short { simple } else { &node.name });
+        }
+        Ordered::Object(self.definition(node, enclosing))
+    }
+
+    fn definition(&mut self, node: &'a Node, enclosing: &str) -> Members {
+        let (namespace, simple) = split_name(&node.name);
+        let is_full = self.style != Style::Structure;
+        let is_error = is_full && matches!(&node.ty, Type::Record(record) if record.is_error);
+        let mut members = vec![member("type", if is_error { "error" } else { node.ty.keyword() })];
+        if is_full {
+            members.push(member("name", simple));
+            members.extend((namespace != enclosing).then(|| member("namespace", namespace)));
+            members.extend(node.attributes.doc.as_deref().map(|doc| member("doc", doc)));
+        }
+        match &node.ty {
+            Type::Record(record) => {
+                let fields = record.fields.iter().map(|field| self.field(field, namespace));
+                members.push(("fields".into(), Ordered::Array(fields.collect())));
+            }
+            Type::Enum(enumeration) => {
+                let symbols = enumeration.symbols.iter().map(|symbol| self.identifier(symbol));
+                members.push(member("symbols", symbols.collect::<Vec<_>>()));
+                let default = enumeration.default.as_deref().filter(|_| is_full);
+                members.extend(default.map(|symbol| member("default", symbol)));
+            }
+            Type::Fixed(size) => members.push(member("size", *size)),
+            _ => {}
+        }
+        members.extend(self.properties(&node.attributes));
+        members.extend(self.aliases(node.attributes.aliases.iter().map(|alias| match split_name(
+            alias,
+        ) {
+            (of_alias, simple) if of_alias == namespace => simple.to_owned(),
+            ("", simple) => format!(".{simple}"),
+            _ => alias.clone(),
+        })));
+        members
+    }
+
+    fn field(&mut self, field: &Field, namespace: &str) -> Ordered {
+        let ty = ("type".into(), self.schema(field.ty, namespace));
+        let mut members = vec![member("name", self.identifier(&field.name)), ty];
+        if self.style != Style::Structure {
+            members.extend(field.attributes.doc.as_deref().map(|doc| member("doc", doc)));
+            members.extend(field.default.iter().map(|value| ("default".into(), self.value(value))));
+            members.extend(field.order.as_deref().map(|order| member("order", order)));
+            members.extend(self.aliases(field.attributes.aliases.iter().cloned()));
+            members.extend(self.properties(&field.attributes));
+        }
+        Ordered::Object(members)
+    }
+
+    fn identifier(&self, name: &str) -> String {
+        if self.style == Style::Structure { ascii(name) } else { name.into() }
+    }
+
+    fn value(&self, value: &Ordered) -> Ordered {
+        if self.style == Style::Stored { value.clone() } else { Ordered::Scalar(value.to_value()) }
+    }
+
+    fn properties(&self, attributes: &Attributes) -> Members {
+        let kept = attributes.properties.iter().filter(|_| self.style != Style::Structure);
+        let mut members: Members = kept.map(|(k, v)| (k.clone(), self.value(v))).collect();
+        if self.style == Style::Normalized {
+            members.sort_by(|a, b| a.0.cmp(&b.0));
+        }
+        members
+    }
+
+    fn aliases(&self, aliases: impl Iterator<Item = String>) -> Option<(String, Ordered)> {
+        let mut aliases: Vec<_> = aliases.filter(|_| self.style != Style::Structure).collect();
+        if self.style == Style::Normalized {
+            aliases.sort();
+        }
+        (!aliases.is_empty()).then(|| member("aliases", aliases))
+    }
+}
+
+/// Spells in ASCII the letters and digits that Java allows beyond the specification.
+fn ascii(name: &str) -> String {
+    let spelled = |c: char| match c {
+        _ if !c.is_ascii() && c.is_alphanumeric() => format!("_x{:x}_", u32::from(c)),
+        _ => c.to_string(),
+    };
+    name.chars().map(spelled).collect()
+}

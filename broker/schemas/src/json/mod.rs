@@ -1,0 +1,64 @@
+//! JSON Schema, drafts 4 to 2020-12.
+//!
+//! `boon` checks each subschema against its draft's metaschema, and validates values. Its compiled
+//! form is private, so the compatibility check works on `graph`.
+
+mod compatibility;
+mod graph;
+mod metaschema;
+mod pattern;
+mod resolve;
+mod shape;
+mod validate;
+
+use std::sync::OnceLock;
+
+use graph::Graph;
+use shape::Shapes;
+use validate::Validator;
+
+use crate::comparison::Incompatibility;
+use crate::error::{Result, invalid};
+use crate::json_text;
+use crate::limits::Output;
+use crate::reference::Reference;
+
+pub(crate) struct JsonSchema {
+    graph: Graph,
+    /// Compiled on first use: the registry itself never validates values.
+    validator: OnceLock<Result<Validator>>,
+}
+
+impl JsonSchema {
+    pub(crate) fn parse(text: &str, references: &[Reference]) -> Result<Self> {
+        Ok(Self { graph: resolve::resolve(text, references)?, validator: OnceLock::new() })
+    }
+
+    pub(crate) fn normalized(&self) -> String {
+        self.graph.documents[0].to_string()
+    }
+
+    pub(crate) fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
+        compatibility::check(&Shapes::of(&self.graph), &Shapes::of(&writer.graph))
+    }
+
+    fn validator(&self) -> Result<&Validator> {
+        let validator = self.validator.get_or_init(|| Validator::compile(&self.graph));
+        validator.as_ref().map_err(Clone::clone)
+    }
+
+    pub(crate) fn check_encodable(&self) -> Result<()> {
+        self.validator().map(drop)
+    }
+
+    pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {
+        self.validator()?.validate(&self.graph, &json_text::parse(json)?, json.len())?;
+        json_text::compact(json).map(String::into_bytes)
+    }
+
+    /// Does not validate, so that a consumer can see a record that breaks its schema.
+    pub(crate) fn decode(payload: &[u8], out: &mut Output) -> Result<()> {
+        let text = str::from_utf8(payload).map_err(|_| invalid!("the payload is not UTF-8"))?;
+        out.push(json_text::compact(text)?)
+    }
+}

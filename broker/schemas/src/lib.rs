@@ -1,0 +1,29 @@
+//! Avro, Protobuf and JSON Schema for the schema registry, without I/O.
+//!
+//! [`Schema::parse`] compiles a schema, [`check_compatibility`] compares two, and
+//! [`Schema::encode`] and [`Schema::decode`] convert between JSON and payloads, which [`framing`]
+//! prefixes with a schema id.
+//!
+//! Every input is untrusted. `limits` bounds the stack, memory and time of each call, but a large
+//! schema still takes some hundred milliseconds to parse or compare, so do both off the shards.
+
+mod avro;
+mod comparison;
+mod error;
+pub mod framing;
+mod json;
+mod json_text;
+mod limits;
+mod protobuf;
+mod reference;
+mod schema;
+mod varint;
+
+pub use comparison::Incompatibility;
+pub use error::SchemaError;
+pub use limits::{MAX_PAYLOAD_BYTES, MAX_REFERENCES, MAX_SCHEMA_BYTES};
+pub use reference::Reference;
+pub use schema::{Schema, SchemaType, check_compatibility};
+
+#[cfg(test)]
+mod tests;

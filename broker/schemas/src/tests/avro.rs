@@ -1,0 +1,152 @@
+//! Avro: identity, validity, compatibility and payloads.
+
+use super::{assert_invalid, assert_verdicts, parse_with};
+use crate::{Schema, SchemaType, check_compatibility};
+
+fn avro(text: &str) -> Schema {
+    parse_with(SchemaType::Avro, text, &[])
+}
+
+fn record(fields: &str) -> String {
+    format!(r#"{{"type":"record","name":"R","fields":[{fields}]}}"#)
+}
+
+#[test]
+fn spelling_does_not_change_the_text() {
+    let text = concat!(
+        r#"{"type":"record","name":"Order","namespace":"shop","doc":"d","fields":["#,
+        r#"{"name":"id","type":"long"},"#,
+        r#"{"name":"state","type":{"type":"enum","name":"State","symbols":["NEW"]}},"#,
+        r#"{"name":"next","type":["null","Order"],"default":null}]}"#
+    );
+    let respelled = r#"{"fields": [
+        {"type": {"type": "long"}, "name": "id", "order": "ascending"},
+        {"name": "state",
+         "type": {"symbols": ["NEW"], "namespace": "shop", "name": "State", "type": "enum"}},
+        {"default": null, "name": "next", "type": [{"type": "null"}, "shop.Order"]}
+    ], "doc": "d", "name": "shop.Order", "type": "record"}"#;
+    assert_eq!(avro(respelled).text(), text);
+}
+
+#[test]
+fn properties_and_defaults_are_kept_and_only_normalizing_sorts_them() {
+    let text = record(concat!(
+        r#"{"name":"at","type":{"type":"long","z":1,"connect.name":"Time"},"#,
+        r#""default":9223372036854775807,"aliases":["b","a"]}"#
+    ));
+    let sorted = text.replace(r#""z":1,"connect.name":"Time""#, r#""connect.name":"Time","z":1"#);
+    assert_eq!(avro(&text).text(), text);
+    assert_eq!(avro(&text).normalized(), sorted.replace(r#""b","a""#, r#""a","b""#));
+}
+
+#[test]
+fn what_java_accepts_is_valid() {
+    avro(r#"{"type":"record","name":"Größe","namespace":"db-1.2024.x","fields":[]}"#);
+    avro(&record(r#"{"name":"a","type":"int","default":"not a number"}"#));
+    let outside = r#"{"name":"a","type":{"type":"fixed","name":"F","namespace":"","size":1}}"#;
+    let text =
+        record(&format!(r#"{outside},{{"name":"b","type":"F"}}"#)).replace("\"R\"", "\"n.R\"");
+    assert!(avro(&text).text().contains(r#""namespace":"""#));
+}
+
+#[test]
+fn invalid_schemas_say_why() {
+    let field = r#"{"name":"a","type":"int"}"#;
+    let fixed = r#"{"type":"fixed","name":"F","size":1}"#;
+    for (text, part) in [
+        ("{", "invalid JSON"),
+        ("7", "not a schema"),
+        (&record(r#"{"name":"a","type":"Other"}"#), "field a: the type \"Other\""),
+        (&record(&format!("{field},{field}")), "uplicate field"),
+        (&record(r#"{"name":"a-b","type":"int"}"#), "a-b"),
+        (r#"["int",{"type":"int"}]"#, "duplicate"),
+        (&format!(r#"[{fixed},"F"]"#), "F"),
+        (r#"["int",["null"]]"#, "union"),
+        (&format!("[{fixed},{fixed}]"), "defined twice"),
+        (r#"{"type":"enum","name":"E","symbols":["A","A"]}"#, "uplicate"),
+        (r#"{"type":"enum","name":"E","symbols":["A"],"default":"B"}"#, "not among"),
+        (r#"{"type":"fixed","name":"F","size":-1}"#, "size"),
+    ] {
+        assert_invalid(SchemaType::Avro, text, part);
+    }
+}
+
+#[test]
+fn referenced_types_stay_names_and_count_in_comparisons() {
+    let with = |ty: &str| {
+        let item =
+            record(&format!(r#"{{"name":"a","type":"{ty}"}}"#)).replace("\"R\"", "\"n.Item\"");
+        parse_with(SchemaType::Avro, r#"["null", "n.Item"]"#, &[("n.Item", &item)])
+    };
+    assert_eq!(with("int").text(), r#"["null","n.Item"]"#);
+    assert_eq!(check_compatibility(&with("long"), &with("int")), []);
+    let reasons = check_compatibility(&with("int"), &with("long"));
+    assert_eq!(
+        reasons[1].to_string(),
+        "{errorType:'TYPE_MISMATCH', description:'At path '/1/fields/0/type', the reader's int \
+         cannot read the writer's long'}"
+    );
+}
+
+#[test]
+fn compatibility_follows_schema_resolution() {
+    let a = record(r#"{"name":"a","type":"int"}"#);
+    let enumeration = |rest: &str| format!(r#"{{"type":"enum","name":"E","symbols":{rest}}}"#);
+    let fixed = |size: u8| format!(r#"{{"type":"fixed","name":"F","size":{size}}}"#);
+    let list = |ty: &str| {
+        record(&format!(r#"{{"name":"next","type":["null","R"]}},{{"name":"v","type":"{ty}"}}"#))
+    };
+    let missing = "READER_FIELD_MISSING_DEFAULT_VALUE";
+    assert_verdicts(
+        avro,
+        &[
+            (r#""double""#, r#""long""#, "", "TYPE_MISMATCH"),
+            (r#""bytes""#, r#""string""#, "", ""),
+            (r#"{"type":"int","logicalType":"date"}"#, r#""int""#, "", ""),
+            (r#"["null","long"]"#, r#""int""#, "", "TYPE_MISMATCH"),
+            (r#"["null","int","string"]"#, r#"["int","null"]"#, "", "MISSING_UNION_BRANCH"),
+            (
+                r#"{"type":"map","values":"long"}"#,
+                r#"{"type":"map","values":"int"}"#,
+                "",
+                "TYPE_MISMATCH",
+            ),
+            (&record(""), &a, "", missing),
+            (&record(""), &record(r#"{"name":"a","type":"int","default":0}"#), "", ""),
+            (&record(r#"{"name":"b","type":"int","aliases":["a"]}"#), &a, "", missing),
+            (&a.replace(r#""R""#, r#""S","aliases":["R"]"#), &a, "", "NAME_MISMATCH"),
+            (&a.replace(r#""R""#, r#""other.R""#), &a, "", ""),
+            (&enumeration(r#"["A","B"]"#), &enumeration(r#"["A"]"#), "", "MISSING_ENUM_SYMBOLS"),
+            (&enumeration(r#"["A","B"]"#), &enumeration(r#"["A"],"default":"A""#), "", ""),
+            (&fixed(1), &fixed(2), "FIXED_SIZE_MISMATCH", "FIXED_SIZE_MISMATCH"),
+            (&list("long"), &list("int"), "", "TYPE_MISMATCH"),
+        ],
+    );
+}
+
+#[test]
+fn a_union_value_may_name_its_branch_and_a_default_fills_a_gap() {
+    let schema = avro(&record(
+        r#"{"name":"a","type":["null","string","long"]},{"name":"b","type":"int","default":-2}"#,
+    ));
+    let payload = schema.encode(r#"{"a":{"long":1},"b":-2}"#, None).unwrap();
+    assert_eq!(payload, [4, 2, 3]);
+    assert_eq!(schema.encode(r#"{"a":1}"#, None).unwrap(), payload);
+    assert_eq!(schema.decode(&payload).unwrap(), r#"{"a":{"long":1},"b":-2}"#);
+    for (json, message) in [
+        ("{}", "a: the field is missing and has no default"),
+        (r#"{"a":null,"c":1}"#, "the schema has no field c"),
+        (r#"{"a":true}"#, "a: expected one of [null, string, long], found true"),
+        (r#"{"a":null,"b":2147483648}"#, "b: expected int, found 2147483648"),
+    ] {
+        assert_eq!(schema.encode(json, None).unwrap_err().to_string(), message);
+    }
+}
+
+#[test]
+fn plain_bytes_have_no_length_and_blocks_may_state_their_size() {
+    assert_eq!(avro(r#""bytes""#).encode(r#""a\u00ff""#, None).unwrap(), [b'a', 0xff]);
+    let array = avro(r#"{"type":"array","items":"int"}"#);
+    assert_eq!(array.decode(&[3, 4, 2, 4, 2, 6, 0]).unwrap(), "[1,2,3]");
+    assert!(array.decode(&[0, 0]).unwrap_err().to_string().contains("after its value"));
+}

@@ -18,6 +18,7 @@ mod pattern;
 mod peers;
 pub mod quota;
 mod race;
+mod registry;
 mod replication;
 pub mod security;
 pub mod server;

@@ -4,7 +4,7 @@
 //! its Authorization header. The token is no cookie, because browsers send cookies to every port
 //! of a host. Sessions live in this broker's memory.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::{Rc, Weak};
@@ -52,6 +52,7 @@ type Table = RefCell<BTreeMap<Vec<u8>, Rc<Entry>>>;
 
 struct Entry {
     user: Option<String>,
+    principal: Rc<OnceCell<String>>,
     dialer: Dialer,
     /// With the time of its login.
     client: RefCell<Option<(Instant, Client)>>,
@@ -66,6 +67,8 @@ pub struct Session {
     pub user: Option<String>,
     /// Acts with the caller's ACLs.
     pub client: Client,
+    /// The principal of its login, for a service that has asked a broker. It lasts for the session.
+    pub principal: Rc<OnceCell<String>>,
 }
 
 impl Sessions {
@@ -116,7 +119,11 @@ impl Sessions {
         if matches!(resumed, Err(LoginError::Rejected)) {
             self.log_out(request);
         }
-        Ok(Session { user: entry.user.clone(), client: resumed? })
+        Ok(Session {
+            user: entry.user.clone(),
+            client: resumed?,
+            principal: entry.principal.clone(),
+        })
     }
 
     fn digest(&self, secret: &[u8]) -> Vec<u8> {
@@ -172,7 +179,9 @@ impl Sessions {
             self.log(peer.address.ip(), user.as_deref(), client.as_ref().err());
         }
         let (client, now) = (client?, self.cluster.reactor.now());
+        let principal = Rc::<OnceCell<String>>::default();
         let entry = Entry {
+            principal: principal.clone(),
             user: user.clone(),
             dialer: client.dialer().clone(),
             client: RefCell::new(Some((now, client.clone()))),
@@ -181,7 +190,7 @@ impl Sessions {
         };
         self.make_room(user.as_deref());
         self.table.borrow_mut().insert(id, Rc::new(entry));
-        Ok(Session { user, client })
+        Ok(Session { user, client, principal })
     }
 
     /// The audit log sees only the broker's address, so the caller's is logged here.

@@ -122,6 +122,11 @@ impl Connect {
         })
     }
 
+    /// The properties of --command-config or the profile.
+    pub(crate) fn properties(&self) -> Result<Properties, String> {
+        Ok(self.destination()?.properties)
+    }
+
     /// The settings of a client for this command.
     pub(crate) fn config(&self) -> ClientConfig {
         let timeout = Duration::from_secs(self.timeout);
@@ -164,27 +169,32 @@ impl Connect {
         let mut config = self.config();
         change(&mut config);
         let cluster = self.destination()?;
-        let main = move |reactor: Reactor| {
+        run_on_shard(move |reactor| {
             let (config, command, cluster) = (config.clone(), command.clone(), cluster.clone());
             async move {
-                let outcome = match cluster.connect(&reactor, config).await {
-                    Ok(client) => {
-                        let telling = tell_of_trouble(client.clone());
-                        let _telling = reactor.spawn(Queue::Background, telling);
-                        command(client).await
-                    }
-                    Err(failure) => Err(failure),
-                };
-                outcome.map_err(io::Error::other)
-            }
-        };
-        run_shards(&ShardConfig::single(), main).map_err(|error| {
-            match error.downcast::<Failure>() {
-                Ok(failure) => failure,
-                Err(error) => Failure::Failed(format!("the client cannot run: {error}")),
+                let client = cluster.connect(&reactor, config).await?;
+                let _telling = reactor.spawn(Queue::Background, tell_of_trouble(client.clone()));
+                command(client).await
             }
         })
     }
+}
+
+/// Runs `command` on a shard of its own.
+pub(crate) fn run_on_shard<F>(
+    command: impl Fn(Reactor) -> F + Send + Clone + 'static,
+) -> Result<(), Failure>
+where
+    F: Future<Output = Result<(), Failure>> + 'static,
+{
+    let main = move |reactor: Reactor| {
+        let running = command(reactor);
+        async move { running.await.map_err(io::Error::other) }
+    };
+    run_shards(&ShardConfig::single(), main).map_err(|error| match error.downcast::<Failure>() {
+        Ok(failure) => failure,
+        Err(error) => Failure::Failed(format!("the client cannot run: {error}")),
+    })
 }
 
 /// Says what a command waits for while it is tried again, each reason once.

@@ -25,8 +25,10 @@ mod produce;
 mod profile;
 mod progress;
 mod quota;
+mod registry;
 mod remote;
 mod rows;
+mod schema;
 mod security;
 mod selection;
 mod start;
@@ -52,6 +54,7 @@ enum Command {
     Topic(topic::Topic),
     Produce(produce::Produce),
     Consume(consume::Consume),
+    Schema(schema::Schema),
     Group(group::Group),
     Transaction(transaction::Transaction),
     Acl(acl::Acls),
@@ -80,6 +83,7 @@ pub(crate) fn run() -> ExitCode {
         Command::Topic(topic) => topic.run(),
         Command::Produce(produce) => produce.run(),
         Command::Consume(consume) => consume.run(),
+        Command::Schema(schema) => schema.run(),
         Command::Group(group) => group.run(),
         Command::Transaction(transaction) => transaction.run(),
         Command::Acl(acls) => acls.run(),

@@ -4,9 +4,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::{ClusterImage, Extension, Growth, Outcome};
+use ringlane_registry::TOPIC as SCHEMAS_TOPIC;
 use tracing::{debug, info};
 
-use crate::coordinator::INTERNAL_TOPICS;
+use crate::config::schemas::is_registrys;
+use crate::coordinator::{INTERNAL_TOPICS, InternalTopic};
 use crate::shard::Shard;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -17,9 +19,11 @@ fn due(shard: &Shard, image: &ClusterImage) -> Option<(&'static str, Growth)> {
     if lowest.id != shard.broker() {
         return None;
     }
-    INTERNAL_TOPICS.iter().find_map(|topic| {
-        let name = topic.name;
-        let replication_factor = (topic.layout)(&shard.config).replication_factor;
+    let factor = |topic: &InternalTopic| (topic.layout)(&shard.config).replication_factor;
+    let internal = INTERNAL_TOPICS.iter().map(|topic| (topic.name, factor(topic)));
+    let schemas = image.topic(SCHEMAS_TOPIC).filter(|topic| is_registrys(topic));
+    let schemas = schemas.map(|_| (SCHEMAS_TOPIC, shard.config.offsets_topic_replication_factor));
+    internal.chain(schemas).find_map(|(name, replication_factor)| {
         let growth = Growth { topic: image.topic(name)?.id, replication_factor };
         growth.due(image).map(|_| (name, growth))
     })

@@ -10,6 +10,7 @@ pub(crate) mod credentials;
 pub(crate) mod features;
 mod handover;
 mod internal_topics;
+pub(crate) mod leadership;
 pub(crate) mod liveness;
 mod log_ends;
 mod logs;

@@ -272,13 +272,21 @@ settings! {
          starts without it.";
     fixed console_writable: bool = false, "ringlane.console.writable", any,
         "Let the console change what its user's ACLs allow. Otherwise it only reads.";
+    fixed registry_listener: String = String::new(), "ringlane.registry.listener", http::listener,
+        "Address of the schema registry, such as 127.0.0.1:8081, or :8081 for all interfaces. With \
+         https:// in front, it uses the ssl.* settings. Empty disables it.";
+    fixed registry_compatibility: String = "BACKWARD".into(), "ringlane.registry.compatibility",
+        super::schemas::level,
+        "The compatibility level of all subjects, until the registry's API sets one: BACKWARD, \
+         FORWARD or FULL, one of these with _TRANSITIVE, or NONE.";
     fixed http_allowed_hosts: String = String::new(), "ringlane.http.allowed.hosts", http::hosts,
-        "Comma-separated host names under which the console may be opened, besides IP addresses, \
+        "Comma-separated host names of the console and the schema registry, besides IP addresses, \
          localhost and the advertised hosts. *.example.com allows a domain, and * any name.";
     fixed http_broker_listener_name: String = String::new(), "ringlane.http.broker.listener.name",
         any,
-        "The listener that the console logs its users in to. Empty selects one with SCRAM, PLAIN \
-         or OAUTHBEARER or, if no listener authenticates clients, the inter-broker listener.";
+        "The listener that the console and the schema registry log their users in to. Empty \
+         selects one with SCRAM, PLAIN or OAUTHBEARER or, if no listener authenticates clients, \
+         the inter-broker listener.";
     fixed producer_id_expiration_ms: i32 = 86_400_000, "producer.id.expiration.ms", within(1, i32::MAX),
         "How long a partition keeps the sequence numbers of an inactive idempotent producer.";
     dynamic log_message_timestamp_type: TimestampType = TimestampType::CreateTime, "log.message.timestamp.type", any,

@@ -7,6 +7,7 @@ use ringlane_batch::{Codec, Compression, TimestampType};
 
 use super::broker::BrokerConfig;
 use super::policy::{CleanupPolicy, CompressionType, ThrottledReplicas, gzip_level};
+use super::schemas::SubjectStrategy;
 use super::table::settings;
 use super::value::{any, within};
 
@@ -107,6 +108,20 @@ settings! {
     dynamic errors_deadletterqueue_group_enable: bool = false,
         "errors.deadletterqueue.group.enable", any,
         "Allows share groups to write dead letters to this topic.";
+    dynamic key_schema_validation: bool = false, "confluent.key.schema.validation", any,
+        "Reject records whose key is not null and does not name a registered schema.";
+    dynamic value_schema_validation: bool = false, "confluent.value.schema.validation", any,
+        "Reject records whose value is not null and does not name a registered schema.";
+    dynamic key_subject_name_strategy: SubjectStrategy = SubjectStrategy::TopicName,
+        "confluent.key.subject.name.strategy", any,
+        "The subjects that the schemas of keys must be in: TopicNameStrategy for TOPIC-key, \
+         TopicRecordNameStrategy for all that begin with TOPIC-, RecordNameStrategy for any.";
+    dynamic value_subject_name_strategy: SubjectStrategy = SubjectStrategy::TopicName,
+        "confluent.value.subject.name.strategy", any,
+        "The same for values, with TOPIC-value.";
+    dynamic registry_protected: bool = false, "ringlane.registry.protected", any,
+        "Only for _schemas, where the registry sets it: clients cannot write to the topic or \
+         delete it. An explicit false allows both, and makes the registry read-only.";
     dynamic max_decompressed_message_bytes: i32 = RECORD_BYTES_MAX,
         "max.decompressed.message.bytes", only(RECORD_BYTES_MAX, LIMIT_PER_BATCH),
         "The largest record after decompression. Only the default is accepted.";

@@ -32,7 +32,8 @@ pub(crate) use group_metadata::{group_metadata, matching_topics};
 pub(crate) use groups::group_config;
 use state_log::StateLog;
 pub(crate) use topics::{
-    INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, internal_topic,
+    INTERNAL_TOPICS, InternalTopic, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC,
+    internal_topic,
 };
 pub(crate) use transactions::{TRANSACTION_VERSION, TransactionEffect, transaction_config};
 

@@ -227,6 +227,11 @@ impl Partition {
         self.access.get() != Access::Writable
     }
 
+    /// Returns whether appends still wait for other replicas, which may have a longer log.
+    pub(crate) fn is_gated(&self) -> bool {
+        self.append_gate.borrow().as_ref().is_some_and(|gate| !gate.is_clear())
+    }
+
     /// Returns whom this replica follows.
     pub(crate) fn followed(&self) -> Option<BrokerId> {
         match &*self.role.borrow() {

@@ -49,6 +49,7 @@ mod metrics;
 mod metrics_endpoint;
 mod mirror_metrics;
 mod probes;
+mod registry_metrics;
 mod remote_metrics;
 mod services;
 mod share_metrics;

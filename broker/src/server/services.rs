@@ -12,12 +12,14 @@ use ringlane_client::ClientConfig;
 use ringlane_console::Console;
 use ringlane_http::ServerConfig;
 use ringlane_reactor::{Listener, Queue, Task};
-use ringlane_service::{Cluster, Guard};
+use ringlane_registry::Registry;
+use ringlane_service::{Cluster, Guard, Sessions};
 use tracing::{info, warn};
 
 use super::{ListenerAddresses, transport};
 use crate::config::http::{HttpListener, TLS_LISTENER};
 use crate::race::race;
+use crate::registry::{self, ShardAccess};
 use crate::shard::Shard;
 
 /// An HTTP service that is switched on.
@@ -43,6 +45,12 @@ pub(super) async fn start(
         tasks.extend(console.prepare().await?);
         tasks.push(console.spawn(serve_console));
     }
+    if let Some(registry) = service("registry", &shard.config.registry_listener) {
+        tasks.extend(registry.prepare().await?);
+        // Applications depend on it, so settings under which it cannot work fail the startup.
+        access::choose(&shard.config).map_err(|it| format!("ringlane.registry.listener: {it}"))?;
+        tasks.push(registry.spawn(serve_registry));
+    }
     Ok(tasks)
 }
 
@@ -51,13 +59,43 @@ async fn serve_console(service: Service) -> Result<(), String> {
     let (listener, mut config) = service.listen(&cluster).await?;
     config.connections_max = 48;
     let is_writable = service.shard.config.console_writable;
-    let console = Rc::new(Console::new(cluster, service.guard(), is_writable));
+    let mut console = Console::new(cluster, service.guard(), is_writable);
+    if !service.shard.config.registry_listener.is_empty() {
+        console = console.with_registry(service.registry()?);
+    }
+    let console = Rc::new(console);
     let handler = move |request| console.clone().handle(request);
     ringlane_http::serve(&service.shard.reactor, listener, config, handler).await;
     Ok(())
 }
 
+async fn serve_registry(service: Service) -> Result<(), String> {
+    let (listener, mut config) = service.listen(&service.cluster()?).await?;
+    // Every serializer keeps a connection. A body holds a schema of 1 MiB with its escapes.
+    (config.connections_max, config.body_bytes_max) = (256, 2 << 20);
+    let (shard, registry) = (service.shard.clone(), service.registry()?);
+    let handler = move |request| {
+        let (shard, responding) = (shard.clone(), registry.clone().handle(request));
+        async move {
+            let response = responding.await;
+            let status = response.status().as_u16();
+            *shard.registry.responses.borrow_mut().entry(status).or_default() += 1;
+            response
+        }
+    };
+    ringlane_http::serve(&service.shard.reactor, listener, config, handler).await;
+    Ok(())
+}
+
 impl Service {
+    /// Returns a view of the broker's one copy of the schemas. Each HTTP service may have its own.
+    fn registry(&self) -> Result<Rc<Registry>, String> {
+        let (store, access) = (registry::store(&self.shard), ShardAccess(self.shard.clone()));
+        let (sessions, guard) = (Sessions::new(self.cluster()?), self.guard());
+        let level = self.shard.config.registry_compatibility.parse()?;
+        Ok(Rc::new(Registry::new(store, Box::new(access), sessions, guard, level)))
+    }
+
     /// Fails the startup on wrong settings. Returns the task that reloads the keys.
     async fn prepare(&self) -> Result<Option<Task<()>>, String> {
         if !self.shard.config.http_broker_listener_name.is_empty() {

@@ -31,6 +31,7 @@ pub(crate) const LOGGERS: &[&str] = &[
     "ringlane_mirror",
     "ringlane_http",
     "ringlane_reactor",
+    "ringlane_registry",
     "ringlane_remote",
     "ringlane_service",
     "ringlane_storage",

@@ -68,6 +68,7 @@ counters! {
     requests, "Requests begun.";
     mirror_bytes, "Bytes that mirrors appended to partitions led here.";
     batches_appended, "Record batches appended.";
+    schema_validation_failures, "Record batches rejected because a schema was not registered.";
     partitions_read, "Partitions read for fetches, each time that they were.";
     share_records_delivered, "Deliveries of records to share groups, repeated ones included.";
     share_records_accepted, "Records that share consumers accepted.";

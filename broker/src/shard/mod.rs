@@ -15,6 +15,7 @@ pub(crate) mod metrics;
 mod mirrors;
 mod partitions;
 mod published;
+mod registry;
 pub(crate) mod replication;
 mod router;
 pub(crate) mod share;
@@ -96,6 +97,7 @@ pub(crate) struct Shard {
     pub(crate) logs: LogsState,
     pub(crate) replication: ReplicationState,
     pub(crate) mirrors: mirrors::Mirrors,
+    pub(crate) registry: registry::RegistryState,
     pub(crate) tiering: TieringState,
     /// One group coordinator for each partition of `__consumer_offsets` that the shard leads.
     pub(crate) groups: Coordinators<Groups>,
@@ -132,6 +134,7 @@ impl Shard {
             logs: LogsState::new(Cleaner::new(reactor, cleaner_config(&config, shards))),
             replication: ReplicationState::default(),
             mirrors: mirrors::Mirrors::default(),
+            registry: registry::RegistryState::default(),
             tiering: TieringState::new(reactor, &config),
             groups: Coordinators::default(),
             share: ShareState::default(),

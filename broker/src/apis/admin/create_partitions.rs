@@ -13,6 +13,7 @@ use serde_json::json;
 use crate::apis::errors::{self, Fate};
 use crate::apis::{Handled, Request, topics};
 use crate::cluster::{self, Mode, nodes};
+use crate::registry;
 use crate::security::{Operation, Resource};
 
 /// The first version whose clients know THROTTLING_QUOTA_EXCEEDED (KIP-599).
@@ -67,6 +68,10 @@ async fn admit(
     request.require(Operation::Alter, Resource::topic(topic.name)).map_err(errors::with_message)?;
     if image.topic(topic.name).is_some_and(|topic| ringlane_mirror::is_mirror(image, topic.id)) {
         return Err((ErrorCode::POLICY_VIOLATION, topics::READ_ONLY_MIRROR.to_owned()));
+    }
+    let known = image.topic(topic.name);
+    if known.is_some_and(|topic| registry::topic::is_protected(&request.shard, image, topic)) {
+        return Err((ErrorCode::POLICY_VIOLATION, registry::topic::IS_PROTECTED.to_owned()));
     }
     let present = image.topic(topic.name).map(|topic| topic.partitions.len());
     let wanted = usize::try_from(topic.count).unwrap_or(0);

@@ -181,6 +181,7 @@ fn wish(
     if !configs.is_empty() {
         TopicConfig::check_together(settings, &configs)
             .and_then(|()| crate::tiering::check_topic(shard, settings, None, &configs))
+            .and_then(|()| crate::registry::topic::check_configs(&image, topic.name, &configs))
             .map_err(|text| (ErrorCode::INVALID_CONFIG, text))?;
     }
     // KIP-464: -1 leaves the choice to the broker, except where the replicas are assigned by hand.

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use crate::apis::{Handled, Request, errors};
 use crate::cluster;
+use crate::registry;
 use crate::security::{Operation, Resource};
 
 /// The first version whose clients know that deletion can be disabled.
@@ -64,6 +65,10 @@ pub(crate) async fn handle(request: Request) -> Handled {
     for asked in &mut asked {
         let topic = asked.fate.as_ref().ok().and_then(|id| image.topic_by_id(*id));
         let Some(topic) = topic else { continue };
+        if registry::topic::is_protected(&shard, &image, topic) {
+            asked.fate = refuse(ErrorCode::POLICY_VIOLATION, registry::topic::IS_PROTECTED);
+            continue;
+        }
         let charged = request.charge_mutation(topic.partitions.len(), THROTTLED_FROM).await;
         if let Err(refused) = charged {
             asked.fate = Err(refused);

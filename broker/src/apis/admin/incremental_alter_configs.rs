@@ -144,6 +144,7 @@ fn alteration(
         let overrides = overrides_after(image, name, &changes);
         TopicConfig::check_together(&settings, &overrides)
             .and_then(|()| crate::tiering::check_topic(shard, &settings, Some(name), &overrides))
+            .and_then(|()| crate::registry::topic::check_configs(image, name, &overrides))
             .map_err(|text| (ErrorCode::INVALID_CONFIG, text))?;
     }
     Ok(ConfigAlteration { resource: target, changes })

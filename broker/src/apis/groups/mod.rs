@@ -7,7 +7,6 @@ pub(super) mod delete_groups;
 pub(super) mod describe_groups;
 pub(super) mod heartbeat;
 pub(super) mod join_group;
-pub(super) mod leadership;
 pub(super) mod leave_group;
 pub(super) mod list_groups;
 mod members;
@@ -29,13 +28,12 @@ use std::time::Duration;
 use ringlane_wire::ErrorCode;
 
 use super::coordinators;
+use crate::cluster::leadership::is_latest_leader;
 use crate::coordinator::{Coordinator, Coordinators};
 use crate::group::{
     Answer, Effects, Error, GroupError, Groups, MemberIdentity, Now, RequestToken, Written,
 };
 use crate::shard::Shard;
-
-use leadership::is_latest_leader;
 
 /// How long a failed leadership check is repeated. A follower that is slow for a moment fails it,
 /// and librdkafka would pass the resulting NOT_COORDINATOR to the application.

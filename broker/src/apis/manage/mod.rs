@@ -4,10 +4,13 @@
 mod balance;
 mod mirror;
 mod monitor;
+mod registry;
 mod remote;
 mod share;
 
 use ringlane_client::manage::Call;
+use ringlane_registry::WhoAmI;
+use ringlane_registry::log::{Append, BATCH_BYTES_MAX};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{ManageRequest, ManageResponse};
 
@@ -53,6 +56,8 @@ calls! {
     monitor::health, Describe;
     monitor::sample, Describe;
     monitor::usage, Describe;
+    registry::append, ClusterAction;
+    registry::read, ClusterAction;
     remote::describe, Describe;
     remote::list, Alter;
     remote::producers, ClusterAction;
@@ -62,7 +67,12 @@ calls! {
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: ManageRequest = request.decode()?;
-    let result = dispatch(&request, message.name, message.body).await;
+    let result = if message.name == WhoAmI::NAME {
+        // It needs no permission, because it tells a client only who it is.
+        Ok(serde_json::json!(request.session.principal.as_str()).to_string().into_bytes())
+    } else {
+        dispatch(&request, message.name, message.body).await
+    };
     let (error_code, error_message, body) = match &result {
         Ok(body) => (ErrorCode::NONE, None, &body[..]),
         Err((code, message)) => (*code, Some(message.as_str()), &[][..]),
@@ -83,8 +93,11 @@ async fn run<'a, C: Call, F: Future<Output = Result<C::Response, Failure>>>(
     request
         .require(operation, Resource::CLUSTER)
         .map_err(|code| (code, format!("This needs {operation} on the cluster.")))?;
-    if body.len() > BODY_BYTES_MAX {
-        return Err((ErrorCode::INVALID_REQUEST, "The call is larger than 1 MiB.".to_owned()));
+    // A batch for `_schemas` is one string in base64.
+    let bytes_max = if C::NAME == Append::NAME { 2 * BATCH_BYTES_MAX } else { BODY_BYTES_MAX };
+    if body.len() > bytes_max {
+        let message = format!("The call is larger than {} MiB.", bytes_max >> 20);
+        return Err((ErrorCode::INVALID_REQUEST, message));
     }
     let call = serde_json::from_slice(body).map_err(|error| {
         (ErrorCode::INVALID_REQUEST, format!("Invalid arguments: {:.200}", error.to_string()))

@@ -155,6 +155,16 @@ families! {
         "Members of a group. On the group's coordinator.";
     GroupOffset: Gauge, "group_offset", ["group", "topic", "partition"], "Offset that a group has committed. On the group's coordinator.";
     GroupLag: Gauge, "group_lag_records", ["group", "topic", "partition"], "Records behind that offset, where the coordinator has a replica of the partition.";
+    RegistryAvailable: Gauge, "registry_available", [],
+        "1 if the schema registry's last read of _schemas succeeded, else 0.";
+    RegistrySubjects: Gauge, "registry_subjects", [], "Subjects, soft-deleted ones included.";
+    RegistrySchemas: Gauge, "registry_schemas", [], "Schemas that have an id.";
+    RegistrySkipped: Gauge, "registry_skipped_records", [],
+        "Records of _schemas that the registry cannot use. The log says why.";
+    RegistryWrites: Counter, "registry_writes_total", [],
+        "Changes that this broker's registry has committed.";
+    RegistryResponses: Counter, "registry_responses_total", ["status"],
+        "Responses of the registry's REST API.";
     ShareSessions: Gauge, "share_sessions", [], "Open share sessions.";
     ShareStartOffset: Gauge, "share_start_offset", ["group", "topic", "partition"],
         "First offset that a share group has not settled. On the share coordinator.";

@@ -17,6 +17,7 @@ use crate::apis::transactions::join_transaction::{Joining, join};
 use crate::apis::{errors, topics};
 use crate::group::Producer;
 use crate::partition::{Partition, PartitionKey};
+use crate::registry::validation;
 use crate::shard::{RefusedBatch, Shard, Turn};
 
 /// `acks=all`. The other values are 0 and 1.
@@ -95,6 +96,11 @@ async fn try_append(
     };
     let batch =
         validate_with(&work.records, &limits, &mut shard.clients.decompressor.borrow_mut())?;
+    let _schema_turn = if config.key_schema_validation || config.value_schema_validation {
+        Some(Box::pin(check_schemas(shard, &partition, &batch, &limits)).await?)
+    } else {
+        None
+    };
     let (origin, _turn) = if batch.is_transactional() {
         Box::pin(join_transaction(shard, &partition, &batch, options)).await?
     } else {
@@ -117,6 +123,24 @@ async fn try_append(
     };
     shard.metrics.batches_appended.increment();
     Ok(AppendedBatch { partition, epoch, appended })
+}
+
+/// The check may wait for the registry. The producer's later batches wait behind this one.
+async fn check_schemas<'a>(
+    shard: &'a Rc<Shard>,
+    partition: &Partition,
+    batch: &BatchView<'_>,
+    limits: &Limits,
+) -> Result<Turn<'a>, ProduceResult> {
+    let turn = shard.registry.append_order.take(partition.key, batch.producer_id()).await;
+    let (config, bytes_max) = (partition.config(), limits.decompressed_bytes_max);
+    match validation::check(shard, partition, &config, batch, bytes_max).await {
+        Ok(()) => Ok(turn),
+        Err(validation::Failure::Invalid(rejected)) => Err(rejected.into()),
+        Err(validation::Failure::Unavailable(reason)) => {
+            Err(ProduceResult::error(ErrorCode::NOT_ENOUGH_REPLICAS, Some(reason)))
+        }
+    }
 }
 
 #[cold]

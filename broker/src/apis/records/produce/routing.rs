@@ -14,6 +14,7 @@ use super::append::{ACKS_ALL, PartitionAppend};
 use super::result::ProduceResult;
 use crate::apis::scatter::ByOwner;
 use crate::apis::{Request, topics};
+use crate::config::schemas::is_registrys;
 use crate::partition::PartitionKey;
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
@@ -81,7 +82,7 @@ fn find_topic(
         return Err(ErrorCode::INVALID_REQUIRED_ACKS);
     }
     let topic = topic?;
-    if topics::is_internal(&topic.name) {
+    if topics::is_internal(&topic.name) || is_registrys(&topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     Ok(topic)

@@ -1,0 +1,51 @@
+//! What the registry asks the broker about permissions, and tells its audit log.
+
+use std::net::SocketAddr;
+
+use ringlane_client::manage::Call;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The sender of a request.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Caller {
+    /// As in ACLs: `User:alice`.
+    pub principal: String,
+    /// Where the HTTP request came from.
+    pub address: SocketAddr,
+}
+
+/// What a caller does with a subject.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Action {
+    /// Reads its schemas and settings.
+    Read,
+    /// Adds a version.
+    Register,
+    /// Deletes versions.
+    Delete,
+    /// Changes its compatibility level or mode.
+    Configure,
+}
+
+/// The broker's authorizer and audit log. Without a subject, the whole registry is meant.
+pub trait Access {
+    /// Decides, and records nothing.
+    fn is_allowed(&self, caller: &Caller, action: Action, subject: Option<&str>) -> bool;
+
+    /// Records a denial. Returns the missing permission, for the caller.
+    fn deny(&self, caller: &Caller, action: Action, subject: Option<&str>) -> String;
+
+    /// Records a change, or the attempt at one.
+    fn audit(&self, caller: &Caller, subject: Option<&str>, has_succeeded: bool, details: Value);
+}
+
+/// Asks a broker for the principal of the connection.
+#[derive(Serialize, Deserialize)]
+pub struct WhoAmI {}
+
+impl Call for WhoAmI {
+    const NAME: &str = "session.principal";
+    type Response = String;
+}

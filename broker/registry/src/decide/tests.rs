@@ -1,0 +1,202 @@
+//! Decisions on a log that is compacted and read again, as after a restart.
+
+use std::collections::BTreeMap;
+
+use ringlane_schemas::SchemaType;
+use ringlane_schemas::framing::SchemaId;
+
+use super::register::{Candidate, Step, register};
+use super::{Decision, delete, settings};
+use crate::error::{self, Result};
+use crate::model::{Config, Content, Definition, Level, Mode, Reference};
+use crate::records;
+use crate::state::State;
+
+type Record = (Vec<u8>, Option<Vec<u8>>);
+
+#[derive(Default)]
+struct Topic {
+    records: Vec<Record>,
+    state: State,
+}
+
+impl Topic {
+    fn push(&mut self, (key, value): Record) {
+        let mut changes = Vec::new();
+        records::decode(0, &key, value.as_deref(), &mut changes);
+        changes.into_iter().for_each(|change| self.state.apply(change));
+        self.records.push((key, value));
+    }
+
+    fn push_text(&mut self, key: &str, value: &str) {
+        self.push((key.into(), Some(value.into())));
+    }
+
+    fn commit<T>(&mut self, decide: impl FnOnce(&State) -> Decision<T>) -> Result<T> {
+        let (value, changes) = decide(&self.state)?;
+        changes.into_iter().for_each(|change| self.push(records::encode(change)));
+        Ok(value)
+    }
+
+    /// Keeps the last record of each key's bytes, and no tombstone.
+    fn compact_and_restart(&mut self) {
+        let all = std::mem::take(self).records;
+        let last: BTreeMap<_, _> = (0..).zip(&all).map(|(at, it)| (it.0.clone(), at)).collect();
+        let kept = (0..).zip(all).filter(|(at, it)| last[&it.0] == *at && it.1.is_some());
+        kept.for_each(|(_, record)| self.push(record));
+    }
+
+    /// Returns the version and the id.
+    fn add(&mut self, subject: &str, candidate: &Candidate) -> Result<(i32, i32)> {
+        loop {
+            match self.commit(|state| register(state, subject, candidate, &Config::default(), 0))? {
+                Step::Found(number, it) | Step::Added(number, it) => return Ok((number, it.id)),
+                Step::Normalize(all) => all.iter().for_each(|it| _ = it.normal_form.set(it.digest)),
+                step @ Step::Check(..) => panic!("{step:?}"),
+            }
+        }
+    }
+
+    fn purge(&mut self, subject: &str) -> Result<Vec<i32>> {
+        self.commit(|state| delete::subject(state, subject, false))?;
+        self.commit(|state| delete::subject(state, subject, true))
+    }
+}
+
+fn candidate(definition: Definition) -> Candidate {
+    Candidate {
+        content: Content::new(definition, None),
+        dependencies: Vec::new(),
+        metadata: None,
+        rule_set: None,
+        id: None,
+        version: None,
+        guid: None,
+        passed: (Level::None, [].into()),
+    }
+}
+
+fn schema(text: &str) -> Candidate {
+    candidate(Definition { text: text.to_owned(), ..Definition::default() })
+}
+
+fn code<T: std::fmt::Debug>(result: Result<T>) -> u32 {
+    result.unwrap_err().code
+}
+
+#[test]
+fn a_purged_id_goes_to_no_other_schema_after_compaction() {
+    let mut topic = Topic::default();
+    assert_eq!(topic.add("a", &schema("one")), Ok((1, 1)));
+    assert_eq!(topic.add("b", &schema("one")), Ok((1, 1)));
+    assert_eq!(topic.add("b", &schema("two")), Ok((2, 2)));
+    assert_eq!(topic.purge("b"), Ok(vec![1, 2]));
+    topic.compact_and_restart();
+    assert!(topic.state.schema(1).is_some() && topic.state.schema(2).is_none());
+    assert_eq!(topic.add("b", &schema("three")), Ok((1, 3)));
+    topic.commit(|state| settings::set_mode(state, Some("c"), Mode::Import, false)).unwrap();
+    let import = |text, id| Candidate { id: Some(id), version: Some(7), ..schema(text) };
+    assert_eq!(code(topic.add("c", &import("four", 1))), error::NOT_PERMITTED);
+    assert_eq!(code(topic.add("c", &import("four", 2))), error::NOT_PERMITTED);
+    assert_eq!(topic.add("c", &import("two", 2)), Ok((7, 2)));
+    assert_eq!(code(topic.add("c", &import("four", 50))), error::NOT_PERMITTED);
+    assert_eq!(code(topic.add("a", &import("four", 50))), error::NOT_PERMITTED);
+}
+
+#[test]
+fn another_registrys_records_are_read_and_deleted_with_their_own_key_bytes() {
+    let mut topic = Topic::default();
+    topic.push_text(
+        r#"{"subject": "a", "version": 1, "magic": 1, "keytype": "SCHEMA"}"#,
+        r#"{"subject":"a","version":1,"id":41,"schema":"\"int\"","deleted":false}"#,
+    );
+    topic.push_text(
+        r#"{"keytype":"SCHEMA","subject":"x","version":1,"magic":1}"#,
+        r#"{"subject":"x","version":1,"id":42,"schemaType":"XML","schema":"<a/>"}"#,
+    );
+    topic.push_text(
+        r#"{"keytype":"SCHEMA","subject":":.other:a","version":1,"magic":1}"#,
+        r#"{"subject":":.other:a","version":1,"id":41,"schema":"\"long\""}"#,
+    );
+    topic.push((br#"{"keytype":"NOOP","magic":0}"#.into(), None));
+    topic.push_text("junk", "junk");
+    assert_eq!(topic.state.skipped_count, 3);
+    assert_eq!(topic.add("a", &schema("\"int\"")), Ok((1, 41)));
+    assert_eq!(topic.add("b", &schema("new")), Ok((1, 43)));
+    assert_eq!(
+        String::from_utf8_lossy(&topic.records.last().unwrap().0),
+        r#"{"keytype":"SCHEMA","subject":"b","version":1,"magic":1}"#
+    );
+    topic.purge("a").unwrap();
+    topic.compact_and_restart();
+    assert!(!topic.state.has_subject("a", true));
+}
+
+#[test]
+fn a_soft_delete_survives_compaction_and_keeps_the_id() {
+    let mut topic = Topic::default();
+    topic.add("a", &schema("one")).unwrap();
+    assert_eq!(code(topic.commit(|it| delete::subject(it, "a", true))), error::SUBJECT_IS_LIVE);
+    topic.commit(|state| delete::subject(state, "a", false)).unwrap();
+    assert_eq!(topic.add("a", &schema("one")), Ok((2, 1)));
+    topic.compact_and_restart();
+    assert_eq!(code(topic.state.version("a", Some(1), false)), error::NO_VERSION);
+    assert_eq!(topic.state.version("a", None, false).unwrap().0, 2);
+}
+
+#[test]
+fn a_referenced_version_outlives_its_referrers() {
+    let mut topic = Topic::default();
+    topic.add("part", &schema("part")).unwrap();
+    let references = vec![Reference { name: "p".into(), subject: "part".into(), version: 1 }];
+    let dependencies = topic.state.resolve(&references).unwrap();
+    let definition = Definition { text: "whole".into(), references, ..Definition::default() };
+    let whole = Candidate { dependencies, ..candidate(definition) };
+    topic.add("whole", &whole).unwrap();
+    assert_eq!(code(topic.purge("part")), error::IS_REFERENCED);
+    topic.commit(|state| delete::subject(state, "whole", false)).unwrap();
+    assert_eq!(code(topic.purge("part")), error::IS_REFERENCED);
+    topic.commit(|state| delete::subject(state, "whole", true)).unwrap();
+    topic.commit(|state| delete::subject(state, "part", true)).unwrap();
+    // The candidate was compiled with the former version 1.
+    topic.add("part", &schema("other")).unwrap();
+    assert_eq!(code(topic.add("whole", &whole)), error::INVALID_SCHEMA);
+}
+
+#[test]
+fn a_version_that_arrives_during_the_check_is_checked_too() {
+    let mut topic = Topic::default();
+    let config = Config { compatibility_level: Some(Level::Full), ..Config::default() };
+    let (first, mut late) = (schema("one"), schema("late"));
+    late.passed = (Level::Full, [first.content.digest].into());
+    let mut step_after = |earlier: &Candidate| {
+        topic.add("a", earlier).unwrap();
+        let all = topic.state.versions("a", false).map(|it| &it.1.content);
+        all.for_each(|it| _ = it.normal_form.set(it.digest));
+        register(&topic.state, "a", &late, &config, 0).unwrap().0
+    };
+    assert!(matches!(step_after(&first), Step::Added(2, _)));
+    assert!(matches!(step_after(&schema("two")), Step::Check(_, all) if all[0].0 == 2));
+}
+
+#[test]
+fn one_text_in_two_languages_has_two_ids_and_two_guids() {
+    let mut topic = Topic::default();
+    for (id, schema_type) in [(1, SchemaType::Avro), (2, SchemaType::Json)] {
+        let definition = Definition { schema_type, text: "same".into(), ..Definition::default() };
+        assert_eq!(topic.add("a", &candidate(definition)), Ok((id, id)));
+        let guid = topic.state.schema(id).unwrap().guid;
+        assert_eq!(topic.state.ids(SchemaId::Guid(guid.0)), [id]);
+    }
+}
+
+#[test]
+fn a_read_only_subject_still_returns_its_ids() {
+    let mut topic = Topic::default();
+    topic.add("a", &schema("one")).unwrap();
+    topic.commit(|state| settings::set_mode(state, Some("a"), Mode::ReadWrite, false)).unwrap();
+    topic.commit(|it| settings::set_mode(it, None, Mode::ReadOnlyOverride, false)).unwrap();
+    assert_eq!(topic.add("a", &schema("one")), Ok((1, 1)));
+    assert_eq!(code(topic.add("a", &schema("two"))), error::NOT_PERMITTED);
+    assert_eq!(code(topic.purge("a")), error::NOT_PERMITTED);
+}

@@ -1,0 +1,228 @@
+//! The REST API: checks a request, finds out who sent it, and routes it.
+
+mod context;
+mod register;
+mod render;
+mod schemas;
+mod settings;
+mod subjects;
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+
+use ringlane_client::manage;
+use ringlane_http::http::{HeaderValue, StatusCode, header};
+use ringlane_http::{Peer, Query, Request, Response, path_segments, response};
+use ringlane_schemas::framing::SchemaId;
+use ringlane_service::{Guard, LoginError, Session, Sessions};
+use serde_json::{Value, json};
+
+use crate::access::{Access, Caller, WhoAmI};
+use crate::client::{CONTENT_TYPE, Resolved};
+use crate::compiler::{self, Compiler};
+use crate::error::{self, Error, Result};
+use crate::model::{self, Config, Level};
+use crate::store::Store;
+use context::{Body, Context};
+
+const JSON: &str = "application/json";
+const MEDIA_TYPES: [&str; 4] =
+    [CONTENT_TYPE, "application/vnd.schemaregistry+json", JSON, "application/octet-stream"];
+
+/// The registry of one broker.
+pub struct Registry {
+    store: Rc<Store>,
+    access: Box<dyn Access>,
+    sessions: Sessions,
+    guard: Guard,
+    compiler: Compiler,
+    defaults: Config,
+}
+
+impl Registry {
+    /// `level` holds until the API sets another.
+    pub fn new(
+        store: Rc<Store>,
+        access: Box<dyn Access>,
+        sessions: Sessions,
+        guard: Guard,
+        level: Level,
+    ) -> Self {
+        let compiler = Compiler::new(&sessions.cluster().reactor);
+        let defaults = Config { compatibility_level: Some(level), ..Config::default() };
+        Self { store, access, sessions, guard, compiler, defaults }
+    }
+
+    /// Serves one request.
+    pub async fn handle(self: Rc<Self>, request: Request) -> Response {
+        let accepted = request.headers().get(header::ACCEPT).and_then(|it| it.to_str().ok());
+        let wants_json = accepted.is_some_and(|it| it.contains(JSON) && !it.contains(CONTENT_TYPE));
+        let media_type = if wants_json { JSON } else { CONTENT_TYPE };
+        let error = match Box::pin(self.serve(&request)).await {
+            Ok(Body(body)) => return response(StatusCode::OK, media_type, body),
+            Err(error) => error,
+        };
+        let status = StatusCode::from_u16(error.status()).expect("codes begin with a status");
+        let body = json!({ "error_code": error.code, "message": error.message });
+        let mut response = response(status, media_type, body.to_string());
+        if status == StatusCode::UNAUTHORIZED {
+            let challenge = HeaderValue::from_static("Basic realm=\"Schema Registry\"");
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
+        }
+        response
+    }
+
+    /// Returns a schema to another HTTP service of this broker, with the permissions of its caller.
+    /// Compile it with `Reactor::compute`.
+    ///
+    /// # Errors
+    /// As `GET /schemas/ids/ID`.
+    pub async fn schema_for(
+        &self,
+        session: &Session,
+        request: &Request,
+        id: SchemaId,
+    ) -> Result<Resolved> {
+        let caller = self.caller(Some(session), request).await?;
+        let context = Context { registry: self, caller, request, query: Query::default() };
+        let (id, content) = schemas::find(&context, id).await?;
+        let definition = &content.definition;
+        let dependencies = self.store.with(|state| state.resolve(&definition.references))?;
+        Ok(Resolved {
+            id: Some(id),
+            schema_type: definition.schema_type,
+            text: definition.text.clone(),
+            references: compiler::references(&dependencies)?,
+        })
+    }
+
+    async fn serve(&self, request: &Request) -> Result<Body> {
+        self.guard.check(request).map_err(|rejection| Error::new(error::FORBIDDEN, rejection))?;
+        let session = if self.sessions.cluster().needs_login() {
+            Some(self.sessions.authenticate(request).await.map_err(login_error)?)
+        } else {
+            None
+        };
+        let caller = self.caller(session.as_ref(), request).await?;
+        check_media_type(request)?;
+        let context = Context { registry: self, caller, request, query: Query::of(request.uri()) };
+        let segments = path_segments(request.uri());
+        let mut path: &[&str] = &segments.iter().map(String::as_str).collect::<Vec<_>>();
+        if let ["contexts", "." | ":.:", rest @ ..] = path {
+            path = rest;
+        }
+        route(&context, request.method().as_str(), path).await
+    }
+
+    async fn caller(&self, session: Option<&Session>, request: &Request) -> Result<Caller> {
+        let peer = request.extensions().get::<Peer>().map(|peer| peer.address);
+        let address = peer.unwrap_or(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
+        let Some(session) = session.filter(|_| self.sessions.cluster().needs_login()) else {
+            return Ok(Caller { principal: "User:ANONYMOUS".to_owned(), address });
+        };
+        // Only the broker knows whom a token or a mapping rule stands for.
+        let principal = match session.principal.get() {
+            Some(principal) => principal,
+            None => {
+                let asked = Box::pin(manage::call(&session.client, &WhoAmI {})).await;
+                let principal = asked.map_err(|error| Error::new(error::UNAVAILABLE, error))?;
+                session.principal.get_or_init(|| principal)
+            }
+        };
+        Ok(Caller { principal: principal.clone(), address })
+    }
+}
+
+fn login_error(error: LoginError) -> Error {
+    let is_final = matches!(error, LoginError::Required | LoginError::Rejected);
+    Error::new(if is_final { error::UNAUTHENTICATED } else { error::UNAVAILABLE }, error)
+}
+
+fn check_media_type(request: &Request) -> Result<()> {
+    let given = request.headers().get(header::CONTENT_TYPE).filter(|_| !request.body().is_empty());
+    let Some(given) = given.map(|it| it.to_str().unwrap_or_default()) else { return Ok(()) };
+    let given = given.split(';').next().unwrap_or_default().trim();
+    if MEDIA_TYPES.iter().any(|known| known.eq_ignore_ascii_case(given)) {
+        return Ok(());
+    }
+    Err(Error::new(error::WRONG_MEDIA_TYPE, format!("Send Content-Type: {CONTENT_TYPE}")))
+}
+
+async fn route(context: &Context<'_>, method: &str, path: &[&str]) -> Result<Body> {
+    match (method, path) {
+        ("GET" | "POST", []) => Ok(json!({}).into()),
+        ("GET", ["contexts"]) => Ok(json!(["."]).into()),
+        ("GET", ["schemas", "types"]) => Ok(json!(["JSON", "PROTOBUF", "AVRO"]).into()),
+        ("GET", ["schemas"]) => schemas::list(context).await,
+        ("GET", ["schemas", kind @ ("ids" | "guids"), id, rest @ ..]) if rest.len() <= 1 => {
+            schemas::get(context, kind, id, rest.first().copied()).await
+        }
+        ("GET", ["subjects"]) => subjects::list(context).await,
+        (_, ["subjects", subject, rest @ ..]) => {
+            route_subject(context, method, model::subject(subject)?, rest).await
+        }
+        ("POST", ["compatibility", "subjects", subject, "versions", rest @ ..])
+            if rest.len() <= 1 =>
+        {
+            register::check(context, model::subject(subject)?, rest.first().copied()).await
+        }
+        (_, [kind @ ("config" | "mode"), rest @ ..]) if rest.len() <= 1 => {
+            let subject = rest.first().filter(|it| **it != ":.:").map(|it| model::subject(it));
+            match (*kind, method, subject.transpose()?) {
+                ("config", "GET", subject) => settings::config(context, subject).await,
+                ("config", "PUT", subject) => settings::set_config(context, subject).await,
+                ("config", "DELETE", subject) => settings::delete_config(context, subject).await,
+                ("mode", "GET", subject) => settings::mode(context, subject).await,
+                ("mode", "PUT", subject) => settings::set_mode(context, subject).await,
+                ("mode", "DELETE", Some(subject)) => settings::delete_mode(context, subject).await,
+                _ => Err(wrong_method()),
+            }
+        }
+        (_, [] | ["subjects" | "schemas"] | ["schemas", "types"] | ["schemas", "ids", _]) => {
+            Err(wrong_method())
+        }
+        _ => Err(no_route()),
+    }
+}
+
+async fn route_subject(
+    context: &Context<'_>,
+    method: &str,
+    subject: &str,
+    path: &[&str],
+) -> Result<Body> {
+    match (method, path) {
+        ("POST", []) => register::look_up(context, subject).await,
+        ("DELETE", []) => subjects::delete(context, subject, None).await,
+        ("GET", ["metadata"]) => subjects::with_metadata(context, subject).await,
+        ("GET", ["versions"]) => subjects::versions(context, subject).await,
+        ("POST", ["versions"]) => register::register(context, subject).await,
+        ("GET", ["versions", version]) => subjects::get(context, subject, version, false).await,
+        ("DELETE", ["versions", version]) => {
+            subjects::delete(context, subject, Some(version)).await
+        }
+        ("GET", ["versions", version, "schema"]) => {
+            subjects::get(context, subject, version, true).await
+        }
+        ("GET", ["versions", version, "referencedby"]) => {
+            subjects::referenced_by(context, subject, version).await
+        }
+        (_, [] | ["versions"] | ["versions", _]) => Err(wrong_method()),
+        _ => Err(no_route()),
+    }
+}
+
+fn wrong_method() -> Error {
+    Error::new(error::WRONG_METHOD, "HTTP 405 Method Not Allowed")
+}
+
+/// Serializers take this for "none" when they ask for associations.
+fn no_route() -> Error {
+    Error::new(error::NO_ROUTE, "HTTP 404 Not Found: this registry has no such resource")
+}
+
+impl From<Value> for Body {
+    fn from(value: Value) -> Self {
+        Self(value.to_string())
+    }
+}

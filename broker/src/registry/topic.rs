@@ -1,0 +1,117 @@
+//! The topic `_schemas`: how it is created, and what protects it.
+//!
+//! The protection is a setting of the topic. So brokers without a registry enforce it too, and
+//! another registry can keep its own `_schemas` in this cluster.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use ringlane_controller::{
+    ClusterImage, Command, ConfigAlteration, ConfigChange, ConfigResource, Outcome, Topic,
+};
+use ringlane_registry::TOPIC;
+use ringlane_registry::log::{Appended, BATCH_BYTES_MAX};
+
+use crate::cluster::topic_creation::{self, Wish};
+use crate::cluster::{self, Mode};
+use crate::config::schemas::{PROTECTED, is_registrys};
+use crate::shard::Shard;
+
+/// With any other value of these, schemas could be lost.
+const REQUIRED: [(&str, &str); 4] = [
+    (PROTECTED, "true"),
+    ("cleanup.policy", "compact"),
+    ("ringlane.durable", "true"),
+    ("unclean.leader.election.enable", "false"),
+];
+
+/// Why a client may not delete or extend the topic.
+pub(crate) const IS_PROTECTED: &str = "The topic holds the schema registry, without which records \
+    cannot be decoded. Set ringlane.registry.protected=false on it first.";
+
+fn has(configs: &BTreeMap<String, String>, (key, value): (&str, &str)) -> bool {
+    configs.get(key).is_some_and(|set| set.trim().eq_ignore_ascii_case(value))
+}
+
+/// Returns whether clients may neither delete this topic nor add partitions. That includes a topic
+/// that this broker serves and has not written to yet.
+pub(crate) fn is_protected(shard: &Shard, image: &ClusterImage, topic: &Topic) -> bool {
+    let is_served = !shard.config.registry_listener.is_empty()
+        && topic.name == TOPIC
+        && !topic.configs.contains_key(PROTECTED);
+    (is_served || is_registrys(topic)) && !ringlane_mirror::is_mirror(image, topic.id)
+}
+
+/// Checks the settings that a client wants for the topic `name`.
+pub(crate) fn check_configs(
+    image: &ClusterImage,
+    name: &str,
+    configs: &BTreeMap<String, String>,
+) -> Result<(), String> {
+    let is_set = has(configs, (PROTECTED, "true"));
+    if name != TOPIC {
+        return if is_set { Err(format!("{PROTECTED} applies only to {TOPIC}.")) } else { Ok(()) };
+    }
+    let was_set = image.topic(name).is_some_and(|topic| is_registrys(topic));
+    let stays = is_set || was_set && !configs.contains_key(PROTECTED);
+    match REQUIRED.into_iter().find(|required| stays && !has(configs, *required)) {
+        Some((key, value)) => {
+            Err(format!("The schema registry needs {key}={value}, unless {PROTECTED}=false."))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Returns why the registry cannot write to the topic as it is.
+pub(super) fn obstacle(image: &ClusterImage, topic: &Topic) -> Option<Appended> {
+    let refusal = if ringlane_mirror::is_mirror(image, topic.id) {
+        "_schemas is a read-only mirror. Write to its source, or run `ringlane mirror promote`."
+    } else if has(&topic.configs, (PROTECTED, "false")) {
+        "The registry is read-only while _schemas has ringlane.registry.protected=false."
+    } else if topic.partitions.len() != 1 {
+        "_schemas must have one partition."
+    } else {
+        let is_ready = REQUIRED.into_iter().all(|required| has(&topic.configs, required));
+        return (!is_ready).then(|| Appended::Retry("_schemas is not protected yet".to_owned()));
+    };
+    Some(Appended::Refused(refusal.to_owned()))
+}
+
+/// Creates the topic, with as many replicas as `__consumer_offsets`. Returns what came of it.
+pub(super) async fn create(shard: &Rc<Shard>) -> String {
+    let config = &shard.config;
+    let brokers = shard.image.current().brokers().len().max(config.listed_broker_count());
+    let brokers = i16::try_from(brokers).unwrap_or(i16::MAX);
+    let replication_factor = config.offsets_topic_replication_factor.min(brokers);
+    // An id that only one disk knows could be given out again after the loss of that disk.
+    let min_in_sync = config.min_insync_replicas.max(if replication_factor >= 3 { 2 } else { 1 });
+    let sizes = [
+        ("min.insync.replicas", min_in_sync.to_string()),
+        ("max.message.bytes", BATCH_BYTES_MAX.to_string()),
+        ("segment.bytes", config.offsets_topic_segment_bytes.to_string()),
+    ];
+    let configs = REQUIRED.into_iter().map(|(key, value)| (key, value.to_owned())).chain(sizes);
+    let wish = Wish {
+        name: TOPIC.to_owned(),
+        partition_count: 1,
+        replication_factor,
+        assignments: Vec::new(),
+        configs: configs.map(|(key, value)| (key.to_owned(), value)).collect(),
+    };
+    match topic_creation::create(shard, vec![wish], Mode::Carry).await {
+        Ok(Outcome::TopicsCreated(results)) => match results.first() {
+            Some(Err(error)) => format!("_schemas cannot be created: {error}"),
+            _ => "_schemas is new".to_owned(),
+        },
+        _ => "the controller cannot create _schemas".to_owned(),
+    }
+}
+
+/// Takes over a topic that a mirror or another registry has filled. The caller checks the result.
+pub(super) async fn adopt(shard: &Rc<Shard>) {
+    let set =
+        |(key, value): (&str, &str)| ConfigChange::Set { key: key.into(), value: value.into() };
+    let resource = ConfigResource::Topic(TOPIC.to_owned());
+    let alteration = ConfigAlteration { resource, changes: REQUIRED.map(set).into() };
+    let _ = cluster::submit(shard, Command::AlterConfigs(vec![alteration])).await;
+}

@@ -107,7 +107,7 @@ fn still_true(mut ledger: Ledger, now: &BTreeMap<String, crate::oracle::TopicFac
 
 async fn look(client: &mut Client, ledger: &Ledger, found: &mut Found) -> Result<(), Failure> {
     let topics = client.topics().await?;
-    let topics = topics.into_iter().filter(|topic| !topic.is_internal);
+    let topics = topics.into_iter().filter(|topic| !topic.is_internal && topic.name != "_schemas");
     found.topics = topics.map(|topic| (topic.name, topic.partitions)).collect();
     for (partition, facts) in &ledger.partitions {
         if found.topics.contains_key(&partition.0) && !found.logs.contains_key(partition) {

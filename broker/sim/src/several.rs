@@ -22,6 +22,7 @@ mod one_leader_in_an_epoch;
 mod operator;
 mod queues;
 mod replicas_are_equal;
+mod schemas;
 mod secured;
 pub mod seeds;
 #[cfg(test)]

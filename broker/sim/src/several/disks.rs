@@ -72,6 +72,6 @@ pub(super) fn logs(
 fn partition_of(path: &str, data: &str) -> Option<PartitionName> {
     let (directory, file) = path.strip_prefix(data)?.strip_prefix('/')?.split_once('/')?;
     let (topic, partition) = directory.rsplit_once('-')?;
-    let is_segment = file.ends_with(".log") && !topic.starts_with("__");
+    let is_segment = file.ends_with(".log") && !topic.starts_with('_');
     is_segment.then_some((topic.to_owned(), partition.parse().ok()?))
 }

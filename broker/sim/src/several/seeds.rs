@@ -16,6 +16,7 @@ use ringlane_reactor::sim::{CrashKind, Options};
 use super::guarded::{self, Guarded};
 use super::logins::{self, Logins};
 use super::queues::Queues;
+use super::schemas::Schemas;
 use super::secured::{self, Security};
 use super::{
     Brokers, balancing, images_are_equal, network, one_leader_in_an_epoch, operator,
@@ -57,6 +58,7 @@ struct Clients {
     guarded: Guarded,
     logins: Logins,
     queues: Queues,
+    schemas: Schemas,
 }
 
 /// Runs `seed` with `count` brokers; on failure prints how to replay it.
@@ -183,7 +185,8 @@ impl Clients {
         }
         let logins = Logins::start(brokers, &work);
         let queues = Queues::start(brokers, &work, replicas_max.min(replicas));
-        Self { work, shop, cleaned, guarded, logins, queues }
+        let schemas = Schemas::start(brokers, &work);
+        Self { work, shop, cleaned, guarded, logins, queues, schemas }
     }
 
     async fn audit(self, mut client: Client) -> Result<(), Violation> {
@@ -193,6 +196,7 @@ impl Clients {
         }
         self.guarded.audit(&mut client).await;
         Box::pin(self.queues.audit(&mut client)).await;
+        Box::pin(self.schemas.audit(&mut client)).await;
         for topic in &self.cleaned {
             cleanup::audit(topic, &mut client).await;
         }
@@ -325,6 +329,7 @@ impl Run {
 
     fn audit(&mut self) {
         self.with_mirror(|mirrored, brokers| mirrored.audit(brokers));
+        self.clients.schemas.locate(&self.nemesis.brokers);
         let clients = self.clients.clone();
         let audited = self.nemesis.brokers.client(|client| clients.audit(client));
         audited.unwrap_or_else(|violation| panic!("{violation}"));
@@ -342,7 +347,7 @@ impl Run {
             brokers.nodes().map(|node| (node, brokers.logs(node))).collect();
         let images: Vec<_> = brokers.nodes().map(|node| brokers.image(node)).collect();
         // Each replica compacts and removes segments by itself.
-        let is_cleaned = |name: &str| name.starts_with("__") || name.starts_with(cleanup::PREFIX);
+        let is_cleaned = |name: &str| name.starts_with('_') || name.starts_with(cleanup::PREFIX);
         partitions.retain(|partition| !is_cleaned(&partition.topic));
         partitions.retain(|partition| !self.clients.work.may_tier(&partition.topic));
         let ledger = self.clients.work.oracle.facts();

@@ -37,6 +37,7 @@ mod replication_errors;
 mod restored_directory;
 mod rolling_restart;
 mod sasl;
+mod schema_registry;
 mod secured_listeners;
 mod stalled_producer;
 mod streams_groups;

@@ -2,6 +2,7 @@
 
 mod following;
 mod promotion;
+mod schemas;
 mod stops;
 mod way_back;
 

@@ -72,6 +72,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Producers and transactions", "producer. transaction"),
     ("Quotas and metrics", "quota. controller.quota. telemetry. ringlane.metrics."),
     ("Console", "ringlane.console. ringlane.http."),
+    ("Schema registry", "ringlane.registry. confluent."),
     ("Shards", "ringlane.shards ringlane.reactor ringlane.core. ringlane.spin. ringlane.receive."),
     ("Accepted for compatibility", "preallocate max.decompressed. message."),
 ];

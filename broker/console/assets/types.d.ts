@@ -125,6 +125,8 @@ interface Payload {
   content: string;
   bytes: number;
   is_truncated: boolean;
+  schema?: string;
+  schema_error?: string;
 }
 
 interface KafkaRecord {

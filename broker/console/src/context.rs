@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 
 use crate::error::ApiError;
 use crate::json::Json;
+use crate::records::Lookup;
 
 pub(crate) type Reply = Result<Json, ApiError>;
 
@@ -22,6 +23,8 @@ pub(crate) struct Context {
     /// Names come in the query, because browsers rewrite a path segment such as `..`.
     pub(crate) query: Query,
     pub(crate) body: Bytes,
+    /// Absent while the schema registry is off.
+    pub(crate) schemas: Option<Lookup>,
 }
 
 impl Context {

@@ -9,6 +9,7 @@ mod filter;
 mod page;
 mod payload;
 mod scan;
+mod schemas;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,6 +24,7 @@ use filter::Filter;
 use page::{Cursor, Page};
 use payload::Detail;
 use scan::Scanner;
+pub(crate) use schemas::Lookup;
 
 const PAGE_ROWS: usize = 50;
 
@@ -102,6 +104,7 @@ pub(crate) async fn bounds(
 
 pub(crate) async fn search(
     client: &Client,
+    lookup: Option<&Lookup>,
     topic: &TopicInfo,
     search: Search,
 ) -> Result<Page, ApiError> {
@@ -117,7 +120,7 @@ pub(crate) async fn search(
     let bytes_max = if search.after.is_some() { TAIL_BYTES_MAX } else { SEARCH_BYTES_MAX };
     let share_bytes = bytes_max / page.cursor.0.len().max(1);
     let (direction, deadline) = (selection.direction, reactor.now() + SEARCH_TIME_MAX);
-    let scanner = Scanner { client, topic: &topic.name, isolation, selection, deadline };
+    let scanner = Scanner { client, lookup, topic: &topic.name, isolation, selection, deadline };
     let (mut visited, mut len_bytes) = (0, 0);
     while visited < page.cursor.0.len() && len_bytes < bytes_max && reactor.now() < deadline {
         let (partition, range) = &mut page.cursor.0[visited];
@@ -135,13 +138,15 @@ pub(crate) async fn search(
 /// Returns the whole record at `offset`.
 pub(crate) async fn read(
     client: &Client,
+    lookup: Option<&Lookup>,
     topic: &str,
     partition: i32,
     offset: i64,
 ) -> Result<Option<Row>, ApiError> {
     let (direction, deadline) = (Direction::Forward, client.reactor().now());
     let selection = Selection { direction, filter: None, rows_max: 1, detail: Detail::WHOLE };
-    let scanner = Scanner { client, topic, isolation: Isolation::default(), selection, deadline };
+    let scanner =
+        Scanner { client, lookup, topic, isolation: Isolation::default(), selection, deadline };
     Ok(scanner.scan(partition, &mut (offset..offset.saturating_add(1)), 0).await?.0.pop())
 }
 

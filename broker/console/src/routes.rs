@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use ringlane_http::http::{HeaderValue, Method, StatusCode, header};
 use ringlane_http::{Query, Request, Response, response};
+use ringlane_registry::Registry;
 use ringlane_sasl::Mechanism;
 use ringlane_service::{Cluster, Credentials, Guard, LoginError, Sessions};
 use serde::Deserialize;
@@ -15,6 +16,7 @@ use crate::assets;
 use crate::context::{Context, Reply};
 use crate::error::ApiError;
 use crate::json::Json;
+use crate::records::Lookup;
 
 const JSON: &str = "application/json";
 
@@ -39,6 +41,7 @@ pub struct Console {
     sessions: Sessions,
     guard: Guard,
     is_writable: bool,
+    registry: Option<Rc<Registry>>,
     /// Each scan in progress holds a clone.
     scans: Rc<()>,
 }
@@ -53,7 +56,13 @@ enum Login {
 impl Console {
     /// Unless `is_writable`, it rejects every change, whatever the caller's ACLs allow.
     pub fn new(cluster: Cluster, guard: Guard, is_writable: bool) -> Self {
-        Self { sessions: Sessions::new(cluster), guard, is_writable, scans: Rc::default() }
+        let sessions = Sessions::new(cluster);
+        Self { sessions, guard, is_writable, registry: None, scans: Rc::default() }
+    }
+
+    /// Decodes records with those schemas of `registry` that the caller may read.
+    pub fn with_registry(self, registry: Rc<Registry>) -> Self {
+        Self { registry: Some(registry), ..self }
     }
 
     /// Responds to `request`. Boxed, so that the handlers are compiled in this crate.
@@ -97,7 +106,7 @@ impl Console {
 
     async fn call(&self, request: &Request, path: &str) -> Reply {
         let route = api::find(request.method().as_str(), path).ok_or_else(not_found)?;
-        let client = self.sessions.authenticate(request).await?.client;
+        let session = self.sessions.authenticate(request).await?;
         if route.access == Access::Write && !self.is_writable {
             let message = "This console is read-only. Set ringlane.console.writable=true.";
             return Err(ApiError::new(StatusCode::FORBIDDEN, message));
@@ -108,7 +117,9 @@ impl Console {
             return Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, message));
         }
         let (query, body) = (Query::of(request.uri()), request.body().clone());
-        let reply = (route.handler)(Context { client, query, body }).await;
+        let client = session.client.clone();
+        let schemas = self.registry.clone().map(|it| Lookup::new(it, session, request.clone()));
+        let reply = (route.handler)(Context { client, query, body, schemas }).await;
         if reply.as_ref().is_err_and(|error| error.status == StatusCode::UNAUTHORIZED) {
             self.sessions.log_out(request);
         }

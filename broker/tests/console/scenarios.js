@@ -53,6 +53,26 @@ async function contents(user, page) {
   await user.sees("9223372036854775807");
 }
 
+async function schemas(user, page) {
+  const fields = [
+    { name: "id", type: "long" },
+    { name: "item", type: "string" },
+  ];
+  const avro = JSON.stringify({ type: "record", name: "Order", fields });
+  ringlane("schema register orders-value - --type AVRO", avro);
+  ringlane("schema register private - --type PROTOBUF", "message A { optional string item = 1; }");
+  ringlane("produce orders --schema orders-value", '{"id":9007199254740993,"item":"rye"}');
+  ringlane("produce orders --schema private", '{"item":"spelt"}');
+  await user.open("#topic?name=orders");
+  await user.sees('{"item":"spelt"}');
+  await user.submit({ filter: '"id":9007199254740993' }, "Search");
+  await user.sees("1 record shown");
+  await page.locator("tbody tr").getByRole("button").click();
+  await user.dialog.getByText('"id": 9007199254740993').waitFor();
+  await user.dialog.getByText("AVRO schema 1").waitFor();
+  await user.checkAccessibility();
+}
+
 async function changes(user, page) {
   await user.open("#topics");
   await user.change("Create topic", { topic: "new", settings: "retention.ms=7200000" }, "Create");
@@ -160,6 +180,9 @@ async function secured(user, page) {
   assert.equal(await page.locator("tbody tr").count(), 1);
   await user.open("#topic?name=orders");
   await user.sees("fresh bread");
+  // The topic's ACL covers the subject orders-value, and no other.
+  await user.sees('"item":"rye"');
+  assert.equal(await page.getByText("spelt").count(), 0);
   await user.open("#topic?name=odd");
   await user.sees("You lack the permission");
   await user.click("Log out");
@@ -171,4 +194,5 @@ async function secured(user, page) {
   await user.sees("fresh bread");
 }
 
-run({ records, contents, changes, manyTopics, appearance, readOnly, secured }[process.argv[2]]);
+const all = { records, contents, schemas, changes, manyTopics, appearance, readOnly, secured };
+run(all[process.argv[2]]);

@@ -54,7 +54,7 @@ function hexDump(binary) {
 /** @type {(payload: Payload | null, length?: number) => Child} */
 export function preview(payload, length = PREVIEW_LENGTH) {
   if (!payload) return badge("null");
-  if (payload.bytes === 0) return badge("empty");
+  if (payload.content === "") return badge("empty");
   const isBinary = payload.format === "binary";
   const text = isBinary ? hex(atob(payload.content).slice(0, length)) : payload.content;
   const isCut = payload.is_truncated || text.length > length;
@@ -78,11 +78,14 @@ function layOut({ format, content }) {
 
 /** @type {(title: string, payload: Payload | null, fileName: string) => Child} */
 export function payloadSection(title, payload, fileName) {
-  if (!payload?.bytes) return h("div.row", h("h3", title), preview(payload));
-  const save =
-    !payload.is_truncated && button("Download", () => download(payload, fileName), "quiet");
+  if (!payload?.content) return h("div.row", h("h3", title), preview(payload));
+  const { schema, schema_error } = payload;
+  const [label, name] = schema ? ["Download JSON", `${fileName}.json`] : ["Download", fileName];
+  const save = !payload.is_truncated && button(label, () => download(payload, name), "quiet");
+  const size = h("span.muted", bytes(payload.bytes));
   return [
-    h("div.row", h("h3", title), h("span.muted", bytes(payload.bytes)), save),
+    h("div.row", h("h3", title), size, schema && badge(schema), save),
+    schema_error && notice("info", schema_error),
     payload.is_truncated && notice("info", "Only the beginning is shown."),
     h("pre", layOut(payload)),
   ];

@@ -15,14 +15,17 @@ use crate::records;
 
 pub(super) async fn search(context: Context) -> Reply {
     let topic = context.topic().await?;
-    let page = records::search(&context.client, &topic, context.body()?).await?;
+    let page =
+        records::search(&context.client, context.schemas.as_ref(), &topic, context.body()?).await?;
     context.client.reactor().compute(move || Json::of(&page)).await.map_err(ApiError::unavailable)
 }
 
 pub(super) async fn read(context: Context) -> Reply {
     let (partition, offset) = (context.number("partition")?, context.number("offset")?);
     let topic = context.topic().await?;
-    let row = records::read(&context.client, &topic.name, partition, offset).await?;
+    let row =
+        records::read(&context.client, context.schemas.as_ref(), &topic.name, partition, offset)
+            .await?;
     let missing = || ApiError::new(StatusCode::NOT_FOUND, "There is no record at this offset.");
     let row = row.ok_or_else(missing)?;
     context.client.reactor().compute(move || Json::of(&row)).await.map_err(ApiError::unavailable)

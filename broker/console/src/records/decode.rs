@@ -1,16 +1,21 @@
 //! Decompresses batches and selects their records. Runs off the shard.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
 use bytes::Bytes;
 use ringlane_batch::{Record, batches};
+use ringlane_schemas::framing::SchemaId;
 use serde::Serialize;
 
 use super::filter::Filter;
-use super::payload::{Detail, Payload, decode};
+use super::payload::{Decoded, Detail, Payload, decode};
+use super::schemas::{Part, Schemas};
 
 const BATCH_BYTES_MAX: usize = 64 << 20;
+
+/// The most JSON that the records of one batch are decoded to. Further ones stay bytes.
+const JSON_BYTES_MAX: usize = 64 << 20;
 
 /// A job starts no further batch after this many decompressed bytes: TLS handshakes and logins
 /// wait for the same threads.
@@ -65,6 +70,10 @@ pub(super) struct Job {
     pub(super) batches: Vec<(Range<i64>, Bytes)>,
     /// In the order of reading.
     pub(super) rows: Vec<Row>,
+    /// Absent while the schema registry is off.
+    pub(super) schemas: Option<Schemas>,
+    /// The schemas that the next batch waits for.
+    pub(super) missing: BTreeSet<SchemaId>,
 }
 
 impl Job {
@@ -80,6 +89,10 @@ impl Job {
             && let Some((mut offsets, bytes)) = self.batches.pop()
         {
             match self.select(&bytes) {
+                Ok(_) if !self.missing.is_empty() => {
+                    self.batches.push((offsets, bytes));
+                    break;
+                }
                 Ok(decompressed_bytes) => len_bytes += decompressed_bytes,
                 Err(error) => {
                     self.add_error(&offsets, &error);
@@ -94,18 +107,29 @@ impl Job {
         self
     }
 
-    /// Adds the matches in one batch, and returns its decompressed size.
+    /// Adds the matches in one batch, and returns its decompressed and decoded size. Adds none if
+    /// schemas are missing.
     fn select(&mut self, bytes: &[u8]) -> Result<usize, Box<dyn std::error::Error>> {
         let batch = batches(bytes).next().ok_or("it is empty")??;
         if !batch.crc_is_valid() {
             return Err("its checksum is wrong".into());
         }
         let records = batch.records(BATCH_BYTES_MAX)?;
+        if let Some(schemas) = &self.schemas {
+            let readable = records.iter().map_while(Result::ok);
+            for record in readable.filter(|record| self.range.contains(&record.offset.0)) {
+                schemas.find_missing(&record, &mut self.missing);
+            }
+        }
+        if !self.missing.is_empty() {
+            return Ok(0);
+        }
+        let mut reader = Reader { schemas: self.schemas.as_ref(), budget_bytes: JSON_BYTES_MAX };
         let room = self.selection.rows_max - self.rows.len();
         let mut matches = VecDeque::new();
         for record in records.iter() {
             let record = record?;
-            if self.range.contains(&record.offset.0) && self.matches(&record) {
+            if self.range.contains(&record.offset.0) && self.matches(&record, &mut reader) {
                 match self.selection.direction {
                     Direction::Forward if matches.len() == room => break,
                     Direction::Forward => matches.push_back(record),
@@ -115,15 +139,17 @@ impl Job {
             }
         }
         let (partition, detail) = (self.partition, self.selection.detail);
-        self.rows.extend(matches.iter().map(|record| row(partition, record, detail)));
-        Ok(records.len_bytes())
+        let filtered_bytes = JSON_BYTES_MAX - reader.budget_bytes;
+        reader.budget_bytes = JSON_BYTES_MAX;
+        self.rows.extend(matches.iter().map(|record| row(partition, record, detail, &mut reader)));
+        Ok(records.len_bytes() + filtered_bytes + (JSON_BYTES_MAX - reader.budget_bytes))
     }
 
-    fn matches(&self, record: &Record<'_>) -> bool {
+    fn matches(&self, record: &Record<'_>, reader: &mut Reader<'_>) -> bool {
         let Some(filter) = &self.selection.filter else { return true };
         let headers = record.headers.clone().flat_map(|header| [Some(header.key), header.value]);
-        let mut fields = [record.key, record.value].into_iter().chain(headers).flatten();
-        fields.any(|field| filter.matches(&decode(field).content))
+        let parts = [Part::Key, Part::Value].into_iter().filter_map(|it| reader.read(it, record));
+        parts.chain(headers.flatten().map(decode)).any(|field| filter.matches(&field.content))
     }
 
     fn add_error(&mut self, offsets: &Range<i64>, error: &dyn std::fmt::Display) {
@@ -134,18 +160,34 @@ impl Job {
     }
 }
 
-fn row(partition: i32, record: &Record<'_>, detail: Detail) -> Row {
+/// Reads the keys and values of one batch, with their schemas where they name one.
+struct Reader<'a> {
+    schemas: Option<&'a Schemas>,
+    budget_bytes: usize,
+}
+
+impl Reader<'_> {
+    fn read<'r>(&mut self, part: Part, record: &Record<'r>) -> Option<Decoded<'r>> {
+        let typed = self.schemas.and_then(|it| it.decode(part, record, &mut self.budget_bytes));
+        Some(decode(part.of(record)?).with_schema(typed))
+    }
+}
+
+fn row(partition: i32, record: &Record<'_>, detail: Detail, reader: &mut Reader<'_>) -> Row {
     let mut is_truncated = record.headers.clone().nth(detail.headers_max).is_some();
-    let mut render = |bytes: &[u8], bytes_max| {
-        let payload = decode(bytes).render(bytes_max);
+    let mut render = |field: Decoded<'_>, bytes_max| {
+        let payload = field.render(bytes_max);
         is_truncated |= payload.is_truncated;
         payload
     };
-    let key = record.key.map(|key| render(key, detail.bytes_max));
-    let value = record.value.map(|value| render(value, detail.bytes_max));
+    let key = reader.read(Part::Key, record).map(|key| render(key, detail.bytes_max));
+    let value = reader.read(Part::Value, record).map(|value| render(value, detail.bytes_max));
     let headers = record.headers.clone().take(detail.headers_max).map(|header| {
         let bytes_max = detail.header_bytes_max;
-        (render(header.key, bytes_max), header.value.map(|value| render(value, bytes_max)))
+        (
+            render(decode(header.key), bytes_max),
+            header.value.map(|value| render(decode(value), bytes_max)),
+        )
     });
     let (headers, offset, timestamp) = (headers.collect(), record.offset.0, record.timestamp.0);
     Row { partition, offset, timestamp, key, value, headers, is_truncated, error: None }

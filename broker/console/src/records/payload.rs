@@ -7,6 +7,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 
+use super::schemas::Typed;
+
 /// How much of a record is sent.
 #[derive(Clone, Copy)]
 pub(super) struct Detail {
@@ -36,6 +38,8 @@ pub(super) struct Decoded<'a> {
     /// UTF-8, unless the format is binary.
     pub(super) content: Cow<'a, [u8]>,
     stored_bytes: usize,
+    schema: Option<String>,
+    schema_error: Option<String>,
 }
 
 /// A field for the page.
@@ -46,6 +50,12 @@ pub(super) struct Payload {
     content: String,
     bytes: usize,
     pub(super) is_truncated: bool,
+    /// The schema that the content was decoded with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema: Option<String>,
+    /// Why a field that names a schema was not decoded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_error: Option<String>,
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Decoded<'_> {
@@ -53,10 +63,29 @@ pub(super) fn decode(bytes: &[u8]) -> Decoded<'_> {
     let is_control = |byte: &u8| byte.is_ascii_control() && !b"\t\n\r".contains(byte);
     let is_text = str::from_utf8(bytes).is_ok() && !bytes.iter().any(is_control);
     let format = if is_text { Format::Text } else { Format::Binary };
-    Decoded { format, content: bytes.into(), stored_bytes: bytes.len() }
+    Decoded {
+        format,
+        content: bytes.into(),
+        stored_bytes: bytes.len(),
+        schema: None,
+        schema_error: None,
+    }
 }
 
 impl Decoded<'_> {
+    pub(super) fn with_schema(self, typed: Option<Typed>) -> Self {
+        match typed {
+            Some(Typed { schema, json: Ok(json) }) => {
+                let content = json.into_bytes().into();
+                Self { format: Format::Text, content, schema: Some(schema), ..self }
+            }
+            Some(Typed { schema, json: Err(why) }) => {
+                Self { schema_error: Some(format!("Not decoded with {schema}: {why}")), ..self }
+            }
+            None => self,
+        }
+    }
+
     pub(super) fn render(&self, bytes_max: usize) -> Payload {
         let shown = &self.content[..self.content.len().min(bytes_max)];
         let content = match self.format {
@@ -64,7 +93,9 @@ impl Decoded<'_> {
             Format::Text => shown.utf8_chunks().map(|chunk| chunk.valid()).collect(),
         };
         let is_truncated = shown.len() < self.content.len();
-        Payload { format: self.format, content, bytes: self.stored_bytes, is_truncated }
+        let (schema, schema_error) = (self.schema.clone(), self.schema_error.clone());
+        let (format, bytes) = (self.format, self.stored_bytes);
+        Payload { format, content, bytes, is_truncated, schema, schema_error }
     }
 }
 

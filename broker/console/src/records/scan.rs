@@ -3,6 +3,7 @@
 //! Kafka only fetches forward. To read backward, the scanner guesses how many offsets one fetch
 //! holds, and corrects the guess with each response.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use ringlane_reactor::Instant;
 
 use super::decode::{Direction, Job, Row, Selection};
 use super::filter::Filter;
+use super::schemas::{Lookup, Schemas};
 use crate::error::ApiError;
 
 /// A page without a filter needs few records.
@@ -22,6 +24,7 @@ const FETCH_WAIT: Duration = Duration::from_secs(5);
 
 pub(super) struct Scanner<'a> {
     pub(super) client: &'a Client,
+    pub(super) lookup: Option<&'a Lookup>,
     pub(super) topic: &'a str,
     pub(super) isolation: Isolation,
     pub(super) selection: Selection,
@@ -38,7 +41,9 @@ impl Scanner<'_> {
         bytes_max: usize,
     ) -> Result<(Vec<Row>, usize), ApiError> {
         let (selection, batches, rows) = (self.selection.clone(), Vec::new(), Vec::new());
-        let mut job = Job { selection, partition, range: range.clone(), batches, rows };
+        let (schemas, missing) = (self.lookup.map(Lookup::known), BTreeSet::new());
+        let mut job =
+            Job { selection, partition, range: range.clone(), batches, rows, schemas, missing };
         let is_backward = self.selection.direction == Direction::Backward;
         let (mut width, mut len_bytes) = (self.selection.rows_max as i64, 0);
         while !job.is_done() {
@@ -97,13 +102,20 @@ impl Scanner<'_> {
             job.batches.reverse();
         }
         while !job.batches.is_empty() {
+            // Patterns and schemas can be slow, and must not hold up the threads of TLS handshakes.
+            let is_slow = matches!(self.selection.filter, Some(Filter::Pattern(_)))
+                || job.schemas.as_ref().is_some_and(Schemas::has_any);
             let (reactor, work) = (self.client.reactor(), move || job.run());
-            let done = match self.selection.filter {
-                // A pattern can be slow, and must not hold up the threads of TLS handshakes.
-                Some(Filter::Pattern(_)) => reactor.blocking(work).await,
-                _ => reactor.compute(work).await,
-            };
+            let done =
+                if is_slow { reactor.blocking(work).await } else { reactor.compute(work).await };
             job = done.map_err(ApiError::unavailable)?;
+            if let Some(lookup) = self.lookup.filter(|_| !job.missing.is_empty()) {
+                for id in std::mem::take(&mut job.missing) {
+                    lookup.load(id).await;
+                }
+                job.schemas = Some(lookup.known());
+                continue;
+            }
             if job.is_done() || self.is_late() {
                 return Ok(job);
             }

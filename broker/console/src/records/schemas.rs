@@ -1,0 +1,127 @@
+//! The registered schemas that one request decodes records with.
+//!
+//! They are looked up with the caller's permissions, again for each request.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlane_batch::Record;
+use ringlane_http::Request;
+use ringlane_registry::Registry;
+use ringlane_schemas::Schema;
+use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
+use ringlane_service::Session;
+
+/// The most ids that a request looks up. Binary keys can look like many, so keys get only half.
+const SCHEMAS_MAX: usize = 64;
+
+/// A field's JSON may be this much larger than its bytes, up to [`JSON_BYTES_MAX`].
+const EXPANSION_MAX: usize = 64;
+const JSON_BYTES_MIN: usize = 64 << 10;
+const JSON_BYTES_MAX: usize = 4 << 20;
+
+/// Finds schemas for one caller.
+pub(crate) struct Lookup {
+    registry: Rc<Registry>,
+    session: Session,
+    request: Request,
+    known: RefCell<Schemas>,
+}
+
+impl Lookup {
+    pub(crate) fn new(registry: Rc<Registry>, session: Session, request: Request) -> Self {
+        Self { registry, session, request, known: RefCell::default() }
+    }
+
+    pub(super) fn known(&self) -> Schemas {
+        self.known.borrow().clone()
+    }
+
+    pub(super) async fn load(&self, id: SchemaId) {
+        let schema = self.compile(id).await.map(Arc::new);
+        self.known.borrow_mut().0.insert(id, schema);
+    }
+
+    async fn compile(&self, id: SchemaId) -> Result<Schema, String> {
+        let found = self.registry.schema_for(&self.session, &self.request, id).await;
+        let resolved = found.map_err(|error| error.to_string())?;
+        let compiled = self.session.client.reactor().blocking(move || resolved.compile()).await;
+        compiled.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    }
+}
+
+/// Each id that was looked up, with its schema or the reason why the caller gets none.
+#[derive(Clone, Default)]
+pub(super) struct Schemas(BTreeMap<SchemaId, Result<Arc<Schema>, String>>);
+
+#[derive(Clone, Copy)]
+pub(super) enum Part {
+    Key,
+    Value,
+}
+
+impl Part {
+    pub(super) fn of<'a>(self, record: &Record<'a>) -> Option<&'a [u8]> {
+        match self {
+            Self::Key => record.key,
+            Self::Value => record.value,
+        }
+    }
+
+    fn framed(self, record: &Record<'_>) -> Option<(SchemaId, Vec<u8>)> {
+        let name = match self {
+            Self::Key => KEY_HEADER,
+            Self::Value => VALUE_HEADER,
+        };
+        let header = record.headers.clone().filter(|it| it.key == name.as_bytes()).last();
+        unframe(header.and_then(|header| header.value), self.of(record)?)
+    }
+}
+
+/// A key or a value that names a schema.
+pub(super) struct Typed {
+    /// Such as `AVRO schema 7`.
+    pub(super) schema: String,
+    pub(super) json: Result<String, String>,
+}
+
+impl Schemas {
+    pub(super) fn has_any(&self) -> bool {
+        self.0.values().any(Result::is_ok)
+    }
+
+    /// Adds the ids in `record` that are still to be looked up to `missing`.
+    pub(super) fn find_missing(&self, record: &Record<'_>, missing: &mut BTreeSet<SchemaId>) {
+        for (part, count_max) in [(Part::Value, SCHEMAS_MAX), (Part::Key, SCHEMAS_MAX / 2)] {
+            if self.0.len() + missing.len() < count_max {
+                let id = part.framed(record).map(|(id, _)| id);
+                missing.extend(id.filter(|id| !self.0.contains_key(id)));
+            }
+        }
+    }
+
+    /// Takes the work from `budget_bytes`, because a few bytes may stand for much JSON.
+    pub(super) fn decode(
+        &self,
+        part: Part,
+        record: &Record<'_>,
+        budget_bytes: &mut usize,
+    ) -> Option<Typed> {
+        let (id, payload) = part.framed(record)?;
+        let schema = match self.0.get(&id) {
+            Some(Ok(schema)) => schema,
+            other => {
+                let why = other.and_then(|failed| failed.as_ref().err().cloned());
+                let why = why.unwrap_or_else(|| "this page names too many schemas".to_owned());
+                return Some(Typed { schema: format!("schema {id}"), json: Err(why) });
+            }
+        };
+        let bytes_max = (JSON_BYTES_MIN + payload.len() * EXPANSION_MAX).min(JSON_BYTES_MAX);
+        let bytes_max = bytes_max.min(*budget_bytes);
+        let json = schema.decode_within(&payload, bytes_max).map_err(|error| error.to_string());
+        *budget_bytes -= json.as_ref().map_or(bytes_max, String::len);
+        Some(Typed { schema: format!("{} schema {id}", schema.schema_type()), json })
+    }
+}

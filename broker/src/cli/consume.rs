@@ -1,5 +1,6 @@
 //! `ringlane consume`: records become lines, JSON or files.
 
+mod decode;
 mod files;
 pub(super) mod format;
 mod lines;
@@ -17,8 +18,10 @@ use super::connect::Connect;
 use super::failure::Failure;
 use super::position::{self, Place};
 use super::progress::Progress;
+use super::registry::RegistryUrl;
 use super::selection::Topics;
 use super::topic_name::TopicName;
+use decode::{Decoded, Decoder, Parts};
 use format::Format;
 use source::Source;
 use written::Output;
@@ -42,6 +45,7 @@ Examples:
   ringlane consume --regex 'orders-.*' --format '%t %v\\n'     several topics
   ringlane consume orders --group billing                     goes on where the group is
   ringlane consume orders --isolation-level read_committed    no open or aborted transactions
+  ringlane consume orders --decode                            Avro and Protobuf as JSON
   ringlane consume tree --until-end --output copy/            each record's value becomes a file")]
 pub(crate) struct Consume {
     #[command(flatten)]
@@ -90,9 +94,22 @@ pub(crate) struct Consume {
     /// where it has none.
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["format", "json"])]
     output: Option<PathBuf>,
+    /// Print keys and values that name a registered schema as JSON. --decode=key and
+    /// --decode=value leave the other part as it is.
+    #[arg(
+        long,
+        value_name = "PART",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "both",
+        conflicts_with = "output"
+    )]
+    decode: Option<Parts>,
     /// Nothing on standard error but errors.
     #[arg(long, short)]
     quiet: bool,
+    #[command(flatten)]
+    registry: RegistryUrl,
     #[command(flatten)]
     connect: Connect,
 }
@@ -137,6 +154,12 @@ async fn consume(client: Client, args: Consume) -> Result<(), Failure> {
     let is_hidden = args.output.is_none() && io::stdout().is_terminal();
     let progress = Progress::new(&reactor, "consumed", is_hidden);
     let mut output = Output::open(&client, &args).await?;
+    let mut decoder = match args.decode {
+        Some(parts) => {
+            Some(Decoder::new(args.registry.client(&reactor, &args.connect).await?, parts))
+        }
+        None => None,
+    };
     let names = [&[args.topic.to_string()], &args.more[..]].concat();
     let topics = Topics { names, regex: args.regex }.resolve(&client).await?;
     let mut source = Source::open(&client, &topics, &args).await?;
@@ -148,12 +171,14 @@ async fn consume(client: Client, args: Consume) -> Result<(), Failure> {
         };
         match next {
             Ok(Some(fetched)) => {
-                outcome = use_piece(&args, &fetched, &progress, &mut source, &mut output).await;
+                let to = (&mut output, decoder.as_mut());
+                outcome = use_piece(&args, &fetched, &progress, &mut source, to).await;
             }
             Ok(None) => break,
             Err(failure) => outcome = Err(failure),
         }
     }
+    decoder.iter().for_each(Decoder::finish);
     if outcome.is_ok() {
         outcome = output.sync().await;
     }
@@ -184,17 +209,22 @@ async fn use_piece(
     fetched: &Fetched,
     progress: &Progress,
     source: &mut Source,
-    output: &mut Output,
+    (output, mut decoder): (&mut Output, Option<&mut Decoder>),
 ) -> Result<(), Failure> {
     let left = args.max_messages.map_or(u64::MAX, |max| max - progress.records());
     // The offset and the length of each.
     let mut taken: Vec<(i64, usize)> = Vec::new();
-    let mut outcome = Ok(());
+    let mut outcome = match &mut decoder {
+        Some(decoder) => decoder.prepare(fetched).await,
+        None => Ok(()),
+    };
     let read = fetched.for_each_while(|record| {
-        if taken.len() as u64 == left {
+        if outcome.is_err() || taken.len() as u64 == left {
             return false;
         }
-        outcome = output.add(fetched, record);
+        let decoded =
+            decoder.as_mut().map_or_else(Decoded::default, |it| it.decode(fetched, record));
+        outcome = output.add(fetched, record, &decoded);
         if outcome.is_ok() {
             let len = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
             taken.push((record.offset.0, len));

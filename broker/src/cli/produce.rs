@@ -1,5 +1,6 @@
 //! `ringlane produce`: lines of standard input or whole files become records.
 
+mod encode;
 mod files;
 mod json;
 mod lines;
@@ -24,6 +25,7 @@ use super::output::tell;
 use super::progress::Progress;
 use super::topic::key_value;
 use super::topic_name::TopicName;
+use encode::{Encoders, SchemaArgs, encode};
 use lines::Form;
 use unwritten::Sent;
 
@@ -39,6 +41,7 @@ const SIGNAL_GRACE: Duration = Duration::from_secs(1);
   ringlane produce files --file report.pdf picture.png --key-is-path
   ringlane consume orders --until-end --json | ringlane produce copy --json
   ringlane produce tree --file src/ --key-is-path            every file below src/
+  ringlane produce orders --schema orders-value < orders.jsonl   JSON becomes Avro or Protobuf
   ringlane produce orders --header source=import --acks 1 < orders.txt")]
 pub(crate) struct Produce {
     #[command(flatten)]
@@ -70,6 +73,8 @@ pub(crate) struct Produce {
     /// Nothing on standard error but errors.
     #[arg(long, short)]
     quiet: bool,
+    #[command(flatten)]
+    schemas: SchemaArgs,
     #[command(flatten)]
     connect: Connect,
 }
@@ -119,6 +124,7 @@ impl From<CodecArg> for Codec {
 struct Sink<'a> {
     args: &'a Produce,
     producer: Producer,
+    encoders: Encoders,
     headers: Vec<Header<'a>>,
     progress: Progress,
     ledger: RefCell<Ledger>,
@@ -136,6 +142,20 @@ impl Sink<'_> {
     }
 
     async fn put_record(&self, record: &ProducerRecord<'_>) -> Result<(), Failure> {
+        let Encoders { key, value } = &self.encoders;
+        let key = encode(key.as_ref(), record.key).map_err(|why| self.unfit(&why))?;
+        let value = encode(value.as_ref(), record.value).map_err(|why| self.unfit(&why))?;
+        self.send(&ProducerRecord { key: key.as_deref(), value: value.as_deref(), ..*record }).await
+    }
+
+    /// The failure of the next record, which does not fit its schema.
+    fn unfit(&self, why: &str) -> Failure {
+        let index = self.ledger.borrow().record_count();
+        let name = self.names.borrow().get(index as usize).cloned();
+        Failure::Failed(format!("{}: {why}", name.unwrap_or_else(|| format!("line {}", index + 1))))
+    }
+
+    async fn send(&self, record: &ProducerRecord<'_>) -> Result<(), Failure> {
         let sent = self.producer.send(&self.args.topic, self.args.partition, record).await?;
         let headers = record.headers.iter().map(|h| h.key.len() + h.value.map_or(0, <[u8]>::len));
         let bytes = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
@@ -192,6 +212,9 @@ fn separator(text: &str) -> Result<String, String> {
 
 impl Produce {
     pub(crate) fn run(self) -> Result<(), Failure> {
+        if self.schemas.has_key_schema() && self.key_separator.is_none() && !self.json {
+            return Err(Failure::Usage("--key-schema needs --key-separator or --json".into()));
+        }
         let connect = self.connect.clone();
         // A topic is made by writing to it, where the broker allows that (auto.create.topics.enable).
         connect.run_with(
@@ -215,6 +238,7 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
     let reactor = client.reactor().clone();
     let headers = args.headers.iter();
     let headers = headers.map(|(k, v)| Header { key: k.as_bytes(), value: Some(v.as_bytes()) });
+    let encoders = args.schemas.load(&reactor, &args.connect).await?;
     let is_typed = args.files.is_empty() && io::stdin().is_terminal();
     if is_typed && !args.quiet {
         tell("each line that you type becomes a record; Ctrl-D ends");
@@ -222,6 +246,7 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
     let sink = Sink {
         args: &args,
         producer: Producer::new(&client, args.producer_config()),
+        encoders,
         headers: headers.collect(),
         progress: Progress::new(&reactor, "sent", is_typed),
         ledger: RefCell::default(),

@@ -8,6 +8,7 @@ mod broker;
 mod cluster;
 mod command;
 mod dump;
+mod encoded;
 mod endings;
 mod groups;
 mod input;

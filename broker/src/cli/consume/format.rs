@@ -5,7 +5,10 @@ use std::io::Write;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use ringlane_batch::Record;
+use ringlane_schemas::framing::SchemaId;
 use serde_json::{Map, Value, json};
+
+use super::decode::Decoded;
 
 /// A template, taken apart.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -139,14 +142,21 @@ fn write_headers(record: &Record<'_>, buffer: &mut Vec<u8>) {
 }
 
 /// Appends `record` as a line of JSON.
-pub(super) fn write_json(place: (&str, i32), record: &Record<'_>, buffer: &mut Vec<u8>) {
+pub(super) fn write_json(
+    place: (&str, i32),
+    record: &Record<'_>,
+    decoded: &Decoded,
+    buffer: &mut Vec<u8>,
+) {
     let mut object = Map::new();
     object.insert("topic".into(), json!(place.0));
     object.insert("partition".into(), json!(place.1));
     object.insert("offset".into(), json!(record.offset.0));
     object.insert("timestamp".into(), json!(record.timestamp.0));
-    insert_bytes(&mut object, "key", record.key);
-    insert_bytes(&mut object, "value", record.value);
+    let parts = [("key", record.key, &decoded.key), ("value", record.value, &decoded.value)];
+    for (name, bytes, _) in parts.iter().filter(|(_, _, json)| json.is_none()) {
+        insert_bytes(&mut object, name, *bytes);
+    }
     let header = |header: ringlane_batch::Header<'_>| {
         let mut object = Map::new();
         object.insert("key".into(), json!(header.key_text()));
@@ -155,7 +165,15 @@ pub(super) fn write_json(place: (&str, i32), record: &Record<'_>, buffer: &mut V
     };
     object.insert("headers".into(), record.headers.clone().map(header).collect());
     serde_json::to_writer(&mut *buffer, &object).expect("memory takes what is written");
-    buffer.push(b'\n');
+    // Decoded JSON is appended as text, so that its numbers and the order of its keys stay.
+    buffer.pop();
+    for (name, _, json) in parts {
+        let Some((id, json)) = json else { continue };
+        let id = if let SchemaId::Id(id) = id { json!(id) } else { json!(id.to_string()) };
+        write!(buffer, r#","{name}":{json},"{name}_schema_id":{id}"#)
+            .expect("memory takes what is written");
+    }
+    buffer.extend_from_slice(b"}\n");
 }
 
 /// Text as it is; other bytes in base64, under a name that says so.
@@ -215,7 +233,7 @@ mod tests {
     fn json_keeps_bytes_that_are_no_text() {
         with_record(|record| {
             let mut buffer = Vec::new();
-            write_json(("t", 3), record, &mut buffer);
+            write_json(("t", 3), record, &Decoded::default(), &mut buffer);
             let value: Value = serde_json::from_slice(&buffer).expect("JSON");
             assert_eq!(value["key"], json!("key"));
             assert_eq!(value["value_base64"], json!("/wA="));

@@ -8,6 +8,7 @@ use ringlane_batch::Record;
 use ringlane_client::{Either, race};
 use ringlane_reactor::{File, Reactor};
 
+use super::decode::Decoded;
 use super::format::{Format, write_json};
 use super::written::Written;
 use crate::cli::failure::Failure;
@@ -37,10 +38,12 @@ impl Lines {
         Ok(Self { reactor: reactor.clone(), stdout, style, buffer, ends })
     }
 
-    pub(super) fn add(&mut self, place: (&str, i32), record: &Record<'_>) {
+    pub(super) fn add(&mut self, place: (&str, i32), record: &Record<'_>, decoded: &Decoded) {
         match &self.style {
-            Style::Template(format) => format.write(place, record, &mut self.buffer),
-            Style::Json => write_json(place, record, &mut self.buffer),
+            Style::Template(format) => {
+                format.write(place, &decoded.applied(record), &mut self.buffer)
+            }
+            Style::Json => write_json(place, record, decoded, &mut self.buffer),
         }
         self.ends.push(self.buffer.len());
     }

@@ -4,6 +4,7 @@ use ringlane_batch::Record;
 use ringlane_client::{Client, Fetched};
 
 use super::Consume;
+use super::decode::Decoded;
 use super::files::Files;
 use super::lines::{Lines, Style};
 use crate::cli::failure::Failure;
@@ -33,10 +34,15 @@ impl Output {
         })
     }
 
-    pub(super) fn add(&mut self, from: &Fetched, record: &Record<'_>) -> Result<(), Failure> {
+    pub(super) fn add(
+        &mut self,
+        from: &Fetched,
+        record: &Record<'_>,
+        decoded: &Decoded,
+    ) -> Result<(), Failure> {
         let place = (&*from.topic, from.partition);
         match self {
-            Self::Lines(lines) => lines.add(place, record),
+            Self::Lines(lines) => lines.add(place, record, decoded),
             Self::Files(files) => files.add(place, record)?,
         }
         Ok(())

@@ -1,8 +1,11 @@
 //! A record from a line of JSON, as `ringlane consume --json` prints it: a topic is copied with keys,
 //! headers, timestamps and what is no text.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 /// Its key, and its value if it has one.
@@ -18,37 +21,63 @@ pub(super) struct JsonRecord {
 }
 
 /// Names that may stand in a record. Where it was stored before says nothing of where it goes.
-const NAMES: [&str; 9] = [
+const NAMES: [&str; 11] = [
     "topic",
     "partition",
     "offset",
     "timestamp",
     "key",
     "key_base64",
+    "key_schema_id",
     "value",
     "value_base64",
+    "value_schema_id",
     "headers",
 ];
 
-/// Reads a line; the error says what is wrong with it.
-pub(super) fn parse(line: &[u8]) -> Result<JsonRecord, String> {
+/// Reads a line; the error says what is wrong with it. `has_schema` is for the key and the value.
+pub(super) fn parse(line: &[u8], has_schema: [bool; 2]) -> Result<JsonRecord, String> {
     let object: Map<String, Value> = serde_json::from_slice(line).map_err(|error| {
         format!("it is no record in JSON ({error}), as `ringlane consume --json` prints it")
     })?;
     if let Some(name) = object.keys().find(|name| !NAMES.contains(&name.as_str())) {
         return Err(format!("a record has no {name:?}, only {}", NAMES.join(", ")));
     }
-    let value = bytes(&object, "value")?;
+    let value = part(line, &object, "value", has_schema[1])?;
     let timestamp = match object.get("timestamp") {
         None | Some(Value::Null) => None,
         Some(value) => Some(value.as_i64().ok_or("its timestamp is no number of ms since 1970")?),
     };
     Ok(JsonRecord {
-        key: bytes(&object, "key")?.flatten(),
+        key: part(line, &object, "key", has_schema[0])?.flatten(),
         value: value.ok_or("it has no value; null stands for a record without one")?,
         headers: headers(&object)?,
         timestamp,
     })
+}
+
+/// The key or the value. For a schema it is the JSON as written, so that numbers keep their digits.
+fn part(
+    line: &[u8],
+    object: &Map<String, Value>,
+    name: &str,
+    has_schema: bool,
+) -> Result<Option<Option<Vec<u8>>>, String> {
+    if !has_schema && object.contains_key(&format!("{name}_schema_id")) {
+        let flag = if name == "key" { "--key-schema" } else { "--schema" };
+        return Err(format!(
+            "its {name} was decoded: name a schema with {flag} to encode it again"
+        ));
+    }
+    if !has_schema {
+        return bytes(object, name);
+    }
+    if object.contains_key(&format!("{name}_base64")) {
+        return Err(format!("its {name} is in base64, and a schema needs JSON"));
+    }
+    let written: BTreeMap<String, &RawValue> =
+        serde_json::from_slice(line).map_err(|error| error.to_string())?;
+    Ok(written.get(name).map(|json| (json.get() != "null").then(|| json.get().into())))
 }
 
 /// What stands under `name`, or in base64 under `name_base64`; `None` when neither is there. Whatever
@@ -93,8 +122,8 @@ mod tests {
             headers: vec![("a".into(), Some(b"1".to_vec())), ("b".into(), None)],
             timestamp: Some(5),
         };
-        assert_eq!(parse(line), Ok(record));
-        let value = |line: &[u8]| parse(line).map(|record| record.value);
+        assert_eq!(parse(line, [false; 2]), Ok(record));
+        let value = |line: &[u8]| parse(line, [false; 2]).map(|record| record.value);
         assert_eq!(value(br#"{"value":null}"#), Ok(None));
         assert_eq!(value(br#"{"value":{"a":[1]}}"#), Ok(Some(br#"{"a":[1]}"#.to_vec())));
     }
@@ -108,10 +137,11 @@ mod tests {
             r#"{"key":"k"}"#,
             r#"{"value":"v","vlaue":"w"}"#,
             r#"{"value_base64":"%"}"#,
+            r#"{"value":{},"value_schema_id":1}"#,
             r#"{"value":"v","headers":{"a":"1"}}"#,
             r#"{"value":"v","timestamp":"now"}"#,
         ] {
-            assert!(parse(bad.as_bytes()).is_err(), "{bad}");
+            assert!(parse(bad.as_bytes(), [false; 2]).is_err(), "{bad}");
         }
     }
 }

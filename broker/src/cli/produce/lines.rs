@@ -65,7 +65,8 @@ async fn put(sink: &Sink<'_>, line: &[u8], form: Form<'_>, number: u64) -> Resul
         Form::Value => return sink.put(None, line).await,
         Form::KeyAndValue(separator) => separator,
         Form::Json => {
-            let record = json::parse(line);
+            let (key, value) = (&sink.encoders.key, &sink.encoders.value);
+            let record = json::parse(line, [key.is_some(), value.is_some()]);
             let record = record.map_err(|why| Failure::Failed(format!("line {number}: {why}")))?;
             return put_json(sink, &record).await;
         }
@@ -82,6 +83,7 @@ async fn put(sink: &Sink<'_>, line: &[u8], form: Form<'_>, number: u64) -> Resul
 async fn put_json(sink: &Sink<'_>, record: &JsonRecord) -> Result<(), Failure> {
     let own = record.headers.iter();
     let own = own.map(|(key, value)| Header { key: key.as_bytes(), value: value.as_deref() });
+    let own = own.filter(|header| !sink.encoders.is_superseded(header));
     let headers: Vec<Header<'_>> = own.chain(sink.headers.iter().copied()).collect();
     let record = ProducerRecord {
         key: record.key.as_deref(),

@@ -1,0 +1,127 @@
+//! Decodes keys and values that name a registered schema to JSON.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::ValueEnum;
+use ringlane_batch::Record;
+use ringlane_client::Fetched;
+use ringlane_registry::client::Client;
+use ringlane_schemas::Schema;
+use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
+
+use crate::cli::failure::Failure;
+use crate::cli::output::tell;
+
+/// Beyond this, the schemas that the current records do not name are forgotten.
+const SCHEMAS_MAX: usize = 1000;
+const WARNINGS_MAX: u64 = 10;
+
+#[derive(ValueEnum, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Parts {
+    Key,
+    Value,
+    Both,
+}
+
+/// A key or a value as JSON, with the schema that it named.
+pub(super) type Json = (SchemaId, String);
+
+/// The parts of a record that were decoded.
+#[derive(Default)]
+pub(super) struct Decoded {
+    pub(super) key: Option<Json>,
+    pub(super) value: Option<Json>,
+}
+
+impl Decoded {
+    /// `record` with JSON in place of what was decoded.
+    pub(super) fn applied<'a>(&'a self, record: &Record<'a>) -> Record<'a> {
+        let text = |json: &'a Option<Json>| json.as_ref().map(|(_, text)| text.as_bytes());
+        Record {
+            offset: record.offset,
+            timestamp: record.timestamp,
+            key: text(&self.key).or(record.key),
+            value: text(&self.value).or(record.value),
+            headers: record.headers.clone(),
+        }
+    }
+}
+
+pub(super) struct Decoder {
+    client: Client,
+    parts: Parts,
+    /// The error says why records with this id cannot be decoded.
+    schemas: BTreeMap<SchemaId, Result<Schema, String>>,
+    failures: u64,
+}
+
+impl Decoder {
+    pub(super) fn new(client: Client, parts: Parts) -> Self {
+        Self { client, parts, schemas: BTreeMap::new(), failures: 0 }
+    }
+
+    /// Fetches the schemas that the records name. Fails if the registry cannot say whether it has
+    /// one: the output would otherwise depend on the registry's health.
+    pub(super) async fn prepare(&mut self, fetched: &Fetched) -> Result<(), Failure> {
+        let mut ids = BTreeSet::new();
+        // An unreadable batch is reported when the records before it have been written.
+        let _ = fetched.for_each(|record| {
+            ids.extend(self.framed(record).into_iter().flatten().map(|(id, _)| id));
+        });
+        if self.schemas.len() > SCHEMAS_MAX {
+            self.schemas.retain(|id, _| ids.contains(id));
+        }
+        ids.retain(|id| !self.schemas.contains_key(id));
+        for id in ids {
+            let schema = match self.client.schema(id).await {
+                Ok(resolved) => resolved.compile().map_err(|error| error.to_string()),
+                Err(error) if error.is_not_found() => Err("the registry does not have it".into()),
+                Err(error) => return Err(error.into()),
+            };
+            self.schemas.insert(id, schema);
+        }
+        Ok(())
+    }
+
+    /// The schema id and the payload of the key, and of the value.
+    fn framed(&self, record: &Record<'_>) -> [Option<(SchemaId, Vec<u8>)>; 2] {
+        [(Parts::Key, KEY_HEADER, record.key), (Parts::Value, VALUE_HEADER, record.value)].map(
+            |(part, name, bytes)| {
+                let bytes = bytes.filter(|_| self.parts == part || self.parts == Parts::Both)?;
+                let header = record.headers.clone().filter(|it| it.key == name.as_bytes()).last();
+                unframe(header.and_then(|header| header.value), bytes)
+            },
+        )
+    }
+
+    /// What cannot be decoded stays as it is, with a warning.
+    pub(super) fn decode(&mut self, from: &Fetched, record: &Record<'_>) -> Decoded {
+        let [key, value] = self.framed(record);
+        let mut decode = |part: &str, (id, payload): (SchemaId, Vec<u8>)| {
+            let schema = self.schemas.get(&id)?.as_ref().map_err(String::clone);
+            let json = schema.and_then(|it| it.decode(&payload).map_err(|error| error.to_string()));
+            if let Err(why) = &json {
+                let (topic, partition, offset) = (&from.topic, from.partition, record.offset.0);
+                let place = format!("the {part} at offset {offset} of {topic}-{partition}");
+                self.warn(&format!("{place} is not decoded with schema {id}: {why}"));
+            }
+            Some((id, json.ok()?))
+        };
+        let key = key.and_then(|key| decode("key", key));
+        Decoded { key, value: value.and_then(|value| decode("value", value)) }
+    }
+
+    fn warn(&mut self, warning: &str) {
+        self.failures += 1;
+        if self.failures <= WARNINGS_MAX {
+            tell(format!("ringlane: {warning}"));
+        }
+    }
+
+    /// Counts the failures that had no warning of their own.
+    pub(super) fn finish(&self) {
+        if self.failures > WARNINGS_MAX {
+            tell(format!("ringlane: {} keys and values were not decoded", self.failures));
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! `ringlane produce` and `ringlane consume` with registered schemas.
+
+use std::fs;
+
+use crate::broker::{Broker, Directory, wait_until};
+use crate::command::{Ended, command, end, run};
+
+const AVRO: &str = r#"{"type":"record","name":"Order","fields":[
+    {"name":"id","type":"long"},{"name":"note","type":["null","string"],"default":null}]}"#;
+const PROTOBUF: &str = "syntax = 'proto3'; message Other {} message Order { uint64 id = 1; }";
+
+/// A broker with a registry, and the topics `a` and `b`.
+struct Setup {
+    broker: Broker,
+    url: String,
+}
+
+impl Setup {
+    /// Registers each file under its name as the subject, with the ids 1, 2 and so on.
+    fn new(files: &[(&str, &str)]) -> Self {
+        let broker = Broker::start(&["ringlane.registry.listener=127.0.0.1:0"]);
+        let url = wait_until("the registry listens", || {
+            let log = broker.log();
+            Some(format!("http:{}", log.split_once(" registry: http:")?.1.split_once('\n')?.0))
+        });
+        let (setup, directory) = (Self { broker, url }, Directory::new());
+        for (name, text) in files {
+            let path = directory.path(name);
+            fs::write(&path, text).expect("a file");
+            setup.run(&format!("schema register {name} {}", path.display()), "");
+        }
+        for topic in ["a", "b"] {
+            run(&setup.broker, &["topic", "create", topic, "--partitions", "1"]);
+        }
+        setup
+    }
+
+    fn end(&self, arguments: &str, input: &str) -> Ended {
+        let mut command = command(&self.broker, &arguments.split(' ').collect::<Vec<_>>());
+        command.env("RINGLANE_REGISTRY", &self.url);
+        end(command, input.as_bytes())
+    }
+
+    fn run(&self, arguments: &str, input: &str) -> String {
+        let ended = self.end(arguments, input);
+        assert_eq!(ended.code, Some(0), "{arguments}: {}", ended.stderr);
+        String::from_utf8_lossy(&ended.stdout).into_owned()
+    }
+}
+
+#[test]
+fn json_is_encoded_and_comes_back_with_exact_numbers() {
+    let key = r#"{"type":"string"}"#;
+    let setup = Setup::new(&[("o.avsc", AVRO), ("o.proto", PROTOBUF), ("k.avsc", key)]);
+    let avro = "produce a --key-schema 3 --schema o.avsc -K =";
+    setup.run(avro, r#""k"={"id":9007199254740993,"note":"x"}"#);
+    setup.run("produce a --schema o.proto:1 --message Order", r#"{"id":18446744073709551615}"#);
+    setup.run("produce a", "plain");
+    assert_eq!(setup.run("consume a -e -n 1 -f %k", ""), "\0\0\0\0\x03\x02k");
+    assert_eq!(
+        setup.run("consume a -e --decode -f %k=%v\\n", ""),
+        "\"k\"={\"id\":9007199254740993,\"note\":{\"string\":\"x\"}}\n\
+         ={\"id\":\"18446744073709551615\"}\n=plain\n"
+    );
+    assert_eq!(setup.run("consume a -e -n 1 --decode=value -f %k", ""), "\0\0\0\0\x03\x02k");
+
+    let line = setup.run("consume a -e -n 1 --decode --json", "");
+    assert!(line.contains(r#""key":"k","key_schema_id":3,"value":{"id":9007199254740993,"#));
+    assert!(setup.end("produce b --json", &line).stderr.contains("was decoded"));
+    let input = line + r#"{"value":null}"#;
+    setup.run("produce b --json --key-schema 3 --schema 1", &input);
+    assert_eq!(setup.run("consume b -e -n 1 --json", ""), {
+        setup.run("consume a -e -n 1 --json", "").replace(r#""topic":"a""#, r#""topic":"b""#)
+    });
+    assert!(setup.run("consume b -e --from 1 --decode --json", "").contains(r#""value":null"#));
+}
+
+#[test]
+fn failures_name_the_record_and_a_group_skips_nothing() {
+    let setup = Setup::new(&[("o.avsc", AVRO)]);
+    let ended = setup.end("produce a --schema 1", "{\"id\":1}\n{\"id\":\"x\"}\n{\"id\":3}\n");
+    let message = "line 2: the value does not fit schema 1: id: expected long";
+    assert!(ended.code == Some(1) && ended.stderr.contains(message), "{}", ended.stderr);
+    assert!(setup.end("produce a --schema other", "").stderr.contains("not found"));
+
+    // The broker's own port is no registry.
+    let elsewhere = format!("consume a -e -g g --decode --registry {}", setup.broker.address);
+    let ended = setup.end(&elsewhere, "");
+    assert_eq!((ended.code, &ended.stdout[..]), (Some(1), &b""[..]), "{}", ended.stderr);
+
+    setup.run("produce a", "\0\0\0\0\x09unknown\n\0\0\0\0\x01\n");
+    let ended = setup.end("consume a -e -g g --decode", "");
+    assert_eq!(ended.stdout, b"{\"id\":1,\"note\":null}\n\0\0\0\0\x09unknown\n\0\0\0\0\x01\n");
+    for warning in ["offset 1 of a-0 is not decoded with schema 9", "offset 2 of a-0"] {
+        assert!(ended.stderr.contains(warning), "{}", ended.stderr);
+    }
+}

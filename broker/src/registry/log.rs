@@ -4,12 +4,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_client::Error;
+use ringlane_client::manage::Call;
 use ringlane_controller::{BrokerId, Command, Topic};
 use ringlane_registry::log::{Append, Appended, Chunk, Position, Read, Reply};
 use ringlane_registry::{Log, TOPIC};
 
 use super::{leader, topic};
 use crate::cluster::{self, calls};
+use crate::race::{Either, race};
 use crate::shard::{InterBrokerClient, Shard};
 
 /// Keeps a failing command from filling the controller's log.
@@ -31,6 +33,27 @@ impl LeaderLog {
         Self { shard, reads: InterBrokerClient::default(), appends: InterBrokerClient::default() }
     }
 
+    /// Fails once `leader` is replaced: a frozen broker would hold the call up until its timeout.
+    async fn call<C: Call>(
+        &self,
+        client: &InterBrokerClient,
+        leader: BrokerId,
+        call: &C,
+    ) -> Result<Result<C::Response, Error>, String> {
+        let images = &self.shard.image;
+        let is_leader =
+            || images.current().topic(TOPIC).is_some_and(|it| leader_of(it) == Ok(leader));
+        let replaced = async {
+            while is_leader() {
+                images.changed().await;
+            }
+        };
+        match race(calls::call_on(client, &self.shard, leader, call), replaced).await {
+            Either::First(response) => Ok(response),
+            Either::Second(()) => Err("its leader was replaced".to_owned()),
+        }
+    }
+
     async fn send_read(&self, call: Read) -> Result<Chunk, String> {
         let shard = &self.shard;
         if call.confirms_leader && shard.image.current().topic(TOPIC).is_none() {
@@ -49,7 +72,7 @@ impl LeaderLog {
         if broker == shard.broker() {
             return leader::read(shard, call).await;
         }
-        calls::call_on(&self.reads, shard, broker, &call).await.map_err(|error| error.to_string())
+        self.call(&self.reads, broker, &call).await?.map_err(|error| error.to_string())
     }
 
     async fn send_append(&self, call: Append) -> Result<Appended, String> {
@@ -74,7 +97,7 @@ impl LeaderLog {
             Ok(broker) => broker,
             Err(reason) => return Ok(Appended::Retry(reason)),
         };
-        match calls::call_on(&self.appends, shard, broker, &call).await {
+        match self.call(&self.appends, broker, &call).await? {
             Err(error @ Error::Connect { .. }) => Ok(Appended::Retry(error.to_string())),
             result => result.map_err(|error| error.to_string()),
         }

@@ -92,4 +92,8 @@ for node in NODES:
         stored.update((row["id"], row) for row in page)
     lost = [added for added in acknowledged if stored.get(added["id"]) != added]
     assert not lost, f"broker {node} lacks {lost[:3]}"
+large = {"schema": json.dumps({"type": "fixed", "name": "large", "size": 1, "doc": "x" * 900_000})}
+path, follower = "/subjects/large/versions", cluster.leader() % 3 + 1
+wait_until("a follower passes a large schema on",
+           lambda: cluster.call(follower, "POST", path, large), LIMIT_S)
 print(f"{len(acknowledged)} registrations")

@@ -68,11 +68,13 @@ def protobuf():
     kind, headers = message_factory.GetMessageClass(pool.FindMessageTypeByName("Note")), []
     settings = {"schema.id.serializer": header_schema_id_serializer}
     sent = kind(author={"name": "python"})
-    value = ProtobufSerializer(kind, registry(), settings)(sent, context("protobuf", headers))
+    shared = registry()
+    value = ProtobufSerializer(kind, shared, settings)(sent, context("protobuf", headers))
     assert headers and send("protobuf", value, headers) is None
     [record] = receive("protobuf", 1)
-    deserialize = ProtobufDeserializer(kind, schema_registry_client=registry())
-    assert deserialize(record.value(), context("protobuf", record.headers())) == sent
+    for client in (registry(), shared):
+        deserialize = ProtobufDeserializer(kind, schema_registry_client=client)
+        assert deserialize(record.value(), context("protobuf", record.headers())) == sent
     latest = registry().get_latest_version("protobuf-value").schema
     assert "message Note" in latest.schema_str and latest.references[0].subject == "author.proto"
 
@@ -81,6 +83,18 @@ def unregistered():
     for value in (b"plain", b"\0\0\0\xff\xff"):
         assert send("avro", value).code() == KafkaError.INVALID_RECORD
     assert send("avro", None) is None
+
+
+def ordered():
+    """Batches without a schema must not overtake the first, which waits for the registry."""
+    serialize, keys = AvroSerializer(registry(), '"int"'), [str(it).encode() for it in range(50)]
+    value = serialize(1, context("ordered"))
+    producer = Producer({**KAFKA, "batch.num.messages": 1, "linger.ms": 0})
+    producer.list_topics("ordered", 30)
+    for key in keys:
+        producer.produce("ordered", value if key == b"0" else None, key)
+    producer.flush(30)
+    assert [record.key() for record in receive("ordered", len(keys))] == keys
 
 
 globals()[sys.argv[1]]()

@@ -1,5 +1,7 @@
 //! Links a file with its imports, which are references or built in, and never files on disk.
 
+use std::collections::BTreeSet;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prost_reflect::prost::Message;
@@ -74,21 +76,44 @@ impl Linker {
         print::print(&file, &options::linked(draft.parent_pool(), bytes)?, false)
     }
 
+    /// Confluent's registry looks up neither custom options nor imports that no type needs, so
+    /// schemas come without the references for them.
     fn add_text(&mut self, name: &str, text: &str) -> Result<Linked> {
         let written = source::parse(name, text, &mut self.tokens)?;
         self.import(&written)?;
+        let mut linkable = written.clone();
+        let missing = self.take_missing_imports(&mut linkable);
         let mut unlinked = Options::new();
-        if let Err(error) = self.pool.add_file_descriptor_proto(written.clone()) {
-            // Confluent's registry does not look up custom options, so schemas omit their imports.
-            let mut plain = written.clone();
-            unlinked = options::take_custom(&mut plain);
-            if unlinked.is_empty() {
-                return Err(SchemaError::new(error));
-            }
-            self.pool.add_file_descriptor_proto(plain).map_err(SchemaError::new)?;
+        let mut added = self.pool.add_file_descriptor_proto(linkable.clone());
+        if added.is_err() {
+            unlinked = options::take_custom(&mut linkable);
         }
+        if !unlinked.is_empty() {
+            added = self.pool.add_file_descriptor_proto(linkable);
+        }
+        added.map_err(|error| match missing.first() {
+            Some(path) => invalid!("{error}; the import {path:?} is not among the references"),
+            None => SchemaError::new(error),
+        })?;
         let file = self.pool.get_file_by_name(name).ok_or_else(|| invalid!("{name} is missing"))?;
         Ok(Linked { file, written, unlinked })
+    }
+
+    fn take_missing_imports(&self, file: &mut FileDescriptorProto) -> Vec<String> {
+        let public: BTreeSet<_> = file.public_dependency.drain(..).collect();
+        file.weak_dependency.clear();
+        let mut missing = Vec::new();
+        for (index, path) in (0..).zip(std::mem::take(&mut file.dependency)) {
+            if self.pool.get_file_by_name(&path).is_none() {
+                missing.push(path);
+                continue;
+            }
+            if public.contains(&index) {
+                file.public_dependency.push(file.dependency.len() as i32);
+            }
+            file.dependency.push(path);
+        }
+        missing
     }
 
     /// Adds the built-in files that `file` imports.
@@ -97,14 +122,11 @@ impl Linker {
             if self.pool.get_file_by_name(path).is_some() {
                 continue;
             }
-            let imported = match builtin::source(path) {
-                Some(text) => source::parse(path, &text, &mut 0)?,
-                None => well_known(path).ok_or_else(|| {
-                    invalid!("the import {path:?} is neither built in nor among the references")
-                })?,
-            };
-            self.import(&imported)?;
-            self.pool.add_file_descriptor_proto(imported).map_err(SchemaError::new)?;
+            let own = builtin::source(path).map(|text| source::parse(path, &text, &mut 0));
+            if let Some(imported) = own.transpose()?.or_else(|| well_known(path)) {
+                self.import(&imported)?;
+                self.pool.add_file_descriptor_proto(imported).map_err(SchemaError::new)?;
+            }
         }
         Ok(())
     }

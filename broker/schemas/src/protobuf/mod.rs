@@ -34,7 +34,11 @@ impl Protobuf {
         for (path, options) in unlinked {
             linked.entry(path).or_default().extend(options);
         }
-        let normalized = print::print(file.file_descriptor_proto(), &linked, true)?;
+        // Linking dropped the imports that it could not find.
+        let mut resolved = file.file_descriptor_proto().clone();
+        resolved.dependency = written.dependency;
+        resolved.public_dependency = written.public_dependency;
+        let normalized = print::print(&resolved, &linked, true)?;
         Ok((Self(file), Texts { stored, normalized }))
     }
 

@@ -164,7 +164,10 @@ fn circles_end() {
     let entry = parse(Protobuf, &format!("syntax = 'proto3'; {entry} message A {{ E e = 1; }}"));
     assert_eq!(verdict(&entry, &entry), "");
 
-    let circle = references(&[("a", "import 'b';"), ("b", "import 'a';")]);
+    let circle = references(&[
+        ("a", "import 'b'; message A { optional B b = 1; }"),
+        ("b", "import 'a'; message B {}"),
+    ]);
     assert_fails(Schema::parse(Protobuf, "import 'a';", &circle), "the import \"b\"");
 }
 

@@ -105,8 +105,9 @@ fn normalizing_qualifies_names_and_sorts_all_but_messages() {
 }
 
 #[test]
-fn an_undefined_custom_option_is_kept() {
-    let schema = proto3("message A { int32 a = 1 [(my.tag).name = 'x']; }");
+fn an_undefined_custom_option_and_its_import_are_kept() {
+    let schema = proto3("import 'my.proto'; message A { int32 a = 1 [(my.tag).name = 'x']; }");
+    assert!(schema.normalized().contains(r#"import "my.proto";"#));
     assert!(schema.text().contains(r#"[(my.tag).name = "x"]"#));
     assert!(schema.normalized().contains(r#"[(my.tag).name = "x"]"#));
 }
@@ -131,7 +132,7 @@ fn imports_are_references_or_built_in() {
 fn invalid_schemas_say_why() {
     for (text, part) in [
         ("syntax = 'proto3';\nmessage A { int32 a = ; }", "line 2:"),
-        ("import 'Cargo.toml';", "neither built in nor among the references"),
+        ("import 'b.proto'; message A { optional B b = 1; }", "\"b.proto\" is not among"),
         ("message A { optional B b = 1; }", "'B' is not defined"),
         ("message A { optional int32 a = 1; optional int32 b = 1; }", "already used"),
         ("abcd", "neither .proto text nor a base64 descriptor"),

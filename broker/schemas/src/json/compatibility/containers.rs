@@ -88,6 +88,11 @@ impl Check<'_> {
         let r_rest = Content::of(self.reader, reader.one("items"));
         let w_rest = Content::of(self.writer, writer.one("items"));
         let (readers, writers) = (reader.list("prefixItems"), writer.list("prefixItems"));
+        let of_list = if readers.is_empty() { r_rest } else { w_rest };
+        if readers.is_empty() != writers.is_empty() && matches!(of_list, Content::PartlyOpen(_)) {
+            let cause = format_args!("one schema has a tuple and the other a list of one type");
+            return self.at("items", |check| check.report("TYPE_CHANGED", cause));
+        }
         let keyword = if readers.is_empty() { "items" } else { "additionalItems" };
         self.at(keyword, |check| check.rests(&ITEM, r_rest, w_rest));
         for at in 0..readers.len().max(writers.len()) {

@@ -41,6 +41,8 @@ pub(super) fn bounds(check: &mut impl Compare, bounds: &[Bound], reader: &Node, 
             continue;
         };
         check.at(keyword, |check| match writer.scalars.get(keyword).filter(|w| w.is_number()) {
+            // No count is below zero.
+            None if r == 0 && matches!(keyword, "minLength" | "minItems" | "minProperties") => {}
             None => check.report(added, format_args!("only the reader has a limit, {r}")),
             Some(w) if order(r, w) == Some(stricter) => {
                 let cause =

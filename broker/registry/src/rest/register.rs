@@ -72,6 +72,10 @@ impl SchemaRequest {
     }
 }
 
+fn is_descriptor(text: &str) -> bool {
+    !text.contains(['"', ';', '{'])
+}
+
 /// Compiles the schema of the request, with its references as they are now.
 async fn compile(context: &Context<'_>, subject: &str) -> Result<(Candidate, Arc<Schema>)> {
     let (registry, mut request) = (context.registry, context.body::<SchemaRequest>().await?);
@@ -99,7 +103,7 @@ async fn compile(context: &Context<'_>, subject: &str) -> Result<(Candidate, Arc
         // An import keeps its text, unless that is a descriptor, and so the source's GUID.
         if is_normalized {
             definition.text = schema.normalized().to_owned();
-        } else if mode != Mode::Import || !definition.text.contains(['"', ';', '{']) {
+        } else if mode != Mode::Import || is_descriptor(&definition.text) {
             definition.text = schema.text().to_owned();
         }
         let content = Content::new(definition, None);
@@ -176,6 +180,13 @@ pub(super) async fn register(context: &Context<'_>, subject: &str) -> Result<Bod
     let (Step::Found(number, version) | Step::Added(number, version)) = result? else {
         unreachable!("the other steps are carried out")
     };
+    // Confluent's Python client caches this response for its deserializer, which takes no text.
+    if version.content.definition.schema_type == SchemaType::Protobuf
+        && let Some(sent) = context.body::<SchemaRequest>().await?.schema
+        && is_descriptor(&sent)
+    {
+        return Ok(render::version(subject, number, &version, sent).into());
+    }
     render::respond(context, subject, (number, version)).await
 }
 

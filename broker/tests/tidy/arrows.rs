@@ -20,7 +20,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-client", &["transport", "sasl", "wire", "batch", "reactor"]),
     ("ringlane-http", &["transport", "reactor"]),
     ("ringlane-service", &["http", "client", "transport", "sasl", "wire", "reactor"]),
-    ("ringlane-console", &["registry", "schemas", "service", "http", "client", "sasl", "wire", "batch", "reactor"]),
+    (
+        "ringlane-console",
+        &["registry", "schemas", "service", "http", "client", "sasl", "wire", "batch", "reactor"],
+    ),
     ("ringlane-registry", &["schemas", "service", "http", "client", "batch", "reactor"]),
     ("ringlane-balancer", &["controller", "client", "batch"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),

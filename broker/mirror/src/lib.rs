@@ -27,4 +27,4 @@ pub use host::{Acl, Committed, Host, Key, LocalFuture, Offsets, OpenTransaction,
 pub use lineage::{DescribeLineage, Lineage};
 pub use message::{Envelope, Reply};
 pub use service::Service;
-pub use stored::{Access, access, is_mirror, rewind_offset};
+pub use stored::{Access, access, fork, is_mirror, rewind_offset};

@@ -176,7 +176,7 @@ fn numbers(image: &ClusterImage, kind: RecordKind, id: TopicId) -> &[[u8; 8]] {
 }
 
 /// Returns the offset at which a partition was promoted.
-pub(crate) fn fork(image: &ClusterImage, (id, index): Key) -> Option<i64> {
+pub fn fork(image: &ClusterImage, (id, index): Key) -> Option<i64> {
     let forks = numbers(image, RecordKind::MIRROR_FORKS, id);
     forks.get(usize::try_from(index.0).ok()?).copied().map(i64::from_be_bytes)
 }

@@ -1,5 +1,5 @@
 //! Compiles and compares schemas on a worker thread, one job at a time. No compiled schema outlives
-//! its request, so memory stays bounded.
+//! its job, so memory does not grow with the requests that wait, and no shard has to free one.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

@@ -18,6 +18,18 @@ pub trait Log {
 
     /// Appends a batch and waits for its commit. After an error it may or may not be in the log.
     fn append(&self, call: Append) -> Reply<'_, Appended>;
+
+    /// Returns the last promotion, if the topic was a mirror.
+    fn promotion(&self) -> Option<Promotion>;
+}
+
+/// Where a mirror of `_schemas` became writable.
+#[derive(Clone, Copy)]
+pub struct Promotion {
+    /// The topic's id.
+    pub topic: [u8; 16],
+    /// The end of what was copied.
+    pub offset: i64,
 }
 
 /// How far a reader has come. The leader issues it and checks it.

@@ -122,7 +122,7 @@ pub(crate) fn canonical(mut value: Value) -> Option<Value> {
 
 /// Returns a subject without the prefix of the default context, or `None` if it names another.
 pub(crate) fn in_default_context(subject: &str) -> Option<&str> {
-    subject.strip_prefix(":.:").or((!subject.starts_with(":.")).then_some(subject))
+    Some(subject.strip_prefix(":.:").unwrap_or(subject)).filter(|rest| !rest.starts_with(":."))
 }
 
 /// Checks a subject from a request.

@@ -174,13 +174,15 @@ fn encode_schema(subject: &str, number: i32, version: &Version) -> Vec<u8> {
     })
 }
 
-/// Returns one batch, so that its records take effect together or not at all.
-pub(crate) fn encode_batch(changes: Vec<Change>, now_ms: i64) -> Vec<u8> {
+/// Returns one batch, so that its records take effect together or not at all. Fails on a key that
+/// readers would skip: its id would be acknowledged, and then be given out again.
+pub(crate) fn encode_batch(changes: Vec<Change>, now_ms: i64) -> Result<Vec<u8>, String> {
     let mut builder = BatchBuilder::new(Codec::None);
     for (key, value) in changes.into_iter().map(encode) {
+        Key::decode(&key)?;
         builder.append(TimestampMs(now_ms), Some(&key), value.as_deref(), &[]);
     }
-    builder.finish(&BatchFields::default()).to_vec()
+    Ok(builder.finish(&BatchFields::default()).to_vec())
 }
 
 /// Appends what one record says to `changes`.

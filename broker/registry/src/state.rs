@@ -16,6 +16,9 @@ use crate::records::{Change, Key};
 /// Further skipped records are only counted.
 const SKIPS_LOGGED_MAX: u64 = 20;
 
+/// The references of a schema and of all that it refers to, repeated ones too. A shard walks them.
+const REFERENCE_STEPS_MAX: usize = 20_000;
+
 /// The versions of a subject, soft-deleted ones included. Never empty.
 pub(crate) type Versions = BTreeMap<i32, Version>;
 
@@ -64,7 +67,11 @@ impl State {
                 self.spellings.entry(key).or_default().insert(bytes);
             }
             Change::Skipped(offset, reason, id) => {
-                self.max_id = self.max_id.max(id.unwrap_or(0));
+                if let Some(id) = id {
+                    self.max_id = self.max_id.max(id);
+                    // No schema has this digest, so no import can take the id.
+                    self.retired.entry(id).or_default();
+                }
                 self.skipped_count += 1;
                 if self.skipped_count <= SKIPS_LOGGED_MAX {
                     warn!(offset, "the schema registry skips a record of _schemas: {reason}");
@@ -227,6 +234,10 @@ impl State {
         self.schemas.get(&id).map(|content| content.digest).or(self.retired.get(&id).copied())
     }
 
+    pub(crate) fn has_retired(&self, digest: Digest) -> bool {
+        self.retired.values().any(|retired| *retired == digest)
+    }
+
     /// Returns the subjects and versions that have this id, and whether each is soft-deleted.
     pub(crate) fn uses_of(&self, id: i32) -> impl Iterator<Item = (&str, i32, bool)> {
         let uses =
@@ -244,13 +255,19 @@ impl State {
     /// the first repeated name.
     pub(crate) fn resolve(&self, references: &[Reference]) -> Result<Dependencies> {
         let (mut resolved, mut seen) = (Dependencies::new(), BTreeSet::new());
-        let mut stack = vec![(None, references.iter())];
+        let (mut stack, mut steps) = (vec![(None, references.iter())], 0);
         while let Some((owner, mut rest)) = stack.pop() {
             let Some(reference) = rest.next() else {
                 resolved.extend(owner);
                 continue;
             };
             stack.push((owner, rest));
+            steps += 1;
+            if steps > REFERENCE_STEPS_MAX {
+                return Err(Error::invalid_schema(format!(
+                    "its references refer to each other over {REFERENCE_STEPS_MAX} times"
+                )));
+            }
             if !seen.insert(&reference.name) {
                 continue;
             }

@@ -11,7 +11,7 @@ use ringlane_reactor::{Notify, Reactor};
 use ringlane_schemas::framing::SchemaId;
 use tracing::{debug, info};
 
-use crate::decide::Decision;
+use crate::decide::{Decision, gap};
 use crate::error::{Error, NOT_PERMITTED, Result, STORE_FAILED, TIMED_OUT};
 use crate::lock::Lock;
 use crate::log::{Append, Appended, BATCH_BYTES_MAX, Chunk, Log, Position, Read};
@@ -240,7 +240,11 @@ impl Store {
                 if changes.is_empty() {
                     return Ok(value);
                 }
-                match self.append(at, changes).await? {
+                // Nothing is awaited between this and the log's check that the topic is no mirror.
+                let gap = self.log.promotion().and_then(|it| self.with(|state| gap(state, it)));
+                let is_gap = gap.is_some();
+                match self.append(at, gap.map_or(changes, |gap| vec![gap])).await? {
+                    None if is_gap => {}
                     None => return Ok(value),
                     Some(reason) => obstacle = reason,
                 }
@@ -258,7 +262,8 @@ impl Store {
 
     /// Returns why the writer must try again, if it must.
     async fn append(&self, at: Position, changes: Vec<Change>) -> Result<Option<String>> {
-        let batch = records::encode_batch(changes, self.reactor.wall_clock_ms());
+        let batch = records::encode_batch(changes, self.reactor.wall_clock_ms())
+            .map_err(|why| Error::new(NOT_PERMITTED, format!("It cannot be stored: {why}.")))?;
         if batch.len() > BATCH_BYTES_MAX {
             let message = "The change exceeds 4 MiB. Delete so many versions one at a time.";
             return Err(Error::new(NOT_PERMITTED, message));

@@ -85,6 +85,11 @@ fn wish_with_defaults(shard: &Shard, name: &str) -> Wish {
             let layout = (topic.layout)(config);
             (layout.partition_count, layout.replication_factor.min(brokers), layout.configs())
         }
+        // A consumer may ask for it before the registry's first write, which sets the rest.
+        None if name == ringlane_registry::TOPIC && !config.registry_listener.is_empty() => {
+            let compacted = [("cleanup.policy".to_owned(), "compact".to_owned())];
+            (1, config.offsets_topic_replication_factor.min(brokers), compacted.into())
+        }
         None => (config.num_partitions, config.default_replication_factor, BTreeMap::new()),
     };
     let name = name.to_owned();

@@ -3,10 +3,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_batch::PartitionIndex;
 use ringlane_client::Error;
 use ringlane_client::manage::Call;
 use ringlane_controller::{BrokerId, Command, Topic};
-use ringlane_registry::log::{Append, Appended, Chunk, Position, Read, Reply};
+use ringlane_registry::log::{Append, Appended, Chunk, Position, Promotion, Read, Reply};
 use ringlane_registry::{Log, TOPIC};
 
 use super::{leader, topic};
@@ -87,7 +88,7 @@ impl LeaderLog {
         let obstacle = topic::obstacle(&shard.image.current(), &topic);
         if let Some(obstacle) = obstacle {
             if matches!(obstacle, Appended::Retry(_)) {
-                topic::adopt(shard).await;
+                topic::adopt(shard, &topic).await;
                 shard.reactor.sleep(PREPARATION_BACKOFF).await;
             }
             return Ok(obstacle);
@@ -111,5 +112,12 @@ impl Log for LeaderLog {
 
     fn append(&self, call: Append) -> Reply<'_, Appended> {
         Box::pin(self.send_append(call))
+    }
+
+    fn promotion(&self) -> Option<Promotion> {
+        let image = self.shard.image.current();
+        let id = image.topic(TOPIC)?.id;
+        let offset = ringlane_mirror::fork(&image, (id, PartitionIndex(0)))?;
+        Some(Promotion { topic: id.0, offset })
     }
 }

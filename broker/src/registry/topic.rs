@@ -25,6 +25,8 @@ const REQUIRED: [(&str, &str); 4] = [
     ("unclean.leader.election.enable", "false"),
 ];
 
+const MIN_IN_SYNC: &str = "min.insync.replicas";
+
 /// Why a client may not delete or extend the topic.
 pub(crate) const IS_PROTECTED: &str = "The topic holds the schema registry, without which records \
     cannot be decoded. Set ringlane.registry.protected=false on it first.";
@@ -62,6 +64,19 @@ pub(crate) fn check_configs(
     }
 }
 
+/// Returns whether `min.insync.replicas` must be raised: an id that only one disk knows could be
+/// given out again after the loss of that disk. An operator may lower it afterwards.
+fn lacks_min_in_sync(topic: &Topic) -> bool {
+    let set = topic.configs.get(MIN_IN_SYNC).and_then(|it| it.trim().parse::<i32>().ok());
+    let partition = &topic.partitions[0];
+    partition.replicas.len() >= 3 + partition.removing.len()
+        && set.is_none_or(|count| count < 2 && !is_registrys(topic))
+}
+
+fn min_in_sync(shard: &Shard) -> (&'static str, String) {
+    (MIN_IN_SYNC, shard.config.min_insync_replicas.max(2).to_string())
+}
+
 /// Returns why the registry cannot write to the topic as it is.
 pub(super) fn obstacle(image: &ClusterImage, topic: &Topic) -> Option<Appended> {
     let refusal = if ringlane_mirror::is_mirror(image, topic.id) {
@@ -71,7 +86,8 @@ pub(super) fn obstacle(image: &ClusterImage, topic: &Topic) -> Option<Appended> 
     } else if topic.partitions.len() != 1 {
         "_schemas must have one partition."
     } else {
-        let is_ready = REQUIRED.into_iter().all(|required| has(&topic.configs, required));
+        let is_ready = REQUIRED.into_iter().all(|required| has(&topic.configs, required))
+            && !lacks_min_in_sync(topic);
         return (!is_ready).then(|| Appended::Retry("_schemas is not protected yet".to_owned()));
     };
     Some(Appended::Refused(refusal.to_owned()))
@@ -83,14 +99,12 @@ pub(super) async fn create(shard: &Rc<Shard>) -> String {
     let brokers = shard.image.current().brokers().len().max(config.listed_broker_count());
     let brokers = i16::try_from(brokers).unwrap_or(i16::MAX);
     let replication_factor = config.offsets_topic_replication_factor.min(brokers);
-    // An id that only one disk knows could be given out again after the loss of that disk.
-    let min_in_sync = config.min_insync_replicas.max(if replication_factor >= 3 { 2 } else { 1 });
     let sizes = [
-        ("min.insync.replicas", min_in_sync.to_string()),
         ("max.message.bytes", BATCH_BYTES_MAX.to_string()),
         ("segment.bytes", config.offsets_topic_segment_bytes.to_string()),
     ];
     let configs = REQUIRED.into_iter().map(|(key, value)| (key, value.to_owned())).chain(sizes);
+    let configs = configs.chain((replication_factor >= 3).then(|| min_in_sync(shard)));
     let wish = Wish {
         name: TOPIC.to_owned(),
         partition_count: 1,
@@ -107,11 +121,13 @@ pub(super) async fn create(shard: &Rc<Shard>) -> String {
     }
 }
 
-/// Takes over a topic that a mirror or another registry has filled. The caller checks the result.
-pub(super) async fn adopt(shard: &Rc<Shard>) {
-    let set =
-        |(key, value): (&str, &str)| ConfigChange::Set { key: key.into(), value: value.into() };
+/// Takes over a topic that somebody else has created, or that has gained replicas. The caller
+/// checks the result.
+pub(super) async fn adopt(shard: &Rc<Shard>, topic: &Topic) {
+    let required = REQUIRED.into_iter().map(|(key, value)| (key, value.to_owned()));
+    let settings = required.chain(lacks_min_in_sync(topic).then(|| min_in_sync(shard)));
+    let changes = settings.map(|(key, value)| ConfigChange::Set { key: key.into(), value });
     let resource = ConfigResource::Topic(TOPIC.to_owned());
-    let alteration = ConfigAlteration { resource, changes: REQUIRED.map(set).into() };
+    let alteration = ConfigAlteration { resource, changes: changes.collect() };
     let _ = cluster::submit(shard, Command::AlterConfigs(vec![alteration])).await;
 }

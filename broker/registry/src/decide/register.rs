@@ -138,7 +138,7 @@ pub(crate) fn register(
         return Ok((Step::Check(level, unchecked), Vec::new()));
     }
     let latest = state.versions(subject, false).next_back();
-    let content = complete(state, candidate, latest.map(|(_, it)| &*it.content), None);
+    let content = complete(state, candidate, latest.map(|(_, it)| &*it.content));
     let exhausted = || Error::new(NOT_PERMITTED, "All schema ids are used up.");
     let id = state.id_of(content.digest).or(state.max_id.checked_add(1)).ok_or_else(exhausted)?;
     add(state, subject, candidate, (number, id, content), now_ms)
@@ -147,7 +147,7 @@ pub(crate) fn register(
 /// Takes the id and the version from the request, and checks no compatibility.
 fn import(state: &State, subject: &str, candidate: &Candidate, now_ms: i64) -> Decision<Step> {
     let refuse = |message| Err(Error::new(NOT_PERMITTED, message));
-    let content = complete(state, candidate, None, candidate.guid);
+    let mut content = complete(state, candidate, None);
     let is_same = |(number, version): &(i32, &Version)| {
         version.content.digest == content.digest
             && candidate.id.is_none_or(|id| id == version.id)
@@ -157,12 +157,26 @@ fn import(state: &State, subject: &str, candidate: &Candidate, now_ms: i64) -> D
         return Ok((Step::Found(number, version.clone()), Vec::new()));
     }
     let Some(id) = candidate.id else {
-        return refuse(format!("Subject {subject} is in import mode, so a schema needs an id"));
+        // A serializer may spell an imported schema otherwise.
+        return match find(state, subject, candidate, false) {
+            Some(step) if candidate.version.is_none() => Ok((step, Vec::new())),
+            _ => refuse(format!("Subject {subject} is in import mode, so a schema needs an id")),
+        };
     };
     if state.owner_of(id).is_some_and(|owner| owner != content.digest) {
         return refuse(format!(
             "Overwrite new schema with id {id} is not permitted: another schema has or had that id"
         ));
+    }
+    if let Some(guid) = candidate.guid {
+        let is_other = |other: i32| state.owner_of(other) != Some(content.digest);
+        if state.ids(SchemaId::Guid(guid.0)).into_iter().any(is_other) {
+            return refuse(format!("Another schema has the GUID {guid}"));
+        }
+        if state.schema(id).is_some_and(|known| known.guid != guid) {
+            return refuse(format!("The schema with id {id} has another GUID"));
+        }
+        content = Content::new(content.definition.clone(), Some(guid));
     }
     let number = candidate.version.map_or_else(|| next_version(state, subject), Ok)?;
     if state.version(subject, Some(number), true).is_ok_and(|(_, version)| version.id != id) {
@@ -177,17 +191,12 @@ fn next_version(state: &State, subject: &str) -> Result<i32> {
 }
 
 /// Adds the metadata, the rules, and a GUID that no other schema has.
-fn complete(
-    state: &State,
-    candidate: &Candidate,
-    latest: Option<&Content>,
-    guid: Option<Guid>,
-) -> Arc<Content> {
+fn complete(state: &State, candidate: &Candidate, latest: Option<&Content>) -> Arc<Content> {
     let (mut definition, latest) =
         (candidate.content.definition.clone(), latest.map(|it| &it.definition));
     definition.metadata = candidate.metadata.clone().or_else(|| latest?.metadata.clone());
     definition.rule_set = candidate.rule_set.clone().or_else(|| latest?.rule_set.clone());
-    let content = Content::new(definition, guid);
+    let content = Content::new(definition, None);
     if let Some(known) = state.id_of(content.digest).and_then(|id| state.schema(id)) {
         return known.clone();
     }

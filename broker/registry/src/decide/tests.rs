@@ -6,10 +6,12 @@ use ringlane_schemas::SchemaType;
 use ringlane_schemas::framing::SchemaId;
 
 use super::register::{Candidate, Step, register};
-use super::{Decision, delete, settings};
+use super::{Decision, delete, gap, settings};
 use crate::error::{self, Result};
-use crate::model::{Config, Content, Definition, Level, Mode, Reference};
-use crate::records;
+use crate::guid::Guid;
+use crate::log::Promotion;
+use crate::model::{self, Config, Content, Definition, Level, Mode, Reference, Version};
+use crate::records::{self, Change};
 use crate::state::State;
 
 type Record = (Vec<u8>, Option<Vec<u8>>);
@@ -130,6 +132,9 @@ fn another_registrys_records_are_read_and_deleted_with_their_own_key_bytes() {
     topic.purge("a").unwrap();
     topic.compact_and_restart();
     assert!(!topic.state.has_subject("a", true));
+    topic.commit(|state| settings::set_mode(state, Some("c"), Mode::Import, false)).unwrap();
+    let import = Candidate { id: Some(42), ..schema("not XML") };
+    assert_eq!(code(topic.add("c", &import)), error::NOT_PERMITTED);
 }
 
 #[test]
@@ -199,4 +204,59 @@ fn a_read_only_subject_still_returns_its_ids() {
     assert_eq!(topic.add("a", &schema("one")), Ok((1, 1)));
     assert_eq!(code(topic.add("a", &schema("two"))), error::NOT_PERMITTED);
     assert_eq!(code(topic.purge("a")), error::NOT_PERMITTED);
+}
+
+#[test]
+fn a_subject_that_readers_would_skip_is_never_stored() {
+    assert_eq!(model::subject(":.:a"), Ok("a"));
+    for name in [":.::.:a", ":.::.other:a", ":.::."] {
+        assert_eq!(code(model::subject(name)), error::INVALID_SUBJECT);
+    }
+    let decision = register(&State::default(), ":.:a", &schema("one"), &Config::default(), 0);
+    assert!(records::encode_batch(decision.unwrap().1, 0).is_err());
+}
+
+#[test]
+fn each_promotion_leaves_one_gap_that_imports_may_fill() {
+    let mut topic = Topic::default();
+    topic.add("a", &schema("one")).unwrap();
+    for offset in [1, 1, 5] {
+        let promotion = Promotion { topic: [7; 16], offset };
+        topic.commit(|state| Ok(((), Vec::from_iter(gap(state, promotion))))).unwrap();
+        topic.compact_and_restart();
+    }
+    assert_eq!(topic.add("a", &schema("two")), Ok((2, 20_002)));
+    topic.commit(|state| settings::set_mode(state, Some("b"), Mode::Import, false)).unwrap();
+    assert_eq!(topic.add("b", &Candidate { id: Some(2), ..schema("lost") }), Ok((1, 2)));
+}
+
+#[test]
+fn a_dense_graph_of_references_is_not_walked_to_its_end() {
+    let (mut state, mut references) = (State::default(), Vec::new());
+    for id in 1..=210 {
+        let definition = Definition { references: references.clone(), ..Definition::default() };
+        let content = Content::new(definition, None);
+        let version = Version { id, content, is_deleted: false, timestamp_ms: None };
+        state.apply(Change::Schema("a".into(), id, version));
+        references.push(Reference { name: id.to_string(), subject: "a".into(), version: id });
+    }
+    assert_eq!(state.resolve(&references[..100]).unwrap().len(), 100);
+    assert_eq!(code(state.resolve(&references).map(drop)), error::INVALID_SCHEMA);
+}
+
+#[test]
+fn an_import_keeps_its_guid_and_is_found_in_another_spelling() {
+    let mut topic = Topic::default();
+    topic.commit(|state| settings::set_mode(state, None, Mode::Import, false)).unwrap();
+    let import =
+        |text, id, guid| Candidate { id: Some(id), guid: Some(Guid([guid; 16])), ..schema(text) };
+    assert_eq!(topic.add("a", &import("one", 1, 1)), Ok((1, 1)));
+    assert_eq!(topic.add("b", &import("one", 2, 2)), Ok((1, 2)));
+    assert_eq!(topic.state.ids(SchemaId::Guid([2; 16])), [2]);
+    assert_eq!(code(topic.add("c", &import("two", 3, 2))), error::NOT_PERMITTED);
+    assert_eq!(code(topic.add("c", &import("one", 1, 3))), error::NOT_PERMITTED);
+    let respelled = schema(" one ");
+    respelled.content.normal_form.set(schema("one").content.digest).unwrap();
+    assert_eq!(topic.add("a", &respelled), Ok((1, 1)));
+    assert_eq!(code(topic.add("a", &schema("two"))), error::NOT_PERMITTED);
 }

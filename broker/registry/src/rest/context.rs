@@ -93,8 +93,12 @@ impl Context<'_> {
         Ok(items.skip(offset).take(limit).collect::<Value>().into())
     }
 
-    /// Parses the request's body off the shard.
-    pub(super) async fn body<T: DeserializeOwned + Send + 'static>(&self) -> Result<T> {
+    /// Parses the request's body off the shard. Parsed JSON can be 100 times as large as its text,
+    /// so `reduce` checks it in the same job, and only its result waits with other requests.
+    pub(super) async fn body<T: DeserializeOwned + 'static, U: Send + 'static>(
+        &self,
+        reduce: fn(T) -> Result<U>,
+    ) -> Result<U> {
         let body = self.request.body().clone();
         let parse = move || {
             serde_json::from_slice(&body).map_err(|cause| {
@@ -103,7 +107,7 @@ impl Context<'_> {
                 Error::new(code, format!("Invalid request body: {:.200}", cause.to_string()))
             })
         };
-        self.registry.compiler.run(parse).await
+        self.registry.compiler.run(move || reduce(parse()?)).await
     }
 
     /// Visits the subjects that begin with `subjectPrefix` and that the caller may read, in order.

@@ -9,6 +9,7 @@ mod subjects;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_client::manage;
 use ringlane_http::http::{HeaderValue, StatusCode, header};
@@ -28,6 +29,10 @@ use context::{Body, Context};
 const JSON: &str = "application/json";
 const MEDIA_TYPES: [&str; 4] =
     [CONTENT_TYPE, "application/vnd.schemaregistry+json", JSON, "application/octet-stream"];
+
+/// How long a request waits while too many logins are in progress, and how often it tries.
+const LOGIN_WAIT: Duration = Duration::from_secs(5);
+const LOGIN_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The registry of one broker.
 pub struct Registry {
@@ -99,7 +104,7 @@ impl Registry {
     async fn serve(&self, request: &Request) -> Result<Body> {
         self.guard.check(request).map_err(|rejection| Error::new(error::FORBIDDEN, rejection))?;
         let session = if self.sessions.cluster().needs_login() {
-            Some(self.sessions.authenticate(request).await.map_err(login_error)?)
+            Some(self.authenticate(request).await?)
         } else {
             None
         };
@@ -112,6 +117,19 @@ impl Registry {
             path = rest;
         }
         route(&context, request.method().as_str(), path).await
+    }
+
+    /// The serializers of an application start together, and many do not retry.
+    async fn authenticate(&self, request: &Request) -> Result<Session> {
+        let reactor = &self.sessions.cluster().reactor;
+        let deadline = reactor.now() + LOGIN_WAIT;
+        loop {
+            match self.sessions.authenticate(request).await {
+                Err(LoginError::Busy) if reactor.now() < deadline => {}
+                result => return result.map_err(login_error),
+            }
+            reactor.sleep(LOGIN_BACKOFF).await;
+        }
     }
 
     async fn caller(&self, session: Option<&Session>, request: &Request) -> Result<Caller> {

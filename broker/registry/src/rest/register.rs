@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ringlane_schemas::{MAX_REFERENCES, Schema, SchemaType};
+use ringlane_schemas::{MAX_REFERENCES, SchemaType};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -77,10 +77,9 @@ fn is_descriptor(text: &str) -> bool {
 }
 
 /// Compiles the schema of the request, with its references as they are now.
-async fn compile(context: &Context<'_>, subject: &str) -> Result<(Candidate, Arc<Schema>)> {
-    let (registry, mut request) = (context.registry, context.body::<SchemaRequest>().await?);
-    let split = move || Ok((request.definition()?, request));
-    let (mut definition, request) = registry.compiler.run(split).await?;
+async fn compile(context: &Context<'_>, subject: &str) -> Result<Candidate> {
+    let split = |mut request: SchemaRequest| Ok((request.definition()?, request));
+    let (registry, (mut definition, request)) = (context.registry, context.body(split).await?);
     // Nothing is stored for a request whose response cannot be given.
     render::is_serialized(context, definition.schema_type)?;
     let (config, mode) = context
@@ -109,7 +108,7 @@ async fn compile(context: &Context<'_>, subject: &str) -> Result<(Candidate, Arc
         let content = Content::new(definition, None);
         let _ = content.normal_form.set(normal_form);
         let guid = request.guid.filter(|it| !it.is_empty()).map(|it| it.parse::<Guid>());
-        let candidate = Candidate {
+        Ok(Candidate {
             content,
             dependencies,
             metadata: request.metadata.map(Value::from),
@@ -119,8 +118,7 @@ async fn compile(context: &Context<'_>, subject: &str) -> Result<(Candidate, Arc
             version: request.version.filter(|version| *version > 0),
             guid: guid.transpose().map_err(Error::invalid_schema)?,
             passed: (Level::None, BTreeSet::new()),
-        };
-        Ok((candidate, Arc::new(schema)))
+        })
     };
     registry.compiler.run(job).await
 }
@@ -143,17 +141,18 @@ async fn normalize(context: &Context<'_>, contents: Vec<Arc<Content>>) -> Result
     Ok(())
 }
 
-/// Returns the reasons against the first of `versions` that `schema` is incompatible with.
+/// Returns the reasons against the first of `versions` that `candidate` is incompatible with.
 async fn compare(
     context: &Context<'_>,
-    schema: &Arc<Schema>,
+    candidate: &Candidate,
     level: Level,
     versions: &[(i32, Arc<Content>)],
 ) -> Result<Vec<String>> {
     for (number, old) in versions.iter().filter(|_| level != Level::None).cloned() {
         let dependencies = context.with(|state| state.resolve(&old.definition.references));
-        let schema = schema.clone();
+        let (new, of_new) = (candidate.content.clone(), candidate.dependencies.clone());
         let job = move || {
+            let schema = compiler::compile(&new.definition, &of_new)?;
             let old = dependencies.and_then(|all| compiler::compile(&old.definition, &all));
             Ok(compiler::check(level, &schema, number, old))
         };
@@ -182,7 +181,7 @@ pub(super) async fn register(context: &Context<'_>, subject: &str) -> Result<Bod
     };
     // Confluent's Python client caches this response for its deserializer, which takes no text.
     if version.content.definition.schema_type == SchemaType::Protobuf
-        && let Some(sent) = context.body::<SchemaRequest>().await?.schema
+        && let Some(sent) = context.body(|it: SchemaRequest| Ok(it.schema)).await?
         && is_descriptor(&sent)
     {
         return Ok(render::version(subject, number, &version, sent).into());
@@ -191,14 +190,20 @@ pub(super) async fn register(context: &Context<'_>, subject: &str) -> Result<Bod
 }
 
 async fn find_or_add(context: &Context<'_>, subject: &str) -> Result<Step> {
-    let (registry, (mut candidate, schema)) = (context.registry, compile(context, subject).await?);
+    let (registry, mut candidate) = (context.registry, compile(context, subject).await?);
     let now_ms = registry.sessions.cluster().reactor.wall_clock_ms();
     loop {
         let decide = |state: &State| {
             register::register(state, subject, &candidate, &registry.defaults, now_ms)
         };
         let step = match context.with(decide)?.0 {
-            Step::Added(..) => registry.store.write(decide).await?,
+            Step::Added(..) => {
+                // All subjects share the ids, and the highest one would use them up for good.
+                if candidate.id.is_some() {
+                    context.require(Action::Configure, None)?;
+                }
+                registry.store.write(decide).await?
+            }
             step => step,
         };
         let (level, versions) = match step {
@@ -209,7 +214,7 @@ async fn find_or_add(context: &Context<'_>, subject: &str) -> Result<Step> {
             }
             Step::Check(level, versions) => (level, versions),
         };
-        let messages = compare(context, &schema, level, &versions).await?;
+        let messages = compare(context, &candidate, level, &versions).await?;
         if !messages.is_empty() {
             let message = format!(
                 "Schema being registered is incompatible with an earlier schema for subject \
@@ -230,7 +235,7 @@ pub(super) async fn look_up(context: &Context<'_>, subject: &str) -> Result<Body
     context.begin(Action::Read, Some(subject)).await?;
     let with_deleted = context.flag("deleted");
     context.with(|state| state.version(subject, None, with_deleted).map(drop))?;
-    let (candidate, _) = compile(context, subject).await?;
+    let candidate = compile(context, subject).await?;
     loop {
         match context.with(|state| register::find(state, subject, &candidate, with_deleted)) {
             Some(Step::Found(number, version)) => {
@@ -250,7 +255,7 @@ pub(super) async fn check(
 ) -> Result<Body> {
     let number = version.map(version_number).transpose()?;
     context.begin(Action::Read, Some(subject)).await?;
-    let (candidate, schema) = compile(context, subject).await?;
+    let candidate = compile(context, subject).await?;
     let config = context.with(|state| state.config(Some(subject), &context.registry.defaults));
     let versions = context.with(|state| {
         let Some(number) = number else {
@@ -264,7 +269,7 @@ pub(super) async fn check(
         }
     })?;
     let level = config.compatibility_level.unwrap_or(Level::None);
-    let messages = compare(context, &schema, level, &versions).await?;
+    let messages = compare(context, &candidate, level, &versions).await?;
     let mut result = json!({ "is_compatible": messages.is_empty() });
     if context.flag("verbose") {
         result["messages"] = messages.into();

@@ -62,8 +62,7 @@ fn parse_config(mut fields: Map<String, Value>) -> Result<Config> {
 
 pub(super) async fn set_config(context: &Context<'_>, subject: Option<&str>) -> Result<Body> {
     context.begin(Action::Configure, subject).await?;
-    let fields = context.body().await?;
-    let update = context.registry.compiler.run(move || parse_config(fields)).await?;
+    let update = context.body(parse_config).await?;
     let result =
         context.registry.store.write(|state| settings::set_config(state, subject, &update));
     let result = result.await;
@@ -97,7 +96,8 @@ pub(super) async fn set_mode(context: &Context<'_>, subject: Option<&str>) -> Re
         mode: Option<String>,
     }
     context.begin(Action::Configure, subject).await?;
-    let mode = context.body::<Update>().await?.mode.unwrap_or_default().parse::<Mode>();
+    let mode =
+        context.body(|update: Update| Ok(update.mode)).await?.unwrap_or_default().parse::<Mode>();
     let mode =
         mode.map_err(|it| Error::new(error::INVALID_MODE, format!("Invalid mode: it {it}.")))?;
     // An import chooses ids, which all subjects share.

@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
-use ringlane::security::{Operation, Permission};
+use ringlane::security::{Operation, Permission, ResourceType};
 use ringlane_batch::Codec;
 use ringlane_reactor::Queue;
 use ringlane_reactor::sim::{CrashKind, Options};
 use ringlane_transport::SecurityProtocol;
 use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::describe_configs::DescribeConfigsResource;
+use ringlane_wire::messages::metadata::MetadataRequestTopic;
+use ringlane_wire::messages::{DescribeConfigsRequest, MetadataRequest};
 use serde_json::{Value, json};
 
 use super::{TOPIC, create};
-use crate::client::{Acks, Failure, ProduceSpec, batch_of};
+use crate::client::{Acks, Failure, ProduceSpec, batch_of, decode};
 use crate::several::schemas::{self, configure, schema};
 use crate::several::secured::Security;
 use crate::several::{Brokers, guarded};
@@ -147,6 +150,35 @@ fn the_topic_is_protected_until_an_operator_says_otherwise() {
 }
 
 #[test]
+fn a_topic_that_a_consumer_has_asked_for_is_as_safe_as_the_registrys_own() {
+    let mut brokers = Brokers::new(Options::seed(1), 3);
+    schemas::enable(&mut brokers);
+    brokers.set("auto.create.topics.enable=true");
+    brokers.set("num.partitions=3");
+    brokers.set("min.insync.replicas=1");
+    brokers.set("offsets.topic.replication.factor=3");
+    brokers.start();
+    brokers.client(async |mut client| {
+        let topic = MetadataRequestTopic { name: Some("_schemas"), ..Default::default() };
+        let (topics, allow_auto_topic_creation) = (Some(vec![topic]), true);
+        let request = MetadataRequest { topics, allow_auto_topic_creation, ..Default::default() };
+        client.ask(&request).await.unwrap();
+    });
+    assert_eq!(register(&mut brokers, 1, "a", "a"), 1);
+    brokers.client_of(1, async |mut client| {
+        let resources = vec![DescribeConfigsResource {
+            resource_type: 2,
+            resource_name: "_schemas",
+            configuration_keys: Some(vec!["min.insync.replicas"]),
+        }];
+        let request = DescribeConfigsRequest { resources, ..Default::default() };
+        let frame = client.ask(&request).await.unwrap();
+        let response = decode::<DescribeConfigsRequest<'_>>(&frame);
+        assert_eq!(response.results[0].configs[0].value, Some("2"));
+    });
+}
+
+#[test]
 fn a_topic_takes_only_registered_schemas_and_takes_them_at_once() {
     let mut brokers = cluster(3);
     create(&mut brokers, 3);
@@ -165,8 +197,7 @@ fn a_topic_takes_only_registered_schemas_and_takes_them_at_once() {
     }
 }
 
-#[test]
-fn a_subject_follows_its_own_acls_and_those_of_its_topic() {
+fn secured() -> Brokers {
     let mut brokers = Brokers::new(Options::seed(1), 1);
     let (protocol, tls_version) = (SecurityProtocol::SaslPlaintext, "TLSv1.3");
     let (mechanism, has_authorizer) = ("PLAIN", true);
@@ -174,6 +205,29 @@ fn a_subject_follows_its_own_acls_and_those_of_its_topic() {
         .apply(&mut brokers);
     schemas::enable(&mut brokers);
     brokers.start();
+    brokers
+}
+
+#[test]
+fn many_serializers_may_log_in_at_once() {
+    let mut brokers = secured();
+    register(&mut brokers, 1, "a", "a");
+    brokers.stop([1]);
+    brokers.start();
+    brokers.client(async |client| {
+        let start = |_| {
+            let registry = schemas::open(client.reactor(), [10, 0, 0, 1].into());
+            client.reactor().spawn(Queue::Client, async move { registry.get("/subjects").await })
+        };
+        for task in (0..40).map(start).collect::<Vec<_>>() {
+            assert_eq!(task.await, (200, json!(["a"])));
+        }
+    });
+}
+
+#[test]
+fn a_subject_follows_its_own_acls_and_those_of_its_topic() {
+    let mut brokers = secured();
     let ids = ["orders-value", "secret"].map(|it| register(&mut brokers, 1, it, &it[..6]));
     brokers.client(async |mut client| {
         let acls = [
@@ -200,4 +254,12 @@ fn a_subject_follows_its_own_acls_and_those_of_its_topic() {
     let references = json!([{ "name": "secret", "subject": "secret", "version": 1 }]);
     assert_eq!(post("other", json!({ "schema": "\"secret\"", "references": references })), 403);
     assert_eq!(status(&mut brokers, 1, "DELETE /subjects/orders-key"), 403);
+    assert_eq!(call(&mut brokers, 1, "PUT /mode/open", json!({ "mode": "IMPORT" })).0, 200);
+    brokers.client(async |mut client| {
+        let mut acl = guarded::acl(Permission::Deny, Operation::AlterConfigs, "kafka-cluster");
+        acl.resource_type = ResourceType::Cluster.code();
+        guarded::create(&mut client, &[acl]).await.unwrap();
+    });
+    let last = json!({ "schema": "\"int\"", "id": i32::MAX });
+    assert_eq!(call(&mut brokers, 1, "POST /subjects/open/versions", last).0, 403);
 }

@@ -19,5 +19,7 @@ fn a_mirrored_registry_is_read_only_until_it_is_promoted() {
     let (status, error) = call(&mut pair.copy, 1, "POST /subjects/c/versions", schema("c"));
     assert!(status == 422 && error.to_string().contains("read-only mirror"), "{error}");
     pair.promote(false);
-    assert_eq!(register(&mut pair.copy, 1, "c", "c"), 3);
+    // The source goes on, as it may have before a forced promotion.
+    pair.source(|source| assert_eq!(register(source, 1, "late", "late"), 3));
+    assert_eq!(["c", "d"].map(|name| register(&mut pair.copy, 1, name, name)), [10_003, 10_004]);
 }

@@ -22,6 +22,7 @@ const TRANSACTIONAL_ID: i8 = 5;
 const PREFIXED: i8 = 4;
 const IDEMPOTENT_WRITE: i8 = 12;
 const DENY: i8 = 2;
+const SCHEMAS_TOPIC: &str = "_schemas";
 const CHANGES_AT_ONCE: usize = 2000;
 
 /// The topics that a mirror's ACLs are for, by the source's names.
@@ -48,6 +49,11 @@ impl<'a> Scope<'a> {
             TOPIC if is_whole => acl.pattern == PREFIXED || !self.conflicts.contains(&acl.name),
             // It would also open the topics that have nothing to do with this source.
             TOPIC if is_wildcard(acl) => return self.copied.iter().map(renamed).collect(),
+            // A denial narrows the ACLs of a topic, which are copied. An allowing ACL may itself be
+            // narrowed by those of a topic that is not.
+            TOPIC if is_on_subjects(acl) => {
+                acl.permission == DENY && prefix.is_empty() && covers_any(acl, &self.copied)
+            }
             TOPIC => covers_any(acl, &self.copied),
             _ => prefix.is_empty() && !is_administrative(acl),
         };
@@ -66,8 +72,16 @@ fn is_wildcard(acl: &Acl) -> bool {
     acl.pattern != PREFIXED && acl.name == "*"
 }
 
-/// Returns whether an ACL names one of `topics`, in full or by a prefix.
+/// The schema registry's subject `S` is the topic resource `@S`.
+fn is_on_subjects(acl: &Acl) -> bool {
+    acl.resource_type == TOPIC && acl.name.starts_with('@')
+}
+
+/// Returns whether an ACL names one of `topics`, in full or by a prefix, or subjects in one.
 fn covers_any(acl: &Acl, topics: &BTreeSet<String>) -> bool {
+    if is_on_subjects(acl) {
+        return topics.contains(SCHEMAS_TOPIC);
+    }
     let next = topics.range::<str, _>((Bound::Included(&*acl.name), Bound::Unbounded)).next();
     let rest = next.and_then(|next| next.strip_prefix(&acl.name));
     acl.resource_type == TOPIC
@@ -150,6 +164,22 @@ mod tests {
         assert_eq!(names("eu.", TOPIC, PREFIXED, "ord"), ["eu.ord"]);
         assert!(names("eu.", TOPIC, 3, "ord").is_empty());
         assert!(names("eu.", GROUP, 3, "*").is_empty());
+    }
+
+    #[test]
+    fn a_denial_on_a_subject_comes_along_with_the_registry() {
+        let is_copied = |prefix: &str, topic: &str, permission| {
+            let mut spec = Spec::default();
+            (spec.prefix, spec.topics) = (prefix.to_owned(), vec![topic.to_owned()]);
+            let (copied, conflicts) = ([topic.to_owned()].into(), [].into());
+            let name = "@orders-value".to_owned();
+            let acl = Acl { resource_type: TOPIC, pattern: 3, name, permission, ..Acl::default() };
+            !Scope { spec: &spec, copied, conflicts }.translate(&acl).is_empty()
+        };
+        assert!(is_copied("", SCHEMAS_TOPIC, DENY));
+        assert!(!is_copied("", SCHEMAS_TOPIC, 3));
+        assert!(!is_copied("", "orders", DENY));
+        assert!(!is_copied("eu.", SCHEMAS_TOPIC, DENY));
     }
 
     #[test]

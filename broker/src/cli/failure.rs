@@ -114,8 +114,20 @@ fn advice(error: &Error) -> &'static str {
             "; `ringlane log verify` looks at the broker's files, and --from OFFSET goes on behind the damage"
         }
         Error::Unsupported { .. } => "; the broker is too old for this command",
+        Error::Refused(refusal) if refusal.code == ErrorCode::INVALID_RECORD => {
+            advice_on_record(refusal.message.as_deref().unwrap_or_default())
+        }
         Error::Refused(refusal) => advice_on(refusal.code),
         _ => "",
+    }
+}
+
+/// A missing key and a missing schema have the same error code.
+fn advice_on_record(message: &str) -> &'static str {
+    if message.contains(" schema ") {
+        "; encode records with a registered schema: see --schema and --key-schema"
+    } else {
+        "; a compacted topic takes only records with a key: see --key-separator"
     }
 }
 
@@ -133,9 +145,6 @@ fn advice_on(code: ErrorCode) -> &'static str {
         }
         ErrorCode::INVALID_REPLICATION_FACTOR => {
             "; a topic can have as many replicas as there are brokers: see --replication-factor"
-        }
-        ErrorCode::INVALID_RECORD => {
-            "; a compacted topic takes only records with a key: see --key-separator"
         }
         ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
             "; start the brokers that are missing, or lower the topic's min.insync.replicas: `ringlane topic describe NAME` shows both"
@@ -169,5 +178,17 @@ fn advice_on(code: ErrorCode) -> &'static str {
             "; add an ACL for the user of --command-config, or without one for User:ANONYMOUS"
         }
         _ => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::advice_on_record;
+
+    #[test]
+    fn the_advice_on_an_invalid_record_fits_its_cause() {
+        let advises = |message, option| advice_on_record(message).contains(option);
+        assert!(advises("The value has no schema id, which orders requires.", "--schema"));
+        assert!(advises("Compacted topic cannot accept message without key", "--key-separator"));
     }
 }

@@ -3,6 +3,7 @@
 mod compaction;
 mod following;
 mod promotion;
+mod schemas;
 mod stops;
 mod way_back;
 

@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::de::{self, Deserialize, DeserializeOwned, IgnoredAny};
 use serde::ser::{Serialize, Serializer};
-use serde_json::Value;
+use serde_json::{Number, Value};
 
 use crate::error::{Result, invalid};
 use crate::limits::MAX_DEPTH;
@@ -37,6 +37,19 @@ pub(crate) fn check_depth(text: &str) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Whether every number keeps its digits when it is parsed and printed.
+pub(crate) fn has_exact_numbers(text: &str) -> bool {
+    let digits = |number: &str| {
+        let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
+        mantissa.replace(['-', '.'], "").trim_matches('0').to_owned()
+    };
+    let bare: String = characters(text).filter(|it| !it.1).map(|it| it.0).collect();
+    let tokens = bare.split(|c: char| !c.is_ascii_alphanumeric() && !"+-.".contains(c));
+    tokens.filter(|token| token.contains(|c: char| c.is_ascii_digit())).all(|token| {
+        token.parse::<Number>().is_ok_and(|parsed| digits(&parsed.to_string()) == digits(token))
+    })
 }
 
 /// Each character, and whether it is inside a string.

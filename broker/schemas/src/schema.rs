@@ -95,7 +95,11 @@ impl Schema {
             }
             SchemaType::Json => {
                 let json = Box::new(JsonSchema::parse(text, references)?);
-                (crate::json_text::compact(text)?, json.normalized(), Compiled::Json(json))
+                let text = crate::json_text::compact(text)?;
+                // Rounding would make two schemas the same.
+                let is_exact = crate::json_text::has_exact_numbers(&text);
+                let normalized = if is_exact { json.normalized() } else { text.clone() };
+                (text, normalized, Compiled::Json(json))
             }
         };
         Ok(Self { compiled, text, normalized })

@@ -2,7 +2,7 @@
 //!
 //! They are looked up with the caller's permissions, again for each request.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,6 +17,11 @@ use ringlane_service::Session;
 /// The most ids that a request looks up. Binary keys can look like many, so keys get only half.
 const SCHEMAS_MAX: usize = 64;
 
+/// The most text that a request compiles. A compiled schema can be 100 times as large.
+const TEXT_BYTES_MAX: usize = 4 << 20;
+
+const TOO_MANY: &str = "this page names too many schemas";
+
 /// A field's JSON may be this much larger than its bytes, up to [`JSON_BYTES_MAX`].
 const EXPANSION_MAX: usize = 64;
 const JSON_BYTES_MIN: usize = 64 << 10;
@@ -28,11 +33,12 @@ pub(crate) struct Lookup {
     session: Session,
     request: Request,
     known: RefCell<Schemas>,
+    text_bytes: Cell<usize>,
 }
 
 impl Lookup {
     pub(crate) fn new(registry: Rc<Registry>, session: Session, request: Request) -> Self {
-        Self { registry, session, request, known: RefCell::default() }
+        Self { registry, session, request, known: RefCell::default(), text_bytes: Cell::new(0) }
     }
 
     pub(super) fn known(&self) -> Schemas {
@@ -47,6 +53,12 @@ impl Lookup {
     async fn compile(&self, id: SchemaId) -> Result<Schema, String> {
         let found = self.registry.schema_for(&self.session, &self.request, id).await;
         let resolved = found.map_err(|error| error.to_string())?;
+        let referenced: usize = resolved.references.iter().map(|it| it.text.len()).sum();
+        let text_bytes = self.text_bytes.get() + resolved.text.len() + referenced;
+        if text_bytes > TEXT_BYTES_MAX {
+            return Err(TOO_MANY.to_owned());
+        }
+        self.text_bytes.set(text_bytes);
         let compiled = self.session.client.reactor().blocking(move || resolved.compile()).await;
         compiled.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
@@ -114,7 +126,7 @@ impl Schemas {
             Some(Ok(schema)) => schema,
             other => {
                 let why = other.and_then(|failed| failed.as_ref().err().cloned());
-                let why = why.unwrap_or_else(|| "this page names too many schemas".to_owned());
+                let why = why.unwrap_or_else(|| TOO_MANY.to_owned());
                 return Some(Typed { schema: format!("schema {id}"), json: Err(why) });
             }
         };

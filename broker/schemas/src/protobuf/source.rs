@@ -106,12 +106,27 @@ fn check_scope(
     };
     for declared in enums {
         check_ranges(declared.name(), declared.reserved_range.len())?;
+        let reserved = declared.reserved_range.iter();
+        check_disjoint(declared.name(), reserved.map(|range| (range.start(), range.end())))?;
     }
     for message in messages {
         let name = format!("{scope}.{}", message.name());
         check_name(&name)?;
         check_ranges(&name, message.reserved_range.len() + message.extension_range.len())?;
+        let reserved = message.reserved_range.iter();
+        check_disjoint(&name, reserved.map(|it| (it.start(), it.end().saturating_sub(1))))?;
         check_scope(&name, &message.nested_type, &message.enum_type)?;
     }
     Ok(())
+}
+
+/// As `protoc` does. The linker would keep an error for each pair of a field and a range that
+/// holds it, which can take gigabytes. Each range includes its end.
+fn check_disjoint(name: &str, ranges: impl Iterator<Item = (i32, i32)>) -> Result<()> {
+    let mut ranges: Vec<_> = ranges.filter(|(start, end)| start <= end).collect();
+    ranges.sort_unstable();
+    match ranges.windows(2).find(|pair| pair[1].0 <= pair[0].1) {
+        Some(pair) => Err(invalid!("{name} reserves the number {} twice", pair[1].0)),
+        None => Ok(()),
+    }
 }

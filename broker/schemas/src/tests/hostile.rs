@@ -10,7 +10,7 @@ use prost_reflect::prost::encoding::encode_varint;
 use super::{assert_invalid, references, verdict};
 use crate::SchemaType::{Avro, Json, Protobuf};
 use crate::limits::{MAX_DECLARATION_DEPTH, MAX_DEPTH};
-use crate::{MAX_SCHEMA_BYTES, Schema, SchemaError, SchemaType};
+use crate::{MAX_SCHEMA_BYTES, Reference, Schema, SchemaError, SchemaType};
 
 fn parse(schema_type: SchemaType, text: &str) -> Schema {
     Schema::parse(schema_type, &text.replace('\'', "\""), &[]).unwrap()
@@ -149,6 +149,29 @@ fn types_that_double_at_each_level_are_compared_once_and_never_expanded() {
 }
 
 #[test]
+fn public_imports_reach_through_chains_and_diamonds() {
+    let file = |at: usize| {
+        let imports = (at.saturating_sub(3)..at).map(|to| format!("import public 'f{to}';"));
+        let text = format!("{} message M{at} {{}}", imports.collect::<String>());
+        Reference { name: format!("f{at}"), text }
+    };
+    let text = "import 'f59'; import 'f58'; message A { optional M0 a = 1; optional M59 b = 2; }";
+    let schema = Schema::parse(Protobuf, text, &Vec::from_iter((0..60).map(file))).unwrap();
+    assert_eq!(verdict(&schema, &schema), "");
+    let hidden = references(&[("a", "message B {}"), ("b", "import 'a'; import public 'a';")]);
+    let private = [hidden, references(&[("c", ""), ("d", "import 'b'; import public 'c';")])];
+    let text = "import 'd'; message A { optional B b = 1; }";
+    assert_fails(Schema::parse(Protobuf, text, &private.concat()), "'B' is not defined");
+}
+
+#[test]
+fn a_number_is_reserved_only_once() {
+    parse(Protobuf, "message A { reserved 1 to 4, 5, 6 to max; } enum E { reserved 1, 2; B = 0; }");
+    assert_invalid(Protobuf, "message A { reserved 5, 1 to 5; }", "reserves the number 5 twice");
+    assert_invalid(Protobuf, "enum E { reserved 1 to 9, 9; A = 0; }", "the number 9 twice");
+}
+
+#[test]
 fn circles_end() {
     assert_invalid(Json, r##"{"$ref":"#"}"##, "leads back to itself");
     let circle = parse(Json, "{'allOf':[{'$ref':'#'}]}");
@@ -169,6 +192,15 @@ fn circles_end() {
         ("b", "import 'a'; message B {}"),
     ]);
     assert_fails(Schema::parse(Protobuf, "import 'a';", &circle), "the import \"b\"");
+}
+
+#[test]
+fn normalizing_rounds_no_number() {
+    let with = |number: &str| parse(Json, &format!("{{'title':'1e999','const':{number}}}"));
+    for number in ["123456789012345678901234567891", "0.10000000000000000001", "1e-400"] {
+        assert!(with(number).normalized().contains(number), "{number}");
+    }
+    assert_eq!(with("-1.50e2").normalized(), r#"{"const":-150.0,"title":"1e999"}"#);
 }
 
 #[test]

@@ -19,7 +19,7 @@ import common
 from tiered_setup import CURL, Cluster, Minio
 
 common.enter_venv()
-from confluent_kafka import Producer  # noqa: E402
+from confluent_kafka import Producer
 
 ROUNDS = 3
 RECORD_BYTES = 100_000

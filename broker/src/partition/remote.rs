@@ -103,7 +103,13 @@ impl RemoteLog {
         let (reader, reactor) = (self.reader(partition)?, self.cache()?.reactor());
         match reader.read(request, OnMiss::Fail).await {
             Err(Error::NotCached) => {}
-            read => return read.map(Some).map_err(read_error),
+            Err(error) => return Err(read_error(error)),
+            Ok(records) => {
+                // The damage is repaired, whichever read or read-ahead has downloaded the block.
+                let served = from..records.next_offset;
+                self.damage.borrow_mut().take_if(|(at, _)| served.contains(at));
+                return Ok(Some(records));
+            }
         }
         self.failed.borrow_mut().retain(|_, (at, _)| reactor.now() < *at + FAILURE_LIFETIME);
         if let Some((_, error)) = self.failed.borrow_mut().remove(&from) {

@@ -11,10 +11,20 @@ import common
 from tiered_setup import CURL, Cluster, Minio, ringlane, wait
 
 common.enter_venv()
-from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition  # noqa: E402
+from confluent_kafka import (
+    Consumer,
+    KafkaError,
+    Message,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 
 PARTITIONS = 3
 SMALL = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
+SMALL += ["share.coordinator.state.topic.num.partitions=1", "ringlane.journal.file.bytes=4194304"]
+# On a slow machine the load waits for the brokers, or the last flush would take minutes.
+BACKLOG_MAX = 300
 Ledger = dict[tuple[int, int], bytes]
 
 
@@ -26,6 +36,7 @@ class Story:
         self.cluster = Cluster(self.folder / "old", 3, settings)
         self.ledger: Ledger = {}
         self.is_done = threading.Event()
+        self.is_flushed = False
 
     def client(self, settings: dict[str, object]) -> dict[str, object]:
         quick = {"reconnect.backoff.max.ms": 300, "log_level": 0}
@@ -38,11 +49,12 @@ class Story:
     def load(self) -> None:
         producer = Producer(self.client({"enable.idempotence": True, "batch.size": 30_000}))
         while not self.is_done.wait(0.05):
-            for number in range(30):
+            for number in range(30 if len(producer) < BACKLOG_MAX else 0):
                 value = f"{time.time_ns()}-{number}".encode().ljust(1000)
                 producer.produce("t", value, partition=number % PARTITIONS, on_delivery=self.note)
             producer.poll(0)
         assert producer.flush(60) == 0
+        self.is_flushed = True
 
     def progress(self) -> None:
         target = len(self.ledger) + 900
@@ -104,6 +116,7 @@ class Story:
         assert not (self.cluster.folder / "2/t-0" / f"{0:020}.log").exists()
         self.is_done.set()
         self.loader.join()
+        assert self.is_flushed, "the producer has failed"
 
     def check_consumers_read_exactly_what_was_committed(self) -> None:
         producer = Producer(self.client({"transactional.id": "x", "batch.size": 30_000}))
@@ -119,6 +132,18 @@ class Story:
         self.compare()
         code, text = self.verify()
         assert code == 0, text
+
+    def check_a_share_group_reads_the_remote_records(self) -> None:
+        settings = ["share.auto.offset.reset=earliest", "share.isolation.level=read_committed"]
+        self.cluster.must("group", "config", "s", *(f"--set={one}" for one in settings))
+        consumer = ShareConsumer(self.client({"group.id": "s"}))
+        consumer.subscribe(["t"])
+        found: Ledger = {}
+        deadline = time.monotonic() + 90
+        while not found.keys() >= self.ledger.keys() and time.monotonic() < deadline:
+            found |= {(one.partition(), one.offset()): one.value() for one in consumer.poll(1)}
+        consumer.close()
+        assert found == self.ledger, f"{len(found)} records, {len(self.ledger)} acknowledged"
 
     def check_a_wrong_bucket_or_key_is_named(self) -> None:
         for (code, text), named in [
@@ -139,11 +164,23 @@ class Story:
         self.cluster.evict("t")
         self.compare()
 
-    def check_verify_names_a_missing_segment(self) -> None:
-        url = self.minio.segments()[0]
+    def check_a_missing_segment_is_named_until_it_is_put_back(self) -> None:
+        url, [broker] = self.minio.segments()[0], self.cluster.brokers
+        copy = subprocess.check_output([*CURL, url])
         subprocess.run([*CURL, "-X", "DELETE", url], check=True)
         code, text = self.verify()
         assert code == 1 and url.rpartition("/")[2] in text, text
+        broker.kill()  # empties the cache
+        broker.start()
+        broker.ready()
+        consumer = Consumer(self.client({"group.id": "g", "enable.auto.commit": False}))
+        consumer.assign([TopicPartition("t", 0, 1)])
+        wait("status says so", lambda: self.cluster.status("t").get("failing_partitions"))
+        consumer.close()
+        subprocess.run([*CURL, "-X", "PUT", "--data-binary", "@-", url], input=copy, check=True)
+        # This consumer starts at another offset than the one that has failed.
+        self.compare()
+        assert self.cluster.status("t")["failing_partitions"] == 0
 
     def check_a_deleted_topic_leaves_the_bucket(self) -> None:
         self.cluster.must("topic", "delete", "t")

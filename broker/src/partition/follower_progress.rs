@@ -7,6 +7,11 @@ use ringlane_batch::Offset;
 use ringlane_controller::BrokerId;
 use ringlane_reactor::Instant;
 
+/// A follower outside the ISR that lags by less than this is close: the high watermark waits for
+/// it, for as long at most. Under constant load, a follower that is slower than the ISR would
+/// otherwise never reach the high watermark.
+pub(crate) const JOIN_LAG_MAX: Duration = Duration::from_millis(500);
+
 /// One replication stream of one process of a follower.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Subscriber {
@@ -44,6 +49,10 @@ pub(super) struct FollowerProgress {
     silent_since: Option<Instant>,
     /// Its log failed. It stays out of the ISR until it acknowledges this offset.
     must_reach: Option<Offset>,
+    /// When it last acknowledged a log end that was younger than [`JOIN_LAG_MAX`].
+    close_at: Option<Instant>,
+    /// Since when the high watermark waits for it, although it is outside the ISR.
+    joining_since: Option<Instant>,
 }
 
 impl FollowerProgress {
@@ -57,6 +66,8 @@ impl FollowerProgress {
         behind: None,
         silent_since: None,
         must_reach: None,
+        close_at: None,
+        joining_since: None,
     };
 
     pub(super) fn acknowledged(&self) -> Offset {
@@ -93,14 +104,14 @@ impl FollowerProgress {
         let end = retained.unwrap_or(Offset::ZERO);
         self.stream = Some(subscriber.stream);
         self.ack.end = self.ack.end.min(end);
-        self.is_fresh = false;
+        (self.is_fresh, self.close_at) = (false, None);
         self.is_verified &= retained.is_some();
         self.purge_limit = Some(end);
     }
 
     /// Ends its subscription. It cannot join the ISR before it has acknowledged in a new one.
     pub(super) fn unsubscribe(&mut self) {
-        (self.stream, self.is_fresh) = (None, false);
+        (self.stream, self.is_fresh, self.close_at) = (None, false, None);
     }
 
     /// Notes that its log cannot take records while the leader's ends at `log_end`.
@@ -122,6 +133,9 @@ impl FollowerProgress {
         (self.is_fresh, self.is_verified) = (true, true);
         self.purge_limit = Some(self.ack.end);
         self.must_reach.take_if(|offset| ack.end >= *offset);
+        if let Some((_, since)) = self.behind.filter(|(end, _)| ack.end >= *end) {
+            self.close_at = is_recent(since, now).then_some(now);
+        }
         self.measure(log_end, now);
     }
 
@@ -145,4 +159,27 @@ impl FollowerProgress {
     pub(super) fn has_reached(&self, end: Offset) -> bool {
         self.is_fresh && self.ack.end >= end
     }
+
+    /// Returns whether it lags by less than [`JOIN_LAG_MAX`].
+    pub(super) fn is_close(&self, now: Instant) -> bool {
+        self.close_at.is_some_and(|at| is_recent(at, now))
+    }
+
+    /// Returns whether the high watermark waits for it to get ready for the ISR.
+    pub(super) fn is_joining(&self) -> bool {
+        self.joining_since.is_some()
+    }
+
+    /// Starts or ends that wait. `is_candidate`: it only lacks the newest records to join.
+    pub(super) fn update_joining(&mut self, is_candidate: bool, now: Instant) {
+        if self.joining_since.is_some_and(|since| !is_recent(since, now)) {
+            self.close_at = None;
+        }
+        let is_joining = is_candidate && self.is_close(now);
+        self.joining_since = self.joining_since.or(Some(now)).filter(|_| is_joining);
+    }
+}
+
+fn is_recent(since: Instant, now: Instant) -> bool {
+    now.saturating_since(since) < JOIN_LAG_MAX
 }

@@ -44,7 +44,7 @@ mod waiting;
 
 pub(crate) use append_gate::AppendGate;
 pub(crate) use divergence::{Divergence, LogSummary, common_end};
-pub(crate) use follower_progress::{Ack, Subscriber};
+pub(crate) use follower_progress::{Ack, JOIN_LAG_MAX, Subscriber};
 pub(crate) use full_disks::FullDisks;
 pub(crate) use reading::{Allowed, Batches, Read, ReadPoint};
 pub(crate) use remote::RemoteLog;

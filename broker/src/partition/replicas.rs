@@ -124,7 +124,18 @@ impl Replicas {
             // One that left the replicas waits for the controller to remove it.
             self.followers.get(&broker).map_or(own_end, |follower| follower.acknowledged())
         });
-        Some(ends.fold(own_end, Offset::min))
+        let joining = self.followers.values().filter(|follower| follower.is_joining());
+        Some(ends.chain(joining.map(FollowerProgress::acknowledged)).fold(own_end, Offset::min))
+    }
+
+    /// Returns whether the high watermark waits for a follower that has not been proposed yet.
+    pub(super) fn has_joining(&self) -> bool {
+        self.followers.values().any(FollowerProgress::is_joining)
+    }
+
+    /// Returns whether the follower on `broker` is close, and not waited for yet.
+    pub(super) fn may_start_joining(&self, broker: BrokerId, now: Instant) -> bool {
+        self.followers.get(&broker).is_some_and(|one| one.is_close(now) && !one.is_joining())
     }
 
     /// Returns whether `broker` is in the ISR or the ELR, or may have been added to the ISR.
@@ -214,7 +225,8 @@ impl Replicas {
     }
 
     /// Returns the ISR to propose, if any. A follower that failed, or has lagged or been silent for
-    /// `lag_max`, leaves. One that has just acknowledged `joins_at` joins.
+    /// `lag_max`, leaves. One that has just acknowledged `joins_at` joins. The high watermark
+    /// starts to wait for one that is close to that.
     pub(super) fn wanted_isr(
         &mut self,
         image: &ClusterImage,
@@ -228,6 +240,11 @@ impl Replicas {
             if !image.is_live(*broker) {
                 follower.release_purge_limit();
             }
+            let is_candidate = !self.isr.contains(broker)
+                && !follower.has_reached(joins_at)
+                && follower.is_keeping_up(now, lag_max)
+                && is_eligible(image, *broker, follower, self.deleted_before);
+            follower.update_joining(is_candidate, now);
         }
         let is_wanted = |(broker, follower): (&BrokerId, &FollowerProgress)| {
             follower.is_keeping_up(now, lag_max)
@@ -249,10 +266,7 @@ impl Replicas {
 
     fn may_join(&self, image: &ClusterImage, broker: BrokerId, joins_at: Offset) -> bool {
         let follower = &self.followers[&broker];
-        follower.has_reached(joins_at)
-            && follower.has_deleted_before(self.deleted_before)
-            && image.is_eligible(broker)
-            && image.broker(broker).is_some_and(|known| known.epoch == follower.broker_epoch())
+        follower.has_reached(joins_at) && is_eligible(image, broker, follower, self.deleted_before)
     }
 
     /// Notes how a proposal ended. `is_accepted`: its result has been applied here by now.
@@ -262,6 +276,18 @@ impl Replicas {
             self.asked_for.clear();
         }
     }
+}
+
+/// Returns whether a follower meets the conditions of the ISR other than its log end.
+fn is_eligible(
+    image: &ClusterImage,
+    broker: BrokerId,
+    follower: &FollowerProgress,
+    deleted_before: Offset,
+) -> bool {
+    follower.has_deleted_before(deleted_before)
+        && image.is_eligible(broker)
+        && image.broker(broker).is_some_and(|known| known.epoch == follower.broker_epoch())
 }
 
 #[cfg(test)]

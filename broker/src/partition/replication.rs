@@ -92,14 +92,16 @@ impl Partition {
         self.tell_observers();
     }
 
-    /// Notes a follower's acknowledgement. Returns whether it is outside the ISR and has caught up.
+    /// Notes a follower's acknowledgement. Returns whether it is outside the ISR, and has caught up
+    /// or come close.
     pub(crate) fn follower_acknowledged(&self, from: Subscriber, ack: Ack, now: Instant) -> bool {
         let log_end = self.log.log_end().offset();
         let before = self.high_watermark.get();
-        let Some((is_in_sync, was_deleting)) = self.with_replicas(|replicas| {
+        let Some((is_in_sync, is_close, was_deleting)) = self.with_replicas(|replicas| {
             let was_deleting = replicas.is_deleting(from.broker);
             replicas.acknowledge(from, ack, log_end, now);
-            (replicas.is_in_sync(from.broker), was_deleting)
+            let is_close = replicas.may_start_joining(from.broker, now);
+            (replicas.is_in_sync(from.broker), is_close, was_deleting)
         }) else {
             return false;
         };
@@ -108,7 +110,7 @@ impl Partition {
             self.tell_waiting();
             self.tell_observers();
         }
-        !is_in_sync && ack.end >= self.joins_at()
+        !is_in_sync && (is_close || ack.end >= self.joins_at())
     }
 
     /// Returns how far a follower must be to join the ISR.
@@ -131,7 +133,19 @@ impl Partition {
         let (log_end, joins_at) = (self.log.log_end().offset(), self.joins_at());
         let wanted =
             |replicas: &mut Replicas| replicas.wanted_isr(image, log_end, joins_at, now, lag_max);
-        self.with_replicas(wanted).flatten()
+        let had_joining = self.has_joining();
+        let wanted = self.with_replicas(wanted).flatten();
+        if had_joining && !self.has_joining() {
+            self.acknowledgeable_end_moved();
+            self.changed.notify_all();
+        }
+        wanted
+    }
+
+    /// Returns whether the high watermark waits for a follower outside the ISR. Only
+    /// [`Partition::wanted_isr`] ends that wait.
+    pub(crate) fn has_joining(&self) -> bool {
+        self.with_replicas(|replicas| replicas.has_joining()).unwrap_or(false)
     }
 
     /// Notes whether the controller has accepted the proposed ISR.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ringlane_controller::{Command, IsrChange, Outcome, PartitionId};
 
 use super::errors::Cause;
-use crate::partition::{Partition, PartitionKey};
+use crate::partition::{JOIN_LAG_MAX, Partition, PartitionKey};
 use crate::race::race;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
@@ -30,11 +30,15 @@ pub(crate) async fn keep_in_sync(shard: Rc<Shard>) {
         let partitions = if is_cluster { shard.partitions.all() } else { Vec::new() };
         let interval = SCAN_INTERVAL_PER_PARTITION * partitions.len() as u32;
         // A leader that has lost records must not shrink the ISR to itself before that is known.
-        if report_lost(&shard).await && propose(&shard, partitions, lag_max).await {
+        if report_lost(&shard).await && propose(&shard, &partitions, lag_max).await {
+            let mut period = (lag_max / 4).max(Duration::from_millis(1));
+            if partitions.into_iter().any(|partition| partition.has_joining()) {
+                period = period.min(JOIN_LAG_MAX);
+            }
             shard.reactor.sleep(interval).await;
-            let period = (lag_max / 4).max(Duration::from_millis(1));
             race(may_change, shard.reactor.sleep(period)).await;
         } else {
+            drop(partitions);
             shard.reactor.sleep(interval.max(RETRY_BACKOFF)).await;
         }
     }
@@ -58,20 +62,21 @@ async fn report_lost(shard: &Rc<Shard>) -> bool {
 }
 
 /// Proposes all changes that are due. Returns whether all were accepted.
-async fn propose(shard: &Rc<Shard>, mut partitions: Vec<Rc<Partition>>, lag_max: Duration) -> bool {
+async fn propose(shard: &Rc<Shard>, partitions: &[Rc<Partition>], lag_max: Duration) -> bool {
     let (image, now) = (shard.image.current(), shard.reactor.now());
     let Some(own) = image.broker(shard.broker()) else { return true };
     let mut changes = Vec::new();
-    partitions.retain(|partition| {
-        let Some(wanted) = partition.wanted_isr(&image, now, lag_max) else { return false };
+    let mut proposed = Vec::new();
+    for partition in partitions {
+        let Some(wanted) = partition.wanted_isr(&image, now, lag_max) else { continue };
         changes.push(IsrChange {
             id: partition_id(partition.key),
             leader_epoch: partition.leader_epoch().0,
             partition_epoch: wanted.partition_epoch,
             isr: wanted.isr,
         });
-        true
-    });
+        proposed.push(partition);
+    }
     if changes.is_empty() {
         return true;
     }
@@ -79,7 +84,7 @@ async fn propose(shard: &Rc<Shard>, mut partitions: Vec<Rc<Partition>>, lag_max:
     let outcome = submit(shard, command).await;
     let results = if let Some(Outcome::IsrsAltered(all)) = &outcome { &all[..] } else { &[] };
     let mut are_accepted = true;
-    for (index, partition) in partitions.iter().enumerate() {
+    for (index, partition) in proposed.iter().enumerate() {
         let is_accepted = results.get(index).is_some_and(Result::is_ok);
         if !is_accepted && outcome.is_some() {
             Cause::IsrChangeRejected.emit_for(partition.key);

@@ -13,6 +13,7 @@ mod console;
 mod consumer_groups;
 mod coordinator_below_min_isr;
 mod coordinator_is_cut_off;
+mod distant_follower;
 mod elected_while_it_cuts;
 mod first_batch_is_refused;
 mod follower_catches_up;

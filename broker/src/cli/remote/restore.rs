@@ -73,7 +73,7 @@ impl Restore {
         }
         for topic in &topics {
             for warning in &topic.warnings {
-                tell(&format!("Warning: {}: {warning}", topic.topic));
+                tell(format!("Warning: {}: {warning}", topic.topic));
             }
         }
         if self.json { print_json(&json!(topics)) } else { print(self.table(&topics)) }

@@ -73,6 +73,10 @@ fn assess_all(shard: &Shard, image: &ClusterImage) -> Vec<(PartitionId, ReplicaF
     let (mut faults, mut changes) = (Vec::new(), Vec::new());
     shard.logs.disks.watched.borrow_mut().retain(|&key, health| {
         if !state_of(image, key).is_some_and(|state| state.is_on(shard.broker())) {
+            // The replica may return before its log is deleted, and nothing else would resume it.
+            if let Some(partition) = shard.partitions.find(key) {
+                partition.set_unfit(false);
+            }
             return false;
         }
         let fault = assess(shard, key, health);

@@ -19,7 +19,7 @@ const A_WHILE: Duration = Duration::from_secs(8);
 const FIRST_SEGMENT: &str = "/orders-0/00000000000000000000.log";
 
 /// Produces records of which two fill a segment.
-fn put_large(brokers: &mut Brokers, count: usize) {
+pub(super) fn put_large(brokers: &mut Brokers, count: usize) {
     for _ in 0..count {
         brokers.client(async |mut client| put_once(&mut client, &"x".repeat(3000)).await);
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ringlane_reactor::sim::{CrashKind, Options};
+use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
 
 use super::{SEEDS, TOPIC, all, assert_equal_replicas, create, describe_quorum, insist, put};
 use crate::client::{TopicSpec, admin};
@@ -119,6 +119,35 @@ fn a_follower_that_was_moved_away_from_its_journal_catches_up() {
             files.map(|(name, bytes)| (name.replace(&log, &[SECOND, &log].concat()), bytes));
         Backup(moved.collect()).restore(&mut brokers, 3);
         brokers.start();
+        assert_equal_replicas(brokers);
+    }
+}
+
+/// Its broker stops watching the replica's disk at the removal, and may keep its log until the
+/// replica is back. The gaps vary how many of the steps between those two run.
+#[test]
+fn a_faulty_replica_that_is_removed_and_returns_follows_again() {
+    for (seed, gap_ms) in [0, 5, 50, 300].into_iter().enumerate() {
+        let mut brokers = Brokers::serving(seed as u64);
+        create(&mut brokers, 3);
+        put(&mut brokers, "one");
+        operator::lead_everything(&mut brokers, 1);
+        let host = brokers.member(3).host;
+        let healthy = brokers.simulation.disk_faults(host);
+        brokers.simulation.set_disk_faults(host, DiskFaults { no_descriptors: true, ..healthy });
+        super::bad_disk::put_large(&mut brokers, 4);
+        brokers.simulation.run_for(Duration::from_secs(2));
+        brokers.simulation.set_disk_faults(host, healthy);
+        // Creating other logs on a slow disk keeps the broker from deleting this one.
+        brokers.set_disk_latency(3, Duration::from_millis(200));
+        let other = TopicSpec { replicas: 3, ..TopicSpec::durable("other", 4) };
+        let created =
+            brokers.client_of(1, async move |mut client| client.create_topic(&other).await);
+        created.expect("all brokers serve");
+        reassign(&mut brokers, 0, &[1, 2]);
+        brokers.simulation.run_for(Duration::from_millis(gap_ms));
+        reassign(&mut brokers, 0, &[1, 2, 3]);
+        brokers.set_disk_latency(3, Duration::from_millis(1));
         assert_equal_replicas(brokers);
     }
 }

@@ -182,7 +182,13 @@ impl Turn<'_> {
     /// otherwise take the newer objects for orphans.
     async fn adopt(&self, old: &Head, id: ObjectId) -> Result<(), Error> {
         if !self.policy.is_enabled {
-            return self.commit(old, Head::empty(&old.topic, id.serial + 1)).await;
+            // The setting may have gone back in time, too, so it is no permission to delete.
+            return Err(Error::Log(format!(
+                "{} is newer than this cluster's metadata, in which tiering is disabled, so \
+                 nothing is deleted; set remote.storage.enable=true to read its records, or delete \
+                 the partition's objects",
+                self.directory.manifest(id)
+            )));
         }
         let new = Head::of(&*self.cache.manifest(&self.directory, id, OnMiss::Wait).await?);
         let (key, end) = (self.directory.manifest(id), new.end);

@@ -232,6 +232,24 @@ fn metadata_that_went_back_in_time_catches_up_with_the_store() {
 }
 
 #[test]
+fn metadata_that_went_back_to_a_time_without_tiering_deletes_no_later_upload() {
+    simulate(async |reactor| {
+        let mut replica = Replica::new(&reactor, 100).await;
+        replica.archive().await.unwrap();
+        replica.append([1, 2], 1).await;
+        replica.archive().await.unwrap();
+        replica.log.delete_records_before(Offset(4), HighWatermark(4)).await.unwrap();
+        (replica.head, replica.epoch) = (Head::empty("t", 0).into(), LeaderEpoch(1));
+        replica.policy.is_enabled = false;
+        let while_disabled = replica.archive().await;
+        replica.policy.is_enabled = true;
+        replica.archive().await.unwrap();
+        assert_eq!(replica.read(&replica.cache(0), 0).await, Ok(vec![0, 2]));
+        assert!(matches!(while_disabled, Err(Error::Log(_))));
+    });
+}
+
+#[test]
 fn a_newer_manifest_that_ends_before_the_head_is_not_adopted() {
     simulate(async |reactor| {
         let mut replica = Replica::new(&reactor, 100).await;

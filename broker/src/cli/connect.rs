@@ -192,7 +192,7 @@ where
     };
     run_shards(&ShardConfig::single(), main).map_err(|error| match error.downcast::<Failure>() {
         Ok(failure) => failure,
-        Err(error) => Failure::Failed(format!("the client cannot run: {error}")),
+        Err(error) => Failure::Failed(format!("the command cannot run: {error}")),
     })
 }
 

@@ -1,11 +1,10 @@
 //! `ringlane log`: looks at a data directory offline. Each subcommand is a file; what is found comes from
 //! `ringlane_storage::inspect`, here it is printed.
 
-use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use ringlane_reactor::{Reactor, ShardConfig, run_shards};
+use ringlane_reactor::Reactor;
 use ringlane_storage::StorageError;
 use ringlane_storage::inspect::{self, PartitionPath, Target};
 
@@ -53,23 +52,6 @@ impl Log {
             Command::Index(index) => index.run(),
         }
     }
-}
-
-/// Runs `command` on a shard of its own.
-pub(super) fn on_shard<F>(
-    command: impl Fn(Reactor) -> F + Send + Clone + 'static,
-) -> Result<(), Failure>
-where
-    F: Future<Output = Result<(), Failure>> + 'static,
-{
-    let main = move |reactor: Reactor| {
-        let running = command(reactor);
-        async move { running.await.map_err(io::Error::other) }
-    };
-    run_shards(&ShardConfig::single(), main).map_err(|error| match error.downcast::<Failure>() {
-        Ok(failure) => failure,
-        Err(error) => Failure::Failed(format!("the command cannot run: {error}")),
-    })
 }
 
 impl From<StorageError> for Failure {

@@ -10,9 +10,8 @@ use ringlane_reactor::Reactor;
 use ringlane_storage::{LogDirectory, StorageError, inspect, partition_directory_name};
 use serde_json::{Value, json};
 
-use crate::cli::connect::CommandConfig;
+use crate::cli::connect::{CommandConfig, run_on_shard};
 use crate::cli::failure::Failure;
-use crate::cli::log::on_shard;
 use crate::cli::output::{Table, list, print, print_json};
 
 /// How many partitions the text lists. `--json` has all.
@@ -64,7 +63,7 @@ struct Waiting<'a> {
 
 impl Recover {
     pub(super) fn run(self) -> Result<(), Failure> {
-        on_shard(move |reactor| self.clone().recover(reactor))
+        run_on_shard(move |reactor| self.clone().recover(reactor))
     }
 
     async fn recover(self, reactor: Reactor) -> Result<(), Failure> {

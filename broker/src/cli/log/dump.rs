@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 
 use super::marker::Marker;
 use super::progress::Progress;
-use super::{on_shard, row, warn_if_in_use};
+use super::{row, warn_if_in_use};
+use crate::cli::connect::run_on_shard;
 use crate::cli::failure::Failure;
 use crate::cli::output::print_while_read;
 
@@ -53,7 +54,7 @@ pub(crate) struct Dump {
 
 impl Dump {
     pub(crate) fn run(self) -> Result<(), Failure> {
-        on_shard(move |reactor| self.clone().dump(reactor))
+        run_on_shard(move |reactor| self.clone().dump(reactor))
     }
 
     async fn dump(self, reactor: Reactor) -> Result<(), Failure> {

@@ -11,7 +11,8 @@ use ringlane_storage::inspect::{
 
 use super::progress::Progress;
 use super::verify::total_bytes;
-use super::{on_shard, partitions, warn_if_in_use};
+use super::{partitions, warn_if_in_use};
+use crate::cli::connect::run_on_shard;
 use crate::cli::failure::Failure;
 use crate::cli::output::print;
 
@@ -61,7 +62,7 @@ impl Tally {
 
 impl Index {
     pub(crate) fn run(self) -> Result<(), Failure> {
-        on_shard(move |reactor| self.clone().index(reactor))
+        run_on_shard(move |reactor| self.clone().index(reactor))
     }
 
     async fn index(self, reactor: Reactor) -> Result<(), Failure> {

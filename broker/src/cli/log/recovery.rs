@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 
 use super::progress::Progress;
 use super::told::{Told, foretell, image};
-use super::{on_shard, tell_unserved, warn_if_in_use};
+use super::{tell_unserved, warn_if_in_use};
+use crate::cli::connect::run_on_shard;
 use crate::cli::failure::Failure;
 use crate::cli::output::{Table, print, print_json};
 
@@ -32,7 +33,7 @@ pub(crate) struct Recovery {
 
 impl Recovery {
     pub(crate) fn run(self) -> Result<(), Failure> {
-        on_shard(move |reactor| self.clone().tell(reactor))
+        run_on_shard(move |reactor| self.clone().tell(reactor))
     }
 
     async fn tell(self, reactor: Reactor) -> Result<(), Failure> {

@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use super::progress::Progress;
 use super::told::{Told, foretell, image};
-use super::{on_shard, partitions, resolved, tell_unserved, warn_if_in_use};
+use super::{partitions, resolved, tell_unserved, warn_if_in_use};
+use crate::cli::connect::run_on_shard;
 use crate::cli::failure::Failure;
 use crate::cli::output::{Table, print, tell};
 
@@ -33,7 +34,7 @@ pub(crate) struct Verify {
 
 impl Verify {
     pub(crate) fn run(self) -> Result<(), Failure> {
-        on_shard(move |reactor| self.clone().verify(reactor))
+        run_on_shard(move |reactor| self.clone().verify(reactor))
     }
 
     async fn verify(self, reactor: Reactor) -> Result<(), Failure> {

@@ -27,6 +27,7 @@ use crate::error::StorageError;
 use crate::journal::{DurabilityListener, EntryHead, EntryKind, Mark};
 use crate::kafka_files::names::FileKind;
 use crate::recovery::load::load;
+use crate::recovery::proof::SyncPoint;
 use crate::recovery::recovered::{Basis, FoundLog};
 use crate::segment::{Files, locate, swap};
 
@@ -216,8 +217,9 @@ async fn cut_files(
     is_cut.map_err(StorageError::io("truncate a segment in", &dir))?;
     let (offsets, log_sequence, epochs, aborted) = before;
     let basis = cut.record.clone().map_or(Basis::Truncation(epochs), Basis::Record);
-    let found =
-        FoundLog { log_sequence, log_start: offsets.start.offset(), basis, aborted, proof: None };
+    let (log_start, cut) =
+        (offsets.start.offset(), Some(SyncPoint { base, position, offset: new_end }));
+    let found = FoundLog { log_sequence, log_start, basis, aborted, proof: None, cut };
     let now_ms = log.0.reactor.wall_clock_ms();
     let (mut loaded, report) = load(&log.0.reactor, &dir, &config, now_ms, &found).await?;
     // Below it where compaction left a gap before the cut.

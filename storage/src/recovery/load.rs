@@ -116,6 +116,8 @@ pub(crate) async fn load(
         wait_for_direct_writes(reactor, dir, &listing, &start).await?;
         release_reserved_space(disk, dir, &listing).await;
     }
+    let scanned_from = start.offset.max(log_start);
+    let synced = found.proof.and_then(|proof| proof.synced_after(scanned_from));
     let mut recovery = Recovery {
         disk,
         dir,
@@ -126,7 +128,7 @@ pub(crate) async fn load(
         producers: start.producers.clone(),
         snapshots_waiting: Vec::new(),
         epochs,
-        synced: found.proof.and_then(|proof| proof.synced_after(start.offset.max(log_start))),
+        synced: synced.or(found.cut.filter(|cut| cut.offset > scanned_from)),
         rewrite_from: found.proof.filter(|_| config.durable).map(|proof| proof.unproven_from()),
         indexes: IndexRecovery::new(disk, dir, &found.aborted, start.offset),
         report: RecoveryReport {

@@ -35,7 +35,7 @@ impl SyncPoint {
 /// The sum of a log's journal entries after its checkpoint.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Proof {
-    /// The last sync entry, or a later truncation below it.
+    /// The last sync entry, or a later truncation below it or below the checkpoint.
     synced: Option<SyncPoint>,
     /// Every batch before this offset was synced, or is written again by the replay.
     end: Option<Offset>,
@@ -56,7 +56,9 @@ impl Proof {
                 *end = BatchView::parse(entry.payload).map_or(offset, |batch| batch.next_offset());
             }
             EntryKind::Truncate => {
-                self.synced = self.synced.map(|synced| synced.min(point));
+                // The scan will begin before the checkpoint, which has synced all that stays.
+                let checkpointed = (offset < recovery_point).then_some(point);
+                self.synced = self.synced.map(|synced| synced.min(point)).or(checkpointed);
                 *end = offset.min(*end);
             }
             EntryKind::Batch | EntryKind::LogStart => {}

@@ -11,7 +11,7 @@ use ringlane_reactor::Disk;
 
 use super::loss::acceptance;
 use super::plan::{Planned, ReplayedLog};
-use super::proof::Proof;
+use super::proof::{Proof, SyncPoint};
 use super::replay::Replayed;
 use super::salvage::{self, Salvaged};
 use crate::checkpoint::shard_file::{CheckpointRecord, ShardCheckpoint, parse_name, path};
@@ -33,6 +33,8 @@ pub(crate) struct FoundLog {
     pub(crate) aborted: BTreeMap<Offset, u32>,
     /// `None` if no batch can have bypassed the journal.
     pub(crate) proof: Option<Proof>,
+    /// Where a running log was just truncated. A bad batch before it is damage, not a torn tail.
+    pub(crate) cut: Option<SyncPoint>,
 }
 
 impl FoundLog {
@@ -54,7 +56,7 @@ impl FoundLog {
             Some(record) => Basis::Record(record.clone()),
         };
         let aborted = record.iter().flat_map(|record| &record.aborted).copied().collect();
-        Self { basis, log_sequence, log_start, aborted, proof: None }
+        Self { basis, log_sequence, log_start, aborted, proof: None, cut: None }
     }
 }
 

@@ -7,11 +7,11 @@ use std::time::Duration;
 use crate::common::*;
 use ringlane_batch::{LeaderEpoch, Offset, batches};
 use ringlane_reactor::Reactor;
-use ringlane_reactor::sim::{DiskFaults, HostId, Options, Simulation};
+use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
 use ringlane_storage::{DamagedRange, Log, Origin, Patch, ReadError, ScrubConfig, Scrubber};
 
 /// A host with a closed log of 60 batches in segments of a dozen.
-fn with_log() -> (Simulation, HostId) {
+pub(crate) fn with_log() -> (Simulation, HostId) {
     let (mut simulation, host) = world(Options::seed(1));
     simulation.block_on(host, async |reactor: Reactor| {
         let log = create(&reactor, small()).await;
@@ -30,7 +30,7 @@ fn scrubber(reactor: &Reactor, bytes_per_second: u64) -> Scrubber {
 }
 
 /// Reads each offset by itself: those that are refused as damaged.
-async fn refused(log: &Log) -> Vec<i64> {
+pub(crate) async fn refused(log: &Log) -> Vec<i64> {
     let mut refused = Vec::new();
     for n in 0..60 {
         match log.read(Offset(n), 1, Offset(60), true).await {
@@ -49,7 +49,7 @@ async fn refused(log: &Log) -> Vec<i64> {
     refused
 }
 
-fn len() -> u64 {
+pub(crate) fn len() -> u64 {
     batch(0).len() as u64
 }
 
@@ -70,6 +70,23 @@ fn the_scrubber_finds_a_flipped_bit_before_anyone_reads_it() {
         assert_eq!(scrubber(&reactor, 1 << 30).scrub(&log).await.damaged_ranges, 0, "known by now");
         assert_eq!(refused(&log).await, [3]);
     });
+}
+
+#[test]
+fn a_truncation_does_not_take_earlier_damage_for_a_torn_tail() {
+    let (mut simulation, host) = with_log();
+    let file = dir().join("00000000000000000000.log");
+    simulation.corrupt(host, &file, 3 * len() + 70).unwrap();
+    simulation.block_on(host, async |reactor: Reactor| {
+        let log = open(&reactor, small()).await;
+        assert!(log.truncate_to(Offset(8)).await.is_err() && log.is_offline().is_some());
+    });
+    simulation.crash(host, CrashKind::Process);
+    simulation.block_on(host, async |reactor: Reactor| {
+        let opened = Log::open(&manager(&reactor).await, &dir(), KEY, small()).await;
+        assert!(opened.is_err(), "the replay of the truncation meets the damage again");
+    });
+    assert_eq!(simulation.read_file(host, &file).unwrap().len() as u64, 8 * len());
 }
 
 #[test]

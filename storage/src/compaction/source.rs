@@ -37,7 +37,9 @@ impl SealedBatches {
     /// The disk's; `InvalidData` and `UnexpectedEof` where the file does not hold batches.
     pub(crate) async fn next(&mut self) -> io::Result<Option<(&[u8], u64)>> {
         if self.position == self.walk.limit() {
-            return Ok(None);
+            // Joined with the next segment, the missing records would look like compacted ones.
+            let short = || io::Error::new(io::ErrorKind::InvalidData, "the segment is too short");
+            return if self.next_offset < self.end { Err(short()) } else { Ok(None) };
         }
         let position = self.position;
         let damaged = |what: &str| {

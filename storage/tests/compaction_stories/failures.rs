@@ -39,6 +39,19 @@ fn a_damaged_log_is_left_alone_and_the_others_are_cleaned() {
     });
 }
 
+#[test]
+fn a_segment_that_has_lost_its_records_does_not_become_a_gap() {
+    let (mut simulation, host) = filled(7, 100, compacted(COMPACTION));
+    let segments = simulation.files(host).into_iter().filter(|path| path.ends_with(".log"));
+    let second = segments.take(2).last().expect("there are several");
+    simulation.write_file(host, second, b"").expect("a good disk");
+    simulation.block_on(host, |reactor| async move {
+        let log = open(&reactor, compacted(COMPACTION)).await;
+        assert_eq!(clean(&reactor, &log).await, None);
+        assert_eq!(log.damaged_ranges().len(), 1);
+    });
+}
+
 /// No descriptor is free in the middle of a round; later there are some again.
 #[test]
 fn a_round_waits_for_descriptors_where_it_cannot_stop() {

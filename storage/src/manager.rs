@@ -351,10 +351,10 @@ impl LogManager {
     }
 
     /// Forgets the record of a log that was about to move here, unless the directory has the log.
-    pub(crate) fn forget_record(&self, key: LogKey) {
-        if !self.0.logs.borrow().contains_key(&key) {
-            self.0.checkpoint.borrow_mut().records.remove(&key);
-        }
+    /// Returns whether there was one.
+    pub(crate) fn forget_record(&self, key: LogKey) -> bool {
+        !self.0.logs.borrow().contains_key(&key)
+            && self.0.checkpoint.borrow_mut().records.remove(&key).is_some()
     }
 
     /// Forgets a log that was deleted.

@@ -219,9 +219,13 @@ impl LogDirectories {
                 let ended = match copy.topic_id {
                     Some(id) if !has_log && !all_there => {
                         let path = copy.path.display();
-                        error!(
-                            "{path} may be all that there is of its log: the partition stays offline until every log directory is there"
+                        let reason = format!(
+                            "{path} may be all that there is of its log: the partition stays \
+                             offline until every log directory is there"
                         );
+                        error!("{reason}");
+                        // This retains its checkpoint record for the startup that takes the copy.
+                        open.refused.insert((id, copy.partition), reason);
                         shard.logs.dirs.borrow_mut().note_elsewhere((id, copy.partition));
                         Ok(())
                     }

@@ -108,6 +108,7 @@ impl Log {
             append_mutex: FifoMutex::default(),
             shape_mutex: FifoMutex::default(),
             is_changing_directory: Cell::default(),
+            undecided_copy: RefCell::default(),
             damage_mutex: FifoMutex::default(),
             batch_cache: RefCell::default(),
             state: state.into(),
@@ -165,7 +166,13 @@ impl Log {
         self.change(LogState::close);
         self.0.notify_durable();
         forget_departing(&self).await;
-        remove(&self.0.manager(), &self.directory(), self.key()).await
+        let removed = remove(&self.0.manager(), &self.directory(), self.key()).await;
+        // The next startup could prefer it to a log that is created in the place of this one.
+        let copy = self.0.undecided_copy.borrow().clone();
+        if let Some(copy) = copy {
+            copy.remove(self.key()).await?;
+        }
+        removed
     }
 
     /// Removes a log that could not be opened, or was only half created. Does nothing if `dir` is

@@ -84,7 +84,9 @@ impl Patch {
             file.write_at(&records[..len], position)?;
             file.sync_data().await
         };
-        written.await.map_err(StorageError::io("repair", &path))?;
+        let written = written.await;
+        log.0.state.borrow_mut().repairs += 1;
+        written.map_err(StorageError::io("repair", &path))?;
         if self.next_offset().is_none() {
             self.forget_damage(&mut log.0.state.borrow_mut());
         }

@@ -36,6 +36,7 @@ use crate::log_directory::is_missing;
 use crate::manager::LogManager;
 use crate::manager::departed::{forget_departing, last_entries};
 use crate::manager::removals::{remove_later, remove_salvaged};
+use crate::types::LogKey;
 
 /// Appends wait while the last part is copied, which has about this many bytes at most.
 const LAST_PART_BYTES: u64 = 16 << 20;
@@ -53,12 +54,37 @@ pub struct Relocation {
     end: Cell<Offset>,
 }
 
+/// What a move that did not complete has left in its target.
+#[derive(Clone)]
+pub(super) struct AbandonedCopy {
+    target: LogManager,
+    /// The paths that it may have.
+    names: Vec<PathBuf>,
+}
+
+impl AbandonedCopy {
+    /// Removes the copy of the log `key` and its checkpoint record.
+    pub(super) async fn remove(&self, key: LogKey) -> Result<(), StorageError> {
+        let was_recorded = self.target.forget_record(key);
+        for name in &self.names {
+            match give_up_name(&self.target, name).await {
+                Ok(removed) => remove_later(&self.target, removed),
+                Err(StorageError::Io { source, .. })
+                    if source.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+        // On disk the record would hide the journal entries of a later log of that key.
+        if was_recorded { self.target.write_checkpoint_file().await } else { Ok(()) }
+    }
+}
+
 /// Why a copy did not become the log.
 enum Stop {
     /// It is not wanted any more, or the log is closed.
     Cancelled,
-    /// The log was truncated. It may have other batches now where some were copied.
-    Truncated,
+    /// The log was truncated or repaired. It may have other bytes now where some were copied.
+    Changed,
     Failed(StorageError),
     /// The next start will see whether the log or its copy counts.
     Undecided(StorageError),
@@ -78,8 +104,8 @@ pub type Pace<'a> = &'a dyn Fn(u64) -> Duration;
 struct Copied<'a> {
     /// Not while appends wait.
     pace: Option<Pace<'a>>,
-    /// The log's truncations when the copy began.
-    truncations: u64,
+    /// The log's [`changes`] when the copy began.
+    changes: u64,
     segments: BTreeMap<Offset, CopiedSegment>,
 }
 
@@ -153,19 +179,21 @@ impl Relocation {
                 break stopped;
             }
             self.remove_copy().await;
-            if !matches!(stopped, Some(Stop::Truncated)) {
+            if !matches!(stopped, Some(Stop::Changed)) {
                 break stopped;
             }
         };
         pause_cleaning(&self.log, false);
         match stopped {
             None => Ok(true),
-            Some(Stop::Cancelled | Stop::Truncated) => Ok(false),
+            Some(Stop::Cancelled | Stop::Changed) => Ok(false),
             Some(Stop::Failed(error)) => {
                 self.target.suspect_device();
                 Err(error)
             }
             Some(Stop::Undecided(error)) => {
+                let (target, names) = (self.target.clone(), vec![self.dir.clone(), self.home()]);
+                self.log.0.undecided_copy.replace(Some(Box::new(AbandonedCopy { target, names })));
                 self.log.go_offline(&format!("its move to another log directory failed: {error}"));
                 Err(error)
             }
@@ -175,11 +203,9 @@ impl Relocation {
     async fn remove_copy(&self) {
         self.bytes.set(0);
         self.end.set(self.log.log_start().offset());
-        self.target.forget_record(self.log.key());
-        match give_up_name(&self.target, &self.dir).await {
-            Ok(removed) => remove_later(&self.target, removed),
-            Err(StorageError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => tracing::warn!("an unfinished copy stays until the next start: {error}"),
+        let copy = AbandonedCopy { target: self.target.clone(), names: vec![self.dir.clone()] };
+        if let Err(error) = copy.remove(self.log.key()).await {
+            tracing::warn!("an unfinished copy stays until the next start: {error}");
         }
     }
 
@@ -196,8 +222,8 @@ impl Relocation {
         disk.create_dir_all(&self.dir).await.map_err(StorageError::io("create", &self.dir))?;
         // A replacement of segments that has begun ends first.
         drop(self.log.0.files_mutex.lock().await);
-        let truncations = self.log.0.state.borrow().truncation.count();
-        let mut copied = Copied { pace: Some(pace), truncations, segments: BTreeMap::new() };
+        let changes = changes(&self.log);
+        let mut copied = Copied { pace: Some(pace), changes, segments: BTreeMap::new() };
         loop {
             self.check(&copied)?;
             // It seals complete segments, and writes what is buffered.
@@ -221,9 +247,9 @@ impl Relocation {
         if let Some(reason) = self.log.is_offline().or_else(|| self.target.is_offline()) {
             return Err(StorageError::Offline(reason).into());
         }
-        match self.log.0.state.borrow().truncation.count() == copied.truncations {
+        match changes(&self.log) == copied.changes {
             true => Ok(()),
-            false => Err(Stop::Truncated),
+            false => Err(Stop::Changed),
         }
     }
 
@@ -477,6 +503,12 @@ const BESIDE_SEGMENT: [FileKind; 4] = [
 fn segments(log: &Log) -> Vec<(Offset, u64)> {
     let state = log.0.state.borrow();
     state.segments.iter().map(|segment| (segment.base, segment.file_len())).collect()
+}
+
+/// Returns how often bytes of the log's files were removed or overwritten.
+fn changes(log: &Log) -> u64 {
+    let state = log.0.state.borrow();
+    state.truncation.count() + state.repairs
 }
 
 fn name_of(path: &Path) -> String {

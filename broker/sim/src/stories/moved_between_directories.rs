@@ -11,7 +11,7 @@ use ringlane_reactor::sim::{CrashKind, Options, Simulation};
 use ringlane_wire::ErrorCode;
 
 use super::{all, create, put};
-use crate::client::{Client, Failure};
+use crate::client::{Client, Failure, admin};
 use crate::cluster::{BROKER, Cluster};
 
 const DIRECTORIES: [&str; 2] = ["/data", "/second"];
@@ -223,6 +223,29 @@ fn a_move_back_and_a_deletion_end_a_move() {
         create(&mut cluster, "orders");
         assert_eq!(all(&mut cluster, "orders"), [""; 0]);
     }
+}
+
+#[test]
+fn a_copy_that_waits_for_a_missing_directory_keeps_its_log_start() {
+    let (mut cluster, from, to) = serving_with(1, &["log.dirs=/data,/second,/third"]);
+    assert_eq!((from, to), ("/data", "/second"));
+    let deleted =
+        cluster.client(async |mut client| admin::delete_records(&mut client, "orders", 0, 1).await);
+    assert_eq!(deleted.ok(), Some(1));
+    move_to(&mut cluster, to);
+    let host = cluster.broker;
+    let has_left = |simulation: &Simulation| {
+        !simulation.files(host).iter().any(|path| path.starts_with("/data/orders-0/"))
+    };
+    assert!(cluster.simulation.run_until(has_left, Duration::from_secs(2)));
+    cluster.crash(CrashKind::Process);
+    cluster.simulation.fail_directory(host, "/third").expect("it is there");
+    cluster.start();
+    cluster.stop();
+    cluster.simulation.mend_directories(host);
+    cluster.start();
+    let start = cluster.client(async |mut client| client.start_offset("orders", 0).await);
+    assert_eq!(start.ok(), Some(1));
 }
 
 #[test]

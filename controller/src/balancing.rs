@@ -6,7 +6,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use crate::command::PartitionId;
 use crate::image::{BrokerId, ClusterImage, CoreIndex, Partition, Replica, Topic};
 use crate::record::{RecordChange, RecordKind, RecordValue};
-use crate::replica_fault::ReplicaFault;
+use crate::replica_fault::{ReplicaFault, is_offline};
 
 /// How an operator has taken a broker out of service. It outlasts restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -84,10 +84,15 @@ impl BalanceAction {
         let Some(topic) = image.topic_by_id(id.topic) else { return false };
         let Some(state) = topic.partition(id.partition) else { return false };
         let is_moving_to = |to: &[BrokerId]| state.is_being_reassigned() && state.target() == to;
+        let can_drop = |dropped: &[BrokerId]| {
+            let mut staying = state.isr.iter().filter(|broker| !dropped.contains(broker));
+            keeps_isr(image, topic, state, dropped)
+                && staying.any(|broker| !is_offline(image, id, state, *broker))
+        };
         let can_complete = |dropped: &[BrokerId]| {
             dropped.len() == state.removing.len()
                 && state.adding.iter().all(|broker| state.isr.contains(broker))
-                && can_drop(image, topic, state, dropped)
+                && can_drop(dropped)
         };
         match self {
             Self::MoveCore(replica, core) => {
@@ -107,7 +112,7 @@ impl BalanceAction {
             }
             Self::Complete(to) => is_moving_to(to) && can_complete(&state.removing),
             Self::CompleteWithout { to, dropped } => is_moving_to(to) && can_complete(dropped),
-            Self::Revert(to) => is_moving_to(to) && can_drop(image, topic, state, &state.adding),
+            Self::Revert(to) => is_moving_to(to) && can_drop(&state.adding),
             Self::Lead(broker) => {
                 let replica = state.replicas.iter().find(|replica| replica.broker == *broker);
                 state.leader != Some(*broker)
@@ -121,7 +126,7 @@ impl BalanceAction {
 }
 
 /// Returns whether the ISR stays as it is, or at its minimum, without the `dropped` replicas.
-fn can_drop(image: &ClusterImage, topic: &Topic, state: &Partition, dropped: &[BrokerId]) -> bool {
+fn keeps_isr(image: &ClusterImage, topic: &Topic, state: &Partition, dropped: &[BrokerId]) -> bool {
     let stays = |broker: &&BrokerId| !dropped.contains(broker) && image.is_eligible(**broker);
     let left = state.isr.iter().filter(stays).count();
     left == state.isr.len()

@@ -31,9 +31,9 @@ pub(crate) struct Rules {
     /// A replica that may lack committed records leads where no other is alive
     /// (`unclean.leader.election.enable`).
     pub(crate) allow_unclean: bool,
-    /// A replica keeps all that it acknowledged through a crash.
+    /// A replica that has just restarted keeps all that it acknowledged through a crash.
     pub(crate) survives_crash: bool,
-    /// The last replica in sync does not lead after a crash that may have cost it records, while an
+    /// The last replica in sync may have lost records in a crash, and does not lead then while an
     /// eligible one may have them. In earlier releases it does.
     pub(crate) waits_for_eligible: bool,
     /// A lower `min_in_sync` does not empty the ELR of a leaderless partition, which commits
@@ -85,8 +85,8 @@ pub(crate) fn is_in_doubt(
     broker: BrokerId,
 ) -> bool {
     let is_last = partition.leader.is_none() && partition.isr == [broker];
-    let may_lack = !rules.survives_crash && brokers.began_after_crash(broker);
-    rules.waits_for_eligible && is_last && may_lack && !partition.elr.is_empty()
+    let may_lack = rules.waits_for_eligible && brokers.began_after_crash(broker);
+    is_last && may_lack && !partition.elr.is_empty()
 }
 
 /// Returns the replica that should lead `after` where the leader is gone. Outside of the ISR only

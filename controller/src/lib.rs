@@ -26,6 +26,7 @@ mod sessions;
 pub mod topic_name;
 mod transition;
 mod transport;
+mod unsynced;
 
 /// The directory of the controller's data, in one of a broker's log directories.
 pub const DIRECTORY_NAME: &str = "__cluster_metadata-0";
@@ -61,3 +62,4 @@ pub use replica_fault::{FaultReport, LeaderTransfer, ReplicaFault, ReplicaReleas
 pub use topic_name::validate as validate_topic_name;
 pub use transition::{Fence, Transition};
 pub use transport::{Answer, CallError, Lane, Transport};
+pub use unsynced::{UnsyncedTopic, unsynced_topics};

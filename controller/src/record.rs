@@ -25,6 +25,9 @@ impl RecordKind {
     pub const REPLICA_FAULTS: Self = Self(10);
     /// By big-endian broker id: the id (16 bytes) and generation (u64) of each log directory.
     pub const DIRECTORY_GENERATIONS: Self = Self(11);
+    /// By big-endian broker id and topic id: the image version (u64) of a
+    /// [`crate::UnsyncedTopic`]'s change to durable.
+    pub const UNSYNCED_TOPICS: Self = Self(12);
     /// The `connection_creation_rate` of each IP address, by its text; the default has no text.
     pub const CONNECTION_QUOTAS: Self = Self(19);
     /// The key of each record is one ACL, and its value is empty.

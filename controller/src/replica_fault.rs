@@ -9,6 +9,7 @@
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::command::PartitionId;
+use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, CoreIndex, Partition, Replica};
 use crate::record::{RecordKind, RecordValue};
 
@@ -127,6 +128,19 @@ pub(crate) fn successor(
         .map(|other| (ReplicaFault::of(image, id, *other), other.broker))
         .min_by_key(|(fault, other)| (*fault, !partition.isr.contains(other)))?;
     (best_fault < Some(fault)).then_some(if leader == broker { best } else { leader })
+}
+
+/// Returns whether the replica on `broker` is known to be offline, so that its records may be gone.
+/// Below metadata level 4 no decision depends on that.
+pub(crate) fn is_offline(
+    image: &ClusterImage,
+    id: PartitionId,
+    partition: &Partition,
+    broker: BrokerId,
+) -> bool {
+    let replica = partition.replicas.iter().find(|replica| replica.broker == broker);
+    let fault = replica.and_then(|replica| ReplicaFault::of(image, id, *replica));
+    fault == Some(ReplicaFault::Offline) && image.metadata_level() >= MetadataLevel::V4
 }
 
 fn key(owner: Replica) -> [u8; 6] {

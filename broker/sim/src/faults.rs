@@ -63,6 +63,8 @@ pub enum Fault {
     AclChange,
     /// The balancer moves replicas between brokers and cores, and leaders for maintenance.
     Balancing,
+    /// Topics that were created with `ringlane.durable=false` change that setting back and forth.
+    DurabilityChange,
 }
 
 /// The name on the command line.
@@ -89,6 +91,7 @@ impl Fault {
                 | Self::Balancing
                 | Self::LogMove
                 | Self::AclChange
+                | Self::DurabilityChange
         )
     }
 

@@ -145,7 +145,8 @@ fn log_config(config: &TopicConfig, producer_id_expiration_ms: i32) -> LogConfig
     }
 }
 
-fn owned_indexes(shard: &Shard, topic: &Topic) -> Vec<PartitionIndex> {
+/// Returns the partitions of `topic` whose replica on this broker belongs to this shard.
+pub(super) fn owned_indexes(shard: &Shard, topic: &Topic) -> Vec<PartitionIndex> {
     let own = shard.reactor.shard().0;
     let indexes = (0..).map(PartitionIndex).zip(&topic.partitions);
     indexes

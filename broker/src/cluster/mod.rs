@@ -23,6 +23,7 @@ mod recreating;
 mod remote_heads;
 mod roles;
 pub(crate) mod topic_creation;
+mod unsynced;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -37,6 +38,7 @@ use crate::shard::{CONTROLLER_SHARD, Shard};
 pub(crate) use internal_topics::grow_internal_topics;
 pub(crate) use log_ends::report_log_ends;
 pub(crate) use recreating::recreate_log;
+pub(crate) use unsynced::confirm_synced_topics;
 
 /// How often to look whether there is space for logs that found none.
 const SPACE_INTERVAL: Duration = Duration::from_secs(1);

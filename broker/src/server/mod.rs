@@ -285,6 +285,8 @@ impl Broker {
         tasks.push(
             shard.reactor.spawn(Queue::Background, cluster::grow_internal_topics(shard.clone())),
         );
+        let confirm = cluster::confirm_synced_topics(shard.clone());
+        tasks.push(shard.reactor.spawn(Queue::Controller, confirm));
         if is_cluster {
             liveness::ready(shard).await;
         }

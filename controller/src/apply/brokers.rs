@@ -8,8 +8,8 @@ use crate::command::{BrokerRegistration, CoreMove};
 use crate::features::MetadataLevel;
 use crate::image::{Broker, BrokerId, ClusterImage, CoreIndex, Topic};
 use crate::outcome::{CommandError, Outcome};
-use crate::placement;
 use crate::record::RecordKind;
+use crate::{placement, unsynced};
 
 /// Registers a broker that has started. What it led before it leads again under a new leader epoch
 /// once it is alive, unless another in-sync replica took over.
@@ -37,8 +37,10 @@ pub(super) fn register(image: &mut ClusterImage, registration: &BrokerRegistrati
         rack: registration.rack.clone(),
         settings,
     };
+    let previous = image.clone();
     image.brokers.insert(id, Arc::new(broker));
     if let Some(before) = before {
+        unsynced::note_durable_topics(image, &previous);
         reconsider_all(image, Some(Restart { broker: id, is_clean: registration.is_clean }));
         if before.core_count != registration.core_count {
             spread_over_cores(image, id, registration.core_count);
@@ -133,9 +135,12 @@ pub(super) fn unregister(image: &mut ClusterImage, id: BrokerId) -> Outcome {
     if image.is_live(id) {
         return refused(format!("Broker {} is alive; stop it first", id.0));
     }
+    let before = image.clone();
     image.brokers.remove(&id);
     image.broker_configs.remove(&Some(id));
     image.records.remove(RecordKind::BROKER_MODES, &id.0.to_be_bytes());
+    unsynced::forget_broker(image, id);
+    unsynced::note_durable_topics(image, &before);
     if image.metadata_level() >= MetadataLevel::V2 {
         // Its `min.insync.replicas` may have been the highest, on which the ELRs rely.
         reconsider_all(image, None);

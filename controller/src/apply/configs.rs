@@ -7,6 +7,7 @@ use crate::command::{ConfigAlteration, ConfigChange, ConfigResource};
 use crate::features::MetadataLevel;
 use crate::image::ClusterImage;
 use crate::outcome::CommandError;
+use crate::unsynced;
 
 /// Alters each resource by itself, and holds the elections that the new settings call for.
 pub(super) fn alter_all(
@@ -14,7 +15,7 @@ pub(super) fn alter_all(
     alterations: &[ConfigAlteration],
 ) -> Vec<Result<(), CommandError>> {
     let mut results = Vec::with_capacity(alterations.len());
-    let mut needs_elections = false;
+    let (before, mut needs_elections) = (image.clone(), false);
     for alteration in alterations {
         let result = alter(image, alteration);
         let keys = alteration.changes.iter().map(ConfigChange::key);
@@ -24,6 +25,7 @@ pub(super) fn alter_all(
         let is_due =
             results.len() == alterations.len() || image.metadata_level() < MetadataLevel::V2;
         if is_due && std::mem::take(&mut needs_elections) {
+            unsynced::note_durable_topics(image, &before);
             elections::reconsider_all(image, None);
         }
     }

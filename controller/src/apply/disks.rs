@@ -10,7 +10,7 @@ use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition};
 use crate::leader_election;
 use crate::outcome::Outcome;
-use crate::replica_fault::{FaultReport, LeaderTransfer, ReplicaRelease, successor};
+use crate::replica_fault::{FaultReport, LeaderTransfer, ReplicaRelease, is_offline, successor};
 
 /// Records the faults of a core, and removes its faulty replicas from their ISRs. They have lost no
 /// record for good, so they join the ELR like the replicas of a fenced broker.
@@ -29,15 +29,17 @@ pub(super) fn report_faults(image: &mut ClusterImage, report: &FaultReport) -> O
     Outcome::Done
 }
 
-/// Removes replicas from the ISR and the ELR wherever another replica stays in one of them.
+/// Removes replicas from the ISR and the ELR wherever another one stays that is not offline.
 ///
 /// From metadata level 3 on it starts a new leader epoch. Otherwise a delayed proposal or
 /// acknowledgement could bring a replica into the ISR after it has deleted its log.
 pub(super) fn release(image: &mut ClusterImage, release: &ReplicaRelease) -> Outcome {
     let has_other = |id: &PartitionId| {
         elections::find(image, *id).is_ok_and(|(topic, index)| {
-            let Partition { isr, elr, .. } = &topic.partitions[index];
-            isr.iter().chain(elr).any(|&other| other != release.broker)
+            let partition = &topic.partitions[index];
+            let mut others = partition.isr.iter().chain(&partition.elr);
+            others
+                .any(|&other| other != release.broker && !is_offline(image, *id, partition, other))
         })
     };
     let released: Vec<_> = release.partitions.iter().copied().filter(has_other).collect();

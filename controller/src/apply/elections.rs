@@ -11,6 +11,7 @@ use crate::image::{BrokerId, ClusterImage, Partition, Topic};
 use crate::leader_election::{self, Brokers, Rules};
 use crate::log_ends::has_outdated_isr;
 use crate::outcome::CommandError;
+use crate::unsynced::is_unsynced;
 
 /// Settings of topics by which elections are decided.
 const DECIDING: [&str; 3] =
@@ -68,15 +69,25 @@ impl Brokers for Electorate<'_> {
 
 /// Returns the rules for a partition of `topic`.
 pub(super) fn rules(image: &ClusterImage, topic: &Topic, partition: &Partition) -> Rules {
-    let survives_crash = image.is_durable(topic);
+    let is_durable = image.is_durable(topic);
+    let mut unsynced = partition
+        .isr
+        .iter()
+        .chain(&partition.elr)
+        .filter(|broker| is_unsynced(image, **broker, topic.id));
+    let has_unsynced_isr = unsynced.clone().any(|broker| partition.isr.contains(broker));
+    // A broker epoch is the version of the command that registers it.
+    let is_restarting = |id: &BrokerId| {
+        image.broker(*id).is_some_and(|it| it.epoch.unsigned_abs() == image.version())
+    };
     let all_know_it = || image.brokers().all(|broker| broker.settings.contains_key(BEGAN));
     Rules {
         min_in_sync: image.min_in_sync_of(topic, partition),
         // From level 2 on, `unclean.rs` compares the logs first.
         allow_unclean: image.metadata_level() < MetadataLevel::V2
             && image.allows_unclean_leader(topic),
-        survives_crash,
-        waits_for_eligible: !survives_crash && all_know_it(),
+        survives_crash: is_durable && !unsynced.any(is_restarting),
+        waits_for_eligible: (!is_durable || has_unsynced_isr) && all_know_it(),
         retains_eligible: image.metadata_level() >= MetadataLevel::V3,
     }
 }

@@ -9,6 +9,7 @@ use crate::image::{BrokerId, ClusterImage, Partition, Replica, Topic};
 use crate::leader_election;
 use crate::outcome::CommandError;
 use crate::placement::CoreLoads;
+use crate::replica_fault::is_offline;
 
 /// Starts, changes or cancels reassignments; each partition has its own result.
 pub(super) fn reassign_all(
@@ -105,8 +106,16 @@ fn check_clean(
     };
     let needs_elr = !after.isr.iter().any(is_trusted);
     let loses_elr = needs_elr && after.elr.is_empty() && !before.elr.is_empty();
+    let id = PartitionId { topic: topic.id, partition: asked.partition };
+    // A replica that is down or offline may have lost its disk.
+    let is_certain = |broker: &BrokerId| {
+        image.is_live(*broker) && !is_offline(image, id, before, *broker) && is_trusted(broker)
+    };
+    let may_lose_last = image.metadata_level() >= MetadataLevel::V4
+        && before.isr.iter().chain(&before.elr).any(|broker| !after.is_on(*broker))
+        && !after.isr.iter().chain(&after.elr).any(is_certain);
     let is_refused = if image.metadata_level() >= MetadataLevel::V2 {
-        (loses_isr || loses_elr) && !image.allows_unclean_leader(topic)
+        (loses_isr || loses_elr || may_lose_last) && !image.allows_unclean_leader(topic)
     } else {
         loses_isr
     };

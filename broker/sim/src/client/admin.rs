@@ -6,9 +6,11 @@ use ringlane_wire::messages::alter_partition_reassignments::{
 };
 use ringlane_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use ringlane_wire::messages::describe_quorum::{PartitionData, TopicData};
+use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use ringlane_wire::messages::{
     AddRaftVoterRequest, AlterPartitionReassignmentsRequest, DeleteRecordsRequest,
-    DescribeQuorumRequest, ElectLeadersRequest, RemoveRaftVoterRequest,
+    DescribeQuorumRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
+    RemoveRaftVoterRequest,
 };
 use ringlane_wire::{ErrorCode, Uuid};
 
@@ -38,6 +40,24 @@ pub async fn delete_records(
     let result = &decode::<DeleteRecordsRequest<'_>>(&frame).topics[0].partitions[0];
     check(result.error_code)?;
     Ok(result.low_watermark)
+}
+
+/// Changes settings of a topic.
+pub(crate) async fn configure(
+    client: &mut Client,
+    topic: &str,
+    settings: &[(&str, &str)],
+) -> Result<(), Failure> {
+    let configs = settings.iter().map(|&(name, value)| AlterableConfig {
+        name,
+        config_operation: 0,
+        value: Some(value),
+    });
+    let configs = configs.collect();
+    let resources = vec![AlterConfigsResource { resource_type: 2, resource_name: topic, configs }];
+    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+    let frame = client.ask(&request).await?;
+    check(decode::<IncrementalAlterConfigsRequest<'_>>(&frame).responses[0].error_code)
 }
 
 /// Starts, changes or cancels reassignments.

@@ -1,4 +1,4 @@
-//! An operator who moves partitions between brokers, chooses their leaders and changes voters.
+//! An operator who moves partitions between brokers, chooses leaders, changes voters and settings.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -72,6 +72,21 @@ async fn reassign_some(
         admin::elect_preferred_leaders(client).await?;
     }
     Ok(())
+}
+
+/// Switches `ringlane.durable` of the topics that were created without it. The audit keeps taking
+/// them for topics that a power cut may cost records.
+pub(super) async fn change_durability(work: Work, mut client: Client, mut rng: Rng) {
+    let topics: Vec<_> = work.topics.iter().filter(|topic| !topic.durable).collect();
+    while !topics.is_empty() && !work.is_stopping() {
+        pause(&client, &mut rng, work.poll_ms(2_000)).await;
+        let topic = &topics[rng.below(topics.len() as u64) as usize].name;
+        let settings = [("ringlane.durable", if rng.one_in(2) { "true" } else { "false" })];
+        match admin::configure(&mut client, topic, &settings).await {
+            Ok(()) => coverage::count(Fault::DurabilityChange),
+            Err(failure) => retry_after(&mut client, &failure, "changing durability").await,
+        }
+    }
 }
 
 /// Makes `node` the leader of every partition that it has a replica of.

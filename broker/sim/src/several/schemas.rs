@@ -10,14 +10,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::{Reactor, Rng};
-use ringlane_wire::messages::IncrementalAlterConfigsRequest;
-use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::secured::Security;
 use super::{Brokers, SYNC_MAX};
-use crate::client::{Client, Failure, check, decode};
+use crate::client::admin::configure;
+use crate::client::{Client, Failure};
 use crate::workload::Work;
 
 const WRITERS: usize = 3;
@@ -42,23 +41,6 @@ pub(super) fn open(reactor: &Reactor, host: IpAddr) -> Browser {
 /// Returns the request for a schema that differs from those of other names.
 pub(super) fn schema(name: &str) -> Value {
     json!({ "schema": json!({ "type": "fixed", "name": name, "size": 1 }).to_string() })
-}
-
-pub(super) async fn configure(
-    client: &mut Client,
-    topic: &str,
-    settings: &[(&str, &str)],
-) -> Result<(), Failure> {
-    let configs = settings.iter().map(|&(name, value)| AlterableConfig {
-        name,
-        config_operation: 0,
-        value: Some(value),
-    });
-    let configs = configs.collect();
-    let resources = vec![AlterConfigsResource { resource_type: 2, resource_name: topic, configs }];
-    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-    let frame = client.ask(&request).await?;
-    check(decode::<IncrementalAlterConfigsRequest<'_>>(&frame).responses[0].error_code)
 }
 
 /// Makes compaction purge tombstones within a second.

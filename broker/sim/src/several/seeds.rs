@@ -221,6 +221,10 @@ fn start_operators(
             move_logs(work, client, rng, directories.clone())
         });
     }
+    if faults.contains(&Fault::DurabilityChange) {
+        let own = Rng::new(brokers.simulation.seed() ^ 0x64_7572_6162_6c65);
+        work.spawn(brokers, "durability".into(), own, operator::change_durability);
+    }
     if faults.contains(&Fault::Reassignment) {
         let (nodes, replicas_min) = (brokers.nodes(), if can_miss_one { 2 } else { 1 });
         work.spawn(brokers, "operator".into(), reassignments, move |work, client, rng| {

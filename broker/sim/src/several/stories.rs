@@ -44,6 +44,7 @@ mod secured_listeners;
 mod stalled_producer;
 mod streams_groups;
 mod tiered;
+mod topic_becomes_durable;
 mod transaction_markers;
 mod wrong_directory;
 

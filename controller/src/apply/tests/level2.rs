@@ -2,6 +2,7 @@
 
 mod electable;
 mod level3;
+mod level4;
 mod recovered;
 mod settings;
 

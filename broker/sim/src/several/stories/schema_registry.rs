@@ -14,8 +14,9 @@ use ringlane_wire::messages::{DescribeConfigsRequest, MetadataRequest};
 use serde_json::{Value, json};
 
 use super::{TOPIC, create};
+use crate::client::admin::configure;
 use crate::client::{Acks, Failure, ProduceSpec, batch_of, decode};
-use crate::several::schemas::{self, configure, schema};
+use crate::several::schemas::{self, schema};
 use crate::several::secured::Security;
 use crate::several::{Brokers, guarded};
 

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{AFTER_CRASH, AFTER_STOP, BEGAN, BalanceStep, Transition};
 
-fn restart(cluster: &mut Cluster, broker: i32, is_clean: bool) {
+pub(super) fn restart(cluster: &mut Cluster, broker: i32, is_clean: bool) {
     let Command::RegisterBroker(plain) = registration(broker, 2) else { unreachable!() };
     let began = if is_clean { AFTER_STOP } else { AFTER_CRASH };
     let settings = [(BEGAN.to_owned(), began.to_owned())].into();
@@ -11,7 +11,7 @@ fn restart(cluster: &mut Cluster, broker: i32, is_clean: bool) {
 }
 
 /// Broker 1 was the last in sync and has lost its page cache. Broker 2 has all records and is down.
-fn in_doubt(level: MetadataLevel) -> Cluster {
+pub(super) fn in_doubt(level: MetadataLevel) -> Cluster {
     let mut cluster = Cluster::new(&[1, 2]);
     cluster.apply(Extension::finalize(level));
     (1..=4).for_each(|broker| restart(&mut cluster, broker, true));

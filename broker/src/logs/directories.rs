@@ -123,6 +123,24 @@ impl LogDirectories {
         self.remember_others(&ids | &before).await
     }
 
+    /// Adds the missing directories that only the cluster's metadata remembers: the first one
+    /// lists the others, and may itself have been replaced or removed from `log.dirs`. If all are
+    /// new, every log that is absent is reported as lost instead.
+    async fn note_recorded(
+        &mut self,
+        shard: &Shard,
+        image: &ClusterImage,
+    ) -> Result<(), StartError> {
+        let recorded = Generations::recorded(image, shard.broker()).ids();
+        let absent = &recorded - &self.open.iter().map(OpenDirectory::id).collect();
+        if absent.is_subset(&self.missing) || absent == recorded {
+            return Ok(());
+        }
+        self.missing.extend(absent);
+        shard.logs.dirs.borrow_mut().note_missing();
+        self.remember_others(&self.first().meta().other_directory_ids | &self.missing).await
+    }
+
     /// Gives up missing directories once no partition depends on them, or the operator accepts the
     /// loss. A replaced disk and one that is not mounted look the same.
     async fn give_up_missing(&mut self, shard: &Shard) -> Result<(), StartError> {
@@ -174,6 +192,7 @@ impl LogDirectories {
         shard: &Rc<Shard>,
         image: &ClusterImage,
     ) -> Result<(), StartError> {
+        self.note_recorded(shard, image).await?;
         for at in 0..self.open.len() {
             if let Err(error) = look(shard, &mut self.open[at]).await {
                 go_offline(shard, self.open[at].index, &error.to_string()).await;

@@ -30,7 +30,7 @@ use crate::cluster::{self, features, preferred_leaders};
 use crate::config::BrokerConfig;
 use crate::connection::listener;
 use crate::logs::directories::LogDirectories;
-use crate::logs::disks::{self, generations};
+use crate::logs::disks::{self, generations, inventory};
 use crate::logs::metadata_dir::{self, refuse_a_new_place};
 use crate::logs::{compaction, full_disk, high_watermarks, relocation, retention, scrub};
 use crate::markers::effects;
@@ -269,6 +269,8 @@ impl Broker {
         waiting::on_disks(shard, "to open the logs", opened).await;
         // First: the journals say to the next start that all losses of before are known.
         waiting::on_controller(shard, "to report lost logs", report_lost(shard, &controller))
+            .await?;
+        waiting::on_controller(shard, "to report corrupt logs", inventory::withdraw_corrupt(shard))
             .await?;
         directories.begin_writing(shard).await?;
         if !is_cluster {

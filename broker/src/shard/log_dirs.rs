@@ -101,6 +101,11 @@ impl LogDirs {
         self.all[index].offline.is_none()
     }
 
+    /// Like [`Self::is_online`], for the directory at `path`.
+    pub(crate) fn is_path_online(&self, path: &Path) -> bool {
+        self.all.iter().any(|dir| dir.path == path && dir.offline.is_none())
+    }
+
     /// Why the broker cannot go on: no directory is left, or not the one with the controller's data (as in Kafka).
     pub(crate) fn fatal(&self) -> Option<String> {
         let reason = |dir: &LogDir| dir.offline.clone();

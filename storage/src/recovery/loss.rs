@@ -47,7 +47,7 @@ impl Recovered {
     }
 
     /// Returns whether the operator accepts the loss of journal entries.
-    pub(crate) fn accepts_loss(&self) -> bool {
+    pub fn accepts_loss(&self) -> bool {
         self.accepts_loss
     }
 

@@ -20,6 +20,7 @@ mod follower_catches_up;
 mod groups_go_on;
 mod internal_topics_grow;
 mod killed_while_it_founds;
+mod last_replica_loses_records;
 mod leader_is_cut_off;
 mod leader_is_killed;
 mod lost_disk;

@@ -5,7 +5,7 @@
 //! number advances at startup, at a clean shutdown, when another broker comes or goes, and when a
 //! replica leaves an ISR of this broker: from then on it may have records that the other lacks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -42,6 +42,10 @@ impl Generations {
             Some((TopicId(*entry.first_chunk()?), u64::from_be_bytes(*entry.last_chunk()?)))
         };
         Self(entries.filter_map(decode).collect())
+    }
+
+    pub(crate) fn ids(&self) -> BTreeSet<TopicId> {
+        self.0.keys().copied().collect()
     }
 
     /// Returns whether a directory with the generation `found` may lack records. One that the
@@ -142,8 +146,10 @@ async fn advance(shard: &Rc<Shard>, directories: &Directories) -> bool {
     let (disk, text) = (shard.reactor.disk(), format!("{}\n", image.version()));
     for (id, path) in directories {
         let generation = generations.0.entry(*id).or_default();
-        // A full or failed directory keeps its generation.
-        if disk.replace(&path.join(FILE_NAME), text.as_bytes()).await.is_ok() {
+        // A full or failed directory keeps its generation. Its logs may be created in another one,
+        // whose generation must then be higher.
+        let is_online = shard.logs.dirs.borrow().is_path_online(path);
+        if is_online && disk.replace(&path.join(FILE_NAME), text.as_bytes()).await.is_ok() {
             *generation = image.version();
         }
     }

@@ -3,6 +3,8 @@
 //! created, so a crash at any point leaves the same evidence for the next startup.
 
 use std::collections::BTreeSet;
+use std::future::ready;
+use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
@@ -34,7 +36,8 @@ pub(crate) enum Withdrawal {
     UnlessLast,
 }
 
-/// Withdraws the replicas in directories that are old copies.
+/// Withdraws the replicas in directories that are old copies, or that start without their journal.
+/// The operator has then accepted the loss of this copy, not of the other replicas.
 ///
 /// # Errors
 /// When the controller has failed.
@@ -47,11 +50,12 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
     let mut keys = Vec::new();
     for open in all {
         let is_new = open.generation == 0 && (are_current || open.found.partitions.is_empty());
-        if is_new || !recorded.is_stale(open.id(), open.generation) {
+        let is_old_copy = !is_new && recorded.is_stale(open.id(), open.generation);
+        if !is_old_copy && !open.recovered.accepts_loss() {
             continue;
         }
         let logs = logs_in(&open.found, &image);
-        if !logs.is_empty() {
+        if is_old_copy && !logs.is_empty() {
             warn!(
                 "the log directory {} is an old copy: its replicas catch up before they lead, and \
                  partitions without another replica lack the records written since",
@@ -65,6 +69,18 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
         }
     }
     withdraw(shard, &keys, Withdrawal::Stale).await.map(drop)
+}
+
+/// Withdraws the replicas whose logs startup found corrupt, unless they are the last. An operator
+/// may truncate such a log to bring it back, and it must not overrule a complete one then.
+///
+/// # Errors
+/// When the controller has failed.
+pub(crate) async fn withdraw_corrupt(shard: &Rc<Shard>) -> Result<(), StartError> {
+    let corrupt = |shard: &Rc<Shard>| ready(shard.logs.disks.select(|health| health.is_corrupt));
+    let all = shard.router.call_all(shard, corrupt).await.into_iter().flatten();
+    let keys: Vec<PartitionKey> = all.map(|(key, _)| key).collect();
+    withdraw(shard, &keys, Withdrawal::UnlessLast).await.map(drop)
 }
 
 /// Returns this broker's replicas whose logs are in none of the directories.

@@ -29,7 +29,10 @@ pub(crate) async fn run(shard: &Rc<Shard>) {
         for (key, health) in shard.logs.disks.select(|h| h.fault.is_some() && h.repairs.is_due(now))
         {
             Repair { shard, client: &client, key, health }.attempt().await;
-            shard.logs.disks.watch(key, |health| _ = health.repairs.attempted(shard.reactor.now()));
+            shard.logs.disks.watch(key, |health| {
+                health.is_being_replaced = false;
+                health.repairs.attempted(shard.reactor.now());
+            });
         }
     }
 }
@@ -174,6 +177,7 @@ impl Repair<'_> {
     async fn release(&self, verified: Peer<'_>) -> Option<()> {
         let still_leads = || self.healthy_leader().filter(|now| now.broker == verified.broker);
         still_leads()?;
+        self.shard.logs.disks.watch(self.key, |health| health.is_being_replaced = true);
         if let Some(partition) = self.shard.partitions.find(self.key) {
             partition.set_unfit(true);
         }

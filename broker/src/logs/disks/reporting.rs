@@ -73,21 +73,21 @@ fn assess_all(shard: &Shard, image: &ClusterImage) -> Vec<(PartitionId, ReplicaF
     let (mut faults, mut changes) = (Vec::new(), Vec::new());
     shard.logs.disks.watched.borrow_mut().retain(|&key, health| {
         if !state_of(image, key).is_some_and(|state| state.is_on(shard.broker())) {
-            // The replica may return before its log is deleted, and nothing else would resume it.
-            if let Some(partition) = shard.partitions.find(key) {
-                partition.set_unfit(false);
-            }
-            return false;
+            // The replica may return before its log is deleted, and storage reports a fault once.
+            health.fault = None;
+            return shard.partitions.find(key).is_some() || shard.partitions.is_offline(key);
         }
         let fault = assess(shard, key, health);
         if std::mem::replace(&mut health.fault, fault) != fault {
             changes.push((key, fault));
         }
         if let Some(partition) = shard.partitions.find(key) {
-            partition.set_unfit(fault.is_some_and(|f| must_pause(image, key, shard.broker(), f)));
+            let is_paused = fault.is_some_and(|it| must_pause(image, key, shard.broker(), it));
+            partition.set_unfit(is_paused || health.is_being_replaced);
         }
         faults.extend(fault.map(|fault| (id_of(key), fault)));
-        if fault.is_some() || health.writes.is_present() || health.reads.is_present() {
+        let has_symptom = health.writes.is_present() || health.reads.is_present();
+        if fault.is_some() || has_symptom || health.is_being_replaced {
             health.faulty_at = Some(now);
         }
         now < *health.faulty_at.get_or_insert(now) + PROBATION

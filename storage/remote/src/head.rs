@@ -131,6 +131,9 @@ impl Head {
         let last = self.end.plus(-1);
         let local = Some(log.epoch_at(last)).filter(|epoch| *epoch != LeaderEpoch::NONE);
         let epochs = local.zip(self.epoch_at(last));
-        log.log_end().offset() >= self.end && epochs.is_none_or(|(local, remote)| local == remote)
+        // A copy of a compacted log takes an epoch to begin at its first surviving batch.
+        let may_be_in_gap = last < log.compacted_end();
+        let agrees = |(local, remote)| local == remote || may_be_in_gap && local < remote;
+        log.log_end().offset() >= self.end && epochs.is_none_or(agrees)
     }
 }

@@ -297,6 +297,28 @@ fn a_log_with_other_records_at_the_uploaded_end_does_not_continue_the_head() {
 }
 
 #[test]
+fn a_copy_whose_epoch_begins_after_a_gap_continues_the_head() {
+    simulate(async |reactor| {
+        let mut replica = Replica::new(&reactor, 100).await;
+        replica.append([1], 1).await;
+        replica.epoch = LeaderEpoch(1);
+        replica.append([2], 1).await;
+        replica.archive().await.unwrap();
+        replica.append([3], 1).await;
+        let log = &replica.log;
+        let last = log.read(Offset(4), 1, NO_LIMIT, true).await.unwrap();
+        // As a follower copies it after compaction has removed the offsets 2 and 3.
+        log.truncate_to(Offset(2)).await.unwrap();
+        log.inherit_compaction(Offset(4), Offset::ZERO).await.unwrap();
+        log.append(&mut last.batches.concat(), replica.epoch, Origin::Replication, 0)
+            .await
+            .unwrap();
+        assert_eq!(log.epoch_at(Offset(3)), LeaderEpoch(0));
+        assert!(replica.head.borrow().is_continued_by(log));
+    });
+}
+
+#[test]
 fn damaged_and_missing_objects_are_named_and_never_served() {
     simulate(async |reactor| {
         let replica = Replica::new(&reactor, 100).await;

@@ -432,6 +432,23 @@ impl Log {
         self.0.state.borrow().cleaning.compacted.end.min(self.log_end().offset())
     }
 
+    /// Returns the offset before which records have caused the removal of others, here or in the
+    /// log that this one was copied from. A log that ends before it is an incomplete copy: it lacks
+    /// records, and those that replaced them.
+    pub fn required_end(&self) -> Offset {
+        self.0.state.borrow().cleaning.compacted.required_end()
+    }
+
+    /// Declares, durably, that an incomplete copy will get no records of its source from `end` on.
+    /// Every other replica then counts as having missed a purge, because it may have records that
+    /// this log lacks.
+    ///
+    /// # Errors
+    /// The disk's, or `Offline`.
+    pub async fn abandon_copy(&self, end: Offset) -> Result<(), StorageError> {
+        compacted::abandon_copy(self, end).await
+    }
+
     /// Raises [`Log::compacted_end`] and [`Log::purged_end`], durably, before this log copies one
     /// that compaction has changed so far.
     ///
@@ -520,12 +537,18 @@ impl Log {
     }
 
     /// Empties the log as [`Log::restart_at`] does, at any `offset`. After a crash or an error the
-    /// log is as before, or empty at another offset and without epochs.
+    /// log is as before, or empty at `offset`, or has an [unfinished reset](Log::unfinished_reset).
     ///
     /// # Errors
     /// As [`Log::truncate_to`].
     pub async fn reset_to(&self, offset: Offset) -> Result<(), StorageError> {
         restart::reset_to(self, offset).await
+    }
+
+    /// Returns the target of a [`Log::reset_to`] that was interrupted after it had emptied the log.
+    /// The log's offsets mean nothing until that call is repeated.
+    pub fn unfinished_reset(&self) -> Option<Offset> {
+        restart::unfinished_reset(self)
     }
 
     /// Removes the segments that the log's settings no longer want: too old, beyond the size, or

@@ -28,7 +28,8 @@ pub(crate) fn run_seeds(
     assert!(total.failed.is_empty(), "{total}");
 }
 
-fn range(count: u64) -> (u64, u64) {
+/// Returns the first seed and the end: `count` of them, unless the environment asks for others.
+pub(crate) fn range(count: u64) -> (u64, u64) {
     let number = |name: &str| {
         let text = env::var(name).ok()?;
         Some(text.parse::<u64>().unwrap_or_else(|_| panic!("{name}={text}: must be a number")))

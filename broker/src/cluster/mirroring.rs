@@ -83,7 +83,7 @@ async fn truncate(shard: &Shard, partition: &Partition, end: Offset) -> Result<(
     );
     let log = &partition.log;
     // Earlier records may have been removed in favour of those that go. All is copied again then.
-    let is_intact = end >= log.compacted_end().max(log.log_start().offset());
+    let is_intact = end >= log.required_end().max(log.log_start().offset());
     let reset = Alignment::Reset { start: Offset::ZERO, purged_end: Offset::ZERO };
     let alignment = if is_intact { Alignment::Truncate(end) } else { reset };
     partition.align(alignment).await.map_err(|error| error.to_string())

@@ -23,6 +23,7 @@ mod recreating;
 mod remote_heads;
 mod roles;
 pub(crate) mod topic_creation;
+mod unfinished_resets;
 mod unsynced;
 
 use std::rc::Rc;

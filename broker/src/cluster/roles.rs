@@ -6,8 +6,9 @@ use std::sync::Arc;
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::Queue;
+use tracing::warn;
 
-use super::remote_heads;
+use super::{mirroring, remote_heads, unfinished_resets};
 use crate::coordinator::{
     OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, group_config, group_metadata,
     transaction_config,
@@ -76,10 +77,13 @@ pub(super) fn take_role(
     topic: &Topic,
     partition: &Rc<Partition>,
 ) {
-    if partition.is_being_cut() || !super::mirroring::admit(shard, image, partition) {
+    let Some(state) = topic.partition(partition.key.1) else { return };
+    if partition.is_being_cut()
+        || !unfinished_resets::admit(partition, state.leader_epoch)
+        || !mirroring::admit(shard, image, partition)
+    {
         return take_role_later(shard, partition.clone());
     }
-    let Some(state) = topic.partition(partition.key.1) else { return };
     // A replica that is about to change cores neither leads nor follows on the old one.
     let here = shard.reactor.shard().0;
     let has_moved = state.core_on(shard.broker()).is_some_and(|core| core.0 != here);
@@ -95,9 +99,28 @@ pub(super) fn take_role(
     }
     if partition.update(assignment) {
         replication::await_followers(shard, image, partition);
+        abandon_copy(shard, partition);
         remote_heads::end_uploaded_transactions(shard, partition);
         take_office(shard, image, partition);
     }
+}
+
+/// Records that a replica was elected, uncleanly, before it had copied a compacted log. Its own
+/// records must not count as those that it was waiting for.
+fn abandon_copy(shard: &Shard, partition: &Rc<Partition>) {
+    let end = partition.log.log_end().offset();
+    if !partition.leads() || partition.log.required_end() <= end {
+        return;
+    }
+    let partition = partition.clone();
+    let abandon = async move {
+        // After an error the log counts as incomplete for longer, and followers copy it again.
+        if let Err(error) = partition.log.abandon_copy(end).await {
+            let (topic, partition) = (&partition.topic, partition.key.1.0);
+            warn!(%topic, partition, "cannot record that the log is an incomplete copy: {error}");
+        }
+    };
+    shard.reactor.spawn(Queue::Replication, abandon).detach();
 }
 
 /// Leaves a replica without a role until its log continues the uploaded records.
@@ -116,7 +139,8 @@ fn restart_log(shard: &Rc<Shard>, assignment: Assignment<'_>, partition: Rc<Part
 fn take_role_later(shard: &Rc<Shard>, partition: Rc<Partition>) {
     let task_shard = shard.clone();
     let later = async move {
-        super::mirroring::rewind(&task_shard, &partition).await;
+        unfinished_resets::complete(&task_shard, &partition).await;
+        mirroring::rewind(&task_shard, &partition).await;
         partition.cut_ended().await;
         let image = task_shard.image.current();
         let topic = image.topic_by_id(partition.key.0).filter(|_| !partition.is_gone());

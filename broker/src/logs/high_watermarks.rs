@@ -11,6 +11,7 @@ use ringlane_batch::{Offset, PartitionIndex, TopicId};
 use ringlane_storage::{read_high_watermarks, write_high_watermarks};
 use tracing::warn;
 
+use crate::partition::Partition;
 use crate::shard::{HighWatermarks, Shard};
 
 /// `replica.high.watermark.checkpoint.interval.ms`.
@@ -84,7 +85,10 @@ pub(crate) async fn write(
 /// Returns the marks of the shard's partitions that have replicas elsewhere, with their directories.
 fn of_shard(shard: &Shard) -> BTreeMap<PathBuf, HighWatermarks> {
     let (mut all, mut named) = (BTreeMap::<PathBuf, HighWatermarks>::new(), None);
-    for partition in shard.partitions.all().iter().filter(|p| !p.leads() || p.has_others()) {
+    let is_saved = |partition: &&Rc<Partition>| {
+        (!partition.leads() || partition.has_others()) && partition.log.unfinished_reset().is_none()
+    };
+    for partition in shard.partitions.all().iter().filter(is_saved) {
         let ((id, index), mut directory) = (partition.key, partition.log.directory());
         directory.pop();
         let marks = all.entry(directory.clone()).or_default();

@@ -56,10 +56,13 @@ impl Partition {
     /// Compares a follower's log with this one, and starts its subscription unless one of them has
     /// lost records. `None` when the subscription is rejected without a result.
     pub(crate) fn subscribe(&self, subscriber: Subscriber, log: &LogSummary) -> Option<Divergence> {
+        // Any other replica may have records that an incomplete copy lacks.
+        let missing =
+            Some(self.log.required_end()).filter(|end| *end > self.log.log_end().offset());
         let leader = LeaderLog {
             summary: self.summary(),
             compacted_end: self.log.compacted_end(),
-            purged_end: self.log.purged_end(),
+            purged_end: missing.unwrap_or(self.log.purged_end()),
         };
         let divergence =
             self.with_replicas(|replicas| replicas.subscribe(subscriber, log, &leader));
@@ -257,7 +260,8 @@ impl Partition {
 
     async fn reset(&self, start: Offset, purged_end: Offset) -> Result<(), StorageError> {
         let log = &self.log;
-        if log.log_end().offset() != start || log.size_bytes() > 0 || log.producer_count() > 0 {
+        let has_state = log.producer_count() > 0 || log.required_end() > start.max(purged_end);
+        if log.log_end().offset() != start || log.size_bytes() > 0 || has_state {
             log.reset_to(start).await?;
         }
         log.inherit_compaction(purged_end, purged_end).await

@@ -40,6 +40,8 @@ causes! {
     LogsDisjoint = "logs_disjoint",
     /// The follower has missed tombstones or markers that were purged.
     MissedPurge = "missed_purge",
+    /// The follower was copying a compacted log from another leader, or before a restart.
+    IncompleteCopy = "incomplete_copy",
     /// A follower in the ISR or the ELR lacks committed records.
     FollowerLostRecords = "follower_lost_records",
     /// The leader lacks committed records.

@@ -232,7 +232,9 @@ impl Feed {
                 }
                 if !batches.is_empty() || sent != Some(offsets) {
                     let (high_watermark, log_start) = offsets;
-                    let position = Position { high_watermark, log_start, follows: Some(from) };
+                    // Taken after the read, during which compaction may have replaced a segment.
+                    let (follows, compacted_end) = (Some(from), log.compacted_end());
+                    let position = Position { high_watermark, log_start, follows, compacted_end };
                     frame.push_batches(header, position, batches);
                 }
                 State::Sending { next, sent: Some(offsets) }

@@ -1,5 +1,5 @@
 //! The messages between a follower's shard and a leader's core. A frame holds any number of them.
-//! Version 2 appends fields to those of version 1. `docs/internals/replication.md` has the layout.
+//! Each version appends fields to those before it. `docs/internals/replication.md` has the layout.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex, TopicId};
@@ -10,6 +10,9 @@ use crate::shard::replication::Header;
 
 /// The first version in which messages name log starts and the offset that batches follow.
 pub(super) const V2: u16 = 2;
+
+/// The first version in which batches come with the leader's compacted end.
+const V3: u16 = 3;
 
 /// Stands for an offset that is absent.
 const NO_OFFSET: i64 = -1;
@@ -52,6 +55,8 @@ pub(super) struct Position {
     pub(super) log_start: Offset,
     /// The offset from which the leader read them. Compaction may have left a gap after it.
     pub(super) follows: Option<Offset>,
+    /// Records before this offset may have replaced some that these batches lack.
+    pub(super) compacted_end: Offset,
 }
 
 /// From the leader to the follower.
@@ -65,7 +70,7 @@ pub(super) enum LeaderMessage {
 }
 
 /// Room for a usual message, so that its buffer does not grow field by field.
-const MESSAGE_BYTES: usize = 64;
+const MESSAGE_BYTES: usize = 72;
 
 fn put_header(header: Header, kind: u8, bytes: &mut BytesMut) {
     bytes.reserve(MESSAGE_BYTES);
@@ -151,6 +156,7 @@ impl Reader {
                     high_watermark: self.offset()?,
                     log_start: self.offset()?,
                     follows: self.offset_since_v2()?,
+                    compacted_end: if self.version >= V3 { self.offset()? } else { Offset::ZERO },
                 };
                 let len = self.frame.try_get_u32().ok()? as usize;
                 let batches = (len <= self.frame.len()).then(|| self.frame.split_to(len))?;
@@ -267,6 +273,9 @@ impl LeaderFrame {
         self.open.put_i64(position.high_watermark.0);
         self.open.put_i64(position.log_start.0);
         put_since_v2(position.follows, self.version, &mut self.open);
+        if self.version >= V3 {
+            self.open.put_i64(position.compacted_end.0);
+        }
         self.open.put_u32(len as u32);
         if len > 0 {
             self.parts_len += self.open.len() + len;
@@ -305,7 +314,7 @@ mod tests {
 
     #[test]
     fn follower_messages_read_back_and_a_truncated_frame_is_rejected() {
-        for (version, field_bytes) in [(1, 52), (2, 76)] {
+        for (version, field_bytes) in [(1, 52), (2, 76), (3, 76)] {
             let new = (version >= V2).then_some(Offset(9));
             let epochs = vec![(LeaderEpoch(0), Offset(2)), (LeaderEpoch(3), Offset(12))];
             let log = LogSummary { start: Offset(2), high_watermark: new, end: Offset(40), epochs };
@@ -328,10 +337,12 @@ mod tests {
 
     #[test]
     fn leader_messages_read_back_and_a_truncated_frame_is_rejected() {
-        for (version, field_bytes) in [(1, 62), (2, 86)] {
+        for (version, field_bytes) in [(1, 62), (2, 86), (3, 102)] {
             let follows = (version >= V2).then_some(Offset(9));
             let (log_start, purged_end) = (Offset(1), follows.unwrap_or(Offset::ZERO));
-            let position = Position { high_watermark: Offset(5), log_start, follows };
+            let compacted_end = Offset(if version >= V3 { 4 } else { 0 });
+            let position =
+                Position { high_watermark: Offset(5), log_start, follows, compacted_end };
             let mut frame = LeaderFrame::new(version);
             frame.push_align(header(1), Align { truncate_to: None, log_start, purged_end });
             frame.push_batches(header(1), position, vec!["one".into(), "two".into()]);

@@ -26,6 +26,15 @@ pub(crate) struct Compacted {
 impl Compacted {
     pub(crate) const NOTHING: Self = Self { end: Offset::ZERO, purged_end: Offset::ZERO };
 
+    /// See [`Log::required_end`].
+    pub(crate) fn required_end(self) -> Offset {
+        self.end.max(self.purged_end)
+    }
+
+    fn max(self, other: Self) -> Self {
+        Self { end: self.end.max(other.end), purged_end: self.purged_end.max(other.purged_end) }
+    }
+
     fn parse(text: &[u8]) -> Option<Self> {
         let [end, purged_end] = decode::<2>(text).ok()?.first()?.map(str::parse);
         Some(Self { end: Offset(end.ok()?), purged_end: Offset(purged_end.ok()?) })
@@ -47,28 +56,50 @@ pub(crate) async fn read(disk: &Disk, dir: &Path, log_end: Offset) -> Compacted 
     })
 }
 
-/// Raises both offsets to at least those of `to`, durably. The caller holds `files_mutex`.
+/// Raises both offsets to at least those of `to`, durably. The caller holds `files_mutex`, and
+/// awaits this to its end.
 pub(super) async fn raise(log: &Log, to: Compacted) -> Result<(), StorageError> {
-    let before = log.0.state.borrow().cleaning.compacted;
-    let (end, purged_end) = (before.end.max(to.end), before.purged_end.max(to.purged_end));
-    let after = Compacted { end, purged_end };
-    if after == before {
-        return Ok(());
-    }
+    let before = current(log);
     // Memory first: a follower that subscribes during the write must see the new offsets.
-    log.0.state.borrow_mut().cleaning.compacted = after;
-    let (path, text) =
-        (path(&log.directory()), encode([format!("{end} {purged_end}")].into_iter()));
-    let written = log.0.disk.replace(&path, text.as_bytes()).await;
-    if written.is_err() {
-        log.0.state.borrow_mut().cleaning.compacted = before;
-    }
-    written.map_err(StorageError::io("write", &path))
+    log.0.state.borrow_mut().cleaning.compacted = before.max(to);
+    let written = write(log, before, before.max(to)).await;
+    written.inspect_err(|_| log.0.state.borrow_mut().cleaning.compacted = before)
 }
 
 /// See [`Log::inherit_compaction`].
 pub(super) async fn inherit(log: &Log, from: Compacted) -> Result<(), StorageError> {
+    change(log, |before| before.max(from)).await
+}
+
+/// See [`Log::abandon_copy`].
+pub(super) async fn abandon_copy(log: &Log, end: Offset) -> Result<(), StorageError> {
+    let abandon = |before: Compacted| match before.required_end() > end {
+        true => Compacted { end: before.end.min(end), purged_end: end.plus(1) },
+        false => before,
+    };
+    change(log, abandon).await
+}
+
+/// Changes the file before the memory, so that a call after a cancelled one writes it again.
+async fn change(log: &Log, next: impl FnOnce(Compacted) -> Compacted) -> Result<(), StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
     log.0.state.borrow().takes_entries()?;
-    raise(log, from).await
+    let before = current(log);
+    let after = next(before);
+    write(log, before, after).await?;
+    log.0.state.borrow_mut().cleaning.compacted = after;
+    Ok(())
+}
+
+fn current(log: &Log) -> Compacted {
+    log.0.state.borrow().cleaning.compacted
+}
+
+async fn write(log: &Log, before: Compacted, after: Compacted) -> Result<(), StorageError> {
+    if after == before {
+        return Ok(());
+    }
+    let line = format!("{} {}", after.end, after.purged_end);
+    let (path, text) = (path(&log.directory()), encode([line].into_iter()));
+    log.0.disk.replace(&path, text.as_bytes()).await.map_err(StorageError::io("write", &path))
 }

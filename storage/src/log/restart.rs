@@ -19,6 +19,10 @@ use crate::kafka_files::names::FileKind;
 use crate::recovery::load::remove;
 use crate::segment::Files;
 
+/// Between the two steps of a reset, a log is empty at this offset plus its target. The checkpoint
+/// that empties the log thus also records where it must restart.
+const RESETTING: i64 = 3 << 61;
+
 /// See [`Log::restart_at`].
 pub(crate) async fn restart_at(log: &Log, offset: Offset) -> Result<(), StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
@@ -35,17 +39,26 @@ pub(crate) async fn reset_to(log: &Log, offset: Offset) -> Result<(), StorageErr
     let _append_guard = log.0.append_mutex.lock().await;
     log.0.state.borrow().takes_entries()?;
     let end = log.log_end().offset();
-    if offset > end {
+    // Only the second way deletes the file that has the required end.
+    if offset > end && log.required_end() <= offset {
         return restart(log, offset).await;
     }
     lower_checkpoint(&log.0.disk, &log.directory(), offset).await?;
     // Recovery would take old segments from `offset` on for a part of the new log, so they are
     // removed in a step of their own.
-    restart(log, end.plus(1)).await?;
+    if unfinished_reset(log).is_none() {
+        restart(log, Offset(RESETTING.saturating_add(offset.0)).max(end.plus(1))).await?;
+    }
     remove_other_segments(log).await?;
     restart(log, offset).await?;
     let removed = remove_other_segments(log).await;
     removed.inspect_err(|error| log.go_offline(&error.to_string()))
+}
+
+/// See [`Log::unfinished_reset`].
+pub(crate) fn unfinished_reset(log: &Log) -> Option<Offset> {
+    let (start, end) = (log.log_start().0, log.log_end().0);
+    (start == end && start >= RESETTING).then(|| Offset(start - RESETTING))
 }
 
 /// Makes sure that an empty log has no files but those of its active segment, durably.

@@ -42,6 +42,23 @@ fn a_round_that_ends_during_a_reset_leaves_no_checkpoint() {
 }
 
 #[test]
+fn an_inherited_end_is_durable_although_the_first_attempt_was_cancelled() {
+    let (mut simulation, host) = filled(1, 40, compacted(COMPACTION));
+    simulation.block_on(host, |reactor| async move {
+        let log = open(&reactor, compacted(COMPACTION)).await;
+        let inherit = || log.inherit_compaction(Offset(900), Offset::ZERO);
+        assert!(reactor.timeout(Duration::from_nanos(1), inherit()).await.is_err());
+        inherit().await.expect("a good disk");
+        log.close().await.expect("a good disk");
+        let log = open(&reactor, compacted(COMPACTION)).await;
+        assert_eq!(log.required_end(), Offset(900));
+        log.reset_to(Offset(500)).await.expect("a good disk");
+        log.close().await.expect("a good disk");
+        assert_eq!(open(&reactor, compacted(COMPACTION)).await.required_end(), Offset::ZERO);
+    });
+}
+
+#[test]
 fn a_checkpoint_that_is_unreadable_during_a_reset_does_not_return() {
     let (mut simulation, host) = filled(1, 40, compacted(COMPACTION));
     simulation.block_on(host, |reactor| async move {

@@ -158,7 +158,9 @@ fn crash_during_reset(target: i64, operation: u64, kind: CrashKind) -> bool {
     simulation.block_on(host, move |reactor| async move {
         let log = open(&reactor, small()).await;
         let range = log.log_start().0..log.log_end().0;
-        let is_partial = !is_complete && (range == (0..OLD) || range.is_empty());
+        let emptied_at = log.unfinished_reset().map_or(range.start, |offset| offset.0);
+        let is_emptied = range.is_empty() && emptied_at == target;
+        let is_partial = !is_complete && (range == (0..OLD) || is_emptied);
         assert!(is_partial || range == (target..target + 1), "{range:?} at {operation}");
         assert_eq!(log.epochs().is_empty(), range.is_empty());
         assert_eq!(read_all(&log).await, range.flat_map(replicated).collect::<Vec<u8>>());

@@ -31,7 +31,7 @@ impl Follower {
             }
             (LeaderMessage::Batches(position, mut records), State::Running(from)) => {
                 let appended = match check_position(position, from, partition.log.log_end()) {
-                    Ok(()) => self.append(header, &partition, &mut records).await,
+                    Ok(()) => self.append(header, &partition, position, &mut records).await,
                     Err(error) => Err(error),
                 };
                 match appended {
@@ -50,7 +50,7 @@ impl Follower {
 
     async fn align(self, header: Header, partition: Rc<Partition>, mut align: Align, version: u16) {
         let current = self.following.current(header).filter(|_| follows(&partition, header));
-        let Some(Subscription { must_reset, overlap, .. }) = current else { return };
+        let Some(Subscription { must_reset, was_aligned, overlap, .. }) = current else { return };
         let log = partition.summary();
         if must_reset {
             align.truncate_to = None;
@@ -67,12 +67,18 @@ impl Follower {
         if self.following.current(header).is_none() || !follows(&partition, header) {
             return;
         }
+        let is_trusted = was_aligned || self.is_electable(&partition);
         let alignment = match align.truncate_to {
             None => reset(align, overlap),
             // Retention has outdated the subscription.
             Some(end) if end < log.start => return self.following.end(header, State::New),
             // After an unclean election. Earlier records were removed in favour of those that go.
             Some(end) if end < self.compacted_end(&partition) => return self.discard(header, None),
+            // This leader may lack the records that replaced those which the copy has skipped.
+            Some(end) if end < partition.log.required_end() && !is_trusted => {
+                Cause::IncompleteCopy.emit_for(header.key);
+                return self.discard(header, None);
+            }
             Some(end) => Alignment::Truncate(end),
         };
         if matches!(alignment, Alignment::Reset { .. }) && log.start < log.end {
@@ -98,7 +104,7 @@ impl Follower {
             Alignment::Reset { .. } => align.log_start,
         };
         self.following.change(header, |current| {
-            (current.must_reset, current.overlap) = (false, None);
+            (current.must_reset, current.was_aligned, current.overlap) = (false, true, None);
             if current.state == State::Aligning {
                 current.state = State::Aligned(from);
             }
@@ -106,8 +112,8 @@ impl Follower {
         self.following.ready.mark_ready(header.key);
     }
 
-    /// Returns the offset before which a record may have replaced another one. Leaders do not say
-    /// how far the batches that they send were compacted, so any committed record may have.
+    /// Returns the offset before which a record may have replaced another one. Before version 3,
+    /// leaders did not say how far their batches were compacted, so any committed record may have.
     fn compacted_end(&self, partition: &Partition) -> Offset {
         let log = &partition.log;
         if log.config().compaction.is_some() && !self.is_electable(partition) {
@@ -129,12 +135,17 @@ impl Follower {
         &self,
         header: Header,
         partition: &Partition,
+        position: Position,
         mut records: &mut [u8],
     ) -> Result<(), AppendError> {
         let reactor = &self.shard.reactor;
         // Counted first: the append wakes the task that looks at the throttle.
         if self.is_throttled(partition) {
             self.shard.replication.throttles.received.take(records.len(), reactor.now());
+        }
+        let known = partition.log.log_end().offset().max(partition.log.required_end());
+        if !records.is_empty() && position.compacted_end > known {
+            inherit_compacted_end(partition, position.compacted_end).await?;
         }
         while !records.is_empty() && follows(partition, header) {
             let batch = BatchView::parse(records);
@@ -151,8 +162,7 @@ impl Follower {
             }
             if end < base && batch.leader_epoch() > log.latest_epoch() {
                 // The epoch may have begun inside the gap, which a later comparison must know.
-                let noted = Box::pin(log.inherit_compaction(base, Offset::ZERO)).await;
-                noted.map_err(|error| AppendError::Offline(error.to_string()))?;
+                inherit_compacted_end(partition, base).await?;
                 if !follows(partition, header) {
                     break;
                 }
@@ -222,6 +232,12 @@ impl Follower {
     }
 }
 
+/// Records, durably, that the next batches were compacted with the records before `end`.
+async fn inherit_compacted_end(partition: &Partition, end: Offset) -> Result<(), AppendError> {
+    let inherited = Box::pin(partition.log.inherit_compaction(end, Offset::ZERO)).await;
+    inherited.map_err(|error| AppendError::Offline(error.to_string()))
+}
+
 /// Checks that a message continues the log. A subscription starts at `from`, which is after the log
 /// end only where the leader's log starts inside a batch.
 fn check_position(
@@ -261,7 +277,8 @@ mod tests {
     fn a_message_that_does_not_continue_the_log_is_an_error() {
         let is_taken = |follows, from, log_end| {
             let follows = Some(Offset(follows));
-            let position = Position { high_watermark: Offset(0), log_start: Offset(0), follows };
+            let [high_watermark, log_start, compacted_end] = [Offset::ZERO; 3];
+            let position = Position { high_watermark, log_start, follows, compacted_end };
             check_position(position, Offset(from), LogEndOffset(log_end)).is_ok()
         };
         assert!(is_taken(20, 0, 20) && is_taken(15, 15, 10));

@@ -54,6 +54,8 @@ pub(crate) struct Subscription {
     pub(crate) trimming_from: Option<Offset>,
     /// The log cannot be continued, so the follower subscribes as if it were empty.
     pub(crate) must_reset: bool,
+    /// The log was aligned with this leader's in this epoch.
+    pub(crate) was_aligned: bool,
     /// Base and next offset of a batch of the leader inside which this log ends.
     pub(crate) overlap: Option<(Offset, Offset)>,
     /// Rejections in a row.
@@ -90,6 +92,7 @@ impl Subscription {
             leader_start: Offset::ZERO,
             trimming_from: None,
             must_reset: false,
+            was_aligned: false,
             overlap: None,
             rejections: 0,
         }
@@ -141,10 +144,9 @@ impl Following {
     /// Its successor starts in `state`.
     pub(crate) fn end(&self, header: Header, state: State) {
         self.change(header, |current| {
-            let Subscription { trimming_from, must_reset, overlap, rejections, .. } = *current;
-            let new = Subscription::new(Header { round: self.next_round(), ..header });
-            *current =
-                Subscription { state, trimming_from, must_reset, overlap, rejections, ..new };
+            let header = Header { round: self.next_round(), ..header };
+            let Subscription { ack, is_paused, leader_start, .. } = Subscription::new(header);
+            *current = Subscription { header, state, ack, is_paused, leader_start, ..*current };
             if let State::Backoff(until) = state {
                 self.retries.borrow_mut().insert((until, header.key));
             }

@@ -1,6 +1,8 @@
 //! A scenario for each error branch of replication. Each must reach its branches, and afterwards
 //! every replica must serve the same, complete records.
 
+mod unclean;
+
 use std::ops::Range;
 use std::time::Duration;
 
@@ -12,6 +14,10 @@ use crate::client::{Acks, Client, Failure, Isolation, ProduceSpec, admin, valida
 use crate::coverage::{Coverage, has_reached};
 use crate::several::backups::Backup;
 use crate::several::{Brokers, network, operator};
+use unclean::{
+    incomplete_copy_is_elected, unclean_election_follows_a_crash_in_a_reset,
+    unclean_election_interrupts_a_compacted_copy, unclean_election_truncates_a_compacted_copy,
+};
 
 /// Makes a test of each scenario, and one that fails if a branch has no scenario.
 macro_rules! scenarios {
@@ -39,6 +45,9 @@ scenarios! {
     consumer_is_ahead_of_a_restarted_leader => ["connection_lost"],
     tombstone_is_purged_while_a_follower_is_away => ["missed_purge"],
     unclean_election_truncates_a_compacted_copy => ["logs_diverged"],
+    unclean_election_interrupts_a_compacted_copy => ["incomplete_copy"],
+    incomplete_copy_is_elected => ["missed_purge"],
+    unclean_election_follows_a_crash_in_a_reset => ["missed_purge"],
     retention_overtakes_a_follower => ["offset_out_of_range"],
     leader_cannot_read => ["read_failed"],
     follower_cannot_append => ["append_failed", "replica_unfit"],
@@ -61,6 +70,12 @@ fn run(scenario: fn(u64), causes: &[&str]) {
         scenario(seed);
         causes.iter().for_each(|cause| assert!(has_reached(cause), "seed {seed}: no {cause}"));
     }
+}
+
+struct Record {
+    offset: i64,
+    key: i64,
+    is_tombstone: bool,
 }
 
 /// Three brokers and one partition, whose batches have ten records and fill a segment each.
@@ -93,6 +108,16 @@ impl Scene {
 
     fn put_keys(&mut self, first: i64, value: Option<&'static [u8]>) {
         self.end = 10 + self.brokers.client(move |client| produce(client, Acks::All, first, value));
+    }
+
+    /// Gives up after a second: the partition may be waiting for a replica that is down.
+    fn try_put(&mut self, first: i64, value: Option<&'static [u8]>) {
+        self.brokers.client(async move |client| {
+            let reactor = client.reactor().clone();
+            _ = reactor
+                .timeout(Duration::from_secs(1), produce(client, Acks::All, first, value))
+                .await;
+        });
     }
 
     /// Produces a batch that only the first leader needs to have.
@@ -137,6 +162,10 @@ impl Scene {
 
     /// The offsets and keys that the leader serves.
     fn read(&mut self) -> Vec<(i64, i64)> {
+        self.records().into_iter().map(|record| (record.offset, record.key)).collect()
+    }
+
+    fn records(&mut self) -> Vec<Record> {
         self.brokers.client(async |mut client| insist(&mut client, read).await)
     }
 
@@ -164,13 +193,14 @@ async fn produce(mut client: Client, acks: Acks, first_key: i64, value: Option<&
     insist(&mut client, async |client| client.produce(&spec).await).await
 }
 
-async fn read(client: &mut Client) -> Result<Vec<(i64, i64)>, Failure> {
+async fn read(client: &mut Client) -> Result<Vec<Record>, Failure> {
     let end = client.end_offset(TOPIC, 0).await?;
     let (mut records, mut position) = (Vec::new(), client.start_offset(TOPIC, 0).await?);
     while position < end {
         let fetch = client.fetch_each(Isolation::ReadUncommitted, (TOPIC, 0), position, 0, |one| {
             let key = one.key.and_then(|key| key.try_into().ok()).expect("a key of 8 bytes");
-            records.push((one.offset.0, i64::from_be_bytes(key)));
+            let (offset, key) = (one.offset.0, i64::from_be_bytes(key));
+            records.push(Record { offset, key, is_tombstone: one.value.is_none() });
         });
         position = fetch.await?.next_offset;
     }
@@ -233,44 +263,6 @@ fn tombstone_is_purged_while_a_follower_is_away(seed: u64) {
         scene.wait(Duration::from_secs(3));
     }
     scene.assert_served(20..scene.end);
-}
-
-/// The follower never compacts by itself, but the log that it copied lacks the replaced records.
-fn unclean_election_truncates_a_compacted_copy(seed: u64) {
-    // Five voters, so that two can be down.
-    let mut brokers = Brokers::new(Options::seed(seed), 5);
-    let settings = [
-        "log.segment.bytes=300",
-        "log.cleanup.policy=compact",
-        "log.cleaner.backoff.ms=100",
-        "log.cleaner.min.cleanable.ratio=0.01",
-        "min.insync.replicas=1",
-        "unclean.leader.election.enable=true",
-    ];
-    settings.iter().for_each(|setting| brokers.set(setting));
-    brokers.start();
-    create(&mut brokers, 3);
-    let replicas = brokers.wait_in_sync().remove(0).replicas;
-    let [leader, follower, outdated] = replicas[..] else { panic!("three replicas") };
-    let mut scene = Scene { brokers, leader, follower, end: 0 };
-    for stopped in [follower, outdated] {
-        scene.brokers.stop([stopped]);
-        scene.put_keys(0, Some(b"value"));
-    }
-    while scene.read()[0].0 < 10 {
-        assert!(scene.end < 300, "the first records are never compacted");
-        scene.put();
-        scene.wait(Duration::from_secs(3));
-    }
-    scene.brokers.set("log.cleaner.backoff.ms=600000");
-    scene.brokers.boot(follower);
-    scene.wait(SETTLE);
-    scene.brokers.stop([follower]);
-    scene.brokers.crash(leader, CrashKind::Process);
-    scene.brokers.boot(outdated);
-    scene.wait(SETTLE);
-    assert_eq!(scene.read().len(), 10, "the outdated replica leads");
-    scene.assert_served(0..10);
 }
 
 fn retention_overtakes_a_follower(seed: u64) {

@@ -13,6 +13,7 @@ from common import binary, enter_venv, scratch
 
 API_VERSIONS = 18
 FEATURE = b"ringlane.metadata.version"
+LATEST_LEVEL = 4
 HOLD = "ringlane.metadata.auto.upgrade=false"
 SETTINGS = ["offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
             "group.initial.rebalance.delay.ms=0", "ringlane.shards=2",
@@ -98,17 +99,19 @@ def steps(cluster: Upgraded, old: pathlib.Path) -> Iterator[str]:
         subprocess.run([old, *create], check=True, capture_output=True)
     with contextlib.closing(Load(cluster.bootstrap)) as load:
         load.wait_for_progress()
+        # Releases of level 1 do not list the feature.
+        old_level = max(cluster.level(1), 1)
         cluster.use(binary(), HOLD)
         cluster.roll(load.wait_for_progress)
         cluster.force_snapshot(PLAIN)
-        cluster.wait_for_level(1)
+        cluster.wait_for_level(old_level)
         yield "upgrade with the metadata level held"
         cluster.use(old)
         cluster.roll(load.wait_for_progress)
         yield "roll back"
         cluster.use(binary())
         cluster.roll(load.wait_for_progress)
-        cluster.wait_for_level(3)
+        cluster.wait_for_level(LATEST_LEVEL)
         yield "upgrade; the metadata level rises by itself"
         yield from old_binary_is_refused(cluster, old)
         load.wait_for_progress()

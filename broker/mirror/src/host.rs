@@ -160,6 +160,10 @@ pub(crate) async fn commit(host: &dyn Host, extension: Extension) -> Result<()> 
         Outcome::Refused(CommandError::InvalidUpdateVersion) => {
             Err(Error::unavailable("the mirror was changed at the same time"))
         }
+        // An earlier round's command was applied late. The next round sees whose topic it is.
+        Outcome::Refused(error @ CommandError::TopicAlreadyExists(_)) => {
+            Err(Error::unavailable(error.to_string()))
+        }
         Outcome::Refused(error) => Err(Error::Invalid(error.to_string())),
         _ => Ok(()),
     }

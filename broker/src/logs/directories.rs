@@ -18,6 +18,7 @@ use tracing::{error, warn};
 
 use super::disks::generations::{self, Generations};
 use super::disks::inventory::{self, Withdrawal};
+use super::empty_duplicates;
 use super::misnamed::{is_missing, logs_in, take_misnamed};
 use super::misplaced::moved;
 use super::recovery::{FoundDirectory, OpenDirectory, everywhere};
@@ -201,6 +202,7 @@ impl LogDirectories {
         self.leave_failed(shard);
         self.end_moves(shard).await;
         self.refuse_misnamed(shard, image);
+        empty_duplicates::supersede(shard, image, &mut self.open).await;
         self.place(shard, image);
         let mut recovering = Vec::new();
         for open in &mut self.open {
@@ -327,6 +329,9 @@ impl LogDirectories {
         newest_first.sort_by_key(|open| Reverse(open.generation));
         for open in newest_first {
             for ((id, partition), topic) in logs_in(&open.found, image) {
+                if open.superseded.contains(&(id, partition)) {
+                    continue;
+                }
                 let Some(before) = log_dirs.found((id, partition), open.index) else { continue };
                 let is_older = open.generation < generations[&before];
                 if is_older && !open.found.unnamed.contains(&(topic.clone(), partition)) {

@@ -8,6 +8,7 @@
 pub(crate) mod compaction;
 pub(crate) mod directories;
 pub(crate) mod disks;
+mod empty_duplicates;
 pub(crate) mod full_disk;
 pub(crate) mod high_watermarks;
 pub(crate) mod metadata_dir;

@@ -38,7 +38,7 @@ pub(crate) struct OpenDirectory {
     pub(crate) generation: u64,
     /// Whether the cluster's metadata has exactly that generation for it.
     pub(crate) is_recorded: bool,
-    /// Logs in it that are old copies of logs in another directory.
+    /// Logs in it that are old or empty copies of logs in another directory.
     pub(crate) superseded: BTreeSet<LogKey>,
     /// Logs in it whose partitions have moved to other brokers.
     pub(crate) reassigned: Vec<PartitionDirectory>,
@@ -195,7 +195,10 @@ impl OpenDirectory {
         };
         let with_reason = |found: PartitionDirectory| {
             let path = found.path.display().to_string();
-            (found, format!("{path} is older than the log in another directory: it is set aside"))
+            (
+                found,
+                format!("{path} is superseded by the log in another directory: it is set aside"),
+            )
         };
         self.found.partitions.extract_if(.., is_superseded).map(with_reason).collect()
     }

@@ -7,8 +7,8 @@ use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::bad_disk::put_large;
 use super::{TOPIC, all, create, insist, leader_and_follower};
-use crate::several::Brokers;
 use crate::several::backups::Backup;
+use crate::several::{Brokers, SECOND};
 
 const SETTLE: Duration = Duration::from_secs(5);
 
@@ -41,9 +41,8 @@ fn assert_waits(lose: impl FnOnce(&mut Brokers, i32)) {
 fn its_first_directory_is_removed_from_log_dirs() {
     assert_waits(|brokers, node| {
         let files = Backup::take(brokers, node).0.into_iter();
-        let second = files.filter_map(|(name, bytes)| {
-            Some((name.strip_prefix(crate::several::SECOND)?.to_owned(), bytes))
-        });
+        let second =
+            files.filter_map(|(name, bytes)| Some((name.strip_prefix(SECOND)?.to_owned(), bytes)));
         brokers.member_mut(node).has_second = false;
         Backup(second.collect()).restore(brokers, node);
     });
@@ -75,4 +74,31 @@ fn its_corrupt_log_is_given_up() {
         let file = "/accept-segment-loss";
         Backup([(file.into(), Vec::new())].into()).restore_part(brokers, node, file);
     });
+}
+
+/// The log was created again in the other directory, but the replica to copy has lost its disk.
+#[test]
+fn a_directory_that_returns_has_the_only_records() {
+    let mut brokers = Brokers::new(Options::seed(0), 5);
+    brokers.add_directories();
+    brokers.start();
+    create(&mut brokers, 2);
+    put_large(&mut brokers, 6);
+    let (leader, follower) = leader_and_follower(&mut brokers);
+    let second = brokers.member(leader).second();
+    let moved =
+        brokers.client_of(leader, async move |mut client| client.move_log(TOPIC, 0, &second).await);
+    moved.expect("it can move");
+    brokers.simulation.run_for(SETTLE);
+    brokers.stop([follower]);
+    brokers.lose_disk(follower);
+    for has_second in [false, true] {
+        brokers.stop([leader]);
+        brokers.member_mut(leader).has_second = has_second;
+        brokers.set(&format!("unclean.leader.election.enable={has_second}"));
+        brokers.boot(leader);
+        brokers.simulation.run_for(SETTLE);
+    }
+    brokers.start();
+    assert_eq!(all(&mut brokers).len(), 6);
 }

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{ClusterImage, Topic};
@@ -16,6 +17,8 @@ use crate::coordinator::{
 use crate::partition::{Assignment, Partition};
 use crate::replication;
 use crate::shard::Shard;
+
+const BACKOFF: Duration = Duration::from_secs(1);
 
 /// Takes the roles that `image` gives to the partitions that are open here, and makes it the newest
 /// image of the shard. It skips the partitions that the image does not change.
@@ -112,12 +115,18 @@ fn abandon_copy(shard: &Shard, partition: &Rc<Partition>) {
     if !partition.leads() || partition.log.required_end() <= end {
         return;
     }
-    let partition = partition.clone();
+    let (partition, reactor) = (partition.clone(), shard.reactor.clone());
     let abandon = async move {
-        // After an error the log counts as incomplete for longer, and followers copy it again.
-        if let Err(error) = partition.log.abandon_copy(end).await {
-            let (topic, partition) = (&partition.topic, partition.key.1.0);
-            warn!(%topic, partition, "cannot record that the log is an incomplete copy: {error}");
+        let epoch = partition.leader_epoch();
+        while let Err(error) = partition.log.abandon_copy(end).await
+            && partition.log.is_offline().is_none()
+        {
+            let (topic, index) = (&partition.topic, partition.key.1.0);
+            warn!(%topic, partition = index, "cannot end an incomplete copy, and retries: {error}");
+            reactor.sleep(BACKOFF).await;
+            if !partition.has_led_since(epoch) {
+                return;
+            }
         }
     };
     shard.reactor.spawn(Queue::Replication, abandon).detach();

@@ -222,6 +222,11 @@ impl Partition {
         matches!(&*self.role.borrow(), Role::Leader(_))
     }
 
+    /// Returns whether this replica has led without interruption since `epoch`.
+    pub(crate) fn has_led_since(&self, epoch: LeaderEpoch) -> bool {
+        self.leads() && self.elected.get().0 <= epoch
+    }
+
     /// Returns whether it belongs to a mirror, and so takes no other appends.
     pub(crate) fn is_mirror(&self) -> bool {
         self.access.get() != Access::Writable
@@ -422,7 +427,7 @@ impl Partition {
         epoch: LeaderEpoch,
         acks: Acks,
     ) -> Option<Result<(), Unacknowledged>> {
-        let leads_still = self.leads() && self.elected.get().0 <= epoch;
+        let leads_still = self.has_led_since(epoch);
         if leads_still && self.acknowledged_end(acks) >= end {
             return Some(Ok(()));
         }

@@ -53,16 +53,20 @@ impl Partition {
         self.append_gate.borrow_mut().take_if(|gate| gate.is_clear());
     }
 
+    /// Returns the offset that a follower must have reached to keep its log. If this leader was
+    /// elected as an incomplete copy, any older log may have records that it lacks.
+    pub(crate) fn purged_end(&self) -> Offset {
+        let is_incomplete = self.log.required_end() > self.log.log_end().offset();
+        if is_incomplete { self.elected.get().1.plus(1) } else { self.log.purged_end() }
+    }
+
     /// Compares a follower's log with this one, and starts its subscription unless one of them has
     /// lost records. `None` when the subscription is rejected without a result.
     pub(crate) fn subscribe(&self, subscriber: Subscriber, log: &LogSummary) -> Option<Divergence> {
-        // Any other replica may have records that an incomplete copy lacks.
-        let missing =
-            Some(self.log.required_end()).filter(|end| *end > self.log.log_end().offset());
         let leader = LeaderLog {
             summary: self.summary(),
             compacted_end: self.log.compacted_end(),
-            purged_end: missing.unwrap_or(self.log.purged_end()),
+            purged_end: self.purged_end(),
         };
         let divergence =
             self.with_replicas(|replicas| replicas.subscribe(subscriber, log, &leader));

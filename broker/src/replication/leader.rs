@@ -219,7 +219,7 @@ impl Feed {
         let log = &partition.log;
         let state = match state {
             State::Accepted(truncate_to) => {
-                let (log_start, purged_end) = (log.log_start().offset(), log.purged_end());
+                let (log_start, purged_end) = (log.log_start().offset(), partition.purged_end());
                 frame.push_align(header, Align { truncate_to, log_start, purged_end });
                 State::Aligning(truncate_to.unwrap_or(log_start))
             }

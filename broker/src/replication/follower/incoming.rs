@@ -57,8 +57,9 @@ impl Follower {
         } else if version < V2 {
             align.truncate_to = truncation_of_v1(align, &log, self.is_electable(&partition));
         }
-        // The leader has deleted or compacted the records before these offsets on purpose.
-        let lost_from = align.truncate_to.unwrap_or(align.log_start.max(align.purged_end));
+        // The leader has deleted or compacted the records before these offsets on purpose. An
+        // incomplete copy that leads never had the last record before its purged end.
+        let lost_from = align.truncate_to.unwrap_or(align.log_start.max(align.purged_end.plus(-1)));
         if !must_reset && let Err(error) = truncated::save(&self.shard, &partition, lost_from).await
         {
             let error = format!("cannot save the records that the leader lacks: {error}");

@@ -15,8 +15,9 @@ use crate::coverage::{Coverage, has_reached};
 use crate::several::backups::Backup;
 use crate::several::{Brokers, network, operator};
 use unclean::{
-    incomplete_copy_is_elected, unclean_election_follows_a_crash_in_a_reset,
-    unclean_election_interrupts_a_compacted_copy, unclean_election_truncates_a_compacted_copy,
+    copy_of_an_incomplete_copy_leads, incomplete_copy_is_elected,
+    unclean_election_follows_a_crash_in_a_reset, unclean_election_interrupts_a_compacted_copy,
+    unclean_election_truncates_a_compacted_copy,
 };
 
 /// Makes a test of each scenario, and one that fails if a branch has no scenario.
@@ -47,6 +48,7 @@ scenarios! {
     unclean_election_truncates_a_compacted_copy => ["logs_diverged"],
     unclean_election_interrupts_a_compacted_copy => ["incomplete_copy"],
     incomplete_copy_is_elected => ["missed_purge"],
+    copy_of_an_incomplete_copy_leads => ["missed_purge"],
     unclean_election_follows_a_crash_in_a_reset => ["missed_purge"],
     retention_overtakes_a_follower => ["offset_out_of_range"],
     leader_cannot_read => ["read_failed"],

@@ -138,6 +138,19 @@ pub(super) fn incomplete_copy_is_elected(seed: u64) {
     scene.assert_equal_tables([scene.follower, outdated, scene.leader]);
 }
 
+/// The old leader returns with an empty disk, is there at the election, and leads afterwards.
+pub(super) fn copy_of_an_incomplete_copy_leads(seed: u64) {
+    let (mut scene, outdated) = interrupted_copy(seed);
+    scene.brokers.lose_disk(scene.leader);
+    [scene.leader, scene.follower].into_iter().for_each(|node| scene.brokers.boot(node));
+    scene.wait(2 * SETTLE);
+    scene.brokers.stop([scene.follower]);
+    assert_eq!(scene.read()[0].0, 10, "the new copy leads");
+    scene.brokers.boot(outdated);
+    scene.wait(SETTLE);
+    scene.assert_equal_tables([scene.follower, outdated, scene.leader]);
+}
+
 /// The follower has missed a purge, and is killed between the two steps that empty its log.
 pub(super) fn unclean_election_follows_a_crash_in_a_reset(seed: u64) {
     let (mut scene, outdated) = start(seed, &["log.cleaner.delete.retention.ms=100"]);

@@ -6,7 +6,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use crate::command::PartitionId;
 use crate::image::{BrokerId, ClusterImage, CoreIndex, Partition, Replica, Topic};
 use crate::record::{RecordChange, RecordKind, RecordValue};
-use crate::replica_fault::{ReplicaFault, is_offline};
+use crate::replica_fault::{ReplicaFault, is_intact};
 
 /// How an operator has taken a broker out of service. It outlasts restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -85,9 +85,10 @@ impl BalanceAction {
         let Some(state) = topic.partition(id.partition) else { return false };
         let is_moving_to = |to: &[BrokerId]| state.is_being_reassigned() && state.target() == to;
         let can_drop = |dropped: &[BrokerId]| {
+            let drops_copy = state.isr.iter().chain(&state.elr).any(|it| dropped.contains(it));
             let mut staying = state.isr.iter().filter(|broker| !dropped.contains(broker));
             keeps_isr(image, topic, state, dropped)
-                && staying.any(|broker| !is_offline(image, id, state, *broker))
+                && (!drops_copy || staying.any(|broker| is_intact(image, id, state, *broker)))
         };
         let can_complete = |dropped: &[BrokerId]| {
             dropped.len() == state.removing.len()

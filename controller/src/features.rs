@@ -20,7 +20,7 @@ impl MetadataLevel {
     pub const V2: Self = Self(2);
     /// Adds the commands of the balancer, of mirrors and of tiered storage, and new group types.
     pub const V3: Self = Self(3);
-    /// Distrusts replicas that are down or offline, or crashed before their topic was durable.
+    /// Distrusts replicas that are down or faulty, or crashed before their topic was durable.
     pub const V4: Self = Self(4);
     /// The highest level that this release supports.
     pub const LATEST: Self = Self::V4;

@@ -6,6 +6,7 @@
 //! value  broker epoch i64, then in ascending order: topic id (16), partition i32, fault u8
 //! ```
 
+use ringlane_batch::{PartitionIndex, TopicId};
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::command::PartitionId;
@@ -63,6 +64,16 @@ impl FaultReport {
             partition.is_some_and(|state| successor(image, id, state, self.broker, fault).is_some())
         };
         stored(image, self.owner()) != self.entries() || self.faults.iter().any(can_leave)
+    }
+
+    /// Returns the partitions of the report that this one replaces.
+    pub(crate) fn replaced(&self, image: &ClusterImage) -> Vec<PartitionId> {
+        let id = |entry: &Entry| {
+            let (topic, rest) = entry.split_first_chunk()?;
+            let partition = PartitionIndex(i32::from_be_bytes(*rest.first_chunk()?));
+            Some(PartitionId { topic: TopicId(*topic), partition })
+        };
+        stored(image, self.owner()).iter().filter_map(id).collect()
     }
 
     pub(crate) fn store(&self, image: &mut ClusterImage) {
@@ -130,17 +141,26 @@ pub(crate) fn successor(
     (best_fault < Some(fault)).then_some(if leader == broker { best } else { leader })
 }
 
-/// Returns whether the replica on `broker` is known to be offline, so that its records may be gone.
-/// Below metadata level 4 no decision depends on that.
-pub(crate) fn is_offline(
+/// Returns the fault of the replica on `broker`, for decisions that delete other copies. Below
+/// metadata level 4 they ignore faults.
+pub(crate) fn fault_of(
+    image: &ClusterImage,
+    id: PartitionId,
+    partition: &Partition,
+    broker: BrokerId,
+) -> Option<ReplicaFault> {
+    let replica = partition.replicas.iter().find(|replica| replica.broker == broker)?;
+    ReplicaFault::of(image, id, *replica).filter(|_| image.metadata_level() >= MetadataLevel::V4)
+}
+
+/// Returns whether the replica on `broker` can read all its records, as far as it has reported.
+pub(crate) fn is_intact(
     image: &ClusterImage,
     id: PartitionId,
     partition: &Partition,
     broker: BrokerId,
 ) -> bool {
-    let replica = partition.replicas.iter().find(|replica| replica.broker == broker);
-    let fault = replica.and_then(|replica| ReplicaFault::of(image, id, *replica));
-    fault == Some(ReplicaFault::Offline) && image.metadata_level() >= MetadataLevel::V4
+    fault_of(image, id, partition, broker).is_none_or(|fault| fault == ReplicaFault::Full)
 }
 
 fn key(owner: Replica) -> [u8; 6] {

@@ -23,6 +23,8 @@ use crate::partition::PartitionKey;
 use crate::race::{join_all, race};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
+pub(crate) use reporting::report_at_startup;
+
 /// How often watched replicas are looked at.
 const TICK: Duration = Duration::from_millis(200);
 /// How long the controller may take. An active one that hangs is replaced within this time.

@@ -290,6 +290,8 @@ impl Broker {
         let confirm = cluster::confirm_synced_topics(shard.clone());
         tasks.push(shard.reactor.spawn(Queue::Controller, confirm));
         if is_cluster {
+            waiting::on_controller(shard, "to report faults", disks::report_at_startup(shard))
+                .await;
             liveness::ready(shard).await;
         }
         Ok(Started { directories: Some(directories), _held: None, controller, tasks })

@@ -10,7 +10,9 @@ use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition};
 use crate::leader_election;
 use crate::outcome::Outcome;
-use crate::replica_fault::{FaultReport, LeaderTransfer, ReplicaRelease, is_offline, successor};
+use crate::replica_fault::{
+    FaultReport, LeaderTransfer, ReplicaFault, ReplicaRelease, fault_of, successor,
+};
 
 /// Records the faults of a core, and removes its faulty replicas from their ISRs. They have lost no
 /// record for good, so they join the ELR like the replicas of a fenced broker.
@@ -18,7 +20,11 @@ pub(super) fn report_faults(image: &mut ClusterImage, report: &FaultReport) -> O
     if let Err(error) = brokers::check_epoch(image, report.broker, report.epoch) {
         return Outcome::Refused(error);
     }
+    let were_faulty = report.replaced(image);
     report.store(image);
+    if image.metadata_level() >= MetadataLevel::V4 {
+        were_faulty.into_iter().for_each(|id| reassignment::resume(image, id));
+    }
     for &(id, fault) in &report.faults {
         change(image, id, |image, after| {
             let leader = successor(image, id, after, report.broker, fault)?;
@@ -38,8 +44,10 @@ pub(super) fn release(image: &mut ClusterImage, release: &ReplicaRelease) -> Out
         elections::find(image, *id).is_ok_and(|(topic, index)| {
             let partition = &topic.partitions[index];
             let mut others = partition.isr.iter().chain(&partition.elr);
-            others
-                .any(|&other| other != release.broker && !is_offline(image, *id, partition, other))
+            others.any(|&other| {
+                other != release.broker
+                    && fault_of(image, *id, partition, other) != Some(ReplicaFault::Offline)
+            })
         })
     };
     let released: Vec<_> = release.partitions.iter().copied().filter(has_other).collect();
@@ -89,7 +97,7 @@ fn change(
     let electorate = Electorate { image, restart: None };
     let rules = elections::rules(image, topic, &after);
     if let Some(after) = leader_election::settle(before, after, Some(leader), &electorate, rules) {
-        let after = reassignment::after_election(image, after);
+        let after = reassignment::after_election(image, id, after);
         elections::put(image, id, after);
     }
 }

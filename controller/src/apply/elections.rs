@@ -125,7 +125,7 @@ pub(super) fn reconsider(
         return None;
     }
     let elected = leader_election::reconsider(partition, electorate, rules)?;
-    Some(reassignment::after_election(electorate.image, elected))
+    Some(reassignment::after_election(electorate.image, id, elected))
 }
 
 /// Elects leaders anew wherever the state of brokers or settings asks for it.

@@ -34,16 +34,11 @@ fn alter(
     let partition = &topic.partitions[index];
     check(image, partition, leader, change)?;
     let isr = change.isr.iter().map(|&(broker, _)| broker).collect();
-    let after = reassignment::advance(image, Partition { isr, ..partition.clone() });
+    let after = reassignment::advance(image, change.id, Partition { isr, ..partition.clone() });
     let electorate = Electorate { image, restart: None };
     let rules = elections::rules(image, topic, &after);
     // The end of a reassignment may remove the leader.
-    let keeps_leading = after.isr.contains(&leader);
-    let next = || {
-        let mut replicas = after.replicas.iter().map(|replica| replica.broker);
-        replicas.find(|broker| after.isr.contains(broker) && image.is_eligible(*broker))
-    };
-    let leader = if keeps_leading { Some(leader) } else { next() };
+    let leader = reassignment::leader_after(image, partition, &after);
     let settled = leader_election::settle(partition, after, leader, &electorate, rules);
     // A leader sends an unchanged ISR to fence an earlier request whose result it does not know.
     let bump = i32::from(image.metadata_level() >= MetadataLevel::V2);

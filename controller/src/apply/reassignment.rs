@@ -9,7 +9,7 @@ use crate::image::{BrokerId, ClusterImage, Partition, Replica, Topic};
 use crate::leader_election;
 use crate::outcome::CommandError;
 use crate::placement::CoreLoads;
-use crate::replica_fault::is_offline;
+use crate::replica_fault::is_intact;
 
 /// Starts, changes or cancels reassignments; each partition has its own result.
 pub(super) fn reassign_all(
@@ -35,15 +35,11 @@ pub(super) fn reassign(
     let target = target(image, partition, may_change_replication, asked)?;
     let aimed = aimed_at(loads, partition, &target, is_v2 && asked.brokers.is_some());
     check_clean(image, topic, partition, &aimed, asked)?;
-    let after = advance(image, aimed);
+    let after = advance(image, id, aimed);
     let electorate = Electorate { image, restart: None };
     let rules = elections::rules(image, topic, &after);
-    let stays = partition.leader.filter(|leader| after.isr.contains(leader));
-    let next = || {
-        let mut replicas = after.replicas.iter().map(|replica| replica.broker);
-        replicas.find(|broker| after.isr.contains(broker) && image.is_eligible(*broker))
-    };
-    let leader = stays.or_else(next).filter(|_| !elections::distrusts_isr(image, id, partition));
+    let leader = leader_after(image, partition, &after)
+        .filter(|_| !elections::distrusts_isr(image, id, partition));
     let settled = leader_election::settle(partition, after, leader, &electorate, rules);
     let Some(mut settled) = settled else { return Ok(()) };
     if is_v2 && leader.is_none() {
@@ -107,12 +103,16 @@ fn check_clean(
     let needs_elr = !after.isr.iter().any(is_trusted);
     let loses_elr = needs_elr && after.elr.is_empty() && !before.elr.is_empty();
     let id = PartitionId { topic: topic.id, partition: asked.partition };
-    // A replica that is down or offline may have lost its disk.
+    // A replica that is down may have lost its disk.
     let is_certain = |broker: &BrokerId| {
-        image.is_live(*broker) && !is_offline(image, id, before, *broker) && is_trusted(broker)
+        image.is_live(*broker) && is_intact(image, id, before, *broker) && is_trusted(broker)
+    };
+    // Without a leader, any replica may turn out to have the best log.
+    let may_be_needed = |broker: BrokerId| {
+        before.leader.is_none() || before.isr.contains(&broker) || before.elr.contains(&broker)
     };
     let may_lose_last = image.metadata_level() >= MetadataLevel::V4
-        && before.isr.iter().chain(&before.elr).any(|broker| !after.is_on(*broker))
+        && before.replicas.iter().any(|at| !after.is_on(at.broker) && may_be_needed(at.broker))
         && !after.isr.iter().chain(&after.elr).any(is_certain);
     let is_refused = if image.metadata_level() >= MetadataLevel::V2 {
         (loses_isr || loses_elr || may_lose_last) && !image.allows_unclean_leader(topic)
@@ -166,7 +166,11 @@ fn aimed_at(
 
 /// Completes the reassignment of `partition` if every target replica is in sync. At metadata level
 /// 1 the added replicas suffice, with at least one target replica in sync.
-pub(super) fn advance(image: &ClusterImage, mut partition: Partition) -> Partition {
+pub(super) fn advance(
+    image: &ClusterImage,
+    id: PartitionId,
+    mut partition: Partition,
+) -> Partition {
     if !partition.is_being_reassigned() {
         return partition;
     }
@@ -174,7 +178,10 @@ pub(super) fn advance(image: &ClusterImage, mut partition: Partition) -> Partiti
     let is_complete = if image.metadata_level() >= MetadataLevel::V2 {
         let mut target = partition.replicas.iter().map(|replica| replica.broker).filter(stays);
         // The ISR of a leaderless partition names dead brokers, whose disks may be gone.
-        partition.leader.is_some() && target.all(|broker| partition.isr.contains(&broker))
+        partition.leader.is_some()
+            && target.clone().all(|broker| partition.isr.contains(&broker))
+            // A faulty replica may need the copies that would be deleted.
+            && target.any(|broker| is_intact(image, id, &partition, broker))
     } else {
         partition.adding.iter().all(|broker| partition.isr.contains(broker))
             && partition.isr.iter().any(stays)
@@ -190,11 +197,43 @@ pub(super) fn advance(image: &ClusterImage, mut partition: Partition) -> Partiti
     partition
 }
 
+/// Completes a reassignment that has waited only for the end of a target replica's fault.
+pub(super) fn resume(image: &mut ClusterImage, id: PartitionId) {
+    let Ok((topic, index)) = elections::find(image, id) else { return };
+    let before = &topic.partitions[index];
+    let after = advance(image, id, before.clone());
+    if after == *before {
+        return;
+    }
+    let leader = leader_after(image, before, &after);
+    let (electorate, rules) =
+        (Electorate { image, restart: None }, elections::rules(image, topic, &after));
+    if let Some(mut after) = leader_election::settle(before, after, leader, &electorate, rules) {
+        fence_removed(image, before, &mut after);
+        elections::put(image, id, after);
+    }
+}
+
+/// Returns the leader of `before` if it is in the ISR of `after`, or else who takes over.
+pub(super) fn leader_after(
+    image: &ClusterImage,
+    before: &Partition,
+    after: &Partition,
+) -> Option<BrokerId> {
+    let mut replicas = after.replicas.iter().map(|replica| replica.broker);
+    let stays = before.leader.filter(|leader| after.isr.contains(leader));
+    stays.or_else(|| replicas.find(|it| after.isr.contains(it) && image.is_eligible(*it)))
+}
+
 /// Completes a reassignment whose only missing replica was just elected: no ISR change follows.
-pub(super) fn after_election(image: &ClusterImage, partition: Partition) -> Partition {
+pub(super) fn after_election(
+    image: &ClusterImage,
+    id: PartitionId,
+    partition: Partition,
+) -> Partition {
     let leader_stays = partition.leader.is_some_and(|leader| !partition.removing.contains(&leader));
     if leader_stays && image.metadata_level() >= MetadataLevel::V2 {
-        advance(image, partition)
+        advance(image, id, partition)
     } else {
         partition
     }

@@ -105,7 +105,7 @@ pub(super) fn elect(image: &mut ClusterImage, id: PartitionId) -> Result<(), Com
     let rules = elections::rules(image, topic, partition);
     let after = Partition { isr: Vec::new(), elr: Vec::new(), ..partition.clone() };
     let elected = leader_election::settle(partition, after, Some(leader), &electorate, rules);
-    let elected = reassignment::after_election(image, elected.expect("a leader is a change"));
+    let elected = reassignment::after_election(image, id, elected.expect("a leader is a change"));
     elections::put(image, id, elected);
     Ok(())
 }

@@ -35,6 +35,22 @@ pub(crate) async fn run(shard: &Rc<Shard>) {
     }
 }
 
+/// Reports the faults that startup has found, on every shard. The broker must not be unfenced
+/// before: its election could complete a reassignment, and delete the copies that it needs.
+pub(crate) async fn report_at_startup(shard: &Rc<Shard>) {
+    let report = |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move {
+            while let Some(command) = due_commands(&shard, &shard.image.current()).pop()
+                && !submit(&shard, command).await
+            {
+                shard.reactor.sleep(TICK).await;
+            }
+        }
+    };
+    shard.router.call_all(shard, report).await;
+}
+
 fn due_commands(shard: &Shard, image: &ClusterImage) -> Vec<Extension> {
     let Some(own) = image.broker(shard.broker()).filter(|_| image.brokers().len() > 1) else {
         return Vec::new();

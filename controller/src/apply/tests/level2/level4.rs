@@ -72,9 +72,13 @@ fn moving(level: MetadataLevel) -> Cluster {
 }
 
 fn take_offline(cluster: &mut Cluster, broker: i32) {
+    report(cluster, broker, Some(ReplicaFault::Offline));
+}
+
+fn report(cluster: &mut Cluster, broker: i32, fault: Option<ReplicaFault>) {
     let (broker, epoch) = cluster.registered(broker);
     let core = cluster.state().core_on(broker).expect("it has a replica");
-    let faults = vec![(FIRST, ReplicaFault::Offline)];
+    let faults = Vec::from_iter(fault.map(|fault| (FIRST, fault)));
     cluster.apply(Extension::ReportFaults(FaultReport { broker, epoch, core, faults }));
 }
 
@@ -99,5 +103,33 @@ fn a_replica_is_not_released_in_favour_of_an_offline_one() {
         let ((broker, epoch), partitions) = (cluster.registered(2), vec![FIRST]);
         cluster.apply(Extension::ReleaseReplicas(ReplicaRelease { broker, epoch, partitions }));
         assert_eq!(cluster.state().elr, ids(elr));
+    }
+}
+
+#[test]
+fn a_reassignment_retains_the_other_copies_until_its_target_is_repaired() {
+    for fault in [ReplicaFault::Damaged, ReplicaFault::Offline] {
+        for (level, replicas) in [(MetadataLevel::V3, &[1][..]), (MetadataLevel::V4, &[1, 2])] {
+            let mut cluster = Cluster::new(&[1, 2]);
+            cluster.apply(Extension::finalize(level));
+            cluster.fence(2, true);
+            report(&mut cluster, 1, Some(fault));
+            assert!(cluster.reassign(Some(&[1])));
+            assert_eq!(cluster.replicas(), replicas);
+            report(&mut cluster, 1, None);
+            assert_eq!(cluster.replicas(), [1]);
+        }
+    }
+}
+
+#[test]
+fn a_cancellation_does_not_delete_a_candidate_for_the_best_log() {
+    for (level, is_cancelled) in [(MetadataLevel::V3, true), (MetadataLevel::V4, false)] {
+        let mut cluster = moving(level);
+        cluster.set(ConfigResource::Broker(None), "min.insync.replicas", "1");
+        let ((broker, epoch), partitions) = (cluster.registered(1), vec![FIRST]);
+        cluster.apply(Extension::ReportStaleReplicas(StaleReplicas { broker, epoch, partitions }));
+        assert!(cluster.state().isr.is_empty() && cluster.state().elr.is_empty());
+        assert_eq!(cluster.reassign(None), is_cancelled);
     }
 }

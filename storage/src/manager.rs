@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use ringlane_batch::Offset;
 use ringlane_reactor::{Disk, Notify, Queue, Reactor};
 
 use crate::checkpoint::rounds::Rounds;
@@ -158,6 +159,12 @@ impl LogManager {
     /// Returns whether no record of the log was ever durable in the directory, before this start.
     pub fn never_held(&self, key: LogKey) -> bool {
         self.0.recovered.never_held(key)
+    }
+
+    /// Returns how far the log was synced in this directory, by the checkpoints that this start
+    /// found.
+    pub fn recorded_end(&self, key: LogKey) -> Option<Offset> {
+        self.0.recovered.record(key).map(|record| record.recovery_point.offset())
     }
 
     /// Returns whether no start has begun to write in the directory. It may be in the place of a

@@ -153,6 +153,10 @@ async fn open(shard: &Rc<Shard>, logs: &LogManager, missing: Missing) {
     let is_empty = opened.as_ref().is_ok_and(|(log, _)| log.log_end().0 == 0);
     if is_start(shard) && is_empty && logs.is_new() {
         note_lost(shard, &missing);
+    } else if is_start(shard)
+        && let Ok((log, _)) = &opened
+    {
+        note_old_copy(shard, logs, &missing, log);
     }
     take_up(shard, logs, &missing, opened.map(|(log, _report)| log));
 }
@@ -227,6 +231,20 @@ fn note_lost(shard: &Shard, missing: &Missing) {
     }
 }
 
+/// Notes a log that was put into `logs` by hand, and ends before the one that another directory had.
+fn note_old_copy(shard: &Shard, logs: &LogManager, missing: &Missing, log: &Log) {
+    let key = missing.key();
+    let recorded = shard.partitions.directories().filter_map(|(_, other)| other.recorded_end(key));
+    if logs.recorded_end(key).is_some() || recorded.max() <= Some(log.log_end().offset()) {
+        return;
+    }
+    let name = missing.directory_name();
+    warn!(name, "this log is an old copy of the one that another log directory had");
+    if missing.part.state(missing.index).replicas.len() > 1 {
+        shard.partitions.note_lost(key);
+    }
+}
+
 /// Returns whether committed records may have been in the log of broker `own`, which is not there.
 fn may_have_lost(state: &ringlane_controller::Partition, own: BrokerId, never_held: bool) -> bool {
     let is_alone = state.replicas.len() <= 1;
@@ -251,7 +269,10 @@ fn take_up(
             // A directory that does not name this topic may be another log, and is never deleted.
             let is_corrupt = matches!(&error, StorageError::Corrupt { path, .. }
                 if !path.ends_with("partition.metadata"));
-            shard.logs.disks.watch(missing.key(), |health| health.is_corrupt = is_corrupt);
+            shard.logs.disks.watch(missing.key(), |health| {
+                health.is_corrupt = is_corrupt;
+                health.lacks_directory = matches!(error, StorageError::Salvaged(_));
+            });
             return stay_offline(shard, missing, &error.to_string());
         }
     };

@@ -98,10 +98,10 @@ impl LogDirectories {
         self.open.iter().map(|open| open.directory.path().to_path_buf()).collect()
     }
 
-    /// Returns the ids and paths of those that are online.
+    /// Returns the ids and paths of those whose generations advance.
     pub(crate) fn identities(&self) -> generations::Directories {
-        let ids = self.open.iter().map(|open| open.directory.meta().directory_id);
-        ids.zip(self.paths()).collect()
+        let current = self.open.iter().filter(|open| !open.stays_stale);
+        current.map(|open| (open.id(), open.directory.path().to_path_buf())).collect()
     }
 
     fn first(&self) -> &LogDirectory {
@@ -145,11 +145,19 @@ impl LogDirectories {
     /// Gives up missing directories once no partition depends on them, or the operator accepts the
     /// loss. A replaced disk and one that is not mounted look the same.
     async fn give_up_missing(&mut self, shard: &Shard) -> Result<(), StartError> {
-        if self.missing.is_empty() || !shard.logs.dirs.borrow().are_all_online() {
+        if !shard.logs.dirs.borrow().are_all_online() {
             return Ok(());
         }
         let (disk, acceptance) = (shard.reactor.disk(), self.metadata.join(ACCEPT_LOSS));
         let is_accepted = disk.metadata(&acceptance).await.is_ok();
+        if self.missing.is_empty() {
+            // The directory is back. The file must not apply to a later loss.
+            return if is_accepted {
+                disk.remove_file(&acceptance).await.map_err(failed)
+            } else {
+                Ok(())
+            };
+        }
         let absent = inventory::absent(shard, &shard.controller().image(), &self.open);
         let how = if is_accepted { Withdrawal::Lost } else { Withdrawal::UnlessLast };
         let needed = inventory::withdraw(shard, &absent, how).await?;
@@ -219,13 +227,15 @@ impl LogDirectories {
             }
         }
         self.leave_failed(shard);
-        self.refuse_moved(shard, image);
+        let moved = self.refuse_moved(shard, image);
         self.check(shard)?;
+        // The operator may give up their journal entries, but not the other replicas' records.
+        inventory::withdraw(shard, &moved, Withdrawal::UnlessLast).await?;
         if let Some(known) = shard.logs.disks.image_at_startup.take() {
             shard.logs.dirs.borrow_mut().note_new(shard.broker(), &known, image);
         }
         self.give_up_missing(shard).await?;
-        inventory::withdraw_stale(shard, &self.open).await
+        inventory::withdraw_stale(shard, &mut self.open).await
     }
 
     /// Ends the moves between directories that a crash interrupted. A whole copy is the log if no
@@ -265,10 +275,10 @@ impl LogDirectories {
     }
 
     /// Leaves out logs that were moved away from the journal that has records of them. Those are
-    /// kept, for when the log is back.
+    /// kept, for when the log is back. Returns the logs.
     ///
     /// A replica that cannot be elected is opened, because replication brings the records back.
-    fn refuse_moved(&mut self, shard: &Shard, image: &ClusterImage) {
+    fn refuse_moved(&mut self, shard: &Shard, image: &ClusterImage) -> Vec<LogKey> {
         let mut moved = moved(&self.open);
         moved.retain(|(id, index), _| {
             let state = image.topic_by_id(*id).and_then(|topic| topic.partition(*index));
@@ -282,6 +292,7 @@ impl LogDirectories {
         for open in &mut self.open {
             open.refused.extend(moved.clone());
         }
+        moved.into_keys().collect()
     }
 
     /// Ignores misnamed directories. If a log exists only under a wrong name, it stays offline, and

@@ -297,6 +297,8 @@ async fn begin(manager: LogManager, new: NewLog) -> Result<NewLog, StorageError>
     if let Some(salvaged) = manager.0.recovered.salvaged(new.key)
         && !is_missing(disk, &salvaged.path).await?
     {
+        // The record shows a later start, without that file, that the log has had records.
+        manager.adopt(new.key);
         return Err(StorageError::Salvaged(salvaged.path.clone()));
     }
     disk.create_dir_all(dir).await.map_err(StorageError::io("create", dir))?;

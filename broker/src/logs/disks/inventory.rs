@@ -41,14 +41,18 @@ pub(crate) enum Withdrawal {
 ///
 /// # Errors
 /// When the controller has failed.
-pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Result<(), StartError> {
+pub(crate) async fn withdraw_stale(
+    shard: &Shard,
+    all: &mut [OpenDirectory],
+) -> Result<(), StartError> {
     let image = shard.controller().image();
     let recorded = Generations::recorded(&image, shard.broker());
     let found = all.iter().map(|open| (open.id(), open.generation));
     // Logs in an added directory were then moved there by hand.
     let are_current = recorded.are_current(&found.collect());
     let mut keys = Vec::new();
-    for open in all {
+    let (are_all_there, mut is_any_stale) = (shard.logs.dirs.borrow().are_all_there(), false);
+    for open in &mut *all {
         let is_new = open.generation == 0 && (are_current || open.found.partitions.is_empty());
         let is_old_copy = !is_new && recorded.is_stale(open.id(), open.generation);
         if !is_old_copy && !open.recovered.accepts_loss() {
@@ -63,21 +67,25 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
             );
         }
         keys.extend(logs.into_iter().map(|(key, _)| key).filter(|k| !open.refused.contains_key(k)));
-        if shard.logs.dirs.borrow().are_all_there() {
-            // The copy has no trace of logs that were created after it.
-            keys.extend(absent(shard, &image, all));
-        }
+        open.stays_stale = is_old_copy && !are_all_there;
+        is_any_stale = true;
+    }
+    if is_any_stale && are_all_there {
+        // A copy has no trace of logs that were created after it.
+        keys.extend(absent(shard, &image, all));
     }
     withdraw(shard, &keys, Withdrawal::Stale).await.map(drop)
 }
 
-/// Withdraws the replicas whose logs startup found corrupt, unless they are the last. An operator
-/// may truncate such a log to bring it back, and it must not overrule a complete one then.
+/// Withdraws the replicas whose logs startup found corrupt or gone, unless they are the last. An
+/// operator may give up records to bring such a log back, and it must not overrule a complete one.
 ///
 /// # Errors
 /// When the controller has failed.
 pub(crate) async fn withdraw_corrupt(shard: &Rc<Shard>) -> Result<(), StartError> {
-    let corrupt = |shard: &Rc<Shard>| ready(shard.logs.disks.select(|health| health.is_corrupt));
+    let corrupt = |shard: &Rc<Shard>| {
+        ready(shard.logs.disks.select(|it| it.is_corrupt || it.lacks_directory))
+    };
     let all = shard.router.call_all(shard, corrupt).await.into_iter().flatten();
     let keys: Vec<PartitionKey> = all.map(|(key, _)| key).collect();
     withdraw(shard, &keys, Withdrawal::UnlessLast).await.map(drop)

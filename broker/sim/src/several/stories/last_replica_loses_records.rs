@@ -7,13 +7,15 @@ use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::bad_disk::put_large;
 use super::{TOPIC, all, create, insist, leader_and_follower};
+use crate::client::admin;
 use crate::several::backups::Backup;
 use crate::several::{Brokers, SECOND};
 
+const LOG: &str = "/orders-0/";
 const SETTLE: Duration = Duration::from_secs(5);
 
-/// Lets `lose` act on the killed leader, boots it, and checks that no record is lost.
-fn assert_waits(lose: impl FnOnce(&mut Brokers, i32)) {
+/// Returns a cluster with six records, and their leader and follower.
+fn start() -> (Brokers, i32, i32) {
     // Five voters, so that two can be down.
     let mut brokers = Brokers::new(Options::seed(0), 5);
     brokers.add_directories();
@@ -21,6 +23,12 @@ fn assert_waits(lose: impl FnOnce(&mut Brokers, i32)) {
     create(&mut brokers, 2);
     put_large(&mut brokers, 6);
     let (leader, follower) = leader_and_follower(&mut brokers);
+    (brokers, leader, follower)
+}
+
+/// Lets `lose` act on the killed leader, boots it, and checks that no record is lost.
+fn assert_waits(lose: impl FnOnce(&mut Brokers, i32)) {
+    let (mut brokers, leader, follower) = start();
     brokers.stop([follower]);
     brokers.simulation.run_for(SETTLE);
     brokers.crash(leader, CrashKind::Process);
@@ -58,39 +66,129 @@ fn the_loss_of_its_journal_is_accepted() {
     });
 }
 
+/// Starts a broker, and shuts it down cleanly.
+fn run_briefly(brokers: &mut Brokers, node: i32) {
+    brokers.boot(node);
+    brokers.simulation.run_for(SETTLE);
+    brokers.stop([node]);
+}
+
+fn change_files(brokers: &mut Brokers, node: i32, change: impl Fn(&str) -> Option<String>) {
+    let files = Backup::take(brokers, node).0.into_iter();
+    let changed = files.filter_map(|(name, bytes)| Some((change(&name)?, bytes)));
+    Backup(changed.collect()).restore(brokers, node);
+}
+
+fn remove(brokers: &mut Brokers, node: i32, part: &str) {
+    change_files(brokers, node, |name| (!name.contains(part)).then(|| name.to_owned()));
+}
+
+fn touch(brokers: &mut Brokers, node: i32, file: &str) {
+    Backup([(file.into(), Vec::new())].into()).restore_part(brokers, node, file);
+}
+
+fn move_log_by_hand(brokers: &mut Brokers, node: i32) {
+    change_files(brokers, node, |name| Some(name.replace(LOG, &[SECOND, LOG].concat())));
+}
+
 #[test]
 fn its_corrupt_log_is_given_up() {
     assert_waits(|brokers, node| {
-        brokers.boot(node);
-        brokers.simulation.run_for(SETTLE);
-        brokers.stop([node]);
-        let remove = |brokers: &mut Brokers, prefix: &str| {
-            Backup([].into()).restore_part(brokers, node, prefix);
-        };
-        remove(brokers, &format!("/{TOPIC}-0/{:020}.", 0));
-        brokers.boot(node);
-        brokers.simulation.run_for(SETTLE);
-        brokers.stop([node]);
-        let file = "/accept-segment-loss";
-        Backup([(file.into(), Vec::new())].into()).restore_part(brokers, node, file);
+        run_briefly(brokers, node);
+        remove(brokers, node, &format!("{LOG}{:020}.", 0));
+        run_briefly(brokers, node);
+        touch(brokers, node, "/accept-segment-loss");
     });
 }
 
-/// The log was created again in the other directory, but the replica to copy has lost its disk.
 #[test]
-fn a_directory_that_returns_has_the_only_records() {
-    let mut brokers = Brokers::new(Options::seed(0), 5);
-    brokers.add_directories();
+fn its_kept_journal_entries_are_given_up() {
+    for is_moved in [true, false] {
+        assert_waits(|brokers, node| {
+            if is_moved {
+                move_log_by_hand(brokers, node)
+            } else {
+                remove(brokers, node, LOG)
+            }
+            run_briefly(brokers, node);
+            remove(brokers, node, ".kept");
+        });
+    }
+}
+
+#[test]
+fn an_old_copy_of_its_log_is_put_into_another_directory() {
+    assert_waits(|brokers, node| {
+        run_briefly(brokers, node);
+        remove(brokers, node, &format!("{LOG}{:020}.", 4));
+        move_log_by_hand(brokers, node);
+    });
+}
+
+#[test]
+fn its_directory_is_restored_while_another_is_offline() {
+    assert_waits(|brokers, node| {
+        // As a backup from before the topic was created.
+        let mut files = Backup::take(brokers, node).0;
+        let journal = files.iter().filter_map(|(name, bytes)| {
+            let name = name.strip_prefix(SECOND).filter(|name| name.starts_with("/journal/"))?;
+            Some((name.to_owned(), bytes.clone()))
+        });
+        let journal: Vec<_> = journal.collect();
+        files.retain(|name, _| !name.starts_with(LOG) && !name.starts_with("/journal/"));
+        files.extend(journal.into_iter().chain([("/directory-generation".into(), b"1".into())]));
+        Backup(files).restore(brokers, node);
+        let (host, second) = (brokers.member(node).host, brokers.member(node).second());
+        brokers.simulation.fail_directory(host, second).expect("it is there");
+        run_briefly(brokers, node);
+        brokers.simulation.mend_directories(host);
+    });
+}
+
+#[test]
+fn the_acceptance_of_a_directory_loss_holds_for_one_startup() {
+    let mut brokers = Brokers::serving(0);
+    brokers.stop([1]);
+    touch(&mut brokers, 1, "/accept-directory-loss");
     brokers.start();
-    create(&mut brokers, 2);
-    put_large(&mut brokers, 6);
-    let (leader, follower) = leader_and_follower(&mut brokers);
+    assert!(!Backup::take(&brokers, 1).0.contains_key("/accept-directory-loss"));
+}
+
+/// Like [`start`], with the leader's log in its second directory, and the follower stopped.
+fn on_second_disk() -> (Brokers, i32, i32) {
+    let (mut brokers, leader, follower) = start();
     let second = brokers.member(leader).second();
     let moved =
         brokers.client_of(leader, async move |mut client| client.move_log(TOPIC, 0, &second).await);
     moved.expect("it can move");
     brokers.simulation.run_for(SETTLE);
     brokers.stop([follower]);
+    (brokers, leader, follower)
+}
+
+#[test]
+fn its_election_with_an_offline_log_completes_no_reassignment() {
+    let (mut brokers, leader, follower) = on_second_disk();
+    brokers.stop([leader]);
+    brokers.wait_without(leader);
+    let assignments = [(TOPIC, 0, Some(vec![leader]))];
+    brokers.client(async move |mut client| {
+        insist(&mut client, async |client| admin::reassign(client, &assignments).await).await;
+    });
+    let (host, second) = (brokers.member(leader).host, brokers.member(leader).second());
+    brokers.simulation.fail_directory(host, second).expect("it is there");
+    for node in [leader, follower] {
+        brokers.boot(node);
+        brokers.simulation.run_for(SETTLE);
+    }
+    assert!(Backup::take(&brokers, follower).0.keys().any(|name| name.contains(LOG)));
+    assert_eq!(all(&mut brokers).len(), 6);
+}
+
+/// The log was created again in the other directory, but the replica to copy has lost its disk.
+#[test]
+fn a_directory_that_returns_has_the_only_records() {
+    let (mut brokers, leader, follower) = on_second_disk();
     brokers.lose_disk(follower);
     for has_second in [false, true] {
         brokers.stop([leader]);

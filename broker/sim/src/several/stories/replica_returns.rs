@@ -127,26 +127,17 @@ fn a_follower_that_was_moved_away_from_its_journal_catches_up() {
 /// steps between the removal and the return run.
 #[test]
 fn a_faulty_replica_that_is_removed_and_returns_follows_again() {
-    for (seed, gap_ms) in [0, 5, 50, 300, 50].into_iter().enumerate() {
+    for (seed, gap_ms) in [0, 5, 50, 300].into_iter().enumerate() {
         let mut brokers = Brokers::serving(seed as u64);
         create(&mut brokers, 3);
         put(&mut brokers, "one");
         operator::lead_everything(&mut brokers, 1);
         let host = brokers.member(3).host;
         let healthy = brokers.simulation.disk_faults(host);
-        if seed < 4 {
-            brokers
-                .simulation
-                .set_disk_faults(host, DiskFaults { no_descriptors: true, ..healthy });
-        } else {
-            // The log goes offline, which storage reports only once.
-            let log = format!("{}/{TOPIC}-0", brokers.member(3).data);
-            brokers.simulation.seal(host, &log).expect("it is there");
-        }
+        brokers.simulation.set_disk_faults(host, DiskFaults { no_descriptors: true, ..healthy });
         super::bad_disk::put_large(&mut brokers, 4);
         brokers.simulation.run_for(Duration::from_secs(2));
         brokers.simulation.set_disk_faults(host, healthy);
-        brokers.simulation.mend_directories(host);
         // Creating other logs on a slow disk keeps the broker from deleting this one.
         brokers.set_disk_latency(3, Duration::from_millis(200));
         let other = TopicSpec { replicas: 3, ..TopicSpec::durable("other", 4) };

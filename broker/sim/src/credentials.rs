@@ -53,6 +53,9 @@ fn generate() -> Result<Keys, rcgen::Error> {
         ])
     };
     let hosts = (1..=16).flat_map(|node| [format!("broker-{node}"), format!("10.0.0.{node}")]);
+    // Each change of a broker's address raises the second byte.
+    let moved = (1..=8).flat_map(|moves| (1..=5).map(move |node| format!("10.{moves}.0.{node}")));
+    let hosts = hosts.chain(moved);
     Ok(Keys { node: issue("node", hosts.collect())?, client: issue("client", Vec::new())? })
 }
 

@@ -231,7 +231,7 @@ fn note_lost(shard: &Shard, missing: &Missing) {
     }
 }
 
-/// Notes a log that was put into `logs` by hand, and ends before the one that another directory had.
+/// Notes a log that was put into `logs` by hand, and is shorter than it was in another directory.
 fn note_old_copy(shard: &Shard, logs: &LogManager, missing: &Missing, log: &Log) {
     let key = missing.key();
     let recorded = shard.partitions.directories().filter_map(|(_, other)| other.recorded_end(key));

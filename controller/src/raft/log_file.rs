@@ -13,7 +13,7 @@ use ringlane_reactor::{Disk, File, OpenOptions};
 use super::format1::LogGroup1;
 use super::frame::{self, FrameError, Kind};
 use super::records::LogGroup;
-use super::space::Space;
+use super::space::{Space, is_full};
 use super::{frame_error, io_error};
 use crate::controller::ControllerError;
 
@@ -57,6 +57,7 @@ impl LogFile {
         }
         // What survived the end of the last process need not have been on the device: it has to be before it counts.
         if !bytes.is_empty() {
+            rewrite_last_frame(&file, &bytes[..end]).map_err(&failed)?;
             file.sync_data().await.map_err(&failed)?;
         }
         let log = Self {
@@ -136,6 +137,20 @@ impl LogFile {
         self.file.replace(file);
         self.end.set(frame.len() as u64);
         Ok(())
+    }
+}
+
+/// Makes the pages of the last frame dirty. If its sync has failed, the page cache shows them as
+/// clean although the disk lacks them, and no later sync would write them.
+fn rewrite_last_frame(file: &File, frames: &[u8]) -> io::Result<()> {
+    let mut start = 0;
+    while let Some(len) = frame::whole(&frames[start..]).filter(|len| start + len < frames.len()) {
+        start += len;
+    }
+    match file.write_at(&frames[start..], start as u64) {
+        // A node must start on a full file system that copies on write.
+        Err(error) if is_full(&error) => Ok(()),
+        written => written,
     }
 }
 

@@ -1,10 +1,12 @@
-//! The log file, cut and damaged at every place.
+//! The log file, cut and damaged at every place, and after a failed sync.
 
 use super::*;
 use crate::command::Command;
 use crate::raft::records::EntryRecord;
 use crate::raft::types::{Entry, LeaderId, LogId};
 use openraft::EntryPayload;
+use ringlane_reactor::Reactor;
+use ringlane_reactor::sim::{CrashKind, DiskFaults, Options, Simulation};
 
 /// A group of one entry whose archive is `len` bytes and more.
 fn group(index: u64, len: usize) -> LogGroup {
@@ -51,4 +53,35 @@ fn damage_before_a_whole_group_is_no_torn_tail() {
         damaged[at] ^= 1;
         assert!(matches!(scan(&damaged), Err(FrameError::Foreign(_))), "damaged at {at}");
     }
+}
+
+#[test]
+fn a_group_whose_sync_failed_is_durable_once_the_next_process_has_read_it() {
+    let found = (0..30).map(reopen_after_a_failed_sync);
+    assert!(found.sum::<usize>() > 0, "the page cache sometimes retains the group");
+}
+
+/// Returns how many groups the second process has found.
+fn reopen_after_a_failed_sync(seed: u64) -> usize {
+    let mut simulation = Simulation::new(Options::seed(seed));
+    let host = simulation.host("node", [10, 0, 0, 1].into(), 1);
+    let open = async |reactor: &Reactor| {
+        let opened = LogFile::open(&Space::new(reactor), Path::new("/log")).await;
+        reactor.disk().sync_dir(Path::new("/")).await.expect("a good disk");
+        opened.expect("it is whole")
+    };
+    let log = simulation.block_on(host, async move |reactor| open(&reactor).await.0);
+    simulation.set_disk_faults(host, DiskFaults { sync_error_one_in: 1, ..DiskFaults::default() });
+    assert!(simulation.block_on(host, async move |_| log.append(&group(0, 5000)).await).is_err());
+    simulation.set_disk_faults(host, DiskFaults::default());
+    simulation.crash(host, CrashKind::Process);
+    let found = simulation.block_on(host, async move |reactor| {
+        let (log, groups) = open(&reactor).await;
+        log.append(&group(1, 10)).await.expect("a good disk");
+        groups.len()
+    });
+    simulation.crash(host, CrashKind::Power);
+    let durable = simulation.block_on(host, async move |reactor| open(&reactor).await.1.len());
+    assert_eq!(durable, found + 1);
+    found
 }

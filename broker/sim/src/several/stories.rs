@@ -17,6 +17,7 @@ mod distant_follower;
 mod elected_while_it_cuts;
 mod first_batch_is_refused;
 mod follower_catches_up;
+mod follower_fences_an_old_leader;
 mod groups_go_on;
 mod internal_topics_grow;
 mod killed_while_it_founds;

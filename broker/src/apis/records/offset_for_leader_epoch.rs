@@ -1,7 +1,7 @@
 //! OffsetForLeaderEpoch (KIP-279, KIP-320): where an epoch ended, so that a consumer notices a log
 //! that was truncated.
 
-use ringlane_batch::LeaderEpoch;
+use ringlane_batch::{LeaderEpoch, PartitionIndex};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
@@ -22,6 +22,14 @@ pub(crate) async fn handle(request: Request) -> Handled {
         topic.partitions.iter().map(|asked| {
             if !is_broker {
                 request.require(Operation::Describe, Resource::topic(topic.topic))?;
+            }
+            // As in Kafka, a follower checks the epoch before its role. A leader that is cut off
+            // learns from that whether it has a successor, also from a replica that was removed.
+            if let Some(state) = image.partition(topic.topic, PartitionIndex(asked.partition))
+                && (0..state.leader_epoch.0).contains(&asked.current_leader_epoch)
+                && (message.replica_id >= 0 || state.is_on(shard.broker()))
+            {
+                return Err(ErrorCode::FENCED_LEADER_EPOCH);
             }
             let (owner, key) = topics::locate(&shard, &image, topic.topic, asked.partition)?;
             Ok((owner, (key, asked.clone())))

@@ -128,7 +128,12 @@ async fn change_acls(client: &mut Client, name: &str, rng: &mut Rng) -> bool {
             _ => create(client, &denials).await,
         };
         let Err(failure) = changed else { return false };
-        retry_after(client, &failure, "revoking access").await;
+        if failure.code() == Some(ErrorCode::UNSUPPORTED_VERSION) {
+            // This broker has not applied the new metadata level yet.
+            client.back_off().await;
+        } else {
+            retry_after(client, &failure, "revoking access").await;
+        }
     }
 }
 

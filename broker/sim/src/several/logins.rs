@@ -30,6 +30,7 @@ use crate::workload::{Work, pause, retry_after};
 pub(super) const LAG_MAX: Duration = Duration::from_secs(5);
 const LOGIN_MAX: Duration = Duration::from_secs(10);
 const PAUSE_MS_MAX: u64 = 3_000;
+const YEAR_MS: i64 = 365 * 24 * 3_600_000;
 const SALT: &[u8] = b"salt";
 
 /// The JAAS options of the workload's logins, each with whether brokers must accept it.
@@ -42,6 +43,9 @@ impl Logins {
         let (logins, seed) = (Self::default(), brokers.simulation.seed());
         if Security::of_seed(seed).is_some_and(|security| security.brokers.has_sasl()) {
             brokers.set("delegation.token.secret.key=lily");
+            // A wall clock that jumps at random can drift by days.
+            brokers.set(&format!("delegation.token.expiry.time.ms={YEAR_MS}"));
+            brokers.set(&format!("delegation.token.max.lifetime.ms={YEAR_MS}"));
             let (logins, rng) = (logins.clone(), Rng::new(seed ^ 0x6c6f_6769_6e73_0000));
             work.spawn(brokers, "logins".into(), rng, move |work, client, rng| {
                 logins.clone().run(Admin { work, client, rng })

@@ -107,12 +107,13 @@ pub(super) fn unclean_election_truncates_a_compacted_copy(seed: u64) {
 }
 
 /// Leaves the follower with some of the offsets 10 to 60, without the records before them and
-/// without those that replaced these. Returns the third replica, which has the offsets 0 to 60.
-fn interrupted_copy(seed: u64) -> (Scene, i32) {
+/// without those that replaced these. Returns the third replica, which has the first `batches`.
+fn interrupted_copy(seed: u64, batches: usize) -> (Scene, i32) {
     let (mut scene, outdated) = start(seed, &THROTTLE);
     scene.brokers.stop([scene.follower]);
-    (0..6).for_each(|_| scene.put());
+    (0..batches).for_each(|_| scene.put());
     scene.brokers.stop([outdated]);
+    (batches..6).for_each(|_| scene.put());
     scene.put_keys(0, VALUE);
     scene.compact_before(10);
     scene.kill_follower_when(|segments| segments.values().sum::<usize>() > 300);
@@ -121,7 +122,7 @@ fn interrupted_copy(seed: u64) -> (Scene, i32) {
 }
 
 pub(super) fn unclean_election_interrupts_a_compacted_copy(seed: u64) {
-    let (mut scene, outdated) = interrupted_copy(seed);
+    let (mut scene, outdated) = interrupted_copy(seed, 6);
     scene.brokers.boot(outdated);
     scene.wait(SETTLE);
     assert_eq!(scene.read().len(), 60, "the outdated replica leads");
@@ -129,7 +130,7 @@ pub(super) fn unclean_election_interrupts_a_compacted_copy(seed: u64) {
 }
 
 pub(super) fn incomplete_copy_is_elected(seed: u64) {
-    let (mut scene, outdated) = interrupted_copy(seed);
+    let (mut scene, outdated) = interrupted_copy(seed, 6);
     scene.brokers.boot(scene.follower);
     scene.wait(SETTLE);
     assert_eq!(scene.read()[0].0, 10, "the incomplete copy leads");
@@ -140,9 +141,12 @@ pub(super) fn incomplete_copy_is_elected(seed: u64) {
 
 /// The old leader returns with an empty disk, is there at the election, and leads afterwards.
 pub(super) fn copy_of_an_incomplete_copy_leads(seed: u64) {
-    let (mut scene, outdated) = interrupted_copy(seed);
+    let (mut scene, outdated) = interrupted_copy(seed, 1);
     scene.brokers.lose_disk(scene.leader);
     [scene.leader, scene.follower].into_iter().for_each(|node| scene.brokers.boot(node));
+    // The follower's election comes after its startup, and records its state slowly.
+    scene.wait(Duration::from_secs(2));
+    scene.brokers.set_disk_latency(scene.follower, Duration::from_millis(50));
     scene.wait(2 * SETTLE);
     scene.brokers.stop([scene.follower]);
     assert_eq!(scene.read()[0].0, 10, "the new copy leads");

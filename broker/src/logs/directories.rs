@@ -98,10 +98,9 @@ impl LogDirectories {
         self.open.iter().map(|open| open.directory.path().to_path_buf()).collect()
     }
 
-    /// Returns the ids and paths of those whose generations advance.
+    /// Returns the ids and paths of those that are online.
     pub(crate) fn identities(&self) -> generations::Directories {
-        let current = self.open.iter().filter(|open| !open.stays_stale);
-        current.map(|open| (open.id(), open.directory.path().to_path_buf())).collect()
+        self.open.iter().map(|open| (open.id(), open.directory.path().to_path_buf())).collect()
     }
 
     fn first(&self) -> &LogDirectory {
@@ -235,7 +234,7 @@ impl LogDirectories {
             shard.logs.dirs.borrow_mut().note_new(shard.broker(), &known, image);
         }
         self.give_up_missing(shard).await?;
-        inventory::withdraw_stale(shard, &mut self.open).await
+        inventory::withdraw_stale(shard, &self.open).await
     }
 
     /// Ends the moves between directories that a crash interrupted. A whole copy is the log if no

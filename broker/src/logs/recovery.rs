@@ -38,9 +38,6 @@ pub(crate) struct OpenDirectory {
     pub(crate) generation: u64,
     /// Whether the cluster's metadata has exactly that generation for it.
     pub(crate) is_recorded: bool,
-    /// It is an old copy, and the logs that it lacks may be in a directory that is not there. It
-    /// keeps its generation, so that a startup with all directories still recognises it.
-    pub(crate) stays_stale: bool,
     /// Logs in it that are old or empty copies of logs in another directory.
     pub(crate) superseded: BTreeSet<LogKey>,
     /// Logs in it whose partitions have moved to other brokers.
@@ -80,7 +77,6 @@ impl OpenDirectory {
             recovered: Arc::default(),
             generation: 0,
             is_recorded: false,
-            stays_stale: false,
             superseded: BTreeSet::new(),
             reassigned: Vec::new(),
         }

@@ -23,6 +23,10 @@ use crate::partition::PartitionKey;
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
 
+/// The file in a directory that was an old copy while another one was not there. The next startup
+/// with all directories looks for the logs that it lacks.
+const LACKS_LOGS: &str = "may-lack-logs";
+
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why a replica leaves the ISR and the ELR.
@@ -41,18 +45,20 @@ pub(crate) enum Withdrawal {
 ///
 /// # Errors
 /// When the controller has failed.
-pub(crate) async fn withdraw_stale(
-    shard: &Shard,
-    all: &mut [OpenDirectory],
-) -> Result<(), StartError> {
+pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Result<(), StartError> {
     let image = shard.controller().image();
     let recorded = Generations::recorded(&image, shard.broker());
     let found = all.iter().map(|open| (open.id(), open.generation));
     // Logs in an added directory were then moved there by hand.
     let are_current = recorded.are_current(&found.collect());
     let mut keys = Vec::new();
-    let (are_all_there, mut is_any_stale) = (shard.logs.dirs.borrow().are_all_there(), false);
-    for open in &mut *all {
+    let (disk, are_all_there) = (shard.reactor.disk(), shard.logs.dirs.borrow().are_all_there());
+    let (mut is_any_stale, mut markers) = (false, Vec::new());
+    for open in all {
+        let marker = open.directory.path().join(LACKS_LOGS);
+        if are_all_there && disk.metadata(&marker).await.is_ok() {
+            markers.push(marker.clone());
+        }
         let is_new = open.generation == 0 && (are_current || open.found.partitions.is_empty());
         let is_old_copy = !is_new && recorded.is_stale(open.id(), open.generation);
         if !is_old_copy && !open.recovered.accepts_loss() {
@@ -67,14 +73,22 @@ pub(crate) async fn withdraw_stale(
             );
         }
         keys.extend(logs.into_iter().map(|(key, _)| key).filter(|k| !open.refused.contains_key(k)));
-        open.stays_stale = is_old_copy && !are_all_there;
+        if !are_all_there && let Err(error) = disk.replace(&marker, b"").await {
+            // The directory then keeps its generation, too, and remains an old copy.
+            warn!("cannot write {}: {error}", marker.display());
+        }
         is_any_stale = true;
     }
-    if is_any_stale && are_all_there {
+    if are_all_there && (is_any_stale || !markers.is_empty()) {
         // A copy has no trace of logs that were created after it.
         keys.extend(absent(shard, &image, all));
     }
-    withdraw(shard, &keys, Withdrawal::Stale).await.map(drop)
+    withdraw(shard, &keys, Withdrawal::Stale).await?;
+    for marker in markers {
+        // One that stays only repeats the search for absent logs.
+        let _ = disk.remove_file(&marker).await;
+    }
+    Ok(())
 }
 
 /// Withdraws the replicas whose logs startup found corrupt or gone, unless they are the last. An

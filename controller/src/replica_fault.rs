@@ -34,11 +34,15 @@ impl ReplicaFault {
     pub fn of(image: &ClusterImage, id: PartitionId, replica: Replica) -> Option<Self> {
         let (entries, wanted) = (stored(image, replica), entry(id, Self::Damaged));
         let found = entries.binary_search_by(|entry| entry[..ID_BYTES].cmp(&wanted[..ID_BYTES]));
-        Some(match entries[found.ok()?][ID_BYTES] {
-            0 => Self::Damaged,
-            1 => Self::Full,
-            _ => Self::Offline,
-        })
+        Some(decode(&entries[found.ok()?]).1)
+    }
+
+    /// Returns what the cores of `broker` have last reported, also before its current registration.
+    pub fn last_reported(image: &ClusterImage, broker: BrokerId) -> Vec<(PartitionId, Self)> {
+        let all = image.records(RecordKind::REPLICA_FAULTS);
+        let own = all.filter(|(key, _)| key.starts_with(&broker.0.to_be_bytes()));
+        let entries = own.filter_map(|(_, record)| record.bytes.get(size_of::<i64>()..));
+        entries.flat_map(|bytes| bytes.as_chunks().0).map(decode).collect()
     }
 }
 
@@ -63,17 +67,16 @@ impl FaultReport {
             let partition = image.topic_by_id(id.topic).and_then(|t| t.partition(id.partition));
             partition.is_some_and(|state| successor(image, id, state, self.broker, fault).is_some())
         };
-        stored(image, self.owner()) != self.entries() || self.faults.iter().any(can_leave)
+        let is_obsolete = self.faults.is_empty()
+            && image.record(RecordKind::REPLICA_FAULTS, &key(self.owner())).is_some();
+        is_obsolete
+            || stored(image, self.owner()) != self.entries()
+            || self.faults.iter().any(can_leave)
     }
 
     /// Returns the partitions of the report that this one replaces.
     pub(crate) fn replaced(&self, image: &ClusterImage) -> Vec<PartitionId> {
-        let id = |entry: &Entry| {
-            let (topic, rest) = entry.split_first_chunk()?;
-            let partition = PartitionIndex(i32::from_be_bytes(*rest.first_chunk()?));
-            Some(PartitionId { topic: TopicId(*topic), partition })
-        };
-        stored(image, self.owner()).iter().filter_map(id).collect()
+        stored(image, self.owner()).iter().map(|entry| decode(entry).0).collect()
     }
 
     pub(crate) fn store(&self, image: &mut ClusterImage) {
@@ -153,14 +156,15 @@ pub(crate) fn fault_of(
     ReplicaFault::of(image, id, *replica).filter(|_| image.metadata_level() >= MetadataLevel::V4)
 }
 
-/// Returns whether the replica on `broker` can read all its records, as far as it has reported.
+/// Returns whether the replica on `broker` can read all its records, as far as it has reported. A
+/// report names one fault, so a full replica may be damaged, too.
 pub(crate) fn is_intact(
     image: &ClusterImage,
     id: PartitionId,
     partition: &Partition,
     broker: BrokerId,
 ) -> bool {
-    fault_of(image, id, partition, broker).is_none_or(|fault| fault == ReplicaFault::Full)
+    fault_of(image, id, partition, broker).is_none()
 }
 
 fn key(owner: Replica) -> [u8; 6] {
@@ -175,6 +179,17 @@ fn entry(id: PartitionId, fault: ReplicaFault) -> Entry {
     entry[..16].copy_from_slice(&id.topic.0);
     entry[16..ID_BYTES].copy_from_slice(&id.partition.0.to_be_bytes());
     entry
+}
+
+fn decode(entry: &Entry) -> (PartitionId, ReplicaFault) {
+    let [topic @ .., a, b, c, d, fault] = *entry;
+    let partition = PartitionIndex(i32::from_be_bytes([a, b, c, d]));
+    let fault = match fault {
+        0 => ReplicaFault::Damaged,
+        1 => ReplicaFault::Full,
+        _ => ReplicaFault::Offline,
+    };
+    (PartitionId { topic: TopicId(topic), partition }, fault)
 }
 
 /// Returns what the core has reported since its broker registered.

@@ -512,6 +512,15 @@ impl Log {
         read::damage::damaged_ranges(self)
     }
 
+    /// Reads all segments, the active one too, and adds what it finds to the
+    /// [damaged ranges](Log::damaged_ranges).
+    ///
+    /// # Errors
+    /// The disk's, also if a segment is removed meanwhile.
+    pub async fn find_damage(&self) -> std::io::Result<()> {
+        read::damage::find_all(self).await
+    }
+
     /// Drops every batch that ends at `offset` or later, durably. Returns the new end: `offset`, or
     /// the base of the batch that straddled it. Does nothing when the log ends before. An offset
     /// before the log start counts as the log start.

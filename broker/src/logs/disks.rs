@@ -23,7 +23,7 @@ use crate::partition::PartitionKey;
 use crate::race::{join_all, race};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
-pub(crate) use reporting::report_at_startup;
+pub(crate) use reporting::{recall_damage, report_at_startup};
 
 /// How often watched replicas are looked at.
 const TICK: Duration = Duration::from_millis(200);

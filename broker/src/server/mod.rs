@@ -277,6 +277,9 @@ impl Broker {
             self.open_doors(shard).await?;
         }
         open_gates(shard).await;
+        if is_cluster {
+            disks::recall_damage(shard).await;
+        }
         begin_work(shard).await;
         let generations = generations::run(shard.clone(), directories.identities());
         tasks.push(shard.reactor.spawn(Queue::Controller, generations));

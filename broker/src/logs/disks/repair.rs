@@ -92,6 +92,9 @@ impl Repair<'_> {
         if log.is_offline().is_some() {
             return true;
         }
+        if self.health.needs_scan && log.find_damage().await.is_ok() {
+            self.shard.logs.disks.watch(self.key, |health| health.needs_scan = false);
+        }
         for range in needed_ranges(log) {
             self.patch(log, &range).await;
         }

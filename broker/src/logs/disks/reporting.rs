@@ -35,6 +35,25 @@ pub(crate) async fn run(shard: &Rc<Shard>) {
     }
 }
 
+/// Resumes watching the logs that were damaged before the restart: only memory had the ranges. It
+/// must run on all shards before any of them replaces its last report.
+pub(crate) async fn recall_damage(shard: &Rc<Shard>) {
+    let recall = |shard: &Rc<Shard>| {
+        let image = shard.image.current();
+        for (id, fault) in ReplicaFault::last_reported(&image, shard.broker()) {
+            let key = (id.topic, id.partition);
+            // Another fault may have hidden the damage, and a reassignment deletes other copies.
+            let is_moving = state_of(&image, key).is_some_and(|state| state.is_being_reassigned());
+            if (fault == ReplicaFault::Damaged || is_moving) && shard.partitions.find(key).is_some()
+            {
+                shard.logs.disks.watch(key, |health| health.needs_scan = true);
+            }
+        }
+        std::future::ready(())
+    };
+    shard.router.call_all(shard, recall).await;
+}
+
 /// Reports the faults that startup has found, on every shard. The broker must not be unfenced
 /// before: its election could complete a reassignment, and delete the copies that it needs.
 pub(crate) async fn report_at_startup(shard: &Rc<Shard>) {
@@ -120,7 +139,10 @@ fn assess(shard: &Shard, key: PartitionKey, health: &Health) -> Option<ReplicaFa
         Some(ReplicaFault::Offline)
     } else if health.writes.is_confirmed() {
         Some(ReplicaFault::Full)
-    } else if health.reads.is_confirmed() || !needed_ranges(&partition.log).is_empty() {
+    } else if health.needs_scan
+        || health.reads.is_confirmed()
+        || !needed_ranges(&partition.log).is_empty()
+    {
         Some(ReplicaFault::Damaged)
     } else {
         None

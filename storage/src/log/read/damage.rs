@@ -85,6 +85,15 @@ pub(crate) fn complete_segments(log: &Log) -> Vec<Offset> {
     complete.map(|index| state.segments[index].base).collect()
 }
 
+/// See [`Log::find_damage`].
+pub(crate) async fn find_all(log: &Log) -> std::io::Result<()> {
+    let bases: Vec<_> = log.0.state.borrow().segments.iter().map(|segment| segment.base).collect();
+    for base in bases {
+        scrub_segment(log, base, async |_| ()).await?;
+    }
+    Ok(())
+}
+
 /// Reads every batch of the segment at `base`, and notes the damage. Calls `paced` with the bytes
 /// read, and awaits it.
 pub(crate) async fn scrub_segment(

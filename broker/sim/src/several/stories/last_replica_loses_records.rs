@@ -154,6 +154,13 @@ fn the_acceptance_of_a_directory_loss_holds_for_one_startup() {
     assert!(!Backup::take(&brokers, 1).0.contains_key("/accept-directory-loss"));
 }
 
+fn reassign(brokers: &mut Brokers, replicas: Vec<i32>) {
+    let assignments = [(TOPIC, 0, Some(replicas))];
+    brokers.client(async move |mut client| {
+        insist(&mut client, async |client| admin::reassign(client, &assignments).await).await;
+    });
+}
+
 /// Like [`start`], with the leader's log in its second directory, and the follower stopped.
 fn on_second_disk() -> (Brokers, i32, i32) {
     let (mut brokers, leader, follower) = start();
@@ -171,10 +178,7 @@ fn its_election_with_an_offline_log_completes_no_reassignment() {
     let (mut brokers, leader, follower) = on_second_disk();
     brokers.stop([leader]);
     brokers.wait_without(leader);
-    let assignments = [(TOPIC, 0, Some(vec![leader]))];
-    brokers.client(async move |mut client| {
-        insist(&mut client, async |client| admin::reassign(client, &assignments).await).await;
-    });
+    reassign(&mut brokers, vec![leader]);
     let (host, second) = (brokers.member(leader).host, brokers.member(leader).second());
     brokers.simulation.fail_directory(host, second).expect("it is there");
     for node in [leader, follower] {
@@ -198,5 +202,59 @@ fn a_directory_that_returns_has_the_only_records() {
         brokers.simulation.run_for(SETTLE);
     }
     brokers.start();
+    assert_eq!(all(&mut brokers).len(), 6);
+}
+
+/// The restored directory takes the log in the place of the missing one, and must outrank that.
+#[test]
+fn a_log_in_a_restored_directory_stays_current_when_the_other_directory_returns() {
+    let (mut brokers, leader, follower) = on_second_disk();
+    brokers.start();
+    brokers.wait_in_sync();
+    brokers.stop([leader]);
+    let generation = "/directory-generation";
+    Backup([(generation.into(), b"1".into())].into()).restore_part(
+        &mut brokers,
+        leader,
+        generation,
+    );
+    let (host, second) = (brokers.member(leader).host, brokers.member(leader).second());
+    brokers.simulation.fail_directory(host, second).expect("it is there");
+    brokers.start();
+    for replicas in [vec![follower], vec![follower, leader]] {
+        reassign(&mut brokers, replicas);
+        brokers.wait_in_sync();
+    }
+    put_large(&mut brokers, 1);
+    brokers.stop([follower]);
+    brokers.stop([leader]);
+    brokers.simulation.mend_directories(host);
+    brokers.boot(leader);
+    brokers.simulation.run_for(SETTLE);
+    let files = Backup::take(&brokers, leader).0;
+    assert!(files.keys().any(|name| name.starts_with(LOG)), "{:?}", files.keys());
+    brokers.start();
+    assert_eq!(all(&mut brokers).len(), 7);
+}
+
+#[test]
+fn its_damage_is_remembered_across_a_restart() {
+    let (mut brokers, leader, follower) = start();
+    brokers.set("ringlane.scrub.interval.ms=1000");
+    brokers.stop([follower]);
+    brokers.stop([leader]);
+    let mut files = Backup::take(&brokers, leader);
+    files.0.get_mut(&format!("{LOG}{:020}.log", 0)).expect("it is there")[100] ^= 1;
+    files.restore(&mut brokers, leader);
+    brokers.boot(leader);
+    brokers.simulation.run_for(SETTLE);
+    reassign(&mut brokers, vec![leader]);
+    brokers.stop([leader]);
+    brokers.set("ringlane.scrub.interval.ms=3600000");
+    for node in [leader, follower] {
+        brokers.boot(node);
+        brokers.simulation.run_for(2 * SETTLE);
+    }
+    assert_eq!(brokers.wait_in_sync()[0].replicas, [leader]);
     assert_eq!(all(&mut brokers).len(), 6);
 }

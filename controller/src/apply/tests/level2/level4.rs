@@ -108,7 +108,7 @@ fn a_replica_is_not_released_in_favour_of_an_offline_one() {
 
 #[test]
 fn a_reassignment_retains_the_other_copies_until_its_target_is_repaired() {
-    for fault in [ReplicaFault::Damaged, ReplicaFault::Offline] {
+    for fault in [ReplicaFault::Damaged, ReplicaFault::Full, ReplicaFault::Offline] {
         for (level, replicas) in [(MetadataLevel::V3, &[1][..]), (MetadataLevel::V4, &[1, 2])] {
             let mut cluster = Cluster::new(&[1, 2]);
             cluster.apply(Extension::finalize(level));

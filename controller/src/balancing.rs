@@ -102,6 +102,9 @@ impl BalanceAction {
                     && replica.core != *core
                     && core.0 < cores
                     && image.is_eligible(replica.broker)
+                    // The fault is unknown until the new core reports it, and may be all that
+                    // keeps a reassignment from deleting the other copies.
+                    && (!state.is_being_reassigned() || is_intact(image, id, state, replica.broker))
             }
             // The ISR of a leaderless partition names dead brokers, whose disks may be gone.
             _ if state.leader.is_none() => false,

@@ -516,7 +516,7 @@ impl Log {
     /// [damaged ranges](Log::damaged_ranges).
     ///
     /// # Errors
-    /// The disk's, also if a segment is removed meanwhile.
+    /// The disk's, also if a segment is removed or replaced meanwhile.
     pub async fn find_damage(&self) -> std::io::Result<()> {
         read::damage::find_all(self).await
     }

@@ -34,6 +34,8 @@ struct Parcel {
     in_sync_at: u64,
     unverified: Option<Offset>,
     overtaken: Option<Offset>,
+    /// The new shard must find the damaged ranges again.
+    is_damaged: bool,
 }
 
 /// Runs on the controller's shard, never beside another change of the shards' logs.
@@ -149,6 +151,8 @@ fn pack(shard: &Shard, partition: &Partition, log: Result<Handover, String>) -> 
         in_sync_at: partition.in_sync_at.get(),
         unverified: disks.unverified.borrow().get(&key).copied(),
         overtaken: disks.overtaken.borrow().get(&key).copied(),
+        is_damaged: !partition.log.damaged_ranges().is_empty()
+            || disks.watched.borrow().get(&key).is_some_and(|health| health.needs_scan),
     }
 }
 
@@ -220,6 +224,9 @@ fn resume(shard: &Rc<Shard>, part: &TopicPart, parcel: &Parcel, log: Log) {
     let (key, disks) = (parcel.key, &shard.logs.disks);
     disks.unverified.borrow_mut().extend(parcel.unverified.map(|end| (key, end)));
     disks.overtaken.borrow_mut().extend(parcel.overtaken.map(|end| (key, end)));
+    if parcel.is_damaged {
+        disks.watch(key, |health| health.needs_scan = true);
+    }
     let (name, config, shown) = (part.name.clone(), part.config.clone(), parcel.high_watermark);
     let full_disks = shard.logs.full_disks.clone();
     let partition = Partition::open(name, key, log, config, full_disks, Some(shown));

@@ -76,7 +76,7 @@ pub(crate) struct Health {
     pub(crate) unreadable: Option<Offset>,
     /// The log cannot be opened because its files are damaged.
     pub(crate) is_corrupt: bool,
-    /// The log was damaged before the restart, and counts as damaged until it has been read.
+    /// The log was damaged before a restart or a core move, and counts as such until it is read.
     pub(crate) needs_scan: bool,
     /// The log's directory is gone, and a file with its journal entries keeps it offline.
     pub(crate) lacks_directory: bool,

@@ -89,7 +89,12 @@ pub(crate) fn complete_segments(log: &Log) -> Vec<Offset> {
 pub(crate) async fn find_all(log: &Log) -> std::io::Result<()> {
     let bases: Vec<_> = log.0.state.borrow().segments.iter().map(|segment| segment.base).collect();
     for base in bases {
+        let version = log.0.state.borrow().files_version();
         scrub_segment(log, base, async |_| ()).await?;
+        if log.0.state.borrow().files_version() != version {
+            // The scan has discarded what it found.
+            return Err(std::io::ErrorKind::Interrupted.into());
+        }
     }
     Ok(())
 }

@@ -116,6 +116,9 @@ fn a_reassignment_retains_the_other_copies_until_its_target_is_repaired() {
             report(&mut cluster, 1, Some(fault));
             assert!(cluster.reassign(Some(&[1])));
             assert_eq!(cluster.replicas(), replicas);
+            let replica = cluster.state().replicas[0];
+            let core_move = BalanceAction::MoveCore(replica, crate::CoreIndex(1 - replica.core.0));
+            assert_eq!(core_move.is_possible(&cluster.0, FIRST), level == MetadataLevel::V3);
             report(&mut cluster, 1, None);
             assert_eq!(cluster.replicas(), [1]);
         }

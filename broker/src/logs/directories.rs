@@ -18,7 +18,7 @@ use tracing::{error, warn};
 
 use super::disks::generations::{self, Generations};
 use super::disks::inventory::{self, Withdrawal};
-use super::empty_duplicates;
+use super::duplicates;
 use super::misnamed::{is_missing, logs_in, take_misnamed};
 use super::misplaced::moved;
 use super::recovery::{FoundDirectory, OpenDirectory, everywhere};
@@ -209,7 +209,8 @@ impl LogDirectories {
         self.leave_failed(shard);
         self.end_moves(shard).await;
         self.refuse_misnamed(shard, image);
-        empty_duplicates::supersede(shard, image, &mut self.open).await;
+        duplicates::supersede_empty(shard, image, &mut self.open).await;
+        duplicates::refuse_undecided(shard, image, &mut self.open);
         self.place(shard, image);
         let mut recovering = Vec::new();
         for open in &mut self.open {
@@ -339,7 +340,9 @@ impl LogDirectories {
         newest_first.sort_by_key(|open| Reverse(open.generation));
         for open in newest_first {
             for ((id, partition), topic) in logs_in(&open.found, image) {
-                if open.superseded.contains(&(id, partition)) {
+                let is_refused =
+                    open.has_undecided_log && open.refused.contains_key(&(id, partition));
+                if is_refused || open.superseded.contains(&(id, partition)) {
                     continue;
                 }
                 let Some(before) = log_dirs.found((id, partition), open.index) else { continue };
@@ -460,6 +463,8 @@ impl LogDirectories {
 async fn look(shard: &Shard, open: &mut OpenDirectory) -> Result<(), StorageError> {
     open.look().await?;
     open.generation = generations::read(&shard.reactor.disk(), open.directory.path()).await?;
+    open.may_lack_logs =
+        inventory::may_lack_logs(&shard.reactor.disk(), open.directory.path()).await?;
     let recorded = Generations::recorded(&shard.controller().image(), shard.broker());
     open.is_recorded = recorded.is_recorded(open.id(), open.generation);
     Ok(())

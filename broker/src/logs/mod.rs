@@ -8,7 +8,7 @@
 pub(crate) mod compaction;
 pub(crate) mod directories;
 pub(crate) mod disks;
-mod empty_duplicates;
+mod duplicates;
 pub(crate) mod full_disk;
 pub(crate) mod high_watermarks;
 pub(crate) mod metadata_dir;

@@ -38,6 +38,11 @@ pub(crate) struct OpenDirectory {
     pub(crate) generation: u64,
     /// Whether the cluster's metadata has exactly that generation for it.
     pub(crate) is_recorded: bool,
+    /// It was an old copy while another directory was not there. Its generation has advanced since,
+    /// and says nothing about the age of its logs.
+    pub(crate) may_lack_logs: bool,
+    /// It has a log that another directory has, too, and nothing tells which is current.
+    pub(crate) has_undecided_log: bool,
     /// Logs in it that are old or empty copies of logs in another directory.
     pub(crate) superseded: BTreeSet<LogKey>,
     /// Logs in it whose partitions have moved to other brokers.
@@ -77,6 +82,8 @@ impl OpenDirectory {
             recovered: Arc::default(),
             generation: 0,
             is_recorded: false,
+            may_lack_logs: false,
+            has_undecided_log: false,
             superseded: BTreeSet::new(),
             reassigned: Vec::new(),
         }

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeSet;
 use std::future::ready;
+use std::io::ErrorKind;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,7 +14,8 @@ use ringlane_controller::{
     ClusterImage, Command, CommandError, ControllerError, Extension, Outcome, ReplicaRelease,
     StaleReplicas,
 };
-use ringlane_storage::Log;
+use ringlane_reactor::Disk;
+use ringlane_storage::{Log, StorageError};
 use tracing::{info, warn};
 
 use super::generations::Generations;
@@ -40,6 +43,19 @@ pub(crate) enum Withdrawal {
     UnlessLast,
 }
 
+/// Returns whether a directory has the file [`LACKS_LOGS`].
+///
+/// # Errors
+/// The disk's.
+pub(crate) async fn may_lack_logs(disk: &Disk, directory: &Path) -> Result<bool, StorageError> {
+    let path = directory.join(LACKS_LOGS);
+    match disk.metadata(&path).await {
+        Ok(_) => Ok(true),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        Err(source) => Err(StorageError::Io { tried: "look at", path, source }),
+    }
+}
+
 /// Withdraws the replicas in directories that are old copies, or that start without their journal.
 /// The operator has then accepted the loss of this copy, not of the other replicas.
 ///
@@ -56,7 +72,7 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
     let (mut is_any_stale, mut markers) = (false, Vec::new());
     for open in all {
         let marker = open.directory.path().join(LACKS_LOGS);
-        if are_all_there && disk.metadata(&marker).await.is_ok() {
+        if are_all_there && open.may_lack_logs {
             markers.push(marker.clone());
         }
         let is_new = open.generation == 0 && (are_current || open.found.partitions.is_empty());
@@ -74,8 +90,8 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
         }
         keys.extend(logs.into_iter().map(|(key, _)| key).filter(|k| !open.refused.contains_key(k)));
         if !are_all_there && let Err(error) = disk.replace(&marker, b"").await {
-            // The directory then keeps its generation, too, and remains an old copy.
-            warn!("cannot write {}: {error}", marker.display());
+            // Its generation would advance, and erase the evidence.
+            return Err(failed(format!("cannot write {}: {error}", marker.display())));
         }
         is_any_stale = true;
     }
@@ -84,7 +100,7 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
         keys.extend(absent(shard, &image, all));
     }
     withdraw(shard, &keys, Withdrawal::Stale).await?;
-    for marker in markers {
+    for marker in markers.into_iter().filter(|_| !all.iter().any(|open| open.has_undecided_log)) {
         // One that stays only repeats the search for absent logs.
         let _ = disk.remove_file(&marker).await;
     }

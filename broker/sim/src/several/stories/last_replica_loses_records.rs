@@ -205,9 +205,9 @@ fn a_directory_that_returns_has_the_only_records() {
     assert_eq!(all(&mut brokers).len(), 6);
 }
 
-/// The restored directory takes the log in the place of the missing one, and must outrank that.
+/// Either log could be current: the restored directory may also hold one from before a move.
 #[test]
-fn a_log_in_a_restored_directory_stays_current_when_the_other_directory_returns() {
+fn no_log_is_set_aside_when_a_directory_returns_beside_a_restored_one() {
     let (mut brokers, leader, follower) = on_second_disk();
     brokers.start();
     brokers.wait_in_sync();
@@ -232,8 +232,14 @@ fn a_log_in_a_restored_directory_stays_current_when_the_other_directory_returns(
     brokers.boot(leader);
     brokers.simulation.run_for(SETTLE);
     let files = Backup::take(&brokers, leader).0;
-    assert!(files.keys().any(|name| name.starts_with(LOG)), "{:?}", files.keys());
+    for log in [LOG.to_owned(), [SECOND, LOG].concat()] {
+        assert!(files.keys().any(|name| name.starts_with(&log)), "{:?}", files.keys());
+    }
     brokers.start();
+    brokers.simulation.run_for(SETTLE);
+    brokers.stop([leader]);
+    brokers.start();
+    brokers.wait_in_sync();
     assert_eq!(all(&mut brokers).len(), 7);
 }
 

@@ -377,7 +377,8 @@ impl Brokers {
         let brokers = self.members.iter().map(|member| member.host);
         let all: Vec<HostId> = brokers.chain(self.clients.iter().copied()).collect();
         for (index, a) in all.iter().enumerate() {
-            all[..index].iter().for_each(|b| self.simulation.heal(*a, *b));
+            // A broker may also have been cut off from its own listeners.
+            all[..=index].iter().for_each(|b| self.simulation.heal(*a, *b));
         }
     }
 

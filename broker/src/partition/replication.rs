@@ -133,7 +133,10 @@ impl Partition {
         now: Instant,
         lag_max: Duration,
     ) -> Option<WantedIsr> {
-        if !self.has_others() {
+        // A reassignment could complete, and delete a longer log that has not been compared yet.
+        let is_moving =
+            || image.partition(&self.topic, self.key.1).is_some_and(|it| it.is_being_reassigned());
+        if !self.has_others() || self.is_gated() && is_moving() {
             return None;
         }
         self.high_watermark();

@@ -19,7 +19,7 @@ const FOLLOWER_WAIT: Duration = Duration::from_secs(3);
 
 /// Delays the appends of a new leader that has followed nobody since a crash. Its first append
 /// would fork the log if another replica has a longer one.
-pub(crate) fn await_followers(shard: &Shard, image: &ClusterImage, partition: &Partition) {
+pub(crate) fn await_followers(shard: &Rc<Shard>, image: &ClusterImage, partition: &Partition) {
     let began = image.broker(shard.broker()).and_then(|own| own.settings.get(BEGAN));
     let must_wait = partition.leads()
         && began.is_some_and(|began| began == AFTER_CRASH)
@@ -31,10 +31,11 @@ pub(crate) fn await_followers(shard: &Shard, image: &ClusterImage, partition: &P
     let brokers = state.replicas.iter().map(|replica| replica.broker);
     let gate = Rc::new(AppendGate::new(brokers.filter(|id| *id != shard.broker()).collect()));
     partition.append_gate.replace(Some(gate.clone()));
-    let reactor = shard.reactor.clone();
+    let own = shard.clone();
     let expire = async move {
-        reactor.sleep(FOLLOWER_WAIT).await;
+        own.reactor.sleep(FOLLOWER_WAIT).await;
         gate.open();
+        own.replication.isr_may_expand.notify_all();
     };
     shard.reactor.spawn(Queue::Replication, expire).detach();
 }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use ringlane_reactor::sim::{CrashKind, Options};
 
-use super::{SEEDS, all, assert_equal_replicas, create, leader_and_follower, put};
+use super::{SEEDS, TOPIC, all, assert_equal_replicas, create, insist, leader_and_follower, put};
+use crate::client::{PartitionDescription, admin};
 use crate::several::Brokers;
 use crate::several::backups::Backup;
 
@@ -63,6 +64,29 @@ fn a_snapshot_that_looks_like_a_crash_truncates_nobody() {
         backup.restore(&mut brokers, restored);
         assert_nothing_lost(brokers);
     }
+}
+
+#[test]
+fn a_reassignment_waits_until_a_restored_leader_has_compared_logs() {
+    let (mut brokers, leader, follower) = cluster(0, 2);
+    let backup = Backup::take(&brokers, leader);
+    put(&mut brokers, "two");
+    brokers.nodes().for_each(|node| brokers.crash(node, CrashKind::Process));
+    backup.restore(&mut brokers, leader);
+    let added = 6 - leader - follower;
+    [leader, added].into_iter().for_each(|node| brokers.boot(node));
+    brokers.client_of(added, async move |mut client| {
+        let leads = |all: Vec<PartitionDescription>| {
+            all[0].leader == Some(leader) && all[0].in_sync == [leader]
+        };
+        while !client.partitions().await.is_ok_and(leads) {
+            client.back_off().await;
+        }
+        let assignments = [(TOPIC, 0, Some(vec![leader, added]))];
+        insist(&mut client, async |client| admin::reassign(client, &assignments).await).await;
+    });
+    brokers.simulation.run_for(SETTLE / 2);
+    assert_nothing_lost(brokers);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use crate::command::PartitionId;
 use crate::image::{BrokerId, ClusterImage, CoreIndex, Partition, Replica, Topic};
 use crate::record::{RecordChange, RecordKind, RecordValue};
-use crate::replica_fault::{ReplicaFault, is_intact};
+use crate::replica_fault::{ReplicaFault, fault_of, is_intact};
 
 /// How an operator has taken a broker out of service. It outlasts restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -102,9 +102,11 @@ impl BalanceAction {
                     && replica.core != *core
                     && core.0 < cores
                     && image.is_eligible(replica.broker)
-                    // The fault is unknown until the new core reports it, and may be all that
-                    // keeps a reassignment from deleting the other copies.
-                    && (!state.is_being_reassigned() || is_intact(image, id, state, replica.broker))
+                    // A fault is unknown until the new core reports it, and may be all that keeps
+                    // a reassignment from deleting the other copies. A failed handover moves back.
+                    && fault_of(image, id, state, replica.broker).is_none_or(|fault| {
+                        fault == ReplicaFault::Offline && !state.is_being_reassigned()
+                    })
             }
             // The ISR of a leaderless partition names dead brokers, whose disks may be gone.
             _ if state.leader.is_none() => false,

@@ -6,7 +6,7 @@ use ringlane_batch::PartitionIndex;
 use ringlane_client::balance::{BrokerPlan, Change, CoreMove, Move, Plan, Reason, SetCore};
 use ringlane_controller::{
     BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage, CoreIndex, Extension,
-    MetadataLevel, PartitionId, RecordChange, Replica, apply_extension,
+    MetadataLevel, PartitionId, RecordChange, Replica, ReplicaFault, apply_extension,
 };
 
 use crate::leaders;
@@ -37,6 +37,9 @@ pub enum ChangeError {
     /// Only a running broker can move a replica between its cores.
     #[error("Broker {0} is down or stopping; start it first.")]
     NotRunning(i32),
+    /// The controller would not know of the fault during the move.
+    #[error("The replica on broker {0} has a disk fault; wait for its repair, or fix the disk.")]
+    Faulty(i32),
     /// No broker would remain.
     #[error("Broker {0} is the last one; add another broker first.")]
     LastBroker(i32),
@@ -118,7 +121,7 @@ fn check_remaining(image: &ClusterImage, leaving: BrokerId) -> Result<(), Change
 /// Returns the step that gives a replica to a core.
 ///
 /// # Errors
-/// When either does not exist, or the broker is not running.
+/// When either does not exist, the broker is not running, or the replica is faulty.
 pub fn set_core(image: &ClusterImage, asked: &SetCore) -> Result<BalanceStep, ChangeError> {
     let (broker, partition) = (BrokerId(asked.broker), PartitionIndex(asked.partition));
     let cores = image.broker(broker).ok_or(ChangeError::UnknownBroker(broker.0))?.core_count;
@@ -132,8 +135,11 @@ pub fn set_core(image: &ClusterImage, asked: &SetCore) -> Result<BalanceStep, Ch
     } else if !image.is_eligible(broker) {
         return Err(ChangeError::NotRunning(broker.0));
     }
-    let action = BalanceAction::MoveCore(Replica { broker, core }, CoreIndex(asked.core));
-    let actions = vec![(PartitionId { topic: topic.id, partition }, action)];
+    let (id, replica) = (PartitionId { topic: topic.id, partition }, Replica { broker, core });
+    if ReplicaFault::of(image, id, replica).is_some() {
+        return Err(ChangeError::Faulty(broker.0));
+    }
+    let actions = vec![(id, BalanceAction::MoveCore(replica, CoreIndex(asked.core)))];
     Ok(BalanceStep { records: Vec::new(), actions })
 }
 

@@ -152,7 +152,11 @@ fn pack(shard: &Shard, partition: &Partition, log: Result<Handover, String>) -> 
         unverified: disks.unverified.borrow().get(&key).copied(),
         overtaken: disks.overtaken.borrow().get(&key).copied(),
         is_damaged: !partition.log.damaged_ranges().is_empty()
-            || disks.watched.borrow().get(&key).is_some_and(|health| health.needs_scan),
+            || disks
+                .watched
+                .borrow()
+                .get(&key)
+                .is_some_and(|it| it.needs_scan || it.reads.is_present()),
     }
 }
 

@@ -114,10 +114,12 @@ fn a_reassignment_retains_the_other_copies_until_its_target_is_repaired() {
             cluster.apply(Extension::finalize(level));
             cluster.fence(2, true);
             report(&mut cluster, 1, Some(fault));
-            assert!(cluster.reassign(Some(&[1])));
-            assert_eq!(cluster.replicas(), replicas);
             let replica = cluster.state().replicas[0];
             let core_move = BalanceAction::MoveCore(replica, crate::CoreIndex(1 - replica.core.0));
+            let may_move = level == MetadataLevel::V3 || fault == ReplicaFault::Offline;
+            assert_eq!(core_move.is_possible(&cluster.0, FIRST), may_move);
+            assert!(cluster.reassign(Some(&[1])));
+            assert_eq!(cluster.replicas(), replicas);
             assert_eq!(core_move.is_possible(&cluster.0, FIRST), level == MetadataLevel::V3);
             report(&mut cluster, 1, None);
             assert_eq!(cluster.replicas(), [1]);

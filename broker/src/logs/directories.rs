@@ -463,6 +463,8 @@ impl LogDirectories {
 async fn look(shard: &Shard, open: &mut OpenDirectory) -> Result<(), StorageError> {
     open.look().await?;
     open.generation = generations::read(&shard.reactor.disk(), open.directory.path()).await?;
+    open.restored_at =
+        generations::restored_at(&shard.reactor.disk(), open.directory.path()).await?;
     open.may_lack_logs =
         inventory::may_lack_logs(&shard.reactor.disk(), open.directory.path()).await?;
     let recorded = Generations::recorded(&shard.controller().image(), shard.broker());

@@ -67,7 +67,10 @@ pub(super) async fn supersede_empty(
 pub(super) fn refuse_undecided(shard: &Shard, image: &ClusterImage, all: &mut [OpenDirectory]) {
     for (key, state, copies) in find(image, all) {
         let has_other_leader = state.leader.is_some_and(|leader| leader != shard.broker());
-        if has_other_leader || !copies.iter().any(|(at, _)| all[*at].may_lack_logs) {
+        let mut holders = copies.iter().map(|(at, _)| &all[*at]);
+        let oldest = holders.clone().map(|open| open.generation).min().unwrap_or(0);
+        if has_other_leader || !holders.any(|open| open.may_lack_logs || oldest < open.restored_at)
+        {
             continue;
         }
         let paths = Vec::from_iter(copies.iter().map(|(_, path)| path.display().to_string()));

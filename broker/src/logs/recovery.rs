@@ -41,6 +41,8 @@ pub(crate) struct OpenDirectory {
     /// It was an old copy while another directory was not there. Its generation has advanced since,
     /// and says nothing about the age of its logs.
     pub(crate) may_lack_logs: bool,
+    /// See `generations::restored_at`.
+    pub(crate) restored_at: u64,
     /// It has a log that another directory has, too, and nothing tells which is current.
     pub(crate) has_undecided_log: bool,
     /// Logs in it that are old or empty copies of logs in another directory.
@@ -83,6 +85,7 @@ impl OpenDirectory {
             generation: 0,
             is_recorded: false,
             may_lack_logs: false,
+            restored_at: 0,
             has_undecided_log: false,
             superseded: BTreeSet::new(),
             reassigned: Vec::new(),

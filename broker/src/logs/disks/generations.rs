@@ -23,6 +23,7 @@ use super::submit;
 use crate::shard::Shard;
 
 const FILE_NAME: &str = "directory-generation";
+const RESTORED_FILE_NAME: &str = "directory-restored";
 const FILE_BYTES_MAX: u64 = 4096;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a shutdown waits for the controllers, which may have stopped before it.
@@ -77,7 +78,27 @@ impl Generations {
 /// # Errors
 /// The disk's.
 pub(crate) async fn read(disk: &Disk, directory: &Path) -> Result<u64, StorageError> {
-    let path = directory.join(FILE_NAME);
+    read_version(disk, directory.join(FILE_NAME)).await
+}
+
+/// Returns the metadata version at which a directory last started as an old copy without another
+/// directory: 0 if it never has. Its generation does not order it against one of before.
+///
+/// # Errors
+/// The disk's.
+pub(crate) async fn restored_at(disk: &Disk, directory: &Path) -> Result<u64, StorageError> {
+    read_version(disk, directory.join(RESTORED_FILE_NAME)).await
+}
+
+/// Stores what [`restored_at`] returns, durably.
+///
+/// # Errors
+/// The disk's.
+pub(super) async fn note_restored(disk: &Disk, directory: &Path, version: u64) -> io::Result<()> {
+    disk.replace(&directory.join(RESTORED_FILE_NAME), format!("{version}\n").as_bytes()).await
+}
+
+async fn read_version(disk: &Disk, path: PathBuf) -> Result<u64, StorageError> {
     match disk.read(&path, FILE_BYTES_MAX).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
         Err(source) => Err(StorageError::Io { tried: "read", path, source }),

@@ -18,7 +18,7 @@ use ringlane_reactor::Disk;
 use ringlane_storage::{Log, StorageError};
 use tracing::{info, warn};
 
-use super::generations::Generations;
+use super::generations::{self, Generations};
 use super::{id_of, is_electable, state_of};
 use crate::logs::misnamed::logs_in;
 use crate::logs::recovery::OpenDirectory;
@@ -27,7 +27,8 @@ use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
 
 /// The file in a directory that was an old copy while another one was not there. The next startup
-/// with all directories looks for the logs that it lacks.
+/// with all directories looks for the logs that it lacks. It also stays while two copies of a log
+/// are undecided, because their generations become equal.
 const LACKS_LOGS: &str = "may-lack-logs";
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -70,8 +71,16 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
     let mut keys = Vec::new();
     let (disk, are_all_there) = (shard.reactor.disk(), shard.logs.dirs.borrow().are_all_there());
     let (mut is_any_stale, mut markers) = (false, Vec::new());
+    // Also one that was given up: it may only be unmounted.
+    let misses_one = !recorded.ids().is_subset(&all.iter().map(OpenDirectory::id).collect());
     for open in all {
-        let marker = open.directory.path().join(LACKS_LOGS);
+        let path = open.directory.path();
+        let marker = path.join(LACKS_LOGS);
+        // Its generation would advance, and erase the evidence.
+        let unwritten = |error| failed(format!("cannot write to {}: {error}", path.display()));
+        if open.has_undecided_log {
+            disk.replace(&marker, b"").await.map_err(unwritten)?;
+        }
         if are_all_there && open.may_lack_logs {
             markers.push(marker.clone());
         }
@@ -89,9 +98,11 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
             );
         }
         keys.extend(logs.into_iter().map(|(key, _)| key).filter(|k| !open.refused.contains_key(k)));
-        if !are_all_there && let Err(error) = disk.replace(&marker, b"").await {
-            // Its generation would advance, and erase the evidence.
-            return Err(failed(format!("cannot write {}: {error}", marker.display())));
+        if !are_all_there {
+            disk.replace(&marker, b"").await.map_err(unwritten)?;
+        }
+        if is_old_copy && misses_one {
+            generations::note_restored(&disk, path, image.version()).await.map_err(unwritten)?;
         }
         is_any_stale = true;
     }

@@ -244,6 +244,30 @@ fn no_log_is_set_aside_when_a_directory_returns_beside_a_restored_one() {
 }
 
 #[test]
+fn a_restored_log_does_not_replace_the_one_in_a_directory_that_was_given_up() {
+    let (mut brokers, leader, follower) = start();
+    let backup = Backup::take(&brokers, leader);
+    let second = brokers.member(leader).second();
+    let moved =
+        brokers.client_of(leader, async move |mut client| client.move_log(TOPIC, 0, &second).await);
+    moved.expect("it can move");
+    brokers.simulation.run_for(SETTLE);
+    brokers.stop([follower]);
+    brokers.stop([leader]);
+    let current = Backup::take(&brokers, leader);
+    backup.restore(&mut brokers, leader);
+    // The second disk is not mounted, and its mount point is empty.
+    Backup([].into()).restore_part(&mut brokers, leader, SECOND);
+    run_briefly(&mut brokers, leader);
+    current.restore_part(&mut brokers, leader, SECOND);
+    for _ in 0..2 {
+        run_briefly(&mut brokers, leader);
+        let files = Backup::take(&brokers, leader).0;
+        assert!(files.keys().any(|name| name.starts_with(&[SECOND, LOG].concat())));
+    }
+}
+
+#[test]
 fn its_damage_is_remembered_across_a_restart() {
     let (mut brokers, leader, follower) = start();
     brokers.set("ringlane.scrub.interval.ms=1000");

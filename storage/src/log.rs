@@ -96,8 +96,8 @@ pub(crate) struct LogShared {
     pub(crate) shape_mutex: FifoMutex,
     /// Its files are on their way to another log directory, and have no names that it knows.
     is_changing_directory: Cell<bool>,
-    /// The copy of a move that failed at its last step. Startup may take it for the log.
-    undecided_copy: RefCell<Option<Box<relocation::AbandonedCopy>>>,
+    /// Counts the repairs that have overwritten a file in place, which a copy must not miss.
+    repairs: Cell<u32>,
     /// Held while a segment is scanned for damage that a read met.
     damage_mutex: FifoMutex,
     /// The newest batches, while consumers keep up.

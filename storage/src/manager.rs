@@ -33,6 +33,7 @@ use crate::fifo_mutex::FifoGuard;
 use crate::journal::{Extent, Journal, JournalStats, journal_directory};
 use crate::log::batch_cache::CacheBudget;
 use crate::log::read::span::SpansOut;
+use crate::log::relocation::AbandonedCopy;
 use crate::log::sync::GroupSync;
 use crate::log::{Log, LogShared};
 use crate::recovery::recovered::Recovered;
@@ -76,6 +77,8 @@ pub(crate) struct ManagerShared {
     pub(crate) file_clock: FileClock,
     pub(crate) removals: Removals,
     pub(crate) departed: Departed,
+    /// The copies of moves that failed at their last step. Startup may take one for its log.
+    pub(crate) undecided_copies: RefCell<BTreeMap<LogKey, AbandonedCopy>>,
     pub(crate) spans_out: SpansOut,
     pub(crate) batch_caches: CacheBudget,
     pub(crate) unwritable: Unwritable,
@@ -139,6 +142,7 @@ impl LogManager {
             rounds: Rounds::default(),
             removals: Removals::default(),
             departed: Departed::default(),
+            undecided_copies: RefCell::default(),
             unwritable: Unwritable::default(),
             faults: Faults::default(),
             failed_batches: FailedBatches::default(),

@@ -311,7 +311,7 @@ async fn rebuild(log: &Log, base: Offset, fault: &io::Error) -> Result<(), Stora
     let found = find_aborted(disk, &dir, &segments, &snapshots, Offset(i64::MAX)).await?;
     write_index(disk, &dir, base, &found).await?;
     let mut state = log.0.state.borrow_mut();
-    state.repairs += 1;
+    log.0.repairs.set(log.0.repairs.get().wrapping_add(1));
     if let Some(aborted) = &mut state.aborted {
         let indexed = Indexed { count: found.len() as u32, is_checked: true };
         aborted.files.insert(base, indexed);

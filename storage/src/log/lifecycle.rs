@@ -108,7 +108,7 @@ impl Log {
             append_mutex: FifoMutex::default(),
             shape_mutex: FifoMutex::default(),
             is_changing_directory: Cell::default(),
-            undecided_copy: RefCell::default(),
+            repairs: Cell::default(),
             damage_mutex: FifoMutex::default(),
             batch_cache: RefCell::default(),
             state: state.into(),
@@ -168,9 +168,11 @@ impl Log {
         forget_departing(&self).await;
         let removed = remove(&self.0.manager(), &self.directory(), self.key()).await;
         // The next startup could prefer it to a log that is created in the place of this one.
-        let copy = self.0.undecided_copy.borrow().clone();
+        let manager = self.0.manager();
+        let copy = manager.0.undecided_copies.borrow().get(&self.key()).cloned();
         if let Some(copy) = copy {
             copy.remove(self.key()).await?;
+            manager.0.undecided_copies.borrow_mut().remove(&self.key());
         }
         removed
     }

@@ -85,7 +85,7 @@ impl Patch {
             file.sync_data().await
         };
         let written = written.await;
-        log.0.state.borrow_mut().repairs += 1;
+        log.0.repairs.set(log.0.repairs.get().wrapping_add(1));
         written.map_err(StorageError::io("repair", &path))?;
         if self.next_offset().is_none() {
             self.forget_damage(&mut log.0.state.borrow_mut());

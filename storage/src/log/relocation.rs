@@ -56,7 +56,7 @@ pub struct Relocation {
 
 /// What a move that did not complete has left in its target.
 #[derive(Clone)]
-pub(super) struct AbandonedCopy {
+pub(crate) struct AbandonedCopy {
     target: LogManager,
     /// The paths that it may have.
     names: Vec<PathBuf>,
@@ -193,7 +193,8 @@ impl Relocation {
             }
             Some(Stop::Undecided(error)) => {
                 let (target, names) = (self.target.clone(), vec![self.dir.clone(), self.home()]);
-                self.log.0.undecided_copy.replace(Some(Box::new(AbandonedCopy { target, names })));
+                let (source, copy) = (self.log.0.manager(), AbandonedCopy { target, names });
+                source.0.undecided_copies.borrow_mut().insert(self.log.key(), copy);
                 self.log.go_offline(&format!("its move to another log directory failed: {error}"));
                 Err(error)
             }
@@ -507,8 +508,7 @@ fn segments(log: &Log) -> Vec<(Offset, u64)> {
 
 /// Returns how often bytes of the log's files were removed or overwritten.
 fn changes(log: &Log) -> u64 {
-    let state = log.0.state.borrow();
-    state.truncation.count() + state.repairs
+    log.0.state.borrow().truncation.count() + u64::from(log.0.repairs.get())
 }
 
 fn name_of(path: &Path) -> String {

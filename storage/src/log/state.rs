@@ -118,8 +118,6 @@ pub(crate) struct LogState {
     pub(crate) cleaning: Cleaning,
     /// Counts the segments whose index files were found to be wrong.
     pub(crate) indexes_distrusted: u64,
-    /// Counts the repairs that have overwritten a file in place, which a copy must not miss.
-    pub(crate) repairs: u64,
     status: Status,
 }
 
@@ -145,7 +143,6 @@ impl LogState {
             spans: SpanBounds::default(),
             cleaning: Cleaning::default(),
             indexes_distrusted: 0,
-            repairs: 0,
             status: Status::Open,
         };
         state.replace_with(loaded);

@@ -217,6 +217,54 @@ fn a_sweep_with_an_outdated_head_spares_newer_objects_and_a_current_one_finds_or
 }
 
 #[test]
+fn an_idle_partition_loses_the_orphans_of_a_turn_that_is_not_repeated() {
+    for next_epoch in [LeaderEpoch(0), LeaderEpoch(1)] {
+        simulate(async move |reactor| {
+            let mut replica = Replica::new(&reactor, 100).await;
+            replica.append([1], 1).await;
+            replica.archive().await.unwrap();
+            let committed = replica.keys(SEGMENTS).await;
+            replica.append([2, 3], 1).await;
+            replica.fails_commits.set(true);
+            assert_eq!(replica.archive().await, Err(Error::Fenced));
+            replica.fails_commits.set(false);
+            assert_eq!(replica.keys(SEGMENTS).await.len(), 3);
+            // No upload is due, as for a new leader that has these records in its active segment.
+            (replica.epoch, replica.policy.copies) = (next_epoch, false);
+            replica.archive().await.unwrap();
+            assert_eq!(replica.keys(SEGMENTS).await, committed);
+            assert_eq!(replica.keys("manifests/").await.len(), 1);
+            assert_eq!(replica.read(&replica.cache(0), 0).await, Ok(vec![0]));
+            let requests = replica.store.metrics().requests;
+            replica.archive().await.unwrap();
+            assert_eq!(replica.store.metrics().requests, requests);
+        });
+    }
+}
+
+#[test]
+fn an_idle_partition_loses_a_late_upload_of_an_earlier_leader_but_not_of_a_later_one() {
+    for (writer, left) in [(LeaderEpoch(0), 0), (LeaderEpoch(2), 1)] {
+        simulate(async move |reactor| {
+            let mut replica = Replica::new(&reactor, 100).await;
+            (replica.epoch, replica.policy.sweep_interval) =
+                (LeaderEpoch(1), Duration::from_secs(10));
+            replica.append([1], 1).await;
+            replica.archive().await.unwrap();
+            let head = replica.head().unwrap();
+            let id = ObjectId::new(&reactor, head.serial + 1, writer);
+            let late = Entry { id, base: head.end, ..head.oldest.unwrap() };
+            let key = late.key(&Directory::new("t", KEY));
+            replica.store.put(&key, vec![0_u8].into()).await.unwrap();
+            reactor.sleep(replica.policy.sweep_interval).await;
+            replica.archive().await.unwrap();
+            let report = replica.verify().await;
+            assert_eq!((report.segments, report.orphans, report.problems.len()), (1, left, 0));
+        });
+    }
+}
+
+#[test]
 fn metadata_that_went_back_in_time_catches_up_with_the_store() {
     simulate(async |reactor| {
         let mut replica = Replica::new(&reactor, 100).await;

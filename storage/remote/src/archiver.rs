@@ -95,6 +95,18 @@ struct Progress {
     next_sweep: Instant,
     /// A failed turn or an earlier leader may have left objects with this serial.
     orphan_serial: Option<u64>,
+    /// The head must reach this serial even if the partition has nothing else to write.
+    due_serial: u64,
+}
+
+impl Progress {
+    /// Notes that objects were left for the successor of `head`. No sweep may delete them before
+    /// there is one, and their records may not be due again: replicas roll at different offsets,
+    /// and settings change.
+    fn abandon_successor(&mut self, head: &Head) {
+        self.due_serial = head.serial + 1;
+        self.orphan_serial = Some(self.due_serial);
+    }
 }
 
 /// Uploads and expires the remote data of one shard's partitions.
@@ -175,7 +187,8 @@ impl Turn<'_> {
             self.adopt(&head, *newest).await?;
         }
         let (epoch, next_sweep) = (self.leader.epoch(), self.cache.reactor().now());
-        Ok(Progress { epoch, next_sweep, orphan_serial: Some(self.head()?.serial + 1) })
+        let orphan_serial = Some(self.head()?.serial + 1);
+        Ok(Progress { epoch, next_sweep, orphan_serial, due_serial: 0 })
     }
 
     /// Catches up with the store after the cluster's metadata went back in time. The sweep would
@@ -226,30 +239,39 @@ impl Turn<'_> {
 
     async fn run(&self, progress: &mut Progress) -> Result<bool, Error> {
         let head = self.head()?;
-        let has_more = if self.policy.is_enabled { self.advance(&head).await } else { Ok(false) };
-        let has_more = has_more.inspect_err(|_| progress.orphan_serial = Some(head.serial + 1))?;
+        let (is_enabled, is_owed) = (self.policy.is_enabled, head.serial < progress.due_serial);
+        let has_more = if is_enabled { self.advance(&head, is_owed).await } else { Ok(false) };
+        let has_more = has_more.inspect_err(|_| progress.abandon_successor(&head))?;
         let (head, now) = (self.head()?, self.cache.reactor().now());
         let has_orphans = progress.orphan_serial.is_some_and(|serial| serial <= head.serial);
         if !has_more && has_orphans || progress.next_sweep <= now {
             self.leader.confirm().await?;
-            sweep(self.cache, &self.directory, &head).await?;
+            let undecided = sweep(self.cache, &self.directory, &head).await?;
             progress.next_sweep = now + self.policy.sweep_interval;
             progress.orphan_serial.take_if(|_| has_orphans);
+            // A later epoch's objects are the work of a leader that has replaced this one.
+            if is_enabled && undecided.is_some_and(|id| id.epoch <= self.leader.epoch()) {
+                progress.abandon_successor(&head);
+                return Ok(true);
+            }
         }
         Ok(has_more)
     }
 
-    /// Writes and commits the next manifest if one is due. Returns whether another one is.
-    async fn advance(&self, head: &Head) -> Result<bool, Error> {
+    /// Writes and commits the next manifest if one is due, or owed to the sweep. Returns whether
+    /// another one is due.
+    async fn advance(&self, head: &Head, is_owed: bool) -> Result<bool, Error> {
         let until = self.upload_end(head).await?;
-        if !self.is_due(head, until) {
+        if !is_owed && !self.is_due(head, until) {
             return Ok(false);
         }
         let mut manifest = self.successor(head).await?;
         // The first manifest precedes all segments, so segments without one are known to be damage.
         let uploaded =
             if head.manifest.is_some() { self.upload(&mut manifest, until).await } else { Ok(()) };
-        if manifest.end <= head.end && !self.is_due(head, Offset::ZERO) {
+        // An upload that keeps failing must not cause a manifest in each turn.
+        let is_owed = is_owed && uploaded.is_ok();
+        if manifest.end <= head.end && !is_owed && !self.is_due(head, Offset::ZERO) {
             return uploaded.map(|()| false);
         }
         let garbage = self.trim(&mut manifest).await?;

@@ -4,6 +4,7 @@
 //! head has reached that serial and lacks the object, all later heads lack it, too. This holds for
 //! an outdated head as well, so a deposed leader deletes nothing that its successor needs.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use ringlane_batch::TopicId;
@@ -18,23 +19,33 @@ use crate::store::Store;
 use crate::tree::Walk;
 
 /// Deletes the orphans of a partition. Names that Ringlane does not write are left alone.
+///
+/// Returns the lowest id among the objects of the next serial. They stay, because only a head with
+/// that serial tells whether they are orphans.
 pub(crate) async fn sweep(
     cache: &Rc<Cache>,
     directory: &Directory,
     head: &Head,
-) -> Result<(), Error> {
+) -> Result<Option<ObjectId>, Error> {
     let entries = match head.manifest {
         Some(id) => cache.manifest(directory, id, OnMiss::Wait).await?.entries.clone(),
         None => Vec::new(),
     };
+    let undecided: Cell<Option<ObjectId>> = Cell::new(None);
+    let is_decided = |id: ObjectId| {
+        if id.serial == head.serial + 1 && undecided.get().is_none_or(|lowest| id < lowest) {
+            undecided.set(Some(id));
+        }
+        id.serial <= head.serial
+    };
     // Manifests go first, so that a restore finds none whose segments are gone.
     let is_replaced = async |name: &str| {
         let id = ObjectId::parse(name);
-        Ok(id.is_some_and(|id| id.serial <= head.serial && Some(id) != head.manifest))
+        Ok(id.is_some_and(|id| is_decided(id) && Some(id) != head.manifest))
     };
     delete_where(cache.store(), &directory.join(MANIFESTS), is_replaced).await?;
     let is_orphan = async |name: &str| {
-        let named = parse_entry_name(name).filter(|(_, id)| id.serial <= head.serial);
+        let named = parse_entry_name(name).filter(|(_, id)| is_decided(*id));
         let Some((base, id)) = named else { return Ok(false) };
         let holds_base = |entry: &Entry| (entry.base..entry.end).contains(&base);
         let mut walk = Walk::new(cache, directory, &entries, OnMiss::Wait);
@@ -46,7 +57,8 @@ pub(crate) async fn sweep(
         Ok(true)
     };
     delete_where(cache.store(), &directory.join(PAGES), &is_orphan).await?;
-    delete_where(cache.store(), &directory.join(SEGMENTS), &is_orphan).await
+    delete_where(cache.store(), &directory.join(SEGMENTS), &is_orphan).await?;
+    Ok(undecided.get())
 }
 
 /// Deletes all objects of a deleted topic. Its manifests go first, so that it cannot be restored.

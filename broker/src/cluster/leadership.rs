@@ -21,27 +21,31 @@ use crate::shard::Shard;
 /// How long another broker may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
+/// How long the controller may take, which needs several round trips.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The version of OffsetForLeaderEpoch in which brokers ask each other.
 const VERSION: i16 = 4;
 
-/// Returns whether nobody else has led the partition when this was called. Asks all that could be
-/// elected.
+/// Returns whether nobody else has led the partition when this was called. Asks all replicas that
+/// could be elected, or the controller if one of them is fenced.
 pub(crate) async fn is_latest_leader(shard: &Rc<Shard>, partition: &Partition) -> bool {
-    let epoch = partition.leader_epoch();
-    let image = shard.image.current();
-    let topic = image.topic_by_id(partition.key.0);
-    let elr = topic.and_then(|topic| topic.partition(partition.key.1)).map(|state| &state.elr);
-    let elr = elr.into_iter().flatten().copied().filter(|broker| image.is_live(*broker));
-    let candidates: BTreeSet<BrokerId> =
+    let (epoch, image) = (partition.leader_epoch(), shard.image.current());
+    let state = image.topic_by_id(partition.key.0).and_then(|it| it.partition(partition.key.1));
+    let elr = state.into_iter().flat_map(|state| state.elr.iter().copied());
+    let mut candidates: BTreeSet<BrokerId> =
         partition.others_in_sync().into_iter().chain(elr).collect();
-    let asked = candidates
-        .into_iter()
-        .filter(|broker| *broker != shard.broker())
-        .map(|broker| Box::pin(knows_no_later(shard, partition, epoch, broker)));
-    let answers = join_all(asked.collect::<Vec<_>>()).await;
-    answers.into_iter().all(|knows_no_later| knows_no_later)
-        && partition.leads()
-        && partition.leader_epoch() == epoch
+    candidates.remove(&shard.broker());
+    let is_confirmed = if candidates.iter().all(|broker| image.is_live(*broker)) {
+        let ask = |broker| Box::pin(knows_no_later(shard, partition, epoch, broker));
+        let responses = join_all(Vec::from_iter(candidates.into_iter().map(ask))).await;
+        responses.into_iter().all(|knows_no_later| knows_no_later)
+    } else {
+        // A fenced replica may still be down, or may have returned and been elected.
+        let caught_up = Box::pin(super::catch_up(shard));
+        matches!(shard.reactor.timeout(CONTROLLER_TIMEOUT, caught_up).await, Ok(Ok(())))
+    };
+    is_confirmed && partition.leads() && partition.leader_epoch() == epoch
 }
 
 /// Returns whether `broker` says that it has heard of no leader after that of `epoch`.

@@ -180,6 +180,15 @@ pub(crate) async fn submit(
     decide(shard, Mode::Carry, move |_| command).await
 }
 
+/// Waits until this broker has applied every command that was committed before the call.
+///
+/// # Errors
+/// As [`decide`].
+pub(crate) async fn catch_up(shard: &Rc<Shard>) -> Result<(), ControllerUnavailable> {
+    // It changes nothing, and controllers of every release know it.
+    submit(shard, Command::DeleteTopics(Vec::new())).await.map(drop)
+}
+
 /// Like [`submit`], for an [`Extension`].
 ///
 /// # Errors

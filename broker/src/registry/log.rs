@@ -6,7 +6,7 @@ use std::time::Duration;
 use ringlane_batch::PartitionIndex;
 use ringlane_client::Error;
 use ringlane_client::manage::Call;
-use ringlane_controller::{BrokerId, Command, Topic};
+use ringlane_controller::{BrokerId, Topic};
 use ringlane_registry::log::{Append, Appended, Chunk, Position, Promotion, Read, Reply};
 use ringlane_registry::{Log, TOPIC};
 
@@ -58,10 +58,8 @@ impl LeaderLog {
     async fn send_read(&self, call: Read) -> Result<Chunk, String> {
         let shard = &self.shard;
         if call.confirms_leader && shard.image.current().topic(TOPIC).is_none() {
-            // Another broker may just have created it. This command changes nothing, and is in
-            // force here after all earlier ones.
-            let barrier = cluster::submit(shard, Command::DeleteTopics(Vec::new())).await;
-            barrier.map_err(|_| "the controller does not respond")?;
+            // Another broker may just have created it.
+            cluster::catch_up(shard).await.map_err(|_| "the controller does not respond")?;
         }
         let Some(topic) = shard.image.current().topic(TOPIC).cloned() else {
             return Ok(Chunk { is_restart: call.from != Position::default(), ..Chunk::default() });

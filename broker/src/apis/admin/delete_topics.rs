@@ -45,10 +45,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let image = shard.image.current();
     let mut asked = asked_of(&request, &image, &message);
     if asked.iter().any(Asked::is_unknown) {
-        // Another broker may have created it, and the image here may be old. This changes nothing,
-        // and is in force here after all that came before it.
-        match cluster::submit(&shard, Command::DeleteTopics(Vec::new())).await {
-            Ok(_) => asked = asked_of(&request, &shard.image.current(), &message),
+        // Another broker may have created it, and the image here may be old.
+        match cluster::catch_up(&shard).await {
+            Ok(()) => asked = asked_of(&request, &shard.image.current(), &message),
             Err(_) => asked.iter_mut().filter(|asked| asked.is_unknown()).for_each(|asked| {
                 asked.fate = refuse(ErrorCode::COORDINATOR_NOT_AVAILABLE, UNDECIDED);
             }),

@@ -14,7 +14,7 @@ use ringlane_wire::messages::{DescribeConfigsRequest, MetadataRequest};
 use serde_json::{Value, json};
 
 use super::{TOPIC, create};
-use crate::client::admin::configure;
+use crate::client::admin::{configure, reassign};
 use crate::client::{Acks, Failure, ProduceSpec, batch_of, decode};
 use crate::several::schemas::{self, schema};
 use crate::several::secured::Security;
@@ -129,6 +129,30 @@ fn a_cut_off_leader_denies_no_new_schema_and_catches_up_on_purged_tombstones() {
     brokers.heal();
     brokers.wait_in_sync();
     assert_eq!(call(&mut brokers, old, "GET /subjects", Value::Null).1, json!(["kept", "new"]));
+}
+
+#[test]
+fn a_cut_off_leader_denies_no_new_schema_when_a_replica_that_it_saw_fenced_is_elected() {
+    let mut brokers = cluster(3);
+    register(&mut brokers, 1, "a", "a");
+    let move_to = |brokers: &mut Brokers, node: i32, replicas: [i32; 2]| {
+        let target = [("_schemas", 0, Some(replicas.to_vec()))];
+        brokers.client_of(node, async move |mut it| reassign(&mut it, &target).await)
+    };
+    let old = schemas_leader(&mut brokers);
+    let (eligible, third) = (old % 3 + 1, (old + 1) % 3 + 1);
+    move_to(&mut brokers, old, [old, eligible]).unwrap();
+    brokers.simulation.run_for(Duration::from_secs(1));
+    brokers.crash(eligible, CrashKind::Process);
+    brokers.wait_without(eligible);
+    assert_eq!(status(&mut brokers, old, "GET /schemas/ids/2"), 404, "the controller confirms it");
+
+    brokers.isolate(old);
+    brokers.boot(eligible);
+    brokers.simulation.run_for(Duration::from_secs(10));
+    move_to(&mut brokers, third, [eligible, third]).unwrap();
+    assert_eq!(register(&mut brokers, third, "b", "b"), 2);
+    assert_ne!(status(&mut brokers, old, "GET /schemas/ids/2"), 404);
 }
 
 #[test]

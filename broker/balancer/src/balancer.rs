@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ringlane_controller::{BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage};
 
-use crate::leaders::{self, Actions};
+use crate::leaders::{self, Actions, RecentElections};
 use crate::model::{Model, Settings, Standing};
 use crate::moves::Moves;
 use crate::planner::{Goals, PlannedCoreMove, TOLERANCE, WIDE_TOLERANCE, plan};
@@ -60,6 +60,7 @@ pub struct Balancer {
     backoff: Duration,
     /// The image version whose partitions were last scanned, and whether a leaving broker had any.
     scanned: Option<(u64, bool)>,
+    elections: RecentElections,
 }
 
 #[derive(PartialEq, Eq, Default)]
@@ -84,6 +85,7 @@ impl Balancer {
         actions.extend(self.moves.supervise(image, settings, &self.dead, &mut state, now));
         actions.extend(self.moves.start(image, settings, &mut state));
         actions.extend(self.finish(image, &mut state));
+        self.elections.defer_repeated(&mut actions, now);
         if state.moves.len() < stored.moves.len() {
             (self.survey_at, self.backoff) = (now + REPLAN_BACKOFF, Duration::ZERO);
         }
@@ -150,7 +152,8 @@ impl Balancer {
 
     /// Does what takes a look at every partition, once for each image.
     fn scan(&mut self, image: &ClusterImage, state: &mut State) -> Actions {
-        if self.scanned.is_some_and(|(version, _)| version == image.version()) {
+        let is_scanned = self.scanned.is_some_and(|(version, _)| version == image.version());
+        if is_scanned && !self.elections.has_deferred {
             return Vec::new();
         }
         let mut leaving = self.premises.standings.iter().filter(|broker| broker.2.is_leaving());
@@ -192,7 +195,8 @@ impl Balancer {
         if needs_plan && self.moves.queue.is_empty() && now >= self.survey_at {
             return Next::Survey;
         }
-        if needs_plan || !state.moves.is_empty() || !self.moves.queue.is_empty() {
+        let is_moving = !state.moves.is_empty() || !self.moves.queue.is_empty();
+        if needs_plan || is_moving || self.elections.has_deferred {
             return Next::Wait(TICK);
         }
         self.rates = None;

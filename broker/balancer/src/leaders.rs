@@ -1,6 +1,7 @@
 //! Moves leadership off brokers in maintenance and back, and decides whether they can be stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use ringlane_client::balance::Blocked;
 use ringlane_controller::{
@@ -13,6 +14,32 @@ pub(crate) type Actions = Vec<(PartitionId, BalanceAction)>;
 
 /// How many leaders change in one step.
 const AT_ONCE_MAX: usize = 1000;
+
+/// How long an election is not repeated.
+const ELECTION_BACKOFF: Duration = Duration::from_secs(5);
+
+/// The elections of the last [`ELECTION_BACKOFF`]. A leader hands a partition back if its follower
+/// has a longer log. Elected again at once, it might never have the time to copy that log.
+#[derive(Default)]
+pub(crate) struct RecentElections {
+    times: BTreeMap<(PartitionId, BrokerId), Duration>,
+    /// An election is due, and waits for its backoff.
+    pub(crate) has_deferred: bool,
+}
+
+impl RecentElections {
+    /// Removes the elections that repeat a recent one, and remembers the others.
+    pub(crate) fn defer_repeated(&mut self, actions: &mut Actions, now: Duration) {
+        self.times.retain(|_, at| now < *at + ELECTION_BACKOFF);
+        let count = actions.len();
+        actions.retain(|(id, action)| match action {
+            BalanceAction::Lead(broker) if self.times.contains_key(&(*id, *broker)) => false,
+            BalanceAction::Lead(broker) => self.times.insert((*id, *broker), now).is_none(),
+            _ => true,
+        });
+        self.has_deferred = actions.len() < count;
+    }
+}
 
 fn in_maintenance(image: &ClusterImage) -> BTreeSet<BrokerId> {
     let all = image.brokers().map(|broker| broker.id);

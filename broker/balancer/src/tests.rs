@@ -297,6 +297,25 @@ fn a_broker_in_maintenance_leads_only_what_no_other_can() {
 }
 
 #[test]
+fn a_leader_that_hands_a_partition_back_gets_time_to_copy_the_longer_log() {
+    let mut cluster = Cluster::new(3, &[&[1, 2]]);
+    let state = |cluster: &Cluster| {
+        partitions(&cluster.image).map(|(id, it)| (id, it.leader, it.leader_epoch)).next().unwrap()
+    };
+    cluster.ask(Change::StartMaintenance(1));
+    cluster.run(1);
+    let (id, leader, epoch) = state(&cluster);
+    assert_eq!(leader, Some(BrokerId(2)));
+    let (successor, successor_epoch) = cluster.registration(BrokerId(1));
+    let transfer = LeaderTransfer { id, leader_epoch: epoch.0, successor, successor_epoch };
+    cluster.extend(Extension::TransferLeaders(vec![transfer]));
+    cluster.run(3);
+    assert_eq!(state(&cluster).1, Some(BrokerId(1)));
+    cluster.run(3);
+    assert_eq!(state(&cluster).1, Some(BrokerId(2)));
+}
+
+#[test]
 fn a_maintenance_ends_only_when_the_followers_have_caught_up_too() {
     let mut cluster = Cluster::new(3, &[&[1, 2, 3]]);
     cluster.begin(Change::StartMaintenance(2));

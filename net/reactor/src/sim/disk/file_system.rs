@@ -64,6 +64,9 @@ impl Disk {
             // A file that has gone since needs no sync.
             let fails = fails || self.check(*inode).is_err();
             let Ok(file) = self.tree.file(*inode) else { continue };
+            if fails && self.open.contains_key(inode) {
+                self.unreported_errors.insert(*inode);
+            }
             match fails {
                 true => file.fail_sync(snapshot, &mut self.rng),
                 false => file.install(snapshot, &mut self.rng, |rng| faults.landing(lost, rng)),

@@ -48,6 +48,7 @@ impl Disk {
             *count -= 1;
             if *count == 0 {
                 self.open.remove(&id);
+                self.unreported_errors.remove(&id);
             }
         }
     }
@@ -213,7 +214,7 @@ impl Disk {
     }
 
     pub(in crate::sim) fn end_sync(&mut self, sync: &Sync) -> io::Result<()> {
-        let failed = self.check(sync.inode).is_err();
+        let failed = self.unreported_errors.remove(&sync.inode) || self.check(sync.inode).is_err();
         let faults = self.faults;
         let file = self.tree.file(sync.inode)?;
         if failed || self.rng.one_in(faults.sync_error_one_in) {

@@ -107,6 +107,22 @@ fn after_a_failed_sync_of_everything_the_next_one_saves_no_page() {
 }
 
 #[test]
+fn a_failed_sync_of_everything_is_also_reported_to_the_next_sync_of_a_file() {
+    let (mut simulation, host) = one_host(1);
+    simulation.set_disk_faults(host, DiskFaults { sync_error_one_in: 1, ..DiskFaults::default() });
+    let file = simulation.block_on(host, |reactor| async move {
+        let file = create(&reactor, "/file", &[1; 5000]).await;
+        reactor.disk().sync_file_system(Path::new("/")).await.expect_err("fails");
+        file
+    });
+    simulation.set_disk_faults(host, DiskFaults::default());
+    simulation.block_on(host, |_| async move {
+        file.sync_data().await.expect_err("its pages may be lost");
+        file.sync_data().await.expect("the error is reported once");
+    });
+}
+
+#[test]
 fn a_lost_sync_of_everything_says_that_it_worked() {
     let faults = DiskFaults { sync_lost_one_in: 1, ..DiskFaults::default() };
     for seed in SEEDS {

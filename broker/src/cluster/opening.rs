@@ -273,7 +273,9 @@ fn take_up(
                 health.is_corrupt = is_corrupt;
                 health.lacks_directory = matches!(error, StorageError::Salvaged(_));
             });
-            return stay_offline(shard, missing, &error.to_string());
+            let needs_restart = error.is_shortage() && is_start(shard);
+            let remedy = if needs_restart { "; fix that, and restart the broker" } else { "" };
+            return stay_offline(shard, missing, &format!("{error}{remedy}"));
         }
     };
     let Missing { part, index, .. } = missing;

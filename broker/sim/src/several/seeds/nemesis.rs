@@ -40,8 +40,8 @@ pub(super) struct Nemesis {
     failing: BTreeSet<i32>,
     /// Brokers that have met EIO, which takes logs offline until a restart.
     need_restart: BTreeSet<i32>,
-    /// Brokers whose disk failed during startup. A directory that cannot be recovered, even for
-    /// lack of space, is offline until a restart.
+    /// Brokers whose disk failed during startup. A directory or a log that cannot be recovered,
+    /// even for lack of space, is offline until a restart.
     started_badly: BTreeSet<i32>,
     /// Each with whether its node may have been the only voter.
     backups: BTreeMap<i32, (Backup, bool)>,
@@ -212,10 +212,8 @@ impl Nemesis {
         }
     }
 
-    /// A broker with one directory exits instead.
     fn note_failing_startup(&mut self, node: i32) {
-        let member = self.brokers.member(node);
-        if member.has_second && !member.is_ready() {
+        if !self.brokers.member(node).is_ready() {
             self.started_badly.insert(node);
         }
     }

@@ -22,8 +22,10 @@ impl MetadataLevel {
     pub const V3: Self = Self(3);
     /// Distrusts replicas that are down or faulty, or crashed before their topic was durable.
     pub const V4: Self = Self(4);
+    /// Holds automatic unclean elections to stricter conditions.
+    pub const V5: Self = Self(5);
     /// The highest level that this release supports.
-    pub const LATEST: Self = Self::V4;
+    pub const LATEST: Self = Self::V5;
 }
 
 impl fmt::Display for MetadataLevel {

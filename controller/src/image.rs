@@ -279,15 +279,17 @@ impl ClusterImage {
     /// topic's, the broker's dynamic one (from level 2 on), the cluster's, the broker's file.
     fn values<'a>(&'a self, topic: &'a Topic, key: &'a str) -> impl Iterator<Item = &'a str> {
         let of_topic = topic.configs.get(key);
-        let of_cluster = self.broker_configs(None).get(key);
         let is_v2 = self.metadata_level() >= MetadataLevel::V2;
         let brokers = self.brokers.values().take_while(move |_| of_topic.is_none());
-        let of_brokers = brokers.filter_map(move |broker| {
-            let dynamic = self.broker_configs(Some(broker.id)).get(key).filter(|_| is_v2);
-            dynamic.or(of_cluster).or_else(|| broker.settings.get(key))
-        });
+        let of_brokers = brokers.filter_map(move |broker| self.value_on(broker, key, is_v2));
         let values = of_topic.into_iter().chain(of_brokers);
         values.map(move |value| if is_v2 { value.trim() } else { value.as_str() })
+    }
+
+    /// The value that `broker` uses for topics that do not set `key`.
+    fn value_on<'a>(&'a self, broker: &'a Broker, key: &str, is_v2: bool) -> Option<&'a String> {
+        let dynamic = self.broker_configs(Some(broker.id)).get(key).filter(|_| is_v2);
+        dynamic.or_else(|| self.broker_configs(None).get(key)).or_else(|| broker.settings.get(key))
     }
 
     /// Whether a boolean setting is `word` on any broker. Brokers ignore case; level 1 does not.
@@ -316,7 +318,18 @@ impl ClusterImage {
 
     /// Whether a replica that may lack committed records may lead where no other is alive.
     pub(crate) fn allows_unclean_leader(&self, topic: &Topic) -> bool {
-        self.is_anywhere(topic, "unclean.leader.election.enable", "true")
+        const KEY: &str = "unclean.leader.election.enable";
+        let is_anywhere = self.is_anywhere(topic, KEY, "true");
+        if !is_anywhere
+            || self.metadata_level() < MetadataLevel::V5
+            || topic.configs.contains_key(KEY)
+        {
+            return is_anywhere;
+        }
+        // Kafka reads the file of its active controller. Any live node may be that here.
+        let mut live = self.brokers.values().filter(|broker| !broker.fenced).peekable();
+        let is_true = |value: &String| value.trim().eq_ignore_ascii_case("true");
+        live.peek().is_some() && live.all(|it| self.value_on(it, KEY, true).is_some_and(is_true))
     }
 
     /// Whether the replicas of a topic keep what they acknowledged through a crash.

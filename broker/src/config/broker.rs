@@ -83,7 +83,7 @@ settings! {
         "A follower that has not caught up with its leader for this long is removed from the ISR.";
     dynamic unclean_leader_election_enable: bool = false, "unclean.leader.election.enable", any,
         "Elect an out-of-sync replica when no in-sync or eligible replica is available. \
-         Acknowledged records may be lost.";
+         Acknowledged records may be lost. It takes effect when all live brokers have it.";
     fixed metadata_auto_upgrade: bool = true, "ringlane.metadata.auto.upgrade", any,
         "Raise ringlane.metadata.version once every node supports the new level. With false on \
          any node, the level stays and a rollback remains possible.";

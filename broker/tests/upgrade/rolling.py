@@ -13,7 +13,7 @@ from common import binary, enter_venv, scratch
 
 API_VERSIONS = 18
 FEATURE = b"ringlane.metadata.version"
-LATEST_LEVEL = 4
+LATEST_LEVEL = 5
 HOLD = "ringlane.metadata.auto.upgrade=false"
 SETTINGS = ["offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
             "group.initial.rebalance.delay.ms=0", "ringlane.shards=2",

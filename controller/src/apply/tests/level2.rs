@@ -3,6 +3,7 @@
 mod electable;
 mod level3;
 mod level4;
+mod level5;
 mod recovered;
 mod settings;
 

@@ -197,11 +197,14 @@ fn a_directory_that_returns_has_the_only_records() {
     for has_second in [false, true] {
         brokers.stop([leader]);
         brokers.member_mut(leader).has_second = has_second;
-        brokers.set(&format!("unclean.leader.election.enable={has_second}"));
         brokers.boot(leader);
         brokers.simulation.run_for(SETTLE);
     }
     brokers.start();
+    let unclean = [("unclean.leader.election.enable", "true")];
+    let configured =
+        brokers.client(async move |mut it| admin::configure(&mut it, TOPIC, &unclean).await);
+    configured.expect("a good network");
     assert_eq!(all(&mut brokers).len(), 6);
 }
 

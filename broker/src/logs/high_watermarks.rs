@@ -22,7 +22,10 @@ pub(crate) async fn restore(shard: &Rc<Shard>, directories: &[PathBuf]) {
     let (mut marks, image) = (HighWatermarks::new(), shard.controller().image());
     for directory in directories {
         let found = read_high_watermarks(&shard.reactor.disk(), directory).await;
-        marks.extend(of_current_topics(found, |name| image.topic(name).map(|topic| topic.id)));
+        // A log that has just moved has an older mark in the directory that it has left.
+        for (key, mark) in of_current_topics(found, |name| image.topic(name).map(|it| it.id)) {
+            marks.entry(key).and_modify(|known| *known = mark.max(*known)).or_insert(mark);
+        }
     }
     let tell = move |shard: &Rc<Shard>| {
         shard.logs.saved_high_watermarks.restore(&marks);
@@ -69,16 +72,24 @@ pub(crate) async fn write(
     for (directory, marks) in shard.router.call_all(shard, marks).await.into_iter().flatten() {
         all.entry(directory).or_default().extend(marks);
     }
-    for (directory, marks) in &mut all {
-        if written.get(directory) == Some(&*marks) {
+    if !all.is_empty() {
+        // The file of a directory that its last log has left must be emptied.
+        let dirs = shard.logs.dirs.borrow();
+        let online = dirs.all().iter().filter(|dir| dirs.is_path_online(&dir.path));
+        online.for_each(|dir| _ = all.entry(dir.path.clone()).or_default());
+    }
+    let mut unwritten = Vec::new();
+    for (directory, marks) in &all {
+        if written.get(directory) == Some(marks) {
             continue;
         }
         if let Err(error) = write_high_watermarks(&shard.reactor.disk(), directory, marks).await {
             warn!("the high watermarks in {} cannot be written: {error}", directory.display());
-            // So that the next call tries again.
-            marks.clear();
+            unwritten.push(directory.clone());
         }
     }
+    // So that the next call tries again.
+    all.retain(|directory, _| !unwritten.contains(directory));
     all
 }
 

@@ -39,6 +39,8 @@ pub(crate) struct LogDirectories {
     metadata: PathBuf,
     /// The ids of directories that an earlier run had, and that are not online.
     missing: BTreeSet<TopicId>,
+    /// None of the directories that the cluster remembers is there.
+    are_all_new: bool,
 }
 
 impl LogDirectories {
@@ -65,6 +67,7 @@ impl LogDirectories {
             apart: None,
             metadata: metadata.clone(),
             missing: BTreeSet::new(),
+            are_all_new: false,
         };
         let mut first = Some(first);
         for (index, path) in paths.iter().enumerate() {
@@ -124,8 +127,7 @@ impl LogDirectories {
     }
 
     /// Adds the missing directories that only the cluster's metadata remembers: the first one
-    /// lists the others, and may itself have been replaced or removed from `log.dirs`. If all are
-    /// new, every log that is absent is reported as lost instead.
+    /// lists the others, and may itself have been replaced or removed from `log.dirs`.
     async fn note_recorded(
         &mut self,
         shard: &Shard,
@@ -133,9 +135,10 @@ impl LogDirectories {
     ) -> Result<(), StartError> {
         let recorded = Generations::recorded(image, shard.broker()).ids();
         let absent = &recorded - &self.open.iter().map(OpenDirectory::id).collect();
-        if absent.is_subset(&self.missing) || absent == recorded {
+        if absent.is_subset(&self.missing) {
             return Ok(());
         }
+        self.are_all_new = absent == recorded;
         self.missing.extend(absent);
         shard.logs.dirs.borrow_mut().note_missing();
         self.remember_others(&self.first().meta().other_directory_ids | &self.missing).await
@@ -158,7 +161,10 @@ impl LogDirectories {
             };
         }
         let absent = inventory::absent(shard, &shard.controller().image(), &self.open);
-        let how = if is_accepted { Withdrawal::Lost } else { Withdrawal::UnlessLast };
+        // A broker that starts empty hands even a last replica over to an unclean election. Only its
+        // unreplicated partitions wait.
+        let is_lost = is_accepted || self.are_all_new;
+        let how = if is_lost { Withdrawal::Lost } else { Withdrawal::UnlessLast };
         let needed = inventory::withdraw(shard, &absent, how).await?;
         let ids = self.missing.iter().map(TopicId::to_string).collect::<Vec<_>>().join(", ");
         if needed > 0 && !is_accepted {
@@ -210,7 +216,8 @@ impl LogDirectories {
         self.end_moves(shard).await;
         self.refuse_misnamed(shard, image);
         duplicates::supersede_empty(shard, image, &mut self.open).await;
-        duplicates::refuse_undecided(shard, image, &mut self.open);
+        let doubtful = duplicates::resolve(shard, image, &mut self.open).await;
+        inventory::withdraw(shard, &doubtful, Withdrawal::Lost).await?;
         self.place(shard, image);
         let mut recovering = Vec::new();
         for open in &mut self.open {
@@ -328,7 +335,8 @@ impl LogDirectories {
     }
 
     /// Notes where each log is. Of two directories with the same log, the one with the higher
-    /// generation wins, and otherwise the first in `log.dirs`.
+    /// generation wins; `duplicates` has decided the other cases. A directory that only has a log's
+    /// name counts by the order of `log.dirs`.
     fn place(&mut self, shard: &Shard, image: &ClusterImage) {
         let mut log_dirs = shard.logs.dirs.borrow_mut();
         if log_dirs.is_single() {

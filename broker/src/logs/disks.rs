@@ -94,11 +94,11 @@ fn id_of((topic, partition): PartitionKey) -> PartitionId {
     PartitionId { topic, partition }
 }
 
-fn state_of(image: &ClusterImage, key: PartitionKey) -> Option<&Partition> {
+pub(super) fn state_of(image: &ClusterImage, key: PartitionKey) -> Option<&Partition> {
     image.topic_by_id(key.0)?.partition(key.1)
 }
 
 /// Returns whether the cluster relies on `broker` to have every committed record.
-fn is_electable(state: &Partition, broker: BrokerId) -> bool {
+pub(super) fn is_electable(state: &Partition, broker: BrokerId) -> bool {
     state.isr.contains(&broker) || state.elr.contains(&broker)
 }

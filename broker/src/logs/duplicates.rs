@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use ringlane_controller::{ClusterImage, Partition};
-use ringlane_storage::LogKey;
+use ringlane_storage::{LogKey, Recovered};
 use tracing::error;
 
+use super::disks::{is_electable, state_of};
 use super::recovery::OpenDirectory;
 use crate::shard::Shard;
 
@@ -29,9 +30,7 @@ fn find<'a>(
             }
         }
     }
-    let with_state = |(key, copies): (LogKey, Copies)| {
-        Some((key, image.topic_by_id(key.0)?.partition(key.1)?, copies))
-    };
+    let with_state = |(key, copies): (LogKey, Copies)| Some((key, state_of(image, key)?, copies));
     places.into_iter().filter(|(_, copies)| copies.len() > 1).filter_map(with_state).collect()
 }
 
@@ -45,7 +44,7 @@ pub(super) async fn supersede_empty(
     all: &mut [OpenDirectory],
 ) {
     for (key, state, places) in find(image, all) {
-        if state.isr.contains(&shard.broker()) || state.elr.contains(&shard.broker()) {
+        if is_electable(state, shard.broker()) {
             continue;
         }
         let mut empty = Vec::new();
@@ -62,29 +61,67 @@ pub(super) async fn supersede_empty(
     }
 }
 
-/// Keeps a log offline if one copy is in a restored directory that has run without the other.
-/// Either may be current. That does not matter while another broker leads.
-pub(super) fn refuse_undecided(shard: &Shard, image: &ClusterImage, all: &mut [OpenDirectory]) {
-    for (key, state, copies) in find(image, all) {
-        let has_other_leader = state.leader.is_some_and(|leader| leader != shard.broker());
+/// Decides between copies that their generations do not order: those are equal, or one copy is in a
+/// restored directory that has run without the other. If either may be current, the log stays
+/// offline, unless another broker leads.
+///
+/// Returns the logs that may be outdated, and are served all the same. They must leave the ISR.
+pub(super) async fn resolve(
+    shard: &Shard,
+    image: &ClusterImage,
+    all: &mut [OpenDirectory],
+) -> Vec<LogKey> {
+    let (duplicates, mut checkpoints) = (find(image, all), Vec::new());
+    for open in all.iter().filter(|_| !duplicates.is_empty()) {
+        checkpoints.push(complete_checkpoints(shard, open).await);
+    }
+    let mut doubtful = Vec::new();
+    for (key, state, copies) in duplicates {
         let mut holders = copies.iter().map(|(at, _)| &all[*at]);
-        let oldest = holders.clone().map(|open| open.generation).min().unwrap_or(0);
-        if has_other_leader || !holders.any(|open| open.may_lack_logs || oldest < open.restored_at)
-        {
-            continue;
+        let generations = holders.clone().map(|open| open.generation);
+        let (oldest, newest) = (generations.clone().min().unwrap_or(0), generations.max());
+        let is_restored = holders.any(|open| open.may_lack_logs || oldest < open.restored_at);
+        let places = copies.iter().map(|(at, _)| *at);
+        let tied = Vec::from_iter(places.filter(|at| Some(all[*at].generation) == newest));
+        // A copy that was never served has no records of its own.
+        let may_have_run = |at: &usize| checkpoints[*at].as_ref().is_none_or(|it| it.knows(key));
+        let candidates = Vec::from_iter(tied.iter().copied().filter(may_have_run));
+        let is_decided = tied.len() == 1 || candidates.len() == 1;
+        if is_restored || !is_decided {
+            if state.leader.is_none_or(|leader| leader == shard.broker()) {
+                refuse(shard, all, key, copies);
+                continue;
+            }
+            doubtful.push(key);
         }
-        let paths = Vec::from_iter(copies.iter().map(|(_, path)| path.display().to_string()));
-        let reason = format!(
-            "{} hold the same log, and one of their directories was restored: the partition stays \
-             offline; compare them with `ringlane log dump`, and remove the outdated one while \
-             the broker is stopped",
-            paths.join(" and ")
-        );
-        error!("{reason}");
-        shard.logs.dirs.borrow_mut().note_elsewhere(key);
-        for (at, _) in copies {
-            all[at].has_undecided_log = true;
-            all[at].refused.insert(key, reason.clone());
-        }
+        let served = *candidates.first().unwrap_or(&tied[0]);
+        tied.into_iter()
+            .filter(|at| *at != served)
+            .for_each(|at| _ = all[at].superseded.insert(key));
+    }
+    doubtful
+}
+
+/// Returns the checkpoints of a directory, if they name every log that was served from it. After a
+/// crash, only the journal may know one.
+async fn complete_checkpoints(shard: &Shard, open: &OpenDirectory) -> Option<Recovered> {
+    let directory = &open.directory;
+    (directory.was_left_cleanly() || directory.is_new()).then_some(())?;
+    Recovered::read(&shard.reactor.disk(), directory.path()).await.ok()
+}
+
+/// Keeps a log offline until an operator has removed all its copies but one.
+fn refuse(shard: &Shard, all: &mut [OpenDirectory], key: LogKey, copies: Copies) {
+    let paths = Vec::from_iter(copies.iter().map(|(_, path)| path.display().to_string()));
+    let reason = format!(
+        "{} hold the same log, and either may be current: the partition stays offline; compare \
+         them with `ringlane log dump`, and remove the outdated one while the broker is stopped",
+        paths.join(" and ")
+    );
+    error!("{reason}");
+    shard.logs.dirs.borrow_mut().note_elsewhere(key);
+    for (at, _) in copies {
+        all[at].has_undecided_log = true;
+        all[at].refused.insert(key, reason.clone());
     }
 }

@@ -1,10 +1,11 @@
-//! The same log lies in two log directories, as after a copy that was meant to be moved: the one that comes first in `log.dirs` is
-//! served, and the other loses nothing while it is not, so that whoever removes the wrong one first can think again.
+//! The same log lies in two log directories, as after a copy that was meant to be a move, or a
+//! restore. No copy is served that may lack records, and none loses any.
 
 use std::collections::BTreeSet;
 
 use ringlane_batch::Codec;
 use ringlane_reactor::sim::{CrashKind, Options};
+use ringlane_wire::ErrorCode;
 
 use super::SEEDS;
 use crate::client::{Acks, Client, Failure, ProduceSpec, TopicSpec, batch_of};
@@ -68,41 +69,52 @@ pub(super) fn lived_in_two(seed: u64) -> (Cluster, i32) {
     (cluster, partition)
 }
 
+/// Copies the log from the second directory to the first, and returns the copy's path.
+fn copy_to_first(cluster: &mut Cluster, partition: i32) -> String {
+    let (host, copy) = (cluster.broker, format!("/data/orders-{partition}/"));
+    for path in files_in(cluster, &format!("/second/orders-{partition}/")) {
+        let content = cluster.simulation.read_file(host, &path).expect("it is there");
+        let name = path.rsplit_once('/').expect("a path").1;
+        cluster.simulation.write_file(host, format!("{copy}{name}"), &content).expect("room");
+    }
+    copy
+}
+
 #[test]
-fn the_one_that_is_not_served_loses_nothing() {
+fn the_partition_is_offline_while_either_may_be_current() {
     for seed in SEEDS {
         let (mut cluster, partition) = lived_in_two(seed);
-        let host = cluster.broker;
-        let copy = format!("/data/orders-{partition}/");
-        for path in files_in(&cluster, &format!("/second/orders-{partition}/")) {
-            let content = cluster.simulation.read_file(host, &path).expect("it is there");
-            let name = path.rsplit_once('/').expect("a path").1;
-            cluster.simulation.write_file(host, format!("{copy}{name}"), &content).expect("room");
-        }
+        let copy = copy_to_first(&mut cluster, partition);
         let kind = if seed % 2 == 0 { CrashKind::Power } else { CrashKind::Process };
         for shards in [1, 3] {
-            // The copy has what its files have, and is what is served.
             cluster.set_shards(shards);
             cluster.start();
-            let served = values_of(&mut cluster, partition);
-            assert!(served.starts_with(&["one".into(), "two".into()]), "{served:?}");
-            put_all(&mut cluster, &["to the copy"]);
+            let produced = cluster.client(async move |mut it| put(&mut it, partition, "no").await);
+            let code = produced.err().and_then(|failure| failure.code());
+            assert_eq!(code, Some(ErrorCode::KAFKA_STORAGE_ERROR), "seed {seed}");
             cluster.crash(kind);
         }
         for path in files_in(&cluster, &copy) {
-            cluster.simulation.remove_file(host, &path).expect("it is there");
+            cluster.simulation.remove_file(cluster.broker, &path).expect("it is there");
         }
         cluster.start();
-        assert_eq!(
-            values_of(&mut cluster, partition),
-            ["one", "two", "three", "four"],
-            "seed {seed}"
-        );
-        cluster.restart(kind);
-        assert_eq!(
-            values_of(&mut cluster, partition),
-            ["one", "two", "three", "four"],
-            "seed {seed}"
-        );
+        for _ in 0..2 {
+            let values = values_of(&mut cluster, partition);
+            assert_eq!(values, ["one", "two", "three", "four"], "seed {seed}");
+            cluster.restart(kind);
+        }
     }
+}
+
+#[test]
+fn a_copy_that_has_never_been_served_is_set_aside() {
+    let (mut cluster, partition) = lived_in_two(0);
+    cluster.start();
+    let copy = copy_to_first(&mut cluster, partition);
+    put_all(&mut cluster, &["five"]);
+    cluster.stop();
+    cluster.start();
+    assert_eq!(values_of(&mut cluster, partition), ["one", "two", "three", "four", "five"]);
+    assert!(files_in(&cluster, &copy).is_empty());
+    assert!(files_in(&cluster, "/data/").iter().any(|path| path.contains("-stray/")));
 }

@@ -2,7 +2,7 @@
 //! replica whose log is outdated or gone leaves the ISR and the ELR before any log is opened or
 //! created, so a crash at any point leaves the same evidence for the next startup.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{
-    ClusterImage, Command, CommandError, ControllerError, Extension, Outcome, ReplicaRelease,
-    StaleReplicas,
+    ClusterImage, Command, CommandError, ControllerError, Extension, Outcome, ReplicaFault,
+    ReplicaRelease, StaleReplicas,
 };
 use ringlane_reactor::Disk;
 use ringlane_storage::{Log, StorageError};
@@ -61,35 +61,28 @@ pub(crate) async fn may_lack_logs(disk: &Disk, directory: &Path) -> Result<bool,
 /// The operator has then accepted the loss of this copy, not of the other replicas.
 ///
 /// # Errors
-/// When the controller has failed.
+/// When the controller has failed, or a directory takes no marker file.
 pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Result<(), StartError> {
     let image = shard.controller().image();
     let recorded = Generations::recorded(&image, shard.broker());
-    let found = all.iter().map(|open| (open.id(), open.generation));
+    let found: BTreeMap<_, _> = all.iter().map(|open| (open.id(), open.generation)).collect();
     // Logs in an added directory were then moved there by hand.
-    let are_current = recorded.are_current(&found.collect());
-    let mut keys = Vec::new();
-    let (disk, are_all_there) = (shard.reactor.disk(), shard.logs.dirs.borrow().are_all_there());
-    let (mut is_any_stale, mut markers) = (false, Vec::new());
+    let are_current = recorded.are_current(&found);
+    let are_all_there = shard.logs.dirs.borrow().are_all_there();
     // Also one that was given up: it may only be unmounted.
-    let misses_one = !recorded.ids().is_subset(&all.iter().map(OpenDirectory::id).collect());
+    let misses_one = recorded.ids().iter().any(|id| !found.contains_key(id));
+    let (mut keys, mut may_lack_logs) = (Vec::new(), false);
     for open in all {
-        let path = open.directory.path();
-        let marker = path.join(LACKS_LOGS);
-        // Its generation would advance, and erase the evidence.
-        let unwritten = |error| failed(format!("cannot write to {}: {error}", path.display()));
-        if open.has_undecided_log {
-            disk.replace(&marker, b"").await.map_err(unwritten)?;
-        }
-        if are_all_there && open.may_lack_logs {
-            markers.push(marker.clone());
-        }
-        let is_new = open.generation == 0 && (are_current || open.found.partitions.is_empty());
-        let is_old_copy = !is_new && recorded.is_stale(open.id(), open.generation);
-        if !is_old_copy && !open.recovered.accepts_loss() {
-            continue;
-        }
-        let logs = logs_in(&open.found, &image);
+        let is_added = open.generation == 0
+            && !recorded.ids().contains(&open.id())
+            && (are_current || open.found.partitions.is_empty());
+        let is_old_copy = !is_added && recorded.is_stale(open.id(), open.generation);
+        let is_stale = is_old_copy || open.recovered.accepts_loss();
+        let lacks_logs = open.has_undecided_log || is_stale && !are_all_there;
+        let restored_at = (is_old_copy && misses_one).then(|| image.version());
+        mark(shard, open.directory.path(), lacks_logs, restored_at).await?;
+        may_lack_logs |= is_stale || open.may_lack_logs;
+        let logs = if is_stale { logs_in(&open.found, &image) } else { Vec::new() };
         if is_old_copy && !logs.is_empty() {
             warn!(
                 "the log directory {} is an old copy: its replicas catch up before they lead, and \
@@ -98,24 +91,44 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
             );
         }
         keys.extend(logs.into_iter().map(|(key, _)| key).filter(|k| !open.refused.contains_key(k)));
-        if !are_all_there {
-            disk.replace(&marker, b"").await.map_err(unwritten)?;
-        }
-        if is_old_copy && misses_one {
-            generations::note_restored(&disk, path, image.version()).await.map_err(unwritten)?;
-        }
-        is_any_stale = true;
     }
-    if are_all_there && (is_any_stale || !markers.is_empty()) {
+    if are_all_there && may_lack_logs {
         // A copy has no trace of logs that were created after it.
         keys.extend(absent(shard, &image, all));
     }
-    withdraw(shard, &keys, Withdrawal::Stale).await?;
-    for marker in markers.into_iter().filter(|_| !all.iter().any(|open| open.has_undecided_log)) {
-        // One that stays only repeats the search for absent logs.
-        let _ = disk.remove_file(&marker).await;
+    // The missing directory may have newer logs, except of replicas that were offline meanwhile.
+    let faults = ReplicaFault::last_reported(&image, shard.broker()).into_iter();
+    let offline = faults.filter(|(_, fault)| *fault == ReplicaFault::Offline).map(|(id, _)| id);
+    let offline: BTreeSet<_> = offline.collect();
+    let (lost, stale): (Vec<_>, Vec<_>) =
+        keys.into_iter().partition(|key| misses_one && !offline.contains(&id_of(*key)));
+    withdraw(shard, &lost, Withdrawal::Lost).await?;
+    withdraw(shard, &stale, Withdrawal::Stale).await?;
+    if are_all_there && !all.iter().any(|open| open.has_undecided_log) {
+        for open in all.iter().filter(|open| open.may_lack_logs) {
+            // One that stays only repeats the search for absent logs.
+            let _ = shard.reactor.disk().remove_file(&open.directory.path().join(LACKS_LOGS)).await;
+        }
     }
     Ok(())
+}
+
+/// Writes down what the directory's generation no longer shows once it has advanced.
+async fn mark(
+    shard: &Shard,
+    path: &Path,
+    lacks_logs: bool,
+    restored_at: Option<u64>,
+) -> Result<(), StartError> {
+    let disk = shard.reactor.disk();
+    let unwritten = |error| failed(format!("cannot write to {}: {error}", path.display()));
+    if lacks_logs {
+        disk.replace(&path.join(LACKS_LOGS), b"").await.map_err(unwritten)?;
+    }
+    match restored_at {
+        Some(version) => generations::note_restored(&disk, path, version).await.map_err(unwritten),
+        None => Ok(()),
+    }
 }
 
 /// Withdraws the replicas whose logs startup found corrupt or gone, unless they are the last. An

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::bad_disk::put_large;
-use super::{TOPIC, all, create, insist, leader_and_follower};
+use super::{TOPIC, all, create, insist, leader_and_follower, put};
 use crate::client::admin;
 use crate::several::backups::Backup;
 use crate::several::{Brokers, SECOND};
@@ -154,6 +154,33 @@ fn the_acceptance_of_a_directory_loss_holds_for_one_startup() {
     assert!(!Backup::take(&brokers, 1).0.contains_key("/accept-directory-loss"));
 }
 
+/// Records that it acknowledged on the empty mount point would vanish under the disk.
+#[test]
+fn an_unreplicated_partition_waits_for_the_only_disk_of_its_broker() {
+    let mut brokers = Brokers::serving(0);
+    create(&mut brokers, 1);
+    put(&mut brokers, "one");
+    let node = brokers.wait_in_sync().remove(0).replicas[0];
+    brokers.stop([node]);
+    let disk = Backup::take(&brokers, node);
+    brokers.lose_disk(node);
+    for _ in 0..2 {
+        brokers.start();
+        let read = brokers.client_of(node, async |mut client| client.all(TOPIC).await);
+        assert!(read.is_err(), "{read:?}");
+        brokers.stop([node]);
+    }
+    disk.restore(&mut brokers, node);
+    brokers.start();
+    assert_eq!(all(&mut brokers), ["one"]);
+
+    brokers.stop([node]);
+    brokers.lose_disk(node);
+    touch(&mut brokers, node, "/accept-directory-loss");
+    brokers.start();
+    assert_eq!(put(&mut brokers, "two"), 0);
+}
+
 fn reassign(brokers: &mut Brokers, replicas: Vec<i32>) {
     let assignments = [(TOPIC, 0, Some(replicas))];
     brokers.client(async move |mut client| {
@@ -268,6 +295,92 @@ fn a_restored_log_does_not_replace_the_one_in_a_directory_that_was_given_up() {
         let files = Backup::take(&brokers, leader).0;
         assert!(files.keys().any(|name| name.starts_with(&[SECOND, LOG].concat())));
     }
+}
+
+#[test]
+fn its_disk_is_mounted_over_the_log_that_it_wrote_without_it() {
+    let (mut brokers, leader, follower) = on_second_disk();
+    brokers.set("min.insync.replicas=1");
+    brokers.stop(brokers.nodes().filter(|node| *node != follower));
+    brokers.start();
+    brokers.wait_in_sync();
+    brokers.stop([leader]);
+    let disk = Backup::take(&brokers, leader);
+    Backup([].into()).restore_part(&mut brokers, leader, SECOND);
+    brokers.start();
+    brokers.wait_in_sync();
+    let second = brokers.member(leader).second();
+    let moved =
+        brokers.client_of(leader, async move |mut client| client.move_log(TOPIC, 0, &second).await);
+    moved.expect("it can move");
+    brokers.simulation.run_for(SETTLE);
+    brokers.stop([follower]);
+    put_large(&mut brokers, 1);
+    brokers.stop([leader]);
+    disk.restore_part(&mut brokers, leader, SECOND);
+    brokers.start();
+    brokers.simulation.run_for(SETTLE);
+    let seen = brokers.client_of(leader, async |mut client| client.partitions().await);
+    assert_eq!(seen.expect("a good network")[0].leader, None);
+}
+
+/// Such a backup looks like a directory that was just added.
+#[test]
+fn its_backup_has_neither_a_generation_nor_a_log() {
+    let mut brokers = Brokers::new(Options::seed(0), 5);
+    brokers.start();
+    let mut backups = Vec::from_iter(brokers.nodes().map(|node| Backup::take(&brokers, node)));
+    create(&mut brokers, 2);
+    put_large(&mut brokers, 6);
+    let (leader, follower) = leader_and_follower(&mut brokers);
+    brokers.stop([follower]);
+    brokers.stop([leader]);
+    let mut backup = backups.remove(leader as usize - 1);
+    backup.0.remove("/directory-generation");
+    backup.restore(&mut brokers, leader);
+    brokers.boot(leader);
+    brokers.simulation.run_for(SETTLE);
+    let seen = brokers.client_of(leader, async |mut client| client.partitions().await);
+    assert_eq!(seen.expect("a good network")[0].leader, None);
+    brokers.start();
+    assert_eq!(all(&mut brokers).len(), 6);
+}
+
+/// The copy would get current generations, and be served once the other directory is missing.
+#[test]
+fn a_copy_by_hand_is_set_aside_while_another_broker_leads() {
+    let (mut brokers, leader, _) = start();
+    brokers.crash(leader, CrashKind::Process);
+    brokers.wait_without(leader);
+    let mut files = Backup::take(&brokers, leader);
+    let log = files.0.iter().filter(|(name, _)| name.starts_with(LOG));
+    let copy = Vec::from_iter(log.map(|(name, bytes)| ([SECOND, name].concat(), bytes.clone())));
+    files.0.extend(copy);
+    files.restore(&mut brokers, leader);
+    brokers.start();
+    brokers.wait_in_sync();
+    let files = Backup::take(&brokers, leader).0;
+    assert!(!files.keys().any(|name| name.starts_with(&[SECOND, LOG].concat())));
+    assert_eq!(all(&mut brokers).len(), 6);
+}
+
+#[test]
+fn its_high_watermark_is_not_that_of_a_directory_that_its_log_has_left() {
+    let (mut brokers, leader, follower) = on_second_disk();
+    brokers.start();
+    brokers.wait_in_sync();
+    brokers.simulation.run_for(2 * SETTLE);
+    let first = brokers.member(leader).data.clone();
+    let moved =
+        brokers.client_of(leader, async move |mut client| client.move_log(TOPIC, 0, &first).await);
+    moved.expect("it can move");
+    brokers.simulation.run_for(SETTLE);
+    put_large(&mut brokers, 1);
+    brokers.stop([follower]);
+    brokers.stop([leader]);
+    brokers.boot(leader);
+    brokers.simulation.run_for(SETTLE);
+    assert_eq!(all(&mut brokers).len(), 7);
 }
 
 #[test]

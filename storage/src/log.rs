@@ -595,7 +595,15 @@ impl Log {
         retention: Retention,
         limit: HighWatermark,
     ) -> Result<Offset, StorageError> {
-        retention::expired_end(self, retention, limit).await
+        retention::expired_end(self, Some(retention), limit).await
+    }
+
+    /// Returns the offset before which [`Log::enforce_retention`] would remove the segments.
+    ///
+    /// # Errors
+    /// The disk's, or `Offline`.
+    pub async fn retention_end(&self, limit: HighWatermark) -> Result<Offset, StorageError> {
+        retention::expired_end(self, None, limit).await
     }
 
     /// Rolls the active segment if [`Log::retain`] would remove it, but removes nothing.

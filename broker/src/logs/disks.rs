@@ -61,7 +61,12 @@ async fn collect_faults(shard: &Shard, logs: &LogManager) {
     }
 }
 
-/// Waits until watched replicas are to be looked at again. A single broker has nobody to take over.
+/// Returns whether another node exists, which may take replicas over or outlive this one's disks.
+pub(super) fn is_in_cluster(image: &ClusterImage) -> bool {
+    image.brokers().len() > 1 || image.records(RecordKind::NODE_FEATURES).nth(1).is_some()
+}
+
+/// Waits until watched replicas are to be looked at again. A single node has nobody to report to.
 async fn next_tick(shard: &Shard) {
     loop {
         let (added, image) = (shard.logs.disks.changed.notified(), shard.image.changed());

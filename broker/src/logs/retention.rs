@@ -3,13 +3,69 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_batch::HighWatermark;
+use ringlane_storage::StorageError;
+
+use super::disks::is_in_cluster;
+use crate::cluster;
+use crate::partition::Partition;
 use crate::shard::Shard;
+
+/// How long retention waits for the controller. It is enough to find out that this broker is cut off.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Applies retention to partitions, with settings that are current. A broker that was frozen or is
+/// cut off may have missed a longer retention, and its log start spreads once it leads.
+#[derive(Default)]
+pub(crate) struct RetentionPass {
+    /// Found out when the first records are due.
+    has_current_settings: Option<bool>,
+}
+
+impl RetentionPass {
+    /// Removes the expired segments of a partition, and returns their number.
+    ///
+    /// # Errors
+    /// The disk's, or `Offline`.
+    pub(crate) async fn enforce(
+        &mut self,
+        shard: &Rc<Shard>,
+        partition: &Partition,
+    ) -> Result<usize, StorageError> {
+        let (log, mut end) = (&partition.log, partition.retention_limit().offset());
+        if is_in_cluster(&shard.image.current()) {
+            let start = log.log_start().offset();
+            end = log.retention_end(HighWatermark::at(end)).await?.max(start);
+            if end > start && self.has_current_settings.is_none() {
+                self.has_current_settings = Some(catch_up(shard).await);
+            }
+            if self.has_current_settings != Some(true) {
+                end = start;
+            }
+        }
+        log.enforce_retention(HighWatermark::at(end.min(partition.retention_limit().offset())))
+            .await
+    }
+}
+
+/// Waits for the latest metadata. Returns whether this broker has it, or the controllers are down:
+/// then no setting changes, and disks must not fill up.
+async fn catch_up(shard: &Rc<Shard>) -> bool {
+    let deadline = shard.reactor.now() + CONTROLLER_TIMEOUT;
+    let caught_up = shard.reactor.timeout(CONTROLLER_TIMEOUT, Box::pin(cluster::catch_up(shard)));
+    if matches!(caught_up.await, Ok(Ok(()))) {
+        return true;
+    }
+    shard.reactor.sleep_until(deadline).await;
+    !shard.cluster.isolation.is_isolated()
+}
 
 /// Looks after the shard's partitions for as long as the shard lives: every `log.retention.check.interval.ms`.
 pub(crate) async fn run(shard: Rc<Shard>) {
     let interval = Duration::from_millis(shard.config.log_retention_check_interval_ms as u64);
     loop {
         shard.reactor.sleep(interval).await;
+        let mut pass = RetentionPass::default();
         for partition in shard.partitions.all() {
             // A tiered log loses a segment only after its upload, in `tiering`.
             // A mirror's log start follows its source.
@@ -19,7 +75,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
             {
                 continue;
             }
-            match partition.log.enforce_retention(partition.retention_limit()).await {
+            match pass.enforce(&shard, &partition).await {
                 Ok(0) => {}
                 Ok(count) => {
                     partition.log_start_moved();

@@ -9,6 +9,7 @@ use ringlane_storage::StorageError;
 use super::heads;
 use crate::config::TopicConfig;
 use crate::config::tiering::local_retention;
+use crate::logs::retention::RetentionPass;
 use crate::partition::Partition;
 use crate::shard::Shard;
 
@@ -44,7 +45,11 @@ pub(crate) async fn delete_records_before(
 }
 
 /// Applies local retention. Followers take the resulting local log start from their leader.
-pub(super) async fn evict(partition: &Partition, config: &TopicConfig) -> Result<(), StorageError> {
+pub(super) async fn evict(
+    shard: &Rc<Shard>,
+    partition: &Partition,
+    config: &TopicConfig,
+) -> Result<(), StorageError> {
     let Some(head) = partition.remote_head() else { return Ok(()) };
     let (log, before) = (&partition.log, partition.local_log_start());
     let limit = |end: Offset| HighWatermark::at(end.min(partition.retention_limit().offset()));
@@ -52,7 +57,7 @@ pub(super) async fn evict(partition: &Partition, config: &TopicConfig) -> Result
         partition.delete_records_before(limit(head.start).offset()).await?;
     }
     if config.remote_log_copy_disable && head.is_empty() && !partition.is_mirror() {
-        log.enforce_retention(partition.retention_limit()).await?;
+        RetentionPass::default().enforce(shard, partition).await?;
     } else {
         // A mirror compares its last batch with the source's, also while the store is down.
         let end = partition.log_end().plus(-i64::from(partition.is_mirror()));

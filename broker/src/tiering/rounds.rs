@@ -122,7 +122,7 @@ impl Round {
             partition.leads() && self.note(&leader, self.lead(&leader, topic, &config).await);
         if config.remote_storage_enable
             && self.may_evict(partition)
-            && let Err(error) = local::evict(partition, &config).await
+            && let Err(error) = local::evict(shard, partition, &config).await
             && is_online()
         {
             let (topic, partition) = (&partition.topic, partition.key.1.0);

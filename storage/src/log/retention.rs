@@ -143,14 +143,14 @@ fn beyond_size(removable: &[Facts], all: &[Facts], retention_bytes: Option<u64>)
     removable.iter().take_while(fits).count()
 }
 
-/// See [`Log::expired_end`].
+/// See [`Log::expired_end`]. `bounds` replace those of the log's settings.
 pub(super) async fn expired_end(
     log: &Log,
-    bounds: Retention,
+    bounds: Option<Retention>,
     limit: HighWatermark,
 ) -> Result<Offset, StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
-    let (count, _) = expired(log, Some(bounds), limit).await?;
+    let (count, _) = expired(log, bounds, limit).await?;
     let state = log.0.state.borrow();
     let end = count.checked_sub(1).map_or(state.segments[0].base, |last| state.segment_end(last));
     Ok(end.min(limit.offset()))

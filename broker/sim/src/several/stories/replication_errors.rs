@@ -51,6 +51,7 @@ scenarios! {
     copy_of_an_incomplete_copy_leads => ["missed_purge"],
     unclean_election_follows_a_crash_in_a_reset => ["missed_purge"],
     retention_overtakes_a_follower => ["offset_out_of_range"],
+    retention_is_raised_while_the_leader_is_cut_off => ["not_leader"],
     leader_cannot_read => ["read_failed"],
     follower_cannot_append => ["append_failed", "replica_unfit"],
     follower_cannot_move_its_log_start => ["truncate_failed"],
@@ -276,6 +277,25 @@ fn retention_overtakes_a_follower(seed: u64) {
     scene.until("offset_out_of_range", Scene::put);
     scene.wait(Duration::from_secs(1));
     scene.assert_served(scene.end - 10..scene.end);
+}
+
+/// The deposed leader's log start would spread once it led again.
+fn retention_is_raised_while_the_leader_is_cut_off(seed: u64) {
+    let settings = [
+        "log.message.timestamp.type=LogAppendTime",
+        "log.retention.ms=16000",
+        "log.retention.check.interval.ms=500",
+    ];
+    let mut scene = Scene::new(seed, 3, &settings);
+    scene.wait(SETTLE);
+    scene.put();
+    scene.brokers.isolate(scene.leader);
+    scene.wait(SETTLE);
+    let forever = [("retention.ms", "-1")];
+    let raise = async move |mut client| admin::configure(&mut client, TOPIC, &forever).await;
+    scene.brokers.client_of(scene.follower, raise).expect("the others have a quorum");
+    scene.wait(SETTLE);
+    scene.assert_served(0..20);
 }
 
 fn leader_cannot_read(seed: u64) {

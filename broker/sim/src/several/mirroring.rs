@@ -146,6 +146,14 @@ pub(super) struct Contents {
     pub(super) records: BTreeMap<i64, (i64, String)>,
 }
 
+impl Contents {
+    /// Drops the records before `start`.
+    pub(super) fn trim(&mut self, start: i64) {
+        self.start = self.start.max(start);
+        self.records = self.records.split_off(&start);
+    }
+}
+
 pub(super) async fn contents(client: &mut Client, topic: &str) -> Contents {
     persist(client, async |client| read(client, topic).await).await
 }

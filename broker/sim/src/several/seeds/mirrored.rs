@@ -113,9 +113,7 @@ impl Mirrored {
         self.on(true, brokers, |source| source.client(|it| async { drop(begin(it).await) }));
         let mut theirs = self.on(true, brokers, |source| source.client(state));
         // A deletion that was not acknowledged may have been undone by an election.
-        let (trimmed, start) = (&mut theirs.0[0], own.0[0].start);
-        (trimmed.start, trimmed.records) =
-            (trimmed.start.max(start), trimmed.records.split_off(&start));
+        theirs.0[0].trim(own.0[0].start);
         assert_eq!(own, theirs, "mirror: the promoted copy differs from its source");
         self.promoted = self.is_source.then_some(own);
         self.site
@@ -125,7 +123,10 @@ impl Mirrored {
     /// Checks that the first cluster still has what was promoted there.
     pub(super) fn audit(&self, brokers: &mut Brokers) {
         if let Some(promoted) = &self.promoted {
-            assert_eq!(brokers.client(state), *promoted, "mirror: a promoted copy has changed");
+            let mut now = brokers.client(state);
+            // As with retention, an election may undo a log start that followers have not got yet.
+            now.0[0].trim(promoted.0[0].start);
+            assert_eq!(now, *promoted, "mirror: a promoted copy has changed");
         }
     }
 }

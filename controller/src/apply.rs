@@ -72,7 +72,7 @@ pub fn apply(mut image: ClusterImage, version: u64, command: &Command) -> (Clust
             isr::alter_all(&mut image, *broker, *epoch, changes)
         }
         Command::ReportLostReplicas { broker, epoch, partitions } => {
-            unclean::report_lost(&mut image, *broker, *epoch, partitions)
+            isr::report_lost(&mut image, *broker, *epoch, partitions)
         }
         Command::ElectLeaders { unclean, partitions } => Outcome::LeadersElected(
             partitions.iter().map(|&id| elections::elect(&mut image, *unclean, id)).collect(),

@@ -62,10 +62,6 @@ pub(crate) struct Election {
     pub(crate) has_outdated_isr: bool,
     /// Each with its broker and that broker's registration.
     pub(crate) reports: Vec<(BrokerId, i64, LogReport)>,
-    /// Whether a replica left the ISR or the ELR without its log, whose disk may only be unmounted.
-    /// The record's version stores it, so that the archive stays that of earlier levels.
-    #[rkyv(with = rkyv::with::Skip)]
-    pub(crate) has_lost_replica: bool,
 }
 
 impl Election {
@@ -76,8 +72,7 @@ impl Election {
     pub(crate) fn decode(value: &RecordValue) -> Option<Self> {
         let mut archive = AlignedVec::<16>::with_capacity(value.bytes.len());
         archive.extend_from_slice(&value.bytes);
-        let election = rkyv::from_bytes::<Self, rancor::Error>(&archive).ok()?;
-        Some(Self { has_lost_replica: value.version == 1, ..election })
+        rkyv::from_bytes::<Self, rancor::Error>(&archive).ok()
     }
 
     pub(crate) fn of(image: &ClusterImage, id: PartitionId) -> Self {
@@ -87,13 +82,12 @@ impl Election {
             has_stale_replica: false,
             has_outdated_isr: false,
             reports: Vec::new(),
-            has_lost_replica: false,
         })
     }
 
     pub(crate) fn store(&self, image: &mut ClusterImage) {
         let archive = rkyv::to_bytes::<rancor::Error>(self).expect("an archive fits the memory");
-        let value = RecordValue { version: self.has_lost_replica.into(), bytes: archive.to_vec() };
+        let value = RecordValue { version: 0, bytes: archive.to_vec() };
         image.records.put(RecordKind::ELECTIONS, Self::key(self.id), value);
     }
 

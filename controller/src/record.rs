@@ -28,6 +28,9 @@ impl RecordKind {
     /// By big-endian broker id and topic id: the image version (u64) of a
     /// [`crate::UnsyncedTopic`]'s change to durable.
     pub const UNSYNCED_TOPICS: Self = Self(12);
+    /// By big-endian broker id: the brokers that have run without one of their log directories, and
+    /// have not been in all their ISRs since. The value lists the ids of those that were offline.
+    pub const MISSING_DIRECTORIES: Self = Self(13);
     /// The `connection_creation_rate` of each IP address, by its text; the default has no text.
     pub const CONNECTION_QUOTAS: Self = Self(19);
     /// The key of each record is one ACL, and its value is empty.

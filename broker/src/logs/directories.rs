@@ -18,6 +18,7 @@ use tracing::{error, warn};
 
 use super::disks::generations::{self, Generations};
 use super::disks::inventory::{self, Withdrawal};
+use super::disks::missing;
 use super::duplicates;
 use super::misnamed::{is_missing, logs_in, take_misnamed};
 use super::misplaced::moved;
@@ -148,6 +149,7 @@ impl LogDirectories {
     /// loss. A replaced disk and one that is not mounted look the same.
     async fn give_up_missing(&mut self, shard: &Shard) -> Result<(), StartError> {
         if !shard.logs.dirs.borrow().are_all_online() {
+            self.refuse_outdated(shard);
             return Ok(());
         }
         let (disk, acceptance) = (shard.reactor.disk(), self.metadata.join(ACCEPT_LOSS));
@@ -165,7 +167,8 @@ impl LogDirectories {
         // unreplicated partitions wait.
         let is_lost = is_accepted || self.are_all_new;
         let how = if is_lost { Withdrawal::Lost } else { Withdrawal::UnlessLast };
-        let needed = inventory::withdraw(shard, &absent, how).await?;
+        let outdated = if is_accepted { 0 } else { self.refuse_outdated(shard) };
+        let needed = outdated + inventory::withdraw(shard, &absent, how).await?;
         let ids = self.missing.iter().map(TopicId::to_string).collect::<Vec<_>>().join(", ");
         if needed > 0 && !is_accepted {
             warn!(
@@ -187,6 +190,24 @@ impl LogDirectories {
         }
         shard.logs.dirs.borrow_mut().forget_missing();
         self.remember_others(&self.first().meta().other_directory_ids - &self.missing).await
+    }
+
+    /// Keeps the logs offline that a missing directory may supersede, and returns their number.
+    fn refuse_outdated(&mut self, shard: &Shard) -> usize {
+        let outdated = missing::outdated_logs(shard, &shard.controller().image(), &self.open);
+        self.refuse(shard, &outdated);
+        outdated.len()
+    }
+
+    /// Keeps logs offline after the journals were replayed.
+    fn refuse(&mut self, shard: &Shard, logs: &BTreeMap<LogKey, String>) {
+        for (key, reason) in logs {
+            error!("{reason}");
+            shard.logs.dirs.borrow_mut().note_elsewhere(*key);
+        }
+        for open in &mut self.open {
+            open.refused.extend(logs.clone());
+        }
     }
 
     async fn remember_others(&mut self, all: BTreeSet<TopicId>) -> Result<(), StartError> {
@@ -215,6 +236,9 @@ impl LogDirectories {
         self.leave_failed(shard);
         self.end_moves(shard).await;
         self.refuse_misnamed(shard, image);
+        if !shard.logs.dirs.borrow().are_all_there() {
+            missing::report(shard).await?;
+        }
         duplicates::supersede_empty(shard, image, &mut self.open).await;
         let doubtful = duplicates::resolve(shard, image, &mut self.open).await;
         inventory::withdraw(shard, &doubtful, Withdrawal::Lost).await?;
@@ -292,13 +316,7 @@ impl LogDirectories {
             let mut electable = state.iter().flat_map(|state| state.isr.iter().chain(&state.elr));
             electable.clone().next().is_none() || electable.any(|broker| *broker == shard.broker())
         });
-        for (key, reason) in &moved {
-            error!("{reason}");
-            shard.logs.dirs.borrow_mut().note_elsewhere(*key);
-        }
-        for open in &mut self.open {
-            open.refused.extend(moved.clone());
-        }
+        self.refuse(shard, &moved);
         moved.into_keys().collect()
     }
 

@@ -1,12 +1,14 @@
 //! Limits the cost of a bad or outdated disk to its own replicas.
 //!
 //! At startup, `inventory` withdraws replicas whose logs are missing or older than the cluster
-//! remembers (`generations`). Afterwards storage reports faults, `probes` tests whether they last,
+//! remembers (`generations`), and `missing` keeps the place of logs on an absent disk. Afterwards
+//! storage reports faults, `probes` tests whether they last,
 //! `reporting` has the controller move leadership, and `repair` restores the records from a `peer`.
 //! On a healthy shard all of these tasks wait.
 
 pub(crate) mod generations;
 pub(crate) mod inventory;
+pub(crate) mod missing;
 mod peer;
 mod probes;
 mod repair;
@@ -16,7 +18,9 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_controller::{BrokerId, ClusterImage, Extension, Outcome, Partition, PartitionId};
+use ringlane_controller::{
+    BrokerId, ClusterImage, Extension, Outcome, Partition, PartitionId, RecordKind,
+};
 use ringlane_storage::LogManager;
 
 use crate::partition::PartitionKey;
@@ -72,7 +76,7 @@ async fn next_tick(shard: &Shard) {
         let (added, image) = (shard.logs.disks.changed.notified(), shard.image.changed());
         let is_idle = shard.logs.disks.watched.borrow().is_empty()
             && shard.logs.disks.transfers.borrow().is_empty();
-        if !is_idle && shard.image.current().brokers().len() > 1 {
+        if !is_idle && is_in_cluster(&shard.image.current()) {
             shard.reactor.sleep(TICK).await;
             return;
         }

@@ -86,7 +86,11 @@ pub(super) async fn resolve(
         // A copy that was never served has no records of its own.
         let may_have_run = |at: &usize| checkpoints[*at].as_ref().is_none_or(|it| it.knows(key));
         let candidates = Vec::from_iter(tied.iter().copied().filter(may_have_run));
-        let is_decided = tied.len() == 1 || candidates.len() == 1;
+        let is_decided = match candidates[..] {
+            _ if tied.len() == 1 => true,
+            [only] => is_longest(shard, only, &copies).await,
+            _ => false,
+        };
         if is_restored || !is_decided {
             if state.leader.is_none_or(|leader| leader == shard.broker()) {
                 refuse(shard, all, key, copies);
@@ -100,6 +104,18 @@ pub(super) async fn resolve(
             .for_each(|at| _ = all[at].superseded.insert(key));
     }
     doubtful
+}
+
+/// Returns whether no copy's segments reach further than those in the directory at `position`. A
+/// copy by hand may be newer than a directory that was restored afterwards.
+async fn is_longest(shard: &Shard, position: usize, copies: &Copies) -> bool {
+    let mut ends = BTreeMap::new();
+    for (at, path) in copies {
+        let Ok(files) = shard.reactor.disk().list(path).await else { return false };
+        let segments = files.into_iter().filter(|file| file.name.ends_with(".log"));
+        ends.insert(*at, segments.map(|file| (file.name, file.len)).max());
+    }
+    ends.get(&position) == ends.values().max()
 }
 
 /// Returns the checkpoints of a directory, if they name every log that was served from it. After a

@@ -283,6 +283,8 @@ impl Broker {
         begin_work(shard).await;
         let generations = generations::run(shard.clone(), directories.identities());
         tasks.push(shard.reactor.spawn(Queue::Controller, generations));
+        let catching_up = disks::missing::end_report_when_in_sync(shard.clone());
+        tasks.push(shard.reactor.spawn(Queue::Controller, catching_up));
         tasks.push(shard.reactor.spawn(Queue::Controller, liveness::beat(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Background, crate::balancing::run(shard.clone())));
         tasks.push(shard.reactor.spawn(Queue::Controller, peers::watch(shard.clone())));

@@ -4,7 +4,7 @@
 use ringlane_batch::LeaderEpoch;
 
 use crate::apply::elections::{self, Electorate};
-use crate::apply::{brokers, reassignment, unclean};
+use crate::apply::{brokers, isr, reassignment};
 use crate::command::PartitionId;
 use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition};
@@ -51,7 +51,7 @@ pub(super) fn release(image: &mut ClusterImage, release: &ReplicaRelease) -> Out
         })
     };
     let released: Vec<_> = release.partitions.iter().copied().filter(has_other).collect();
-    let outcome = unclean::report_lost(image, release.broker, release.epoch, &released);
+    let outcome = isr::report_lost(image, release.broker, release.epoch, &released);
     if outcome == Outcome::Done && image.metadata_level() >= MetadataLevel::V3 {
         for id in released {
             change(image, id, |_, after| {

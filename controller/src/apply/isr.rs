@@ -87,9 +87,10 @@ fn check(
     Ok(())
 }
 
-/// Removes a broker from the ISR and the ELR of partitions whose records it may lack. Where it was
-/// the last that had the committed records, the partition stays without a leader.
-pub(super) fn withdraw(
+/// Removes a broker from the ISR and the ELR of partitions whose log it lost. Where it was the last
+/// that had the committed records the partition stays without a leader: only an operator can
+/// decide to go on without them.
+pub(super) fn report_lost(
     image: &mut ClusterImage,
     broker: BrokerId,
     epoch: i64,

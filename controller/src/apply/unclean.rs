@@ -5,7 +5,7 @@ use crate::apply::elections::{self, Electorate};
 use crate::apply::{brokers, isr, reassignment};
 use crate::command::PartitionId;
 use crate::features::MetadataLevel;
-use crate::image::{BrokerId, ClusterImage, Partition, Topic};
+use crate::image::{ClusterImage, Partition, Topic};
 use crate::leader_election;
 use crate::log_ends::{self, Election, LogReport, LogReports, StaleReplicas};
 use crate::outcome::{CommandError, Outcome};
@@ -36,45 +36,19 @@ pub(super) fn report_log_ends(image: &mut ClusterImage, all: &LogReports) -> Out
 }
 
 /// Takes stale replicas out of ISR and ELR. If both are empty then, the best log leads once every
-/// replica has reported and none is lost: no better one can turn up.
+/// replica has reported, provided that no better one can turn up.
 pub(super) fn report_stale(image: &mut ClusterImage, stale: &StaleReplicas) -> Outcome {
-    let note = |election: &mut Election| election.has_stale_replica = true;
-    withdraw(image, (stale.broker, stale.epoch), &stale.partitions, note)
-}
-
-/// Takes replicas whose logs are gone out of ISR and ELR.
-pub(super) fn report_lost(
-    image: &mut ClusterImage,
-    broker: BrokerId,
-    epoch: i64,
-    partitions: &[PartitionId],
-) -> Outcome {
-    if image.metadata_level() < MetadataLevel::V5 {
-        return isr::withdraw(image, broker, epoch, partitions);
-    }
-    withdraw(image, (broker, epoch), partitions, |election| election.has_lost_replica = true)
-}
-
-/// Takes replicas out of ISR and ELR, and has `note` record why where no leader is left.
-fn withdraw(
-    image: &mut ClusterImage,
-    (broker, epoch): (BrokerId, i64),
-    partitions: &[PartitionId],
-    note: impl Fn(&mut Election),
-) -> Outcome {
     let counts = |id: &PartitionId| {
         elections::find(image, *id).is_ok_and(|(topic, index)| {
             let Partition { isr, elr, .. } = &topic.partitions[index];
-            isr.contains(&broker) || elr.contains(&broker)
+            isr.contains(&stale.broker) || elr.contains(&stale.broker)
         })
     };
-    let counted: Vec<PartitionId> = partitions.iter().copied().filter(counts).collect();
-    let outcome = isr::withdraw(image, broker, epoch, partitions);
+    let counted: Vec<PartitionId> = stale.partitions.iter().copied().filter(counts).collect();
+    let outcome = isr::report_lost(image, stale.broker, stale.epoch, &stale.partitions);
     for id in counted {
         if outcome == Outcome::Done && leaderless(image, id).is_some() {
-            let mut election = Election::of(image, id);
-            note(&mut election);
-            election.store(image);
+            Election { has_stale_replica: true, ..Election::of(image, id) }.store(image);
         }
     }
     outcome
@@ -120,8 +94,15 @@ fn is_due(image: &ClusterImage, election: &Election) -> bool {
         return has_all
             || online.clone().any(|(_, report)| report.has_waited && is_written(report));
     }
-    let is_only_stale = election.has_stale_replica && !election.has_lost_replica;
-    has_all && is_only_stale && partition.isr.is_empty() && partition.elr.is_empty()
+    let has_no_electable = partition.isr.is_empty() && partition.elr.is_empty();
+    has_all && election.has_stale_replica && has_no_electable && !may_miss_a_log(image, partition)
+}
+
+/// Returns whether a replica may have a better log than it reports, on a disk that is not mounted.
+fn may_miss_a_log(image: &ClusterImage, partition: &Partition) -> bool {
+    let mut keys = partition.replicas.iter().map(|replica| replica.broker.0.to_be_bytes());
+    image.metadata_level() >= MetadataLevel::V5
+        && keys.any(|key| image.record(RecordKind::MISSING_DIRECTORIES, &key).is_some())
 }
 
 /// Makes the live replica with the best log the leader, and the only replica in sync.

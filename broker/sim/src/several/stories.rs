@@ -28,6 +28,7 @@ mod lost_disk;
 mod metadata_level;
 mod min_insync_replicas;
 mod mirrors;
+mod missing_directory;
 mod network_fails;
 mod new_disk_and_killed;
 mod offline_log;

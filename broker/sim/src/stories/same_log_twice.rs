@@ -107,6 +107,29 @@ fn the_partition_is_offline_while_either_may_be_current() {
 }
 
 #[test]
+fn a_copy_that_is_longer_than_the_restored_log_is_not_set_aside() {
+    let (mut cluster, partition) = lived_in_two(0);
+    cluster.start();
+    cluster.stop();
+    let read =
+        |path: String| Some((cluster.simulation.read_file(cluster.broker, &path).ok()?, path));
+    let backup = Vec::from_iter(files_in(&cluster, "/second/").into_iter().filter_map(read));
+    cluster.start();
+    put_all(&mut cluster, &["five"]);
+    cluster.stop();
+    let copy = copy_to_first(&mut cluster, partition);
+    for path in files_in(&cluster, "/second/") {
+        cluster.simulation.remove_file(cluster.broker, &path).expect("it is there");
+    }
+    for (content, path) in backup {
+        cluster.simulation.write_file(cluster.broker, path, &content).expect("room");
+    }
+    cluster.start();
+    let produced = cluster.client(async move |mut it| put(&mut it, partition, "no").await);
+    assert!(produced.is_err() && !files_in(&cluster, &copy).is_empty(), "{produced:?}");
+}
+
+#[test]
 fn a_copy_that_has_never_been_served_is_set_aside() {
     let (mut cluster, partition) = lived_in_two(0);
     cluster.start();

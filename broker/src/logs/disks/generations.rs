@@ -19,7 +19,8 @@ use ringlane_controller::{
 use ringlane_reactor::Disk;
 use ringlane_storage::StorageError;
 
-use super::submit;
+use super::{is_in_cluster, submit};
+use crate::logs::recovery::OpenDirectory;
 use crate::shard::Shard;
 
 const FILE_NAME: &str = "directory-generation";
@@ -33,7 +34,11 @@ const SHUTDOWN_WAIT: Duration = Duration::from_millis(500);
 pub(crate) type Directories = Vec<(TopicId, PathBuf)>;
 
 /// The generation of each directory of a broker, as the cluster remembers it.
-pub(crate) struct Generations(BTreeMap<TopicId, u64>);
+pub(crate) struct Generations {
+    by_id: BTreeMap<TopicId, u64>,
+    /// The directories that were offline when those of the others last advanced.
+    offline: BTreeSet<TopicId>,
+}
 
 impl Generations {
     pub(crate) fn recorded(image: &ClusterImage, broker: BrokerId) -> Self {
@@ -42,35 +47,58 @@ impl Generations {
         let decode = |entry: &[u8; 24]| {
             Some((TopicId(*entry.first_chunk()?), u64::from_be_bytes(*entry.last_chunk()?)))
         };
-        Self(entries.filter_map(decode).collect())
+        let missing = image.record(RecordKind::MISSING_DIRECTORIES, &broker.0.to_be_bytes());
+        let offline = missing.into_iter().flat_map(|record| record.bytes.as_chunks().0);
+        Self {
+            by_id: entries.filter_map(decode).collect(),
+            offline: offline.copied().map(TopicId).collect(),
+        }
     }
 
     pub(crate) fn ids(&self) -> BTreeSet<TopicId> {
-        self.0.keys().copied().collect()
+        self.by_id.keys().copied().collect()
     }
 
-    /// Returns whether a directory with the generation `found` may lack records. One that the
-    /// record does not name is new, or was given up and has come back.
-    pub(crate) fn is_stale(&self, id: TopicId, found: u64) -> bool {
-        self.0.get(&id).or(self.0.values().max()).is_some_and(|recorded| found < *recorded)
+    /// Returns whether `open`, one of `all` directories, may have outdated logs.
+    pub(crate) fn is_old_copy(&self, open: &OpenDirectory, all: &[OpenDirectory]) -> bool {
+        let found: BTreeMap<_, _> = all.iter().map(|open| (open.id(), open.generation)).collect();
+        let own = self.by_id.get(&open.id());
+        // If no other directory is missing or old, logs in an added one were moved there by hand.
+        let are_current = self.by_id.iter().all(|(id, recorded)| found.get(id) >= Some(recorded));
+        let is_added = open.generation == 0 && own.is_none();
+        if is_added && (are_current || open.found.partitions.is_empty()) {
+            return false;
+        }
+        // One that the record does not name was given up and has come back. A missing one that ran
+        // without it may have taken over its logs.
+        let was_offline = self.offline.contains(&open.id());
+        let missing = self.by_id.iter().filter(|(id, _)| was_offline && !found.contains_key(id));
+        missing
+            .map(|(_, generation)| generation)
+            .chain(own.or(self.by_id.values().max()))
+            .any(|recorded| open.generation < *recorded)
     }
 
     /// Returns whether the cluster remembers exactly this generation. A higher one may belong to a
     /// history that restored controllers have forgotten.
     pub(crate) fn is_recorded(&self, id: TopicId, found: u64) -> bool {
-        self.0.get(&id).copied().unwrap_or(0) == found
+        self.by_id.get(&id).copied().unwrap_or(0) == found
     }
 
-    /// Returns whether every recorded directory is among `found`, and is no old copy.
-    pub(crate) fn are_current(&self, found: &BTreeMap<TopicId, u64>) -> bool {
-        self.0.iter().all(|(id, recorded)| found.get(id) >= Some(recorded))
-    }
-
-    fn change(&self, broker: BrokerId) -> RecordChange {
-        let bytes = self.0.iter().flat_map(|(id, at)| id.0.into_iter().chain(at.to_be_bytes()));
+    fn changes(&self, broker: BrokerId) -> Vec<RecordChange> {
+        let bytes = self.by_id.iter().flat_map(|(id, at)| id.0.into_iter().chain(at.to_be_bytes()));
         let value = RecordValue { version: 0, bytes: bytes.collect() };
-        RecordChange::put(RecordKind::DIRECTORY_GENERATIONS, broker.0.to_be_bytes().into(), value)
+        let key = broker.0.to_be_bytes().into();
+        let generations = RecordChange::put(RecordKind::DIRECTORY_GENERATIONS, key, value);
+        let missing = (!self.offline.is_empty()).then(|| note_missing(broker, &self.offline));
+        [generations].into_iter().chain(missing).collect()
     }
+}
+
+/// Returns the change that marks a broker as missing a directory, and names the `offline` ones.
+pub(super) fn note_missing(broker: BrokerId, offline: &BTreeSet<TopicId>) -> RecordChange {
+    let value = RecordValue { version: 0, bytes: offline.iter().flat_map(|id| id.0).collect() };
+    RecordChange::put(RecordKind::MISSING_DIRECTORIES, broker.0.to_be_bytes().into(), value)
 }
 
 /// Returns the generation of a directory: 0 if its file is missing or damaged.
@@ -149,8 +177,8 @@ pub(crate) async fn advance_at_shutdown(shard: &Rc<Shard>, directories: &Directo
     }
 }
 
-fn is_needed(image: &ClusterImage) -> bool {
-    image.brokers().len() > 1 && image.metadata_level() >= MetadataLevel::V2
+pub(super) fn is_needed(image: &ClusterImage) -> bool {
+    is_in_cluster(image) && image.metadata_level() >= MetadataLevel::V2
 }
 
 /// Returns whether the controller has recorded the new generation.
@@ -162,19 +190,23 @@ async fn advance(shard: &Rc<Shard>, directories: &Directories) -> bool {
     let mut generations = Generations::recorded(&image, shard.broker());
     if directories.len() == shard.logs.dirs.borrow().all().len() {
         // The logs of a directory that is gone may have been created elsewhere.
-        generations.0.retain(|id, _| directories.iter().any(|(present, _)| present == id));
+        generations.by_id.retain(|id, _| directories.iter().any(|(present, _)| present == id));
     }
     let (disk, text) = (shard.reactor.disk(), format!("{}\n", image.version()));
+    generations.offline = generations.ids();
     for (id, path) in directories {
-        let generation = generations.0.entry(*id).or_default();
+        let generation = generations.by_id.entry(*id).or_default();
         // A full or failed directory keeps its generation. Its logs may be created in another one,
         // whose generation must then be higher.
         let is_online = shard.logs.dirs.borrow().is_path_online(path);
+        if is_online {
+            generations.offline.remove(id);
+        }
         if is_online && disk.replace(&path.join(FILE_NAME), text.as_bytes()).await.is_ok() {
             *generation = image.version();
         }
     }
-    let command = Extension::AlterRecords(vec![generations.change(shard.broker())]);
+    let command = Extension::AlterRecords(generations.changes(shard.broker()));
     let is_recorded = submit(shard, command).await;
     shard.logs.disks.is_stamping.set(false);
     shard.logs.disks.changed.notify_all();

@@ -2,7 +2,7 @@
 //! replica whose log is outdated or gone leaves the ISR and the ELR before any log is opened or
 //! created, so a crash at any point leaves the same evidence for the next startup.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::future::ready;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{
-    ClusterImage, Command, CommandError, ControllerError, Extension, Outcome, ReplicaFault,
-    ReplicaRelease, StaleReplicas,
+    ClusterImage, Command, CommandError, ControllerError, Extension, Outcome, ReplicaRelease,
+    StaleReplicas,
 };
 use ringlane_reactor::Disk;
 use ringlane_storage::{Log, StorageError};
@@ -31,7 +31,7 @@ use crate::start_error::{StartError, failed};
 /// are undecided, because their generations become equal.
 const LACKS_LOGS: &str = "may-lack-logs";
 
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why a replica leaves the ISR and the ELR.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,18 +65,12 @@ pub(crate) async fn may_lack_logs(disk: &Disk, directory: &Path) -> Result<bool,
 pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Result<(), StartError> {
     let image = shard.controller().image();
     let recorded = Generations::recorded(&image, shard.broker());
-    let found: BTreeMap<_, _> = all.iter().map(|open| (open.id(), open.generation)).collect();
-    // Logs in an added directory were then moved there by hand.
-    let are_current = recorded.are_current(&found);
     let are_all_there = shard.logs.dirs.borrow().are_all_there();
     // Also one that was given up: it may only be unmounted.
-    let misses_one = recorded.ids().iter().any(|id| !found.contains_key(id));
+    let misses_one = !recorded.ids().is_subset(&all.iter().map(OpenDirectory::id).collect());
     let (mut keys, mut may_lack_logs) = (Vec::new(), false);
     for open in all {
-        let is_added = open.generation == 0
-            && !recorded.ids().contains(&open.id())
-            && (are_current || open.found.partitions.is_empty());
-        let is_old_copy = !is_added && recorded.is_stale(open.id(), open.generation);
+        let is_old_copy = recorded.is_old_copy(open, all);
         let is_stale = is_old_copy || open.recovered.accepts_loss();
         let lacks_logs = open.has_undecided_log || is_stale && !are_all_there;
         let restored_at = (is_old_copy && misses_one).then(|| image.version());
@@ -96,14 +90,7 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
         // A copy has no trace of logs that were created after it.
         keys.extend(absent(shard, &image, all));
     }
-    // The missing directory may have newer logs, except of replicas that were offline meanwhile.
-    let faults = ReplicaFault::last_reported(&image, shard.broker()).into_iter();
-    let offline = faults.filter(|(_, fault)| *fault == ReplicaFault::Offline).map(|(id, _)| id);
-    let offline: BTreeSet<_> = offline.collect();
-    let (lost, stale): (Vec<_>, Vec<_>) =
-        keys.into_iter().partition(|key| misses_one && !offline.contains(&id_of(*key)));
-    withdraw(shard, &lost, Withdrawal::Lost).await?;
-    withdraw(shard, &stale, Withdrawal::Stale).await?;
+    withdraw(shard, &keys, Withdrawal::Stale).await?;
     if are_all_there && !all.iter().any(|open| open.has_undecided_log) {
         for open in all.iter().filter(|open| open.may_lack_logs) {
             // One that stays only repeats the search for absent logs.

@@ -12,7 +12,7 @@ use ringlane_storage::partition_directory_name;
 use tracing::{info, warn};
 
 use super::repair::needed_ranges;
-use super::{TICK, id_of, next_tick, state_of, submit};
+use super::{TICK, id_of, is_in_cluster, next_tick, state_of, submit};
 use crate::partition::PartitionKey;
 use crate::race::race;
 use crate::shard::{Health, Shard};
@@ -71,7 +71,7 @@ pub(crate) async fn report_at_startup(shard: &Rc<Shard>) {
 }
 
 fn due_commands(shard: &Shard, image: &ClusterImage) -> Vec<Extension> {
-    let Some(own) = image.broker(shard.broker()).filter(|_| image.brokers().len() > 1) else {
+    let Some(own) = image.broker(shard.broker()).filter(|_| is_in_cluster(image)) else {
         return Vec::new();
     };
     shard.logs.disks.unverified.borrow_mut().retain(|key, _| !is_verified(image, *key, own.id));

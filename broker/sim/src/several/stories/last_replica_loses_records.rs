@@ -6,16 +6,16 @@ use std::time::Duration;
 use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::bad_disk::put_large;
-use super::{TOPIC, all, create, insist, leader_and_follower, put};
+use super::{TOPIC, all, create, insist, leader_and_follower};
 use crate::client::admin;
 use crate::several::backups::Backup;
 use crate::several::{Brokers, SECOND};
 
 const LOG: &str = "/orders-0/";
-const SETTLE: Duration = Duration::from_secs(5);
+pub(super) const SETTLE: Duration = Duration::from_secs(5);
 
 /// Returns a cluster with six records, and their leader and follower.
-fn start() -> (Brokers, i32, i32) {
+pub(super) fn start() -> (Brokers, i32, i32) {
     // Five voters, so that two can be down.
     let mut brokers = Brokers::new(Options::seed(0), 5);
     brokers.add_directories();
@@ -67,7 +67,7 @@ fn the_loss_of_its_journal_is_accepted() {
 }
 
 /// Starts a broker, and shuts it down cleanly.
-fn run_briefly(brokers: &mut Brokers, node: i32) {
+pub(super) fn run_briefly(brokers: &mut Brokers, node: i32) {
     brokers.boot(node);
     brokers.simulation.run_for(SETTLE);
     brokers.stop([node]);
@@ -83,7 +83,7 @@ fn remove(brokers: &mut Brokers, node: i32, part: &str) {
     change_files(brokers, node, |name| (!name.contains(part)).then(|| name.to_owned()));
 }
 
-fn touch(brokers: &mut Brokers, node: i32, file: &str) {
+pub(super) fn touch(brokers: &mut Brokers, node: i32, file: &str) {
     Backup([(file.into(), Vec::new())].into()).restore_part(brokers, node, file);
 }
 
@@ -154,34 +154,7 @@ fn the_acceptance_of_a_directory_loss_holds_for_one_startup() {
     assert!(!Backup::take(&brokers, 1).0.contains_key("/accept-directory-loss"));
 }
 
-/// Records that it acknowledged on the empty mount point would vanish under the disk.
-#[test]
-fn an_unreplicated_partition_waits_for_the_only_disk_of_its_broker() {
-    let mut brokers = Brokers::serving(0);
-    create(&mut brokers, 1);
-    put(&mut brokers, "one");
-    let node = brokers.wait_in_sync().remove(0).replicas[0];
-    brokers.stop([node]);
-    let disk = Backup::take(&brokers, node);
-    brokers.lose_disk(node);
-    for _ in 0..2 {
-        brokers.start();
-        let read = brokers.client_of(node, async |mut client| client.all(TOPIC).await);
-        assert!(read.is_err(), "{read:?}");
-        brokers.stop([node]);
-    }
-    disk.restore(&mut brokers, node);
-    brokers.start();
-    assert_eq!(all(&mut brokers), ["one"]);
-
-    brokers.stop([node]);
-    brokers.lose_disk(node);
-    touch(&mut brokers, node, "/accept-directory-loss");
-    brokers.start();
-    assert_eq!(put(&mut brokers, "two"), 0);
-}
-
-fn reassign(brokers: &mut Brokers, replicas: Vec<i32>) {
+pub(super) fn reassign(brokers: &mut Brokers, replicas: Vec<i32>) {
     let assignments = [(TOPIC, 0, Some(replicas))];
     brokers.client(async move |mut client| {
         insist(&mut client, async |client| admin::reassign(client, &assignments).await).await;
@@ -189,7 +162,7 @@ fn reassign(brokers: &mut Brokers, replicas: Vec<i32>) {
 }
 
 /// Like [`start`], with the leader's log in its second directory, and the follower stopped.
-fn on_second_disk() -> (Brokers, i32, i32) {
+pub(super) fn on_second_disk() -> (Brokers, i32, i32) {
     let (mut brokers, leader, follower) = start();
     let second = brokers.member(leader).second();
     let moved =
@@ -295,33 +268,6 @@ fn a_restored_log_does_not_replace_the_one_in_a_directory_that_was_given_up() {
         let files = Backup::take(&brokers, leader).0;
         assert!(files.keys().any(|name| name.starts_with(&[SECOND, LOG].concat())));
     }
-}
-
-#[test]
-fn its_disk_is_mounted_over_the_log_that_it_wrote_without_it() {
-    let (mut brokers, leader, follower) = on_second_disk();
-    brokers.set("min.insync.replicas=1");
-    brokers.stop(brokers.nodes().filter(|node| *node != follower));
-    brokers.start();
-    brokers.wait_in_sync();
-    brokers.stop([leader]);
-    let disk = Backup::take(&brokers, leader);
-    Backup([].into()).restore_part(&mut brokers, leader, SECOND);
-    brokers.start();
-    brokers.wait_in_sync();
-    let second = brokers.member(leader).second();
-    let moved =
-        brokers.client_of(leader, async move |mut client| client.move_log(TOPIC, 0, &second).await);
-    moved.expect("it can move");
-    brokers.simulation.run_for(SETTLE);
-    brokers.stop([follower]);
-    put_large(&mut brokers, 1);
-    brokers.stop([leader]);
-    disk.restore_part(&mut brokers, leader, SECOND);
-    brokers.start();
-    brokers.simulation.run_for(SETTLE);
-    let seen = brokers.client_of(leader, async |mut client| client.partitions().await);
-    assert_eq!(seen.expect("a good network")[0].leader, None);
 }
 
 /// Such a backup looks like a directory that was just added.

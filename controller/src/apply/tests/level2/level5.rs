@@ -24,35 +24,23 @@ fn a_brokers_own_setting_enables_unclean_elections_only_if_all_live_brokers_have
     }
 }
 
-/// Broker 1 may only have started without its disk, and would truncate its log when that is back.
+/// Broker 3 would truncate its log when its disk is back.
 #[test]
-fn a_stale_replica_needs_an_operator_if_another_one_is_lost() {
+fn a_stale_replica_needs_an_operator_while_a_directory_of_any_replica_is_missing() {
     for (level, leader) in [(MetadataLevel::V4, Some(BrokerId(2))), (MetadataLevel::V5, None)] {
-        for order in [["stale", "lost"], ["lost", "stale"], ["released", "stale"]] {
-            let mut cluster = Cluster::new(&[1, 2]);
-            cluster.apply(Extension::finalize(level));
-            cluster.set(ConfigResource::Broker(None), "min.insync.replicas", "2");
-            [2, 1].into_iter().for_each(|broker| cluster.fence(broker, true));
-            for report in order {
-                let (broker, epoch) = cluster.registered(if report == "stale" { 2 } else { 1 });
-                let partitions = vec![FIRST];
-                cluster.apply(match report {
-                    "lost" => Command::ReportLostReplicas { broker, epoch, partitions }.into(),
-                    "released" => {
-                        let release = crate::ReplicaRelease { broker, epoch, partitions };
-                        Extension::ReleaseReplicas(release).into()
-                    }
-                    _ => {
-                        let stale = StaleReplicas { broker, epoch, partitions };
-                        Proposal::from(Extension::ReportStaleReplicas(stale))
-                    }
-                });
-            }
-            [1, 2].into_iter().for_each(|broker| cluster.fence(broker, false));
-            cluster.report(1, Some((None, 0)), true);
-            cluster.report(2, Some((Some(0), 5)), true);
-            assert_eq!(cluster.state().leader, leader, "{level} {order:?}");
-            assert_eq!(cluster.elect_uncleanly(), Some(2));
-        }
+        let mut cluster = Cluster::leaderless();
+        cluster.apply(Extension::finalize(level));
+        let (key, value) =
+            (3i32.to_be_bytes().into(), RecordValue { version: 0, bytes: Vec::new() });
+        let marker = RecordChange::put(RecordKind::MISSING_DIRECTORIES, key, value);
+        cluster.apply(Extension::AlterRecords(vec![marker]));
+        let ((broker, epoch), partitions) = (cluster.registered(1), vec![FIRST]);
+        cluster.apply(Extension::ReportStaleReplicas(StaleReplicas { broker, epoch, partitions }));
+        cluster.fence(1, false);
+        cluster.report(1, Some((Some(0), 1)), true);
+        cluster.report(2, Some((Some(0), 5)), true);
+        cluster.report(3, Some((None, 0)), true);
+        assert_eq!(cluster.state().leader, leader, "{level}");
+        assert_eq!(cluster.elect_uncleanly(), Some(2));
     }
 }

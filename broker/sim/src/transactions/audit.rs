@@ -83,7 +83,7 @@ async fn read(
     partition: i32,
 ) -> (BTreeMap<i64, RecordId>, Fetched) {
     let mut all = BTreeMap::new();
-    let mut position = 0;
+    let (mut position, deadline) = (0, client.reactor().now() + END_MAX);
     loop {
         let fetched = insist(client, async |client| {
             client.fetch_with(isolation, topic, partition, position, 0).await
@@ -93,8 +93,16 @@ async fn read(
             let id = RecordId::of(&record.value);
             all.insert(record.offset, id.unwrap_or_else(|| panic!("no receipt is {record:?}")));
         }
+        let end = match isolation {
+            Isolation::ReadCommitted => fetched.last_stable_offset,
+            Isolation::ReadUncommitted => fetched.high_watermark,
+        };
         if fetched.next_offset == position {
-            return (all, fetched);
+            // A fetch also returns nothing when the remote store is slow.
+            if position >= end || client.reactor().now() >= deadline {
+                return (all, fetched);
+            }
+            client.back_off().await;
         }
         position = fetched.next_offset;
     }

@@ -491,8 +491,9 @@ async fn look(shard: &Shard, open: &mut OpenDirectory) -> Result<(), StorageErro
     open.generation = generations::read(&shard.reactor.disk(), open.directory.path()).await?;
     open.restored_at =
         generations::restored_at(&shard.reactor.disk(), open.directory.path()).await?;
-    open.may_lack_logs =
-        inventory::may_lack_logs(&shard.reactor.disk(), open.directory.path()).await?;
+    let marker = inventory::read_marker(&shard.reactor.disk(), open.directory.path()).await?;
+    open.may_lack_logs = marker.is_some();
+    open.refused_before = marker.unwrap_or_default();
     let recorded = Generations::recorded(&shard.controller().image(), shard.broker());
     open.is_recorded = recorded.is_recorded(open.id(), open.generation);
     Ok(())

@@ -41,6 +41,8 @@ pub(crate) struct OpenDirectory {
     /// It was an old copy while another directory was not there. Its generation has advanced since,
     /// and says nothing about the age of its logs.
     pub(crate) may_lack_logs: bool,
+    /// The logs that were kept offline then, by `inventory::marker_name`.
+    pub(crate) refused_before: BTreeSet<String>,
     /// See `generations::restored_at`.
     pub(crate) restored_at: u64,
     /// It has a log that another directory has, too, and nothing tells which is current.
@@ -85,6 +87,7 @@ impl OpenDirectory {
             generation: 0,
             is_recorded: false,
             may_lack_logs: false,
+            refused_before: BTreeSet::new(),
             restored_at: 0,
             has_undecided_log: false,
             superseded: BTreeSet::new(),

@@ -480,6 +480,8 @@ async fn report_lost(shard: &Rc<Shard>, controller: &Controller) -> Result<(), S
     if partitions.is_empty() {
         return Ok(());
     }
+    // They may only have been moved away.
+    disks::missing::report(shard).await?;
     loop {
         let image = controller.image();
         let Some(own) = image.broker(shard.broker()) else { return Ok(()) };

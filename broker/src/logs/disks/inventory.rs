@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{
-    ClusterImage, Command, CommandError, ControllerError, Extension, Outcome, ReplicaRelease,
-    StaleReplicas,
+    ClusterImage, Command, CommandError, ControllerError, Extension, MetadataLevel, Outcome,
+    ReplicaRelease, StaleReplicas,
 };
 use ringlane_reactor::Disk;
 use ringlane_storage::{Log, StorageError};
@@ -28,8 +28,9 @@ use crate::start_error::{StartError, failed};
 
 /// The file in a directory that was an old copy while another one was not there. The next startup
 /// with all directories looks for the logs that it lacks. It also stays while two copies of a log
-/// are undecided, because their generations become equal.
+/// are undecided, because their generations become equal. It lists the logs that were kept offline.
 const LACKS_LOGS: &str = "may-lack-logs";
+const MARKER_BYTES_MAX: u64 = 64 << 20;
 
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -44,17 +45,25 @@ pub(crate) enum Withdrawal {
     UnlessLast,
 }
 
-/// Returns whether a directory has the file [`LACKS_LOGS`].
+/// Returns the names in the file [`LACKS_LOGS`] of a directory, if it has one.
 ///
 /// # Errors
 /// The disk's.
-pub(crate) async fn may_lack_logs(disk: &Disk, directory: &Path) -> Result<bool, StorageError> {
+pub(crate) async fn read_marker(
+    disk: &Disk,
+    directory: &Path,
+) -> Result<Option<BTreeSet<String>>, StorageError> {
     let path = directory.join(LACKS_LOGS);
-    match disk.metadata(&path).await {
-        Ok(_) => Ok(true),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-        Err(source) => Err(StorageError::Io { tried: "look at", path, source }),
+    match disk.read(&path, MARKER_BYTES_MAX).await {
+        Ok(text) => Ok(Some(String::from_utf8_lossy(&text).lines().map(str::to_owned).collect())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(StorageError::Io { tried: "read", path, source }),
     }
+}
+
+/// Returns the name of a log in the file [`LACKS_LOGS`].
+pub(super) fn marker_name((topic, index): PartitionKey) -> String {
+    format!("{topic}-{index}")
 }
 
 /// Withdraws the replicas in directories that are old copies, or that start without their journal.
@@ -74,7 +83,7 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
         let is_stale = is_old_copy || open.recovered.accepts_loss();
         let lacks_logs = open.has_undecided_log || is_stale && !are_all_there;
         let restored_at = (is_old_copy && misses_one).then(|| image.version());
-        mark(shard, open.directory.path(), lacks_logs, restored_at).await?;
+        mark(shard, open, lacks_logs, restored_at).await?;
         may_lack_logs |= is_stale || open.may_lack_logs;
         let logs = if is_stale { logs_in(&open.found, &image) } else { Vec::new() };
         if is_old_copy && !logs.is_empty() {
@@ -90,7 +99,10 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
         // A copy has no trace of logs that were created after it.
         keys.extend(absent(shard, &image, all));
     }
-    withdraw(shard, &keys, Withdrawal::Stale).await?;
+    // Below level 5, the controller would elect the best log without waiting for the directory.
+    let needs_operator = misses_one && image.metadata_level() < MetadataLevel::V5;
+    let how = if needs_operator { Withdrawal::Lost } else { Withdrawal::Stale };
+    withdraw(shard, &keys, how).await?;
     if are_all_there && !all.iter().any(|open| open.has_undecided_log) {
         for open in all.iter().filter(|open| open.may_lack_logs) {
             // One that stays only repeats the search for absent logs.
@@ -103,14 +115,15 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
 /// Writes down what the directory's generation no longer shows once it has advanced.
 async fn mark(
     shard: &Shard,
-    path: &Path,
+    open: &OpenDirectory,
     lacks_logs: bool,
     restored_at: Option<u64>,
 ) -> Result<(), StartError> {
-    let disk = shard.reactor.disk();
+    let (disk, path) = (shard.reactor.disk(), open.directory.path());
     let unwritten = |error| failed(format!("cannot write to {}: {error}", path.display()));
     if lacks_logs {
-        disk.replace(&path.join(LACKS_LOGS), b"").await.map_err(unwritten)?;
+        let names: String = open.refused.keys().map(|key| marker_name(*key) + "\n").collect();
+        disk.replace(&path.join(LACKS_LOGS), names.as_bytes()).await.map_err(unwritten)?;
     }
     match restored_at {
         Some(version) => generations::note_restored(&disk, path, version).await.map_err(unwritten),

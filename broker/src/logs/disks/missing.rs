@@ -9,7 +9,7 @@ use ringlane_controller::{
 };
 
 use super::generations::{Generations, is_needed, note_missing};
-use super::inventory::RETRY_INTERVAL;
+use super::inventory::{RETRY_INTERVAL, marker_name};
 use super::{TICK, id_of, state_of, submit};
 use crate::logs::misnamed::logs_in;
 use crate::logs::recovery::OpenDirectory;
@@ -45,7 +45,7 @@ pub(crate) async fn report(shard: &Shard) -> Result<(), StartError> {
     }
 }
 
-/// Ends the [`report`] once this broker has every committed record again. On the controller's shard.
+/// Ends the [`report`] once this broker is in all its ISRs again. On the controller's shard.
 pub(crate) async fn end_report_when_in_sync(shard: Rc<Shard>) {
     let broker = shard.broker();
     loop {
@@ -65,8 +65,8 @@ pub(crate) async fn end_report_when_in_sync(shard: Rc<Shard>) {
     }
 }
 
-/// Returns the unreplicated logs in old copies, each with the reason to keep it offline: its
-/// current log may be in the missing directory. A replicated one leaves the ISR instead.
+/// Returns the logs whose current copy may be in the missing directory, each with the reason to
+/// keep it offline: the unreplicated ones in old copies, and those that were in doubt before.
 pub(crate) fn outdated_logs(
     shard: &Shard,
     image: &ClusterImage,
@@ -76,17 +76,17 @@ pub(crate) fn outdated_logs(
     let faults = ReplicaFault::last_reported(image, shard.broker()).into_iter();
     let offline = faults.filter(|(_, fault)| *fault == ReplicaFault::Offline).map(|(id, _)| id);
     let offline: BTreeSet<_> = offline.collect();
-    // A directory without a generation was filled by hand.
-    let is_outdated = |open: &&OpenDirectory| {
-        open.generation > 0 && (open.may_lack_logs || recorded.is_old_copy(open, all))
-    };
     let mut outdated = BTreeMap::new();
-    for open in all.iter().filter(is_outdated) {
-        let has_returned = !recorded.ids().contains(&open.id());
+    for open in all {
+        // A directory without a generation was filled by hand.
+        let is_old_copy = open.generation > 0 && recorded.is_old_copy(open, all);
+        let is_awaited = recorded.is_awaited(open.id());
         for (key, topic) in logs_in(&open.found, image) {
             let is_unreplicated = state_of(image, key).is_some_and(|it| it.replicas.len() == 1);
-            let has_waited_for_it = has_returned && offline.contains(&id_of(key));
-            if is_unreplicated && !has_waited_for_it {
+            let has_waited_for_it = is_awaited && offline.contains(&id_of(key));
+            if is_old_copy && is_unreplicated && !has_waited_for_it
+                || open.refused_before.contains(&marker_name(key))
+            {
                 let path = open.directory.path().join(format!("{topic}-{}", key.1));
                 let reason = format!(
                     "{} stays offline: a log directory that is missing may have a newer copy",

@@ -6,6 +6,7 @@ use super::last_replica_loses_records::{
     SETTLE, on_second_disk, reassign, run_briefly, start, touch,
 };
 use super::{TOPIC, all, create, insist, put};
+use crate::client::TopicSpec;
 use crate::client::admin::configure;
 use crate::several::backups::Backup;
 use crate::several::{Brokers, SECOND};
@@ -118,6 +119,55 @@ fn a_disk_is_mounted_over_the_last_log_in_sync() {
         }
         assert_eq!(all(&mut brokers).len(), 7);
     }
+}
+
+/// The replica was offline before the disk came back, but has not waited for that one.
+#[test]
+fn a_disk_is_mounted_over_an_unreplicated_log_that_was_offline() {
+    let (mut brokers, leader, _, disk) = under_the_mount_point();
+    reassign(&mut brokers, vec![leader]);
+    put_large(&mut brokers, 1);
+    brokers.stop([leader]);
+    let (host, second) = (brokers.member(leader).host, brokers.member(leader).second());
+    brokers.simulation.fail_directory(host, second).expect("it is there");
+    run_briefly(&mut brokers, leader);
+    brokers.simulation.mend_directories(host);
+    disk.restore_part(&mut brokers, leader, SECOND);
+    assert_unavailable(&mut brokers, leader);
+}
+
+#[test]
+fn an_unreplicated_log_that_has_waited_for_its_disk_stays_online() {
+    let (mut brokers, leader, _) = on_second_disk();
+    reassign(&mut brokers, vec![leader]);
+    brokers.stop([leader]);
+    let disk = unmount(&mut brokers, leader);
+    brokers.start();
+    // Some of these get the mount point, so the broker cannot give it up afterwards.
+    let other = TopicSpec { replicas: 1, ..TopicSpec::durable("other", 20) };
+    brokers.client(async move |mut client| client.create_topic(&other).await).expect("it is new");
+    brokers.simulation.run_for(SETTLE);
+    brokers.stop([leader]);
+    disk.restore_part(&mut brokers, leader, SECOND);
+    for _ in 0..2 {
+        run_briefly(&mut brokers, leader);
+    }
+    brokers.start();
+    let end = brokers.client_of(leader, async |mut client| client.end_offset(TOPIC, 0).await);
+    assert_eq!(end.ok(), Some(6));
+}
+
+#[test]
+fn the_log_of_an_eligible_replica_is_moved_away_and_the_leader_is_restored() {
+    let (mut brokers, leader, follower) = start();
+    let backup = Backup::take(&brokers, leader);
+    put_large(&mut brokers, 1);
+    brokers.stop([follower]);
+    brokers.stop([leader]);
+    backup.restore(&mut brokers, leader);
+    Backup([].into()).restore_part(&mut brokers, follower, "/orders-0/");
+    run_briefly(&mut brokers, follower);
+    assert_unavailable(&mut brokers, leader);
 }
 
 #[test]

@@ -31,6 +31,9 @@ impl RecordKind {
     /// By big-endian broker id: the brokers that have run without one of their log directories, and
     /// have not been in all their ISRs since. The value lists the ids of those that were offline.
     pub const MISSING_DIRECTORIES: Self = Self(13);
+    /// By big-endian broker id: the topic id, big-endian index and directory id of each
+    /// unreplicated log that waits for a missing directory.
+    pub const AWAITED_DIRECTORIES: Self = Self(14);
     /// The `connection_creation_rate` of each IP address, by its text; the default has no text.
     pub const CONNECTION_QUOTAS: Self = Self(19);
     /// The key of each record is one ACL, and its value is empty.

@@ -265,8 +265,15 @@ impl LogDirectories {
         if let Some(known) = shard.logs.disks.image_at_startup.take() {
             shard.logs.dirs.borrow_mut().note_new(shard.broker(), &known, image);
         }
+        let was_held = |key: &LogKey| self.open.iter().any(|open| open.recovered.knows(*key));
+        if inventory::absent(shard, image, &self.open).iter().any(was_held) {
+            // It may only have been moved away, also if the replica is not electable.
+            missing::report(shard).await?;
+        }
+        let misses_one = !shard.logs.dirs.borrow().are_all_there();
         self.give_up_missing(shard).await?;
-        inventory::withdraw_stale(shard, &self.open).await
+        inventory::withdraw_stale(shard, &self.open, misses_one).await?;
+        missing::record_awaited(shard, &self.open).await
     }
 
     /// Ends the moves between directories that a crash interrupted. A whole copy is the log if no

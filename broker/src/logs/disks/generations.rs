@@ -79,12 +79,6 @@ impl Generations {
             .any(|recorded| open.generation < *recorded)
     }
 
-    /// Returns whether replicas that were offline in the last run can only have been waiting for
-    /// this directory: it was not there, and no other one had failed.
-    pub(super) fn is_awaited(&self, id: TopicId) -> bool {
-        !self.by_id.contains_key(&id) && self.offline.is_empty()
-    }
-
     /// Returns whether the cluster remembers exactly this generation. A higher one may belong to a
     /// history that restored controllers have forgotten.
     pub(crate) fn is_recorded(&self, id: TopicId, found: u64) -> bool {

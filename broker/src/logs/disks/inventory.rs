@@ -68,15 +68,18 @@ pub(super) fn marker_name((topic, index): PartitionKey) -> String {
 
 /// Withdraws the replicas in directories that are old copies, or that start without their journal.
 /// The operator has then accepted the loss of this copy, not of the other replicas.
+/// `misses_one` also counts a directory that was just given up: it may only be unmounted.
 ///
 /// # Errors
 /// When the controller has failed, or a directory takes no marker file.
-pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Result<(), StartError> {
+pub(crate) async fn withdraw_stale(
+    shard: &Shard,
+    all: &[OpenDirectory],
+    misses_one: bool,
+) -> Result<(), StartError> {
     let image = shard.controller().image();
     let recorded = Generations::recorded(&image, shard.broker());
     let are_all_there = shard.logs.dirs.borrow().are_all_there();
-    // Also one that was given up: it may only be unmounted.
-    let misses_one = !recorded.ids().is_subset(&all.iter().map(OpenDirectory::id).collect());
     let (mut keys, mut may_lack_logs) = (Vec::new(), false);
     for open in all {
         let is_old_copy = recorded.is_old_copy(open, all);
@@ -99,8 +102,8 @@ pub(crate) async fn withdraw_stale(shard: &Shard, all: &[OpenDirectory]) -> Resu
         // A copy has no trace of logs that were created after it.
         keys.extend(absent(shard, &image, all));
     }
-    // Below level 5, the controller would elect the best log without waiting for the directory.
-    let needs_operator = misses_one && image.metadata_level() < MetadataLevel::V5;
+    // Below level 5, the controller would elect the best log although another may be missing.
+    let needs_operator = image.metadata_level() < MetadataLevel::V5;
     let how = if needs_operator { Withdrawal::Lost } else { Withdrawal::Stale };
     withdraw(shard, &keys, how).await?;
     if are_all_there && !all.iter().any(|open| open.has_undecided_log) {

@@ -4,13 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_controller::{
-    BrokerId, ClusterImage, ControllerError, Extension, RecordChange, RecordKind, ReplicaFault,
+    BrokerId, ClusterImage, ControllerError, Extension, RecordChange, RecordKind, RecordValue,
 };
 
 use super::generations::{Generations, is_needed, note_missing};
-use super::inventory::{RETRY_INTERVAL, marker_name};
-use super::{TICK, id_of, state_of, submit};
+use super::inventory::{RETRY_INTERVAL, absent, marker_name};
+use super::{TICK, state_of, submit};
 use crate::logs::misnamed::logs_in;
 use crate::logs::recovery::OpenDirectory;
 use crate::partition::PartitionKey;
@@ -33,7 +34,11 @@ pub(crate) async fn report(shard: &Shard) -> Result<(), StartError> {
     if !is_needed(&controller.image()) || is_reported(&controller.image(), broker) {
         return Ok(());
     }
-    let change = note_missing(broker, &BTreeSet::new());
+    store(shard, note_missing(broker, &BTreeSet::new())).await
+}
+
+async fn store(shard: &Shard, change: RecordChange) -> Result<(), StartError> {
+    let controller = shard.controller();
     loop {
         match controller.submit_extension(Extension::AlterRecords(vec![change.clone()])).await {
             Ok(_) => return Ok(()),
@@ -73,18 +78,14 @@ pub(crate) fn outdated_logs(
     all: &[OpenDirectory],
 ) -> BTreeMap<PartitionKey, String> {
     let recorded = Generations::recorded(image, shard.broker());
-    let faults = ReplicaFault::last_reported(image, shard.broker()).into_iter();
-    let offline = faults.filter(|(_, fault)| *fault == ReplicaFault::Offline).map(|(id, _)| id);
-    let offline: BTreeSet<_> = offline.collect();
+    let awaited = awaited(image, shard.broker());
     let mut outdated = BTreeMap::new();
     for open in all {
         // A directory without a generation was filled by hand.
         let is_old_copy = open.generation > 0 && recorded.is_old_copy(open, all);
-        let is_awaited = recorded.is_awaited(open.id());
         for (key, topic) in logs_in(&open.found, image) {
-            let is_unreplicated = state_of(image, key).is_some_and(|it| it.replicas.len() == 1);
-            let has_waited_for_it = is_awaited && offline.contains(&id_of(key));
-            if is_old_copy && is_unreplicated && !has_waited_for_it
+            let has_waited_for_it = awaited.contains(&(key, open.id()));
+            if is_old_copy && is_unreplicated(image, key) && !has_waited_for_it
                 || open.refused_before.contains(&marker_name(key))
             {
                 let path = open.directory.path().join(format!("{topic}-{}", key.1));
@@ -97,4 +98,49 @@ pub(crate) fn outdated_logs(
         }
     }
     outdated
+}
+
+/// Returns the unreplicated logs that waited for a directory in the last run, each with its id.
+fn awaited(image: &ClusterImage, broker: BrokerId) -> BTreeSet<(PartitionKey, TopicId)> {
+    let record = image.record(RecordKind::AWAITED_DIRECTORIES, &broker.0.to_be_bytes());
+    let decode = |entry: &[u8; 36]| {
+        let index = PartitionIndex(i32::from_be_bytes(*entry[16..].first_chunk()?));
+        Some(((TopicId(*entry.first_chunk()?), index), TopicId(*entry.last_chunk()?)))
+    };
+    record.into_iter().flat_map(|record| record.bytes.as_chunks().0).filter_map(decode).collect()
+}
+
+/// Records which directories the unreplicated logs that stay offline wait for. No other directory
+/// has a newer copy of such a log when one of these returns.
+///
+/// # Errors
+/// When the controller has failed.
+pub(crate) async fn record_awaited(shard: &Shard, all: &[OpenDirectory]) -> Result<(), StartError> {
+    let (image, broker) = (shard.controller().image(), shard.broker());
+    let (before, mut now) = (awaited(&image, broker), BTreeSet::new());
+    if !shard.logs.dirs.borrow().are_all_there() {
+        let present: BTreeSet<TopicId> = all.iter().map(OpenDirectory::id).collect();
+        let just_missing = &Generations::recorded(&image, broker).ids() - &present;
+        let refused = all.iter().flat_map(|open| open.refused.keys().copied());
+        for key in refused.chain(absent(shard, &image, all)).filter(|k| is_unreplicated(&image, *k))
+        {
+            let earlier = before.range((key, TopicId([0; 16]))..=(key, TopicId([u8::MAX; 16])));
+            let earlier = Vec::from_iter(earlier.filter(|(_, id)| !present.contains(id)).copied());
+            now.extend(just_missing.iter().filter(|_| earlier.is_empty()).map(|id| (key, *id)));
+            now.extend(earlier);
+        }
+    }
+    if now == before {
+        return Ok(());
+    }
+    let encode = |((topic, index), id): (PartitionKey, TopicId)| {
+        topic.0.into_iter().chain(index.0.to_be_bytes()).chain(id.0)
+    };
+    let value = RecordValue { version: 0, bytes: now.into_iter().flat_map(encode).collect() };
+    let key = broker.0.to_be_bytes().into();
+    store(shard, RecordChange::put(RecordKind::AWAITED_DIRECTORIES, key, value)).await
+}
+
+fn is_unreplicated(image: &ClusterImage, key: PartitionKey) -> bool {
+    state_of(image, key).is_some_and(|state| state.replicas.len() == 1)
 }

@@ -158,16 +158,57 @@ fn an_unreplicated_log_that_has_waited_for_its_disk_stays_online() {
 }
 
 #[test]
-fn the_log_of_an_eligible_replica_is_moved_away_and_the_leader_is_restored() {
+fn the_log_of_a_follower_is_moved_away_and_the_leader_is_restored() {
+    // The follower is in the ELR or not.
+    for minimum in ["2", "1"] {
+        let (mut brokers, leader, follower) = start();
+        set(&mut brokers, "min.insync.replicas", minimum);
+        let backup = Backup::take(&brokers, leader);
+        put_large(&mut brokers, 1);
+        brokers.stop([follower]);
+        brokers.stop([leader]);
+        backup.restore(&mut brokers, leader);
+        Backup([].into()).restore_part(&mut brokers, follower, "/orders-0/");
+        run_briefly(&mut brokers, follower);
+        assert_unavailable(&mut brokers, leader);
+    }
+}
+
+#[test]
+fn an_unreplicated_log_returns_after_its_disk_has_failed_and_was_unmounted() {
+    let (mut brokers, leader, _) = on_second_disk();
+    reassign(&mut brokers, vec![leader]);
+    brokers.stop([leader]);
+    let (host, second) = (brokers.member(leader).host, brokers.member(leader).second());
+    brokers.simulation.fail_directory(host, second).expect("it is there");
+    run_briefly(&mut brokers, leader);
+    brokers.simulation.mend_directories(host);
+    let disk = unmount(&mut brokers, leader);
+    run_briefly(&mut brokers, leader);
+    disk.restore_part(&mut brokers, leader, SECOND);
+    brokers.start();
+    let end = brokers.client_of(leader, async |mut client| client.end_offset(TOPIC, 0).await);
+    assert_eq!(end.ok(), Some(6));
+}
+
+#[test]
+fn a_disk_that_returns_beside_one_that_was_restored_meanwhile_keeps_its_log() {
     let (mut brokers, leader, follower) = start();
-    let backup = Backup::take(&brokers, leader);
-    put_large(&mut brokers, 1);
+    let (backup, second) = (Backup::take(&brokers, leader), brokers.member(leader).second());
+    move_log(&mut brokers, leader, second);
+    set(&mut brokers, "min.insync.replicas", "1");
     brokers.stop([follower]);
     brokers.stop([leader]);
+    let disk = unmount(&mut brokers, leader);
+    run_briefly(&mut brokers, leader);
+    let mount_point = Backup::take(&brokers, leader);
     backup.restore(&mut brokers, leader);
-    Backup([].into()).restore_part(&mut brokers, follower, "/orders-0/");
-    run_briefly(&mut brokers, follower);
-    assert_unavailable(&mut brokers, leader);
+    mount_point.restore_part(&mut brokers, leader, SECOND);
+    run_briefly(&mut brokers, leader);
+    disk.restore_part(&mut brokers, leader, SECOND);
+    run_briefly(&mut brokers, leader);
+    let files = Backup::take(&brokers, leader).0;
+    assert!(files.keys().any(|name| name.starts_with("-second/orders-0/")));
 }
 
 #[test]

@@ -113,13 +113,14 @@ async fn insist<T>(
     client: &mut Client,
     mut ask: impl AsyncFnMut(&mut Client) -> Result<T, Failure>,
 ) -> T {
+    let mut last = None;
     for _ in 0..ATTEMPTS_MAX {
         match ask(client).await {
             Ok(answer) => return answer,
-            Err(Failure::Code(code)) => assert!(passes(code), "an audit of transactions: {code}"),
-            Err(Failure::Io(_)) => {}
+            Err(Failure::Code(code)) if !passes(code) => panic!("an audit of transactions: {code}"),
+            Err(failure) => last = Some(failure),
         }
         client.back_off().await;
     }
-    panic!("bounded: an audit of transactions is refused for ever")
+    panic!("bounded: an audit of transactions is refused for ever: {last:?}")
 }

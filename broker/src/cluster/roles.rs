@@ -100,10 +100,16 @@ pub(super) fn take_role(
     if remote_heads::must_restart(partition, state.leader == Some(shard.broker())) {
         return restart_log(shard, assignment, partition.clone());
     }
+    let has_skipped_epoch = state.leader_epoch.0 > partition.leader_epoch().0 + 1;
     if partition.update(assignment) {
         replication::await_followers(shard, image, partition);
         abandon_copy(shard, partition);
         remote_heads::end_uploaded_transactions(shard, partition);
+        take_office(shard, image, partition);
+    } else if has_skipped_epoch && partition.leads() {
+        // Another broker may have led in between. Its markers would fence those of a coordinator
+        // that kept its old epoch, and their transactions would never end.
+        resign(shard, partition);
         take_office(shard, image, partition);
     }
 }

@@ -8,9 +8,10 @@ use ringlane_wire::messages::describe_producers::TopicRequest;
 use ringlane_wire::messages::fetch::{FetchPartition, FetchTopic};
 use ringlane_wire::messages::{DescribeProducersRequest, FetchRequest, FindCoordinatorRequest};
 
-use super::{SEEDS, TOPIC, create, insist, leader_and_follower};
-use crate::client::{Client, Dialect, Isolation, TransactionalProducer, decode};
+use super::{SEEDS, TOPIC, create, describe_quorum, insist, leader_and_follower};
+use crate::client::{Client, Dialect, Isolation, TransactionalProducer, admin, decode};
 use crate::several::Brokers;
+use crate::several::operator::lead_everything;
 
 /// Returns a cluster with the topic and `__transaction_state`, and the topic's leader.
 fn cluster(seed: u64) -> (Brokers, i32) {
@@ -165,6 +166,40 @@ fn a_marker_follows_the_election_that_replaces_a_hung_leader() {
         let fetched = brokers.client_of(leader % 3 + 1, fetch).expect("any replica serves it");
         assert_eq!(fetched.records.len(), 1, "seed {seed}");
     }
+}
+
+/// The leader in between may have written markers. Partitions would then fence those of the old
+/// epoch, and their transactions would stay open for ever.
+#[test]
+fn a_coordinator_that_has_missed_another_leader_writes_markers_in_its_new_epoch() {
+    const STATE: (&str, i32) = ("__transaction_state", 2);
+    let (mut brokers, _) = cluster(0);
+    let active = brokers.client(async |mut client| describe_quorum(&mut client).await.active);
+    let (old, third) = (active % 3 + 1, (active + 1) % 3 + 1);
+    lead_everything(&mut brokers, old);
+    brokers.isolate(old);
+    brokers.client_of(active, async move |mut client| {
+        for replicas in [vec![active, old, third], vec![old, active, third]] {
+            admin::reassign(&mut client, &[(STATE.0, STATE.1, Some(replicas))]).await.unwrap();
+            admin::elect_preferred_leaders(&mut client).await.unwrap();
+        }
+    });
+    brokers.heal();
+    brokers.simulation.run_for(Duration::from_secs(3));
+    let mut all = brokers.wait_in_sync().into_iter();
+    let state = all.find(|it| (it.topic.as_str(), it.partition) == STATE).unwrap();
+    let marked_in = brokers.client_of(old, async |mut client| {
+        // This id belongs to the partition `STATE`.
+        let mut producer = producer(&client, "till-0").await;
+        write(&mut producer).await;
+        producer.end(true).await.expect("committed");
+        wait_until_stable(&mut client, 2).await;
+        let topics = vec![TopicRequest { name: TOPIC, partition_indexes: vec![0] }];
+        let frame = client.ask(&DescribeProducersRequest { topics }).await.expect("it serves");
+        let found = &decode::<DescribeProducersRequest<'_>>(&frame).topics[0].partitions[0];
+        found.active_producers[0].coordinator_epoch
+    });
+    assert_eq!((state.leader, marked_in), (Some(old), state.epoch));
 }
 
 #[test]

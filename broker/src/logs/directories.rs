@@ -163,8 +163,8 @@ impl LogDirectories {
             };
         }
         let absent = inventory::absent(shard, &shard.controller().image(), &self.open);
-        // A broker that starts empty hands even a last replica over to an unclean election. Only its
-        // unreplicated partitions wait.
+        // A broker that starts empty hands even a last replica over to an unclean election. Only
+        // its unreplicated partitions wait.
         let is_lost = is_accepted || self.are_all_new;
         let how = if is_lost { Withdrawal::Lost } else { Withdrawal::UnlessLast };
         let outdated = if is_accepted { 0 } else { self.refuse_outdated(shard) };

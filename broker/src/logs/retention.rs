@@ -11,7 +11,7 @@ use crate::cluster;
 use crate::partition::Partition;
 use crate::shard::Shard;
 
-/// How long retention waits for the controller. It is enough to find out that this broker is cut off.
+/// How long retention waits for the controller. A broker that is cut off has noticed by then.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Applies retention to partitions, with settings that are current. A broker that was frozen or is

@@ -330,9 +330,7 @@ impl LogState {
         if self.is_closed() {
             return Ok(None);
         }
-        if self.truncation.is_half_cut() {
-            return Err(io::Error::other("a truncation did not end"));
-        }
+        self.truncation.check_not_half_cut()?;
         self.flush_indexes()?;
         self.producers.expire(now_ms, self.config.producer_id_expiration_ms);
         let plan = CheckpointPlan {

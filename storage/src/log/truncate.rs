@@ -31,7 +31,7 @@ use crate::recovery::proof::SyncPoint;
 use crate::recovery::recovered::{Basis, FoundLog};
 use crate::segment::{Files, locate, swap};
 
-/// How often a log whose checkpoint found the disk full looks for space.
+/// How often a truncation that has found the disk full looks for space.
 const ROOM_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What a log knows of its truncations.
@@ -44,6 +44,8 @@ pub(crate) struct Truncation {
     entry: Option<(u64, Mark)>,
     /// The files are being cut, or could not be. They differ from memory.
     is_half_cut: bool,
+    /// Cutting the files has failed for lack of space or descriptors, and will be retried.
+    is_stalled: bool,
 }
 
 impl Truncation {
@@ -56,8 +58,17 @@ impl Truncation {
         self.entry.is_some()
     }
 
-    pub(crate) fn is_half_cut(&self) -> bool {
-        self.is_half_cut
+    /// Returns an error if the files differ from memory, so that no checkpoint can describe them.
+    pub(crate) fn check_not_half_cut(&self) -> io::Result<()> {
+        if self.is_stalled {
+            // The round fails as on a full disk, and the next one tries again.
+            let reason = "a truncation waits for disk space or file descriptors";
+            return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
+        }
+        if self.is_half_cut {
+            return Err(io::Error::other("a truncation did not end"));
+        }
+        Ok(())
     }
 
     /// Returns the journal entry of the truncation under way, and the group that has it.
@@ -184,12 +195,12 @@ async fn cut_files(
     prefix: Option<PathBuf>,
 ) -> Result<LogEndOffset, StorageError> {
     let &Cut { base, position, end: new_end, .. } = cut;
-    let _shape_guard = log.0.shape_mutex.lock().await;
+    let mut shape_guard = log.0.shape_mutex.lock().await;
     let (dir, config, removed, snapshots, before) = {
         let mut state = log.0.state.borrow_mut();
         assert!(!state.buffering.has_writeback(), "nothing is written behind a cut");
         let count = state.truncation.count + 1;
-        state.truncation = Truncation { count, entry: None, is_half_cut: true };
+        state.truncation = Truncation { count, entry: None, is_half_cut: true, is_stalled: false };
         let later = state.segments.iter().map(|segment| segment.base).filter(|b| *b > base);
         let snapshots = state.snapshots.iter().copied().filter(|at| *at > new_end);
         let (removed, snapshots): (Vec<_>, Vec<_>) = (later.collect(), snapshots.collect());
@@ -206,22 +217,35 @@ async fn cut_files(
             (*state.offsets(), last_entry, state.epochs.clone(), aborted_before(&state, cut));
         (state.dir.clone(), state.config.clone(), removed, snapshots, before)
     };
-    remove_files(log, &dir, FileKind::ProducerSnapshot, &snapshots).await?;
-    for kind in FileKind::OF_SEGMENT {
-        remove_files(log, &dir, kind, &removed).await?;
-    }
-    let is_cut = match prefix {
-        Some(prefix) => log.0.disk.rename(&prefix, &FileKind::Segment.path(&dir, base)).await,
-        None => cut.files.log.set_len(position),
-    };
-    is_cut.map_err(StorageError::io("truncate a segment in", &dir))?;
     let (offsets, log_sequence, epochs, aborted) = before;
     let basis = cut.record.clone().map_or(Basis::Truncation(epochs), Basis::Record);
-    let (log_start, cut) =
-        (offsets.start.offset(), Some(SyncPoint { base, position, offset: new_end }));
-    let found = FoundLog { log_sequence, log_start, basis, aborted, proof: None, cut };
-    let now_ms = log.0.reactor.wall_clock_ms();
-    let (mut loaded, report) = load(&log.0.reactor, &dir, &config, now_ms, &found).await?;
+    let (log_start, end) = (offsets.start.offset(), SyncPoint { base, position, offset: new_end });
+    let found = FoundLog { log_sequence, log_start, basis, aborted, proof: None, cut: Some(end) };
+    let mut is_cut = false;
+    let (mut loaded, report) = loop {
+        let attempt = async {
+            if !is_cut {
+                remove_files(log, &dir, FileKind::ProducerSnapshot, &snapshots).await?;
+                for kind in FileKind::OF_SEGMENT {
+                    remove_files(log, &dir, kind, &removed).await?;
+                }
+                cut_segment(log, &dir, cut, prefix.as_deref()).await?;
+                is_cut = true;
+            }
+            load(&log.0.reactor, &dir, &config, log.0.reactor.wall_clock_ms(), &found).await
+        };
+        match attempt.await {
+            Err(error) if error.is_shortage() && log.is_offline().is_none() => {
+                // Rounds must fail rather than wait: retention frees space only after its round.
+                log.0.state.borrow_mut().truncation.is_stalled = true;
+                drop(shape_guard);
+                log.0.reactor.sleep(ROOM_INTERVAL).await;
+                shape_guard = log.0.shape_mutex.lock().await;
+                log.0.state.borrow_mut().truncation.is_stalled = false;
+            }
+            outcome => break outcome?,
+        }
+    };
     // Below it where compaction left a gap before the cut.
     assert!(report.log_end.offset() <= new_end, "a truncated log ends where it was cut");
     // Data that was on disk before still is.
@@ -235,6 +259,19 @@ async fn cut_files(
     }
     log.0.manager().opened_files(log);
     Ok(report.log_end)
+}
+
+async fn cut_segment(
+    log: &Log,
+    dir: &Path,
+    cut: &Cut,
+    prefix: Option<&Path>,
+) -> Result<(), StorageError> {
+    let outcome = match prefix {
+        Some(prefix) => log.0.disk.rename(prefix, &FileKind::Segment.path(dir, cut.base)).await,
+        None => cut.files.log.set_len(cut.position),
+    };
+    outcome.map_err(StorageError::io("truncate a segment in", dir))
 }
 
 /// Returns how many entries the transaction indexes have of what is not read again after `cut`.

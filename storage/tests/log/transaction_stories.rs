@@ -1,15 +1,18 @@
 //! What becomes of a log's transactions: their files, what a start makes of them when they are
 //! damaged, late records, deleted records and replicas.
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
 
 use crate::common::*;
 use ringlane_batch::{
     BatchBuilder, BatchFields, Codec, EndMarker, HighWatermark, Offset, ProducerEpoch, ProducerId,
     Sequence, TimestampMs, batches,
 };
-use ringlane_reactor::sim::{CrashKind, Options};
-use ringlane_reactor::{OpenOptions, Reactor};
+use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
+use ringlane_reactor::{OpenOptions, Queue, Reactor};
 use ringlane_storage::{
     AppendError, Cleanable, Cleaner, CleanerConfig, CompactionConfig, Log, LogConfig, Origin,
     TransactionVersion, Verification, VerificationGuard,
@@ -317,4 +320,65 @@ fn an_interrupted_swap_leaves_no_entry_without_its_marker() {
         disk.replace(&index(0), &old_index).await.expect("a good disk");
         assert_eq!(aborted(&open(&reactor, compacted()).await).await.len(), 0);
     });
+}
+
+/// A truncation reads the log again, and rewrites the index of aborted transactions.
+#[test]
+fn a_truncation_waits_out_a_shortage_that_begins_at_any_step() {
+    let no_space = DiskFaults { capacity_bytes: 0, ..DiskFaults::default() };
+    let no_descriptors = DiskFaults { no_descriptors: true, ..DiskFaults::default() };
+    for shortage in [no_space, no_descriptors] {
+        let met = (0..).take_while(|steps| truncate_with_shortage_after(*steps, shortage)).count();
+        assert!(met > 10, "{met}");
+    }
+}
+
+/// Returns whether the truncation was still running when the shortage began.
+#[expect(clippy::async_yields_async, reason = "it ends after the shortage")]
+fn truncate_with_shortage_after(steps: u64, shortage: DiskFaults) -> bool {
+    const CUT: Offset = Offset(4);
+    let (mut simulation, host) = world(Options::seed(1));
+    let (manager, log) = simulation.block_on(host, |reactor| async move {
+        create(&reactor, small()).await.close().await.expect("a good disk");
+        let (manager, log) = open_with_manager(&reactor, small()).await;
+        for id in 0..12 {
+            begin_transaction(&log, id, 0).await;
+            end_transaction(&log, id, false).await;
+        }
+        log.checkpoint().await.expect("a good disk");
+        (manager, log)
+    });
+    let (cut, has_ended) = (log.clone(), Rc::new(Cell::new(false)));
+    let ended = has_ended.clone();
+    let truncation = simulation.block_on(host, |reactor| async move {
+        reactor.spawn(Queue::Client, async move {
+            let outcome = cut.truncate_to(CUT).await;
+            ended.set(true);
+            outcome
+        })
+    });
+    let due = simulation.steps() + steps;
+    simulation.run_until(|it| it.steps() >= due || has_ended.get(), Duration::from_secs(1));
+    let was_running = !has_ended.get();
+    simulation.set_disk_faults(host, shortage);
+    let waiting = log.clone();
+    simulation.block_on(host, move |reactor| async move {
+        reactor.sleep(Duration::from_millis(300)).await;
+        // Retention frees space only after the round that it has asked for has ended.
+        let round = reactor.timeout(Duration::from_secs(1), manager.checkpoint()).await;
+        assert!(round.is_ok(), "a round hangs after {steps} steps");
+        assert_eq!(waiting.is_offline(), None, "after {steps} steps");
+    });
+    simulation.set_disk_faults(host, DiskFaults::default());
+    simulation.block_on(host, |reactor| async move {
+        if truncation.await.is_err() {
+            log.truncate_to(CUT).await.expect("the shortage has ended");
+        }
+        let expected = [[0, 0, 1, 2], [1, 2, 3, 4]];
+        assert_eq!((log.log_end().offset(), aborted(&log).await), (CUT, expected.into()));
+        log.close().await.expect("a good disk");
+        let log = open(&reactor, small()).await;
+        assert_eq!((log.log_end().offset(), aborted(&log).await), (CUT, expected.into()));
+    });
+    was_running
 }

@@ -2,7 +2,7 @@
 //! Reports may come in any order; they take effect in the order of the log, so that what is visible
 //! is always what a replay would build.
 
-use ringlane_batch::Offset;
+use ringlane_batch::{Offset, TopicId};
 
 use super::classic::{ClassicGroup, OnPersisted, Persist, Turn};
 use super::coordinator::Groups;
@@ -50,7 +50,7 @@ pub(super) struct Commit {
     /// Whose transaction they belong to, if they do to one.
     pub(super) producer: Option<Producer>,
     /// In the order of their records.
-    pub(super) offsets: Vec<(String, i32, CommittedOffset)>,
+    pub(super) offsets: Vec<(String, i32, CommittedOffset, Option<TopicId>)>,
     pub(super) outcomes: Vec<CommitOutcome>,
 }
 
@@ -224,10 +224,11 @@ impl Groups {
     ) -> Answer {
         let Commit { token, producer, offsets, outcomes } = commit;
         let entry = self.entries.get_mut(group_id).expect("a pending commit keeps its group");
-        for (topic, partition, committed) in offsets {
+        for (topic, partition, committed, topic_id) in offsets {
             entry.offsets.finish_commit(&topic, partition);
             if let Ok(at) = stored {
-                entry.offsets.insert(topic, partition, StoredOffset { committed, at }, producer);
+                let offset = StoredOffset { committed, topic_id, at };
+                entry.offsets.insert(topic, partition, offset, producer);
             }
         }
         if let (Some(producer), Ok(at)) = (producer, stored) {

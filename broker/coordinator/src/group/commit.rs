@@ -1,7 +1,7 @@
 //! OffsetCommit, TxnOffsetCommit and OffsetFetch: a commit is checked, written, and visible when it
 //! is stored. One in a transaction is visible when the transaction has committed, too.
 
-use ringlane_batch::{Offset, ProducerId};
+use ringlane_batch::{Offset, ProducerId, TopicId};
 use ringlane_wire::ErrorCode;
 
 use super::appends::{Commit, InFlight};
@@ -10,7 +10,7 @@ use super::coordinator::Groups;
 use super::effects::{Answer, AppendId, CommitOutcome, Effects};
 use super::error::{GroupError, classic_error};
 use super::offsets::CommitRequest;
-use super::records::{CommittedOffset, GroupRecord, Record};
+use super::records::{CommittedOffset, Record, encode_offset_key};
 use super::request::{Generation, Now};
 use super::transactions::{Marker, Producer};
 
@@ -77,13 +77,14 @@ impl Groups {
         let mut records = Vec::with_capacity(partitions.len());
         for wanted in partitions {
             let (topic, partition) = (wanted.topic.clone(), wanted.partition);
+            let topic_id = self.metadata.topic(&topic).map(|topic| topic.id);
             let committed = wanted.committed(retention_ms, now, &self.config).and_then(|offset| {
-                Ok((offset_record(&group_id, &topic, partition, &offset)?, offset))
+                Ok((offset_record(&group_id, (&topic, topic_id), partition, &offset)?, offset))
             });
             let error = committed.as_ref().err().copied();
             if let Ok((record, offset)) = committed {
                 records.push(record);
-                offsets.push((topic.clone(), partition, offset));
+                offsets.push((topic.clone(), partition, offset, topic_id));
             }
             outcomes.push(CommitOutcome { topic, partition, error });
         }
@@ -93,7 +94,7 @@ impl Groups {
             return effects;
         }
         let entry = self.entries.get_mut(&group_id).expect("admitted");
-        for (topic, partition, _) in &offsets {
+        for (topic, partition, ..) in &offsets {
             entry.offsets.begin_commit(topic, *partition);
         }
         let commit = Commit { token, producer, offsets, outcomes };
@@ -199,7 +200,7 @@ impl Groups {
         topic: &str,
         partition: i32,
     ) -> Option<&CommittedOffset> {
-        self.entries.get(group_id)?.offsets.committed(topic, partition)
+        self.entries.get(group_id)?.offsets.committed(topic, partition, &*self.metadata)
     }
 
     /// Whether a commit of this partition is on its way to the disk, or in an open transaction. A
@@ -219,21 +220,19 @@ impl Groups {
         &self,
         group_id: &str,
     ) -> impl Iterator<Item = (&str, i32, &CommittedOffset)> {
-        self.entries.get(group_id).into_iter().flat_map(|entry| entry.offsets.iter())
+        let entry = self.entries.get(group_id);
+        entry.into_iter().flat_map(|entry| entry.offsets.visible(&*self.metadata))
     }
 }
 
 fn offset_record(
     group_id: &str,
-    topic: &str,
+    (topic, topic_id): (&str, Option<TopicId>),
     partition: i32,
     offset: &CommittedOffset,
 ) -> Result<Record, GroupError> {
-    let record = GroupRecord::OffsetCommit {
-        group_id: group_id.to_owned(),
-        topic: topic.to_owned(),
-        partition,
-        value: Some(offset.clone()),
-    };
-    record.encode().map_err(|_| GroupError::InvalidCommitOffsetSize)
+    let too_long = |_| GroupError::InvalidCommitOffsetSize;
+    let key = encode_offset_key(group_id, topic, partition).map_err(too_long)?;
+    let value = offset.encode(topic_id).map_err(too_long)?;
+    Ok(Record { key: key.into(), value: Some(value.into()) })
 }

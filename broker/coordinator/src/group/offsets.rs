@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ringlane_batch::Offset;
+use ringlane_batch::{Offset, TopicId};
 
 use super::config::GroupConfig;
 use super::error::GroupError;
+use super::metadata::Metadata;
 use super::records::CommittedOffset;
 use super::request::{Generation, MemberIdentity, Now, RequestToken};
 use super::transactions::{Marker, Producer, Transactions};
@@ -84,7 +85,17 @@ pub(super) enum Expiry {
 #[derive(Clone, Debug)]
 pub(super) struct StoredOffset {
     pub(super) committed: CommittedOffset,
+    /// The topic that had the name at the commit. Older records do not say.
+    pub(super) topic_id: Option<TopicId>,
     pub(super) at: Offset,
+}
+
+impl StoredOffset {
+    /// Returns whether another topic has taken the name. A coordinator that fails or is still
+    /// loading misses a deletion, and consumers of the new topic would skip its first records.
+    fn is_of_replaced_topic(&self, name: &str, metadata: &dyn Metadata) -> bool {
+        self.topic_id.is_some_and(|id| metadata.topic(name).is_some_and(|topic| topic.id != id))
+    }
 }
 
 /// The committed offsets of one group, by topic and partition. What is visible is stored; what is
@@ -120,9 +131,23 @@ impl Offsets {
         self.transactions.is_fenced(producer)
     }
 
-    /// The stored offset of a partition.
-    pub(super) fn committed(&self, topic: &str, partition: i32) -> Option<&CommittedOffset> {
-        Some(&self.committed.get(topic)?.get(&partition)?.committed)
+    /// The offset of a partition that clients see.
+    pub(super) fn committed(
+        &self,
+        topic: &str,
+        partition: i32,
+        metadata: &dyn Metadata,
+    ) -> Option<&CommittedOffset> {
+        let offset = self.committed.get(topic)?.get(&partition)?;
+        (!offset.is_of_replaced_topic(topic, metadata)).then_some(&offset.committed)
+    }
+
+    /// All offsets that clients see.
+    pub(super) fn visible<'a>(
+        &'a self,
+        metadata: &'a dyn Metadata,
+    ) -> impl Iterator<Item = (&'a str, i32, &'a CommittedOffset)> {
+        self.iter().filter(|(topic, index, _)| self.committed(topic, *index, metadata).is_some())
     }
 
     /// All stored offsets.

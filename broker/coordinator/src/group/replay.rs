@@ -54,13 +54,14 @@ impl Replay {
             self.apply_modern(group_id, key, value);
             return Ok(());
         }
-        match GroupRecord::decode(key, value)? {
+        let (record, topic_id) = GroupRecord::decode_with_topic_id(key, value)?;
+        match record {
             GroupRecord::OffsetCommit { group_id, topic, partition, value: Some(committed) } => {
                 if let Some(producer) = producer {
                     let groups = self.transactions.entry(producer.id).or_default();
                     groups.insert(group_id.clone());
                 }
-                let offset = StoredOffset { committed, at };
+                let offset = StoredOffset { committed, topic_id, at };
                 let offsets = self.offsets.entry(group_id).or_default();
                 offsets.insert(topic, partition, offset, producer);
             }

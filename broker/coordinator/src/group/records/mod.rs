@@ -5,7 +5,7 @@
 //!
 //! | key | value | written | read |
 //! |---|---|---|---|
-//! | `OffsetCommitKey` 1 | `OffsetCommitValue` | 3; 1 for an explicit expiry | key 0-1, value 0-4 |
+//! | `OffsetCommitKey` 1 | `OffsetCommitValue` | 4; 3 without a topic id; 1 with an expiry | key 0-1, value 0-4 |
 //! | `GroupMetadataKey` 2 | `GroupMetadataValue` | 3 | key 2, value 0-4 |
 //! | 3 to 23 | of consumer, share and streams groups | 0 | value 0 |
 
@@ -17,12 +17,14 @@ mod primitives;
 use std::fmt;
 
 use bytes::Bytes;
+use ringlane_batch::TopicId;
 
 pub use crate::common::Record;
 
 pub use group_metadata::{GroupMetadata, MemberMetadata};
 pub(crate) use modern::{Decoded, Encoded, RecordKey, decode_value, encode_value};
 pub use offset_commit::CommittedOffset;
+pub(super) use offset_commit::encode_key as encode_offset_key;
 pub(super) use primitives::Reader;
 
 /// `OffsetCommitKey`: versions 0 and 1 are alike.
@@ -101,7 +103,7 @@ impl GroupRecord {
         let (key, value) = match self {
             Self::OffsetCommit { group_id, topic, partition, value } => (
                 offset_commit::encode_key(group_id, topic, *partition)?,
-                value.as_ref().map(CommittedOffset::encode).transpose()?,
+                value.as_ref().map(|offset| offset.encode(None)).transpose()?,
             ),
             Self::GroupMetadata { group_id, value } => (
                 group_metadata::encode_key(group_id)?,
@@ -116,6 +118,14 @@ impl GroupRecord {
     /// # Errors
     /// On an unknown version or malformed bytes; see [`DecodeError`].
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Self, DecodeError> {
+        Self::decode_with_topic_id(key, value).map(|(record, _)| record)
+    }
+
+    /// Like [`Self::decode`], but also returns the topic id that an offset may have.
+    pub(super) fn decode_with_topic_id(
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<(Self, Option<TopicId>), DecodeError> {
         let mut reader = Reader::new(key);
         let version = reader.i16()?;
         if OFFSET_COMMIT_KEYS.contains(&version) {
@@ -123,13 +133,13 @@ impl GroupRecord {
             let topic = reader.string()?.to_owned();
             let partition = reader.i32()?;
             reader.finish()?;
-            let value = value.map(CommittedOffset::decode).transpose()?;
-            Ok(Self::OffsetCommit { group_id, topic, partition, value })
+            let (value, topic_id) = value.map(CommittedOffset::decode).transpose()?.unzip();
+            Ok((Self::OffsetCommit { group_id, topic, partition, value }, topic_id.flatten()))
         } else if version == GROUP_METADATA_KEY {
             let group_id = reader.string()?.to_owned();
             reader.finish()?;
             let value = value.map(GroupMetadata::decode).transpose()?;
-            Ok(Self::GroupMetadata { group_id, value })
+            Ok((Self::GroupMetadata { group_id, value }, None))
         } else {
             Err(DecodeError::UnknownKeyVersion(version))
         }

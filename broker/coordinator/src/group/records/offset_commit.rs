@@ -2,11 +2,14 @@
 //!
 //! ```text
 //! key   1  | 00 01 | group: string | topic: string | partition: int32
+//! value 4  | 00 04 | as 3, with a compact string | tag 0: topic id
 //! value 3  | 00 03 | offset: int64 | leader epoch: int32 | metadata: string | commit timestamp: int64
 //! value 1  | 00 01 | offset: int64 | metadata: string | commit timestamp: int64 | expire timestamp: int64
 //! ```
 
-use super::primitives::{Reader, put_string};
+use ringlane_batch::TopicId;
+
+use super::primitives::{Reader, put_compact_string, put_string};
 use super::{DecodeError, FieldTooLong};
 
 /// An offset that a group committed for a partition.
@@ -24,7 +27,7 @@ pub struct CommittedOffset {
     pub expire_timestamp_ms: Option<i64>,
 }
 
-pub(super) fn encode_key(
+pub(in crate::group) fn encode_key(
     group_id: &str,
     topic: &str,
     partition: i32,
@@ -38,25 +41,36 @@ pub(super) fn encode_key(
 }
 
 impl CommittedOffset {
-    pub(super) fn encode(&self) -> Result<Vec<u8>, FieldTooLong> {
-        let mut out = Vec::with_capacity(2 + 8 + 4 + 2 + self.metadata.len() + 8 + 8);
-        // Only version 1 has an expiry, and it has no leader epoch: what the client asked to expire does (as in
-        // Kafka).
-        let version: i16 = if self.expire_timestamp_ms.is_some() { 1 } else { 3 };
+    pub(in crate::group) fn encode(&self, topic: Option<TopicId>) -> Result<Vec<u8>, FieldTooLong> {
+        let mut out = Vec::with_capacity(2 + 8 + 4 + 2 + self.metadata.len() + 8 + 3 + 16);
+        // As in Kafka: only version 1 has an expiry, and it has neither leader epoch nor topic id.
+        let version: i16 = match (self.expire_timestamp_ms, topic) {
+            (Some(_), _) => 1,
+            (None, None) => 3,
+            (None, Some(_)) => 4,
+        };
         out.extend_from_slice(&version.to_be_bytes());
         out.extend_from_slice(&self.offset.to_be_bytes());
-        if version == 3 {
+        if version >= 3 {
             out.extend_from_slice(&self.leader_epoch.unwrap_or(-1).to_be_bytes());
         }
-        put_string(&mut out, &self.metadata)?;
+        match version {
+            4 => put_compact_string(&mut out, &self.metadata)?,
+            _ => put_string(&mut out, &self.metadata)?,
+        }
         out.extend_from_slice(&self.commit_timestamp_ms.to_be_bytes());
         if let Some(expire_timestamp_ms) = self.expire_timestamp_ms {
             out.extend_from_slice(&expire_timestamp_ms.to_be_bytes());
+        } else if let Some(topic) = topic {
+            // One tagged field: tag 0, of 16 bytes.
+            out.extend_from_slice(&[1, 0, 16]);
+            out.extend_from_slice(&topic.0);
         }
         Ok(out)
     }
 
-    pub(super) fn decode(value: &[u8]) -> Result<Self, DecodeError> {
+    /// Returns the offset, and the id of its topic if the value has one.
+    pub(super) fn decode(value: &[u8]) -> Result<(Self, Option<TopicId>), DecodeError> {
         let mut reader = Reader::new(value);
         let version = reader.i16()?;
         if !(0..=4).contains(&version) {
@@ -68,14 +82,15 @@ impl CommittedOffset {
         let metadata = reader.string()?.to_owned();
         let commit_timestamp_ms = reader.i64()?;
         let expire_timestamp_ms = if version == 1 { reader.i64()? } else { -1 };
-        reader.tagged_fields()?;
+        let topic = reader.first_tagged_field()?.and_then(|id| id.try_into().ok());
         reader.finish()?;
-        Ok(Self {
+        let committed = Self {
             offset,
             leader_epoch: (leader_epoch >= 0).then_some(leader_epoch),
             metadata,
             commit_timestamp_ms,
             expire_timestamp_ms: (expire_timestamp_ms >= 0).then_some(expire_timestamp_ms),
-        })
+        };
+        Ok((committed, topic.filter(|id| *id != [0; 16]).map(TopicId)))
     }
 }

@@ -98,17 +98,22 @@ impl<'a> Reader<'a> {
         self.length(Self::i32)?.ok_or(DecodeError::Malformed("an array is null"))
     }
 
-    /// Passes over the tagged fields that end a struct of a flexible version: none of them matters here.
+    /// Skips the tagged fields that end a struct of a flexible version.
     pub(super) fn tagged_fields(&mut self) -> Result<(), DecodeError> {
-        if !self.flexible {
-            return Ok(());
+        self.first_tagged_field().map(drop)
+    }
+
+    /// Like [`Self::tagged_fields`], but returns the field with tag 0.
+    pub(super) fn first_tagged_field(&mut self) -> Result<Option<&'a [u8]>, DecodeError> {
+        let mut first = None;
+        for _ in 0..if self.flexible { self.uvarint()? } else { 0 } {
+            let (tag, size) = (self.uvarint()?, self.uvarint()?);
+            let field = self.take(size as usize)?;
+            if tag == 0 {
+                first = Some(field);
+            }
         }
-        for _ in 0..self.uvarint()? {
-            let _tag = self.uvarint()?;
-            let size = self.uvarint()?;
-            self.take(size as usize)?;
-        }
-        Ok(())
+        Ok(first)
     }
 
     /// All bytes must be used up.
@@ -129,7 +134,19 @@ pub(super) fn put_string(out: &mut Vec<u8>, value: &str) -> Result<(), FieldTooL
     Ok(())
 }
 
-/// The same, or null.
+/// A string of a flexible version.
+pub(super) fn put_compact_string(out: &mut Vec<u8>, value: &str) -> Result<(), FieldTooLong> {
+    let mut rest = i16::try_from(value.len()).map_err(|_| FieldTooLong)? as u32 + 1;
+    while rest >= 0x80 {
+        out.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    out.push(rest as u8);
+    out.extend_from_slice(value.as_bytes());
+    Ok(())
+}
+
+/// A string of a version that is not flexible, or null.
 pub(super) fn put_nullable_string(
     out: &mut Vec<u8>,
     value: Option<&str>,

@@ -63,6 +63,20 @@ const METADATA_V3: &str = "00030008636f6e73756d657200000003000572616e67650003632
     03632d32ffff000163000a2f3132372e302e302e31000493e00000afc80000000000000000";
 
 #[test]
+fn an_offset_with_a_topic_id_is_written_as_version_4() {
+    let (key, topic_id) = (unhex(OFFSET_KEY), Some(ringlane_batch::TopicId([7; 16])));
+    let expected = "0004000000000000002a00000005046dc3a90000018bcfe56800010010";
+    let expected = unhex(&format!("{expected}{}", "07".repeat(16)));
+    assert_eq!(committed().encode(topic_id).unwrap(), expected);
+    for len in [0, 126, 127, 16_383, 32_767] {
+        let offset = CommittedOffset { metadata: "x".repeat(len), ..committed() };
+        let value = offset.encode(topic_id).unwrap();
+        let decoded = GroupRecord::decode_with_topic_id(&key, Some(&value)).unwrap();
+        assert_eq!(decoded, (offset_record(Some(offset)), topic_id));
+    }
+}
+
+#[test]
 fn offsets_are_written_as_kafka_writes_them() {
     let Record { key, value } = offset_record(Some(committed())).encode().unwrap();
     assert_eq!(key, unhex(OFFSET_KEY));

@@ -6,7 +6,8 @@ use std::rc::Rc;
 
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_controller::{
-    BrokerId, ClusterImage, ControllerError, Extension, RecordChange, RecordKind, RecordValue,
+    BrokerId, ClusterImage, ControllerError, Extension, Outcome, RecordChange, RecordKind,
+    RecordValue,
 };
 
 use super::generations::{Generations, is_needed, note_missing};
@@ -41,6 +42,8 @@ async fn store(shard: &Shard, change: RecordChange) -> Result<(), StartError> {
     let controller = shard.controller();
     loop {
         match controller.submit_extension(Extension::AlterRecords(vec![change.clone()])).await {
+            // Without the record an outdated log could be elected.
+            Ok(Outcome::Refused(error)) => return Err(failed(error)),
             Ok(_) => return Ok(()),
             Err(ControllerError::NoQuorum | ControllerError::Unanswered(_)) => {
                 shard.reactor.sleep(RETRY_INTERVAL).await;

@@ -119,7 +119,7 @@ async fn release_all(
 async fn release(shard: &Rc<Shard>, image: &ClusterImage, departing: Departing) -> Option<Parcel> {
     let Departing { partition, released } = departing;
     let Some(core) = core_of(shard, image, partition.key) else {
-        delete(partition).await;
+        delete(shard, partition).await;
         return None;
     };
     let log = match released {

@@ -1,13 +1,14 @@
 //! Keeps the logs of a shard true to the cluster image: what the image places here is opened or
 //! created, what it no longer has is deleted.
 
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{ClusterImage, CoreIndex, Topic};
 use ringlane_reactor::Queue;
-use ringlane_storage::{CompactionConfig, Log, LogConfig, partition_directory_name};
+use ringlane_storage::{CompactionConfig, Log, LogConfig, StorageError, partition_directory_name};
 use tracing::error;
 
 use super::opening::{Missing, open_all};
@@ -16,7 +17,7 @@ use crate::config::{BrokerConfig, TopicConfig};
 use crate::partition::{Partition, PartitionKey};
 use crate::replication;
 use crate::shard::log_dirs::{Place, Places};
-use crate::shard::{Shard, cleaner_config};
+use crate::shard::{CONTROLLER_SHARD, Shard, cleaner_config};
 
 /// How many logs a shard opens or deletes at the same time.
 pub(super) const AT_ONCE_MAX: usize = 64;
@@ -171,6 +172,11 @@ pub(super) fn has_changed_cores(
     })
 }
 
+/// Returns whether a new topic has the name of a deleted one.
+pub(super) fn has_reused_name(before: &ClusterImage, image: &ClusterImage) -> bool {
+    before.topics().any(|old| image.topic(&old.name).is_some_and(|new| new.id != old.id))
+}
+
 /// Returns the core that owns this broker's replica of a partition.
 pub(super) fn core_of(shard: &Shard, image: &ClusterImage, key: PartitionKey) -> Option<CoreIndex> {
     image.topic_by_id(key.0)?.partition(key.1)?.core_on(shard.broker())
@@ -186,12 +192,6 @@ pub(super) async fn vacate(shard: Rc<Shard>, image: Arc<ClusterImage>) {
 /// Removes what this shard no longer has: partitions of deleted topics, and those that were moved
 /// to other brokers. Returns whether an open partition was among them.
 async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterImage) -> bool {
-    let deleted = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
-    let deleted: Vec<&Arc<Topic>> = deleted.collect();
-    if !deleted.is_empty() {
-        let names: Vec<&str> = deleted.iter().map(|topic| topic.name.as_str()).collect();
-        shard.groups.forget_topics(&names);
-    }
     let is_gone = |key: PartitionKey| core_of(shard, image, key).is_none();
     // Before any wait: a later image may bring a replica back, and let it join the ISR.
     let removed = shard.partitions.remove(is_gone);
@@ -207,13 +207,15 @@ async fn remove_gone(shard: &Rc<Shard>, before: &ClusterImage, image: &ClusterIm
         }
     }
     let has_removed = !removed.is_empty();
+    let task_shard = shard.clone();
+    let delete = async move |partition| delete(&task_shard, partition).await;
     shard.reactor.for_each(Queue::Client, AT_ONCE_MAX, removed, delete).await;
     has_removed
 }
 
 /// Removes the partitions of a topic that are offline and gone, and their files, which would be in
 /// the way of a new topic of the name.
-async fn remove_offline(shard: &Shard, topic: &Topic, is_gone: &impl Fn(PartitionKey) -> bool) {
+async fn remove_offline(shard: &Rc<Shard>, topic: &Topic, is_gone: &impl Fn(PartitionKey) -> bool) {
     let of_topic = shard.partitions.remove_offline(topic.id, is_gone);
     for (key, place) in of_topic {
         let Place::In(index) = place else { continue };
@@ -221,14 +223,30 @@ async fn remove_offline(shard: &Shard, topic: &Topic, is_gone: &impl Fn(Partitio
         let name = partition_directory_name(&topic.name, key.1);
         let directory = logs.directory().join(&name);
         if let Err(error) = Log::delete_unopened(logs, &directory, key).await {
-            error!(name, "the files of a deleted partition stay behind: {error}");
+            leave_behind(shard, key, &directory, &error).await;
         }
     }
 }
 
-pub(super) async fn delete(partition: Rc<Partition>) {
-    let name = partition_directory_name(&partition.topic, partition.key.1);
+pub(super) async fn delete(shard: &Rc<Shard>, partition: Rc<Partition>) {
+    let directory = partition.log.directory();
     if let Err(error) = partition.log.clone().delete().await {
-        error!(name, "the files of a deleted partition stay behind: {error}");
+        leave_behind(shard, partition.key, &directory, &error).await;
+    }
+}
+
+/// Reports a log that cannot be deleted. If its replica returns, it gets the same log directory:
+/// a startup may be unable to tell which of two copies is current.
+async fn leave_behind(shard: &Rc<Shard>, key: PartitionKey, path: &Path, error: &StorageError) {
+    error!(log = %path.display(), "the files of a deleted partition stay behind: {error}");
+    let mut directories = shard.partitions.directories();
+    let holder = directories.find(|(_, logs)| path.parent() == Some(logs.directory()));
+    let topic = shard.image.current().topic_by_id(key.0).map(|topic| topic.name.clone());
+    if let (Some((index, _)), Some(topic)) = (holder, topic) {
+        let want = move |shard: &Rc<Shard>| {
+            shard.logs.dirs.borrow_mut().want(&topic, key.1, index);
+            std::future::ready(())
+        };
+        shard.router.call(shard, CONTROLLER_SHARD, want).await;
     }
 }

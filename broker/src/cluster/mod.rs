@@ -112,11 +112,16 @@ async fn create_again(shard: &Rc<Shard>) -> bool {
 async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     let version = image.version();
     let before = shard.image.settled();
-    if logs::has_changed_cores(shard, &before, &image) || shard.logs.handovers.has_pending() {
-        // Removals must not wait for the handover: a later image may bring a replica back.
+    let hands_over =
+        logs::has_changed_cores(shard, &before, &image) || shard.logs.handovers.has_pending();
+    // Removals must not wait for the handover: a later image may bring a replica back. And no shard
+    // may find a deleted topic's directory in the place of a new one.
+    if hands_over || logs::has_reused_name(&before, &image) {
         let new = image.clone();
         let vacate = move |shard: &Rc<Shard>| logs::vacate(shard.clone(), new.clone());
         shard.router.call_all(shard, vacate).await;
+    }
+    if hands_over {
         Box::pin(handover::run(shard, &image)).await;
     }
     let places = shard.logs.dirs.borrow_mut().assign(shard.broker(), &before, &image);

@@ -27,6 +27,7 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     shard.image.set(image.clone());
     remote_heads::take_all(shard, &before, image);
     shard.groups.set_metadata(|| group_metadata(shard.settings(image), image.clone()));
+    forget_offsets(shard, &before, image);
     let throttle = || shard.settings(image).balance_throttled_rate;
     shard.replication.throttles.balancer.update(image, shard.broker(), throttle);
     let is_cluster = image.brokers().len() > 1 || before.brokers().len() > 1;
@@ -59,6 +60,15 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     if is_cluster && has_changed {
         replication::follow(shard);
         shard.replication.isr_may_expand.notify_all();
+    }
+}
+
+/// Deletes the committed offsets of deleted topics, before any commit to a new topic of the name.
+fn forget_offsets(shard: &Shard, before: &ClusterImage, image: &ClusterImage) {
+    let deleted = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
+    let names: Vec<&str> = deleted.map(|topic| topic.name.as_str()).collect();
+    if !names.is_empty() {
+        shard.groups.forget_topics(&names);
     }
 }
 

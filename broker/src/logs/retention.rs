@@ -43,6 +43,9 @@ impl RetentionPass {
                 end = start;
             }
         }
+        if shard.has_pending_settings(partition) {
+            end = log.log_start().offset();
+        }
         log.enforce_retention(HighWatermark::at(end.min(partition.retention_limit().offset())))
             .await
     }

@@ -26,14 +26,15 @@ mod transport;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlane_controller::{BrokerId, ClusterImage, Controller};
+use ringlane_controller::{BrokerId, ClusterImage, Controller, Topic};
 use ringlane_reactor::{Mesh, Reactor, ShardId};
 use ringlane_storage::Cleaner;
 use tracing::warn;
 
-use crate::config::{BrokerConfig, stored_names};
+use crate::config::{BrokerConfig, TopicConfig, stored_names};
 use crate::coordinator::Coordinators;
 use crate::group::Groups;
+use crate::partition::Partition;
 use crate::security::sasl::Sasl;
 use crate::security::{Audit, Authorizer};
 
@@ -163,6 +164,17 @@ impl Shard {
             }
         }
         settings
+    }
+
+    /// Returns whether the newest image has settings that `partition` has not taken yet. They wait
+    /// for earlier creations and deletions of logs, and may retain more records than the old ones.
+    pub(crate) fn has_pending_settings(&self, partition: &Partition) -> bool {
+        let image = self.image.current();
+        let differ = |topic: &Arc<Topic>| {
+            TopicConfig::resolve(&self.settings(&image), &topic.configs) != *partition.config()
+        };
+        image.version() != self.image.settled().version()
+            && image.topic_by_id(partition.key.0).is_some_and(differ)
     }
 
     /// Puts the controller on this shard.

@@ -7,6 +7,7 @@ mod bad_disk;
 mod balancing;
 mod best_log_leads;
 mod broker_is_removed;
+mod broker_lags;
 mod client_instance_reconnects;
 mod cluster_forms;
 mod console;

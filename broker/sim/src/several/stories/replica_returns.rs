@@ -123,6 +123,40 @@ fn a_follower_that_was_moved_away_from_its_journal_catches_up() {
     }
 }
 
+/// Otherwise two directories have the log, and after a power cut either may be current.
+#[test]
+fn a_replica_returns_to_the_directory_where_its_files_could_not_be_deleted() {
+    let mut brokers = Brokers::new(Options::seed(0), 3);
+    let [_, second] = brokers.add_directories();
+    brokers.start();
+    create(&mut brokers, 3);
+    reassign(&mut brokers, 0, &[1, 2]);
+    brokers.wait_in_sync();
+    let host = brokers.member(3).host;
+    let healthy = brokers.simulation.disk_faults(host);
+    // The replica is asked for in the second directory, but the first is the emptiest.
+    let other = TopicSpec { replicas: 3, ..TopicSpec::durable("other", 1) };
+    brokers.client(async move |mut it| it.create_topic(&other).await).expect("all brokers serve");
+    let to = second.clone();
+    _ = brokers.client_of(3, async move |mut it| it.move_log(TOPIC, 0, &to).await);
+    brokers.client_of(3, async move |mut it| it.move_log("other", 0, &second).await).unwrap();
+    brokers.simulation.run_for(Duration::from_secs(1));
+    brokers.simulation.set_disk_faults(host, DiskFaults { no_descriptors: true, ..healthy });
+    for replicas in [&[1, 2, 3][..], &[1, 2]] {
+        reassign(&mut brokers, 0, replicas);
+        brokers.simulation.run_for(Duration::from_secs(1));
+    }
+    brokers.simulation.set_disk_faults(host, healthy);
+    reassign(&mut brokers, 0, &[1, 2, 3]);
+    brokers.wait_in_sync();
+    let files = Backup::take(&brokers, 3).0.into_keys();
+    let is_log = |name: &String| name.ends_with(&format!("{TOPIC}-0/partition.metadata"));
+    assert_eq!(
+        Vec::from_iter(files.filter(is_log)),
+        [format!("{SECOND}/{TOPIC}-0/partition.metadata")]
+    );
+}
+
 /// Its broker may keep the faulty log until the replica is back. The gaps vary how many of the
 /// steps between the removal and the return run.
 #[test]

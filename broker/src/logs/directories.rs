@@ -18,7 +18,7 @@ use tracing::{error, warn};
 
 use super::disks::generations::{self, Generations};
 use super::disks::inventory::{self, Withdrawal};
-use super::disks::missing;
+use super::disks::{missing, state_of};
 use super::duplicates;
 use super::misnamed::{is_missing, logs_in, take_misnamed};
 use super::misplaced::moved;
@@ -234,7 +234,7 @@ impl LogDirectories {
             }
         }
         self.leave_failed(shard);
-        self.end_moves(shard).await;
+        self.end_moves(shard, image).await;
         self.refuse_misnamed(shard, image);
         if !shard.logs.dirs.borrow().are_all_there() {
             missing::report(shard).await?;
@@ -277,16 +277,19 @@ impl LogDirectories {
     }
 
     /// Ends the moves between directories that a crash interrupted. A whole copy is the log if no
-    /// directory has that any more. Otherwise the log is as it was, and the copy goes.
-    async fn end_moves(&mut self, shard: &Rc<Shard>) {
+    /// directory has that any more. Otherwise the log is as it was, and the copy goes. If the log may be
+    /// in a missing directory, the copy goes only if another broker leads the partition.
+    async fn end_moves(&mut self, shard: &Rc<Shard>, image: &ClusterImage) {
         let all_there = shard.logs.dirs.borrow().are_all_there();
         for at in 0..self.open.len() {
             for copy in std::mem::take(&mut self.open[at].found.copies) {
                 let name = (copy.topic.clone(), copy.partition);
                 let has_log = self.open.iter().any(|open| has_partition(&open.found, &name));
                 let open = &mut self.open[at];
+                let leader = copy.topic_id.and_then(|id| state_of(image, (id, name.1))?.leader);
+                let has_other_leader = leader.is_some_and(|leader| leader != shard.broker());
                 let ended = match copy.topic_id {
-                    Some(id) if !has_log && !all_there => {
+                    Some(id) if !has_log && !all_there && !has_other_leader => {
                         let path = copy.path.display();
                         let reason = format!(
                             "{path} may be all that there is of its log: the partition stays \
@@ -298,7 +301,7 @@ impl LogDirectories {
                         shard.logs.dirs.borrow_mut().note_elsewhere((id, copy.partition));
                         Ok(())
                     }
-                    Some(_) if !has_log => {
+                    Some(_) if !has_log && all_there => {
                         let taken = open.directory.take_copy(copy).await;
                         taken.map(|log| open.found.partitions.push(log))
                     }

@@ -249,6 +249,21 @@ fn a_failed_disk_returns_while_the_one_that_took_over_its_log_fails() {
 }
 
 #[test]
+fn a_log_that_was_moving_off_a_replaced_disk_is_replicated_again() {
+    let (mut brokers, leader, _) = on_second_disk();
+    brokers.start();
+    brokers.wait_in_sync();
+    brokers.stop([leader]);
+    let (log, copy) = (format!("{SECOND}/{TOPIC}-0/"), format!("/{TOPIC}-0.{:032x}-future/", 1));
+    let files = Backup::take(&brokers, leader).0.into_iter();
+    let files = files.map(|(name, bytes)| (name.replace(&log, &copy), bytes));
+    Backup(files.collect()).restore(&mut brokers, leader);
+    unmount(&mut brokers, leader);
+    brokers.start();
+    super::assert_equal_replicas(brokers);
+}
+
+#[test]
 fn the_best_log_leads_by_itself_again_once_a_replaced_disk_has_caught_up() {
     let (mut brokers, leader, follower, _) = under_the_mount_point();
     brokers.stop([leader]);

@@ -65,6 +65,8 @@ pub enum Fault {
     Balancing,
     /// Topics that were created with `ringlane.durable=false` change that setting back and forth.
     DurabilityChange,
+    /// A broker runs without one of its two disks, which is then mounted again.
+    Unmount,
 }
 
 /// The name on the command line.
@@ -77,7 +79,7 @@ impl fmt::Display for Fault {
 impl Fault {
     /// Whether records survive it only on other replicas.
     pub(crate) fn destroys_a_replica(self) -> bool {
-        matches!(self, Self::LostDisk | Self::Restore | Self::Damage)
+        matches!(self, Self::LostDisk | Self::Restore | Self::Damage | Self::Unmount)
     }
 
     /// Whether it goes on during the whole run, rather than being injected at one moment.

@@ -215,6 +215,9 @@ fn start_operators(
     if faults.contains(&Fault::Balancing) {
         balancing::start(brokers, work);
     }
+    if faults.contains(&Fault::Unmount) && can_miss_one {
+        brokers.add_directories();
+    }
     if faults.contains(&Fault::LogMove) {
         let directories = brokers.add_directories();
         work.spawn(brokers, "mover".into(), moves, move |work, client, rng| {

@@ -1,4 +1,4 @@
-//! Faults of disks and directories: errors, damage, and an empty, old or foreign directory.
+//! Faults of disks and directories: errors, damage, and an empty, old, missing or foreign one.
 
 use std::mem;
 use std::path::Path;
@@ -8,7 +8,7 @@ use ringlane_batch::batches;
 use ringlane_controller::DIRECTORY_NAME;
 use ringlane_reactor::sim::{CrashKind, Options};
 
-use super::Nemesis;
+use super::{Nemesis, STOP_PATIENCE};
 use crate::coverage;
 use crate::faults::Fault;
 use crate::several::Brokers;
@@ -61,6 +61,49 @@ impl Nemesis {
                 this.brokers.start();
             }
         });
+    }
+
+    /// Runs a broker with an empty mount point in place of its second disk. The disk returns before
+    /// or after the broker has caught up, and hides what was written to the mount point.
+    pub(super) fn unmount(&mut self, node: i32) {
+        self.with_redundancy(|this| {
+            let (second, id) = (this.brokers.member(node).second(), this.rng.next_u64());
+            let (disk, mount_point) = (format!("/disk-{id}"), format!("/mount-point-{id}"));
+            let host = this.brokers.member(node).host;
+            this.brokers.simulation.create_dir(host, &mount_point).expect("it is new");
+            this.exchange(
+                node,
+                [(second.clone(), disk.clone()), (mount_point.clone(), second.clone())],
+            );
+            for _ in 0..=this.rng.below(2) {
+                this.brokers.stop_or_kill(node, STOP_PATIENCE);
+                this.boot(node);
+                this.pause();
+            }
+            if this.rng.one_in(2) {
+                this.brokers.start();
+                this.wait_in_sync();
+            }
+            this.exchange(node, [(second.clone(), mount_point), (disk, second)]);
+        });
+    }
+
+    /// Ends a broker's process, and renames directories on its host.
+    fn exchange(&mut self, node: i32, renames: [(String, String); 2]) {
+        self.end_process(node);
+        self.lose_page_cache();
+        tracing::info!(node, ?renames, "changing what is mounted");
+        let host = self.brokers.member(node).host;
+        self.brokers.simulation.block_on(host, |reactor| async move {
+            let disk = reactor.disk();
+            for (from, to) in &renames {
+                disk.rename(from.as_ref(), to.as_ref()).await.expect("a good disk");
+            }
+            disk.sync_file_system(Path::new("/")).await.expect("a good disk");
+        });
+        // The process that renamed them.
+        self.brokers.simulation.crash(host, CrashKind::Process);
+        self.brokers.wait_without(node);
     }
 
     /// Runs a broker on the directory of another cluster for a while, then gives it its own back.

@@ -2,6 +2,7 @@
 //! owns its fields.
 
 pub(crate) mod aborted;
+pub(crate) mod aborted_check;
 mod append;
 pub(crate) mod batch_cache;
 pub(crate) mod cleaning;

@@ -7,7 +7,9 @@ use std::time::Duration;
 use ringlane_batch::Offset;
 use ringlane_reactor::{Instant, Reactor};
 
+use crate::error::ReadError;
 use crate::log::Log;
+use crate::log::aborted_check::scrub_index;
 use crate::log::read::damage::{complete_segments, scrub_segment};
 
 /// The bounds of a shard's scrubber.
@@ -84,6 +86,11 @@ impl Scrubber {
 
     async fn scrub_one(&self, log: &Log, base: Offset) -> std::io::Result<ScrubReport> {
         let scrubbed = scrub_segment(log, base, async |bytes| self.pay(bytes).await).await?;
+        match scrub_index(log, base, async |bytes| self.pay(bytes).await).await {
+            Err(ReadError::Disk(reason)) => return Err(std::io::Error::other(reason)),
+            // The log has reported damaged batches itself.
+            _checked_or_gone => {}
+        }
         Ok(ScrubReport { bytes: scrubbed.bytes, damaged_ranges: scrubbed.found })
     }
 

@@ -11,6 +11,7 @@ use ringlane_batch::{
 };
 
 use super::offset_map::OffsetMap;
+use crate::log::aborted_check::Aborted;
 use crate::producer_state::LastBatch;
 use crate::types::AbortedTransaction;
 
@@ -25,30 +26,6 @@ pub(crate) enum Retained {
     /// This, in its place.
     Changed(Bytes),
     Nothing,
-}
-
-/// The aborted transactions of some segments, by producer and marker.
-#[derive(Default)]
-pub(crate) struct Aborted(BTreeMap<(ProducerId, Offset), AbortedTransaction>);
-
-impl Aborted {
-    pub(crate) fn of(transactions: Vec<AbortedTransaction>) -> Self {
-        let keyed = transactions.into_iter().map(|aborted| {
-            let key = (aborted.producer_id, aborted.last_offset);
-            (key, aborted)
-        });
-        Self(keyed.collect())
-    }
-
-    /// Returns the aborted transaction that `batch` belongs to, or ends.
-    pub(crate) fn transaction_of(&self, batch: &BatchView<'_>) -> Option<&AbortedTransaction> {
-        if self.0.is_empty() || !batch.is_transactional() {
-            return None;
-        }
-        let (id, last) = (batch.producer_id(), batch.last_offset());
-        let (_, next) = self.0.range((id, last)..=(id, Offset(i64::MAX))).next()?;
-        (next.first_offset <= batch.base_offset()).then_some(next)
-    }
 }
 
 /// One pass over segments that follow each other, from the log's start.

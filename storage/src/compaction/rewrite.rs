@@ -10,16 +10,16 @@ use std::rc::Rc;
 use ringlane_batch::{BatchError, BatchView, Decompressor, Offset};
 use ringlane_reactor::{Disk, OpenOptions};
 
-use super::filter::{Aborted, DECOMPRESSED_BYTES_MAX, Filter, Retained};
+use super::filter::{DECOMPRESSED_BYTES_MAX, Filter, Retained};
 use super::offset_map::OffsetMap;
 use super::pace::Pace;
 use super::plan::{Dirty, GroupLimits, groups};
 use super::source::SealedBatches;
 use crate::config::{CleanerConfig, CompactionConfig, LogConfig, SEGMENT_BYTES_MAX};
-use crate::error::{StorageError, is_shortage};
+use crate::error::{ReadError, StorageError, is_shortage};
 use crate::kafka_files::names::FileKind;
 use crate::log::Log;
-use crate::log::aborted::find_aborted_between;
+use crate::log::aborted_check::{Aborted, checked_aborted};
 use crate::log::compacted::Compacted;
 use crate::log::replace::{
     Replacement, is_cleanable, last_batches, purge_limit, replace_segments, still_has,
@@ -37,7 +37,7 @@ pub(crate) enum Failure {
     /// The log was truncated, trimmed, closed or deleted in the meantime, or must not be compacted
     /// any more.
     Changed,
-    /// Space for a new segment or a descriptor is missing. The text is the system's.
+    /// Space or a descriptor is missing, or a transaction index cannot be checked now.
     Short(String),
     /// The fault in the log.
     Broken(String),
@@ -179,12 +179,16 @@ impl Round<'_> {
     /// Returns the aborted transactions with records or a marker in `segments`.
     async fn aborted_in(&self, segments: &[SegmentView]) -> Result<Aborted, Failure> {
         let (first, last) = (segments[0], segments[segments.len() - 1]);
-        let found = find_aborted_between(&self.job.log, first.base, last.end).await;
-        found.map(Aborted::of).map_err(|error| {
-            match still_has(&self.job.log, segments, self.job.truncations) {
-                true => self.refused(segments, &error),
-                false => Failure::Changed,
-            }
+        let pace = async |bytes| {
+            self.pace.spend(bytes).await;
+            self.pace.worked(bytes).await;
+        };
+        let found = checked_aborted(&self.job.log, first.base..last.end, pace).await;
+        found.map_err(|error| match error {
+            _ if !still_has(&self.job.log, segments, self.job.truncations) => Failure::Changed,
+            ReadError::OffsetOutOfRange { .. } | ReadError::Closed => Failure::Changed,
+            ReadError::Disk(reason) => Failure::Short(reason),
+            ReadError::Damaged(_) => Failure::Broken(error.to_string()),
         })
     }
 

@@ -174,7 +174,7 @@ pub(super) async fn aborted_transactions(
 ///
 /// # Errors
 /// The disk's, or `Offline` when the log is closed.
-pub(crate) async fn find_aborted_between(
+async fn find_aborted_between(
     log: &Log,
     from: Offset,
     to: Offset,
@@ -284,7 +284,11 @@ async fn open_to_read(log: &Log, base: Offset, count: u32) -> io::Result<Transac
 }
 
 /// Builds the file of the segment at `base` from the batches. `fault` is what was wrong with it.
-async fn rebuild(log: &Log, base: Offset, fault: &io::Error) -> Result<(), StorageError> {
+pub(super) async fn rebuild(
+    log: &Log,
+    base: Offset,
+    fault: &io::Error,
+) -> Result<(), StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
     if log.0.is_closed() {
         // Another shard may own the directory by now.

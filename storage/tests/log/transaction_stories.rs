@@ -15,14 +15,14 @@ use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
 use ringlane_reactor::{OpenOptions, Queue, Reactor};
 use ringlane_storage::{
     AppendError, Cleanable, Cleaner, CleanerConfig, CompactionConfig, Log, LogConfig, Origin,
-    TransactionVersion, Verification, VerificationGuard,
+    ScrubConfig, Scrubber, TransactionVersion, Verification, VerificationGuard,
 };
 
 const V1: TransactionVersion = TransactionVersion::V1;
 
 fn record(id: i64, sequence: i32) -> Vec<u8> {
     let mut builder = BatchBuilder::new(Codec::None);
-    builder.append(TimestampMs(1), Some(b"key"), Some(&[7; 100]), &[]);
+    builder.append(TimestampMs(1), Some(b"txn"), Some(&[7; 100]), &[]);
     let producer = Some((ProducerId(id), ProducerEpoch(0), Sequence(sequence)));
     let fields = BatchFields { producer, is_transactional: true, ..BatchFields::default() };
     builder.finish(&fields).into()
@@ -381,4 +381,54 @@ fn truncate_with_shortage_after(steps: u64, shortage: DiskFaults) -> bool {
         assert_eq!((log.log_end().offset(), aborted(&log).await), (CUT, expected.into()));
     });
     was_running
+}
+
+/// Returns a log in which producer 5 commits a key twice and then aborts it, after a bit of
+/// its index was flipped.
+async fn with_flipped_index(reactor: &Reactor, byte: u64, bit: u8) -> Log {
+    let log = create(reactor, LogConfig { segment_bytes: 1000, ..compacted() }).await;
+    for (sequence, committed) in [(0, true), (1, true), (2, false)] {
+        begin_transaction(&log, 5, sequence).await;
+        end_transaction(&log, 5, committed).await;
+    }
+    for _ in 0..8 {
+        append(&log, batch(1)).await;
+    }
+    log.close().await.expect("a good disk");
+    let disk = reactor.disk();
+    let bytes = disk.read(&index(0), 34).await.expect("it has one entry");
+    let file = disk.open(&index(0), OpenOptions::WRITE).await.expect("a good disk");
+    file.write_at(&[bytes[byte as usize] ^ bit], byte).expect("a good disk");
+    open(reactor, compacted()).await
+}
+
+/// The last byte of the producer id, the first offset and the marker's offset, each with a bit.
+const FLIPS: [(u64, u8); 3] = [(9, 2), (17, 4), (25, 2)];
+
+#[test]
+fn compaction_does_not_trust_a_damaged_index() {
+    for (byte, bit) in FLIPS {
+        run(move |reactor| async move {
+            let log = with_flipped_index(&reactor, byte, bit).await;
+            compact_once(&reactor, &log).await;
+            let all = read_all(&log).await;
+            let data =
+                batches(&all).flatten().filter(|it| it.is_transactional() && !it.is_control());
+            let data = data.filter(|batch| batch.record_count() > 0);
+            let offsets = Vec::from_iter(data.map(|batch| batch.base_offset().0));
+            assert_eq!(offsets, [2], "only the last committed record stays, byte {byte}");
+        });
+    }
+}
+
+#[test]
+fn the_scrubber_rebuilds_a_damaged_index() {
+    for (byte, bit) in FLIPS {
+        run(move |reactor| async move {
+            let log = with_flipped_index(&reactor, byte, bit).await;
+            let config = ScrubConfig { bytes_per_second: 1 << 20, interval: Duration::ZERO };
+            Scrubber::new(&reactor, config).scrub(&log).await;
+            assert_eq!(aborted(&log).await, [[5, 4, 5, 6]], "byte {byte}");
+        });
+    }
 }

@@ -1,0 +1,154 @@
+//! Compares the transaction indexes with the markers in the log. Kafka's format has no checksum for
+//! them, and one wrong bit could make compaction keep aborted records and remove committed ones.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+
+use ringlane_batch::{BatchView, EndMarker, Offset, ProducerId, batches};
+
+use super::Log;
+use super::aborted::{aborted_transactions, rebuild};
+use crate::error::ReadError;
+use crate::types::AbortedTransaction;
+
+/// How much of the log is read at once.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// The aborted transactions of some segments, by producer and marker.
+#[derive(Default)]
+pub(crate) struct Aborted(BTreeMap<(ProducerId, Offset), AbortedTransaction>);
+
+impl Aborted {
+    pub(crate) fn of(transactions: Vec<AbortedTransaction>) -> Self {
+        let keyed = transactions.into_iter().map(|aborted| {
+            let key = (aborted.producer_id, aborted.last_offset);
+            (key, aborted)
+        });
+        Self(keyed.collect())
+    }
+
+    /// Returns the aborted transaction that `batch` belongs to, or ends.
+    pub(crate) fn transaction_of(&self, batch: &BatchView<'_>) -> Option<&AbortedTransaction> {
+        if self.0.is_empty() || !batch.is_transactional() {
+            return None;
+        }
+        let (id, last) = (batch.producer_id(), batch.last_offset());
+        let (_, next) = self.0.range((id, last)..=(id, Offset(i64::MAX))).next()?;
+        (next.first_offset <= batch.base_offset()).then_some(next)
+    }
+}
+
+/// Returns the aborted transactions with records or a marker in `range`, after comparing them with
+/// the markers. Wrong indexes are rebuilt. `pace` is awaited with the size of each read.
+///
+/// # Errors
+/// As [`Log::read`]. `Disk` also if the rebuilt indexes are still wrong.
+pub(crate) async fn checked_aborted(
+    log: &Log,
+    range: Range<Offset>,
+    mut pace: impl AsyncFnMut(u64),
+) -> Result<Aborted, ReadError> {
+    let mut rebuilt_to = None;
+    loop {
+        // Taken first, so that the indexes have every marker that is read.
+        let end = log.log_end().offset();
+        let aborted = Aborted::of(aborted_transactions(log, range.start, range.end).await?);
+        if indexed_segments(log, range.start, end).is_empty() {
+            return Ok(aborted);
+        }
+        let Some(last) = find_mismatch(log, &aborted, &range, end, &mut pace).await? else {
+            return Ok(aborted);
+        };
+        let fault = format!("the transaction index contradicts a marker at or before {last}");
+        if rebuilt_to >= Some(last) {
+            return Err(ReadError::Disk(fault));
+        }
+        rebuilt_to = Some(last);
+        let fault = io::Error::other(fault);
+        for base in indexed_segments(log, range.start, last) {
+            rebuild(log, base, &fault).await.map_err(|error| ReadError::Disk(error.to_string()))?;
+        }
+    }
+}
+
+/// Does [`checked_aborted`] for the segment at `base`, only to rebuild what is wrong.
+///
+/// # Errors
+/// As [`checked_aborted`].
+pub(crate) async fn scrub_index(
+    log: &Log,
+    base: Offset,
+    pace: impl AsyncFnMut(u64),
+) -> Result<(), ReadError> {
+    let end = {
+        let state = log.0.state.borrow();
+        let index = state.segments.binary_search_by_key(&base, |segment| segment.base);
+        index.map_or(base, |index| state.segment_end(index))
+    };
+    checked_aborted(log, base..end, pace).await.map(drop)
+}
+
+/// Returns the segments that have an index, from the one that holds `first` to that of `last`.
+fn indexed_segments(log: &Log, first: Offset, last: Offset) -> Vec<Offset> {
+    let state = log.0.state.borrow();
+    let first = state.segments[state.segment_index(first.max(state.segments[0].base))].base;
+    let indexed = state.aborted.iter().flat_map(|aborted| aborted.counts());
+    indexed.map(|(base, _)| base).filter(|base| (first..=last).contains(base)).collect()
+}
+
+/// Follows the transactions that have records in `range` to their markers. If one has not ended as
+/// `aborted` says, returns the last marker whose index entry may be wrong.
+async fn find_mismatch(
+    log: &Log,
+    aborted: &Aborted,
+    range: &Range<Offset>,
+    end: Offset,
+    pace: &mut impl AsyncFnMut(u64),
+) -> Result<Option<Offset>, ReadError> {
+    let mut open = OpenTransactions::default();
+    let mut at = range.start.max(log.log_start().offset());
+    while at < end && (at < range.end || !open.0.is_empty()) {
+        let read = log.read_for_upload(at, CHUNK_BYTES, end).await?;
+        for batch in read.batches.iter().flat_map(|bytes| batches(bytes)).flatten() {
+            if batch.is_control() {
+                if let Some(last) = open.end(&batch) {
+                    return Ok(Some(last));
+                }
+            } else if batch.base_offset() < range.end {
+                open.add(&batch, aborted);
+            }
+        }
+        if read.next_offset <= at {
+            break;
+        }
+        at = read.next_offset;
+        pace(read.len_bytes() as u64).await;
+    }
+    Ok(None)
+}
+
+/// For each producer, the least and the greatest abort marker that the index gives the batches of
+/// its open transaction. `None` stands for a batch that it does not list as aborted.
+#[derive(Default)]
+struct OpenTransactions(BTreeMap<ProducerId, (Option<Offset>, Option<Offset>)>);
+
+impl OpenTransactions {
+    fn add(&mut self, batch: &BatchView<'_>, aborted: &Aborted) {
+        // A batch that compaction has emptied outlives its entry and its marker.
+        if batch.is_transactional() && batch.record_count() > 0 {
+            let marker = aborted.transaction_of(batch).map(|entry| entry.last_offset);
+            let (least, greatest) = self.0.entry(batch.producer_id()).or_insert((marker, marker));
+            (*least, *greatest) = (marker.min(*least), marker.max(*greatest));
+        }
+    }
+
+    /// Ends the transaction of the marker in `batch`. Returns what [`find_mismatch`] does.
+    fn end(&mut self, batch: &BatchView<'_>) -> Option<Offset> {
+        let marker = EndMarker::decode(batch).ok()?;
+        let (least, greatest) = self.0.remove(&batch.producer_id())?;
+        let expected = (!marker.committed).then(|| batch.last_offset());
+        let is_wrong = (least, greatest) != (expected, expected);
+        greatest.max(Some(batch.last_offset())).filter(|_| is_wrong)
+    }
+}

@@ -2,7 +2,6 @@
 //! number of entries, then a line for each entry. They are replaced whole, so that a crash leaves
 //! the old or the new one.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use ringlane_batch::Offset;
@@ -53,42 +52,49 @@ pub(crate) fn decode<const N: usize>(text: &[u8]) -> Result<Vec<[&str; N]>, Stri
     Ok(entries)
 }
 
-/// Writes a file of offsets: `topic partition offset` lines (`OffsetCheckpointFile`), by partition
-/// directory name.
+/// Returns the text of a file with one entry. It is written twice, as the format has no checksum.
+pub(crate) fn encode_single(entry: String) -> String {
+    encode([entry.clone(), entry].into_iter())
+}
+
+/// Returns the entry that [`encode_single`] wrote. Earlier releases wrote it only once.
+///
+/// # Errors
+/// The fault in the text.
+pub(crate) fn decode_single<const N: usize>(text: &[u8]) -> Result<[&str; N], String> {
+    match decode::<N>(text)?[..] {
+        [entry] => Ok(entry),
+        [entry, copy] if entry == copy => Ok(entry),
+        _ => Err("the checkpoint's entry differs from its copy".to_string()),
+    }
+}
+
+/// Writes a file with the `topic partition offset` line (`OffsetCheckpointFile`) of the log whose
+/// directory has the name `directory`.
 ///
 /// # Errors
 /// The disk's.
-pub(crate) async fn write_offsets(
+pub(crate) async fn write_offset(
     disk: &Disk,
     path: &Path,
-    offsets: &BTreeMap<String, Offset>,
+    directory: &str,
+    offset: Offset,
 ) -> Result<(), StorageError> {
-    let text = encode(offsets.iter().map(|(directory, offset)| {
-        let (topic, partition) = directory.rsplit_once('-').unwrap_or((directory, "0"));
-        format!("{topic} {partition} {offset}")
-    }));
+    let (topic, partition) = directory.rsplit_once('-').unwrap_or((directory, "0"));
+    let text = encode_single(format!("{topic} {partition} {offset}"));
     disk.replace(path, text.as_bytes()).await.map_err(StorageError::io("write", path))
 }
 
-/// Reads a file that [`write_offsets`] wrote.
+/// Reads a file that [`write_offset`] wrote.
 ///
 /// # Errors
 /// The disk's, or `Corrupt`.
-pub(crate) async fn read_offsets(
-    disk: &Disk,
-    path: &Path,
-) -> Result<BTreeMap<String, Offset>, StorageError> {
+pub(crate) async fn read_offset(disk: &Disk, path: &Path) -> Result<Offset, StorageError> {
     let text = disk.read(path, FILE_BYTES_MAX).await.map_err(StorageError::io("read", path))?;
-    let entries = decode::<3>(&text).map_err(|reason| StorageError::corrupt(path, reason))?;
-    entries
-        .into_iter()
-        .map(|[topic, partition, offset]| {
-            let offset = offset
-                .parse()
-                .map_err(|_| StorageError::corrupt(path, format!("{offset:?} is not an offset")))?;
-            Ok((format!("{topic}-{partition}"), Offset(offset)))
-        })
-        .collect()
+    let [.., offset] =
+        decode_single::<3>(&text).map_err(|reason| StorageError::corrupt(path, reason))?;
+    let parsed = offset.parse().map(Offset);
+    parsed.map_err(|_| StorageError::corrupt(path, format!("{offset:?} is not an offset")))
 }
 
 #[cfg(test)]
@@ -100,6 +106,20 @@ mod tests {
         let text = encode(["a 0 5".to_string(), "b 1 6".to_string()].into_iter());
         assert_eq!(text, "0\n2\na 0 5\nb 1 6\n");
         assert_eq!(decode::<3>(text.as_bytes()), Ok(vec![["a", "0", "5"], ["b", "1", "6"]]));
+    }
+
+    #[test]
+    fn no_flipped_bit_changes_a_single_entry() {
+        let (text, entry) = (encode_single("a 0 15".to_string()).into_bytes(), ["a", "0", "15"]);
+        assert_eq!(
+            (decode_single(&text), decode_single(b"0\n1\na 0 15\n")),
+            (Ok(entry), Ok(entry))
+        );
+        for bit in 0..text.len() * 8 {
+            let mut damaged = text.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            assert!(decode_single(&damaged).ok().is_none_or(|found| found == entry), "bit {bit}");
+        }
     }
 
     #[test]

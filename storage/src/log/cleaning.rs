@@ -3,7 +3,6 @@
 //! than was cleaned. A tombstone may go once all records before it are clean. So a claim that
 //! outlived a truncation would bring old records back.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use ringlane_batch::Offset;
@@ -89,8 +88,8 @@ pub(super) fn path(dir: &Path) -> PathBuf {
 /// only costs another cleaning.
 pub(crate) async fn read_checkpoint(disk: &Disk, dir: &Path) -> Option<Offset> {
     let path = path(dir);
-    match offset_checkpoint::read_offsets(disk, &path).await {
-        Ok(offsets) => offsets.into_values().next().filter(|offset| *offset >= Offset::ZERO),
+    match offset_checkpoint::read_offset(disk, &path).await {
+        Ok(offset) => (offset >= Offset::ZERO).then_some(offset),
         Err(StorageError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
             None
         }
@@ -108,8 +107,8 @@ pub(crate) async fn write_checkpoint(
     dir: &Path,
     offset: Offset,
 ) -> Result<(), StorageError> {
-    let name = dir.file_name().and_then(|name| name.to_str()).unwrap_or("log-0").to_string();
-    offset_checkpoint::write_offsets(disk, &path(dir), &BTreeMap::from([(name, offset)])).await
+    let name = dir.file_name().and_then(|name| name.to_str()).unwrap_or("log-0");
+    offset_checkpoint::write_offset(disk, &path(dir), name, offset).await
 }
 
 /// Lowers the claim before the log in `dir` is truncated to `end`. Later batches behind that are
@@ -119,8 +118,8 @@ pub(crate) async fn lower_checkpoint(
     dir: &Path,
     end: Offset,
 ) -> Result<(), StorageError> {
-    match offset_checkpoint::read_offsets(disk, &path(dir)).await {
-        Ok(offsets) if offsets.values().all(|cleaned| *cleaned <= end) => Ok(()),
+    match offset_checkpoint::read_offset(disk, &path(dir)).await {
+        Ok(cleaned) if cleaned <= end => Ok(()),
         Ok(_) => write_checkpoint(disk, dir, end).await,
         Err(StorageError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
             Ok(())

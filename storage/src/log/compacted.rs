@@ -9,7 +9,7 @@ use ringlane_reactor::Disk;
 
 use super::Log;
 use crate::error::StorageError;
-use crate::kafka_files::offset_checkpoint::{decode, encode};
+use crate::kafka_files::offset_checkpoint::{decode_single, encode_single};
 
 pub(crate) const FILE_NAME: &str = "compaction-checkpoint";
 const FILE_BYTES_MAX: u64 = 4096;
@@ -36,7 +36,7 @@ impl Compacted {
     }
 
     fn parse(text: &[u8]) -> Option<Self> {
-        let [end, purged_end] = decode::<2>(text).ok()?.first()?.map(str::parse);
+        let [end, purged_end] = decode_single::<2>(text).ok()?.map(str::parse);
         Some(Self { end: Offset(end.ok()?), purged_end: Offset(purged_end.ok()?) })
     }
 }
@@ -100,6 +100,6 @@ async fn write(log: &Log, before: Compacted, after: Compacted) -> Result<(), Sto
         return Ok(());
     }
     let line = format!("{} {}", after.end, after.purged_end);
-    let (path, text) = (path(&log.directory()), encode([line].into_iter()));
+    let (path, text) = (path(&log.directory()), encode_single(line));
     log.0.disk.replace(&path, text.as_bytes()).await.map_err(StorageError::io("write", &path))
 }

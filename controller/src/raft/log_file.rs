@@ -3,6 +3,9 @@
 //! Contract: when [`LogFile::append`] or [`LogFile::rewrite`] returns `Ok`, the group survives a power cut. Hence only the
 //! last frame of a file can be torn, and a bad frame with a whole one behind it is damage, never a crash. On a full device they
 //! wait (`space.rs`). After any other error the file's state is unknown, and every later call is refused.
+//!
+//! An empty group follows the last synced one, so that damage in that does not look torn. It is not
+//! synced, and the next append overwrites it.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -109,6 +112,8 @@ impl LogFile {
         self.space.retry(&self.path, attempt).await?;
         file.sync_data().await?;
         self.end.set(self.end.get() + frame.len() as u64);
+        // The group is durable without it.
+        let _ = file.write_at(&empty_frame(), self.end.get());
         self.reserve(&file).await;
         Ok(())
     }
@@ -128,7 +133,7 @@ impl LogFile {
 
     async fn try_rewrite(&self, group: &LogGroup) -> io::Result<()> {
         let frame = frame::encode_as(group.format_version(), Kind::Log, group);
-        self.space.replace(&self.path, &frame).await?;
+        self.space.replace(&self.path, &[&frame[..], &empty_frame()].concat()).await?;
         let disk = self.space.disk();
         let open = async || disk.open(&self.path, OpenOptions::WRITE).await;
         let file = self.space.retry(&self.path, open).await?;
@@ -138,6 +143,14 @@ impl LogFile {
         self.end.set(frame.len() as u64);
         Ok(())
     }
+}
+
+/// No frame is shorter than that of this group.
+const EMPTY: LogGroup =
+    LogGroup { purged: None, committed: None, keep_through: None, entries: Vec::new() };
+
+fn empty_frame() -> Vec<u8> {
+    frame::encode_as(EMPTY.format_version(), Kind::Log, &EMPTY)
 }
 
 /// Makes the pages of the last frame dirty. If its sync has failed, the page cache shows them as
@@ -172,7 +185,7 @@ fn scan(bytes: &[u8]) -> Result<(Vec<LogGroup>, usize), FrameError> {
     while end < bytes.len() {
         match frame::decode::<LogGroup, LogGroup1>(Kind::Log, &bytes[end..]) {
             Ok((group, len)) => {
-                groups.push(group);
+                groups.extend((group != EMPTY).then_some(group));
                 end += len;
             }
             Err(FrameError::Broken) => {

@@ -85,3 +85,24 @@ fn reopen_after_a_failed_sync(seed: u64) -> usize {
     assert_eq!(durable, found + 1);
     found
 }
+
+#[test]
+fn damage_in_the_last_synced_group_is_no_torn_tail() {
+    for is_rewritten in [false, true] {
+        let mut simulation = Simulation::new(Options::seed(0));
+        let host = simulation.host("node", [10, 0, 0, 1].into(), 1);
+        simulation.block_on(host, async move |reactor| {
+            let (log, _) = LogFile::open(&Space::new(&reactor), Path::new("/log")).await.unwrap();
+            log.append(&group(0, 10)).await.expect("a good disk");
+            log.append(&group(1, 10)).await.expect("a good disk");
+            if is_rewritten {
+                log.rewrite(&group(1, 10)).await.expect("a good disk");
+            }
+        });
+        let mut bytes = simulation.read_file(host, "/log").expect("it was written");
+        let expected = &[group(0, 10), group(1, 10)][usize::from(is_rewritten)..];
+        assert_eq!(scan(&bytes).expect("it is whole").0, expected);
+        bytes[file(expected).len() - 40] ^= 1;
+        assert!(matches!(scan(&bytes), Err(FrameError::Foreign(_))));
+    }
+}

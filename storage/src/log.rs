@@ -228,6 +228,20 @@ impl Log {
         aborted::aborted_transactions(self, from, to).await
     }
 
+    /// Like [`Log::aborted_transactions`], for a result that will outlive the log. It reads the
+    /// batches to compare the indexes with their markers, and rebuilds those that are wrong.
+    ///
+    /// # Errors
+    /// As [`Log::read`].
+    pub async fn checked_aborted_transactions(
+        &self,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Vec<AbortedTransaction>, ReadError> {
+        let pace = async |_| self.0.reactor.yield_now().await;
+        Ok(aborted_check::checked_aborted(self, from..to, pace).await?.into_sorted())
+    }
+
     /// Says what to do before a transactional batch is appended that begins with `first_sequence`.
     /// That is `NONE` for the offsets of a group coordinator. `version` is the producer's.
     ///

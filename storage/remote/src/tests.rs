@@ -8,14 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_batch::{
-    BatchBuilder, BatchFields, Codec, HighWatermark, LeaderEpoch, Offset, PartitionIndex,
-    TimestampMs, TopicId, batches,
+    BatchBuilder, BatchFields, Codec, EndMarker, HighWatermark, LeaderEpoch, Offset,
+    PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId, batches,
 };
-use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{Options, Simulation};
+use ringlane_reactor::{OpenOptions, Reactor};
 use ringlane_storage::journal::JournalConfig;
 use ringlane_storage::{
     Log, LogConfig, LogKey, LogManager, LogManagerConfig, Origin, Recovered, Retention,
+    TransactionVersion, Verification,
 };
 
 use crate::format::{Directory, Entry, Manifest, ObjectId, SEGMENTS, TopicDescription};
@@ -453,5 +454,40 @@ fn a_cluster_uses_only_the_store_that_it_has_marked() {
         assert!(matches!(twin, Err(Error::NotOwner(_))), "the same cluster id is not enough");
         assert!(matches!(claim.check(&second, "id", &|| true).await, Err(Error::NotOwner(_))));
         assert!(claim.check(&second, "id", &|| false).await.is_ok());
+    });
+}
+
+#[test]
+fn a_damaged_transaction_index_is_not_uploaded() {
+    const V1: TransactionVersion = TransactionVersion::V1;
+    simulate(async |reactor| {
+        let replica = Replica::new(&reactor, 1 << 20).await;
+        let (log, epoch) = (&replica.log, ProducerEpoch(0));
+        // More than the log keeps in memory.
+        for id in (0..70).map(ProducerId) {
+            let Verification::Needed(guard) = log.begin_verification(id, epoch, Sequence(0), V1)
+            else {
+                panic!("the producer is new");
+            };
+            let mut batch = BatchBuilder::new(Codec::None);
+            batch.append(TimestampMs(1), None, None, &[]);
+            let producer = Some((id, epoch, Sequence(0)));
+            let fields = BatchFields { producer, is_transactional: true, ..BatchFields::default() };
+            let mut batch = batch.finish(&fields).to_vec();
+            log.append(&mut batch, replica.epoch, Origin::Verified(guard), 0).await.unwrap();
+            let marker = EndMarker { committed: false, coordinator_epoch: 0 };
+            let mut marker = marker.encode(id, epoch, TimestampMs(1));
+            log.append(&mut marker, replica.epoch, Origin::Coordinator(V1), 0).await.unwrap();
+        }
+        replica.append([1], 1).await;
+        let path = log.directory().join(format!("{:020}.txnindex", 0));
+        let index = reactor.disk().open(&path, OpenOptions::WRITE).await.unwrap();
+        // The last byte of the first entry's producer id.
+        index.write_at(&[128], 9).unwrap();
+        replica.archive().await.unwrap();
+        let request =
+            ReadRequest { from: Offset(0), until: NO_LIMIT, bytes_max: 1, at_least_one: true };
+        let read = replica.reader(&replica.cache(0)).read(request, OnMiss::Wait).await.unwrap();
+        assert_eq!(read.aborted[0].producer_id, ProducerId(0));
     });
 }

@@ -130,7 +130,7 @@ impl Uploader {
         if end == base {
             return Ok(None);
         }
-        let aborted = log.aborted_transactions(base, end).await.map_err(Error::log)?;
+        let aborted = log.checked_aborted_transactions(base, end).await.map_err(Error::log)?;
         let aborted: Vec<Aborted> = (aborted.iter())
             .map(|one| Aborted(one.producer_id.0, one.first_offset, one.last_offset))
             .collect();

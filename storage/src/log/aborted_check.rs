@@ -33,9 +33,20 @@ impl Aborted {
         if self.0.is_empty() || !batch.is_transactional() {
             return None;
         }
-        let (id, last) = (batch.producer_id(), batch.last_offset());
-        let (_, next) = self.0.range((id, last)..=(id, Offset(i64::MAX))).next()?;
+        let next = self.next_of(batch.producer_id(), batch.last_offset())?;
         (next.first_offset <= batch.base_offset()).then_some(next)
+    }
+
+    /// Returns the producer's first transaction whose marker is at `from` or later.
+    fn next_of(&self, id: ProducerId, from: Offset) -> Option<&AbortedTransaction> {
+        self.0.range((id, from)..=(id, Offset(i64::MAX))).next().map(|(_, next)| next)
+    }
+
+    /// Returns the transactions in the order of their markers.
+    pub(super) fn into_sorted(self) -> Vec<AbortedTransaction> {
+        let mut all = Vec::from_iter(self.0.into_values());
+        all.sort_unstable_by_key(|aborted| aborted.last_offset);
+        all
     }
 }
 
@@ -112,7 +123,7 @@ async fn find_mismatch(
         let read = log.read_for_upload(at, CHUNK_BYTES, end).await?;
         for batch in read.batches.iter().flat_map(|bytes| batches(bytes)).flatten() {
             if batch.is_control() {
-                if let Some(last) = open.end(&batch) {
+                if let Some(last) = open.end(&batch, aborted) {
                     return Ok(Some(last));
                 }
             } else if batch.base_offset() < range.end {
@@ -128,27 +139,47 @@ async fn find_mismatch(
     Ok(None)
 }
 
-/// For each producer, the least and the greatest abort marker that the index gives the batches of
-/// its open transaction. `None` stands for a batch that it does not list as aborted.
+/// The transactions whose markers have not been read yet, by producer.
 #[derive(Default)]
-struct OpenTransactions(BTreeMap<ProducerId, (Option<Offset>, Option<Offset>)>);
+struct OpenTransactions(BTreeMap<ProducerId, OpenTransaction>);
+
+struct OpenTransaction {
+    first_offset: Offset,
+    /// The least and the greatest abort marker that the index gives its batches. `None` stands for
+    /// a batch that the index does not list as aborted.
+    markers: (Option<Offset>, Option<Offset>),
+}
 
 impl OpenTransactions {
     fn add(&mut self, batch: &BatchView<'_>, aborted: &Aborted) {
-        // A batch that compaction has emptied outlives its entry and its marker.
+        // A batch that compaction has emptied outlives its entry.
         if batch.is_transactional() && batch.record_count() > 0 {
             let marker = aborted.transaction_of(batch).map(|entry| entry.last_offset);
-            let (least, greatest) = self.0.entry(batch.producer_id()).or_insert((marker, marker));
+            let new =
+                OpenTransaction { first_offset: batch.base_offset(), markers: (marker, marker) };
+            let (least, greatest) = &mut self.0.entry(batch.producer_id()).or_insert(new).markers;
             (*least, *greatest) = (marker.min(*least), marker.max(*greatest));
         }
     }
 
     /// Ends the transaction of the marker in `batch`. Returns what [`find_mismatch`] does.
-    fn end(&mut self, batch: &BatchView<'_>) -> Option<Offset> {
-        let marker = EndMarker::decode(batch).ok()?;
-        let (least, greatest) = self.0.remove(&batch.producer_id())?;
-        let expected = (!marker.committed).then(|| batch.last_offset());
-        let is_wrong = (least, greatest) != (expected, expected);
-        greatest.max(Some(batch.last_offset())).filter(|_| is_wrong)
+    fn end(&mut self, batch: &BatchView<'_>, aborted: &Aborted) -> Option<Offset> {
+        let (id, at) = (batch.producer_id(), batch.last_offset());
+        let expected = (!EndMarker::decode(batch).ok()?.committed).then_some(at);
+        if let Some(ended) = self.0.remove(&id)
+            && ended.markers != (expected, expected)
+        {
+            return ended.markers.1.max(Some(at));
+        }
+        // A query stops at an entry whose last stable offset is past its range.
+        if let Some(entry) = aborted.0.get(&(id, at)) {
+            let first_open = self.0.values().map(|open| open.first_offset).min();
+            if entry.last_stable_offset > first_open.unwrap_or(at.plus(1)) {
+                return Some(at);
+            }
+        }
+        // A client would take this marker for the end of the next aborted transaction.
+        let next = aborted.next_of(id, at.plus(1))?;
+        (next.first_offset <= at).then_some(next.last_offset)
     }
 }

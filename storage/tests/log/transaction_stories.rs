@@ -394,9 +394,13 @@ async fn with_flipped_index(reactor: &Reactor, byte: u64, bit: u8) -> Log {
     for _ in 0..8 {
         append(&log, batch(1)).await;
     }
+    reopen_with_flipped_index(reactor, log, byte, bit).await
+}
+
+async fn reopen_with_flipped_index(reactor: &Reactor, log: Log, byte: u64, bit: u8) -> Log {
     log.close().await.expect("a good disk");
     let disk = reactor.disk();
-    let bytes = disk.read(&index(0), 34).await.expect("it has one entry");
+    let bytes = disk.read(&index(0), 4096).await.expect("it has entries");
     let file = disk.open(&index(0), OpenOptions::WRITE).await.expect("a good disk");
     file.write_at(&[bytes[byte as usize] ^ bit], byte).expect("a good disk");
     open(reactor, compacted()).await
@@ -426,9 +430,41 @@ fn the_scrubber_rebuilds_a_damaged_index() {
     for (byte, bit) in FLIPS {
         run(move |reactor| async move {
             let log = with_flipped_index(&reactor, byte, bit).await;
-            let config = ScrubConfig { bytes_per_second: 1 << 20, interval: Duration::ZERO };
-            Scrubber::new(&reactor, config).scrub(&log).await;
+            scrub(&reactor, &log).await;
             assert_eq!(aborted(&log).await, [[5, 4, 5, 6]], "byte {byte}");
         });
     }
+}
+
+/// Neither field changes which batches a query for the whole segment finds aborted.
+#[test]
+fn the_scrubber_finds_offsets_that_mislead_shorter_fetches_and_clients() {
+    // A later last stable offset in the first entry, and an earlier first offset in the last.
+    for (byte, bit) in [(33, 4), (2 * 34 + 17, 4)] {
+        run(move |reactor| async move {
+            let log = create(&reactor, LogConfig { segment_bytes: 1200, ..small() }).await;
+            begin_transaction(&log, 5, 0).await;
+            begin_transaction(&log, 6, 0).await;
+            end_transaction(&log, 5, false).await;
+            end_transaction(&log, 6, false).await;
+            for _ in 0..2 {
+                append(&log, batch(1)).await;
+            }
+            begin_transaction(&log, 6, 1).await;
+            end_transaction(&log, 6, false).await;
+            for _ in 0..8 {
+                append(&log, batch(1)).await;
+            }
+            let expected = aborted(&log).await;
+            let log = reopen_with_flipped_index(&reactor, log, byte, bit).await;
+            assert_ne!(aborted(&log).await, expected);
+            scrub(&reactor, &log).await;
+            assert_eq!(aborted(&log).await, expected, "byte {byte}");
+        });
+    }
+}
+
+async fn scrub(reactor: &Reactor, log: &Log) {
+    let config = ScrubConfig { bytes_per_second: 1 << 20, interval: Duration::ZERO };
+    Scrubber::new(reactor, config).scrub(log).await;
 }

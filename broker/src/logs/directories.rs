@@ -278,7 +278,7 @@ impl LogDirectories {
 
     /// Ends the moves between directories that a crash interrupted. A whole copy is the log if no
     /// directory has that any more. Otherwise the log is as it was, and the copy goes. If the log may be
-    /// in a missing directory, the copy goes only if another broker leads the partition.
+    /// in a missing directory, the copy is set aside if another broker leads the partition.
     async fn end_moves(&mut self, shard: &Rc<Shard>, image: &ClusterImage) {
         let all_there = shard.logs.dirs.borrow().are_all_there();
         for at in 0..self.open.len() {
@@ -301,7 +301,14 @@ impl LogDirectories {
                         shard.logs.dirs.borrow_mut().note_elsewhere((id, copy.partition));
                         Ok(())
                     }
-                    Some(_) if !has_log && all_there => {
+                    Some(_) if !has_log && !all_there => {
+                        let said = format!(
+                            "{} is of a move from a missing directory: it is set aside",
+                            copy.path.display()
+                        );
+                        open.rename_aside(&shard.reactor.disk(), vec![(copy, said)]).await
+                    }
+                    Some(_) if !has_log => {
                         let taken = open.directory.take_copy(copy).await;
                         taken.map(|log| open.found.partitions.push(log))
                     }

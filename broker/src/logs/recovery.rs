@@ -242,7 +242,7 @@ impl OpenDirectory {
     }
 
     /// Renames them, each with what is said of it, to names that are free.
-    async fn rename_aside(
+    pub(super) async fn rename_aside(
         &self,
         disk: &Disk,
         aside: Vec<(PartitionDirectory, String)>,

@@ -260,6 +260,8 @@ fn a_log_that_was_moving_off_a_replaced_disk_is_replicated_again() {
     Backup(files.collect()).restore(&mut brokers, leader);
     unmount(&mut brokers, leader);
     brokers.start();
+    let is_set_aside = |name: &String| name.contains("-stray/") && name.ends_with(".log");
+    assert!(Backup::take(&brokers, leader).0.keys().any(is_set_aside));
     super::assert_equal_replicas(brokers);
 }
 

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::common::*;
-use ringlane_batch::{LeaderEpoch, Offset, batches};
-use ringlane_reactor::Reactor;
+use ringlane_batch::{HighWatermark, LeaderEpoch, Offset, batches};
 use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
+use ringlane_reactor::{Queue, Reactor};
 use ringlane_storage::{DamagedRange, Log, Origin, Patch, ReadError, ScrubConfig, Scrubber};
 
 /// A host with a closed log of 60 batches in segments of a dozen.
@@ -322,4 +322,19 @@ fn a_batch_that_compaction_has_removed_does_not_patch_another_of_its_length() {
             assert_eq!(log.damaged_ranges().is_empty(), is_repaired);
         });
     }
+}
+
+#[test]
+fn segments_that_are_deleted_during_a_pass_are_no_fault() {
+    let (mut simulation, host) = with_log();
+    simulation.block_on(host, async |reactor: Reactor| {
+        let (manager, log) = open_with_manager(&reactor, small()).await;
+        let (slow, scrubbed) = (scrubber(&reactor, 1000), log.clone());
+        let pass = reactor.spawn(Queue::Background, async move { slow.scrub(&scrubbed).await });
+        reactor.sleep(Duration::from_millis(100)).await;
+        log.delete_records_before(Offset(59), HighWatermark::at(Offset(60))).await.unwrap();
+        pass.await;
+        let faults = reactor.timeout(Duration::from_secs(1), manager.next_faults()).await;
+        assert_eq!(faults.ok(), None);
+    });
 }

@@ -112,7 +112,7 @@ pub(crate) async fn scrub_segment(
         // Not cached for readers, which may be reading another segment.
         None => Files::open(&log.0.disk, &log.directory(), base, OpenOptions::READ)
             .await
-            .inspect_err(|_| log.0.manager().0.faults.report_unreadable(log.key(), base))?,
+            .inspect_err(|_| report_unreadable(log, base, version, base))?,
     };
     scan_for_damage(log, base, files, version, paced).await
 }
@@ -137,7 +137,7 @@ async fn scan_for_damage(
     loop {
         let before = scan.position();
         let found = scan.next().await.inspect_err(|_| {
-            log.0.manager().0.faults.report_unreadable(log.key(), scan.next_offset());
+            report_unreadable(log, base, version, scan.next_offset());
         })?;
         drop_behind(&files.log, before..scan.position(), len, !is_active);
         let bytes = scan.take_read_bytes();
@@ -162,6 +162,13 @@ async fn scan_for_damage(
         if bytes > 0 {
             paced(bytes).await;
         }
+    }
+}
+
+/// Reports a failed read at `offset`, unless the segment at `base` was removed or replaced.
+fn report_unreadable(log: &Log, base: Offset, version: FilesVersion, offset: Offset) {
+    if extent(log, base, version).is_some() {
+        log.0.manager().0.faults.report_unreadable(log.key(), offset);
     }
 }
 

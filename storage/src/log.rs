@@ -11,6 +11,7 @@ mod direct;
 pub(crate) mod durability;
 pub(crate) mod handover;
 mod lifecycle;
+mod marker_lookahead;
 pub(crate) mod patch;
 mod producers;
 pub(crate) mod read;
@@ -239,7 +240,7 @@ impl Log {
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
         let pace = async |_| self.0.reactor.yield_now().await;
-        Ok(aborted_check::checked_aborted(self, from..to, pace).await?.into_sorted())
+        Ok(aborted_check::checked_aborted(self, from..to, pace).await?.sorted())
     }
 
     /// Says what to do before a transactional batch is appended that begins with `first_sequence`.

@@ -12,6 +12,7 @@ use ringlane_reactor::{File, OpenOptions};
 
 use super::Log;
 use super::direct::wait_for_direct_write;
+use super::marker_lookahead::MarkerLookahead;
 use super::state::{FilesVersion, LogState};
 use crate::error::{AppendError, ReadError, StorageError, is_shortage, is_storage_full};
 use crate::kafka_files::names::FileKind;
@@ -40,6 +41,8 @@ pub(crate) struct AbortedTransactions {
     recent_from: Offset,
     /// The file of a compacted segment, while the names change.
     renaming: Option<(Offset, File)>,
+    /// What the last check of an index has read past its range.
+    pub(super) lookahead: Option<MarkerLookahead>,
 }
 
 impl AbortedTransactions {
@@ -50,6 +53,7 @@ impl AbortedTransactions {
             recent: VecDeque::new(),
             recent_from: scanned_from,
             renaming: None,
+            lookahead: None,
         }
     }
 

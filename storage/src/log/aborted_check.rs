@@ -5,15 +5,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
-use ringlane_batch::{BatchView, EndMarker, Offset, ProducerId, batches};
+use ringlane_batch::{BatchView, Offset, ProducerId, batches};
 
 use super::Log;
 use super::aborted::{aborted_transactions, rebuild};
+use super::marker_lookahead::{CHUNK_BYTES, Marker, MarkerLookahead};
 use crate::error::ReadError;
 use crate::types::AbortedTransaction;
-
-/// How much of the log is read at once.
-const CHUNK_BYTES: usize = 1 << 20;
 
 /// The aborted transactions of some segments, by producer and marker.
 #[derive(Default)]
@@ -42,9 +40,20 @@ impl Aborted {
         self.0.range((id, from)..=(id, Offset(i64::MAX))).next().map(|(_, next)| next)
     }
 
+    /// Returns the marker of a transaction that begins before the last stable offset of an earlier
+    /// entry, where queries stop. Before `exact_from`, a rebuilt entry may not know of it.
+    fn find_hidden(&self, exact_from: Offset) -> Option<Offset> {
+        let mut stable = Offset::ZERO;
+        self.sorted().into_iter().find_map(|entry| {
+            let is_hidden = (exact_from..stable).contains(&entry.first_offset);
+            stable = stable.max(entry.last_stable_offset);
+            is_hidden.then_some(entry.last_offset)
+        })
+    }
+
     /// Returns the transactions in the order of their markers.
-    pub(super) fn into_sorted(self) -> Vec<AbortedTransaction> {
-        let mut all = Vec::from_iter(self.0.into_values());
+    pub(super) fn sorted(&self) -> Vec<AbortedTransaction> {
+        let mut all = Vec::from_iter(self.0.values().copied());
         all.sort_unstable_by_key(|aborted| aborted.last_offset);
         all
     }
@@ -117,17 +126,19 @@ async fn find_mismatch(
     end: Offset,
     pace: &mut impl AsyncFnMut(u64),
 ) -> Result<Option<Offset>, ReadError> {
+    let exact_from = log.compacted_end().max(log.log_start().offset());
+    if let Some(last) = aborted.find_hidden(exact_from) {
+        return Ok(Some(last));
+    }
     let mut open = OpenTransactions::default();
-    let mut at = range.start.max(log.log_start().offset());
-    while at < end && (at < range.end || !open.0.is_empty()) {
-        let read = log.read_for_upload(at, CHUNK_BYTES, end).await?;
+    let (mut at, until) = (range.start.max(log.log_start().offset()), range.end.min(end));
+    while at < until {
+        let read = log.read_for_upload(at, CHUNK_BYTES, until).await?;
         for batch in read.batches.iter().flat_map(|bytes| batches(bytes)).flatten() {
-            if batch.is_control() {
-                if let Some(last) = open.end(&batch, aborted) {
-                    return Ok(Some(last));
-                }
-            } else if batch.base_offset() < range.end {
+            if !batch.is_control() {
                 open.add(&batch, aborted);
+            } else if let Some(last) = open.end(batch.producer_id(), Marker::of(&batch), aborted) {
+                return Ok(Some(last));
             }
         }
         if read.next_offset <= at {
@@ -135,6 +146,17 @@ async fn find_mismatch(
         }
         at = read.next_offset;
         pace(read.len_bytes() as u64).await;
+    }
+    let earlier = log.0.state.borrow_mut().aborted.as_mut().and_then(|it| it.lookahead.take());
+    let mut lookahead = MarkerLookahead::resume(earlier, log, until);
+    for (id, transaction) in open.0 {
+        let marker = lookahead.find(log, id, until..end, pace).await?;
+        if let Some(last) = marker.and_then(|marker| transaction.contradicts(marker)) {
+            return Ok(Some(last));
+        }
+    }
+    if let Some(aborted) = &mut log.0.state.borrow_mut().aborted {
+        aborted.lookahead = Some(lookahead);
     }
     Ok(None)
 }
@@ -150,6 +172,14 @@ struct OpenTransaction {
     markers: (Option<Offset>, Option<Offset>),
 }
 
+impl OpenTransaction {
+    /// Returns what [`find_mismatch`] does, given the `marker` that ends this transaction.
+    fn contradicts(&self, marker: Marker) -> Option<Offset> {
+        let expected = (!marker.is_commit?).then_some(marker.offset);
+        self.markers.1.max(Some(marker.offset)).filter(|_| self.markers != (expected, expected))
+    }
+}
+
 impl OpenTransactions {
     fn add(&mut self, batch: &BatchView<'_>, aborted: &Aborted) {
         // A batch that compaction has emptied outlives its entry.
@@ -162,14 +192,11 @@ impl OpenTransactions {
         }
     }
 
-    /// Ends the transaction of the marker in `batch`. Returns what [`find_mismatch`] does.
-    fn end(&mut self, batch: &BatchView<'_>, aborted: &Aborted) -> Option<Offset> {
-        let (id, at) = (batch.producer_id(), batch.last_offset());
-        let expected = (!EndMarker::decode(batch).ok()?.committed).then_some(at);
-        if let Some(ended) = self.0.remove(&id)
-            && ended.markers != (expected, expected)
-        {
-            return ended.markers.1.max(Some(at));
+    /// Ends the transaction of the producer `id`. Returns what [`find_mismatch`] does.
+    fn end(&mut self, id: ProducerId, marker: Marker, aborted: &Aborted) -> Option<Offset> {
+        let at = marker.offset;
+        if let Some(last) = self.0.remove(&id).and_then(|ended| ended.contradicts(marker)) {
+            return Some(last);
         }
         // A query stops at an entry whose last stable offset is past its range.
         if let Some(entry) = aborted.0.get(&(id, at)) {

@@ -468,3 +468,48 @@ async fn scrub(reactor: &Reactor, log: &Log) {
     let config = ScrubConfig { bytes_per_second: 1 << 20, interval: Duration::ZERO };
     Scrubber::new(reactor, config).scrub(log).await;
 }
+
+#[test]
+fn the_scrubber_checks_an_entry_against_a_transaction_of_an_earlier_segment() {
+    run(|reactor| async move {
+        let log = create(&reactor, LogConfig { segment_bytes: 1000, ..small() }).await;
+        begin_transaction(&log, 5, 0).await;
+        while log.segment_count() < 2 {
+            append(&log, batch(1)).await;
+        }
+        let base = log.log_end().0 - 1;
+        begin_transaction(&log, 6, 0).await;
+        end_transaction(&log, 6, false).await;
+        end_transaction(&log, 5, false).await;
+        while log.segment_count() < 3 {
+            append(&log, batch(1)).await;
+        }
+        log.close().await.expect("a good disk");
+        let file = reactor.disk().open(&index(base), OpenOptions::WRITE).await.expect("it exists");
+        // The first entry's last stable offset, which was 0.
+        file.write_at(&[1], 33).expect("a good disk");
+        let log = open(&reactor, small()).await;
+        scrub(&reactor, &log).await;
+        let found = log.aborted_transactions(Offset(0), Offset(1)).await.expect("a good disk");
+        assert_eq!(Vec::from_iter(found.iter().map(|it| it.producer_id.0)), [5]);
+    });
+}
+
+#[test]
+fn checking_the_segments_of_a_long_transaction_reads_it_a_bounded_number_of_times() {
+    const RATE: u64 = 10_000;
+    run(|reactor| async move {
+        let log = create(&reactor, small()).await;
+        begin_transaction(&log, 5, 0).await;
+        for sequence in 1..400 {
+            write(&log, 5, sequence, Origin::Client).await.expect("it is open");
+        }
+        end_transaction(&log, 5, false).await;
+        log.checkpoint().await.expect("a good disk");
+        let (began, config) =
+            (reactor.now(), ScrubConfig { bytes_per_second: RATE, interval: Duration::ZERO });
+        let once = Scrubber::new(&reactor, config).scrub(&log).await.bytes;
+        let read = (reactor.now() - began).as_secs() * RATE;
+        assert!(log.segment_count() > 30 && read < 4 * once, "{read} bytes for {once}");
+    });
+}

@@ -60,17 +60,17 @@ impl MarkerLookahead {
         range: Range<Offset>,
         pace: &mut impl AsyncFnMut(u64),
     ) -> Result<Option<Marker>, ReadError> {
-        while range.start < range.end {
+        loop {
             let mut known = self.markers.range((producer, range.start)..(producer, range.end));
             if let Some((_, marker)) = known.next() {
                 return Ok(Some(*marker));
             }
             if self.offsets.end >= range.end {
-                break;
+                return Ok(None);
             }
             let read = log.read_for_upload(self.offsets.end, CHUNK_BYTES, range.end).await?;
             if read.next_offset <= self.offsets.end {
-                break;
+                return Ok(None);
             }
             let all = read.batches.iter().flat_map(|bytes| batches(bytes)).flatten();
             for batch in all.filter(BatchView::is_control) {
@@ -79,6 +79,5 @@ impl MarkerLookahead {
             self.offsets.end = read.next_offset;
             pace(read.len_bytes() as u64).await;
         }
-        Ok(None)
     }
 }

@@ -137,7 +137,7 @@ fn retention_waits_for_a_longer_retention_time_that_a_slow_disk_delays() {
     let spec = |timestamp| {
         let mut builder = BatchBuilder::new(Codec::None);
         builder.append(TimestampMs(timestamp), None, Some(b"one"), &[]);
-        let batch = builder.finish(&BatchFields::default()).into();
+        let batch = builder.finish(&BatchFields::default());
         ProduceSpec { topic: TOPIC, partition: 0, acks: Acks::All, batch }
     };
     brokers.client(async move |mut client| {

@@ -277,8 +277,8 @@ impl LogDirectories {
     }
 
     /// Ends the moves between directories that a crash interrupted. A whole copy is the log if no
-    /// directory has that any more. Otherwise the log is as it was, and the copy goes. If the log may be
-    /// in a missing directory, the copy is set aside if another broker leads the partition.
+    /// directory has that any more. Otherwise the log is as it was, and the copy goes. If the log
+    /// may be in a missing directory, the copy is set aside if another broker leads the partition.
     async fn end_moves(&mut self, shard: &Rc<Shard>, image: &ClusterImage) {
         let all_there = shard.logs.dirs.borrow().are_all_there();
         for at in 0..self.open.len() {

@@ -15,8 +15,8 @@
 //!   any write. While it is on its way, both kinds of crash leave each of its sectors new or old by itself (the end of a
 //!   process in the cache, not yet safe), and pages beside its range as they are. One whose future is dropped lands later
 //!   all the same, in part perhaps, and is not safe.
-//! - `sync_file_system` covers, of all files and names of the host, what `sync_data` and `sync_dir` would.
-//!   If it fails, so does the next `sync_data` of each open file that it covered.
+//! - `sync_file_system` covers, of all files and names of the host, what `sync_data` and `sync_dir`
+//!   would. If it fails, so does the next `sync_data` of each open file that it covered.
 //! - A crash cut falls on one operation that writes or syncs: it has not happened, has happened in part (a prefix of a
 //!   write, some sectors of a direct one, some pages of a sync, some names of a recursive remove) or wholly; nothing that the process does after it counts.
 //! - Faults (`DiskFaults`): a write fails with EIO, a prefix of it done (of a direct one, some sectors); a sync fails with EIO, after which its pages count

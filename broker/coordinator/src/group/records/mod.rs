@@ -5,7 +5,7 @@
 //!
 //! | key | value | written | read |
 //! |---|---|---|---|
-//! | `OffsetCommitKey` 1 | `OffsetCommitValue` | 4; 3 without a topic id; 1 with an expiry | key 0-1, value 0-4 |
+//! | `OffsetCommitKey` 1 | `OffsetCommitValue` | 4, 3 (no id), 1 (expiry) | key 0-1, value 0-4 |
 //! | `GroupMetadataKey` 2 | `GroupMetadataValue` | 3 | key 2, value 0-4 |
 //! | 3 to 23 | of consumer, share and streams groups | 0 | value 0 |
 

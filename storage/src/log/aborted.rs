@@ -13,10 +13,11 @@ use ringlane_reactor::{File, OpenOptions};
 use super::Log;
 use super::direct::wait_for_direct_write;
 use super::marker_lookahead::MarkerLookahead;
+use super::read::damage::look_for_damage;
 use super::state::{FilesVersion, LogState};
 use crate::error::{AppendError, ReadError, StorageError, is_shortage, is_storage_full};
 use crate::kafka_files::names::FileKind;
-use crate::recovery::aborted::{SegmentFile, find_aborted, write_index};
+use crate::recovery::aborted::{DamagedAt, SegmentFile, find_aborted, write_index};
 use crate::segment::{IndexEntry, Segment, TransactionIndex};
 use crate::types::AbortedTransaction;
 
@@ -27,8 +28,16 @@ const RECENT_MAX: usize = 64;
 #[derive(Clone, Copy)]
 struct Indexed {
     count: u32,
+    trust: Trust,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trust {
+    Unchecked,
     /// All entries are in order. Those that this process wrote are.
-    is_checked: bool,
+    Ordered,
+    /// An entry may contradict a marker. The file must be rebuilt before it is read again.
+    Suspect,
 }
 
 /// See the module.
@@ -60,7 +69,7 @@ impl AbortedTransactions {
     /// Takes over a file with `count` entries, of the segment at `base`.
     pub(crate) fn take_over(&mut self, base: Offset, count: u32) {
         if count > 0 {
-            self.files.insert(base, Indexed { count, is_checked: false });
+            self.files.insert(base, Indexed { count, trust: Trust::Unchecked });
         }
     }
 
@@ -80,7 +89,7 @@ impl AbortedTransactions {
 
     /// Notes an entry that was written to the file of the segment at `base`.
     pub(crate) fn add(&mut self, base: Offset, entry: AbortedTransaction) {
-        let indexed = self.files.entry(base).or_insert(Indexed { count: 0, is_checked: true });
+        let indexed = self.files.entry(base).or_insert(Indexed { count: 0, trust: Trust::Ordered });
         indexed.count += 1;
         if self.recent.len() == RECENT_MAX
             && let Some(oldest) = self.recent.pop_front()
@@ -88,6 +97,13 @@ impl AbortedTransactions {
             self.recent_from = oldest.last_offset.plus(1);
         }
         self.recent.push_back(entry);
+    }
+
+    /// Has queries rebuild the file of the segment at `base` before they read it.
+    pub(super) fn suspect(&mut self, base: Offset) {
+        if let Some(indexed) = self.files.get_mut(&base) {
+            indexed.trust = Trust::Suspect;
+        }
     }
 
     /// Forgets the segments before `base`, which are removed.
@@ -108,7 +124,7 @@ impl AbortedTransactions {
         self.recent.retain(|entry| entry.last_offset >= range.end);
         self.recent_from = self.recent_from.max(range.end);
         if let Some((file, count)) = index {
-            self.files.insert(range.start, Indexed { count, is_checked: true });
+            self.files.insert(range.start, Indexed { count, trust: Trust::Ordered });
             self.renaming = Some((range.start, file));
         }
         old
@@ -191,6 +207,10 @@ async fn find_aborted_between(
             Known::AskFrom(first) => first,
         };
         let read = read_indexes(log, first, from, to).await;
+        if read.is_err() {
+            // No file is found while a move to another log directory renames the log.
+            log.0.settled_in_directory().await;
+        }
         if !still_has(&log.0.state.borrow(), version, first) {
             continue;
         }
@@ -246,9 +266,16 @@ async fn read_indexes(
         let Some((base, indexed)) = file else { return Ok(found) };
         let failed = |error| (base, error);
         let index = open_to_read(log, base, indexed.count).await.map_err(failed)?;
-        if !indexed.is_checked {
-            index.check().await.map_err(failed)?;
-            note_checked(log, base);
+        match indexed.trust {
+            Trust::Unchecked => {
+                index.check().await.map_err(failed)?;
+                note_checked(log, base);
+            }
+            Trust::Ordered => {}
+            Trust::Suspect => {
+                let fault = "an entry may contradict its marker";
+                return Err(failed(io::Error::new(io::ErrorKind::InvalidData, fault)));
+            }
         }
         if index.find(from, to, &mut found).await.map_err(failed)? {
             return Ok(found);
@@ -266,8 +293,8 @@ fn next_file(state: &LogState, base: Offset) -> Option<(Offset, Indexed)> {
 fn note_checked(log: &Log, base: Offset) {
     let mut state = log.0.state.borrow_mut();
     let indexed = state.aborted.as_mut().and_then(|aborted| aborted.files.get_mut(&base));
-    if let Some(indexed) = indexed {
-        indexed.is_checked = true;
+    if let Some(indexed) = indexed.filter(|indexed| indexed.trust == Trust::Unchecked) {
+        indexed.trust = Trust::Ordered;
     }
 }
 
@@ -288,15 +315,44 @@ async fn open_to_read(log: &Log, base: Offset, count: u32) -> io::Result<Transac
 }
 
 /// Builds the file of the segment at `base` from the batches. `fault` is what was wrong with it.
+///
+/// # Errors
+/// The disk's. `Corrupt` if batches are damaged: the log reports them, and the file is unchanged.
 pub(super) async fn rebuild(
     log: &Log,
     base: Offset,
     fault: &io::Error,
 ) -> Result<(), StorageError> {
+    let Some(DamagedAt(offset)) = try_rebuild(log, base, fault).await? else { return Ok(()) };
+    let path = FileKind::TransactionIndex.path(&log.directory(), base);
+    look_for_damage(log, offset).await.map_err(StorageError::io("rebuild", &path))?;
+    let reason = format!("cannot be rebuilt until offset {offset} is repaired or deleted");
+    Err(StorageError::corrupt(&path, reason))
+}
+
+/// Returns the first offset that is known to be damaged and not deleted in the segment at `base`.
+fn known_damage(state: &LogState, base: Offset) -> Option<DamagedAt> {
+    let segment = state.segments.iter().find(|segment| segment.base == base)?;
+    segment.damage.iter().find_map(|range| {
+        let first = range.offsets.start.max(state.offsets().start.offset());
+        (first < range.offsets.end).then_some(DamagedAt(first))
+    })
+}
+
+/// Does [`rebuild`], or returns the damage that prevents it.
+async fn try_rebuild(
+    log: &Log,
+    base: Offset,
+    fault: &io::Error,
+) -> Result<Option<DamagedAt>, StorageError> {
     let _files_guard = log.0.files_mutex.lock().await;
     if log.0.is_closed() {
         // Another shard may own the directory by now.
-        return log.0.state.borrow().takes_entries();
+        return log.0.state.borrow().takes_entries().map(|()| None);
+    }
+    // Until the repair, each fetch would read the segment again.
+    if let Some(damaged) = known_damage(&log.0.state.borrow(), base) {
+        return Ok(Some(damaged));
     }
     // Only the active segment gets entries meanwhile.
     let is_active = log.0.state.borrow().active().base == base;
@@ -307,23 +363,30 @@ pub(super) async fn rebuild(
     log.flush_buffer().map_err(StorageError::io("write to a log in", &dir))?;
     let (segments, snapshots) = {
         let state = log.0.state.borrow();
-        let segments = state.segments.iter().take_while(|segment| segment.base <= base);
-        let file = |segment: &Segment| SegmentFile { base: segment.base, len: segment.file_len() };
+        let segments = state.segments.iter().take_while(|segment| segment.base <= base).enumerate();
+        let file = |(index, segment): (usize, &Segment)| SegmentFile {
+            base: segment.base,
+            len: segment.file_len(),
+            end: state.segments.get(index + 1).map(|next| next.base),
+        };
         (segments.map(file).collect::<Vec<_>>(), state.snapshots.clone())
     };
     if segments.last().is_none_or(|last| last.base != base) {
         // Retention or a truncation took it.
-        return Ok(());
+        return Ok(None);
     }
-    let disk = &log.0.disk;
-    let found = find_aborted(disk, &dir, &segments, &snapshots, Offset(i64::MAX)).await?;
+    let (disk, needed) = (&log.0.disk, log.log_start().offset()..log.log_end().offset());
+    let found = match find_aborted(disk, &dir, &segments, &snapshots, needed).await? {
+        Ok(found) => found,
+        Err(damaged) => return Ok(Some(damaged)),
+    };
     write_index(disk, &dir, base, &found).await?;
     let mut state = log.0.state.borrow_mut();
     log.0.repairs.set(log.0.repairs.get().wrapping_add(1));
     if let Some(aborted) = &mut state.aborted {
-        let indexed = Indexed { count: found.len() as u32, is_checked: true };
+        let indexed = Indexed { count: found.len() as u32, trust: Trust::Ordered };
         aborted.files.insert(base, indexed);
         aborted.files.retain(|_, indexed| indexed.count > 0);
     }
-    Ok(())
+    Ok(None)
 }

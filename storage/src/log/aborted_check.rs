@@ -1,7 +1,7 @@
 //! Compares the transaction indexes with the markers in the log. Kafka's format has no checksum for
 //! them, and one wrong bit could make compaction keep aborted records and remove committed ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 
@@ -10,6 +10,7 @@ use ringlane_batch::{BatchView, Offset, ProducerId, batches};
 use super::Log;
 use super::aborted::{aborted_transactions, rebuild};
 use super::marker_lookahead::{CHUNK_BYTES, Marker, MarkerLookahead};
+use super::read::segment_base;
 use crate::error::ReadError;
 use crate::types::AbortedTransaction;
 
@@ -63,7 +64,8 @@ impl Aborted {
 /// the markers. Wrong indexes are rebuilt. `pace` is awaited with the size of each read.
 ///
 /// # Errors
-/// As [`Log::read`]. `Disk` also if the rebuilt indexes are still wrong.
+/// As [`Log::read`]. `Disk` also if damaged batches prevent the rebuild, or the rebuilt indexes
+/// are still wrong.
 pub(crate) async fn checked_aborted(
     log: &Log,
     range: Range<Offset>,
@@ -86,7 +88,7 @@ pub(crate) async fn checked_aborted(
         }
         rebuilt_to = Some(last);
         let fault = io::Error::other(fault);
-        for base in indexed_segments(log, range.start, last) {
+        for base in suspect_segments(log, range.start, last) {
             rebuild(log, base, &fault).await.map_err(|error| ReadError::Disk(error.to_string()))?;
         }
     }
@@ -115,6 +117,17 @@ fn indexed_segments(log: &Log, first: Offset, last: Offset) -> Vec<Offset> {
     let first = state.segments[state.segment_index(first.max(state.segments[0].base))].base;
     let indexed = state.aborted.iter().flat_map(|aborted| aborted.counts());
     indexed.map(|(base, _)| base).filter(|base| (first..=last).contains(base)).collect()
+}
+
+/// Returns the segments whose entries up to the marker at `last` may be wrong or missing. Queries
+/// stop using their indexes, in case damaged batches delay the rebuild.
+fn suspect_segments(log: &Log, first: Offset, last: Offset) -> BTreeSet<Offset> {
+    let mut bases = BTreeSet::from_iter(indexed_segments(log, first, last));
+    bases.insert(segment_base(log, last));
+    if let Some(aborted) = &mut log.0.state.borrow_mut().aborted {
+        bases.iter().for_each(|base| aborted.suspect(*base));
+    }
+    bases
 }
 
 /// Follows the transactions that have records in `range` to their markers. If one has not ended as
@@ -149,9 +162,11 @@ async fn find_mismatch(
     }
     let earlier = log.0.state.borrow_mut().aborted.as_mut().and_then(|it| it.lookahead.take());
     let mut lookahead = MarkerLookahead::resume(earlier, log, until);
+    lookahead.search(log, open.0.keys().copied(), until..end, pace).await?;
     for (id, transaction) in open.0 {
-        let marker = lookahead.find(log, id, until..end, pace).await?;
-        if let Some(last) = marker.and_then(|marker| transaction.contradicts(marker)) {
+        if let Some(last) =
+            lookahead.marker_of(id).and_then(|marker| transaction.contradicts(marker))
+        {
             return Ok(Some(last));
         }
     }

@@ -1,5 +1,5 @@
-//! Finds how transactions end that are open at some offset. It remembers the markers that it has
-//! read, so that a long transaction is not read again for each of its segments.
+//! Finds how transactions end that are open at some offset. It remembers how far it has read for
+//! each of them, so that a long transaction is not read again for each of its segments.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -27,57 +27,73 @@ impl Marker {
     }
 }
 
-/// All markers in a range of offsets.
+/// The search for the next marker of one producer.
+struct Search {
+    /// The producer has no marker in these offsets.
+    passed: Range<Offset>,
+    /// The marker at the end of `passed`, once it is found.
+    marker: Option<Marker>,
+}
+
+/// The searches for the transactions that are open at one offset.
 pub(crate) struct MarkerLookahead {
-    offsets: Range<Offset>,
-    markers: BTreeMap<(ProducerId, Offset), Marker>,
-    /// The log's count of truncations before they were read.
+    searches: BTreeMap<ProducerId, Search>,
+    /// The log's count of truncations before the markers were read.
     truncations: u64,
 }
 
 impl MarkerLookahead {
-    /// Continues `earlier` if that reaches `from`, and starts there otherwise.
+    /// Keeps those searches of `earlier` that have reached `from`.
     pub(super) fn resume(earlier: Option<Self>, log: &Log, from: Offset) -> Self {
         let truncations = log.0.state.borrow().truncation.count();
-        let continues = |it: &Self| it.truncations == truncations && it.offsets.contains(&from);
-        let Some(mut resumed) = earlier.filter(continues) else {
-            return Self { offsets: from..from, markers: BTreeMap::new(), truncations };
-        };
-        let Range { start, end } = resumed.offsets;
-        if from.distance_from(start) > end.distance_from(from) {
-            resumed.markers.retain(|(_, offset), _| *offset >= from);
-            resumed.offsets.start = from;
-        }
-        resumed
+        let earlier = earlier.filter(|earlier| earlier.truncations == truncations);
+        let mut searches = earlier.map(|earlier| earlier.searches).unwrap_or_default();
+        searches.retain(|_, search| (search.passed.start..=search.passed.end).contains(&from));
+        Self { searches, truncations }
     }
 
-    /// Returns the first marker of `producer` in `range`, which starts where this was resumed.
-    /// `pace` is awaited with the size of each read.
-    pub(super) async fn find(
+    /// Searches `range`, which starts where this was resumed, for the first marker of each of
+    /// `producers`. `pace` is awaited with the size of each read.
+    pub(super) async fn search(
         &mut self,
         log: &Log,
-        producer: ProducerId,
+        producers: impl Iterator<Item = ProducerId>,
         range: Range<Offset>,
         pace: &mut impl AsyncFnMut(u64),
-    ) -> Result<Option<Marker>, ReadError> {
-        loop {
-            let mut known = self.markers.range((producer, range.start)..(producer, range.end));
-            if let Some((_, marker)) = known.next() {
-                return Ok(Some(*marker));
-            }
-            if self.offsets.end >= range.end {
-                return Ok(None);
-            }
-            let read = log.read_for_upload(self.offsets.end, CHUNK_BYTES, range.end).await?;
-            if read.next_offset <= self.offsets.end {
-                return Ok(None);
+    ) -> Result<(), ReadError> {
+        for producer in producers {
+            let new = Search { passed: range.start..range.start, marker: None };
+            self.searches.entry(producer).or_insert(new);
+        }
+        while let Some(at) = self.unfinished().map(|search| search.passed.end).min()
+            && at < range.end
+        {
+            let read = log.read_for_upload(at, CHUNK_BYTES, range.end).await?;
+            if read.next_offset <= at {
+                break;
             }
             let all = read.batches.iter().flat_map(|bytes| batches(bytes)).flatten();
             for batch in all.filter(BatchView::is_control) {
-                self.markers.insert((batch.producer_id(), batch.last_offset()), Marker::of(&batch));
+                let search = self.searches.get_mut(&batch.producer_id());
+                if let Some(search) = search.filter(|search| search.marker.is_none()) {
+                    search.passed.end = batch.last_offset();
+                    search.marker = Some(Marker::of(&batch));
+                }
             }
-            self.offsets.end = read.next_offset;
+            for search in self.unfinished() {
+                search.passed.end = search.passed.end.max(read.next_offset);
+            }
             pace(read.len_bytes() as u64).await;
         }
+        Ok(())
+    }
+
+    /// Returns the marker that [`Self::search`] has found for `producer`.
+    pub(super) fn marker_of(&self, producer: ProducerId) -> Option<Marker> {
+        self.searches.get(&producer)?.marker
+    }
+
+    fn unfinished(&mut self) -> impl Iterator<Item = &mut Search> {
+        self.searches.values_mut().filter(|search| search.marker.is_none())
     }
 }

@@ -21,7 +21,7 @@ pub(super) async fn snapshot_at(
     let segment = {
         let state = log.0.state.borrow();
         let first = &state.segments[0];
-        SegmentFile { base: first.base, len: first.file_len() }
+        SegmentFile { base: first.base, len: first.file_len(), end: None }
     };
     if offset < segment.base || offset > log.log_start().offset() {
         return Ok(None);
@@ -38,7 +38,9 @@ pub(super) async fn snapshot_at(
             Err(reason) => tracing::warn!(log = %dir.display(), reason, "skipped a snapshot"),
         }
     }
-    let followed = follow(disk, &dir, &segment, offset, &mut producers, &mut Vec::new()).await;
+    // Damage is skipped: these records are deleted, and nothing would repair them.
+    let needed = offset..offset;
+    let followed = follow(disk, &dir, &segment, &needed, &mut producers, &mut Vec::new()).await;
     followed.map_err(StorageError::io("read a segment in", &dir))?;
     Ok(Some(producer_snapshot::encode(&producers)))
 }

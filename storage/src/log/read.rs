@@ -16,6 +16,7 @@ use ringlane_reactor::OpenOptions;
 
 use super::Log;
 use super::route::note_file_read;
+use super::state::FilesVersion;
 use crate::error::ReadError;
 use crate::kafka_files::names::FileKind;
 use crate::segment::{Files, ReadRequest, Source, is_index_fault};
@@ -266,18 +267,11 @@ pub(crate) fn known_files(log: &Log, base: Offset) -> Option<Files> {
     known.or_else(|| last_read.map(|last| last.1.clone()))
 }
 
-/// Returns the files of the segment at `base`. Opens them unless they are open, or are those of the
-/// last read.
-pub(crate) async fn files_of(log: &Log, base: Offset) -> io::Result<Files> {
-    let (version, files) = loop {
-        let (dir, version) = {
-            let mut state = log.0.state.borrow_mut();
-            state.open_files.touch();
-            (state.dir.clone(), state.files_version())
-        };
-        if let Some(files) = known_files(log, base) {
-            return Ok(files);
-        }
+/// Opens the files of the segment at `base`, and returns the version that they are of. Waits for a
+/// move to another log directory that is renaming the log.
+async fn open_files(log: &Log, base: Offset) -> (FilesVersion, io::Result<Files>) {
+    loop {
+        let (dir, version) = (log.directory(), log.0.state.borrow().files_version());
         let opened = Files::open(&log.0.disk, &dir, base, OpenOptions::READ).await;
         if opened.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
             log.0.settled_in_directory().await;
@@ -285,8 +279,19 @@ pub(crate) async fn files_of(log: &Log, base: Offset) -> io::Result<Files> {
                 continue;
             }
         }
-        break (version, opened?);
-    };
+        return (version, opened);
+    }
+}
+
+/// Returns the files of the segment at `base`. Opens them unless they are open, or are those of the
+/// last read.
+pub(crate) async fn files_of(log: &Log, base: Offset) -> io::Result<Files> {
+    log.0.state.borrow_mut().open_files.touch();
+    if let Some(files) = known_files(log, base) {
+        return Ok(files);
+    }
+    let (version, opened) = open_files(log, base).await;
+    let files = opened?;
     {
         let mut state = log.0.state.borrow_mut();
         let has_segment = state.segments.iter().any(|segment| segment.base == base);

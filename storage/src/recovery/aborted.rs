@@ -1,9 +1,11 @@
 //! Brings the `.txnindex` files of a log into line with its batches. The log's record says how many
 //! entries each file has before the recovery point. They are on disk, like the batches. The scan
-//! behind that point finds the others. A file that lacks entries is built anew.
+//! behind that point finds the others. A file that lacks entries is rebuilt, but never from damaged
+//! batches: a missed marker would expose aborted records or hide committed ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 
 use ringlane_batch::Offset;
@@ -17,7 +19,7 @@ use crate::log::aborted::AbortedTransactions;
 use crate::log::cleaning;
 use crate::producer_state::ProducerState;
 use crate::segment::IndexEntry;
-use crate::segment::scan::{Found, SegmentScan};
+use crate::segment::scan::{Damage, Found, SegmentScan};
 use crate::types::AbortedTransaction;
 
 const KIND: FileKind = FileKind::TransactionIndex;
@@ -29,7 +31,12 @@ const WAITING_MAX: usize = 1000;
 pub(crate) struct SegmentFile {
     pub(crate) base: Offset,
     pub(crate) len: u64,
+    /// Where the next segment begins. `None` for the last one.
+    pub(crate) end: Option<Offset>,
 }
+
+/// The first offset of damaged batches that may have begun or ended a transaction.
+pub(crate) struct DamagedAt(pub(crate) Offset);
 
 /// The indexes of a log that is being loaded.
 pub(super) struct IndexRecovery<'a> {
@@ -37,6 +44,7 @@ pub(super) struct IndexRecovery<'a> {
     dir: &'a Path,
     /// How many entries each file had at the recovery point.
     recorded: &'a BTreeMap<Offset, u32>,
+    log_start: Offset,
     aborted: AbortedTransactions,
     /// Found in the segment that is scanned, and not written yet.
     waiting: Vec<AbortedTransaction>,
@@ -48,10 +56,11 @@ impl<'a> IndexRecovery<'a> {
         disk: &'a Disk,
         dir: &'a Path,
         recorded: &'a BTreeMap<Offset, u32>,
+        log_start: Offset,
         scanned_from: Offset,
     ) -> Self {
         let aborted = AbortedTransactions::scanned_from(scanned_from);
-        Self { disk, dir, recorded, aborted, waiting: Vec::new() }
+        Self { disk, dir, recorded, log_start, aborted, waiting: Vec::new() }
     }
 
     /// Takes over the index of the segment at `base`, up to `scanned_from` if its batches are
@@ -102,6 +111,8 @@ impl<'a> IndexRecovery<'a> {
         cut.map_err(StorageError::io("cut", &path))
     }
 
+    /// Returns the number of entries. If damage prevents the rebuild, that is more than the file
+    /// has, so that queries and later startups find it wrong until the batches are repaired.
     async fn rebuild(
         &self,
         listing: &Listing,
@@ -112,10 +123,15 @@ impl<'a> IndexRecovery<'a> {
         let file = |base: &Offset| SegmentFile {
             base: *base,
             len: listing.len_of(FileKind::Segment, *base).unwrap_or(0),
+            end: listing.logs.range(base.plus(1)..).next().copied(),
         };
         let segments: Vec<_> = listing.logs.range(..=base).map(file).collect();
-        let (snapshots, until) = (&listing.snapshots, until.unwrap_or(Offset(i64::MAX)));
-        let found = find_aborted(self.disk, self.dir, &segments, snapshots, until).await?;
+        let needed = self.log_start..until.unwrap_or(Offset(i64::MAX));
+        let found =
+            find_aborted(self.disk, self.dir, &segments, &listing.snapshots, needed).await?;
+        let Ok(found) = found else {
+            return Ok(listing.len_of(KIND, base).unwrap_or(0).div_ceil(ENTRY_BYTES) as u32 + 1);
+        };
         write_index(self.disk, self.dir, base, &found).await?;
         Ok(found.len() as u32)
     }
@@ -176,19 +192,19 @@ pub(crate) async fn write_index(
         .map_err(StorageError::io("replace", &path))
 }
 
-/// Finds the aborted transactions whose markers are in the last of `segments`, before `until`.
-/// Follows the transactions from the newest of `snapshots` on that can be read, or from the first
-/// segment.
+/// Finds the aborted transactions whose markers are in the last of `segments`, up to the end of
+/// `needed`. Follows the transactions from the newest of `snapshots` on that can be read, or from
+/// the first segment. Damage before `needed` is skipped, because it only affects deleted records.
 ///
 /// # Errors
-/// The disk's. Damaged batches are passed over.
+/// The disk's.
 pub(crate) async fn find_aborted(
     disk: &Disk,
     dir: &Path,
     segments: &[SegmentFile],
     snapshots: &BTreeSet<Offset>,
-    until: Offset,
-) -> Result<Vec<AbortedTransaction>, StorageError> {
+    needed: Range<Offset>,
+) -> Result<Result<Vec<AbortedTransaction>, DamagedAt>, StorageError> {
     let (mut first, mut producers) = (0, ProducerState::default());
     for (index, segment) in segments.iter().enumerate().rev() {
         if snapshots.contains(&segment.base)
@@ -202,28 +218,45 @@ pub(crate) async fn find_aborted(
     for segment in &segments[first..] {
         // Only those of the last segment are wanted.
         found.clear();
-        let followed = follow(disk, dir, segment, until, &mut producers, &mut found).await;
+        let followed = follow(disk, dir, segment, &needed, &mut producers, &mut found).await;
         let path = FileKind::Segment.path(dir, segment.base);
-        followed.map_err(StorageError::io("read", &path))?;
+        if let Some(damaged) = followed.map_err(StorageError::io("read", &path))? {
+            return Ok(Err(damaged));
+        }
     }
-    Ok(found)
+    Ok(Ok(found))
 }
 
-/// Applies the batches of a segment before `until` to `producers`, and collects what they abort.
+/// Applies the batches of a segment up to the end of `needed` to `producers`, and collects what
+/// they abort. Stops at damage within `needed`, and returns it.
 pub(crate) async fn follow(
     disk: &Disk,
     dir: &Path,
     segment: &SegmentFile,
-    until: Offset,
+    needed: &Range<Offset>,
     producers: &mut ProducerState,
     found: &mut Vec<AbortedTransaction>,
-) -> io::Result<()> {
-    let SegmentFile { base, len } = *segment;
+) -> io::Result<Option<DamagedAt>> {
+    let SegmentFile { base, len, end } = *segment;
+    let damaged = |offsets: Range<Offset>| {
+        let first = offsets.start.max(needed.start);
+        (first < offsets.end.min(needed.end)).then_some(DamagedAt(first))
+    };
     let file = disk.open(&FileKind::Segment.path(dir, base), OpenOptions::READ).await?;
-    let mut scan = SegmentScan::over(file, None, base, len, Offset(i64::MAX));
+    // With it, the scan finds the same end of the damage as the log's readers do.
+    let index = disk.open(&FileKind::OffsetIndex.path(dir, base), OpenOptions::READ).await.ok();
+    let mut scan = SegmentScan::over(file, index, base, len, end.unwrap_or(Offset(i64::MAX)));
     while let Some(step) = scan.next().await? {
-        let Found::Batch(batch) = step else { continue };
-        if batch.base_offset >= until {
+        let batch = match step {
+            Found::Batch(batch) => batch,
+            Found::Damage(Damage { first_offset, next_offset, .. }) => {
+                match damaged(first_offset..next_offset.unwrap_or(needed.end)) {
+                    None => continue,
+                    damaged => return Ok(damaged),
+                }
+            }
+        };
+        if batch.base_offset >= needed.end {
             break;
         }
         let whole = scan.control_bytes(&batch).await?;
@@ -231,5 +264,6 @@ pub(crate) async fn follow(
         found.extend(producers.aborted_by(&view, batch.last_offset));
         producers.observe(&view, 0);
     }
-    Ok(())
+    // A file that was cut short ends before the next segment begins.
+    Ok(end.and_then(|end| damaged(scan.next_offset()..end)))
 }

@@ -130,7 +130,7 @@ pub(crate) async fn load(
         epochs,
         synced: synced.or(found.cut.filter(|cut| cut.offset > scanned_from)),
         rewrite_from: found.proof.filter(|_| config.durable).map(|proof| proof.unproven_from()),
-        indexes: IndexRecovery::new(disk, dir, &found.aborted, start.offset),
+        indexes: IndexRecovery::new(disk, dir, &found.aborted, log_start, start.offset),
         report: RecoveryReport {
             recovery_point: RecoveryPoint::at(start.offset),
             log_end: LogEndOffset::at(start.offset),

@@ -85,8 +85,9 @@ impl TransactionIndex {
             true => search(&self.file, self.base.0, self.count, ended_before).await?.0,
             false => 0,
         };
+        let mut before = None;
         while at < self.count {
-            let block = self.block(at).await?;
+            let block = self.block(at, &mut before).await?;
             for entry in block.iter().filter(|entry| !ended_before(entry)) {
                 if entry.first_offset < to {
                     found.push(*entry);
@@ -107,23 +108,28 @@ impl TransactionIndex {
     pub(crate) async fn check(&self) -> io::Result<()> {
         let (mut at, mut before) = (0, None);
         while at < self.count {
-            let block = self.block(at).await?;
-            for entry in &block {
-                if !entry.fits(self.base, self.end, before) {
-                    let what = format!("{entry:?} does not belong there");
-                    return Err(io::Error::new(io::ErrorKind::InvalidData, what));
-                }
-                before = Some(entry.last_offset);
-            }
-            at += block.len() as u32;
+            at += self.block(at, &mut before).await?.len() as u32;
         }
         Ok(())
     }
 
-    /// Returns the entries from `at` on, up to a bound.
-    async fn block(&self, at: u32) -> io::Result<Vec<AbortedTransaction>> {
+    /// Returns the entries from `at` on, up to a bound. They must belong to the segment and follow
+    /// the marker at `before`, which advances to the last of them.
+    async fn block(
+        &self,
+        at: u32,
+        before: &mut Option<Offset>,
+    ) -> io::Result<Vec<AbortedTransaction>> {
         let count = (self.count - at).min(BLOCK_ENTRIES);
-        read_entries(&self.file, self.base.0, at, count).await
+        let block: Vec<AbortedTransaction> =
+            read_entries(&self.file, self.base.0, at, count).await?;
+        for entry in &block {
+            if !entry.fits(self.base, self.end, before.replace(entry.last_offset)) {
+                let what = format!("{entry:?} does not belong there");
+                return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+            }
+        }
+        Ok(block)
     }
 }
 

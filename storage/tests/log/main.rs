@@ -14,6 +14,7 @@ mod many_logs;
 mod model;
 mod open_files;
 mod real_disk;
+mod rebuilt_transaction_indexes;
 mod relocation;
 mod remedies;
 mod restart;

@@ -39,7 +39,7 @@ fn a_move_to_another_directory_takes_a_repair_along() {
     });
 }
 
-async fn other_manager(reactor: &Reactor) -> LogManager {
+pub(crate) async fn other_manager(reactor: &Reactor) -> LogManager {
     let (disk, path) = (reactor.disk(), Path::new("/other"));
     disk.create_dir_all(path).await.unwrap();
     let recovered = Recovered::read(&disk, path).await.unwrap();

@@ -41,24 +41,24 @@ async fn write(log: &Log, id: i64, sequence: i32, origin: Origin) -> Result<i64,
     appended.map(|appended| appended.base_offset.0)
 }
 
-async fn begin_transaction(log: &Log, id: i64, sequence: i32) -> i64 {
+pub(crate) async fn begin_transaction(log: &Log, id: i64, sequence: i32) -> i64 {
     let origin = Origin::Verified(guard(log, id, sequence));
     write(log, id, sequence, origin).await.expect("it is confirmed")
 }
 
-async fn end_transaction(log: &Log, id: i64, committed: bool) -> i64 {
+pub(crate) async fn end_transaction(log: &Log, id: i64, committed: bool) -> i64 {
     let marker = EndMarker { committed, coordinator_epoch: 3 };
     let mut batch = marker.encode(ProducerId(id), ProducerEpoch(0), TimestampMs(1));
     let appended = log.append(&mut batch, EPOCH, Origin::Coordinator(V1), 0).await;
     appended.expect("the log takes it").base_offset.0
 }
 
-fn index(base: i64) -> PathBuf {
+pub(crate) fn index(base: i64) -> PathBuf {
     dir().join(format!("{base:020}.txnindex"))
 }
 
 /// Returns producer, first offset, marker and last stable offset of all aborted transactions.
-async fn aborted(log: &Log) -> Vec<[i64; 4]> {
+pub(crate) async fn aborted(log: &Log) -> Vec<[i64; 4]> {
     let all = log.aborted_transactions(Offset(0), log.log_end().offset()).await;
     let fields = all.expect("a good disk").into_iter().map(|found| {
         [found.producer_id.0, found.first_offset.0, found.last_offset.0, found.last_stable_offset.0]
@@ -121,7 +121,7 @@ fn an_index_that_is_missing_or_wrong_is_built_anew() {
     });
 }
 
-async fn damage_index(reactor: &Reactor, path: &Path, damage: u32) {
+pub(crate) async fn damage_index(reactor: &Reactor, path: &Path, damage: u32) {
     let disk = reactor.disk();
     let file = disk.open(path, OpenOptions::WRITE).await.expect("it is there");
     let len = file.len().expect("a good disk");
@@ -464,7 +464,7 @@ fn the_scrubber_finds_offsets_that_mislead_shorter_fetches_and_clients() {
     }
 }
 
-async fn scrub(reactor: &Reactor, log: &Log) {
+pub(crate) async fn scrub(reactor: &Reactor, log: &Log) {
     let config = ScrubConfig { bytes_per_second: 1 << 20, interval: Duration::ZERO };
     Scrubber::new(reactor, config).scrub(log).await;
 }

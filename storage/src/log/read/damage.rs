@@ -3,9 +3,8 @@
 //! truncated one forgets them.
 
 use ringlane_batch::Offset;
-use ringlane_reactor::OpenOptions;
 
-use super::{files_of, known_files};
+use super::{files_of, known_files, open_files};
 use crate::kafka_files::names::FileKind;
 use crate::log::Log;
 use crate::log::direct::wait_for_direct_write;
@@ -106,14 +105,12 @@ pub(crate) async fn scrub_segment(
     base: Offset,
     paced: impl AsyncFn(u64),
 ) -> std::io::Result<Scrubbed> {
-    let version = log.0.state.borrow().files_version();
-    let files = match known_files(log, base) {
-        Some(files) => files,
+    let (version, opened) = match known_files(log, base) {
+        Some(files) => (log.0.state.borrow().files_version(), Ok(files)),
         // Not cached for readers, which may be reading another segment.
-        None => Files::open(&log.0.disk, &log.directory(), base, OpenOptions::READ)
-            .await
-            .inspect_err(|_| report_unreadable(log, base, version, base))?,
+        None => open_files(log, base).await,
     };
+    let files = opened.inspect_err(|_| report_unreadable(log, base, version, base))?;
     scan_for_damage(log, base, files, version, paced).await
 }
 

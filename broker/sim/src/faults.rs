@@ -41,7 +41,7 @@ pub enum Fault {
     Restore,
     /// A broker is started on the directory of another cluster.
     ForeignDirectory,
-    /// A bit flips in a closed segment.
+    /// A bit flips in a closed segment, and often in its transaction index.
     Damage,
     /// A disk fills up (ENOSPC).
     FullDisk,

@@ -18,6 +18,13 @@ use crate::several::backups::Backup;
 const SCRUB_MAX: Duration = Duration::from_secs(10);
 /// Where the CRC of a batch begins. Nothing protects the offset and the epoch before it.
 const CRC_POSITION: usize = 17;
+/// In the version of a transaction index's first entry. As in Kafka, a fetch cannot tell that
+/// another field is wrong.
+const VERSION_POSITION: u64 = 1;
+
+fn transaction_index(segment: &str) -> String {
+    format!("{}txnindex", segment.trim_end_matches("log"))
+}
 
 impl Nemesis {
     /// Waits until every record is intact on all its replicas, and calls `destroy`.
@@ -122,13 +129,20 @@ impl Nemesis {
         self.brokers.member_mut(node).data = own;
     }
 
-    /// Flips a bit in a closed segment of a replicated partition.
+    /// Flips a bit in a closed segment of a replicated partition, and often another in its
+    /// transaction index, which then cannot be rebuilt until the segment is repaired.
     pub(super) fn damage(&mut self, node: i32) {
         self.with_redundancy(|this| {
             let host = this.brokers.member(node).host;
             if let Some((path, position)) = this.draw_byte(node) {
                 tracing::info!(node, path, position, "damaging a segment");
-                this.brokers.simulation.corrupt(host, path, position).expect("the byte exists");
+                let simulation = &mut this.brokers.simulation;
+                let index = transaction_index(&path);
+                simulation.corrupt(host, path, position).expect("the byte exists");
+                if this.rng.one_in(2) && simulation.corrupt(host, &index, VERSION_POSITION).is_ok()
+                {
+                    tracing::info!(node, index, "damaging a transaction index");
+                }
                 this.has_damage = true;
                 coverage::count(Fault::Damage);
             }
@@ -137,11 +151,16 @@ impl Nemesis {
 
     fn draw_byte(&mut self, node: i32) -> Option<(String, u64)> {
         let member = self.brokers.member(node);
-        let mut files = self.brokers.simulation.files(member.host);
+        let all = self.brokers.simulation.files(member.host);
+        let mut files = all.clone();
         files.retain(|path| path.starts_with(&member.data) && path.ends_with(".log"));
         files.retain(|path| !path.contains(DIRECTORY_NAME));
         let logs = files.chunk_by(|a, b| Path::new(a).parent() == Path::new(b).parent());
-        let closed: Vec<&String> = logs.flat_map(|log| &log[..log.len() - 1]).collect();
+        let mut closed: Vec<&String> = logs.flat_map(|log| &log[..log.len() - 1]).collect();
+        let has_aborts = |path: &&String| all.contains(&transaction_index(path));
+        if closed.iter().any(has_aborts) && self.rng.one_in(2) {
+            closed.retain(has_aborts);
+        }
         let path = *closed.get(self.rng.below(closed.len() as u64) as usize)?;
         let bytes = self.brokers.simulation.read_file(member.host, path).ok()?;
         let sizes: Vec<usize> =

@@ -31,8 +31,8 @@ pub(crate) use direct_queue::DirectQueue;
 pub(crate) use index::{Index, IndexEntry, last as last_entry};
 pub(crate) use offset_index::{OffsetEntry, can_hold, last_where};
 pub(crate) use reader::{
-    Located, ReadRequest, Source, batch_bytes, first_as_new_as, header_at, is_index_fault,
-    largest_from, locate, read_batches,
+    Located, ReadBatches, ReadRequest, Source, batch_bytes, first_as_new_as, header_at,
+    is_index_fault, largest_from, locate, read_batches,
 };
 pub use scan::{Damage, Found, SegmentScan};
 pub(crate) use time_index::{TimeEntry, below as timestamps_below, older_than};
@@ -201,11 +201,6 @@ impl Segment {
             self.time_index = anew.time_index;
             self.max_timestamp = anew.max_timestamp;
         }
-    }
-
-    /// Returns whether `batch` can be the next one, behind what ends before `next_offset`.
-    pub(crate) fn can_note(&self, batch: &Located, next_offset: Offset) -> bool {
-        batch.base >= next_offset && can_hold(batch.last, self.base)
     }
 
     /// Returns what rolling by time counts from.

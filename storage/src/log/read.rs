@@ -22,7 +22,7 @@ use crate::kafka_files::names::FileKind;
 use crate::segment::{Files, ReadRequest, Source, is_index_fault};
 use damage::{damage_around, damage_at, look_for_damage};
 use index_faults::distrust_indexes;
-use trusted::{Trusted, read_trusted};
+use trusted::{Trusted, read_trusted, with_recorded_epochs};
 
 /// How often a failed read re-checks its segment for damage. After that, suspect the index.
 const LOOKS_MAX: usize = 1;
@@ -147,6 +147,7 @@ pub(crate) async fn read(
                 if reader != Reader::Upload {
                     note_file_read(log, from);
                 }
+                let bytes = with_recorded_epochs(bytes, &log.0.state.borrow().epochs);
                 return Ok(Fetched { batches: vec![bytes], next_offset, log_end });
             }
             // A segment ends where the next one begins, so a batch is missing.

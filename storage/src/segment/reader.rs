@@ -304,15 +304,23 @@ pub(crate) struct ReadRequest {
     pub(crate) at_least_one: bool,
 }
 
-/// Reads whole batches as `wanted`. Returns them and the offset behind them; `None` when the
-/// segment has none from there on.
+/// Whole batches, and what a search has passed on its way to them.
+pub(crate) struct ReadBatches {
+    pub(crate) bytes: Bytes,
+    pub(crate) next_offset: Offset,
+    pub(crate) first: Located,
+    /// The header before `first`, unless the search began there.
+    pub(crate) preceding: Option<Located>,
+}
+
+/// Reads whole batches as `wanted`. Returns `None` when the segment has none from there on.
 pub(crate) async fn read_batches(
     source: &Source,
     wanted: ReadRequest,
-) -> io::Result<Option<(Bytes, Offset)>> {
+) -> io::Result<Option<ReadBatches>> {
     let mut begin = source.begin_before(wanted.from).await?;
     let mut position = begin.position;
-    let mut next_offset = source.base;
+    let mut preceding = None;
     while position < source.len {
         let len = (source.len - position).min(wanted.max_bytes.saturating_add(SLACK_BYTES));
         let bytes = source.read(position, len as usize).await?;
@@ -324,10 +332,12 @@ pub(crate) async fn read_batches(
         {
             begin.check(&first)?;
         }
-        let (skipped, first) =
-            skip_before(&bytes, position, source.len, wanted.from, &mut next_offset)?;
+        let (skipped, first) = skip_before(source, &bytes, position, wanted.from, &mut preceding)?;
         match first {
-            Some(first) => return take(source, bytes, skipped, &first, wanted).await.map(Some),
+            Some(first) => {
+                let (bytes, next_offset) = take(source, bytes, skipped, &first, wanted).await?;
+                return Ok(Some(ReadBatches { bytes, next_offset, first, preceding }));
+            }
             None if skipped == 0 => return Err(damaged(position, "ends within a batch header")),
             None => position += skipped,
         }
@@ -336,22 +346,23 @@ pub(crate) async fn read_batches(
 }
 
 /// Returns how many of `bytes` belong to batches that end before `from`. The second value is the
-/// next batch, if its header is there. No batch begins before `next_offset`.
+/// next batch, if its header is there. `preceding` is the last batch that was skipped.
 fn skip_before(
+    source: &Source,
     bytes: &[u8],
     position: u64,
-    limit: u64,
     from: Offset,
-    next_offset: &mut Offset,
+    preceding: &mut Option<Located>,
 ) -> io::Result<(u64, Option<Located>)> {
     let mut skipped = 0;
     while let Some(rest) = bytes.get(skipped as usize..) {
-        let Some(batch) = Located::parse(rest, position + skipped, limit)? else { break };
-        batch.follows(next_offset)?;
+        let Some(batch) = Located::parse(rest, position + skipped, source.len)? else { break };
+        batch.follows(&mut preceding.map_or(source.base, |preceding| preceding.last.plus(1)))?;
         if batch.last >= from {
             return Ok((skipped, Some(batch)));
         }
         skipped += batch.len;
+        *preceding = Some(batch);
     }
     Ok((skipped, None))
 }

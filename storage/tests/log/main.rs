@@ -4,6 +4,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod compaction;
+mod damaged_headers;
 mod disk_failures;
 mod failed_batches;
 mod foretold;

@@ -10,14 +10,14 @@ use std::io;
 
 use ringlane_batch::Offset;
 
+use super::damage::look_for_damage;
 use super::{files_of, with_source};
 use crate::kafka_files::names::FileKind;
 use crate::log::Log;
-use crate::segment::walk::BatchHeaders;
-use crate::segment::{Files, Located, Segment, Source, TimeEntry, locate};
-
-/// How many headers are read before other tasks run.
-const HEADERS_PER_TURN: u64 = 512;
+use crate::log::state::{FilesVersion, LogState};
+use crate::segment::{
+    Files, Found, IndexEntry, Located, Segment, SegmentScan, Source, TimeEntry, last_entry, locate,
+};
 
 /// Returns whether a time index entry of the segment at `base` matches its batches. One of them
 /// must end there and have that timestamp. An entry counts as right if the batch is damaged.
@@ -63,7 +63,7 @@ pub(crate) async fn find_without_index(
 /// Marks an index file of the segment at `base` as wrong, for the reason `what`. Returns whether
 /// that is new: earlier results may be wrong, too.
 pub(crate) async fn distrust_indexes(log: &Log, base: Offset, kind: FileKind, what: &str) -> bool {
-    let _guard = log.0.damage_mutex.lock().await;
+    let guard = log.0.damage_mutex.lock().await;
     let version = log.0.state.borrow().files_version();
     let Some((path, len, is_active)) = trusted_index(log, base, kind) else { return false };
     tracing::warn!(
@@ -71,7 +71,22 @@ pub(crate) async fn distrust_indexes(log: &Log, base: Offset, kind: FileKind, wh
         "an index is wrong: it is not used until the broker is started again, and `ringlane log index --rebuild` mends it while that is stopped"
     );
     let anew = if is_active { None } else { index_anew(log, base, len).await.ok() };
-    let mut state = log.0.state.borrow_mut();
+    let (anew, damaged_at) = anew.unzip();
+    replace_indexes(&mut log.0.state.borrow_mut(), base, version, anew);
+    drop(guard);
+    if let Some(offset) = damaged_at.flatten() {
+        // The log reports a failure of this scan itself.
+        let _ = look_for_damage(log, offset).await;
+    }
+    true
+}
+
+fn replace_indexes(
+    state: &mut LogState,
+    base: Offset,
+    version: FilesVersion,
+    anew: Option<Segment>,
+) {
     let found = state.segments.binary_search_by_key(&base, |segment| segment.base);
     if let Ok(index) = found
         && state.files_version() == version
@@ -80,7 +95,6 @@ pub(crate) async fn distrust_indexes(log: &Log, base: Offset, kind: FileKind, wh
         state.segments[index].distrust_indexes(anew);
         state.indexes_distrusted += 1;
     }
-    true
 }
 
 /// Returns the index file of the segment at `base`, the segment's bytes, and whether it is the
@@ -98,25 +112,25 @@ fn trusted_index(
     is_trusted.then(|| (kind.path(&state.dir, base), segment.len, is_active))
 }
 
-/// Returns the complete segment at `base` with index entries for its first `len` bytes. It covers
-/// them as far as their headers are readable.
-async fn index_anew(log: &Log, base: Offset, len: u64) -> io::Result<Segment> {
+/// Returns the complete segment at `base` with index entries up to its first damaged batch, and the
+/// offset of that.
+async fn index_anew(log: &Log, base: Offset, len: u64) -> io::Result<(Segment, Option<Offset>)> {
     let files: Files = files_of(log, base).await?;
-    let file = files.log.clone();
-    let interval = log.config().index_interval_bytes;
-    let mut segment = Segment::new(base, files, 0);
-    let (mut next_offset, mut count) = (base, 0_u64);
-    let mut headers = BatchHeaders::from((&file, len), 0);
-    while let Ok(Some(batch)) = headers.next().await {
-        if !segment.can_note(&batch, next_offset) {
-            break;
-        }
-        segment.note(&batch, interval);
-        next_offset = batch.last.plus(1);
-        count += 1;
-        if count.is_multiple_of(HEADERS_PER_TURN) {
-            log.0.reactor.yield_now().await;
-        }
+    let (interval, end) = (log.config().index_interval_bytes, log.segment_end(base));
+    let mut scan = SegmentScan::over(files.log.clone(), None, base, len, end);
+    let mut segment = Segment::new(base, files.clone(), 0);
+    let mut intact_end = base;
+    while let Some(Found::Batch(batch)) = scan.next().await? {
+        segment.note(&batch.located(), interval);
+        intact_end = batch.next_offset();
     }
-    Ok(segment)
+    if intact_end >= end {
+        return Ok((segment, None));
+    }
+    // Then the index is probably right, and retention must not take the segment for older.
+    let count = (files.time_index.len()? / TimeEntry::LEN as u64) as u32;
+    let stored: Option<TimeEntry> = last_entry(&files.time_index, base, count).await?;
+    let candidates = [segment.max_timestamp, stored].into_iter().flatten();
+    segment.max_timestamp = candidates.max_by_key(|entry| entry.timestamp);
+    Ok((segment, Some(intact_end)))
 }

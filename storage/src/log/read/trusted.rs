@@ -2,14 +2,16 @@
 //! the checksum leaves out the base offset (docs/decisions.md, 7).
 
 use std::io;
+use std::ops::Range;
 
 use bytes::Bytes;
-use ringlane_batch::{BatchView, Offset, batches};
+use ringlane_batch::{BatchView, LeaderEpoch, Offset, batches, stamp};
 
 use super::damage::between;
+use crate::kafka_files::leader_epochs::LeaderEpochs;
 use crate::segment::walk::ReadHeaders;
 use crate::segment::{
-    Located, ReadRequest, Source, batch_bytes, is_index_fault, locate, read_batches,
+    Located, ReadBatches, ReadRequest, Source, batch_bytes, is_index_fault, locate, read_batches,
 };
 use crate::types::DamagedRange;
 
@@ -30,8 +32,8 @@ pub(crate) async fn read_trusted(
     wanted: ReadRequest,
 ) -> io::Result<Trusted> {
     let source = between(source, damage, wanted.from);
-    let (bytes, next_offset) = match read_batches(&source, wanted).await {
-        Ok(Some((bytes, _))) if bytes.is_empty() => return nothing_fits(&source, wanted).await,
+    let read = match read_batches(&source, wanted).await {
+        Ok(Some(read)) if read.bytes.is_empty() => return nothing_fits(&source, wanted).await,
         Ok(Some(read)) => read,
         Ok(None) if damage.iter().all(|range| range.offsets.end <= wanted.from) => {
             return Ok(Trusted::Nothing);
@@ -42,13 +44,19 @@ pub(crate) async fn read_trusted(
         }
         Err(error) => return Err(error),
     };
-    let mut checked = Checked::from(wanted.from);
+    let ReadBatches { bytes, next_offset, first, preceding } = read;
+    // Either compaction has left a gap, or a wrong length or offset delta has misled the search.
+    if let Some(preceding) = preceding.filter(|_| first.base > wanted.from)
+        && !is_intact(&source, &preceding).await?
+    {
+        return Ok(Trusted::Damage("the checksum of the batch before does not match".into()));
+    }
+    let start = preceding.map_or(source.base, |preceding| preceding.last.plus(1));
+    let mut checked = Checked::within(start..source.end);
     let mut damage = batches(&bytes).find_map(|batch| checked.take(batch.ok()).err());
     if damage.is_none() && checked.leaves_out_some() {
-        let last = locate(&source, checked.before.1).await?;
-        let end = last.map_or(source.len, |last| last.position + last.len);
         // A damaged batch says nothing about this one.
-        let following = source.header_at(end).await.ok().flatten();
+        let following = source.header_at(first.position + checked.len as u64).await.ok().flatten();
         damage = following.and_then(|following| checked.precedes(following.base).err());
     }
     match damage {
@@ -56,6 +64,31 @@ pub(crate) async fn read_trusted(
         Some(_) => Ok(Trusted::Batches(bytes.slice(..checked.len), checked.next)),
         None => Ok(Trusted::Batches(bytes, next_offset)),
     }
+}
+
+async fn is_intact(source: &Source, batch: &Located) -> io::Result<bool> {
+    let bytes = batch_bytes(source, batch).await?;
+    Ok(BatchView::parse(&bytes).is_ok_and(|batch| batch.crc_is_valid()))
+}
+
+/// Returns `bytes` with the leader epochs that the log has recorded for them. The checksum does not
+/// cover a batch's epoch, and a follower would take a wrong one for a diverging log.
+pub(crate) fn with_recorded_epochs(bytes: Bytes, epochs: &LeaderEpochs) -> Bytes {
+    let (mut corrected, mut position) = (None, 0);
+    for batch in batches(&bytes).flatten() {
+        let (base, epoch) = (batch.base_offset(), epochs.epoch_at(batch.last_offset()));
+        if epoch != batch.leader_epoch() && epoch > LeaderEpoch::NONE {
+            let (offset, found) = (base.0, batch.leader_epoch().0);
+            tracing::warn!(
+                offset,
+                found,
+                "serving a damaged batch header with leader epoch {epoch}"
+            );
+            stamp(&mut corrected.get_or_insert_with(|| bytes.to_vec())[position..], base, epoch);
+        }
+        position += batch.len();
+    }
+    corrected.map_or(bytes, Bytes::from)
 }
 
 /// The trusted batches of a read so far.
@@ -67,11 +100,13 @@ struct Checked {
     before: (usize, Offset),
     /// Where the last of them begins.
     last_base: Offset,
+    /// Where the segment ends. Its last batch has no following one that would show a wrong offset.
+    end: Offset,
 }
 
 impl Checked {
-    fn from(offset: Offset) -> Self {
-        Self { len: 0, next: offset, before: (0, offset), last_base: offset }
+    fn within(Range { start, end }: Range<Offset>) -> Self {
+        Self { len: 0, next: start, before: (0, start), last_base: start, end }
     }
 
     /// Adds the next batch, which may be none.
@@ -79,6 +114,9 @@ impl Checked {
         let batch = batch.filter(BatchView::crc_is_valid).ok_or("the checksum does not match")?;
         if self.len > 0 {
             self.precedes(batch.base_offset())?;
+        }
+        if batch.last_offset() >= self.end {
+            return Err("the batch reaches too far");
         }
         self.before = (self.len, self.next);
         self.last_base = batch.base_offset();
@@ -116,10 +154,8 @@ async fn nothing_fits(source: &Source, wanted: ReadRequest) -> io::Result<Truste
         return Ok(Trusted::Damage("the header was another one a moment ago".into()));
     }
     if let Some(first) = first.filter(|first| first.last >= wanted.until) {
-        let bytes = batch_bytes(source, &first).await?;
-        let is_batch = BatchView::parse(&bytes).is_ok_and(|batch| batch.crc_is_valid());
         // The checksum does not cover the base offset.
-        if !is_batch || first.last >= source.end {
+        if !is_intact(source, &first).await? || first.last >= source.end {
             return Ok(Trusted::Damage("the batch reaches too far".into()));
         }
     }

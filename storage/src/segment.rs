@@ -31,8 +31,8 @@ pub(crate) use direct_queue::DirectQueue;
 pub(crate) use index::{Index, IndexEntry, last as last_entry};
 pub(crate) use offset_index::{OffsetEntry, can_hold, last_where};
 pub(crate) use reader::{
-    Located, ReadBatches, ReadRequest, Source, batch_bytes, first_as_new_as, header_at,
-    is_index_fault, largest_from, locate, read_batches,
+    Located, ReadBatches, ReadRequest, Source, batch_bytes, ends_newer_than, first_as_new_as,
+    header_at, is_index_fault, largest_from, locate, read_batches,
 };
 pub use scan::{Damage, Found, SegmentScan};
 pub(crate) use time_index::{TimeEntry, below as timestamps_below, older_than};

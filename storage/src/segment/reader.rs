@@ -282,6 +282,17 @@ pub(crate) async fn largest_from(source: &Source, from: Offset) -> io::Result<Op
     Ok(largest)
 }
 
+/// Returns whether a batch after the last offset index entry is newer than `timestamp`.
+pub(crate) async fn ends_newer_than(source: &Source, timestamp: TimestampMs) -> io::Result<bool> {
+    let mut headers = BatchHeaders::from(source, source.begin_before(source.end).await?.position);
+    while let Some(batch) = headers.next().await? {
+        if batch.max_timestamp > timestamp {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Returns all bytes of `batch`.
 pub(crate) async fn batch_bytes(source: &Source, batch: &Located) -> io::Result<Bytes> {
     let bytes = source.read(batch.position, batch.len as usize).await?;

@@ -142,6 +142,12 @@ fn an_index_whose_entries_name_the_wrong_batches_changes_no_answer() {
     });
 }
 
+/// Its last entry still matches a batch, but retention would take the segment for older.
+#[test]
+fn an_index_that_has_lost_whole_entries_changes_no_answer() {
+    look_up_after(&[".timeindex"], |bytes, seed| bytes.truncate(12 * (1 + seed as usize)));
+}
+
 #[test]
 fn one_flipped_bit_in_an_index_changes_no_answer() {
     look_up_after(&[".index", ".timeindex"], |bytes, seed| {

@@ -12,8 +12,8 @@ use crate::error::ReadError;
 use crate::kafka_files::names::FileKind;
 use crate::log::Log;
 use crate::segment::{
-    Located, Source, TimeEntry, batch_bytes, first_as_new_as, largest_from, locate, older_than,
-    timestamps_below,
+    Located, Source, TimeEntry, batch_bytes, ends_newer_than, first_as_new_as, largest_from,
+    locate, older_than, timestamps_below,
 };
 
 /// Limit for decompression. Every batch was decompressed and checked when it was appended.
@@ -159,7 +159,11 @@ pub(crate) async fn segment_max_timestamp(
     });
     let Some(((count, max), _)) = found.await? else { return Ok(None) };
     let is_right = match &max {
-        Some(max) => count == entries && is_of_segment(log, base, max).await,
+        Some(max) => {
+            count == entries
+                && is_of_segment(log, base, max).await
+                && !is_outdated(log, base, max).await
+        }
         None => false,
     };
     if !is_right {
@@ -175,6 +179,14 @@ pub(crate) async fn segment_max_timestamp(
         segment.max_timestamp = segment.max_timestamp.or(max);
     }
     Ok(segment.max_timestamp)
+}
+
+/// Returns whether the segment at `base` ends with newer batches than `max`, as it does when its
+/// time index has lost entries.
+async fn is_outdated(log: &Log, base: Offset, max: &TimeEntry) -> bool {
+    // A damaged header says nothing about the index.
+    let newer = async |source: &Source| Ok(ends_newer_than(source, max.timestamp).await.ok());
+    matches!(with_source(log, base, newer).await, Ok(Some((Some(true), _))))
 }
 
 /// Returns the first record of the segment at `base` that is as new as `timestamp`.

@@ -12,6 +12,7 @@ use crate::error::StorageError;
 use crate::journal::{Entry, EntryHead};
 use crate::kafka_files::names::FileKind;
 use crate::recovery::plan::RecoveryTarget;
+use crate::recovery::proof::SyncPoint;
 use crate::recovery::short::shortness;
 use crate::segment::walk::{BatchWalk, WalkStep};
 use crate::types::LogKey;
@@ -109,6 +110,8 @@ pub(super) struct Walked {
     pub(super) place: (Offset, u64),
     /// Data that was on disk and is missing.
     pub(super) problem: Option<String>,
+    /// What the batches must agree with.
+    synced: Option<SyncPoint>,
 }
 
 impl Overlay {
@@ -163,10 +166,15 @@ impl Overlay {
         dir: &Path,
         bases: &BTreeSet<Offset>,
         start: Start,
+        synced: Option<SyncPoint>,
         progress: &dyn Fn(u64),
     ) -> Result<Walked, StorageError> {
-        let mut walked =
-            Walked { end: start.offset, place: (start.base, start.position), problem: None };
+        let mut walked = Walked {
+            end: start.offset,
+            place: (start.base, start.position),
+            problem: None,
+            synced,
+        };
         if start.position > 0 && !bases.contains(&start.base) {
             let path = FileKind::Segment.path(dir, start.base);
             walked.problem = Some(format!("{}: {}", path.display(), shortness(0, start.position)));
@@ -225,7 +233,8 @@ impl Overlay {
                     if batch.crc_is_valid
                         && walked.end <= batch.base_offset
                         && batch.base_offset <= batch.last_offset
-                        && batch.end() <= next =>
+                        && batch.end() <= next
+                        && !walked.synced.is_some_and(|it| it.contradicts(base, &batch)) =>
                 {
                     (position, walked.end) = (batch.end(), batch.next_offset());
                 }

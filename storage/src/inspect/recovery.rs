@@ -261,8 +261,8 @@ async fn follow(
         Basis::Record(record) if start == start_at(record) => entries_bytes(record),
         _ => (0, 0),
     };
-    let walked = overlay.end(disk, dir, &bases, start, progress).await?;
     let synced = found.proof.and_then(|proof| proof.synced_after(start.offset.max(log_start)));
+    let walked = overlay.end(disk, dir, &bases, start, synced, progress).await?;
     let loss = synced.and_then(|synced| synced.loss(walked.place.0, walked.place.1));
     let reach = Reach {
         file: FileKind::Segment.path(dir, synced.map_or(start.base, |synced| synced.base)),

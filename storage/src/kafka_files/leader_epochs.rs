@@ -72,6 +72,12 @@ impl LeaderEpochs {
         after.checked_sub(1).map_or(LeaderEpoch::NONE, |at| self.entries[at].0)
     }
 
+    /// Returns the epoch of the last record before `end`, `NONE` if that is not known.
+    pub(crate) fn epoch_before(&self, end: Offset) -> LeaderEpoch {
+        let before = self.entries.iter().rev().find(|(_, start)| *start < end);
+        before.map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
+    }
+
     /// Answers OffsetForLeaderEpoch (KIP-101, KIP-279): returns the newest epoch not after `epoch`,
     /// and where it ends. The latest epoch ends at the log's end, another one where the next
     /// begins. Before the first known epoch, returns `epoch` and the start of the first. `None`

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_batch::{LogEndOffset, Offset};
+use ringlane_batch::{LeaderEpoch, LogEndOffset, Offset};
 use ringlane_reactor::{Queue, Reactor, Task};
 
 use super::Log;
@@ -30,6 +30,8 @@ struct Sync {
     /// The log's directory, when names in it are not durable.
     directory: Option<PathBuf>,
     end: LogEndOffset,
+    /// The leader epoch of the batch before that end.
+    last_epoch: LeaderEpoch,
     /// The active segment and its length at that end.
     place: (Offset, u64),
     appended_bytes: u32,
@@ -50,6 +52,7 @@ impl Sync {
             bases: if is_behind { bases.collect() } else { Vec::new() },
             directory: (!state.durability.are_names_synced()).then(|| state.dir.clone()),
             end: state.offsets().end,
+            last_epoch: state.epochs.epoch_before(state.offsets().end.offset()),
             place: (state.active().base, state.active().len),
             appended_bytes: state.durability.appended_bytes(),
             names_changed: state.durability.names_changed(),
@@ -191,10 +194,11 @@ async fn sync_log(log: &Log) {
 /// Records a completed sync in the journal. The next sync need not wait for that write.
 async fn add_entry(log: &Log, manager: &LogManager, sync: &Sync) -> Result<(), String> {
     let journal = manager.journal().await?;
-    let reservation = journal.reserve(0).await.map_err(|error| error.to_string())?;
+    let epoch = sync.last_epoch.0.to_be_bytes();
+    let reservation = journal.reserve(epoch.len()).await.map_err(|error| error.to_string())?;
     let Some(head) = sync.take_entry(&mut log.0.state.borrow_mut()) else { return Ok(()) };
     let listener: Rc<dyn DurabilityListener> = log.0.clone();
-    journal.add(reservation, &head, &[], &listener).map_err(|error| error.to_string())?;
+    journal.add(reservation, &head, &epoch, &listener).map_err(|error| error.to_string())?;
     // The log's record must cover the entry before a round frees its group.
     mark_dirty(log);
     tracing::trace!(target: TRACE, step = "sync-entry", end = head.base_offset.0);

@@ -218,8 +218,10 @@ async fn cut_files(
         (state.dir.clone(), state.config.clone(), removed, snapshots, before)
     };
     let (offsets, log_sequence, epochs, aborted) = before;
+    let epoch = epochs.epoch_before(new_end);
     let basis = cut.record.clone().map_or(Basis::Truncation(epochs), Basis::Record);
-    let (log_start, end) = (offsets.start.offset(), SyncPoint { base, position, offset: new_end });
+    let (log_start, end) =
+        (offsets.start.offset(), SyncPoint { base, position, offset: new_end, epoch });
     let found = FoundLog { log_sequence, log_start, basis, aborted, proof: None, cut: Some(end) };
     let mut is_cut = false;
     let (mut loaded, report) = loop {

@@ -443,6 +443,9 @@ impl Recovery<'_> {
         if batch.base_offset < self.end || batch.last_offset < batch.base_offset {
             return Err("the offsets do not follow");
         }
+        if self.synced.is_some_and(|synced| synced.contradicts(segment.base, batch)) {
+            return Err("the offset or the leader epoch is later than the one that was synced");
+        }
         if !can_hold(batch.last_offset, segment.base) {
             return Err("the offsets are out of the segment's range");
         }

@@ -3,10 +3,11 @@
 
 use std::path::Path;
 
-use ringlane_batch::{BatchView, Offset};
+use ringlane_batch::{BatchView, LeaderEpoch, Offset};
 
 use crate::journal::{Entry, EntryKind};
 use crate::kafka_files::names::FileKind;
+use crate::segment::Batch;
 
 /// A boundary between batches up to which a log was synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,9 +15,19 @@ pub(crate) struct SyncPoint {
     pub(crate) base: Offset,
     pub(crate) position: u64,
     pub(crate) offset: Offset,
+    /// No batch before it has a later leader epoch. `NONE` if that is not known.
+    pub(crate) epoch: LeaderEpoch,
 }
 
 impl SyncPoint {
+    /// Returns whether `batch` of the segment `base` lies before this point, but has a later offset
+    /// or epoch. The checksum covers neither, and the replica would skip records or not truncate.
+    pub(crate) fn contradicts(&self, base: Offset, batch: &Batch) -> bool {
+        let is_later = batch.last_offset >= self.offset
+            || self.epoch > LeaderEpoch::NONE && batch.leader_epoch > self.epoch;
+        is_later && (base, batch.end()) <= (self.base, self.position)
+    }
+
     /// Returns the problem of a log whose valid batches end at `position` of the segment `base`.
     pub(crate) fn loss(&self, base: Offset, position: u64) -> Option<String> {
         ((base, position) < (self.base, self.position)).then(|| {
@@ -46,10 +57,12 @@ impl Proof {
     pub(crate) fn take(&mut self, entry: &Entry<'_>, recovery_point: Offset) {
         let (head, end) = (&entry.head, self.end.get_or_insert(recovery_point));
         let (base, offset) = (head.segment_base, head.base_offset);
-        let point = SyncPoint { base, position: u64::from(head.position), offset };
+        let epoch = self.synced.map_or(LeaderEpoch::NONE, |synced| synced.epoch);
+        let point = SyncPoint { base, position: u64::from(head.position), offset, epoch };
         match head.kind {
             EntryKind::Batch if entry.is_segment_sync() => {
-                self.synced = Some(point);
+                let epoch = entry.synced_epoch().unwrap_or(LeaderEpoch::NONE);
+                self.synced = Some(SyncPoint { epoch, ..point });
                 *end = offset.max(*end);
             }
             EntryKind::Batch if offset == *end => {

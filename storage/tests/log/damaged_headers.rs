@@ -114,3 +114,16 @@ fn retention_keeps_a_segment_whose_unexpired_batches_are_hidden_by_damage() {
         }
     }
 }
+
+#[test]
+fn a_truncation_does_not_adopt_a_wrong_offset_or_epoch_of_its_last_batch() {
+    let last = 2 * BATCH_BYTES;
+    for byte in [BatchHeader::BASE_OFFSET + 6, BatchHeader::LEADER_EPOCH + 2] {
+        run(move |reactor| async move {
+            let intact = write_log(&reactor, config(0), 0).await;
+            let log = open_flipped(&reactor, config(0), &intact, (last + byte, 1)).await;
+            let end = Offset(3 * RECORDS as i64);
+            assert!(log.truncate_to(end).await.is_err(), "byte {byte}");
+        });
+    }
+}

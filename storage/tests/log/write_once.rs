@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use ringlane_batch::Offset;
+use ringlane_batch::{BatchHeader, Offset};
 use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
 use ringlane_storage::inspect::{LogRecovery, PartitionPath, log_recoveries};
@@ -140,12 +140,21 @@ fn log_recovery_counts_the_bytes_of_a_sync_entry_as_synced() {
     }
 }
 
+/// Returns the last of the four batches that [`crashed`] has written.
+fn last_batch(segment: &mut [u8]) -> &mut [u8] {
+    let len = batch_of(&[1], 10_000, None).len();
+    &mut segment[3 * len..]
+}
+
 #[test]
 fn a_start_refuses_a_log_that_lost_synced_batches_and_leaves_it_as_it_is() {
-    let faults: [fn(&mut Vec<u8>); 3] = [
+    let faults: [fn(&mut Vec<u8>); 5] = [
         |bytes| bytes.truncate(bytes.len() / 4),
         |bytes| bytes.truncate(bytes.len() / 4 * 3),
         |bytes| *bytes.last_mut().unwrap() ^= 1,
+        // The checksum covers neither, and no batch follows that would contradict them.
+        |bytes| last_batch(bytes)[BatchHeader::BASE_OFFSET + 7] ^= 4,
+        |bytes| last_batch(bytes)[BatchHeader::LEADER_EPOCH + 2] ^= 1,
     ];
     for fault in faults {
         let (mut simulation, host) = crashed(SegmentWriter::Direct);

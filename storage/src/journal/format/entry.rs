@@ -1,7 +1,7 @@
 //! An entry of the journal: a header of fixed size, the payload, zeros up to the next multiple of
 //! eight.
 
-use ringlane_batch::{BatchHeader, BatchView, Offset, PartitionIndex, TopicId};
+use ringlane_batch::{BatchHeader, BatchView, LeaderEpoch, Offset, PartitionIndex, TopicId};
 
 use super::checksum::join;
 use super::{ALIGNMENT, Fault};
@@ -21,13 +21,18 @@ const SEGMENT_BASE_AT: usize = 56;
 const POSITION_AT: usize = 64;
 const PLACE_AT: usize = 68;
 
-/// The kind on disk of a [`EntryKind::Batch`] without a payload.
+/// The kind on disk of a [`EntryKind::Batch`] without a batch.
 const SEGMENT_SYNC: u8 = 4;
+
+/// Returns whether a payload of this length is a leader epoch, or the empty one of earlier builds.
+fn is_sync_payload(bytes: usize) -> bool {
+    [0, size_of::<LeaderEpoch>()].contains(&bytes)
+}
 
 /// The action that a replay takes for an entry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum EntryKind {
-    /// Write the payload, a batch, to the segment at the position. Without a payload, the segment
+    /// Write the payload, a batch, to the segment at the position. Without a batch, the segment
     /// has the batches already: see [`Entry::is_segment_sync`].
     Batch,
     /// The log was cut: it ends at the entry's base offset, in its segment and at its position.
@@ -81,7 +86,12 @@ impl Entry<'_> {
     /// Returns whether this entry stands for batches that bypassed the journal. It says that the
     /// segment was synced up to the position, where the log ended at the base offset.
     pub fn is_segment_sync(&self) -> bool {
-        self.head.kind == EntryKind::Batch && self.payload.is_empty()
+        self.head.kind == EntryKind::Batch && is_sync_payload(self.payload.len())
+    }
+
+    /// Returns the leader epoch of the last batch that a sync entry stands for, if it has one.
+    pub(crate) fn synced_epoch(&self) -> Option<LeaderEpoch> {
+        self.payload.try_into().ok().map(i32::from_be_bytes).map(LeaderEpoch)
     }
 }
 
@@ -175,7 +185,8 @@ pub(super) fn parse(
     }
     let number = header[KIND_AT];
     let kind = EntryKind::ALL.into_iter().find(|kind| kind.number() == number);
-    let kind = kind.or((number == SEGMENT_SYNC && payload_bytes == 0).then_some(EntryKind::Batch));
+    let is_sync = number == SEGMENT_SYNC && is_sync_payload(payload_bytes);
+    let kind = kind.or(is_sync.then_some(EntryKind::Batch));
     let head = EntryHead {
         kind: kind.ok_or(Fault::Kind(number))?,
         topic_id: TopicId(field(header, TOPIC_ID_AT)),

@@ -31,8 +31,8 @@ pub(crate) use direct_queue::DirectQueue;
 pub(crate) use index::{Index, IndexEntry, last as last_entry};
 pub(crate) use offset_index::{OffsetEntry, can_hold, last_where};
 pub(crate) use reader::{
-    Located, ReadBatches, ReadRequest, Source, batch_bytes, ends_newer_than, first_as_new_as,
-    header_at, is_index_fault, largest_from, locate, read_batches,
+    Located, ReadBatches, ReadRequest, Source, batch_bytes, first_as_new_as, header_at,
+    headers_near, is_index_fault, largest_from, locate, read_batches,
 };
 pub use scan::{Damage, Found, SegmentScan};
 pub(crate) use time_index::{TimeEntry, below as timestamps_below, older_than};
@@ -90,6 +90,8 @@ pub(crate) struct Segment {
     /// The largest timestamp, and the last offset of the first batch with it. `None` while unknown
     /// or without one.
     pub(crate) max_timestamp: Option<TimeEntry>,
+    /// It is the last entry of the time index file, which may have lost later ones.
+    pub(crate) is_max_timestamp_unverified: bool,
     /// The newest entry of the time index, in the file or in memory.
     time_index_end: Option<TimeEntry>,
     /// The largest timestamp of the first batch. The age for rolling counts from it.
@@ -124,6 +126,7 @@ impl Segment {
             time_index: Index::new(0, Vec::new()),
             distrusts_indexes: false,
             max_timestamp: None,
+            is_max_timestamp_unverified: false,
             time_index_end: None,
             first_timestamp: TimestampMs::NONE,
             created_ms: now_ms,
@@ -154,6 +157,7 @@ impl Segment {
             time_index: Index::new(time_entries, Vec::new()),
             distrusts_indexes: false,
             max_timestamp: None,
+            is_max_timestamp_unverified: false,
             time_index_end: None,
             first_timestamp: TimestampMs::NONE,
             created_ms: 0,

@@ -11,7 +11,7 @@ use ringlane_reactor::Queue;
 
 use super::Log;
 use super::durability::wait_until_journaled;
-use super::read::lookup::segment_max_timestamp;
+use super::read::lookup::verified_max_timestamp;
 use super::state::LogState;
 use crate::checkpoint::log_part::{checkpoint_log, mark_dirty};
 use crate::config::LogConfig;
@@ -251,7 +251,7 @@ async fn newest_ms(log: &Log, index: usize) -> Result<i64, StorageError> {
         let state = log.0.state.borrow();
         (state.segments[index].base, stand_in_ms(&state, index, log.0.opened_ms))
     };
-    match segment_max_timestamp(log, base).await {
+    match verified_max_timestamp(log, base).await {
         Ok(newest) => Ok(newest.map_or(stand_in_ms, |newest| newest.timestamp.0)),
         Err(ReadError::Disk(reason)) => Err(StorageError::corrupt(&log.directory(), reason)),
         Err(other) => Err(StorageError::Offline(other.to_string())),
@@ -264,6 +264,7 @@ fn facts_of(state: &LogState, opened_ms: i64) -> Vec<Facts> {
         let segment = &state.segments[index];
         let without_timestamps = segment.time_index.len() == 0;
         let newest_ms = match segment.max_timestamp {
+            Some(_) if segment.is_max_timestamp_unverified => None,
             Some(newest) => Some(newest.timestamp.0),
             None => without_timestamps.then(|| stand_in_ms(state, index, opened_ms)),
         };

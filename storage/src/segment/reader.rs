@@ -282,15 +282,12 @@ pub(crate) async fn largest_from(source: &Source, from: Offset) -> io::Result<Op
     Ok(largest)
 }
 
-/// Returns whether a batch after the last offset index entry is newer than `timestamp`.
-pub(crate) async fn ends_newer_than(source: &Source, timestamp: TimestampMs) -> io::Result<bool> {
-    let mut headers = BatchHeaders::from(source, source.begin_before(source.end).await?.position);
-    while let Some(batch) = headers.next().await? {
-        if batch.max_timestamp > timestamp {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+/// Returns the headers from the last offset index entry before `offset` on.
+pub(crate) async fn headers_near(
+    source: &Source,
+    offset: Offset,
+) -> io::Result<BatchHeaders<&Source>> {
+    Ok(BatchHeaders::from(source, source.begin_before(offset).await?.position))
 }
 
 /// Returns all bytes of `batch`.

@@ -2,9 +2,9 @@
 //! or of a time returns another answer.
 
 use crate::common::*;
-use ringlane_batch::{Offset, TimestampMs};
-use ringlane_reactor::Reactor;
+use ringlane_batch::{HighWatermark, LogEndOffset, Offset, TimestampMs};
 use ringlane_reactor::sim::{HostId, Options, Simulation};
+use ringlane_reactor::{OpenOptions, Reactor};
 use ringlane_storage::{Log, LogConfig};
 
 /// One record each; the times go back now and then.
@@ -219,4 +219,25 @@ fn a_long_index_in_no_order_ends_no_broker() {
             }
         });
     }
+}
+
+#[test]
+fn retention_does_not_trust_a_shortened_time_index_of_a_segment_that_ends_with_old_records() {
+    run(|reactor| async move {
+        let config = LogConfig { retention_ms: 3_600_000, segment_ms: i64::MAX, ..config() };
+        let log = create(&reactor, config.clone()).await;
+        while log.segment_count() < 2 {
+            let is_new = log.log_end() == LogEndOffset(10);
+            append(&log, batch(if is_new { reactor.wall_clock_ms() } else { 1 })).await;
+        }
+        log.close().await.expect("a good disk");
+        let path = dir().join("00000000000000000000.timeindex");
+        let file = reactor.disk().open(&path, OpenOptions::WRITE).await.expect("it exists");
+        file.set_len(12).expect("a good disk");
+        let log = open(&reactor, config).await;
+        // It makes the log remember the index's last entry.
+        log.max_timestamp().await.expect("a good disk");
+        let removed = log.enforce_retention(HighWatermark(log.log_end().0)).await;
+        assert_eq!(removed.expect("a good disk"), 0);
+    });
 }

@@ -12,12 +12,15 @@ use crate::error::ReadError;
 use crate::kafka_files::names::FileKind;
 use crate::log::Log;
 use crate::segment::{
-    Located, Source, TimeEntry, batch_bytes, ends_newer_than, first_as_new_as, largest_from,
-    locate, older_than, timestamps_below,
+    Located, Source, TimeEntry, batch_bytes, first_as_new_as, headers_near, largest_from, locate,
+    older_than, timestamps_below,
 };
 
 /// Limit for decompression. Every batch was decompressed and checked when it was appended.
 const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
+
+/// How many headers are read before other tasks run.
+const HEADERS_PER_TURN: u64 = 512;
 
 /// A record that was found by time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,7 +165,7 @@ pub(crate) async fn segment_max_timestamp(
         Some(max) => {
             count == entries
                 && is_of_segment(log, base, max).await
-                && !is_outdated(log, base, max).await
+                && !has_newer_batch(log, base, log.segment_end(base), max.timestamp).await
         }
         None => false,
     };
@@ -176,17 +179,48 @@ pub(crate) async fn segment_max_timestamp(
     let segment = &mut state.segments[index];
     if is_right {
         // After an index fault the timestamp comes from the batches themselves, which is better.
+        segment.is_max_timestamp_unverified |= segment.max_timestamp.is_none();
         segment.max_timestamp = segment.max_timestamp.or(max);
     }
     Ok(segment.max_timestamp)
 }
 
-/// Returns whether the segment at `base` ends with newer batches than `max`, as it does when its
-/// time index has lost entries.
-async fn is_outdated(log: &Log, base: Offset, max: &TimeEntry) -> bool {
-    // A damaged header says nothing about the index.
-    let newer = async |source: &Source| Ok(ends_newer_than(source, max.timestamp).await.ok());
-    matches!(with_source(log, base, newer).await, Ok(Some((Some(true), _))))
+/// Like [`segment_max_timestamp`], for a decision to delete the segment. A lookup only compares the
+/// time index with the last batches. This reads all headers after its last entry, once.
+pub(crate) async fn verified_max_timestamp(
+    log: &Log,
+    base: Offset,
+) -> Result<Option<TimeEntry>, ReadError> {
+    let Some(max) = segment_max_timestamp(log, base).await? else { return Ok(None) };
+    if has_newer_batch(log, base, max.offset, max.timestamp).await {
+        distrust_indexes(log, base, FileKind::TimeIndex, "it lacks its last entries").await;
+    }
+    let mut state = log.0.state.borrow_mut();
+    let index = state.segments.binary_search_by_key(&base, |segment| segment.base);
+    let Ok(index) = index else { return Ok(None) };
+    state.segments[index].is_max_timestamp_unverified = false;
+    Ok(state.segments[index].max_timestamp)
+}
+
+/// Returns whether the segment at `base` has a batch that is newer than `timestamp`, from the last
+/// offset index entry before `from` on.
+async fn has_newer_batch(log: &Log, base: Offset, from: Offset, timestamp: TimestampMs) -> bool {
+    let search = async |source: &Source| {
+        // A damaged header says nothing about the time index.
+        let Ok(mut headers) = headers_near(source, from).await else { return Ok(false) };
+        let mut count = 0_u64;
+        while let Ok(Some(batch)) = headers.next().await {
+            if batch.max_timestamp > timestamp {
+                return Ok(true);
+            }
+            count += 1;
+            if count.is_multiple_of(HEADERS_PER_TURN) {
+                log.0.reactor.yield_now().await;
+            }
+        }
+        Ok(false)
+    };
+    matches!(with_source(log, base, search).await, Ok(Some((true, _))))
 }
 
 /// Returns the first record of the segment at `base` that is as new as `timestamp`.

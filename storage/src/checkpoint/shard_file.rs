@@ -32,7 +32,9 @@ use crate::types::LogKey;
 const MAGIC: u32 = u32::from_be_bytes(*b"RLCK");
 /// The same layout, beside a journal that may hold sync entries. Releases that do not know these
 /// would take them for a torn group, so they must not start.
-const VERSION_WITH_SYNC_ENTRIES: i16 = 5;
+const VERSION_WITH_SYNC_ENTRIES: i16 = 6;
+/// Its sync entries had no leader epoch.
+const VERSION_WITH_EMPTY_SYNC_ENTRIES: i16 = 5;
 const VERSION: i16 = 4;
 /// Without transaction indexes.
 const VERSION_WITHOUT_TRANSACTIONS: i16 = 3;
@@ -187,7 +189,7 @@ impl ShardCheckpoint {
                 Err(reason) => return Ok(Err(reason)),
             }
         }
-        let has_sync_entries = version == VERSION_WITH_SYNC_ENTRIES;
+        let has_sync_entries = version >= VERSION_WITH_EMPTY_SYNC_ENTRIES;
         match rest.is_empty() && records.len() == count as usize {
             true => {
                 Ok(Ok(Self { journal_id, first_group, extent, shards, has_sync_entries, records }))

@@ -180,7 +180,7 @@ fn older_releases_are_locked_out_only_while_the_journal_may_have_sync_entries() 
     };
     run(move |reactor| async move {
         let (manager, _log) = create(&reactor, SegmentWriter::Cached).await;
-        assert_eq!(version(&reactor).await, 5);
+        assert_eq!(version(&reactor).await, 6);
         assert!(manager.close().await);
         assert_eq!(version(&reactor).await, 4);
     });
@@ -189,7 +189,7 @@ fn older_releases_are_locked_out_only_while_the_journal_may_have_sync_entries() 
         let manager = manager(&reactor).await;
         let _log = Log::open(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
         manager.checkpoint_recovered_logs().await.unwrap();
-        assert_eq!(version(&reactor).await, 5, "other shards may still need the journal");
+        assert_eq!(version(&reactor).await, 6, "other shards may still need the journal");
         manager.open_journal().await.unwrap();
         assert_eq!(version(&reactor).await, 4);
     });

@@ -129,7 +129,7 @@ pub(crate) async fn load(
         snapshots_waiting: Vec::new(),
         epochs,
         synced: synced.or(found.cut.filter(|cut| cut.offset > scanned_from)),
-        rewrite_from: found.proof.filter(|_| config.durable).map(|proof| proof.unproven_from()),
+        rewrite_from: found.unproven_from(config.durable),
         indexes: IndexRecovery::new(disk, dir, &found.aborted, log_start, start.offset),
         report: RecoveryReport {
             recovery_point: RecoveryPoint::at(start.offset),

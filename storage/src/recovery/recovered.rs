@@ -58,6 +58,13 @@ impl FoundLog {
         let aborted = record.iter().flat_map(|record| &record.aborted).copied().collect();
         Self { basis, log_sequence, log_start, aborted, proof: None, cut: None }
     }
+
+    /// Returns the offset from which scanned batches may be in the page cache alone. `None` if the
+    /// journal has them all, or if the log is running and has seen no failed sync.
+    pub(crate) fn unproven_from(&self, is_durable: bool) -> Option<Offset> {
+        let is_unjournaled = !is_durable && self.cut.is_none();
+        self.proof.map(|proof| proof.unproven_from()).or(is_unjournaled.then_some(Offset::ZERO))
+    }
 }
 
 /// What its recovery rests on.

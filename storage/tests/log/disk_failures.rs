@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::common::*;
 use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex};
-use ringlane_reactor::sim::{DiskFaults, HostId, Options, Simulation};
+use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
 use ringlane_storage::{AppendError, Log, LogConfig, Origin};
 
 #[test]
@@ -71,6 +71,37 @@ fn a_failed_sync_takes_the_log_offline_for_good() {
         assert_eq!(log.durable_end().0, 0, "never acknowledged");
         assert!(log.checkpoint().await.is_err() && log.close().await.is_err());
     });
+}
+
+/// The page cache still shows the batches, but no later sync would write them.
+#[test]
+fn a_start_rewrites_the_batches_that_a_failed_sync_of_a_non_durable_log_has_dropped() {
+    (0..16).for_each(restart_after_failed_sync);
+}
+
+fn restart_after_failed_sync(seed: u64) {
+    let config = || LogConfig { durable: false, segment_bytes: 1 << 20, ..small() };
+    let (mut simulation, host) = world(Options::seed(seed));
+    let log = simulation.block_on(host, move |reactor| async move {
+        let log = create(&reactor, config()).await;
+        for _ in 0..5 {
+            append(&log, batch_of(&[1], 1000, None)).await;
+        }
+        log
+    });
+    simulation.set_disk_faults(host, DiskFaults { sync_error_one_in: 1, ..DiskFaults::default() });
+    assert!(simulation.block_on(host, |_| async move { log.checkpoint().await }).is_err());
+    simulation.set_disk_faults(host, DiskFaults::default());
+    simulation.crash(host, CrashKind::Process);
+    let recovered = simulation.block_on(host, move |reactor| async move {
+        let log = open(&reactor, config()).await;
+        let recovered = read_all(&log).await;
+        log.close().await.expect("a good disk");
+        recovered
+    });
+    simulation.crash(host, CrashKind::Power);
+    let file = simulation.read_file(host, dir().join("00000000000000000000.log"));
+    assert!(file.expect("it exists") == recovered, "seed {seed}");
 }
 
 #[test]

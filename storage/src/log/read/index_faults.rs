@@ -70,9 +70,9 @@ pub(crate) async fn distrust_indexes(log: &Log, base: Offset, kind: FileKind, wh
         index = %path.display(), what,
         "an index is wrong: it is not used until the broker is started again, and `ringlane log index --rebuild` mends it while that is stopped"
     );
-    let anew = if is_active { None } else { index_anew(log, base, len).await.ok() };
-    let (anew, damaged_at) = anew.unzip();
-    replace_indexes(&mut log.0.state.borrow_mut(), base, version, anew);
+    let rebuilt = if is_active { None } else { rebuild_indexes(log, base, len).await.ok() };
+    let (rebuilt, damaged_at) = rebuilt.unzip();
+    replace_indexes(&mut log.0.state.borrow_mut(), base, version, rebuilt);
     drop(guard);
     if let Some(offset) = damaged_at.flatten() {
         // The log reports a failure of this scan itself.
@@ -85,14 +85,14 @@ fn replace_indexes(
     state: &mut LogState,
     base: Offset,
     version: FilesVersion,
-    anew: Option<Segment>,
+    rebuilt: Option<Segment>,
 ) {
     let found = state.segments.binary_search_by_key(&base, |segment| segment.base);
     if let Ok(index) = found
         && state.files_version() == version
         && !state.is_closed()
     {
-        state.segments[index].distrust_indexes(anew);
+        state.segments[index].distrust_indexes(rebuilt);
         state.indexes_distrusted += 1;
     }
 }
@@ -114,7 +114,11 @@ fn trusted_index(
 
 /// Returns the complete segment at `base` with index entries up to its first damaged batch, and the
 /// offset of that.
-async fn index_anew(log: &Log, base: Offset, len: u64) -> io::Result<(Segment, Option<Offset>)> {
+async fn rebuild_indexes(
+    log: &Log,
+    base: Offset,
+    len: u64,
+) -> io::Result<(Segment, Option<Offset>)> {
     let files: Files = files_of(log, base).await?;
     let (interval, end) = (log.config().index_interval_bytes, log.segment_end(base));
     let mut scan = SegmentScan::over(files.log.clone(), None, base, len, end);

@@ -90,7 +90,7 @@ pub(crate) struct Segment {
     /// The largest timestamp, and the last offset of the first batch with it. `None` while unknown
     /// or without one.
     pub(crate) max_timestamp: Option<TimeEntry>,
-    /// It is the last entry of the time index file, which may have lost later ones.
+    /// It is from the time index file, which may have lost its last entries, or all of them.
     pub(crate) is_max_timestamp_unverified: bool,
     /// The newest entry of the time index, in the file or in memory.
     time_index_end: Option<TimeEntry>,
@@ -157,7 +157,7 @@ impl Segment {
             time_index: Index::new(time_entries, Vec::new()),
             distrusts_indexes: false,
             max_timestamp: None,
-            is_max_timestamp_unverified: false,
+            is_max_timestamp_unverified: len > 0 && time_entries == 0,
             time_index_end: None,
             first_timestamp: TimestampMs::NONE,
             created_ms: 0,

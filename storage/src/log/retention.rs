@@ -264,7 +264,7 @@ fn facts_of(state: &LogState, opened_ms: i64) -> Vec<Facts> {
         let segment = &state.segments[index];
         let without_timestamps = segment.time_index.len() == 0;
         let newest_ms = match segment.max_timestamp {
-            Some(_) if segment.is_max_timestamp_unverified => None,
+            _ if segment.is_max_timestamp_unverified => None,
             Some(newest) => Some(newest.timestamp.0),
             None => without_timestamps.then(|| stand_in_ms(state, index, opened_ms)),
         };

@@ -149,6 +149,11 @@ fn an_index_that_has_lost_whole_entries_changes_no_answer() {
 }
 
 #[test]
+fn an_empty_index_changes_no_answer() {
+    look_up_after(&[".index", ".timeindex"], |bytes, _| bytes.clear());
+}
+
+#[test]
 fn one_flipped_bit_in_an_index_changes_no_answer() {
     look_up_after(&[".index", ".timeindex"], |bytes, seed| {
         let at = bytes.len() * seed as usize / 6;

@@ -147,13 +147,17 @@ pub(crate) async fn segment_max_timestamp(
     log: &Log,
     base: Offset,
 ) -> Result<Option<TimeEntry>, ReadError> {
-    let (known, entries) = {
+    let (known, entries, is_unverified) = {
         let state = log.0.state.borrow();
         let index = state.segments.binary_search_by_key(&base, |segment| segment.base);
         let Ok(index) = index else { return Ok(None) };
         let segment = &state.segments[index];
-        (segment.max_timestamp, segment.time_entries())
+        (segment.max_timestamp, segment.time_entries(), segment.is_max_timestamp_unverified)
     };
+    if known.is_none() && entries == 0 && is_unverified {
+        // An empty index is right only if no batch has a timestamp.
+        return verify(log, base, TimeEntry { timestamp: TimestampMs::NONE, offset: base }).await;
+    }
     if known.is_some() || entries == 0 {
         return Ok(known);
     }
@@ -192,6 +196,12 @@ pub(crate) async fn verified_max_timestamp(
     base: Offset,
 ) -> Result<Option<TimeEntry>, ReadError> {
     let Some(max) = segment_max_timestamp(log, base).await? else { return Ok(None) };
+    verify(log, base, max).await
+}
+
+/// Rebuilds the indexes of the segment at `base` if a batch after `max` is newer. Returns its
+/// largest timestamp.
+async fn verify(log: &Log, base: Offset, max: TimeEntry) -> Result<Option<TimeEntry>, ReadError> {
     if has_newer_batch(log, base, max.offset, max.timestamp).await {
         distrust_indexes(log, base, FileKind::TimeIndex, "it lacks its last entries").await;
     }

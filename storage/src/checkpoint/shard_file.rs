@@ -29,6 +29,8 @@ use crate::kafka_files::leader_epochs::LeaderEpochs;
 use crate::segment::{IndexEntry, OffsetEntry, TimeEntry};
 use crate::types::LogKey;
 
+const UNKNOWN_VERSION: &str =
+    "the version of the file is not known: it was written by a newer ringlane";
 const MAGIC: u32 = u32::from_be_bytes(*b"RLCK");
 /// The same layout, beside a journal that may hold sync entries. Releases that do not know these
 /// would take them for a torn group, so they must not start.
@@ -115,12 +117,12 @@ impl ShardCheckpoint {
         let bytes = disk.read(path, FILE_BYTES_MAX).await;
         let bytes = bytes.map_err(StorageError::io("read", path))?;
         Self::decode(&bytes, shard).map_err(|reason| {
-            StorageError::corrupt(
-                path,
-                format!(
-                    "{reason}; restore it from a copy of this directory, or move it and the journal beside it away and create the empty file accept-journal-loss in the log directory: then its logs are checked from their beginning, without what only the journal holds (nothing, after a clean stop)"
-                ),
-            )
+            let remedy = match reason {
+                // The journal may be the only copy of acknowledged records.
+                UNKNOWN_VERSION => "do not move it: start that release, and stop it with SIGTERM",
+                _ => "restore it from a copy of this directory, or move it and the journal beside it away and create the empty file accept-journal-loss in the log directory: then its logs are checked from their beginning, without what only the journal holds (nothing, after a clean stop)",
+            };
+            StorageError::corrupt(path, format!("{reason}; {remedy}"))
         })
     }
 
@@ -166,9 +168,7 @@ impl ShardCheckpoint {
     ) -> Result<Result<Self, &'static str>, bytes::TryGetError> {
         let version = rest.try_get_i16()?;
         if !(VERSION_WITHOUT_ENTRIES..=VERSION_WITH_SYNC_ENTRIES).contains(&version) {
-            return Ok(Err(
-                "the version of the file is not known: it was written by a newer ringlane",
-            ));
+            return Ok(Err(UNKNOWN_VERSION));
         }
         if rest.try_get_u16()? != shard {
             return Ok(Err("the file belongs to another shard"));

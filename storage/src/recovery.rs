@@ -11,6 +11,7 @@ pub(crate) mod proof;
 pub(crate) mod recovered;
 pub(crate) mod refused;
 pub(crate) mod replay;
+mod rewrite;
 pub(crate) mod salvage;
 pub(crate) mod short;
 pub(crate) mod start;

@@ -110,8 +110,8 @@ pub(super) struct Walked {
     pub(super) place: (Offset, u64),
     /// Data that was on disk and is missing.
     pub(super) problem: Option<String>,
-    /// What the batches must agree with.
-    synced: Option<SyncPoint>,
+    /// What the batches must agree with, and the log start.
+    synced: Option<(SyncPoint, Offset)>,
 }
 
 impl Overlay {
@@ -166,7 +166,7 @@ impl Overlay {
         dir: &Path,
         bases: &BTreeSet<Offset>,
         start: Start,
-        synced: Option<SyncPoint>,
+        synced: Option<(SyncPoint, Offset)>,
         progress: &dyn Fn(u64),
     ) -> Result<Walked, StorageError> {
         let mut walked = Walked {
@@ -234,7 +234,9 @@ impl Overlay {
                         && walked.end <= batch.base_offset
                         && batch.base_offset <= batch.last_offset
                         && batch.end() <= next
-                        && !walked.synced.is_some_and(|it| it.contradicts(base, &batch)) =>
+                        && !walked
+                            .synced
+                            .is_some_and(|(it, start)| it.contradicts(base, &batch, start)) =>
                 {
                     (position, walked.end) = (batch.end(), batch.next_offset());
                 }

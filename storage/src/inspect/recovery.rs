@@ -262,7 +262,8 @@ async fn follow(
         _ => (0, 0),
     };
     let synced = found.proof.and_then(|proof| proof.synced_after(start.offset.max(log_start)));
-    let walked = overlay.end(disk, dir, &bases, start, synced, progress).await?;
+    let walked =
+        overlay.end(disk, dir, &bases, start, synced.zip(Some(log_start)), progress).await?;
     let loss = synced.and_then(|synced| synced.loss(walked.place.0, walked.place.1));
     let reach = Reach {
         file: FileKind::Segment.path(dir, synced.map_or(start.base, |synced| synced.base)),

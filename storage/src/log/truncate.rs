@@ -1,9 +1,8 @@
 //! Truncates a log. The journal records the truncation first, durably. Then the files are cut, the
-//! newest first, and the log is loaded from them as after a restart. So producers and epochs are
-//! right by construction. The last two checkpoints are kept for this: what a new leader does not
-//! have lies behind one of them, and only what came since is read. A segment is not cut if clients
-//! were sent more of it than stays. The remaining part is copied to a new file, which takes its
-//! place.
+//! newest first, and the log is loaded from them as after a restart. So the producers are right by
+//! construction. The last two checkpoints are kept for this: what a new leader does not have lies
+//! behind one of them, and only what came since is read. A segment is not cut if clients were sent
+//! more of it than stays. The remaining part is copied to a new file, which takes its place.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -217,12 +216,20 @@ async fn cut_files(
             (*state.offsets(), last_entry, state.epochs.clone(), aborted_before(&state, cut));
         (state.dir.clone(), state.config.clone(), removed, snapshots, before)
     };
-    let (offsets, log_sequence, epochs, aborted) = before;
+    let (offsets, log_sequence, mut epochs, aborted) = before;
     let epoch = epochs.epoch_before(new_end);
-    let basis = cut.record.clone().map_or(Basis::Truncation(epochs), Basis::Record);
+    let basis = cut.record.clone().map_or(Basis::Truncation(epochs.clone()), Basis::Record);
     let (log_start, end) =
         (offsets.start.offset(), SyncPoint { base, position, offset: new_end, epoch });
-    let found = FoundLog { log_sequence, log_start, basis, aborted, proof: None, cut: Some(end) };
+    let found = FoundLog {
+        log_sequence,
+        log_start,
+        basis,
+        aborted,
+        proof: None,
+        cut: Some(end),
+        unproven_from: None,
+    };
     let mut is_cut = false;
     let (mut loaded, report) = loop {
         let attempt = async {
@@ -254,6 +261,9 @@ async fn cut_files(
     let end = loaded.offsets.end.offset();
     loaded.offsets.recovery_point = offsets.recovery_point.min(RecoveryPoint::at(end));
     loaded.offsets.durable = offsets.durable.min(DurableEndOffset::at(end));
+    // No checksum covers the epochs in the batches, so those in memory are more reliable.
+    epochs.truncate_from_end(end);
+    loaded.epochs = epochs;
     {
         let mut state = log.0.state.borrow_mut();
         state.truncation.count += 1;

@@ -18,6 +18,7 @@ use ringlane_reactor::{DirEntry, Disk, OpenOptions, Reactor};
 use super::aborted::IndexRecovery;
 use super::proof::SyncPoint;
 use super::recovered::{Basis, FoundLog};
+use super::rewrite::Rewrite;
 use super::start::{self, ScanStart};
 use super::{missing, refused};
 use crate::config::LogConfig;
@@ -124,12 +125,13 @@ pub(crate) async fn load(
         config,
         now_ms,
         segments: Vec::new(),
+        log_start,
         end: start.offset,
         producers: start.producers.clone(),
         snapshots_waiting: Vec::new(),
         epochs,
         synced: synced.or(found.cut.filter(|cut| cut.offset > scanned_from)),
-        rewrite_from: found.unproven_from(config.durable),
+        rewrite_from: found.unproven_from,
         indexes: IndexRecovery::new(disk, dir, &found.aborted, log_start, start.offset),
         report: RecoveryReport {
             recovery_point: RecoveryPoint::at(start.offset),
@@ -142,9 +144,9 @@ pub(crate) async fn load(
     };
     recovery.run(start, &listing).await?;
     if recovery.end < log_start {
-        recovery.begin_anew(log_start).await?;
+        recovery.restart_empty().await?;
     }
-    let (mut loaded, report) = recovery.finish(log_start, listing).await?;
+    let (mut loaded, report) = recovery.finish(listing).await?;
     loaded.log_sequence = found.log_sequence;
     Ok((loaded, report))
 }
@@ -277,6 +279,7 @@ pub(super) struct Recovery<'a> {
     pub(super) config: &'a LogConfig,
     pub(super) now_ms: i64,
     segments: Vec<Segment>,
+    log_start: Offset,
     end: Offset,
     producers: ProducerState,
     /// Snapshots from rolls whose checkpoint the crash prevented. The next checkpoint writes them.
@@ -284,8 +287,7 @@ pub(super) struct Recovery<'a> {
     epochs: LeaderEpochs,
     /// The log has lost acknowledged records if it ends before this.
     synced: Option<SyncPoint>,
-    /// Batches from here on are written again. After a failed sync the page cache may show them
-    /// as clean though the disk lacks them, and no replay has dirtied their pages.
+    /// Batches from here on are written again, because no replay has dirtied their pages.
     rewrite_from: Option<Offset>,
     /// The transaction indexes.
     indexes: IndexRecovery<'a>,
@@ -394,13 +396,14 @@ impl Recovery<'_> {
         file_len: u64,
     ) -> std::io::Result<Option<String>> {
         let mut walk = BatchWalk::new(files.log.clone(), file_len).reading(CHUNK_BYTES);
-        while segment.len < file_len {
+        let (mut rewrite, mut fault) = (Rewrite::default(), None);
+        while segment.len < file_len && fault.is_none() {
             let step = walk.at(segment.len).await;
             if let Ok(WalkStep::Batch(batch)) = &step
                 && batch.crc_is_valid
                 && self.rewrite_from.is_some_and(|from| batch.base_offset >= from)
             {
-                files.log.write_at(walk.whole(batch).await?, batch.position)?;
+                rewrite.add(&files.log, walk.whole(batch).await?, batch.position)?;
             }
             let taken = match step {
                 // A marker is in the record.
@@ -423,11 +426,10 @@ impl Recovery<'_> {
                 }
                 Err(error) => return Err(error),
             };
-            if let Err(fault) = taken {
-                return Ok(Some(fault));
-            }
+            fault = taken.err();
         }
-        Ok(None)
+        rewrite.flush(&files.log)?;
+        Ok(fault)
     }
 
     /// Takes in `batch`, whose bytes are in `view`. Only control batches need their records.
@@ -443,7 +445,8 @@ impl Recovery<'_> {
         if batch.base_offset < self.end || batch.last_offset < batch.base_offset {
             return Err("the offsets do not follow");
         }
-        if self.synced.is_some_and(|synced| synced.contradicts(segment.base, batch)) {
+        if self.synced.is_some_and(|synced| synced.contradicts(segment.base, batch, self.log_start))
+        {
             return Err("the offset or the leader epoch is later than the one that was synced");
         }
         if !can_hold(batch.last_offset, segment.base) {
@@ -452,6 +455,11 @@ impl Recovery<'_> {
         segment.note(&batch.located(), self.config.index_interval_bytes);
         self.producers.observe(view, self.now_ms);
         let epoch = batch.leader_epoch;
+        let is_first = self.end <= self.log_start && self.log_start <= batch.last_offset;
+        if is_first && epoch < self.epochs.latest() {
+            // After an unclean election, an older epoch can follow the deleted batches.
+            self.epochs = LeaderEpochs::default();
+        }
         if epoch > self.epochs.latest() && epoch > LeaderEpoch::NONE {
             self.epochs.assign(epoch, batch.base_offset);
         }
@@ -470,9 +478,10 @@ impl Recovery<'_> {
         remove_segment(self.disk, self.dir, base).await
     }
 
-    /// Begins an empty log at `log_start`, after the data behind it was lost. The offsets before
+    /// Begins an empty log at the log start, after the data behind it was lost. The offsets before
     /// were already used.
-    async fn begin_anew(&mut self, log_start: Offset) -> Result<(), StorageError> {
+    async fn restart_empty(&mut self) -> Result<(), StorageError> {
+        let log_start = self.log_start;
         for segment in std::mem::take(&mut self.segments) {
             self.drop_segment(segment.base).await?;
         }
@@ -490,11 +499,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    async fn finish(
-        mut self,
-        log_start: Offset,
-        listing: Listing,
-    ) -> Result<(Loaded, RecoveryReport), StorageError> {
+    async fn finish(mut self, listing: Listing) -> Result<(Loaded, RecoveryReport), StorageError> {
+        let log_start = self.log_start;
         let (kept, beyond): (BTreeSet<_>, BTreeSet<_>) =
             listing.snapshots.into_iter().partition(|at| *at <= self.end);
         for offset in beyond {

@@ -22,9 +22,11 @@ pub(crate) struct SyncPoint {
 impl SyncPoint {
     /// Returns whether `batch` of the segment `base` lies before this point, but has a later offset
     /// or epoch. The checksum covers neither, and the replica would skip records or not truncate.
-    pub(crate) fn contradicts(&self, base: Offset, batch: &Batch) -> bool {
-        let is_later = batch.last_offset >= self.offset
-            || self.epoch > LeaderEpoch::NONE && batch.leader_epoch > self.epoch;
+    pub(crate) fn contradicts(&self, base: Offset, batch: &Batch, log_start: Offset) -> bool {
+        // After an unclean election, an older epoch can follow the deleted batches.
+        let has_epoch = self.epoch > LeaderEpoch::NONE && batch.last_offset >= log_start;
+        let is_later =
+            batch.last_offset >= self.offset || has_epoch && batch.leader_epoch > self.epoch;
         is_later && (base, batch.end()) <= (self.base, self.position)
     }
 
@@ -88,8 +90,9 @@ impl Proof {
         self.synced.filter(|synced| synced.offset > from)
     }
 
-    /// Returns the offset from which scanned batches may be in the page cache alone.
-    pub(crate) fn unproven_from(&self) -> Offset {
-        self.end.unwrap_or(Offset::ZERO)
+    /// Returns the offset from which scanned batches may be in the page cache alone. `None` if the
+    /// log has no entries after its checkpoint.
+    pub(crate) fn end(&self) -> Option<Offset> {
+        self.end
     }
 }

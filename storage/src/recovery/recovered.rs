@@ -35,6 +35,9 @@ pub(crate) struct FoundLog {
     pub(crate) proof: Option<Proof>,
     /// Where a running log was just truncated. A bad batch before it is damage, not a torn tail.
     pub(crate) cut: Option<SyncPoint>,
+    /// Scanned batches from here on may be in the page cache alone (`rewrite.rs`). `None` for a
+    /// running log, which has seen no failed sync.
+    pub(crate) unproven_from: Option<Offset>,
 }
 
 impl FoundLog {
@@ -56,14 +59,15 @@ impl FoundLog {
             Some(record) => Basis::Record(record.clone()),
         };
         let aborted = record.iter().flat_map(|record| &record.aborted).copied().collect();
-        Self { basis, log_sequence, log_start, aborted, proof: None, cut: None }
-    }
-
-    /// Returns the offset from which scanned batches may be in the page cache alone. `None` if the
-    /// journal has them all, or if the log is running and has seen no failed sync.
-    pub(crate) fn unproven_from(&self, is_durable: bool) -> Option<Offset> {
-        let is_unjournaled = !is_durable && self.cut.is_none();
-        self.proof.map(|proof| proof.unproven_from()).or(is_unjournaled.then_some(Offset::ZERO))
+        Self {
+            basis,
+            log_sequence,
+            log_start,
+            aborted,
+            proof: None,
+            cut: None,
+            unproven_from: None,
+        }
     }
 }
 
@@ -404,10 +408,12 @@ impl Recovered {
         let log_start = replayed.and_then(|log| log.log_start);
         let proof = replayed.map(|log| log.proof).unwrap_or_default();
         let was_bypassed = self.journals.values().any(|journal| journal.has_sync_entries);
-        // A salvage file outlives the journal that its entries came from.
-        let proof = (was_bypassed || proof.has_sync()).then_some(proof);
+        let checkpointed = record.map_or(Offset::ZERO, |record| record.recovery_point.offset());
         FoundLog {
-            proof,
+            // A salvage file outlives the journal that its entries came from.
+            proof: (was_bypassed || proof.has_sync()).then_some(proof),
+            // Also in a durable log: a batch can reach its segment before the journal.
+            unproven_from: Some(proof.end().unwrap_or(checkpointed)),
             ..FoundLog::of(record, log_sequence, log_start, replayed.and_then(|log| log.cut))
         }
     }

@@ -2,10 +2,10 @@
 //! does not cover the base offset, the length and the leader epoch anyway.
 
 use ringlane_batch::{
-    BatchBuilder, BatchFields, BatchHeader, Codec, HighWatermark, Offset, TimestampMs,
+    BatchBuilder, BatchFields, BatchHeader, Codec, HighWatermark, LeaderEpoch, Offset, TimestampMs,
 };
 use ringlane_reactor::{OpenOptions, Reactor};
-use ringlane_storage::{Log, LogConfig, ReadError};
+use ringlane_storage::{Log, LogConfig, Origin, ReadError};
 
 use crate::common::*;
 
@@ -126,4 +126,23 @@ fn a_truncation_does_not_adopt_a_wrong_offset_or_epoch_of_its_last_batch() {
             assert!(log.truncate_to(end).await.is_err(), "byte {byte}");
         });
     }
+}
+
+#[test]
+fn a_truncation_does_not_adopt_a_wrong_epoch_below_that_of_its_last_batch() {
+    run(|reactor| async move {
+        let log = create(&reactor, config(0)).await;
+        let len = batch(0).len();
+        for epoch in [0, 0, 0, 4, 4, 4] {
+            log.append(&mut batch(0), LeaderEpoch(epoch), Origin::Client, 0).await.unwrap();
+        }
+        log.close().await.expect("a good disk");
+        let path = dir().join(FIRST_SEGMENT);
+        let intact = reactor.disk().read(&path, 4096).await.expect("it exists");
+        let flip = (len + BatchHeader::LEADER_EPOCH + 3, 4);
+        let log = open_flipped(&reactor, config(0), &intact, flip).await;
+        log.truncate_to(Offset(5)).await.expect("a good disk");
+        assert_eq!(log.epochs(), [(LeaderEpoch(0), Offset(0)), (LeaderEpoch(4), Offset(3))]);
+        assert_eq!(read_all(&log).await, intact[..5 * len]);
+    });
 }

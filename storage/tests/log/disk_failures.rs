@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::common::*;
 use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex};
+use ringlane_reactor::OpenOptions;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
 use ringlane_storage::{AppendError, Log, LogConfig, Origin};
 
@@ -76,25 +77,43 @@ fn a_failed_sync_takes_the_log_offline_for_good() {
 /// The page cache still shows the batches, but no later sync would write them.
 #[test]
 fn a_start_rewrites_the_batches_that_a_failed_sync_of_a_non_durable_log_has_dropped() {
-    (0..16).for_each(restart_after_failed_sync);
+    (0..16).for_each(|seed| restart_after_failed_sync(seed, [false, false]));
 }
 
-fn restart_after_failed_sync(seed: u64) {
-    let config = || LogConfig { durable: false, segment_bytes: 1 << 20, ..small() };
+#[test]
+fn a_start_rewrites_those_batches_also_if_the_log_has_become_durable() {
+    (0..16).for_each(|seed| restart_after_failed_sync(seed, [false, true]));
+}
+
+/// A producer's retry would be acknowledged as a duplicate.
+#[test]
+fn a_start_rewrites_a_batch_of_a_durable_log_that_has_not_reached_the_journal() {
+    (0..16).for_each(|seed| restart_after_failed_sync(seed, [true, true]));
+}
+
+/// `durable` has the log's setting before and after the restart.
+fn restart_after_failed_sync(seed: u64, durable: [bool; 2]) {
+    let config = move |run| LogConfig { durable: durable[run], segment_bytes: 1 << 20, ..small() };
     let (mut simulation, host) = world(Options::seed(seed));
     let log = simulation.block_on(host, move |reactor| async move {
-        let log = create(&reactor, config()).await;
-        for _ in 0..5 {
-            append(&log, batch_of(&[1], 1000, None)).await;
-        }
+        let log = create(&reactor, config(0)).await;
+        append(&log, batch(1)).await;
+        log.checkpoint().await.expect("a good disk");
+        append(&log, batch_of(&[1], 8000, None)).await;
         log
     });
-    simulation.set_disk_faults(host, DiskFaults { sync_error_one_in: 1, ..DiskFaults::default() });
-    assert!(simulation.block_on(host, |_| async move { log.checkpoint().await }).is_err());
+    let faults = DiskFaults { sync_error_one_in: 1, write_error_one_in: 1, ..Default::default() };
+    simulation.set_disk_faults(host, faults);
+    simulation.block_on(host, |reactor| async move {
+        let _running = log;
+        let path = dir().join("00000000000000000000.log");
+        let file = reactor.disk().open(&path, OpenOptions::WRITE).await.expect("it exists");
+        assert!(file.sync_data().await.is_err());
+    });
     simulation.set_disk_faults(host, DiskFaults::default());
     simulation.crash(host, CrashKind::Process);
     let recovered = simulation.block_on(host, move |reactor| async move {
-        let log = open(&reactor, config()).await;
+        let log = open(&reactor, config(1)).await;
         let recovered = read_all(&log).await;
         log.close().await.expect("a good disk");
         recovered

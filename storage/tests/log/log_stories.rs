@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use crate::common::*;
 use ringlane_batch::{
-    BatchView, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TimestampType,
+    BatchView, HighWatermark, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence,
+    TimestampMs, TimestampType,
 };
 use ringlane_reactor::OpenOptions;
 use ringlane_reactor::Reactor;
@@ -483,6 +484,26 @@ fn truncation_drops_the_tail_with_its_epochs_and_producers() {
         append(&log, batch(1)).await;
         log.close().await.unwrap();
         assert_eq!(open(&reactor, small()).await.log_end().0, 1);
+    });
+}
+
+/// After an unclean election, a log can continue with an older epoch than its deleted batches have.
+#[test]
+fn a_truncation_ignores_the_epochs_of_deleted_batches() {
+    run(|reactor| async move {
+        let log = create(&reactor, LogConfig { segment_bytes: 1 << 20, ..small() }).await;
+        let fill = async |epoch, batches| {
+            for _ in 0..batches {
+                log.append(&mut batch(0), LeaderEpoch(epoch), Origin::Client, 0).await.unwrap();
+                log.checkpoint().await.unwrap();
+            }
+        };
+        fill(5, 4).await;
+        log.delete_records_before(Offset(2), HighWatermark(4)).await.unwrap();
+        log.truncate_to(Offset(2)).await.unwrap();
+        fill(3, 6).await;
+        assert_eq!(log.truncate_to(Offset(4)).await.unwrap().0, 4);
+        assert_eq!(log.epochs(), [(LeaderEpoch(3), Offset(2))]);
     });
 }
 

@@ -2,7 +2,8 @@
 //! combination. Plain and transactional producers write keys and tombstones, and abort.
 //!
 //! `history` records what they sent. `fetches_are_complete` checks every response against it, and
-//! `tables_are_equal` what each replica serves in the end.
+//! `tables_are_equal` what each replica serves in the end. `unclean` has the weaker checks for a
+//! topic with unclean elections.
 
 mod audit;
 mod fetches_are_complete;
@@ -11,6 +12,7 @@ mod reader;
 mod tables_are_equal;
 #[cfg(test)]
 mod tests;
+mod unclean;
 mod writer;
 
 use std::cell::RefCell;
@@ -27,6 +29,8 @@ use history::{History, Policy};
 
 /// What the names of these topics begin with.
 pub(crate) const PREFIX: &str = "cleaned-";
+/// The topic with unclean elections.
+pub(crate) const UNCLEAN_TOPIC: &str = "cleaned-unclean";
 
 /// A topic of one partition, shared by its clients.
 #[derive(Clone)]
@@ -45,23 +49,30 @@ pub(crate) fn start(
 ) -> Vec<Topic> {
     let policies = draw_policies(faults, rng).into_iter().enumerate();
     let start = |(index, policy)| {
-        let history = Rc::new(RefCell::new(History::new(policy)));
-        let topic = Topic { name: format!("{PREFIX}{index}"), history };
-        topic.create(world, work, replicas, rng);
-        topic.start_clients(world, work, rng);
-        topic
+        Topic::start(world, work, format!("{PREFIX}{index}"), policy, replicas, rng)
     };
     policies.map(start).collect()
+}
+
+/// Starts the clients of [`UNCLEAN_TOPIC`]. It has two replicas, so that the controllers of three
+/// brokers keep their quorum while only one replica runs.
+pub(crate) fn start_unclean(
+    world: &mut impl World,
+    work: &Work,
+    faults: &[Fault],
+    may_tier: bool,
+    rng: &mut Rng,
+) -> Topic {
+    let all = Policy::of(faults);
+    let compacts = all.compacts && rng.one_in(2);
+    let policy = Policy { compacts, elects_uncleanly: true, tiers: may_tier && !compacts, ..all };
+    Topic::start(world, work, UNCLEAN_TOPIC.to_owned(), policy, 2, rng)
 }
 
 /// A log start that moves hides what compaction did before it, so the two often get a topic each.
 fn draw_policies(faults: &[Fault], rng: &mut Rng) -> Vec<Policy> {
     let none = Policy::default();
-    let all = Policy {
-        deletes_records: faults.contains(&Fault::DeleteRecords),
-        expires: faults.contains(&Fault::Retention),
-        compacts: faults.contains(&Fault::Compaction),
-    };
+    let all = Policy::of(faults);
     let apart = [Policy { compacts: false, ..all }, Policy { compacts: all.compacts, ..none }];
     let policies = if rng.one_in(2) { &[all][..] } else { &apart };
     policies.iter().copied().filter(|policy| *policy != none).collect()
@@ -86,10 +97,31 @@ fn draw_settings(policy: Policy, rng: &mut Rng) -> Vec<(&'static str, String)> {
         let name = if rng.one_in(2) { "retention.bytes" } else { "retention.ms" };
         settings.push((name, (1_000 + rng.below(6_000)).to_string()));
     }
+    if policy.elects_uncleanly {
+        settings.push(("unclean.leader.election.enable", "true".to_owned()));
+        settings.push(("min.insync.replicas", "1".to_owned()));
+    }
+    if policy.tiers {
+        settings.push(("remote.storage.enable", "true".to_owned()));
+    }
     settings
 }
 
 impl Topic {
+    fn start(
+        world: &mut impl World,
+        work: &Work,
+        name: String,
+        policy: Policy,
+        replicas: i16,
+        rng: &mut Rng,
+    ) -> Self {
+        let topic = Self { name, history: Rc::new(RefCell::new(History::new(policy))) };
+        topic.create(world, work, replicas, rng);
+        topic.start_clients(world, work, rng);
+        topic
+    }
+
     fn create(&self, world: &mut impl World, work: &Work, replicas: i16, rng: &mut Rng) {
         let settings = draw_settings(self.history.borrow().policy, rng);
         let spec = TopicSpec { replicas, ..TopicSpec::durable(&self.name, 1) };
@@ -133,6 +165,9 @@ impl Role {
             Self::Writer => writer::write(&topic, &work, client, rng).await,
             Self::TransactionalWriter(number) => {
                 writer::write_transactions(&topic, &work, client, rng, number).await;
+            }
+            Self::Reader(_) if topic.history.borrow().policy.elects_uncleanly => {
+                unclean::read(&topic, &work, client, rng).await;
             }
             Self::Reader(isolation) => reader::read(&topic, &work, client, rng, isolation).await,
             Self::Deleter => writer::delete_records(&topic, &work, client, rng).await,

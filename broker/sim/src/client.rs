@@ -26,7 +26,7 @@ use crate::coverage::{self, Event};
 pub use connection::Connection;
 pub(crate) use connection::decode;
 use connection::version;
-pub(crate) use epochs::validate_position;
+pub(crate) use epochs::{Position, epoch_end, validate_position};
 pub use groups::{Joined, Member};
 use leaders::Leaders;
 pub use leaders::{Bootstrap, Elections, Leader};

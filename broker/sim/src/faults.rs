@@ -67,6 +67,8 @@ pub enum Fault {
     DurabilityChange,
     /// A broker runs without one of its two disks, which is then mounted again.
     Unmount,
+    /// The replicas of one topic run in turns, and each is elected without the other's records.
+    UncleanElection,
 }
 
 /// The name on the command line.
@@ -101,7 +103,7 @@ impl Fault {
     fn rarity(self) -> u64 {
         match self {
             Self::Kill | Self::PowerCut | Self::Stop | Self::DeleteRecords | Self::Compaction => 2,
-            Self::Balancing => 4,
+            Self::Balancing | Self::UncleanElection => 4,
             _ => 3,
         }
     }

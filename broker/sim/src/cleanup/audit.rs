@@ -4,19 +4,22 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::history::Table;
-use super::{Topic, reader, tables_are_equal};
+use super::{Topic, reader, tables_are_equal, unclean};
 use crate::client::{Client, Isolation};
 use crate::invariants::Violation;
 use crate::workload::retry_after;
 
 /// How long a leader may take to show all records, and the last transaction to time out.
-const SETTLE_MAX: Duration = Duration::from_secs(60);
+pub(super) const SETTLE_MAX: Duration = Duration::from_secs(60);
 
 /// Compares what the leader serves with the history, and with the audit before.
 ///
 /// # Panics
 /// When an invariant does not hold.
 pub(crate) async fn audit(topic: &Topic, client: &mut Client) {
+    if topic.history.borrow().policy.elects_uncleanly {
+        return unclean::audit(topic, client).await;
+    }
     scan(topic, client, Isolation::ReadUncommitted).await;
     let mut table = read_table(topic, client).await;
     // A scan can read a value just before compaction removes it and its tombstone.

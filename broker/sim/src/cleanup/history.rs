@@ -7,6 +7,8 @@ use bytes::Bytes;
 use ringlane_batch::{BatchBuilder, BatchFields, Codec, Header, Record, TimestampMs};
 use ringlane_reactor::Rng;
 
+use super::unclean::Served;
+use crate::faults::Fault;
 use crate::invariants::{Violation, violated};
 
 /// What may remove records.
@@ -15,9 +17,22 @@ pub(super) struct Policy {
     pub(super) deletes_records: bool,
     pub(super) expires: bool,
     pub(super) compacts: bool,
+    pub(super) elects_uncleanly: bool,
+    /// Old segments move to the object store.
+    pub(super) tiers: bool,
 }
 
 impl Policy {
+    /// Returns the policy with all the operations among `faults`.
+    pub(super) fn of(faults: &[Fault]) -> Self {
+        Self {
+            deletes_records: faults.contains(&Fault::DeleteRecords),
+            expires: faults.contains(&Fault::Retention),
+            compacts: faults.contains(&Fault::Compaction),
+            ..Self::default()
+        }
+    }
+
     pub(super) fn moves_log_start(self) -> bool {
         self.deletes_records || self.expires
     }
@@ -61,6 +76,8 @@ pub(super) struct History {
     pub(super) deleted: BTreeMap<i32, i64>,
     /// The log start and the table that the last audit found.
     pub(super) audited: Option<(i64, Table)>,
+    /// The same with unclean elections, for each isolation level.
+    pub(super) served: Vec<Served>,
 }
 
 impl History {
@@ -115,6 +132,12 @@ impl History {
 
     /// Records that a client has seen record `number` at `offset`.
     pub(super) fn locate(&mut self, number: usize, offset: i64) -> Result<(), Violation> {
+        if self.policy.elects_uncleanly {
+            // The records after it were lost.
+            self.log.split_off(&offset);
+            self.log.insert(offset, number);
+            return Ok(());
+        }
         if let Some(other) = self.log.insert(offset, number).filter(|other| *other != number) {
             return Err(violated!("offset {offset} had record {other}, and now has {number}"));
         }

@@ -13,8 +13,22 @@ pub(super) fn check(
     start: i64,
     records: &BTreeMap<i64, usize>,
 ) -> Result<Table, Violation> {
+    let table = latest_values(history, records.range(start..));
+    for sent in history.records.iter().filter(|sent| sent.state == State::Committed) {
+        if let Some(stale) = table.get(&sent.key).filter(|offset| Some(**offset) < sent.offset) {
+            return Err(violated!("the value at {stale} has outlived {sent:?}"));
+        }
+    }
+    Ok(table)
+}
+
+/// Returns the table that a consumer builds from `records`, which are offsets with their numbers.
+pub(super) fn latest_values<'a>(
+    history: &History,
+    records: impl Iterator<Item = (&'a i64, &'a usize)>,
+) -> Table {
     let mut table = Table::new();
-    for (&offset, &number) in records.range(start..) {
+    for (&offset, &number) in records {
         let sent = &history.records[number];
         if sent.is_tombstone {
             table.remove(&sent.key);
@@ -22,12 +36,7 @@ pub(super) fn check(
             table.insert(sent.key, offset);
         }
     }
-    for sent in history.records.iter().filter(|sent| sent.state == State::Committed) {
-        if let Some(stale) = table.get(&sent.key).filter(|offset| Some(**offset) < sent.offset) {
-            return Err(violated!("the value at {stale} has outlived {sent:?}"));
-        }
-    }
-    Ok(table)
+    table
 }
 
 /// Compares the tables of two audits from the later of their log starts on.

@@ -6,17 +6,17 @@ use ringlane_wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 
-use super::{Client, Failure, check, decode};
+use super::{Client, Failure, Leader, check, decode};
 use crate::coverage::{self, Event};
 
 /// Where the last fetch of a partition ended.
 #[derive(Clone, Copy)]
-pub(super) struct Position {
-    pub(super) offset: i64,
+pub(crate) struct Position {
+    pub(crate) offset: i64,
     /// The leader epoch of the last batch.
-    pub(super) batch_epoch: i32,
+    pub(crate) batch_epoch: i32,
     /// The epoch of the leader that served or validated the position.
-    pub(super) leader_epoch: i32,
+    pub(crate) leader_epoch: i32,
 }
 
 /// Validates `offset` if the last fetch ended there and the leader has changed since.
@@ -34,24 +34,41 @@ pub(crate) async fn validate_position(
     let key = (topic.to_owned(), partition);
     let is_due = |last: &Position| last.offset == offset && last.leader_epoch < leader.epoch;
     let Some(last) = client.positions.get(&key).copied().filter(is_due) else { return Ok(()) };
+    let (_, end_offset) = epoch_end(client, (topic, partition), leader, last.batch_epoch).await?;
+    assert!(
+        end_offset >= offset,
+        "no_false_truncation: {key:?}: read up to {offset} in epoch {}, but {leader:?} ends it \
+         at {end_offset}",
+        last.batch_epoch
+    );
+    coverage::count(Event::PositionValidated);
+    client.positions.insert(key, Position { leader_epoch: leader.epoch, ..last });
+    Ok(())
+}
+
+/// Returns the leader's newest epoch that is not after `epoch`, and the offset where it ends.
+pub(crate) async fn epoch_end(
+    client: &mut Client,
+    (topic, partition): (&str, i32),
+    leader: Leader,
+    epoch: i32,
+) -> Result<(i32, i64), Failure> {
     let partitions = vec![OffsetForLeaderPartition {
         partition,
         current_leader_epoch: leader.epoch,
-        leader_epoch: last.batch_epoch,
+        leader_epoch: epoch,
     }];
     let topics = vec![OffsetForLeaderTopic { topic, partitions }];
     let request = OffsetForLeaderEpochRequest { replica_id: -1, topics };
     let frame = client.ask_at(leader.address, &request).await?;
     let end = &decode::<OffsetForLeaderEpochRequest<'_>>(&frame).topics[0].partitions[0];
     check(end.error_code)?;
-    assert!(
-        end.end_offset >= offset,
-        "no_false_truncation: {key:?}: read up to {offset} in epoch {}, but {leader:?} ends it \
-         at {}",
-        last.batch_epoch,
-        end.end_offset
-    );
-    coverage::count(Event::PositionValidated);
-    client.positions.insert(key, Position { leader_epoch: leader.epoch, ..last });
-    Ok(())
+    Ok((end.leader_epoch, end.end_offset))
+}
+
+impl Client {
+    /// Returns where the last fetch with batches ended.
+    pub(crate) fn position(&self, topic: &str, partition: i32) -> Option<Position> {
+        self.positions.get(&(topic.to_owned(), partition)).copied()
+    }
 }

@@ -167,7 +167,11 @@ impl Clients {
         let shop = Shop::open(brokers, &work, replicas_max, rng.next_u64());
         let replicas = if can_miss_one || rng.one_in(2) { 3 } else { 2 };
         let mut own = Rng::new(rng.next_u64());
-        let cleaned = cleanup::start(brokers, &work, faults, replicas_max.min(replicas), &mut own);
+        let replicas = replicas_max.min(replicas);
+        let mut cleaned = cleanup::start(brokers, &work, faults, replicas, &mut own);
+        if faults.contains(&Fault::UncleanElection) && replicas_max > 1 {
+            cleaned.push(cleanup::start_unclean(brokers, &work, faults, habits.tiers, &mut own));
+        }
         start_operators(brokers, &work, faults, can_miss_one, rng);
         super::streams::start(brokers, &work, replicas_max);
         super::mixed_group::start(brokers, &work, replicas_max);
@@ -184,7 +188,7 @@ impl Clients {
             tiered::start(brokers, &work);
         }
         let logins = Logins::start(brokers, &work);
-        let queues = Queues::start(brokers, &work, replicas_max.min(replicas));
+        let queues = Queues::start(brokers, &work, replicas);
         let schemas = Schemas::start(brokers, &work);
         Self { work, shop, cleaned, guarded, logins, queues, schemas }
     }

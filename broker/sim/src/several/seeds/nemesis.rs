@@ -9,6 +9,8 @@ use std::time::Duration;
 use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, NetworkFaults, Options};
 
+use crate::cleanup::UNCLEAN_TOPIC;
+use crate::client::PartitionDescription;
 use crate::cluster::START_MAX;
 use crate::coverage;
 use crate::faults::Fault;
@@ -25,6 +27,10 @@ const CRASH_OPERATIONS_MAX: u64 = 250;
 const CRASH_WAIT_MAX: Duration = Duration::from_millis(1_500);
 /// How long a broker that has failed may take to exit.
 const EXIT_MAX: Duration = Duration::from_secs(2);
+/// A cluster with faults may not respond at all.
+const METADATA_WAIT_MAX: Duration = Duration::from_secs(2);
+/// A broker starts, and the controller waits 3 s for the other replicas.
+const UNCLEAN_ELECTION_DELAY: Duration = Duration::from_secs(4);
 /// systemd waits that long (`TimeoutStopSec`).
 const STOP_PATIENCE: Duration = Duration::from_secs(90);
 
@@ -107,6 +113,7 @@ impl Nemesis {
             Fault::Silence => return self.silence(node),
             Fault::VoterChange => return self.change_voter(node),
             Fault::Damage => return self.damage(node),
+            Fault::UncleanElection => return self.elect_uncleanly(),
             Fault::Restore => self.restore(node),
             Fault::ForeignDirectory => self.boot_on_foreign_directory(node),
             Fault::LostDisk => self.lose_disk(node),
@@ -145,6 +152,28 @@ impl Nemesis {
         tracing::info!(node, votes, ?changed, "voter change");
         if changed.is_ok_and(|has_changed| has_changed) {
             coverage::count(Fault::VoterChange);
+        }
+    }
+
+    /// Lets two replicas of the topic with unclean elections lead in turns, each while the other is
+    /// down. Its consumers count the fault when they detect a truncation.
+    fn elect_uncleanly(&mut self) {
+        let partitions = self.brokers.client(async |mut client| {
+            let reactor = client.reactor().clone();
+            reactor.timeout(METADATA_WAIT_MAX, client.partitions()).await.ok()?.ok()
+        });
+        let found = partitions.into_iter().flatten().find(|one| one.topic == UNCLEAN_TOPIC);
+        let Some(PartitionDescription { leader: Some(mut leader), replicas, .. }) = found else {
+            return;
+        };
+        let Some(mut follower) = replicas.into_iter().find(|node| *node != leader) else { return };
+        self.end_process(follower);
+        for _ in 0..=self.rng.below(3) {
+            self.pause();
+            self.end_process(leader);
+            self.boot(follower);
+            self.brokers.simulation.run_for(UNCLEAN_ELECTION_DELAY);
+            std::mem::swap(&mut leader, &mut follower);
         }
     }
 

@@ -63,8 +63,9 @@ pub(crate) fn start_unclean(
     may_tier: bool,
     rng: &mut Rng,
 ) -> Topic {
-    let all = Policy::of(faults);
-    let compacts = all.compacts && rng.one_in(2);
+    // Deletions hide divergent records, so half of these topics remove nothing.
+    let all = if rng.one_in(2) { Policy::of(faults) } else { Policy::default() };
+    let compacts = all.compacts && !rng.one_in(3);
     let policy = Policy { compacts, elects_uncleanly: true, tiers: may_tier && !compacts, ..all };
     Topic::start(world, work, UNCLEAN_TOPIC.to_owned(), policy, 2, rng)
 }
@@ -120,6 +121,12 @@ impl Topic {
         topic.create(world, work, replicas, rng);
         topic.start_clients(world, work, rng);
         topic
+    }
+
+    /// Returns the topic's name if its replicas must be equal byte for byte in the end.
+    pub(crate) fn name_if_nothing_is_removed(&self) -> Option<&str> {
+        let policy = self.history.borrow().policy;
+        (!policy.moves_log_start() && !policy.compacts && !policy.tiers).then_some(&self.name)
     }
 
     fn create(&self, world: &mut impl World, work: &Work, replicas: i16, rng: &mut Rng) {

@@ -9,6 +9,7 @@ use ringlane_wire::ErrorCode;
 
 use super::audit::SETTLE_MAX;
 use super::history::{History, Table};
+use super::writer::write_batch;
 use super::{Topic, tables_are_equal};
 use crate::client::{Client, Failure, Fetched, Isolation, Position, epoch_end};
 use crate::coverage;
@@ -49,6 +50,7 @@ impl Consumed {
         if let Some(end) = self.end.filter(|end| end.leader_epoch != leader.epoch) {
             let (epoch, offset) = epoch_end(client, (name, 0), leader, end.batch_epoch).await?;
             self.end = Some(Position { leader_epoch: leader.epoch, ..end });
+            // Kafka's consumer compares only the offsets, which misses some divergent logs.
             if epoch != end.batch_epoch || offset < end.offset {
                 tracing::info!(name, ?leader, end.offset, epoch, offset, "truncation detected");
                 coverage::count(Fault::UncleanElection);
@@ -105,6 +107,12 @@ pub(super) struct Served {
 
 /// Compares what the leader serves with the audit before.
 pub(super) async fn audit(topic: &Topic, client: &mut Client) {
+    if topic.history.borrow().served.is_empty() {
+        // The unclean elections are over, so this batch must stay.
+        while let Err(failure) = write_batch(topic, client, &mut Rng::new(0)).await {
+            retry_after(client, &failure, "producing").await;
+        }
+    }
     // Each replica removes aborted records at its own time.
     let levels = if topic.history.borrow().policy.compacts {
         &[Isolation::ReadCommitted][..]
@@ -161,7 +169,10 @@ async fn scan(topic: &Topic, client: &mut Client, isolation: Isolation) -> Serve
                     Isolation::ReadUncommitted => fetched.high_watermark,
                 };
                 if fetched.next_offset >= end {
-                    let table = table_of(&topic.history.borrow(), &all);
+                    let history = topic.history.borrow();
+                    check_losses(&history, &fetched, &all)
+                        .unwrap_or_else(|violation| panic!("{violation} ({})", topic.name));
+                    let table = table_of(&history, &all);
                     return Served { table: (fetched.log_start_offset, table), end };
                 }
                 if std::mem::replace(&mut offset, fetched.next_offset) == offset {
@@ -171,6 +182,23 @@ async fn scan(topic: &Topic, client: &mut Client, isolation: Isolation) -> Serve
             Err(failure) => retry_after(client, &failure, "auditing").await,
         }
     }
+}
+
+/// Checks that a whole scan, which ended with `last`, lacks neither the last acknowledged record nor
+/// the start of the log without a reason.
+fn check_losses(history: &History, last: &Fetched, records: &Records) -> Result<(), Violation> {
+    let start = last.log_start_offset;
+    if !history.policy.expires && start > history.delete_requested {
+        return Err(violated!("the log starts at {start}, which nobody has asked for"));
+    }
+    let (offset, number) = history.log.last_key_value().expect("the audit has written a batch");
+    let is_due = (start..last.next_offset).contains(offset)
+        && *offset < last.last_stable_offset
+        && !history.records[*number].is_tombstone;
+    if last.high_watermark <= *offset || is_due && records.get(offset) != Some(number) {
+        return Err(violated!("the record at {offset} was lost after the last unclean election"));
+    }
+    Ok(())
 }
 
 /// Without compaction every record counts, so its number stands for its key.

@@ -40,7 +40,11 @@ pub(super) async fn write(topic: &Topic, work: &Work, mut client: Client, mut rn
     }
 }
 
-async fn write_batch(topic: &Topic, client: &mut Client, rng: &mut Rng) -> Result<(), Failure> {
+pub(super) async fn write_batch(
+    topic: &Topic,
+    client: &mut Client,
+    rng: &mut Rng,
+) -> Result<(), Failure> {
     // A record with an unknown result excuses the loss of its key, so draw none in vain.
     let leader = client.leader(&topic.name, 0).await?;
     client.connection_to(leader.address).await?;

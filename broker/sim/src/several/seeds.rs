@@ -359,7 +359,9 @@ impl Run {
         let images: Vec<_> = brokers.nodes().map(|node| brokers.image(node)).collect();
         // Each replica compacts and removes segments by itself.
         let is_cleaned = |name: &str| name.starts_with('_') || name.starts_with(cleanup::PREFIX);
-        partitions.retain(|partition| !is_cleaned(&partition.topic));
+        let whole =
+            self.clients.cleaned.iter().find_map(cleanup::Topic::name_if_nothing_is_removed);
+        partitions.retain(|one| !is_cleaned(&one.topic) || whole == Some(&one.topic));
         partitions.retain(|partition| !self.clients.work.may_tier(&partition.topic));
         let ledger = self.clients.work.oracle.facts();
         let checked = replicas_are_equal::check(&partitions, &replicas)

@@ -465,14 +465,14 @@ impl LogDirectories {
     /// each that is online.
     ///
     /// # Errors
-    /// When one could not be marked, or has logs that were not closed in order.
+    /// When one could not be marked, has logs that were not closed in order, or all have failed.
     pub(crate) async fn close(
         mut self,
         shard: &Shard,
         in_order: &BTreeMap<usize, bool>,
     ) -> Result<(), StartError> {
         self.leave_failed(shard);
-        let mut outcome = Ok(());
+        let mut outcome = self.check(shard);
         for open in self.open {
             if !in_order.get(&open.index).copied().unwrap_or(false) {
                 let sentence = "some logs could not be closed in order: the next start checks them";

@@ -44,6 +44,20 @@ fn a_sync_error_ends_a_broker_of_one_directory() {
     }
 }
 
+/// The journal may then be the only copy of acknowledged records, which an operator must know.
+#[test]
+fn a_sync_error_during_the_shutdown_is_reported() {
+    for seed in SEEDS {
+        let mut cluster = Cluster::serving(seed);
+        create(&mut cluster, "orders");
+        put(&mut cluster, "orders", "one").expect("a good disk");
+        let broken = DiskFaults { sync_error_one_in: 1, ..DiskFaults::default() };
+        cluster.simulation.set_disk_faults(cluster.broker, broken);
+        cluster.stop();
+        assert!(cluster.exit().expect("it has stopped").is_err(), "seed {seed}");
+    }
+}
+
 /// Of a segment, whose log goes offline, or of the journal, as it comes.
 #[test]
 fn a_write_error_takes_the_log_offline() {

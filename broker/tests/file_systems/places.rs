@@ -73,6 +73,17 @@ fn a_kernel_without_the_calls_of_the_last_years() {
 }
 
 #[test]
+fn a_container_without_syncfs() {
+    Place { way: "exec $R syncfs", said: "syncfs is refused" }.serves(&[]);
+}
+
+#[test]
+fn a_kernel_whose_syncfs_reports_no_errors() {
+    let way = "echo 5.4.0 >$D/release; mount --bind $D/release /proc/sys/kernel/osrelease; exec";
+    Place { way, said: "syncfs reports no errors" }.serves(&[]);
+}
+
+#[test]
 fn little_memory_to_lock() {
     if Driver::of_this_host() == Driver::Epoll {
         let _ = writeln!(std::io::stderr(), "not tested: only io_uring locks memory");

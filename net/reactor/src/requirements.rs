@@ -35,9 +35,14 @@ pub const OLD_KERNEL_REMEDY: &str = "boot Linux 6.1 or newer";
 
 /// Whether a kernel's release (uname(2)) is below [`KERNEL_MIN`]; one that cannot be read is not.
 pub fn is_too_old(release: &str) -> bool {
+    is_older_than(release, KERNEL_MIN)
+}
+
+/// Whether a kernel's release is below `version`; one that cannot be read is not.
+pub(crate) fn is_older_than(release: &str, version: (u32, u32)) -> bool {
     let mut numbers = release.split(|c: char| !c.is_ascii_digit()).map(str::parse::<u32>);
     match (numbers.next(), numbers.next()) {
-        (Some(Ok(major)), Some(Ok(minor))) => (major, minor) < KERNEL_MIN,
+        (Some(Ok(major)), Some(Ok(minor))) => (major, minor) < version,
         _ => false,
     }
 }

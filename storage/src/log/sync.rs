@@ -224,8 +224,9 @@ fn sync_failed(log: &Log, manager: &LogManager, sync: &Sync, error: &io::Error) 
     let is_moving = is_of_path && log.0.is_changing_directory.get();
     if is_not_begun(error) || is_moving {
         spawn_later(log, DESCRIPTORS_INTERVAL, register_if_wanted);
-    } else if !is_of_path && manager.0.write_once.is_announced() {
-        // The dropped pages may hold batches that the journal proves. No round may free those.
+    } else if !is_of_path {
+        // The dropped pages may hold batches that the journal proves, and a round that syncs each
+        // file would not get this error again. No round may cover those pages.
         manager.take_offline(&format!("cannot sync {}: {error}", log.directory().display()));
     } else if !sync.is_stale(&log.0.state.borrow()) {
         // Only a deletion, a truncation or a move explains a missing file.

@@ -123,6 +123,25 @@ fn restart_after_failed_sync(seed: u64, durable: [bool; 2]) {
     assert!(file.expect("it exists") == recovered, "seed {seed}");
 }
 
+/// Without `syncfs`, the kernel reports the error only once.
+#[test]
+fn no_checkpoint_follows_a_failed_sync_of_one_log() {
+    let (mut simulation, host) = world(Options::seed(3));
+    let config = LogConfig { durable: false, flush_messages: 1, ..small() };
+    let (manager, log) = simulation.block_on(host, |reactor| async move {
+        create(&reactor, config.clone()).await.close().await.expect("a good disk");
+        open_with_manager(&reactor, config).await
+    });
+    simulation.set_disk_faults(host, DiskFaults { sync_error_one_in: 1, ..DiskFaults::default() });
+    simulation.block_on(host, |_| async move {
+        append(&log, batch(1)).await;
+        while log.is_offline().is_none() {
+            log.durable_changed().await;
+        }
+        assert!(manager.is_offline().is_some());
+    });
+}
+
 #[test]
 fn a_failed_write_takes_the_log_offline() {
     let (mut simulation, host) = world(Options::seed(3));

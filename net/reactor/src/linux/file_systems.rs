@@ -1,13 +1,15 @@
-//! syncfs(2), and the descriptors that it is asked on; where it is refused, a sync of each file.
+//! syncfs(2), the descriptors that it is called on, and when each file must be synced instead.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock, Once};
 
+use super::each_file;
 use super::file::{is_any, uninterrupted};
+use crate::requirements::is_older_than;
 
 /// A descriptor for each directory whose file system was synced, kept because syncfs(2) tells a descriptor of the
 /// write-back errors since it was opened or was told last. One for each log directory.
@@ -26,11 +28,17 @@ impl FileSystems {
         known.entry(path.to_path_buf()).or_insert(directory).clone()
     }
 
-    /// Syncs the whole file system of the `descriptor` of `path`, or, where nobody may, all that is below `path`. Waits for the device.
+    /// Syncs the file system of the `descriptor` of `path`, or at least all that is below `path`.
+    /// Waits for the device.
     pub(crate) fn sync(descriptor: &OwnedFd, path: &Path) -> io::Result<()> {
         // SAFETY: syncfs(2) has no memory to violate.
         match uninterrupted(|| unsafe { libc::syncfs(descriptor.as_raw_fd()) as isize }) {
-            Err(error) if is_any(&error, REFUSED) => sync_each(directory(path)),
+            Err(error) if is_any(&error, REFUSED) => {
+                sync_each_file(path, "syncfs is refused", "allow it in the seccomp profile")
+            }
+            Ok(_) if *HIDES_ERRORS => {
+                sync_each_file(path, "syncfs reports no errors", "boot Linux 5.8 or newer")
+            }
             synced => synced.map(drop),
         }
     }
@@ -39,26 +47,21 @@ impl FileSystems {
 /// What a seccomp profile, or a kernel that is none, answers to a call that it does not know.
 const REFUSED: &[i32] = &[libc::ENOSYS, libc::EPERM, libc::EOPNOTSUPP];
 
-/// Syncs every file and directory from `path` downwards, each directory after what is in it.
-fn sync_each(path: &Path) -> io::Result<()> {
-    let is_gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
-    for entry in std::fs::read_dir(path)? {
-        let entry = entry?;
-        let kind = entry.file_type()?;
-        let synced = match kind.is_dir() {
-            true => sync_each(&entry.path()),
-            false if kind.is_file() => {
-                std::fs::File::open(entry.path()).and_then(|file| file.sync_all())
-            }
-            false => Ok(()),
-        };
-        match synced {
-            // Removed since it was listed.
-            Err(error) if is_gone(&error) => {}
-            synced => synced?,
-        }
-    }
-    std::fs::File::open(path)?.sync_all()
+/// Whether the kernel's syncfs(2) returns success after a failed writeback.
+static HIDES_ERRORS: LazyLock<bool> = LazyLock::new(|| {
+    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    is_older_than(&release, (5, 8))
+});
+
+fn sync_each_file(path: &Path, cause: &str, remedy: &str) -> io::Result<()> {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        tracing::warn!(
+            "{cause}, so checkpoints sync each file. That is slower, and can miss a disk error. \
+             To avoid it, {remedy}"
+        );
+    });
+    each_file::sync(directory(path))
 }
 
 /// The parent of a plain name is the current directory.

@@ -1,6 +1,7 @@
 //! What both real drivers ask of the kernel themselves: system calls that do not wait, on files and sockets, and the state
 //! that belongs to the process.
 
+mod each_file;
 mod file;
 mod file_systems;
 mod give_way;

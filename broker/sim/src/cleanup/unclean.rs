@@ -184,8 +184,8 @@ async fn scan(topic: &Topic, client: &mut Client, isolation: Isolation) -> Serve
     }
 }
 
-/// Checks that a whole scan, which ended with `last`, lacks neither the last acknowledged record nor
-/// the start of the log without a reason.
+/// Checks that a whole scan, which ended with `last`, has the last acknowledged record, and that
+/// only deletions have moved the log start.
 fn check_losses(history: &History, last: &Fetched, records: &Records) -> Result<(), Violation> {
     let start = last.log_start_offset;
     if !history.policy.expires && start > history.delete_requested {

@@ -65,10 +65,3 @@ pub(crate) async fn epoch_end(
     check(end.error_code)?;
     Ok((end.leader_epoch, end.end_offset))
 }
-
-impl Client {
-    /// Returns where the last fetch with batches ended.
-    pub(crate) fn position(&self, topic: &str, partition: i32) -> Option<Position> {
-        self.positions.get(&(topic.to_owned(), partition)).copied()
-    }
-}

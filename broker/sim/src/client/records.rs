@@ -278,6 +278,11 @@ impl Client {
         })
     }
 
+    /// Returns where the last fetch with batches ended.
+    pub(crate) fn position(&self, topic: &str, partition: i32) -> Option<Position> {
+        self.positions.get(&(topic.to_owned(), partition)).copied()
+    }
+
     /// The end of a partition: the offset that the next record gets, as consumers learn it.
     ///
     /// # Errors

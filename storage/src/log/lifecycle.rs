@@ -10,7 +10,7 @@ use ringlane_reactor::{Notify, OpenOptions, Queue};
 
 use super::state::{Loaded, LogState};
 use super::{Log, LogShared};
-use crate::checkpoint::log_part::mark_dirty;
+use crate::checkpoint::log_part::{checkpoint_log, mark_dirty};
 use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::fifo_mutex::FifoMutex;
@@ -89,6 +89,11 @@ impl Log {
         let as_recorded = matches!(&found.basis, Basis::Record(found) if **found == record);
         if !as_recorded || report.truncated_bytes > 0 {
             mark_dirty(&log);
+        }
+        if manager.0.journal.get().is_some() {
+            // The startup has dropped the log's record and its journal entries. Without a new
+            // record, a replay would take the next entries for those after a gap.
+            checkpoint_log(&log).await?;
         }
         Ok((log, report))
     }

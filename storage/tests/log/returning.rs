@@ -284,3 +284,26 @@ fn only_a_log_that_vanished_has_unplaced_entries() {
         assert_eq!(unplaced, usize::from(!is_deleted), "seed {seed}");
     }
 }
+
+/// The startup drops the record of a log that no shard opens.
+#[test]
+fn a_log_that_is_opened_after_the_startup_survives_a_crash() {
+    let (mut simulation, host) = world(Options::seed(1));
+    simulation.block_on(host, |reactor| async move {
+        let log = create(&reactor, small()).await;
+        append(&log, batch(1)).await;
+        log.close().await.expect("a good disk");
+    });
+    simulation.crash(host, CrashKind::Process);
+    simulation.block_on(host, |reactor| async move {
+        let manager = manager(&reactor).await;
+        begin(&manager).await;
+        let (log, _) = Log::open(&manager, &dir(), KEY, small()).await.expect("a good disk");
+        append(&log, batch(2)).await;
+        durable(&log).await;
+    });
+    simulation.crash(host, CrashKind::Power);
+    simulation.block_on(host, |reactor| async move {
+        assert_eq!(open(&reactor, small()).await.log_end().0, 2);
+    });
+}

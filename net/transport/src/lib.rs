@@ -17,6 +17,7 @@ mod login;
 mod principal_rules;
 mod protocol;
 mod provider;
+pub mod proxy;
 mod stores;
 mod stream;
 pub mod tcp;

@@ -15,6 +15,18 @@ const MAX_STEPS: usize = 2_000_000;
 /// The steps that writing a reason counts for.
 const REASON_STEPS: usize = 8;
 
+/// Confluent's `compatibilityPolicy`. It affects only JSON Schema.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Policy {
+    /// The reader must accept the properties that the writer's content model allows.
+    #[default]
+    Strict,
+    /// Assumes that writers use only the properties that they list, so optional ones may come and
+    /// go in any content model.
+    Lenient,
+}
+
 /// One reason why a reader cannot read a writer's data. `Display` gives an entry of `messages`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -45,10 +45,18 @@ pub(crate) fn has_exact_numbers(text: &str) -> bool {
         let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
         mantissa.replace(['-', '.'], "").trim_matches('0').to_owned()
     };
-    let bare: String = characters(text).filter(|it| !it.1).map(|it| it.0).collect();
-    let tokens = bare.split(|c: char| !c.is_ascii_alphanumeric() && !"+-.".contains(c));
-    tokens.filter(|token| token.contains(|c: char| c.is_ascii_digit())).all(|token| {
+    numbers(text).all(|token| {
         token.parse::<Number>().is_ok_and(|parsed| digits(&parsed.to_string()) == digits(token))
+    })
+}
+
+/// The text of each number.
+pub(crate) fn numbers(text: &str) -> impl Iterator<Item = &str> {
+    let mut bare = text.char_indices().zip(characters(text)).filter(|it| !it.1.1).map(|it| it.0);
+    std::iter::from_fn(move || {
+        let (start, _) = bare.find(|(_, c)| c.is_ascii_digit() || *c == '-')?;
+        let end = bare.find(|(_, c)| !c.is_ascii_digit() && !"+-.eE".contains(*c));
+        Some(&text[start..end.map_or(text.len(), |(end, _)| end)])
     })
 }
 

@@ -9,6 +9,7 @@
 
 mod avro;
 mod comparison;
+mod datum;
 mod error;
 pub mod framing;
 mod json;
@@ -19,11 +20,11 @@ mod reference;
 mod schema;
 mod varint;
 
-pub use comparison::Incompatibility;
+pub use comparison::{Incompatibility, Policy};
 pub use error::SchemaError;
 pub use limits::{MAX_PAYLOAD_BYTES, MAX_REFERENCES, MAX_SCHEMA_BYTES};
 pub use reference::Reference;
-pub use schema::{Schema, SchemaType, check_compatibility};
+pub use schema::{Schema, SchemaType, check_compatibility, check_compatibility_with};
 
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::str::FromStr;
 
 use crate::avro::Avro;
-use crate::comparison::Incompatibility;
+use crate::comparison::{Incompatibility, Policy};
 use crate::error::{Result, SchemaError, invalid};
 use crate::json::JsonSchema;
 use crate::limits::{self, MAX_REFERENCES, MAX_SCHEMA_BYTES, MAX_TOTAL_BYTES};
@@ -178,10 +178,19 @@ impl Schema {
 /// Why `reader` cannot read what was written with `writer`; empty if it can. BACKWARD checks
 /// `(new, old)`, FORWARD `(old, new)`. Schemas of different types are incompatible.
 pub fn check_compatibility(reader: &Schema, writer: &Schema) -> Vec<Incompatibility> {
+    check_compatibility_with(reader, writer, Policy::Strict)
+}
+
+/// Like [`check_compatibility`], under `policy`.
+pub fn check_compatibility_with(
+    reader: &Schema,
+    writer: &Schema,
+    policy: Policy,
+) -> Vec<Incompatibility> {
     match (&reader.compiled, &writer.compiled) {
         (Compiled::Avro(reader), Compiled::Avro(writer)) => reader.check_reads(writer),
         (Compiled::Protobuf(reader), Compiled::Protobuf(writer)) => reader.check_reads(writer),
-        (Compiled::Json(reader), Compiled::Json(writer)) => reader.check_reads(writer),
+        (Compiled::Json(reader), Compiled::Json(writer)) => reader.check_reads(writer, policy),
         _ => vec![Incompatibility {
             kind: "SCHEMA_TYPE_CHANGED",
             path: "/".into(),

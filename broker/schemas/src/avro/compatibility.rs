@@ -1,6 +1,7 @@
 //! Avro's rules of schema resolution, as a check. Logical types play no part, as in Java.
 
-use super::model::{Enum, Model, Node, NodeId, Record, Type, split_name};
+use super::default::is_usable;
+use super::model::{Enum, Field, Model, Node, NodeId, Record, Type, split_name};
 use crate::comparison::{Compare, Comparison, Incompatibility};
 
 pub(super) fn check(reader: &Model, writer: &Model) -> Vec<Incompatibility> {
@@ -94,20 +95,32 @@ impl Check<'_> {
             if !self.spend(1 + field.attributes.aliases.len()) {
                 return;
             }
-            let mut names = std::iter::once(&field.name).chain(&field.attributes.aliases);
-            let written = names.find_map(|name| writer.positions.get(name));
-            self.at(index, |check| match written {
-                Some(&at) => check.at("type", |check| check.types(field.ty, writer.fields[at].ty)),
-                None if field.default.is_some() => {}
-                None => check.report(
-                    "READER_FIELD_MISSING_DEFAULT_VALUE",
+            let names = std::iter::once(&field.name).chain(&field.attributes.aliases);
+            let mut written = names.filter_map(|name| writer.positions.get(name));
+            self.at(index, |check| match written.next() {
+                Some(first) if written.any(|other| other != first) => check.report(
+                    "AMBIGUOUS_ALIAS",
                     format_args!(
-                        "the reader's field {} has no default value, and the writer lacks it",
+                        "the reader's field {} and its aliases name several fields of the writer",
                         field.name
                     ),
                 ),
+                Some(&at) => check.at("type", |check| check.types(field.ty, writer.fields[at].ty)),
+                None => check.default(field),
             });
         }
+    }
+
+    /// The writer lacks `field`.
+    fn default(&mut self, field: &Field) {
+        let fault = match &field.default {
+            Some(_) if is_usable(self.reader, field, self.comparison.budget()) => return,
+            Some(value) => format!("the default {value}, which is not of its type"),
+            None => "no default value".into(),
+        };
+        let name = &field.name;
+        let cause = format_args!("the reader's field {name} has {fault}, and the writer lacks it");
+        self.report("READER_FIELD_MISSING_DEFAULT_VALUE", cause);
     }
 
     fn symbols(&mut self, reader: &Enum, writer: &Enum) {

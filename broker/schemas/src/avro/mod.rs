@@ -6,6 +6,7 @@
 
 mod compatibility;
 mod decode;
+mod default;
 mod encode;
 mod model;
 mod print;

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use boon::Draft;
 use serde_json::{Map, Value};
 
 /// An index into [`Graph::nodes`]. The root is 0.
@@ -14,26 +13,31 @@ pub(super) const ROOT_URL: &str = "registry:/-";
 #[derive(Default)]
 pub(super) struct Graph {
     pub(super) nodes: Vec<Node>,
-    /// The schema, then its references.
-    pub(super) documents: Vec<Value>,
-    /// The index of the document that each URL in a `$ref` stands for.
-    pub(super) urls: BTreeMap<String, usize>,
-    /// The draft of documents without `$schema`, if that is not draft 7.
-    pub(super) implied_draft: Option<Draft>,
-    /// The subschemas that `$dynamicRef` and `$recursiveRef` may turn out to mean.
-    pub(super) dynamic_anchors: Vec<NodeId>,
+    /// The schema's own JSON.
+    pub(super) document: Value,
+    /// What `$dynamicRef` may turn out to mean, by resource and name. `$recursiveAnchor` has the
+    /// empty name.
+    pub(super) dynamic_anchors: BTreeMap<usize, BTreeMap<String, NodeId>>,
     pub(super) refers_to_metaschema: bool,
 }
 
-/// A subschema. Keywords have the names of draft 2020-12, whatever the document's draft.
+/// A subschema, without the keywords that its draft lacks. The others have the names of draft
+/// 2020-12, whatever the document's draft.
 #[derive(Default)]
 pub(super) struct Node {
-    /// The schema `false`.
-    pub(super) is_false: bool,
+    /// The schema `true` or `false`.
+    pub(super) literal: Option<bool>,
+    /// Of draft 2019-09 or later.
+    pub(super) is_modern: bool,
+    /// The number of the document, or of the subschema with an `$id`, that holds it.
+    pub(super) resource: usize,
+    /// The types that it has keywords for, whatever `type` says.
+    pub(super) constrained_types: Vec<&'static str>,
     /// Such as `type`, `minimum` and `pattern`.
     pub(super) scalars: Map<String, Value>,
-    /// `enum` or `const`, each value as JSON.
+    /// `enum` and `const`, each value as canonical JSON.
     pub(super) values: Option<BTreeSet<String>>,
+    pub(super) constant: Option<BTreeSet<String>>,
     pub(super) required: BTreeSet<String>,
     pub(super) dependent_required: BTreeMap<String, BTreeSet<String>>,
     pub(super) has_default: bool,
@@ -43,9 +47,12 @@ pub(super) struct Node {
     pub(super) maps: BTreeMap<&'static str, BTreeMap<String, NodeId>>,
     /// What `$ref` refers to.
     pub(super) target: Option<NodeId>,
-    pub(super) is_dynamic: bool,
-    /// Before draft 2019-09, `$ref` hides the keywords beside it.
-    pub(super) is_only_reference: bool,
+    /// The name in `$dynamicRef`.
+    pub(super) dynamic_name: Option<String>,
+    /// An earlier part of the same `allOf`, `anyOf` or `oneOf` has the same JSON.
+    pub(super) is_repeated: bool,
+    /// It has `"connect.type": "bytes"`.
+    pub(super) is_connect_bytes: bool,
     /// The steps that looking at all the keywords counts for.
     pub(super) weight: usize,
 }
@@ -64,16 +71,22 @@ impl Node {
         self.maps.get(keyword).unwrap_or(&EMPTY)
     }
 
-    pub(super) fn has(&self, keyword: &str) -> bool {
-        self.scalars.contains_key(keyword)
-            || self.single.contains_key(keyword)
-            || self.lists.contains_key(keyword)
-            || self.maps.contains_key(keyword)
+    /// The names in `type`.
+    pub(super) fn types(&self) -> Vec<&str> {
+        match self.scalars.get("type") {
+            Some(Value::Array(names)) => names.iter().filter_map(Value::as_str).collect(),
+            name => name.and_then(Value::as_str).into_iter().collect(),
+        }
+    }
+
+    /// Before draft 2019-09, `$ref` hides the keywords beside it.
+    pub(super) fn is_only_reference(&self) -> bool {
+        self.target.is_some() && !self.is_modern
     }
 
     pub(super) fn weigh(&self) -> usize {
         let dependents = self.dependent_required.iter();
-        let texts = (self.values.iter().flatten().chain(&self.required))
+        let texts = (self.values.iter().chain(&self.constant).flatten().chain(&self.required))
             .chain(dependents.flat_map(|(name, names)| names.iter().chain([name])))
             .chain(self.maps.values().flat_map(BTreeMap::keys))
             .map(String::as_str)

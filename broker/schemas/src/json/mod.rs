@@ -1,9 +1,13 @@
 //! JSON Schema, drafts 4 to 2020-12.
 //!
-//! `boon` checks each subschema against its draft's metaschema, and validates values. Its compiled
-//! form is private, so the compatibility check works on `graph`.
+//! `boon` checks each subschema against its draft's metaschema, and strings against `format`. The
+//! compatibility check and the validation of values work on `graph`: `boon` refuses schemas that
+//! Confluent's registry accepts, computes in binary floating point, and cannot bound its work.
 
+mod alphabet;
+mod assertions;
 mod compatibility;
+mod dialect;
 mod graph;
 mod metaschema;
 mod pattern;
@@ -17,7 +21,8 @@ use graph::Graph;
 use shape::Shapes;
 use validate::Validator;
 
-use crate::comparison::Incompatibility;
+use crate::comparison::{Incompatibility, Policy};
+use crate::datum::Datum;
 use crate::error::{Result, invalid};
 use crate::json_text;
 use crate::limits::Output;
@@ -35,11 +40,11 @@ impl JsonSchema {
     }
 
     pub(crate) fn normalized(&self) -> String {
-        self.graph.documents[0].to_string()
+        self.graph.document.to_string()
     }
 
-    pub(crate) fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
-        compatibility::check(&Shapes::of(&self.graph), &Shapes::of(&writer.graph))
+    pub(crate) fn check_reads(&self, writer: &Self, policy: Policy) -> Vec<Incompatibility> {
+        compatibility::check(&Shapes::of(&self.graph), &Shapes::of(&writer.graph), policy)
     }
 
     fn validator(&self) -> Result<&Validator> {
@@ -52,7 +57,9 @@ impl JsonSchema {
     }
 
     pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {
-        self.validator()?.validate(&self.graph, &json_text::parse(json)?, json.len())?;
+        // The text is written as it is, and readers disagree on which of two equal keys counts.
+        let value = Datum::parse_unique(json)?;
+        self.validator()?.validate(&self.graph, &value, json.len())?;
         json_text::compact(json).map(String::into_bytes)
     }
 

@@ -8,8 +8,10 @@ use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 use url::Url;
 
+use super::dialect;
 use super::graph::{Graph, Node, NodeId, ROOT_URL};
 use super::metaschema::{self, draft_of, is_modern};
+use crate::datum::Datum;
 use crate::error::{Result, SchemaError, invalid};
 use crate::json_text;
 use crate::limits::{MAX_DECLARATION_DEPTH, MAX_TOTAL_BYTES, check_name};
@@ -52,20 +54,27 @@ pub(super) fn resolve(text: &str, references: &[Reference]) -> Result<Graph> {
     for Reference { name, text } in references {
         documents.push(json_text::parse(text).map_err(|error| error.within(name))?);
     }
+    let graph = build(&documents, references, true)
+        .or_else(|error| build(&documents, references, false).map_err(|_| error))?;
+    Ok(Graph { document: documents.swap_remove(0), ..graph })
+}
+
+fn build(documents: &[Value], references: &[Reference], is_thorough: bool) -> Result<Graph> {
     let root = Url::parse(ROOT_URL).map_err(SchemaError::new)?;
-    let mut resolver = Resolver::default();
+    let declared = documents[0].get("$schema").and_then(Value::as_str).and_then(draft_of);
+    let root_draft = declared.filter(|_| is_thorough);
+    let mut resolver = Resolver { is_thorough, root_draft, ..Resolver::default() };
     let names = [ROOT_URL].into_iter().chain(references.iter().map(|r| r.name.as_str()));
-    for (index, (name, value)) in names.zip(&documents).enumerate() {
+    for (name, value) in names.zip(documents) {
         let scope = Scope { base: Rc::new(join(&root, name)?.0), draft: None, depth: 0 };
-        let resource = Resource { value, scope: scope.enter(value)?, document: Some(index) };
+        let resource = Resource { value, scope: scope.enter(value)? };
         resolver.resources.insert(scope.base.to_string(), resource.clone());
         resolver.resources.entry(resource.scope.base.to_string()).or_insert(resource.clone());
         resolver.by_name.insert(name, resource);
         resolver.subschema(value, &scope)?;
     }
     resolver.link()?;
-    let graph = resolver.graph;
-    Ok(Graph { documents, ..graph })
+    Ok(resolver.graph)
 }
 
 /// What a subschema inherits from those around it.
@@ -113,12 +122,17 @@ fn join<'r>(base: &Url, reference: &'r str) -> Result<(Url, &'r str)> {
 struct Resource<'a> {
     value: &'a Value,
     scope: Scope,
-    document: Option<usize>,
 }
 
 #[derive(Default)]
 struct Resolver<'a> {
     graph: Graph,
+    /// Whether to read `additionalItems` without a tuple, and references in the root's draft.
+    /// Stored schemas may be invalid in just those places, and must still compile.
+    is_thorough: bool,
+    /// The draft of references without `$schema`, if that is not draft 7.
+    root_draft: Option<Draft>,
+    resource_numbers: BTreeMap<Rc<Url>, usize>,
     /// Nodes by the address of their JSON, which many pointers may lead to.
     ids: BTreeMap<*const Value, NodeId>,
     resources: BTreeMap<String, Resource<'a>>,
@@ -137,12 +151,15 @@ impl<'a> Resolver<'a> {
         }
         self.graph.nodes.push(Node::default());
         let mut node = match value {
-            Value::Bool(accepts) => Node { is_false: !accepts, ..Node::default() },
+            Value::Bool(accepts) => Node { literal: Some(*accepts), ..Node::default() },
             Value::Object(object) => {
                 let scope = outer.enter(value)?;
-                let mut node = self.assertions(object, scope.draft)?;
+                let draft = scope.draft.or(self.root_draft).unwrap_or(Draft::V7);
+                let mut node = assertions(object, scope.draft)?;
+                node.is_modern = is_modern(draft);
                 self.identify(id, value, &scope, &mut node)?;
-                self.applicators(object, &scope, &mut node)?;
+                self.applicators(object, &scope, draft, &mut node)?;
+                dialect::apply(draft, object, &mut node);
                 node
             }
             _ => return Err(invalid!("a schema must be an object or a boolean")),
@@ -168,7 +185,7 @@ impl<'a> Resolver<'a> {
     ) -> Result<()> {
         let own = id_of(value, at.draft);
         if own.is_some_and(|own| !own.starts_with('#')) {
-            let resource = Resource { value, scope: at.clone(), document: None };
+            let resource = Resource { value, scope: at.clone() };
             self.resources.entry(at.base.to_string()).or_insert(resource);
         }
         let dynamic = string(value, "$dynamicAnchor")?;
@@ -176,48 +193,22 @@ impl<'a> Resolver<'a> {
         for anchor in [fragment, string(value, "$anchor")?, dynamic].into_iter().flatten() {
             self.anchors.insert((Rc::clone(&at.base), anchor), id);
         }
-        if dynamic.is_some() || value.get("$recursiveAnchor").is_some() {
-            self.graph.dynamic_anchors.push(id);
+        let count = self.resource_numbers.len();
+        node.resource = *self.resource_numbers.entry(Rc::clone(&at.base)).or_insert(count);
+        let is_recursive = value.get("$recursiveAnchor").is_some_and(|flag| flag == true);
+        if let Some(name) = dynamic.or(is_recursive.then_some("")) {
+            let anchors = self.graph.dynamic_anchors.entry(node.resource).or_default();
+            anchors.entry(name.into()).or_insert(id);
         }
-        let is_modern = at.draft.is_some_and(is_modern);
         let dynamic = string(value, "$dynamicRef")?.or(string(value, "$recursiveRef")?);
-        let dynamic = dynamic.filter(|_| is_modern);
-        if let Some(reference) = string(value, "$ref")?.or(dynamic) {
+        let dynamic = dynamic.filter(|_| node.is_modern);
+        let fixed = string(value, "$ref")?;
+        if let Some(reference) = fixed.or(dynamic) {
             self.unlinked.push((id, Rc::clone(&at.base), reference));
-            (node.is_dynamic, node.is_only_reference) = (dynamic.is_some(), !is_modern);
+            let name = reference.split_once('#').filter(|_| fixed.is_none());
+            node.dynamic_name = name.map(|(_, name)| name.into());
         }
         string(value, "$schema").map(drop)
-    }
-
-    /// Reads the keywords that hold no subschemas.
-    fn assertions(&mut self, object: &Map<String, Value>, draft: Option<Draft>) -> Result<Node> {
-        let present = SCALARS.iter().filter_map(|keyword| object.get_key_value(*keyword));
-        let mut scalars: Map<_, _> = present.map(|(k, v)| (k.clone(), v.clone())).collect();
-        if !scalars.is_empty()
-            && let Err(error) = metaschema::check(&scalars, draft.unwrap_or(Draft::V7))
-        {
-            // Confluent's registry takes draft 4's boolean `exclusiveMinimum` undeclared too.
-            if draft.is_some() || metaschema::check(&scalars, Draft::V4).is_err() {
-                return Err(error);
-            }
-            self.graph.implied_draft = Some(Draft::V4);
-        }
-        // Java's patterns may look around, which `boon` would refuse.
-        match object.get("pattern") {
-            Some(pattern @ Value::String(_)) => scalars.insert("pattern".into(), pattern.clone()),
-            Some(_) => return Err(invalid!("pattern: must be a string")),
-            None => None,
-        };
-        let values = match (object.get("const"), object.get("enum")) {
-            (Some(constant), _) => Some(BTreeSet::from([spelled(constant)])),
-            (None, Some(Value::Array(values))) => Some(values.iter().map(spelled).collect()),
-            (None, Some(_)) => return Err(invalid!("enum: must be an array")),
-            (None, None) => None,
-        };
-        let required = object.get("required").map(|list| names("required", list)).transpose()?;
-        let (required, has_default) =
-            (required.unwrap_or_default(), object.contains_key("default"));
-        Ok(Node { scalars, values, required, has_default, ..Node::default() })
     }
 
     /// Reads the keywords that hold subschemas.
@@ -225,15 +216,19 @@ impl<'a> Resolver<'a> {
         &mut self,
         object: &'a Map<String, Value>,
         scope: &Scope,
+        draft: Draft,
         node: &mut Node,
     ) -> Result<()> {
         let (tuple, rest) = match object.get("items") {
-            _ if scope.draft == Some(Draft::V2020_12) => ("prefixItems", "items"),
+            _ if draft == Draft::V2020_12 => ("prefixItems", "items"),
             Some(Value::Array(_)) => ("items", "additionalItems"),
             _ => ("", "items"),
         };
         let same = |keywords: &'static [&'static str]| keywords.iter().map(|k| (*k, *k));
-        for (keyword, name) in same(SINGLE).chain([(rest, "items")]) {
+        // Without a tuple it affects no value, but Confluent's registry compares it.
+        let is_compared = self.is_thorough && tuple.is_empty() && !node.is_modern;
+        let idle = is_compared.then_some(("additionalItems", "additionalItems"));
+        for (keyword, name) in same(SINGLE).chain([(rest, "items")]).chain(idle) {
             if let Some(value) = object.get(keyword) {
                 node.single.insert(name, self.child(keyword, value, scope)?);
             }
@@ -244,7 +239,12 @@ impl<'a> Resolver<'a> {
             };
             let list = list.as_array().ok_or_else(|| invalid!("{keyword}: must be an array"))?;
             let children = list.iter().map(|value| self.child(keyword, value, scope));
-            node.lists.insert(name, children.collect::<Result<_>>()?);
+            let children: Vec<_> = children.collect::<Result<_>>()?;
+            let mut seen = BTreeSet::new();
+            for (child, value) in children.iter().zip(list) {
+                self.graph.nodes[*child].is_repeated = !seen.insert(value.to_string());
+            }
+            node.lists.insert(name, children);
         }
         let dependent = ["dependencies", "dependentRequired", "dependentSchemas"];
         for (keyword, name) in same(MAPS).chain(dependent.map(|k| (k, "dependentSchemas"))) {
@@ -252,12 +252,18 @@ impl<'a> Resolver<'a> {
                 continue;
             };
             let map = map.as_object().ok_or_else(|| invalid!("{keyword}: must be an object"))?;
+            let is_known = node.is_modern || !keyword.starts_with("dependent");
             for (key, value) in map {
                 if name == "dependentSchemas" && value.is_array() {
-                    node.dependent_required.insert(key.clone(), names(keyword, value)?);
+                    let names = names(keyword, value)?;
+                    let is_effective = is_known && !names.is_empty();
+                    node.dependent_required.extend(is_effective.then(|| (key.clone(), names)));
                 } else {
                     let child = self.child(key, value, scope).map_err(|e| e.within(keyword))?;
-                    node.maps.entry(name).or_default().insert(key.clone(), child);
+                    node.maps
+                        .entry(name)
+                        .or_default()
+                        .extend(is_known.then(|| (key.clone(), child)));
                 }
             }
         }
@@ -287,22 +293,53 @@ impl<'a> Resolver<'a> {
         let (url, fragment) = join(base, reference)?;
         let location = reference.split('#').next().unwrap_or_default();
         let found = self.resources.get(url.as_str()).or_else(|| self.by_name.get(location));
-        let Some(Resource { value, scope, document }) = found.cloned() else {
+        let Some(Resource { value, scope }) = found.cloned() else {
             self.graph.refers_to_metaschema = true;
             return draft_of(url.as_str()).map(|_| None).ok_or_else(|| {
                 invalid!("$ref {reference:?} is not among the references, and is never fetched")
             });
         };
-        self.graph.urls.extend(document.map(|index| (url.to_string(), index)));
         let missing = || invalid!("$ref {reference:?} points to nothing");
         if !fragment.is_empty() && !fragment.starts_with('/') {
             let anchored = self.anchors.get(&(scope.base, fragment));
             return anchored.copied().map(Some).ok_or_else(missing);
         }
         let pointer = percent_decode_str(fragment).decode_utf8_lossy();
-        let value = value.pointer(&pointer).ok_or_else(missing)?;
+        // Confluent's registry also looks for a member of `$defs` in `definitions`.
+        let older = || value.pointer(&format!("/definitions/{}", pointer.strip_prefix("/$defs/")?));
+        let value = value.pointer(&pointer).or_else(older).ok_or_else(missing)?;
         self.child(reference, value, &Scope { depth: 0, ..scope }).map(Some)
     }
+}
+
+/// Reads the keywords that hold no subschemas.
+fn assertions(object: &Map<String, Value>, draft: Option<Draft>) -> Result<Node> {
+    let present = SCALARS.iter().filter_map(|keyword| object.get_key_value(*keyword));
+    let mut scalars: Map<_, _> = present.map(|(k, v)| (k.clone(), v.clone())).collect();
+    if !scalars.is_empty()
+        && let Err(error) = metaschema::check(&scalars, draft.unwrap_or(Draft::V7))
+    {
+        // Confluent's registry takes draft 4's boolean `exclusiveMinimum` undeclared too.
+        if draft.is_some() || metaschema::check(&scalars, Draft::V4).is_err() {
+            return Err(error);
+        }
+    }
+    // Java's patterns may look around, which `boon` would refuse.
+    match object.get("pattern") {
+        Some(pattern @ Value::String(_)) => scalars.insert("pattern".into(), pattern.clone()),
+        Some(_) => return Err(invalid!("pattern: must be a string")),
+        None => None,
+    };
+    let spelled = |value| Datum::from(value).canonical();
+    let constant = object.get("const").map(|value| BTreeSet::from([spelled(value)]));
+    let values = match object.get("enum") {
+        Some(Value::Array(values)) => Some(values.iter().map(spelled).collect()),
+        Some(_) if constant.is_none() => return Err(invalid!("enum: must be an array")),
+        _ => None,
+    };
+    let required = object.get("required").map(|list| names("required", list)).transpose()?;
+    let (required, has_default) = (required.unwrap_or_default(), object.contains_key("default"));
+    Ok(Node { scalars, values, constant, required, has_default, ..Node::default() })
 }
 
 fn string<'v>(value: &'v Value, keyword: &str) -> Result<Option<&'v str>> {
@@ -316,10 +353,4 @@ fn names(keyword: &str, list: &Value) -> Result<BTreeSet<String>> {
     let names =
         list.as_array().and_then(|l| l.iter().map(|n| n.as_str().map(Into::into)).collect());
     names.ok_or_else(|| invalid!("{keyword}: must be an array of strings"))
-}
-
-/// JSON in which 1 and 1.0 are the same.
-fn spelled(value: &Value) -> String {
-    let text = value.to_string();
-    text.strip_suffix(".0").map_or_else(|| text.clone(), Into::into)
 }

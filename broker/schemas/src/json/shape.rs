@@ -5,8 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-
 use super::graph::{Graph, Node, NodeId};
 
 /// An index into [`Shapes`]. The first are the shapes of the graph's nodes.
@@ -26,6 +24,7 @@ pub(super) enum Shape<'a> {
     Null,
     Boolean,
     Values(&'a BTreeSet<String>, &'a Node),
+    Constant(&'a BTreeSet<String>, &'a Node),
     String(&'a Node),
     Number { node: &'a Node, is_integer: bool },
     Object(&'a Node),
@@ -34,25 +33,6 @@ pub(super) enum Shape<'a> {
     Conditional,
     Combined(Combinator, Vec<ShapeId>),
 }
-
-/// The keywords that imply a type where none is stated.
-const IMPLIED: [(&str, &[&str]); 4] = [
-    ("array", &["items", "prefixItems", "minItems", "maxItems", "uniqueItems", "contains"]),
-    (
-        "object",
-        &[
-            "properties",
-            "patternProperties",
-            "additionalProperties",
-            "propertyNames",
-            "dependentSchemas",
-            "minProperties",
-            "maxProperties",
-        ],
-    ),
-    ("number", &["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"]),
-    ("string", &["minLength", "maxLength", "pattern", "format"]),
-];
 
 impl Combinator {
     pub(super) fn keyword(self) -> &'static str {
@@ -84,6 +64,7 @@ impl<'a> Shape<'a> {
             Self::Null => "null",
             Self::Boolean => "boolean",
             Self::Values(..) => "enum",
+            Self::Constant(..) => "const",
             Self::String(_) => "string",
             Self::Number { is_integer: true, .. } => "integer",
             Self::Number { .. } => "number",
@@ -97,9 +78,11 @@ impl<'a> Shape<'a> {
 
     pub(super) fn weight(&self) -> usize {
         match self {
-            Self::Values(_, node) | Self::String(node) | Self::Object(node) | Self::Array(node) => {
-                node.weight
-            }
+            Self::Values(_, node)
+            | Self::Constant(_, node)
+            | Self::String(node)
+            | Self::Object(node)
+            | Self::Array(node) => node.weight,
             Self::Combined(_, parts) => parts.len(),
             _ => 1,
         }
@@ -130,9 +113,20 @@ impl<'a> Shapes<'a> {
         (id, &self.shapes[id])
     }
 
+    /// The subschema behind a shape, unless the shape is one of its parts.
+    pub(super) fn node(&self, id: ShapeId) -> Option<&'a Node> {
+        self.graph.nodes.get(id)
+    }
+
+    /// As in Confluent's registry, a default behind a `$ref` does not count.
     pub(super) fn has_default(&self, id: NodeId) -> bool {
-        let nodes = &self.graph.nodes;
-        std::iter::successors(Some(id), |id| nodes[*id].target).any(|id| nodes[id].has_default)
+        self.graph.nodes[id].has_default
+    }
+
+    /// `parts` without those that repeat an earlier one.
+    pub(super) fn distinct(&self, parts: &[ShapeId]) -> Vec<ShapeId> {
+        let is_first = |id: &ShapeId| self.node(*id).is_none_or(|node| !node.is_repeated);
+        parts.iter().copied().filter(is_first).collect()
     }
 
     fn combine(&mut self, combinator: Combinator, mut parts: Vec<Shape<'a>>) -> Shape<'a> {
@@ -146,32 +140,28 @@ impl<'a> Shapes<'a> {
 
     fn parts(&mut self, node: &'a Node) -> Vec<Shape<'a>> {
         let mut parts: Vec<_> = node.target.map(Shape::Reference).into_iter().collect();
-        parts.extend(node.is_false.then_some(Shape::Nothing));
-        if node.is_only_reference {
+        parts.extend((node.literal == Some(false)).then_some(Shape::Nothing));
+        if node.is_only_reference() {
             return parts;
         }
         parts.extend(node.values.as_ref().map(|values| Shape::Values(values, node)));
+        parts.extend(node.constant.as_ref().map(|value| Shape::Constant(value, node)));
         for combinator in [Combinator::All, Combinator::Any, Combinator::One] {
             let list = node.lists.get(combinator.keyword());
             parts.extend(list.map(|list| Shape::Combined(combinator, list.clone())));
         }
         parts.extend(node.one("not").map(Shape::Not));
-        parts.extend(node.has("if").then_some(Shape::Conditional));
-        match node.scalars.get("type") {
-            Some(Value::String(name)) => parts.push(Shape::typed(name, node)),
-            Some(Value::Array(names)) => {
-                let types = names.iter().filter_map(Value::as_str).map(|n| Shape::typed(n, node));
-                parts.push(self.combine(Combinator::Any, types.collect()));
-            }
-            _ => parts.extend(implied_types(node).map(|name| Shape::typed(name, node))),
+        let is_conditional = ["if", "then", "else"].iter().any(|it| node.one(it).is_some());
+        parts.extend(is_conditional.then_some(Shape::Conditional));
+        let stated = node.types();
+        let types = stated.iter().map(|name| Shape::typed(name, node)).collect();
+        if !stated.is_empty() {
+            parts.push(self.combine(Combinator::Any, types));
         }
+        let is_stated =
+            |name| stated.contains(&name) || (name == "number" && stated.contains(&"integer"));
+        let implied = node.constrained_types.iter().filter(|name| !is_stated(**name));
+        parts.extend(implied.map(|name| Shape::typed(name, node)));
         parts
     }
-}
-
-fn implied_types(node: &Node) -> impl Iterator<Item = &'static str> {
-    let requires = !node.required.is_empty() || !node.dependent_required.is_empty();
-    IMPLIED.into_iter().filter_map(move |(name, keywords)| {
-        (keywords.iter().any(|k| node.has(k)) || (requires && name == "object")).then_some(name)
-    })
 }

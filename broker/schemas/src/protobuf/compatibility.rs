@@ -12,6 +12,7 @@ use crate::comparison::{Compare, Comparison, Incompatibility};
 
 pub(super) fn check(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Incompatibility> {
     let mut check = Check {
+        reader,
         writer,
         comparison: Comparison::new("#"),
         imported: Vec::new(),
@@ -24,17 +25,18 @@ pub(super) fn check(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Inc
     }
     check.scopes(&mut reader.messages(), &mut writer.messages());
     while let Some((reader, writer)) = check.imported.pop() {
-        check.at(writer.full_name(), |check| check.messages(&reader, &writer));
+        check.at(writer.full_name(), |check| check.types(&reader, &writer));
     }
     check.comparison.finish()
 }
 
 struct Check<'a> {
+    reader: &'a FileDescriptor,
     writer: &'a FileDescriptor,
     comparison: Comparison,
     /// The imported messages that fields use and that are yet to be compared.
     imported: Vec<(MessageDescriptor, MessageDescriptor)>,
-    seen: BTreeSet<String>,
+    seen: BTreeSet<(String, String)>,
 }
 
 impl Compare for Check<'_> {
@@ -50,15 +52,23 @@ impl Check<'_> {
         let readers: BTreeMap<_, _> = readers.map(|r| (r.name().to_owned(), r)).collect();
         for writer in writers.filter(|writer| !writer.is_map_entry()) {
             self.at(writer.name(), |check| match readers.get(writer.name()) {
-                Some(reader) => {
-                    check.messages(reader, &writer);
-                    check.scopes(&mut reader.child_messages(), &mut writer.child_messages());
-                }
+                Some(reader) => check.types(reader, &writer),
+                // A group goes with its field.
+                None if is_group(&writer) => {}
                 None => {
                     let cause = format_args!("the reader lacks the message {}", writer.name());
                     check.report("MESSAGE_REMOVED", cause);
                 }
             });
+        }
+    }
+
+    /// Compares two messages and those nested in them.
+    fn types(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
+        let is_new = self.seen.insert((reader.full_name().into(), writer.full_name().into()));
+        if is_new && self.spend(1 + reader.fields().len() + writer.fields().len()) {
+            self.messages(reader, writer);
+            self.scopes(&mut reader.child_messages(), &mut writer.child_messages());
         }
     }
 
@@ -84,31 +94,43 @@ impl Check<'_> {
             let cause = format_args!("the writer lacks the required field {}", r.name());
             self.at(r.number(), |check| check.report("REQUIRED_FIELD_ADDED", cause));
         }
-        let written: BTreeMap<_, _> = writer.oneofs().map(|o| (o.name().to_owned(), o)).collect();
-        for oneof in reader.oneofs().filter(|oneof| !oneof.is_synthetic()) {
-            let namesake = written.get(oneof.name());
-            self.at(oneof.name(), |check| check.oneofs(&oneof, namesake, writer));
+        let names: BTreeSet<_> = real_oneofs(reader).map(|it| it.name().to_owned()).collect();
+        for oneof in real_oneofs(writer) {
+            let is_named = names.contains(oneof.name());
+            self.at(oneof.name(), |check| check.lost_members(reader, &oneof, is_named));
+        }
+        for oneof in real_oneofs(reader) {
+            self.at(oneof.name(), |check| check.gained_members(&oneof, writer));
         }
     }
 
-    fn oneofs(
+    /// A oneof may go as a whole, or its fields may move, but it may not lose some of them.
+    fn lost_members(
         &mut self,
-        reader: &OneofDescriptor,
-        namesake: Option<&OneofDescriptor>,
-        writer: &MessageDescriptor,
+        reader: &MessageDescriptor,
+        oneof: &OneofDescriptor,
+        is_named: bool,
     ) {
-        let numbers: BTreeSet<_> = reader.fields().map(|field| field.number()).collect();
-        for w in namesake.iter().flat_map(|o| o.fields()).filter(|w| !numbers.contains(&w.number()))
-        {
-            let cause = format_args!("the reader's oneof lacks the field {}", w.name());
-            self.at(w.number(), |check| check.report("ONEOF_FIELD_REMOVED", cause));
+        let lost: Vec<_> =
+            oneof.fields().filter(|field| reader.get_field(field.number()).is_none()).collect();
+        if !is_named && lost.len() == oneof.fields().len() {
+            return;
         }
-        let written: Vec<_> = numbers.iter().filter_map(|n| writer.get_field(*n)).collect();
-        let moved = written.iter().filter(|field| oneof_of(field).is_none()).count();
+        for field in lost {
+            let cause = format_args!("the reader lacks the oneof's field {}", field.name());
+            self.at(field.number(), |check| check.report("ONEOF_FIELD_REMOVED", cause));
+        }
+    }
+
+    /// The fields of a reader's oneof must exclude each other for the writer too.
+    fn gained_members(&mut self, oneof: &OneofDescriptor, writer: &MessageDescriptor) {
+        let written = oneof.fields().filter_map(|field| writer.get_field(field.number()));
+        let origins: Vec<_> = written.map(|field| oneof_of(&field)).collect();
+        let plain = origins.iter().filter(|origin| origin.is_none()).count();
         let cause = format_args!("the writer may set several fields of the reader's oneof at once");
-        if moved > 1 {
+        if plain > 1 {
             self.report("MULTIPLE_FIELDS_MOVED_TO_ONEOF", cause);
-        } else if moved == 1 && written.len() > 1 {
+        } else if origins.windows(2).any(|pair| pair[0] != pair[1]) {
             self.report("FIELD_MOVED_TO_EXISTING_ONEOF", cause);
         }
     }
@@ -122,10 +144,15 @@ impl Check<'_> {
                     r.fields().zip(w.fields()).filter(|(r, w)| !holds_entry(r) && !holds_entry(w));
                 return pairs.for_each(|(r, w)| self.fields(&r, &w));
             }
-            (Kind::Message(r), Kind::Message(w)) if r.full_name() == w.full_name() => {
-                if w.parent_file() != *self.writer || r.parent_file().name() != self.writer.name() {
-                    let is_new = self.seen.insert(w.full_name().to_owned());
-                    self.imported.extend(is_new.then(|| (r.clone(), w.clone())));
+            (Kind::Message(r), Kind::Message(w))
+                if r.is_map_entry() != w.is_map_entry()
+                    || reader.is_group() != writer.is_group() =>
+            {
+                "FIELD_KIND_CHANGED"
+            }
+            (Kind::Message(r), Kind::Message(w)) if local_name(r) == local_name(w) => {
+                if w.parent_file() != *self.writer || r.parent_file() != *self.reader {
+                    self.imported.push((r.clone(), w.clone()));
                 }
                 return;
             }
@@ -152,6 +179,22 @@ impl Check<'_> {
             self.report("FIELD_NUMERIC_LABEL_CHANGED", cause);
         }
     }
+}
+
+/// The name without the package, which an imported message may change.
+fn local_name(message: &MessageDescriptor) -> &str {
+    message.full_name()[message.package_name().len()..].trim_start_matches('.')
+}
+
+fn real_oneofs(message: &MessageDescriptor) -> impl Iterator<Item = OneofDescriptor> {
+    message.oneofs().filter(|oneof| !oneof.is_synthetic())
+}
+
+fn is_group(message: &MessageDescriptor) -> bool {
+    let field = message
+        .parent_message()
+        .and_then(|it| it.get_field_by_name(&message.name().to_lowercase()));
+    field.is_some_and(|field| field.is_group())
 }
 
 fn holds_entry(field: &FieldDescriptor) -> bool {

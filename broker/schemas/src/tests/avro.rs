@@ -1,6 +1,6 @@
 //! Avro: identity, validity, compatibility and payloads.
 
-use super::{assert_invalid, assert_verdicts, parse_with};
+use super::{assert_invalid, assert_verdicts, parse_with, verdict};
 use crate::{Schema, SchemaType, check_compatibility};
 
 fn avro(text: &str) -> Schema {
@@ -149,4 +149,32 @@ fn plain_bytes_have_no_length_and_blocks_may_state_their_size() {
     let array = avro(r#"{"type":"array","items":"int"}"#);
     assert_eq!(array.decode(&[3, 4, 2, 4, 2, 6, 0]).unwrap(), "[1,2,3]");
     assert!(array.decode(&[0, 0]).unwrap_err().to_string().contains("after its value"));
+}
+
+#[test]
+fn a_new_field_needs_a_default_of_its_type() {
+    let point = r#"{"type":"record","name":"P","fields":[{"name":"x","type":"int"}]}"#;
+    for (ty, usable, unusable) in [
+        (r#""string""#, r#""""#, "null"),
+        (r#""int""#, "1", "2147483648"),
+        (r#""boolean""#, "true", r#""true""#),
+        (r#""double""#, r#""NaN""#, r#""none""#),
+        (r#"["null","long"]"#, "1", r#""null""#),
+        (r#"{"type":"array","items":"int"}"#, "[]", "[null]"),
+        (r#"{"type":"map","values":"int"}"#, "{}", "[]"),
+        (r#"{"type":"enum","name":"E","symbols":["A"]}"#, r#""A""#, r#""B""#),
+        (point, r#"{"x":1}"#, "{}"),
+    ] {
+        let with = |it| avro(&record(&format!(r#"{{"name":"a","type":{ty},"default":{it}}}"#)));
+        let without = avro(&record(""));
+        assert_eq!(verdict(&with(usable), &without), "", "{ty}");
+        assert_eq!(verdict(&with(unusable), &without), "READER_FIELD_MISSING_DEFAULT_VALUE");
+    }
+}
+
+#[test]
+fn a_field_and_its_aliases_name_only_one_field_of_the_writer() {
+    let both = avro(&record(r#"{"name":"a","type":"int"},{"name":"b","type":"int"}"#));
+    let merged = avro(&record(r#"{"name":"a","type":"int","aliases":["b"]}"#));
+    assert_eq!(verdict(&merged, &both), "AMBIGUOUS_ALIAS");
 }

@@ -1,11 +1,22 @@
 //! JSON Schema: identity, drafts, references, compatibility and payloads.
 
 use super::{assert_invalid, assert_verdicts, parse_with, verdict};
-use crate::{Schema, SchemaType};
+use crate::{Policy, Schema, SchemaType, check_compatibility_with};
 
 /// Single quotes stand for double ones.
 fn json(text: &str) -> Schema {
     parse_with(SchemaType::Json, &text.replace('\'', "\""), &[])
+}
+
+/// An object with these keywords, in draft 2020-12.
+fn modern(keywords: &str) -> Schema {
+    json(&format!("{{'$schema':'https://json-schema.org/draft/2020-12/schema',{keywords}}}"))
+}
+
+/// The error for `value`, or "" if it is valid.
+fn fault(schema: &Schema, value: &str) -> String {
+    let result = schema.encode(&value.replace('\'', "\""), None);
+    result.err().map(|error| error.to_string()).unwrap_or_default()
 }
 
 #[test]
@@ -80,9 +91,17 @@ fn a_reader_may_only_relax_a_scalar() {
                 "",
                 "MAXIMUM_DECREASED",
             ),
-            ("{'type':'string'}", "{'type':'string','minLength':0}", "", ""),
+            ("{'type':'string'}", "{'type':'string','minLength':0}", "", "MIN_LENGTH_ADDED"),
             ("{'multipleOf':1.1}", "{'multipleOf':3.3}", "", "MULTIPLE_OF_EXPANDED"),
-            ("{'enum':[1,2]}", "{'const':1.0}", "", "ENUM_ARRAY_NARROWED"),
+            ("{'enum':[1,2]}", "{'enum':[1.0]}", "", "ENUM_ARRAY_NARROWED"),
+            ("{'enum':[1,2]}", "{'const':1}", "TYPE_CHANGED", "TYPE_CHANGED"),
+            ("{'type':'integer'}", "{'type':'integer','format':'int32'}", "", "TYPE_CHANGED"),
+            (
+                "{'type':'string','connect.type':'bytes'}",
+                "{'type':'number','connect.type':'bytes'}",
+                "",
+                "",
+            ),
             ("{'not':{'type':'integer'}}", "{'not':{'type':'number'}}", "", "NOT_TYPE_EXTENDED"),
         ],
     );
@@ -100,7 +119,7 @@ fn the_content_model_decides_whether_members_may_come_and_go() {
     assert_verdicts(
         json,
         &[
-            (&object("", ""), &object(a, ""), "", "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
+            (&object("", ""), &object(a, ""), "", "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
             (&object("", ""), &object("'a':true", ""), "", ""),
             (&object(a, closed), &object("", closed), "", removed),
             (&object(a, ""), &object(a, closed), "", "ADDITIONAL_PROPERTIES_REMOVED"),
@@ -127,8 +146,8 @@ fn the_content_model_decides_whether_members_may_come_and_go() {
             (
                 "{'items':[{'type':'null'}]}",
                 "{'items':{'type':'null'}}",
-                "TYPE_CHANGED",
-                "TYPE_CHANGED",
+                "ITEM_ADDED_TO_OPEN_CONTENT_MODEL",
+                "SCHEMA_ADDED",
             ),
             ("{'uniqueItems':false}", "{'uniqueItems':true}", "", "UNIQUE_ITEMS_ADDED"),
         ],
@@ -156,7 +175,8 @@ fn the_parts_of_combinations_are_paired_off() {
             ("{'type':'string'}", "{'type':'string','enum':['a']}", "", "TYPE_CHANGED"),
             ("{'type':'string','enum':['a','b']}", "{'type':'string','enum':['a']}", "", changed),
             ("{'anyOf':[true,false]}", "{'oneOf':[true,false]}", "", "COMBINED_TYPE_CHANGED"),
-            ("{'allOf':[true,true]}", "{'allOf':[true,true,true]}", "", "PRODUCT_TYPE_EXTENDED"),
+            ("{'allOf':[true,{}]}", "{'allOf':[true,{},false]}", "", "PRODUCT_TYPE_EXTENDED"),
+            ("{'allOf':[true,{}]}", "{'allOf':[true,{},{}]}", "", ""),
             // The first pairing that comes to mind leaves the string without a partner.
             ("{'anyOf':[true,{'type':'null'}]}", "{'type':['null','string']}", "", changed),
             (&tree("number"), &tree("integer"), "", "TYPE_NARROWED"),
@@ -174,4 +194,116 @@ fn a_value_is_validated_and_keeps_its_digits() {
     assert!(schema.decode(b"{").is_err());
     let error = json("{'pattern':'(?!a)'}").check_encodable(None).unwrap_err();
     assert!(error.to_string().contains("looks around"));
+}
+
+#[test]
+fn the_newer_drafts_have_more_keywords_to_compare() {
+    let closed = |listed: &str| format!("'properties':{{{listed}}},'unevaluatedProperties':false");
+    let (a, removed) = ("'a':{'type':'null'}", "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL");
+    let typed = "'type':'string','enum':['a']";
+    assert_verdicts(
+        modern,
+        &[
+            (&closed(a), &closed(""), "", removed),
+            ("'type':'object'", &closed(""), "", "UNEVALUATED_PROPERTIES_REMOVED"),
+            ("'type':'array'", "'unevaluatedItems':{'const':1}", "", "UNEVALUATED_ITEMS_NARROWED"),
+            ("'contains':{}", "'contains':{},'minContains':2", "", "MIN_CONTAINS_INCREASED"),
+            ("'type':'integer'", "'type':'integer','format':'int32'", "", ""),
+            (
+                &format!("'anyOf':[{{{typed}}},{{'type':'null'}}]"),
+                typed,
+                "",
+                "COMBINED_TYPE_CHANGED",
+            ),
+        ],
+    );
+    let older = json(&format!("{{{}}}", closed("")));
+    assert_eq!(verdict(&older, &json(&format!("{{{}}}", closed(a)))), "");
+}
+
+#[test]
+fn the_lenient_policy_lets_optional_properties_come_and_go() {
+    let a = "'properties':{'a':{'type':'integer'}}";
+    for (reader, writer, is_compatible) in [
+        (a, "'type':'object'", true),
+        ("'additionalProperties':false", a, true),
+        ("'unevaluatedProperties':{'type':'number'}", a, true),
+        (
+            "'properties':{'a':{'type':'null','default':null}},'required':['a']",
+            "'required':[]",
+            true,
+        ),
+        (&format!("{a},'required':['a']"), "'type':'object'", false),
+        ("'additionalProperties':{'type':'string'}", a, false),
+        ("'prefixItems':[{}],'items':false", "'prefixItems':[{}]", false),
+    ] {
+        let (r, w) = (modern(reader), modern(writer));
+        let passes = |policy| check_compatibility_with(&r, &w, policy).is_empty();
+        assert_eq!(
+            [Policy::Strict, Policy::Lenient].map(passes),
+            [false, is_compatible],
+            "{reader}"
+        );
+    }
+}
+
+#[test]
+fn what_the_registry_accepts_can_validate() {
+    let part = "{'$id':'/part','title':1,'required':['n','n'],'properties':{'n':{'type':'null'}}}";
+    let schema = json(&format!("{{'properties':{{'a':{part},'b':{part}}}}}"));
+    assert_eq!(fault(&schema, "{'b':{'n':null}}"), "");
+    assert_eq!(fault(&schema, "{'b':{'n':1}}"), "b/n: expected null, found 1");
+    let older = json("{'items':{'$ref':'#/$defs/n'},'definitions':{'n':false}}");
+    assert_eq!(fault(&older, "[1]"), "0: the schema allows no value here");
+    // A keyword without effect does not make a stored schema invalid.
+    json("{'items':{},'additionalItems':{'$ref':'#/nowhere'}}");
+}
+
+#[test]
+fn each_keyword_allows_one_value_and_forbids_another() {
+    let tree = "'$id':'urn:strict','$dynamicAnchor':'n','$ref':'urn:tree','maxItems':1,\
+        '$defs':{'t':{'$id':'urn:tree','$dynamicAnchor':'n','items':{'$dynamicRef':'#n'}}}";
+    let composed = "'anyOf':[{'properties':{'a':true}}],'unevaluatedProperties':false";
+    for (keywords, allowed, forbidden, reason) in [
+        ("'multipleOf':0.01", "19.99", "19.991", "not a multiple"),
+        ("'maximum':9007199254740992", "9007199254740992", "9007199254740993", "maximum is"),
+        ("'exclusiveMinimum':0.5", "0.6", "0.5", "exclusiveMinimum is 0.5"),
+        ("'type':'integer'", "1e2", "12345678901234567890.5", "expected integer"),
+        ("'enum':[1,{'a':[2]}]", "{'a':[2.0]}", "2", "one of [1, "),
+        ("'maxLength':2", "'äö'", "'abc'", "has 3 characters"),
+        ("'uniqueItems':true", "[1,'1']", "[1,1.0]", "item 1 repeats"),
+        ("'contains':{'const':1},'maxContains':1", "[1,2]", "[1,1]", "maxContains is 1"),
+        ("'prefixItems':[true],'unevaluatedItems':false", "[1]", "[1,2]", "1: the schema allows"),
+        ("'dependentRequired':{'a':['b']}", "{'b':1}", "{'a':1}", "b is missing"),
+        ("'propertyNames':{'maxLength':1}", "{'a':1}", "{'ab':1}", "ab: has 2"),
+        ("'oneOf':[{'minimum':1},{'maximum':2}]", "3", "1", "matches 2 parts"),
+        ("'anyOf':[{'type':'null'},{'minimum':1}]", "null", "0", "minimum is 1"),
+        ("'if':{'const':1},'then':false,'else':{'not':{'const':2}}", "3", "2", "excludes"),
+        ("'properties':{'a':{'const':1}}", "{'a':1}", "{'a':2,'a':1}", "appears twice"),
+        (composed, "{'a':1}", "{'b':1}", "has no property b"),
+        (tree, "[[1]]", "[[1,2]]", "0: has 2 items"),
+    ] {
+        let schema = modern(keywords);
+        assert_eq!(fault(&schema, allowed), "", "{keywords}");
+        assert!(fault(&schema, forbidden).contains(reason), "{}", fault(&schema, forbidden));
+    }
+    assert!(fault(&json("{'format':'date'}"), "'2026-02-30'").contains("date"));
+    assert_eq!(fault(&modern("'format':'date'"), "'2026-02-30'"), "");
+}
+
+#[test]
+fn a_pattern_takes_long_text_of_any_script() {
+    let long = "Grüße Ωμέγα 東京 ".repeat(200);
+    for (pattern, allowed, forbidden) in [
+        (r"^[\p{L} ]+$", long.as_str(), "a1"),
+        (r"^[\p{L}\p{M} ]{1,5000}$", &long, "€"),
+        (r"^[^ä]+ö(ß+)?$", "üéö", "äö"),
+        (r"^\d\w\b.$", "1aé", "١aé"),
+        (r"^[\w-.[]+\s$", "a-.[\u{a0}", "é "),
+    ] {
+        let text = serde_json::json!({ "pattern": pattern }).to_string();
+        let schema = parse_with(SchemaType::Json, &text, &[]);
+        assert_eq!(fault(&schema, &format!("'{allowed}'")), "", "{pattern}");
+        assert!(fault(&schema, &format!("'{forbidden}'")).contains("does not match"), "{pattern}");
+    }
 }

@@ -129,6 +129,20 @@ fn imports_are_references_or_built_in() {
 }
 
 #[test]
+fn an_imported_message_may_change_its_package() {
+    let with = |package: &str, body: &str| {
+        let item = format!("package {package}; message Item {{ {body} }}");
+        let text =
+            format!("import 'item.proto'; message A {{ optional {package}.Item item = 1; }}");
+        parse_with(SchemaType::Protobuf, &text, &[("item.proto", &item)])
+    };
+    let old = with("a", "optional bool flag = 1;");
+    assert_eq!(verdict(&with("b", ""), &old), "");
+    assert_eq!(verdict(&with("b", "optional float flag = 1;"), &old), "FIELD_SCALAR_KIND_CHANGED");
+    assert_eq!(verdict(&old, &with("b", "message Inner {}")), "MESSAGE_REMOVED");
+}
+
+#[test]
 fn invalid_schemas_say_why() {
     for (text, part) in [
         ("syntax = 'proto3';\nmessage A { int32 a = ; }", "line 2:"),
@@ -168,9 +182,17 @@ fn fields_may_change_within_their_encoding() {
             (
                 "oneof o { N a = 1; } N b = 2;",
                 "oneof o { N a = 1; N b = 2; }",
-                "ONEOF_FIELD_REMOVED",
+                "",
                 "FIELD_MOVED_TO_EXISTING_ONEOF",
             ),
+            (
+                "oneof o { N a = 1; } oneof p { N b = 2; }",
+                "oneof o { N a = 1; N b = 2; }",
+                "",
+                "FIELD_MOVED_TO_EXISTING_ONEOF",
+            ),
+            ("oneof o { N a = 1; N b = 2; }", "oneof p { N a = 1; }", "", "ONEOF_FIELD_REMOVED"),
+            ("oneof o { N a = 1; N b = 2; }", "", "", ""),
         ],
     );
     let required = "message M { required int32 a = 1; }";
@@ -178,6 +200,7 @@ fn fields_may_change_within_their_encoding() {
         protobuf,
         &[
             (required, "message M {}", "REQUIRED_FIELD_ADDED", "REQUIRED_FIELD_REMOVED"),
+            ("message M { optional group G = 1 {} }", "message M {}", "", ""),
             ("package a;", "package b;", "PACKAGE_CHANGED", "PACKAGE_CHANGED"),
         ],
     );

@@ -1,65 +1,19 @@
 //! The rules for objects and arrays, which depend on what a schema allows beside its own members.
 
+use std::fmt;
+
+use super::content::{Content, ITEM, Member, PROPERTY, Rest};
 use super::{Check, scalars};
 use crate::comparison::Compare;
 use crate::json::graph::{Node, NodeId};
-use crate::json::shape::{Shape, Shapes};
-
-/// What a schema says of a property or an item that it does not list.
-#[derive(Clone, Copy, PartialEq)]
-enum Content {
-    Open,
-    PartlyOpen(NodeId),
-    Closed,
-}
-
-impl Content {
-    fn of(shapes: &Shapes<'_>, additional: Option<NodeId>) -> Self {
-        additional.map_or(Self::Open, |id| match shapes.get(id).1 {
-            Shape::Anything => Self::Open,
-            Shape::Nothing => Self::Closed,
-            _ => Self::PartlyOpen(id),
-        })
-    }
-}
-
-/// The names of the causes, which differ between properties and items.
-struct Member {
-    noun: &'static str,
-    additional_removed: &'static str,
-    additional_narrowed: &'static str,
-    added_to_open: &'static str,
-    added_uncovered: &'static str,
-    removed_from_closed: &'static str,
-    removed_uncovered: &'static str,
-}
-
-const PROPERTY: Member = Member {
-    noun: "property",
-    additional_removed: "ADDITIONAL_PROPERTIES_REMOVED",
-    additional_narrowed: "ADDITIONAL_PROPERTIES_NARROWED",
-    added_to_open: "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
-    added_uncovered: "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
-    removed_from_closed: "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
-    removed_uncovered: "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
-};
-
-const ITEM: Member = Member {
-    noun: "item",
-    additional_removed: "ADDITIONAL_ITEMS_REMOVED",
-    additional_narrowed: "ADDITIONAL_ITEMS_NARROWED",
-    added_to_open: "ITEM_ADDED_TO_OPEN_CONTENT_MODEL",
-    added_uncovered: "ITEM_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
-    removed_from_closed: "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL",
-    removed_uncovered: "ITEM_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
-};
+use crate::json::shape::Shape;
 
 impl Check<'_> {
     pub(super) fn objects(&mut self, reader: &Node, writer: &Node) {
         scalars::bounds(self, scalars::PROPERTIES, reader, writer);
-        let r_rest = Content::of(self.reader, reader.one("additionalProperties"));
-        let w_rest = Content::of(self.writer, writer.one("additionalProperties"));
-        self.at("additionalProperties", |check| check.rests(&PROPERTY, r_rest, w_rest));
+        let r_rest = Rest::of_object(self.reader, reader);
+        let w_rest = Rest::of_object(self.writer, writer);
+        self.rests(&PROPERTY, r_rest, w_rest);
         let (readers, writers) = (reader.map("properties"), writer.map("properties"));
         for (name, &w) in writers {
             self.at(format_args!("properties/{name}"), |check| match readers.get(name) {
@@ -72,9 +26,12 @@ impl Check<'_> {
         }
         for (name, &r) in readers.iter().filter(|(name, _)| !writers.contains_key(*name)) {
             let content = self.content(writer, name, w_rest);
-            self.at(format_args!("properties/{name}"), |check| check.added(&PROPERTY, r, content));
+            let is_required = reader.required.contains(name);
+            self.at(format_args!("properties/{name}"), |check| {
+                check.added_property(name, r, is_required, content);
+            });
         }
-        self.required(reader, writer, w_rest == Content::Open);
+        self.required(reader, writer);
         self.dependencies(reader, writer);
     }
 
@@ -85,71 +42,124 @@ impl Check<'_> {
             let cause = format_args!("only the reader requires unique items");
             self.at("uniqueItems", |check| check.report("UNIQUE_ITEMS_ADDED", cause));
         }
-        let r_rest = Content::of(self.reader, reader.one("items"));
-        let w_rest = Content::of(self.writer, writer.one("items"));
+        let (r_rest, r_all) = Rest::of_array(self.reader, reader);
+        let (w_rest, w_all) = Rest::of_array(self.writer, writer);
+        self.at("items", |check| match (r_all, w_all) {
+            (Some(r), Some(w)) => check.schemas(r, w),
+            (Some(_), None) => {
+                check.report(
+                    "SCHEMA_ADDED",
+                    format_args!("only the reader has a schema for all items"),
+                );
+            }
+            (None, _) => {}
+        });
+        self.rests(&ITEM, r_rest, w_rest);
         let (readers, writers) = (reader.list("prefixItems"), writer.list("prefixItems"));
-        let of_list = if readers.is_empty() { r_rest } else { w_rest };
-        if readers.is_empty() != writers.is_empty() && matches!(of_list, Content::PartlyOpen(_)) {
-            let cause = format_args!("one schema has a tuple and the other a list of one type");
-            return self.at("items", |check| check.report("TYPE_CHANGED", cause));
-        }
-        let keyword = if readers.is_empty() { "items" } else { "additionalItems" };
-        self.at(keyword, |check| check.rests(&ITEM, r_rest, w_rest));
         for at in 0..readers.len().max(writers.len()) {
             self.at(format_args!("items/{at}"), |check| match (readers.get(at), writers.get(at)) {
                 (Some(&r), Some(&w)) => check.schemas(r, w),
-                (Some(&r), None) => check.added(&ITEM, r, w_rest),
-                (None, Some(&w)) => check.removed(&ITEM, r_rest, w),
+                (Some(&r), None) => check.added_item(r, w_rest.content()),
+                (None, Some(&w)) => check.removed(&ITEM, r_rest.content(), w),
                 (None, None) => {}
             });
         }
     }
 
     /// What `object` says of the property `name`, which it does not list.
-    fn content(&mut self, object: &Node, name: &str, rest: Content) -> Content {
-        let budget = self.comparison.budget();
-        for (pattern, &id) in object.map("patternProperties") {
+    fn content(&mut self, object: &Node, name: &str, rest: Rest) -> Content {
+        let (budget, patterns) = (self.comparison.budget(), object.map("patternProperties"));
+        for (pattern, &id) in patterns {
             self.patterns.add(pattern, budget);
             if self.patterns.matches(pattern, name, budget) || budget.is_spent() {
                 return Content::PartlyOpen(id);
             }
         }
-        rest
+        match rest.content() {
+            // Confluent's registry takes an object with patterns for closed to other names.
+            Content::Open if !patterns.is_empty() => Content::Closed,
+            content => content,
+        }
     }
 
-    fn rests(&mut self, member: &Member, reader: Content, writer: Content) {
-        let kind = match (reader, writer) {
-            (Content::Open, _) | (_, Content::Closed) => return,
-            (Content::PartlyOpen(r), Content::PartlyOpen(w)) => return self.schemas(r, w),
-            (Content::Closed, _) => member.additional_removed,
-            (Content::PartlyOpen(_), Content::Open) => member.additional_narrowed,
-        };
+    fn report_member(&mut self, member: &Member, kind: &'static str, cause: fmt::Arguments<'_>) {
+        if member.is_subject_to_policy {
+            self.report_if_strict(kind, cause);
+        } else {
+            self.report(kind, cause);
+        }
+    }
+
+    fn rests(&mut self, member: &Member, reader: Rest, writer: Rest) {
+        self.rest(member, member.additional, reader.additional, writer.additional);
+        match (reader.unevaluated, writer.unevaluated) {
+            (None, _) => {}
+            (Some(Content::Open), None) => {
+                let [keyword, _, narrowed] = member.unevaluated;
+                let cause = format_args!("only the reader has {keyword}");
+                self.at(keyword, |check| check.report_member(member, narrowed, cause));
+            }
+            (Some(r), w) => self.rest(member, member.unevaluated, r, w.unwrap_or(Content::Open)),
+        }
+    }
+
+    fn rest(&mut self, member: &Member, names: [&'static str; 3], r: Content, w: Content) {
+        let [keyword, closed, narrowed] = names;
         let noun = member.noun;
-        self.report(
-            kind,
-            format_args!("the writer allows an unlisted {noun} that the reader rejects"),
+        let cause = format_args!("the writer allows an unlisted {noun} that the reader rejects");
+        self.at(keyword, |check| match (r, w) {
+            (Content::Open, _) | (_, Content::Closed) => {}
+            (Content::PartlyOpen(r), Content::PartlyOpen(w)) => check.schemas(r, w),
+            (Content::Closed, _) => check.report_member(member, closed, cause),
+            (Content::PartlyOpen(_), Content::Open) => check.report_member(member, narrowed, cause),
+        });
+    }
+
+    fn added_property(&mut self, name: &str, reader: NodeId, is_required: bool, writer: Content) {
+        let is_needed = is_required && !self.reader.has_default(reader);
+        let needed = format_args!("only the reader requires {name}, which has no default");
+        if writer != Content::Open {
+            self.added(&PROPERTY, reader, writer);
+            if is_needed {
+                self.report("REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", needed);
+            }
+            return;
+        }
+        let kind = match self.reader.get(reader).1 {
+            Shape::Anything => return,
+            _ if is_needed => {
+                return self.report("REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", needed);
+            }
+            _ if is_required => "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL",
+            _ => "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+        };
+        let cause = format_args!(
+            "only the reader lists this property, and the writer's open content model allows any \
+             value for it"
         );
+        self.report_if_strict(kind, cause);
+    }
+
+    fn added_item(&mut self, reader: NodeId, writer: Content) {
+        if writer == Content::Open && !matches!(self.reader.get(reader).1, Shape::Anything) {
+            let cause = format_args!(
+                "only the reader lists this item, and the writer's open content model allows any \
+                 value for it"
+            );
+            self.report("ITEM_ADDED_TO_OPEN_CONTENT_MODEL", cause);
+        }
+        self.added(&ITEM, reader, writer);
     }
 
     /// Only the reader lists this member.
     fn added(&mut self, member: &Member, reader: NodeId, writer: Content) {
-        let noun = member.noun;
-        match writer {
-            Content::Open if !matches!(self.reader.get(reader).1, Shape::Anything) => self.report(
-                member.added_to_open,
-                format_args!(
-                    "only the reader lists this {noun}, and the writer's open content model allows \
-                     any value for it"
-                ),
-            ),
-            Content::PartlyOpen(w) if !self.passes(|check| check.schemas(reader, w)) => self
-                .report(
-                    member.added_uncovered,
-                    format_args!(
-                        "only the reader lists this {noun}, and the writer allows it more"
-                    ),
-                ),
-            _ => {}
+        if let Content::PartlyOpen(w) = writer
+            && !self.passes(|check| check.schemas(reader, w))
+        {
+            let noun = member.noun;
+            let cause =
+                format_args!("only the reader lists this {noun}, and the writer allows it more");
+            self.report(member.added_uncovered, cause);
         }
     }
 
@@ -157,10 +167,14 @@ impl Check<'_> {
     fn removed(&mut self, member: &Member, reader: Content, writer: NodeId) {
         let noun = member.noun;
         match reader {
-            Content::Closed if !matches!(self.writer.get(writer).1, Shape::Nothing) => self.report(
-                member.removed_from_closed,
-                format_args!("only the writer lists this {noun}, and the reader allows no others"),
-            ),
+            Content::Closed if !matches!(self.writer.get(writer).1, Shape::Nothing) => self
+                .report_member(
+                    member,
+                    member.removed_from_closed,
+                    format_args!(
+                        "only the writer lists this {noun}, and the reader allows no others"
+                    ),
+                ),
             Content::PartlyOpen(r) if !self.passes(|check| check.schemas(r, writer)) => self
                 .report(
                     member.removed_uncovered,
@@ -172,22 +186,17 @@ impl Check<'_> {
         }
     }
 
-    /// As in Confluent's registry, only a property that the reader lists counts.
-    fn required(&mut self, reader: &Node, writer: &Node, is_writer_open: bool) {
+    /// As in Confluent's registry, only a property that both list counts here.
+    fn required(&mut self, reader: &Node, writer: &Node) {
         for name in reader.required.difference(&writer.required) {
             let listed = reader.map("properties").get(name);
-            if listed.is_none_or(|id| self.reader.has_default(*id)) {
-                continue;
+            if listed.is_some_and(|id| !self.reader.has_default(*id))
+                && writer.map("properties").contains_key(name)
+            {
+                let cause = format_args!("only the reader requires {name}, which has no default");
+                let kind = "REQUIRED_ATTRIBUTE_ADDED";
+                self.at(format_args!("required/{name}"), |check| check.report(kind, cause));
             }
-            let (keyword, kind) = if writer.map("properties").contains_key(name) {
-                ("required", "REQUIRED_ATTRIBUTE_ADDED")
-            } else if !is_writer_open || writer.has("patternProperties") {
-                ("properties", "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL")
-            } else {
-                continue;
-            };
-            let cause = format_args!("only the reader requires {name}, which has no default");
-            self.at(format_args!("{keyword}/{name}"), |check| check.report(kind, cause));
         }
     }
 

@@ -4,17 +4,23 @@
 //! schema includes the other, but users have shaped their schemas around them.
 
 mod containers;
+mod content;
 mod scalars;
 
 use std::collections::BTreeSet;
+use std::{fmt, mem};
 
 use super::pattern::Patterns;
 use super::shape::{Combinator, Shape, ShapeId, Shapes};
-use crate::comparison::{Compare, Comparison, Incompatibility};
+use crate::comparison::{Compare, Comparison, Incompatibility, Policy};
 
-pub(super) fn check(reader: &Shapes<'_>, writer: &Shapes<'_>) -> Vec<Incompatibility> {
+pub(super) fn check(
+    reader: &Shapes<'_>,
+    writer: &Shapes<'_>,
+    policy: Policy,
+) -> Vec<Incompatibility> {
     let comparison = Comparison::new("#");
-    let mut check = Check { reader, writer, comparison, patterns: Patterns::default() };
+    let mut check = Check { reader, writer, policy, comparison, patterns: Patterns::default() };
     check.schemas(0, 0);
     check.comparison.finish()
 }
@@ -22,6 +28,7 @@ pub(super) fn check(reader: &Shapes<'_>, writer: &Shapes<'_>) -> Vec<Incompatibi
 struct Check<'a> {
     reader: &'a Shapes<'a>,
     writer: &'a Shapes<'a>,
+    policy: Policy,
     comparison: Comparison,
     patterns: Patterns,
 }
@@ -34,6 +41,10 @@ impl Compare for Check<'_> {
 
 type Combination<'a> = (Combinator, &'a [ShapeId]);
 
+fn is_same_kind(reader: &Shape<'_>, writer: &Shape<'_>) -> bool {
+    mem::discriminant(reader) == mem::discriminant(writer)
+}
+
 impl Check<'_> {
     fn schemas(&mut self, reader: ShapeId, writer: ShapeId) {
         let ((r, reader), (w, writer)) = (self.reader.get(reader), self.writer.get(writer));
@@ -41,9 +52,15 @@ impl Check<'_> {
         let steps = if is_alike { reader.weight() + writer.weight() } else { 1 };
         self.once((r, w), steps, |check| match (reader, writer) {
             (Shape::Anything, _) | (_, Shape::Nothing) => {}
+            // From draft 2019-09 on, a schema such as a typed enum may become nullable.
+            (Shape::Combined(Combinator::Any, parts), Shape::Combined(Combinator::All, _))
+                if check.reader.node(r).is_some_and(|node| node.is_modern)
+                    && parts.iter().any(|part| check.accepts(*part, w)) => {}
             (Shape::Combined(r, r_parts), Shape::Combined(w, w_parts)) => {
                 check.combinations((*r, r_parts), (*w, w_parts));
             }
+            // Kafka Connect changed the type of its decimals.
+            _ if !is_same_kind(reader, writer) && check.is_connect_bytes(r, w) => {}
             (Shape::Combined(_, parts), _) if parts.len() == 1 => check.schemas(parts[0], w),
             (_, Shape::Combined(_, parts)) if parts.len() == 1 => check.schemas(r, parts[0]),
             (Shape::Combined(Combinator::Any | Combinator::One, parts), _)
@@ -52,6 +69,18 @@ impl Check<'_> {
                 if parts.iter().any(|part| check.accepts(r, *part)) => {}
             _ => check.plain(reader, writer),
         });
+    }
+
+    fn is_connect_bytes(&self, reader: ShapeId, writer: ShapeId) -> bool {
+        let nodes = [self.reader.node(reader), self.writer.node(writer)];
+        nodes.iter().all(|node| node.is_some_and(|node| node.is_connect_bytes))
+    }
+
+    /// Reports a cause that the lenient policy tolerates.
+    fn report_if_strict(&mut self, kind: &'static str, description: fmt::Arguments<'_>) {
+        if self.policy == Policy::Strict {
+            self.report(kind, description);
+        }
     }
 
     fn accepts(&mut self, reader: ShapeId, writer: ShapeId) -> bool {
@@ -63,7 +92,8 @@ impl Check<'_> {
             (Shape::Null, Shape::Null)
             | (Shape::Boolean, Shape::Boolean)
             | (Shape::Conditional, Shape::Conditional) => {}
-            (Shape::Values(r, _), Shape::Values(w, _)) => scalars::values(self, r, w),
+            (Shape::Values(r, _), Shape::Values(w, _))
+            | (Shape::Constant(r, _), Shape::Constant(w, _)) => scalars::values(self, r, w),
             (Shape::String(r), Shape::String(w)) => scalars::strings(self, r, w),
             (Shape::Number { node: r, is_integer }, Shape::Number { node: w, .. }) => {
                 if *is_integer && reader.label() != writer.label() {
@@ -95,7 +125,7 @@ impl Check<'_> {
     }
 
     fn swap(&mut self) {
-        std::mem::swap(&mut self.reader, &mut self.writer);
+        mem::swap(&mut self.reader, &mut self.writer);
         self.comparison.swap();
     }
 
@@ -108,6 +138,7 @@ impl Check<'_> {
             let cause = format_args!("the reader has {r_name} where the writer has {w_name}");
             return self.report("COMBINED_TYPE_CHANGED", cause);
         }
+        let (readers, writers) = (&self.reader.distinct(readers), &self.writer.distinct(writers));
         if readers.len() > writers.len() && r == Combinator::All {
             let cause = format_args!("the reader has more conditions than the writer");
             self.report("PRODUCT_TYPE_EXTENDED", cause);

@@ -24,8 +24,12 @@ macro_rules! lower {
 }
 
 const LENGTHS: &[Bound] = &[upper!("maxLength", "MAX_LENGTH"), lower!("minLength", "MIN_LENGTH")];
-pub(super) const ITEMS: &[Bound] =
-    &[upper!("maxItems", "MAX_ITEMS"), lower!("minItems", "MIN_ITEMS")];
+pub(super) const ITEMS: &[Bound] = &[
+    upper!("maxItems", "MAX_ITEMS"),
+    lower!("minItems", "MIN_ITEMS"),
+    upper!("maxContains", "MAX_CONTAINS"),
+    lower!("minContains", "MIN_CONTAINS"),
+];
 pub(super) const PROPERTIES: &[Bound] =
     &[upper!("maxProperties", "MAX_PROPERTIES"), lower!("minProperties", "MIN_PROPERTIES")];
 const RANGES: &[Bound] = &[
@@ -41,8 +45,6 @@ pub(super) fn bounds(check: &mut impl Compare, bounds: &[Bound], reader: &Node, 
             continue;
         };
         check.at(keyword, |check| match writer.scalars.get(keyword).filter(|w| w.is_number()) {
-            // No count is below zero.
-            None if r == 0 && matches!(keyword, "minLength" | "minItems" | "minProperties") => {}
             None => check.report(added, format_args!("only the reader has a limit, {r}")),
             Some(w) if order(r, w) == Some(stricter) => {
                 let cause =

@@ -171,8 +171,8 @@ fn replace(
 fn downgrade_if_due(groups: &mut Groups, id: &str, now: Now, effects: &mut Effects) {
     let Some(group) = Consumer::of(&groups.entries[id].group) else { return };
     let (metadata, max_size) = (&*groups.metadata, groups.config.max_size);
-    let Some(classic) = consumer::downgrade(group, id, metadata, max_size, now) else { return };
-    let must_rebalance = !group.is_stable();
+    let downgraded = consumer::downgrade(group, id, metadata, max_size, now);
+    let Some((classic, must_rebalance)) = downgraded else { return };
     let mut record = classic.conversion_record();
     record.leader.take_if(|_| must_rebalance);
     let mut changes = groups.entries[id].log.tombstones();

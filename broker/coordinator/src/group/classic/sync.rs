@@ -50,10 +50,12 @@ impl ClassicGroup {
         let differs = |asked: &Option<String>, ours: &Option<String>| {
             asked.is_some() && ours.is_some() && asked != ours
         };
+        // Before a downgrade, each member was told its own first protocol. A mismatch is fatal.
+        let has_protocol = self.state() != GroupState::PreparingRebalance;
         if request.generation != self.generation {
             Err(GroupError::IllegalGeneration)
         } else if differs(&request.protocol_type, &self.protocol_type)
-            || differs(&request.protocol_name, &self.protocol_name)
+            || (has_protocol && differs(&request.protocol_name, &self.protocol_name))
         {
             // KIP-559
             Err(GroupError::InconsistentGroupProtocol)

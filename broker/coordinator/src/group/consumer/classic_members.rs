@@ -6,14 +6,15 @@ use ringlane_wire::ErrorCode;
 
 use super::migration::{self, PROTOCOL_TYPE};
 use super::state::{ClassicDetails, Consumer, ConsumerGroup, Details, update_target};
+use crate::group::entry::Variant;
 use crate::group::error::classic_error;
 use crate::group::modern::{
     Context, Identity, JOIN_EPOCH, Kind, LEAVE_EPOCH, Member, MemberState, Profile,
 };
 use crate::group::{
-    Answer, Effects, Error, Generation, GroupError, Groups, HeartbeatRequest, JoinRefused,
-    JoinRequest, Joined, LeaveOutcome, LeaveRequest, MemberIdentity, Now, Protocol, SyncRequest,
-    Synced, classic, events,
+    Answer, Effects, Error, Generation, GroupError, GroupState, Groups, HeartbeatRequest,
+    JoinRefused, JoinRequest, Joined, LeaveOutcome, LeaveRequest, MemberIdentity, Now, Protocol,
+    SyncRequest, Synced, classic, events,
 };
 
 /// The most assignors that a member may list. Each is compared with those of all other members.
@@ -34,8 +35,11 @@ pub(crate) fn join(groups: &mut Groups, request: &JoinRequest, now: Now) -> Effe
     let member_id = if given_id.is_empty() { &request.new_member_id } else { given_id };
     let (result, mut effects) = write(groups, &request.group_id, now, |group, cx| {
         validate_join(group, request, member_id, cx)?;
-        join_member(group, &classic::Member::new(member_id.clone(), request), cx)
+        let joined = join_member(group, &classic::Member::new(member_id.clone(), request), cx)?;
+        group.kind.leader_candidate = request.supports_skip_assignment.then(|| member_id.clone());
+        Ok(joined)
     });
+    let result = result.map(|joined| finish_join(groups, &request.group_id, joined));
     let result = result.map_err(|error| {
         let member_id = if error == GroupError::MemberIdRequired { member_id } else { given_id };
         JoinRefused { error, member_id: member_id.clone() }
@@ -43,6 +47,18 @@ pub(crate) fn join(groups: &mut Groups, request: &JoinRequest, now: Now) -> Effe
     let response = Answer::Join(request.token, result);
     groups.respond_after_records(&request.group_id, response, &mut effects);
     effects
+}
+
+/// Tells the member that it leads, if its JoinGroup has downgraded the group without a rebalance.
+fn finish_join(groups: &mut Groups, group_id: &str, joined: Joined) -> Joined {
+    let group = &mut groups.entry_mut(group_id).group;
+    if let Some(group) = Consumer::of_mut(group) {
+        group.kind.leader_candidate = None;
+    }
+    match group.classic().filter(|classic| classic.state() == GroupState::Stable) {
+        Some(classic) => classic.joined(&joined.member_id, true),
+        None => joined,
+    }
 }
 
 fn validate_join(

@@ -141,14 +141,16 @@ fn old_assignment(
     Ok(by_id(&assignment.assigned_partitions, topics))
 }
 
-/// Builds a classic group, if all members are classic ones and the settings allow it.
+/// Builds a classic group, if all members are classic ones and the settings allow it. Also
+/// returns whether it must rebalance. It must unless a member learns now that it leads, because
+/// only the leader notices that a topic has grown.
 pub(crate) fn downgrade(
     old: &ConsumerGroup,
     group_id: &str,
     metadata: &dyn Metadata,
     max_size: usize,
     now: Now,
-) -> Option<ClassicGroup> {
+) -> Option<(ClassicGroup, bool)> {
     let size = old.members().len();
     if old.kind.classic_count < size
         || !(1..=max_size).contains(&size)
@@ -156,17 +158,22 @@ pub(crate) fn downgrade(
     {
         return None;
     }
+    // A classic group has one generation, and fences members with another. They soon join again.
+    let mut epochs = old.members().values().map(|member| member.current.epoch);
+    let epoch = epochs.next().filter(|first| epochs.all(|epoch| epoch == *first))?;
     let mut group = ClassicGroup::new(group_id.to_owned(), now);
     for (member_id, member) in old.members() {
         group.add(downgrade_member(member_id, member, metadata)?, None);
-        // Not the group epoch, which no member may have reached: that would fence them all.
-        group.generation = group.generation.max(Generation(member.current.epoch));
     }
+    group.generation = Generation(epoch);
     group.protocol_type = Some(PROTOCOL_TYPE.to_owned());
     group.protocol_name = Some(group.select_protocol()?);
     group.subscribed_topics = group.compute_subscribed_topics();
     group.restore_state(GroupState::Stable, Some(now.wall_clock_ms));
-    Some(group)
+    let leader = old.kind.leader_candidate.clone().filter(|_| old.is_stable());
+    let must_rebalance = leader.is_none();
+    group.leader = leader.or(group.leader.take());
+    Some((group, must_rebalance))
 }
 
 fn downgrade_member(

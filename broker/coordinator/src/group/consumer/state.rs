@@ -52,6 +52,8 @@ pub(crate) struct Consumer {
     pub(super) patterns: Patterns,
     votes: BTreeMap<Assignor, usize>,
     pub(super) classic_count: usize,
+    /// During a JoinGroup: its sender, if it can become the leader without assigning (KIP-814).
+    pub(super) leader_candidate: Option<String>,
 }
 
 impl Consumer {

@@ -64,7 +64,7 @@ pub(crate) struct ModernGroup<K: Kind> {
     /// No deadline is earlier.
     pub(super) wake_at: Option<Instant>,
     pub(super) must_refresh: bool,
-    /// When a member last left, if this coordinator saw it.
+    /// When a member last left. After a load, the time of the last assignment stands in for it.
     pub(super) last_leave_ms: Option<i64>,
 }
 

@@ -72,6 +72,8 @@ fn load_record<K: Kind>(
     } else if record_type == types.target_epoch {
         let value: TargetAssignmentMetadataValue = decode_value(value)?;
         group.target_epoch = group.target_epoch.max(value.assignment_epoch);
+        // The last member's departure writes this record.
+        group.last_leave_ms = Some(value.assignment_timestamp).filter(|ms| *ms > 0);
     } else if record_type != types.target && record_type != types.current {
         group.kind.restore(key, value)?;
     }

@@ -44,7 +44,7 @@ pub(super) fn tasks(
     }
     let mut counts = propagate(topology, existing);
     for part in parts() {
-        copartition(part, &mut counts)?;
+        copartition(part, existing, &mut counts)?;
     }
     let tasks = topology.subtopologies.iter().map(|(id, it)| (id.clone(), task_count(it, &counts)));
     let tasks: BTreeMap<String, i32> = tasks.collect();
@@ -66,12 +66,17 @@ fn task_count(part: &Subtopology, counts: &Counts) -> i32 {
 
 /// Gives each repartition topic without a count that of the largest topic upstream. Larger topics
 /// are visited first, so one pass suffices, also with the cycles of foreign-key joins.
+///
+/// A repartition topic that exists keeps its count. Any count is correct for it, and the one that
+/// Kafka or a classic client chose depends on the order in which it visited the subtopologies.
 fn propagate(topology: &Topology, existing: &Counts) -> Counts {
     let mut counts = Counts::new();
     for part in topology.subtopologies.values() {
         counts.extend(part.sources.iter().map(|topic| (topic.clone(), count(existing, topic))));
-        let fixed = part.repartition_sources.iter().filter(|(_, topic)| topic.partitions > 0);
-        counts.extend(fixed.map(|(name, topic)| (name.clone(), topic.partitions)));
+        counts.extend(part.repartition_sources.iter().filter_map(|(name, topic)| {
+            let fixed = Some(&topic.partitions).filter(|partitions| **partitions > 0);
+            Some((name.clone(), *fixed.or(existing.get(name))?))
+        }));
     }
     let mut open: BinaryHeap<_> = counts.iter().map(|(topic, n)| (*n, topic.clone())).collect();
     let mut visited = BTreeSet::new();
@@ -90,11 +95,12 @@ fn propagate(topology: &Topology, existing: &Counts) -> Counts {
 }
 
 /// Adapts repartition topics without a count of their own to the topics that they are joined with.
-fn copartition(part: &Subtopology, counts: &mut Counts) -> Result<(), NotReady> {
+fn copartition(part: &Subtopology, existing: &Counts, counts: &mut Counts) -> Result<(), NotReady> {
     let is_flexible =
         |topic: &str| part.repartition_sources.get(topic).is_some_and(|it| it.partitions == 0);
     for topics in &part.copartitioned {
-        let ranked = topics.iter().map(|topic| (!is_flexible(topic), count(counts, topic)));
+        let rank = |topic: &String| (!is_flexible(topic), existing.contains_key(topic));
+        let ranked = topics.iter().map(|topic| (rank(topic), count(counts, topic)));
         let (_, common) = ranked.max().unwrap_or_default();
         counts.extend(topics.iter().filter(|it| is_flexible(it)).map(|it| (it.clone(), common)));
     }

@@ -323,3 +323,18 @@ fn the_topology_of_a_heartbeat_has_the_layout_of_kafkas_record() {
     let record: StreamsGroupTopologyValue<'_> = decode_value(&stored).expect("the same layout");
     assert_eq!(encode_value(&record).expect("short names"), stored);
 }
+
+#[test]
+fn an_existing_repartition_topic_keeps_its_count_unless_it_is_joined() {
+    let active_tasks = |is_joined: bool| {
+        let mut app = App::new(&[("clicks", 4), ("users", 2), ("by-user", 3), ("store", 3)]);
+        let edit = |request: &mut Request<'_>| {
+            let topology = request.topology.as_mut().unwrap();
+            topology.subtopologies[1].copartition_groups.retain(|_| is_joined);
+        };
+        app.try_beat("a1", edit).unwrap();
+        (0..5).for_each(|_| _ = app.beat("a1"));
+        app.copies().len()
+    };
+    assert_eq!((active_tasks(false), active_tasks(true)), (4 + 3, 0));
+}

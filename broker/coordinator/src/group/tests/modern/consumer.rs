@@ -190,7 +190,9 @@ fn offsets_of_subscribed_topics_expire_only_after_the_group_is_empty() {
     };
     assert_eq!(offsets_after(&mut world, retention_ms), [Some(1), None]);
     world.leave(ann, -1);
-    assert_eq!(offsets_after(&mut world, retention_ms / 2), [Some(1), None]);
+    assert_eq!(offsets_after(&mut world, retention_ms / 4), [Some(1), None]);
+    world.fail_over();
+    assert_eq!(offsets_after(&mut world, retention_ms / 4), [Some(1), None]);
     assert_eq!(offsets_after(&mut world, retention_ms / 2), [None, None]);
     assert_eq!(world.group_type(), None);
 }

@@ -74,6 +74,39 @@ fn a_static_member_changes_its_protocol_without_a_rebalance() {
 }
 
 #[test]
+fn the_member_that_completes_a_downgrade_learns_that_it_leads() {
+    let (mut world, old, new) = mixed_group();
+    let mut restarted = classic();
+    restarted.identity.instance_id = new.request.instance_id;
+    let token = world.shell.join(&mut restarted);
+    world.shell.settle();
+    let joined = world.shell.joined(token, &mut restarted);
+    assert_eq!((&joined.leader, joined.members.len()), (&joined.member_id, 2));
+    assert!(joined.skip_assignment);
+    // A leader joins again when a topic has grown.
+    world.fail_over();
+    world.shell.join(&mut restarted);
+    assert_eq!(world.shell.heartbeat(&old), Err(GroupError::RebalanceInProgress));
+}
+
+#[test]
+fn a_downgrade_fences_no_member_that_is_an_epoch_behind() {
+    let (mut world, mut old, new) = mixed_group();
+    let mut second = classic();
+    second.identity.instance_id = Some("second".into());
+    rejoin(&mut world, &mut second);
+    world.leave(new, -1);
+    assert_eq!(world.shell.heartbeat(&old), Err(GroupError::RebalanceInProgress));
+    for member in [&mut old, &mut second] {
+        let token = world.shell.join(member);
+        world.shell.settle();
+        world.shell.joined(token, member);
+    }
+    assert_eq!(world.group_type(), Some(GroupType::Classic));
+    assert_eq!([&old, &second].map(|member| world.shell.heartbeat(member)), [Ok(()); 2]);
+}
+
+#[test]
 fn a_cooperative_member_keeps_partitions_through_an_upgrade_in_a_rebalance() {
     let (mut world, mut new) = (World::new(), member("zoe"));
     let mut old = Client { protocols: vec![("cooperative-sticky", OWNS_3)], ..Client::default() };

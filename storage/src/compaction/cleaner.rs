@@ -238,7 +238,7 @@ impl Cleaner {
     /// Finds the damaged ranges that made a round fail, so that they can be repaired.
     async fn locate_damage(&self, job: &Job) {
         for segment in &job.segments {
-            let paced = async |bytes| self.pace.spend(bytes).await;
+            let paced = async |bytes| self.pace.spend(&job.log, bytes).await;
             // The scan itself reports a segment that cannot be read.
             let _ = scrub_segment(&job.log, segment.base, paced).await;
         }

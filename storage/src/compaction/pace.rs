@@ -6,12 +6,16 @@ use std::time::Duration;
 
 use ringlane_reactor::{Instant, Reactor};
 
+use crate::log::Log;
+use crate::log::replace::is_leaving;
+
 /// Other tasks run after this many bytes, a fraction of a millisecond's work.
 const SLICE_BYTES: u64 = 64 << 10;
 /// A budget that was not used adds up for at most this long.
 const BURST: Duration = Duration::from_millis(100);
-/// How long a wait goes on after the rate was changed.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// How long a wait goes on after the rate was changed, or its log began to move to another shard.
+/// Produces wait for such a move.
+const PATIENCE: Duration = Duration::from_millis(50);
 
 /// A token bucket, seen as the moment up to which the allowed bytes are spent.
 #[derive(Clone, Copy, Debug)]
@@ -59,11 +63,11 @@ impl Pace {
         }
     }
 
-    /// Waits until `bytes` more may be read or written.
-    pub(crate) async fn spend(&self, bytes: u64) {
+    /// Waits until `bytes` more of `log` may be read or written, or until it leaves this shard.
+    pub(crate) async fn spend(&self, log: &Log, bytes: u64) {
         let rate = self.bytes_per_second.get();
         let mut wait = self.bucket.borrow_mut().take(bytes, rate, self.reactor.now());
-        while !wait.is_zero() {
+        while !wait.is_zero() && !is_leaving(log) {
             self.reactor.sleep(wait.min(PATIENCE)).await;
             wait = self.bucket.borrow().spent_until.saturating_since(self.reactor.now());
         }

@@ -163,7 +163,7 @@ impl Round<'_> {
         let chunk_bytes = self.settings.io_buffer_bytes;
         let mut batches = SealedBatches::new(files.log, segment, position, chunk_bytes);
         while let Some((bytes, read)) = batches.next().await? {
-            self.pace.spend(read).await;
+            self.pace.spend(&self.job.log, read).await;
             self.check_cleanable()?;
             let batch = BatchView::parse(bytes).map_err(damaged)?;
             if aborted.transaction_of(&batch).is_some() {
@@ -180,7 +180,7 @@ impl Round<'_> {
     async fn aborted_in(&self, segments: &[SegmentView]) -> Result<Aborted, Failure> {
         let (first, last) = (segments[0], segments[segments.len() - 1]);
         let pace = async |bytes| {
-            self.pace.spend(bytes).await;
+            self.pace.spend(&self.job.log, bytes).await;
             self.pace.worked(bytes).await;
         };
         let found = checked_aborted(&self.job.log, first.base..last.end, pace).await;
@@ -285,7 +285,7 @@ impl Round<'_> {
             let chunk_bytes = self.settings.io_buffer_bytes;
             let mut batches = SealedBatches::new(log, segment, 0, chunk_bytes);
             while let Some((bytes, read)) = batches.next().await? {
-                self.pace.spend(read).await;
+                self.pace.spend(&self.job.log, read).await;
                 self.check_cleanable()?;
                 changed |= self.rewrite_batch(bytes, filter, &mut output).await?;
             }
@@ -330,7 +330,7 @@ impl Round<'_> {
     }
 
     async fn write_out(&self, output: &mut Output) -> io::Result<()> {
-        self.pace.spend(output.waiting.len() as u64).await;
+        self.pace.spend(&self.job.log, output.waiting.len() as u64).await;
         output.write()?;
         if output.unsynced_bytes >= SYNC_INTERVAL_BYTES {
             output.unsynced_bytes = 0;

@@ -71,6 +71,11 @@ pub(crate) fn is_cleanable(log: &Log) -> bool {
     state.offline_reason().is_none() && !is_uncleanable && !is_paused && !is_leaving
 }
 
+/// Returns whether the log waits for the cleaner, to move to another shard.
+pub(crate) fn is_leaving(log: &Log) -> bool {
+    log.0.state.borrow().cleaning.is_leaving
+}
+
 /// Notes whether the cleaner is working in the log's directory.
 pub(crate) fn set_cleaner_running(log: &Log, is_running: bool) {
     log.0.state.borrow_mut().cleaning.is_running = is_running;

@@ -258,8 +258,8 @@ async fn sync_segment(log: &Log, base: Offset) -> io::Result<()> {
 /// gathers.
 ///
 /// Contract: a log calls `register` at most once until its sync begins. Its durable end then moves
-/// to what was appended when the sync began. A failed sync takes the log offline for good. At most
-/// one group is in flight.
+/// to what was appended when the sync began. A failed sync takes the log directory offline until a
+/// restart. At most one group is in flight.
 ///
 /// One for each shard; cheap to clone.
 #[derive(Clone)]

@@ -31,6 +31,24 @@ fn a_throttle_that_is_eased_frees_the_round_that_waits() {
 }
 
 #[test]
+fn a_throttled_round_does_not_delay_a_move_to_another_shard() {
+    let (mut simulation, host) = filled(4, 200, compacted(COMPACTION));
+    simulation.block_on(host, |reactor| async move {
+        let log = open(&reactor, compacted(COMPACTION)).await;
+        let hardly = CleanerConfig { io_max_bytes_per_second: 1.0, ..CleanerConfig::default() };
+        let (cleaned, cleaning) = (log.clone(), reactor.clone());
+        let round = reactor.spawn(ringlane_reactor::Queue::Background, async move {
+            clean_with(&cleaning, &cleaned, hardly).await
+        });
+        reactor.sleep(Duration::from_millis(10_100)).await;
+        let began = reactor.now();
+        ringlane_storage::Handover::release(&log).await.expect("the round gives way");
+        assert!(reactor.now() - began < Duration::from_millis(200));
+        assert_eq!(round.await, None);
+    });
+}
+
+#[test]
 fn a_cleaner_that_waits_for_its_next_look_obeys_a_shorter_wait() {
     let (mut simulation, host) = filled(4, 200, compacted(COMPACTION));
     simulation.block_on(host, |reactor| async move {

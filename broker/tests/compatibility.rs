@@ -47,7 +47,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Listeners", "listener advertised. inter. security. controller.listener."),
     (
         "Connections and requests",
-        "socket. queued. max.connections connections. ringlane.connection. max.request.",
+        "socket. queued. max.connection connections. ringlane.connection. max.request.",
     ),
     (
         "Topics and records",

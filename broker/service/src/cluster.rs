@@ -1,5 +1,7 @@
 //! Connects to one listener of the cluster with a caller's credentials.
 
+use std::net::IpAddr;
+use std::pin::Pin;
 use std::rc::Rc;
 
 use base64::Engine;
@@ -9,6 +11,9 @@ use ringlane_reactor::Reactor;
 use ringlane_sasl::{Mechanism, oauth};
 use ringlane_transport::Acceptor;
 use ringlane_wire::ErrorCode;
+
+/// Counts a login from an address, and returns whether its quota allows it.
+pub type LoginQuota = Rc<dyn Fn(IpAddr) -> Pin<Box<dyn Future<Output = bool>>>>;
 
 /// The listener through which a service acts.
 #[derive(Clone)]
@@ -26,6 +31,8 @@ pub struct Cluster {
     pub mechanisms: Vec<Mechanism>,
     /// The claim in which the listener finds the user of an OAuth token.
     pub subject_claim: String,
+    /// The broker sees only its own address in a login, so the service charges the caller's.
+    pub login_quota: Option<LoginQuota>,
 }
 
 /// What a caller logs in with. It has no `Debug`, to stay out of logs.
@@ -94,9 +101,15 @@ impl Credentials {
 impl Cluster {
     /// A plaintext listener at the bootstrap address of `config`.
     pub fn new(reactor: &Reactor, config: ClientConfig) -> Self {
-        let (reactor, dialer) = (reactor.clone(), Dialer::default());
-        let subject_claim = "sub".to_owned();
-        Self { reactor, config, dialer, tls: None, mechanisms: Vec::new(), subject_claim }
+        Self {
+            reactor: reactor.clone(),
+            dialer: Dialer::default().with_client_id(&config.client_id),
+            config,
+            tls: None,
+            mechanisms: Vec::new(),
+            subject_claim: "sub".to_owned(),
+            login_quota: None,
+        }
     }
 
     /// Whether callers must log in.

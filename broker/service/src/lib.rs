@@ -8,6 +8,6 @@ mod cluster;
 mod guard;
 mod sessions;
 
-pub use cluster::{Cluster, Credentials, LoginError};
+pub use cluster::{Cluster, Credentials, LoginError, LoginQuota};
 pub use guard::{Guard, Rejection};
 pub use sessions::{SESSION_HEADER, Session, Sessions};

@@ -31,6 +31,7 @@ const SESSION_IDLE_MAX: Duration = Duration::from_secs(3600);
 
 /// Each login hashes a password.
 const CONCURRENT_LOGINS_MAX: usize = 8;
+const CONCURRENT_LOGINS_PER_ADDRESS_MAX: usize = 4;
 
 /// A client is dropped at this age, with its connections and metadata. The next request logs in
 /// again, which also ends the session of a changed password or an expired token.
@@ -43,8 +44,8 @@ pub struct Sessions {
     /// Sessions are found by a keyed digest, so the time of a lookup reveals no secret.
     key: hmac::Key,
     table: Rc<Table>,
-    /// Each login in progress holds a clone.
-    logins: Rc<()>,
+    /// The addresses of the logins in progress, each of which holds its own.
+    logins: RefCell<Vec<Weak<Option<IpAddr>>>>,
     _sweeper: Task<()>,
 }
 
@@ -77,7 +78,7 @@ impl Sessions {
         let (reactor, table) = (&cluster.reactor, Rc::<Table>::default());
         let key = hmac::Key::new(hmac::HMAC_SHA256, &random(reactor));
         let task = reactor.spawn(Queue::Background, sweep(reactor.clone(), Rc::downgrade(&table)));
-        Self { cluster, key, table, logins: Rc::default(), _sweeper: task }
+        Self { cluster, key, table, logins: RefCell::default(), _sweeper: task }
     }
 
     /// The listener that callers log in to.
@@ -166,14 +167,12 @@ impl Sessions {
         request: &Request,
         credentials: &Credentials,
     ) -> Result<Session, LoginError> {
-        if self.cluster.needs_login() && Rc::strong_count(&self.logins) > CONCURRENT_LOGINS_MAX {
-            return Err(LoginError::Busy);
-        }
-        let _in_progress = self.logins.clone();
+        let address = request.extensions().get::<Peer>().map(|peer| peer.address.ip());
+        let _in_progress = self.admit_login(address).await?;
         let user = credentials.user(&self.cluster.subject_claim);
         let client = Box::pin(self.cluster.log_in(credentials)).await;
-        if let Some(peer) = request.extensions().get::<Peer>() {
-            self.log(peer.address.ip(), user.as_deref(), client.as_ref().err());
+        if let Some(address) = address {
+            self.log(address, user.as_deref(), client.as_ref().err());
         }
         let (client, now) = (client?, self.cluster.reactor.now());
         let principal = Rc::<OnceCell<String>>::default();
@@ -188,6 +187,27 @@ impl Sessions {
         self.make_room(user.as_deref());
         self.table.borrow_mut().insert(id, Rc::new(entry));
         Ok(Session { user, client, principal })
+    }
+
+    /// The login is in progress until the result is dropped.
+    async fn admit_login(&self, address: Option<IpAddr>) -> Result<Rc<Option<IpAddr>>, LoginError> {
+        let in_progress = Rc::new(address);
+        if !self.cluster.needs_login() {
+            return Ok(in_progress);
+        }
+        {
+            let mut logins = self.logins.borrow_mut();
+            logins.retain(|login| login.strong_count() > 0);
+            let own = logins.iter().filter_map(Weak::upgrade).filter(|it| **it == address).count();
+            if logins.len() >= CONCURRENT_LOGINS_MAX || own >= CONCURRENT_LOGINS_PER_ADDRESS_MAX {
+                return Err(LoginError::Busy);
+            }
+            logins.push(Rc::downgrade(&in_progress));
+        }
+        match self.cluster.login_quota.as_ref().zip(address) {
+            Some((admit, address)) if !admit(address).await => Err(LoginError::Busy),
+            _ => Ok(in_progress),
+        }
     }
 
     /// The audit log sees only the broker's address, so the caller's is logged here.

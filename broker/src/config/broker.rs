@@ -9,6 +9,7 @@ use ringlane_reactor::Driver;
 use ringlane_storage::SegmentWriter;
 
 use super::cluster::{roles, servers, voters};
+use super::connections::{AddressOverrides, ListenerLimits};
 use super::group_values::{
     CONSUMER_ASSIGNORS, DEFAULT_PROTOCOLS, SHARE_ASSIGNORS, STREAMS_ASSIGNORS, Words, assignors,
     client_tags, migration_policy, rebalance_protocols,
@@ -29,6 +30,9 @@ settings! {
     BrokerConfig() {
         /// The [security settings](super::SECURITY_SETTINGS) that were given, without defaults.
         security: Properties, security::set
+    } {
+        /// The connection limits that were given with a listener's prefix.
+        listener_limits: ListenerLimits, ListenerLimits::set
     };
     fixed node_id: i32 = 1, "node.id", within(0, 999_999),
         "The id of this node, unique in its cluster.";
@@ -321,10 +325,19 @@ settings! {
     fixed connection_requests_max: i32 = 64, "ringlane.connection.requests.max", within(1, 100_000),
         "Maximum requests in flight on one connection. At the limit, the broker pauses reading \
          from it.";
-    fixed max_connections: i32 = i32::MAX, "max.connections", within(0, i32::MAX),
-        "Maximum connections to this broker. Further ones are closed immediately.";
-    fixed max_connections_per_ip: i32 = i32::MAX, "max.connections.per.ip", within(0, i32::MAX),
-        "Maximum connections from one IP address. Further ones are closed immediately.";
+    dynamic max_connections: i32 = i32::MAX, "max.connections", within(0, i32::MAX),
+        "Maximum connections of clients to this broker. Further ones are closed. With the prefix \
+         listener.name.NAME., it limits one listener.";
+    dynamic max_connections_per_ip: i32 = i32::MAX, "max.connections.per.ip", within(0, i32::MAX),
+        "Maximum connections of clients from one IP address, HTTP included. Further ones are \
+         closed.";
+    dynamic max_connections_per_ip_overrides: AddressOverrides = AddressOverrides::default(),
+        "max.connections.per.ip.overrides", any,
+        "Replaces max.connections.per.ip for single hosts, as comma-separated HOST:COUNT pairs.";
+    dynamic max_connection_creation_rate: i32 = i32::MAX, "max.connection.creation.rate",
+        within(0, i32::MAX),
+        "Maximum new connections of clients per second. Further ones wait. With the prefix \
+         listener.name.NAME., it limits one listener.";
     fixed connections_max_idle_ms: i64 = 600_000, "connections.max.idle.ms", unlimited_or_at_least_one,
         "Close a connection that has been idle for this long. A negative value disables the \
          timeout.";

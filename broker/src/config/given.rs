@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use ringlane_properties::{HIDDEN, Property, PropertyError, Providers, is_secret};
 
+use super::connections::listener_limit;
 use super::error::ConfigError;
 use super::other_keys::{self, Known};
 use super::security::is_security_key;
@@ -101,6 +102,8 @@ pub(super) struct Choice {
     pub(super) chosen: BTreeMap<&'static str, Chosen>,
     /// The security settings, in order.
     pub(super) security: Vec<Given>,
+    /// The connection limits with a listener's prefix, in order.
+    pub(super) listener_limits: Vec<Given>,
     /// One for each key that has no effect.
     pub(super) warnings: Vec<String>,
 }
@@ -112,6 +115,7 @@ pub(super) struct Choice {
 pub(super) fn choose(all: Vec<Given>) -> Result<Choice, ConfigError> {
     let (mut chosen, mut warnings) = (BTreeMap::<_, Chosen>::new(), Vec::new());
     let (mut security, mut follows_secret) = (Vec::new(), false);
+    let mut listener_limits = Vec::new();
     for given in all {
         let Property { place, key, .. } = &given.property;
         let is_hidden = may_be_secret(&given.property, follows_secret);
@@ -126,6 +130,10 @@ pub(super) fn choose(all: Vec<Given>) -> Result<Choice, ConfigError> {
             Some(Known::InUnits(name, unit_ms)) => (name, unit_ms),
             Some(Known::WithoutEffect(reason)) => {
                 warnings.push(format!("{place}: {key} has no effect: {reason}"));
+                continue;
+            }
+            None if listener_limit(&key.to_ascii_lowercase()).is_some() => {
+                listener_limits.push(given);
                 continue;
             }
             None if is_security_key(key) => {
@@ -149,5 +157,5 @@ pub(super) fn choose(all: Vec<Given>) -> Result<Choice, ConfigError> {
             chosen.insert(name, new);
         }
     }
-    Ok(Choice { chosen, security, warnings })
+    Ok(Choice { chosen, security, listener_limits, warnings })
 }

@@ -93,6 +93,15 @@ impl BrokerConfig {
         controllers.chain(self.is_broker().then(|| self.inter_broker_listener())).collect()
     }
 
+    /// Whether `listener` is one of the controllers', or an inter-broker listener that leaves
+    /// clients another one.
+    pub(crate) fn is_reserved_for_nodes(&self, listener: &str) -> bool {
+        let served = self.served_listeners();
+        let mut others = served.iter().filter(|it| it.endpoint.name != listener);
+        served.iter().any(|it| it.is_controllers && it.endpoint.name == listener)
+            || (self.inter_broker_listener() == listener && others.any(|it| !it.is_controllers))
+    }
+
     /// Whether Raft may dial `listener`. Once all controller listeners are secured, only those.
     pub(crate) fn carries_raft(&self, listener: &str) -> bool {
         self.is_controller_listener(listener)

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use ringlane_properties::{Property, PropertyError};
 
 use super::broker::BrokerConfig;
+use super::connections::listener_limit;
 use super::environment::{self, Environment};
 use super::error::ConfigError;
 use super::given::{Choice, Chosen, Given, choose, parse_argument, resolve};
@@ -76,7 +77,7 @@ pub fn load_with_environment(
 
 fn build(all: Vec<Property>, source_warnings: Vec<String>) -> Result<Loaded, ConfigError> {
     let joined: Vec<PropertyError> = all.iter().filter_map(security::joined_line).collect();
-    let Choice { chosen: given, security, mut warnings } = choose(resolve(all))?;
+    let Choice { chosen: given, security, listener_limits, mut warnings } = choose(resolve(all))?;
     let mut config = BrokerConfig::defaults();
     for (name, chosen) in &given {
         match config.set(name, &chosen.value) {
@@ -89,6 +90,7 @@ fn build(all: Vec<Property>, source_warnings: Vec<String>) -> Result<Loaded, Con
     let fault = |name: &str, problem: &str| fault(&given, name, problem);
     warnings.extend(source_warnings);
     warnings.extend(apply_security(&mut config, security, &given, joined)?);
+    warnings.extend(apply_listener_limits(&mut config, &listener_limits)?);
     warnings.extend(listeners::check(&config, &fault)?);
     warnings.extend(super::group::normalize(&mut config));
     cluster::check(&config, &fault)?;
@@ -130,6 +132,26 @@ fn apply_security(
     warnings.extend(errors.iter().map(|error| format!("{error}; {ignored}")));
     warnings.extend(doubtful.iter().map(|error| format!("{error}; the value is used as written")));
     warnings.extend(anonymous_nodes_warning(config));
+    Ok(warnings)
+}
+
+/// Returns a warning for each limit of a listener that this node does not have.
+fn apply_listener_limits(
+    config: &mut BrokerConfig,
+    limits: &[Given],
+) -> Result<Vec<String>, ConfigError> {
+    let (served, mut warnings) = (config.served_listeners(), Vec::new());
+    for given in limits {
+        let Property { place, key, value, .. } = &given.property;
+        let key = key.to_ascii_lowercase();
+        config.set(&key, value).map_err(|allowed| given.fault(&allowed.unwrap_or_default()))?;
+        let (name, _) = listener_limit(&key).expect("it was chosen for its key");
+        if !served.iter().any(|it| it.endpoint.name.eq_ignore_ascii_case(name)) {
+            let name = name.to_ascii_uppercase();
+            warnings
+                .push(format!("{place}: {key} has no effect: this node has no listener {name}"));
+        }
+    }
     Ok(warnings)
 }
 

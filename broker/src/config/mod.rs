@@ -4,6 +4,7 @@
 mod bounds;
 mod broker;
 mod cluster;
+pub(crate) mod connections;
 mod container;
 mod disk_profile;
 mod environment;
@@ -26,6 +27,7 @@ pub(crate) mod value;
 mod write_once;
 
 pub use broker::BrokerConfig;
+pub use connections::{AddressOverrides, ListenerLimits};
 pub(crate) use container::HELD_BYTES_MAX;
 pub use environment::{Environment, FROM_ENV};
 pub use error::ConfigError;

@@ -18,19 +18,19 @@ pub struct Setting {
 
 /// `settings! { Name(argument: Type); dynamic|fixed field: Type = default, "name", check, "meaning"; … }`
 ///
-/// `Name() { field: Type, setter };` adds a field for the keys that have no row.
+/// Each `{ field: Type, setter }` before the rows adds a field for keys that have no row.
 macro_rules! settings {
     (
         $(#[$doc:meta])*
         $name:ident ($($argument:ident: $argument_type:ty)?)
-        $({ $(#[$rest_doc:meta])* $rest:ident: $rest_type:ty, $set_rest:path })?;
+        $({ $(#[$rest_doc:meta])* $rest:ident: $rest_type:ty, $set_rest:path })*;
         $($when:ident $field:ident: $type:ty = $default:expr, $key:literal, $check:expr, $meaning:literal;)+
     ) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq)]
         pub struct $name {
             $(#[doc = $meaning] pub $field: $type,)+
-            $($(#[$rest_doc])* pub $rest: $rest_type,)?
+            $($(#[$rest_doc])* pub $rest: $rest_type,)*
         }
 
         impl $name {
@@ -46,7 +46,7 @@ macro_rules! settings {
 
             /// Every setting at its default.
             pub fn defaults($($argument: $argument_type)?) -> Self {
-                Self { $($field: $default,)+ $($rest: Default::default(),)? }
+                Self { $($field: $default,)+ $($rest: Default::default(),)* }
             }
 
             /// Sets `key` to what `text` means.
@@ -62,7 +62,10 @@ macro_rules! settings {
                         Ok(())
                     })+
                     _ => Err::<(), Option<String>>(None)
-                        $(.or_else(|_| $set_rest(&mut self.$rest, key, text)))?,
+                        $(.or_else(|problem| match problem {
+                            None => $set_rest(&mut self.$rest, key, text),
+                            problem => Err(problem),
+                        }))*,
                 }
             }
 

@@ -4,14 +4,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Listener, Queue, ShardId, Stream};
-use tracing::{info, warn};
+use ringlane_reactor::{Listener, Queue, Stream};
+use tracing::warn;
 
+use super::limits::{self, Ticket};
 use crate::connection;
 use crate::shard::{ConnectionPermit, Shard};
-
-/// The shard that counts the broker's connections.
-const COUNTING_SHARD: ShardId = ShardId(0);
 
 /// How long a shard waits after it could not accept (no descriptors left) before it tries again.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -32,45 +30,24 @@ pub(crate) async fn accept(shard: Rc<Shard>, listener: Listener, name: Rc<str>) 
 }
 
 fn welcome(shard: &Rc<Shard>, stream: Stream, listener: Rc<str>) {
-    let config = &shard.config;
-    let Some(seat) = ConnectionPermit::take(shard) else {
+    let Some(permit) = ConnectionPermit::take(shard) else {
         shard.metrics.connections_refused.increment();
         shard.clients.connections.log_refusal(shard.reactor.now());
         return stream.shutdown();
     };
-    let is_bounded = config.max_connections.min(config.max_connections_per_ip) < i32::MAX;
     let task_shard = shard.clone();
     let task = async move {
-        let _seat = seat;
-        if !connection::rate::admit(&task_shard, stream.peer(), &listener).await {
-            return stream.shutdown();
+        let admitted = Ticket::admit(&task_shard, &stream, &listener, permit.is_from_reserve());
+        match Box::pin(admitted).await {
+            Ok(ticket) => connection::run(task_shard, stream, listener, ticket).await,
+            Err(refusal) => {
+                limits::report(&task_shard, stream.peer(), &refusal);
+                stream.shutdown();
+            }
         }
-        if is_bounded {
-            serve_bounded(task_shard, stream, listener).await;
-        } else {
-            connection::run(task_shard, stream, listener).await;
-        }
+        drop(permit);
     };
     shard.reactor.spawn(Queue::Client, task).detach();
-}
-
-/// Serves a connection if the shard that counts them all has room for it.
-async fn serve_bounded(shard: Rc<Shard>, stream: Stream, listener: Rc<str>) {
-    let peer = stream.peer();
-    let admit = move |shard: &Rc<Shard>| {
-        std::future::ready(shard.clients.connections.admit(peer.ip(), &shard.config))
-    };
-    if let Err(reason) = shard.router.call(&shard, COUNTING_SHARD, admit).await {
-        shard.metrics.connections_refused.increment();
-        info!(%peer, "connection closed: {reason}");
-        return stream.shutdown();
-    }
-    connection::run(shard.clone(), stream, listener).await;
-    let leave = move |shard: &Rc<Shard>| {
-        shard.clients.connections.leave(peer.ip());
-        std::future::ready(())
-    };
-    shard.router.call(&shard, COUNTING_SHARD, leave).await;
 }
 
 /// Closes connections without progress, as long as the shard lives; none where the setting is

@@ -5,32 +5,36 @@
 
 mod admission;
 mod authentication;
+pub(crate) mod limits;
 pub(crate) mod listener;
+mod node_addresses;
 mod peer;
-mod rate;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::{pending, poll_fn};
 use std::io;
+use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Notify, Part, Queue, Stream as Socket};
+use ringlane_reactor::{Instant, Notify, Part, Queue, Stream as Socket};
 use ringlane_transport::Stream;
 use ringlane_wire::frame::FrameAssembler;
 use tracing::{debug, info};
 
 use crate::apis::{self, Answer, Peer, Started};
 use crate::peers::{Link, is_preamble};
+use crate::quota::connection_limits::Refusal;
 use crate::race::{Either, race};
 use crate::shard::Shard;
 use crate::shard::memory::{Account, MemoryReservation};
 use crate::shard::metrics::Measured;
 use admission::{LOGIN_TIMEOUT, LoginLimits};
 use authentication::{Authentication, Step};
+use limits::{IDENTIFY_TIMEOUT, Ticket};
 
 /// One send takes answers that are ready until it has this much.
 const SEND_BYTES: usize = 256 * 1024;
@@ -69,6 +73,7 @@ struct Connection {
     refused: RefCell<Option<String>>,
     /// Until the SASL login is complete.
     login_limits: Cell<Option<LoginLimits>>,
+    ticket: Ticket,
 }
 
 /// An answer that is on its way, and the bytes of its request, which are held until then, or longer by work that goes on
@@ -80,7 +85,7 @@ struct Pending {
 }
 
 /// Serves `socket`, which came to `listener`, until it ends.
-pub(crate) async fn run(shard: Rc<Shard>, socket: Socket, listener: Rc<str>) {
+async fn run(shard: Rc<Shard>, socket: Socket, listener: Rc<str>, ticket: Ticket) {
     let client = Rc::new(Peer::new(socket.peer(), listener.clone()));
     let protocol = shard.config.security_protocol(&listener);
     let mut limits = protocol.is_secured().then(|| LoginLimits::new(&shard, &listener));
@@ -89,11 +94,17 @@ pub(crate) async fn run(shard: Rc<Shard>, socket: Socket, listener: Rc<str>) {
         None => Some(socket.into()),
     };
     if let Some(stream) = stream {
-        serve(shard, stream, client, limits.filter(|_| protocol.has_sasl())).await;
+        serve(shard, stream, client, limits.filter(|_| protocol.has_sasl()), ticket).await;
     }
 }
 
-async fn serve(shard: Rc<Shard>, stream: Stream, client: Rc<Peer>, limits: Option<LoginLimits>) {
+async fn serve(
+    shard: Rc<Shard>,
+    stream: Stream,
+    client: Rc<Peer>,
+    limits: Option<LoginLimits>,
+    ticket: Ticket,
+) {
     let (peer, listener) = (stream.peer(), client.session().listener.clone());
     let counted = shard.metrics.connect();
     let account = shard.clients.memory.open(shard.reactor.now());
@@ -104,6 +115,7 @@ async fn serve(shard: Rc<Shard>, stream: Stream, client: Rc<Peer>, limits: Optio
         account,
         peer: client,
         login_limits: Cell::new(limits),
+        ticket,
         answers: RefCell::default(),
         pushed: Notify::new(),
         popped: Notify::new(),
@@ -126,8 +138,9 @@ async fn serve(shard: Rc<Shard>, stream: Stream, client: Rc<Peer>, limits: Optio
         // Brokers are not bounded as clients are: an overload must not shrink the replicas in sync.
         End::Peer(preamble, link, sasl) => {
             drop(counted);
+            let session = connection.peer.session();
             // Boxed, because a client's connection needs a fifth of its memory.
-            let serving = peer::serve(shard, connection.peer.session(), sasl, &preamble, *link);
+            let serving = peer::serve(shard, session, sasl, &preamble, *link, &connection.ticket);
             return Box::pin(serving).await;
         }
         end => end,
@@ -172,12 +185,17 @@ async fn read_requests(connection: &Rc<Connection>) -> End {
     let mut received = connection.account.take(0);
     let mut sasl = (connection.login_limits.get())
         .map(|_| Box::new(Authentication::new(shard, &connection.listener, &connection.peer)));
-    let mut is_first = true;
+    let (mut is_first, mut is_identified) = (true, false);
+    let identify_by = shard.reactor.now() + IDENTIFY_TIMEOUT;
     loop {
         connection.account.wait_to_read(&shard.reactor).await;
         let limits = connection.login_limits.get();
         assembler.set_max_bytes(limits.map_or(bytes_max, |limits| limits.frame_bytes));
-        let read = stream.read_frames(&mut assembler, |frame| frames.push_back(frame)).await;
+        let read = stream.read_frames(&mut assembler, |frame| frames.push_back(frame));
+        let read = match await_identity(connection, read, identify_by).await {
+            Ok(read) => read,
+            Err(refusal) => return End::Refused(refusal.to_string()),
+        };
         let Ok((len @ 1.., framed)) = read else { return End::Gone };
         connection.account.progressed(shard.reactor.now());
         shard.metrics.bytes_received.add(len as u64);
@@ -190,6 +208,11 @@ async fn read_requests(connection: &Rc<Connection>) -> End {
             // The four bytes of its length came with it.
             drop(received.split(4));
             let request = received.split(frame.len());
+            if !std::mem::replace(&mut is_identified, true)
+                && let Err(refusal) = Box::pin(connection.ticket.identify(Some(&frame))).await
+            {
+                return End::Refused(refusal.to_string());
+            }
             if let Some(sasl) = &mut sasl
                 && !authenticate(connection, sasl, &frame).await
             {
@@ -207,6 +230,23 @@ async fn read_requests(connection: &Rc<Connection>) -> End {
             }
         }
     }
+}
+
+/// Awaits `read`. A connection that may be a node's counts as a client's from `deadline` on.
+async fn await_identity<T>(
+    connection: &Connection,
+    read: impl Future<Output = T>,
+    deadline: Instant,
+) -> Result<T, Refusal> {
+    let mut read = pin!(read);
+    if connection.ticket.is_deferred() {
+        let silence = Box::pin(connection.shard.reactor.sleep_until(deadline));
+        match race(read.as_mut(), silence).await {
+            Either::First(read) => return Ok(read),
+            Either::Second(()) => Box::pin(connection.ticket.identify(None)).await?,
+        }
+    }
+    Ok(read.await)
 }
 
 /// Shows `frame` to the SASL state machine. Returns whether it is a request to serve.

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use tracing::{debug, info, warn};
 
 use super::authentication::Authentication;
+use super::limits::Ticket;
 use crate::peers::{
     Link, Purpose, accept, answer_witness, authorize_node, call_back, node_revoked,
     serve_controller,
@@ -23,6 +24,7 @@ pub(super) async fn serve(
     sasl: Option<Box<Authentication>>,
     preamble: &[u8],
     link: Link,
+    ticket: &Ticket,
 ) {
     if let Err(reason) = authorize_node(&shard, &session).await {
         return warn!(peer = %session.address.ip(), "handshake failed: {reason}");
@@ -33,12 +35,22 @@ pub(super) async fn serve(
         warn!(peer = %session.address.ip(), "connection closed: {reason}");
     };
     let revoked = race(login_revoked, node_revoked(&shard, &session));
-    race(revoked, dispatch(shard.clone(), &session, preamble, link)).await;
+    race(revoked, dispatch(shard.clone(), &session, preamble, link, ticket)).await;
 }
 
-async fn dispatch(shard: Rc<Shard>, session: &Session, preamble: &[u8], mut link: Link) {
+async fn dispatch(
+    shard: Rc<Shard>,
+    session: &Session,
+    preamble: &[u8],
+    mut link: Link,
+    ticket: &Ticket,
+) {
     let peer = session.address;
-    match accept(&shard, session, preamble, &mut link).await {
+    let purpose = accept(&shard, session, preamble, &mut link).await;
+    if purpose.is_ok() {
+        ticket.confirm_node().await;
+    }
+    match purpose {
         Ok(Purpose::Callback(lane)) => call_back(shard, lane, link).await,
         Ok(Purpose::Controller(_)) => serve_controller(shard, link).await,
         Ok(Purpose::Replication(core)) => replication::serve(shard, core, link).await,

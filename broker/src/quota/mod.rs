@@ -11,6 +11,7 @@
 
 mod accounts;
 mod bucket;
+pub(crate) mod connection_limits;
 pub(crate) mod connections;
 mod limits;
 mod rate;

@@ -28,7 +28,7 @@ use crate::cluster::credentials;
 use crate::cluster::liveness::{self, waiting};
 use crate::cluster::{self, features, preferred_leaders};
 use crate::config::BrokerConfig;
-use crate::connection::listener;
+use crate::connection::{limits, listener};
 use crate::logs::directories::LogDirectories;
 use crate::logs::disks::{self, generations, inventory};
 use crate::logs::metadata_dir::{self, refuse_a_new_place};
@@ -565,6 +565,7 @@ fn open_here(shard: &Rc<Shard>, listeners: &[ListenerAddresses]) -> io::Result<(
         }
     }
     shard.reactor.spawn(Queue::Background, listener::close_idle(shard.clone())).detach();
+    shard.reactor.spawn(Queue::Client, limits::report_released(shard.clone())).detach();
     Ok(())
 }
 

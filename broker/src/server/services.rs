@@ -3,6 +3,7 @@
 
 mod access;
 
+use std::any::Any;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use tracing::{info, warn};
 
 use super::{ListenerAddresses, transport};
 use crate::config::http::{HttpListener, TLS_LISTENER};
+use crate::connection::limits::{self, Ticket};
 use crate::race::race;
 use crate::registry::{self, ShardAccess};
 use crate::shard::Shard;
@@ -151,6 +153,11 @@ impl Service {
         }
         cluster.tls = self.shard.transport.acceptor(&access.listener);
         cluster.mechanisms = access.mechanisms;
+        let shard = self.shard.clone();
+        cluster.login_quota = Some(Rc::new(move |address| {
+            let shard = shard.clone();
+            Box::pin(async move { limits::check_address_rate(&shard, address).await.is_ok() })
+        }));
         let properties = self.shard.config.mechanism_properties(&access.listener, "OAUTHBEARER");
         if let Some(claim) = properties.non_empty("sasl.oauthbearer.sub.claim.name") {
             claim.clone_into(&mut cluster.subject_claim);
@@ -182,6 +189,15 @@ impl Service {
         }
         let mut config = ServerConfig::default();
         config.tls = self.shard.transport.acceptor(TLS_LISTENER).filter(|_| has_tls);
+        let shard = self.shard.clone();
+        config.admission = Some(Rc::new(move |peer| {
+            let shard = shard.clone();
+            Box::pin(async move {
+                let ticket = Ticket::admit_http(&shard, peer.ip()).await;
+                let ticket = ticket.inspect_err(|refusal| limits::report(&shard, peer, refusal));
+                Some(Box::new(ticket.ok()?) as Box<dyn Any>)
+            })
+        }));
         Ok((listener, config))
     }
 }

@@ -38,6 +38,11 @@ impl Descriptors {
     pub(crate) fn connections_of_each(&self, shards: u16) -> usize {
         usize::try_from(self.connections_max / u64::from(shards)).unwrap_or(usize::MAX).max(1)
     }
+
+    /// How many more a shard may have for other nodes: half of the eighth that is left.
+    pub(crate) fn node_reserve_of_each(&self, shards: u16) -> usize {
+        self.connections_of_each(shards).div_ceil(6)
+    }
 }
 
 #[cfg(test)]

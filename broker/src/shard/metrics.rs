@@ -58,6 +58,7 @@ counters! {
     connections_refused, "Connections closed because of what the client sent, or of a bound on connections.";
     connections_closed, "Connections closed for being idle or in the way at the memory bound.";
     connections_throttled, "Connections closed because of connection_creation_rate.";
+    connections_delayed, "Connections that waited because of max.connection.creation.rate.";
     authorization_denials, "Accesses that the authorizer denied.";
     audit_write_errors, "Failed writes of the audit log.";
     tls_handshakes, "TLS connections accepted.";

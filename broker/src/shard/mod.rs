@@ -55,7 +55,7 @@ use tiering::TieringState;
 use transactions::TransactionsState;
 use transport::Transport;
 
-pub(crate) use clients::connections::ConnectionPermit;
+pub(crate) use clients::connections::{ConnectionPermit, NODE_CLIENT_ID};
 pub(crate) use clients::fetch_sessions::{AskedPartition, FoundPartition, SessionUse};
 pub(crate) use clients::quotas::home_of;
 pub(crate) use clients::refused_producers::RefusedBatch;

@@ -9,6 +9,7 @@ use ringlane_controller::Lane;
 use ringlane_reactor::ShardId;
 use ringlane_transport::{Acceptor, Dialer, TlsContext};
 
+use super::clients::connections::NODE_CLIENT_ID;
 use crate::config::BrokerConfig;
 
 #[derive(Default)]
@@ -62,7 +63,8 @@ impl Transport {
         let name =
             if listener.is_empty() { config.inter_broker_listener() } else { listener.to_owned() };
         match self.dialers.borrow().get(&name) {
-            Some(dialer) => dialer.clone().map_err(io::Error::other),
+            Some(Ok(dialer)) => Ok(dialer.clone().with_client_id(NODE_CLIENT_ID)),
+            Some(Err(problem)) => Err(io::Error::other(problem.clone())),
             None if config.may_dial_in_plaintext(&name) => Ok(Dialer::default()),
             None => Err(io::Error::other(format!(
                 "this node has no security settings for the listener {name}: use the same listener \

@@ -15,7 +15,7 @@ use http::{HeaderValue, StatusCode, header};
 
 pub use client::{Client, ClientConfig, Error};
 pub use http;
-pub use server::{Abort, Peer, ServerConfig, listen, serve};
+pub use server::{Abort, Admission, Peer, ServerConfig, listen, serve};
 pub use target::{Query, path_segments};
 
 /// A request with its whole body.

@@ -1,5 +1,6 @@
 //! Accepts connections, and passes each complete request to a handler.
 
+use std::any::Any;
 use std::cell::Cell;
 use std::io;
 use std::net::SocketAddr;
@@ -33,6 +34,10 @@ const DISCARD_BYTES_MAX: usize = 16 << 20;
 /// A connection that has waited this long for its client gives way to a new one.
 const EVICTION_IDLE_MIN: Duration = Duration::from_secs(1);
 
+/// Decides whether a new connection from an address is served. The server holds the returned value
+/// until the connection ends.
+pub type Admission = Rc<dyn Fn(SocketAddr) -> Pin<Box<dyn Future<Output = Option<Box<dyn Any>>>>>>;
+
 /// The limits of a server.
 #[derive(Clone)]
 #[non_exhaustive]
@@ -41,6 +46,8 @@ pub struct ServerConfig {
     pub tls: Option<Rc<Acceptor>>,
     /// A further connection replaces one that is idle or stalled, or is closed at once.
     pub connections_max: usize,
+    /// Runs before the TLS handshake. A connection that it refuses is closed.
+    pub admission: Option<Admission>,
     /// A longer request line with headers gets 431.
     pub head_bytes_max: usize,
     /// A longer body gets 413.
@@ -60,6 +67,7 @@ impl Default for ServerConfig {
         Self {
             tls: None,
             connections_max: 64,
+            admission: None,
             head_bytes_max: 32 << 10,
             body_bytes_max: 1 << 20,
             idle_timeout: Duration::from_secs(30),
@@ -171,7 +179,13 @@ impl Server {
     }
 
     async fn serve_socket(self: Rc<Self>, socket: Socket, phase: Rc<Cell<Phase>>) {
-        if let Some((stream, peer)) = self.secure(socket).await {
+        let permit = match &self.config.admission {
+            Some(admit) => admit(socket.peer()).await,
+            None => Some(Box::new(()) as Box<dyn Any>),
+        };
+        if permit.is_none() {
+            socket.shutdown();
+        } else if let Some((stream, peer)) = self.secure(socket).await {
             let service = service_fn(|request| self.respond(request, &peer, &phase));
             let connection = http1::Builder::new()
                 .auto_date_header(false)

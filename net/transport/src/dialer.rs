@@ -26,6 +26,7 @@ pub struct Dialer {
     tls: Option<Rc<RefCell<TlsContext>>>,
     credentials: Option<Rc<Credentials>>,
     routes: Rc<[(String, u16, SocketAddr)]>,
+    client_id: Option<Rc<str>>,
 }
 
 impl Dialer {
@@ -90,6 +91,12 @@ impl Dialer {
     #[must_use]
     pub fn with_token(self, token: &str) -> Self {
         Self { credentials: Some(Rc::new(Credentials::Token(Secret::new(token)))), ..self }
+    }
+
+    /// Sets the client id in the requests of a login.
+    #[must_use]
+    pub fn with_client_id(self, client_id: &str) -> Self {
+        Self { client_id: Some(client_id.into()), ..self }
     }
 
     /// Sends connections for `host` and `port` to `address`. TLS still checks the name `host`.
@@ -200,6 +207,7 @@ impl Dialer {
         exchange: impl AsyncFnMut(Vec<Bytes>) -> io::Result<Bytes>,
     ) -> Result<Option<Instant>, Error> {
         let Some(credentials) = &self.credentials else { return Ok(None) };
-        Box::pin(login::log_in(reactor, credentials, host, exchange)).await
+        let client_id = self.client_id.as_deref().unwrap_or("ringlane");
+        Box::pin(login::log_in(reactor, credentials, host, client_id, exchange)).await
     }
 }

@@ -31,16 +31,17 @@ pub(crate) async fn log_in(
     reactor: &Reactor,
     credentials: &Credentials,
     host: &str,
+    client_id: &str,
     mut send: impl AsyncFnMut(Vec<Bytes>) -> io::Result<Bytes>,
 ) -> Result<Option<Instant>, Error> {
     let mechanism = credentials.mechanism();
     let request = SaslHandshakeRequest { mechanism };
-    check_handshake(mechanism, &send(encode(&request)?).await?)?;
+    check_handshake(mechanism, &send(encode(&request, client_id)?).await?)?;
     let (mut exchange, mut token) = credentials.start(reactor, host).await.map_err(local)?;
     for _ in 0..ROUNDS_MAX {
         let sent_at = reactor.now();
         let request = SaslAuthenticateRequest { auth_bytes: &token };
-        let frame = send(encode(&request)?).await?;
+        let frame = send(encode(&request, client_id)?).await?;
         let response = decode::<SaslAuthenticateRequest<'_>>(&frame)?;
         let code = response.error_code;
         if !code.is_none() {
@@ -84,8 +85,8 @@ fn local(error: ClientError) -> Error {
     Error::Login { code: ErrorCode::SASL_AUTHENTICATION_FAILED, reason: error.to_string() }
 }
 
-fn encode(request: &impl Request) -> io::Result<Vec<Bytes>> {
-    encode_request(VERSION, LOGIN_CORRELATION_ID, Some("ringlane"), request).map_err(invalid)
+fn encode(request: &impl Request, client_id: &str) -> io::Result<Vec<Bytes>> {
+    encode_request(VERSION, LOGIN_CORRELATION_ID, Some(client_id), request).map_err(invalid)
 }
 
 fn decode<R: Request>(frame: &[u8]) -> io::Result<R::Response<'_>> {

@@ -139,6 +139,10 @@ fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -
     if rng.one_in(2) {
         brokers.set("replica.lag.time.max.ms=3000");
     }
+    // No client reaches it, but every connection is then counted or identified as a node's.
+    if options.seed.is_multiple_of(3) {
+        brokers.set("max.connections.per.ip=500");
+    }
     if let Some(security) = Security::of_seed(options.seed) {
         security.apply(&mut brokers);
         secured::draw_audit_log(&mut brokers);

@@ -10,6 +10,7 @@ mod broker_is_removed;
 mod broker_lags;
 mod client_instance_reconnects;
 mod cluster_forms;
+mod connection_limits;
 mod console;
 mod consumer_groups;
 mod coordinator_below_min_isr;

@@ -1,7 +1,9 @@
 //! DescribeConfigs (KIP-133, KIP-226, KIP-569): the settings of topics and of this broker that have
 //! an effect, and its loggers.
 
-use ringlane_controller::BrokerId;
+use std::collections::BTreeMap;
+
+use ringlane_controller::{BrokerId, ClusterImage};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -13,7 +15,10 @@ use super::{broker_loggers, group_configs, security_configs};
 use crate::apis::telemetry::client_metrics;
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::topic_creation;
+use crate::config::Type;
+use crate::config::connections::listener_limit;
 use crate::security::Operation;
+use crate::shard::Shard;
 
 type Described = Result<Vec<Entry>, (ErrorCode, String)>;
 
@@ -21,6 +26,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let message: DescribeConfigsRequest = request.decode()?;
     let described: Vec<Described> =
         message.resources.iter().map(|resource| describe(&request, resource)).collect();
+    let image = request.shard.image.current();
     let results = message.resources.iter().zip(&described).map(|(resource, described)| {
         let (error_code, error_message) = match described {
             Ok(_) => (ErrorCode::NONE, None),
@@ -31,6 +37,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
         let is_one_broker = resource.resource_type == BROKER && !resource.resource_name.is_empty();
         if is_one_broker && described.is_ok() {
             configs.extend(security_configs::rows(&message, &request.shard.config.security));
+        }
+        if resource.resource_type == BROKER && described.is_ok() {
+            configs.extend(listener_limit_rows(&message, &request.shard, &image, is_one_broker));
         }
         configs.retain(|config| is_wanted(resource, config.name));
         DescribeConfigsResult {
@@ -89,6 +98,41 @@ fn describe(request: &Request, resource: &DescribeConfigsResource) -> Described 
         CLIENT_METRICS => client_metrics::entries(&image, name),
         other => Err((ErrorCode::INVALID_REQUEST, format!("Unsupported resource type: {other}"))),
     }
+}
+
+/// The connection limits that are set with a listener's prefix, for this broker or for all.
+fn listener_limit_rows<'a>(
+    message: &DescribeConfigsRequest,
+    shard: &'a Shard,
+    image: &'a ClusterImage,
+    is_one_broker: bool,
+) -> Vec<DescribeConfigsResourceResult<'a>> {
+    let scopes = [
+        (Source::Broker, image.broker_configs(Some(shard.broker()))),
+        (Source::AllBrokers, image.broker_configs(None)),
+        (Source::Start, shard.config.listener_limits.by_key()),
+    ];
+    let mut values = BTreeMap::<&str, Vec<_>>::new();
+    for (source, all) in scopes.into_iter().filter(|it| is_one_broker || it.0 == Source::AllBrokers)
+    {
+        for (name, value) in all.iter().filter(|(name, _)| listener_limit(name).is_some()) {
+            let synonym = DescribeConfigsSynonym { name, value: Some(value), source: source as i8 };
+            values.entry(name).or_default().push(synonym);
+        }
+    }
+    let row = |(name, synonyms): (&'a str, Vec<DescribeConfigsSynonym<'a>>)| {
+        DescribeConfigsResourceResult {
+            name,
+            value: synonyms[0].value,
+            read_only: false,
+            config_source: synonyms[0].source,
+            is_sensitive: false,
+            synonyms: if message.include_synonyms { synonyms } else { Vec::new() },
+            config_type: Type::Int as i8,
+            documentation: None,
+        }
+    };
+    values.into_iter().map(row).collect()
 }
 
 fn is_wanted(resource: &DescribeConfigsResource, name: &str) -> bool {

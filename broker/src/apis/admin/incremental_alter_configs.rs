@@ -21,6 +21,7 @@ use super::{broker_loggers, group_configs};
 use crate::apis::telemetry::client_metrics;
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::{self, Mode, topic_creation};
+use crate::config::connections::listener_limit;
 use crate::config::{BrokerConfig, TopicConfig, Type, reason_without_effect, security_setting};
 use crate::security::Operation;
 use crate::shard::Shard;
@@ -258,9 +259,9 @@ fn known(target: &ConfigResource, key: &str) -> Result<(), Refused> {
         ConfigResource::Topic(_) => TopicConfig::SETTINGS,
         ConfigResource::Broker(_) => BrokerConfig::SETTINGS,
     };
-    let is_security =
-        matches!(target, ConfigResource::Broker(_)) && security_setting(key).is_some();
-    if is_security || settings.iter().any(|setting| setting.name == key) {
+    let lacks_row = security_setting(key).is_some() || listener_limit(key).is_some();
+    let is_broker = matches!(target, ConfigResource::Broker(_));
+    if (is_broker && lacks_row) || settings.iter().any(|setting| setting.name == key) {
         return Ok(());
     }
     let text = match (target, reason_without_effect(key)) {
@@ -283,7 +284,7 @@ fn check(
         return checked.map_err(|text| (ErrorCode::INVALID_CONFIG, text));
     }
     let setting = BrokerConfig::SETTINGS.iter().find(|setting| setting.name == key);
-    if !setting.is_some_and(|setting| setting.dynamic) {
+    if !setting.is_some_and(|setting| setting.dynamic) && listener_limit(key).is_none() {
         // KIP-226: read-only settings are changed in the file, with a restart.
         let text = format!("Cannot update these configs dynamically: Set({key})");
         return Err((ErrorCode::INVALID_REQUEST, text));

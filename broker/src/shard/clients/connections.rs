@@ -1,49 +1,89 @@
-//! Who is connected, within `max.connections`, `max.connections.per.ip` and what descriptors there
-//! are for connections.
+//! A shard's state for the connection limits (`crate::connection::limits`), and the descriptors
+//! that it has for connections.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use ringlane_reactor::Instant;
 use ringlane_reactor::requirements::FILES_REMEDY;
+use ringlane_reactor::{Instant, Notify};
 use tracing::warn;
 
 use crate::config::BrokerConfig;
+use crate::quota::Windows;
+use crate::quota::connection_limits::{ConnectionId, Counts, Limits};
 use crate::shard::Shard;
+
+/// The client id of the requests that nodes send each other.
+pub(crate) const NODE_CLIENT_ID: &str = "ringlane-node";
 
 /// Whoever asks for connections that there are no descriptors for does not fill the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How many connections the shard has; and those of the broker by the address they come from, kept
-/// on one shard, and only where a setting bounds them: elsewhere a connection is not worth a
-/// message.
+/// A connection's address, and its listener unless it is an HTTP one.
+type Origin = (IpAddr, Option<Rc<str>>);
+
+/// The result of the last lookup of a host name.
 #[derive(Default)]
+pub(crate) struct ResolvedName {
+    pub(crate) addresses: Vec<IpAddr>,
+    /// `None` while a lookup runs.
+    pub(crate) resolved_at: Option<Instant>,
+    /// Whether a lookup has ever ended.
+    pub(crate) is_settled: bool,
+}
+
 pub(crate) struct Connections {
     here: Cell<usize>,
     /// When it was last said that there are no more descriptors for them.
     logged: Cell<Option<Instant>>,
-    count: Cell<i32>,
-    by_address: RefCell<BTreeMap<IpAddr, i32>>,
+    pub(crate) next_number: Cell<u64>,
+    /// With the version of their image.
+    limits: RefCell<Option<(u64, Arc<Limits>)>>,
+    /// The limits for which this shard has had all shards report their `uncounted` connections.
+    pub(crate) counted_for: RefCell<Option<Arc<Limits>>>,
+    /// This shard's clients that connected while no limit was set.
+    pub(crate) uncounted: RefCell<BTreeMap<u64, Origin>>,
+    /// This shard's counted connections that have ended, until the counting shard is told.
+    pub(crate) released: RefCell<Vec<ConnectionId>>,
+    pub(crate) has_released: Notify,
+    /// The addresses from which a node has completed its handshake, and when.
+    pub(crate) node_addresses: RefCell<BTreeMap<IpAddr, Instant>>,
+    /// The rest is used on the shard that counts.
+    pub(crate) counts: RefCell<Counts>,
+    pub(crate) names: RefCell<BTreeMap<String, ResolvedName>>,
+    pub(crate) name_resolved: Notify,
 }
 
 impl Connections {
-    /// Counts a connection from `address`, or says which setting forbids it.
-    pub(crate) fn admit(&self, address: IpAddr, config: &BrokerConfig) -> Result<(), String> {
-        let (max, max_per_ip) = (config.max_connections, config.max_connections_per_ip);
-        if self.count.get() >= max {
-            return Err(format!("max.connections ({max}) reached"));
+    pub(crate) fn new(config: &BrokerConfig) -> Self {
+        let count = config.quota_window_num.unsigned_abs();
+        let seconds = config.quota_window_size_seconds.unsigned_abs();
+        Self {
+            here: Cell::new(0),
+            logged: Cell::new(None),
+            next_number: Cell::new(0),
+            limits: RefCell::default(),
+            counted_for: RefCell::default(),
+            uncounted: RefCell::default(),
+            released: RefCell::default(),
+            has_released: Notify::new(),
+            node_addresses: RefCell::default(),
+            counts: RefCell::new(Counts::new(Windows { count, seconds })),
+            names: RefCell::default(),
+            name_resolved: Notify::new(),
         }
-        let mut by_address = self.by_address.borrow_mut();
-        let from_here = by_address.get(&address).copied().unwrap_or_default();
-        if from_here >= max_per_ip {
-            return Err(format!("max.connections.per.ip ({max_per_ip}) reached"));
-        }
-        by_address.insert(address, from_here + 1);
-        self.count.set(self.count.get() + 1);
-        Ok(())
+    }
+
+    /// Returns the limits in the newest image of `shard`.
+    pub(crate) fn limits(&self, shard: &Shard) -> Arc<Limits> {
+        let (image, mut known) = (shard.image.current(), self.limits.borrow_mut());
+        known.take_if(|(version, _)| *version != image.version());
+        let read = || (image.version(), Arc::new(Limits::of(&shard.settings(&image))));
+        known.get_or_insert_with(read).1.clone()
     }
 
     /// Says, now and then, why connections are closed that the shard has no descriptors for.
@@ -56,37 +96,37 @@ impl Connections {
             );
         }
     }
-
-    /// Counts a connection no more.
-    pub(crate) fn leave(&self, address: IpAddr) {
-        let mut by_address = self.by_address.borrow_mut();
-        let from_here = by_address.remove(&address).expect("a connection leaves once");
-        if from_here > 1 {
-            by_address.insert(address, from_here - 1);
-        }
-        self.count.set(self.count.get() - 1);
-        assert!(self.count.get() >= 0, "no more connections leave than came");
-    }
 }
 
 /// A connection's place among those that the shard has descriptors for.
-pub(crate) struct ConnectionPermit(Rc<Shard>);
+pub(crate) struct ConnectionPermit {
+    shard: Rc<Shard>,
+    is_from_reserve: bool,
+}
 
 impl ConnectionPermit {
     /// Returns the place of one more, if there is any.
     pub(crate) fn take(shard: &Rc<Shard>) -> Option<Self> {
-        let max = shard.descriptors.connections_of_each(shard.reactor.shard_count());
+        let shards = shard.reactor.shard_count();
+        let max = shard.descriptors.connections_of_each(shards);
         let here = &shard.clients.connections.here;
-        (here.get() < max).then(|| {
-            here.set(here.get() + 1);
-            Self(shard.clone())
-        })
+        (here.get() < max.saturating_add(shard.descriptors.node_reserve_of_each(shards))).then(
+            || {
+                let is_from_reserve = here.replace(here.get() + 1) >= max;
+                Self { shard: shard.clone(), is_from_reserve }
+            },
+        )
+    }
+
+    /// Whether clients have used up their share, so that only a node may keep this place.
+    pub(crate) fn is_from_reserve(&self) -> bool {
+        self.is_from_reserve
     }
 }
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let here = &self.0.clients.connections.here;
+        let here = &self.shard.clients.connections.here;
         here.set(here.get().checked_sub(1).expect("a permit is released once"));
     }
 }

@@ -39,7 +39,7 @@ impl ClientsState {
         let memory_bytes = held_bytes_share(config, shards);
         let slots = config.max_incremental_fetch_session_cache_slots;
         Self {
-            connections: Default::default(),
+            connections: connections::Connections::new(config),
             memory: Ledger::new(usize::try_from(memory_bytes).unwrap_or(usize::MAX)),
             fetch_sessions: RefCell::new(FetchSessions::new(reactor.shard(), shards, slots)),
             quotas: ClientQuotas::new(config),

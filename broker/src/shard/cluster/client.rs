@@ -11,7 +11,7 @@ use ringlane_reactor::{Notify, Queue, Reactor};
 use ringlane_wire::Request;
 use ringlane_wire::messages::{ApiVersionsRequest, MetadataRequest};
 
-use crate::shard::Shard;
+use crate::shard::{NODE_CLIENT_ID, Shard};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -128,6 +128,7 @@ async fn open(
 ) -> Result<Connection, Error> {
     let (broker, address) = target;
     let config = ClientConfig {
+        client_id: NODE_CLIENT_ID.to_owned(),
         connect_timeout: CONNECT_TIMEOUT,
         request_timeout: RESPONSE_TIMEOUT,
         ..ClientConfig::new([&**address])

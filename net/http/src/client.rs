@@ -2,7 +2,8 @@
 //! the host that the caller named.
 
 use std::cell::RefCell;
-use std::pin::Pin;
+use std::io::ErrorKind;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -13,10 +14,15 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use ringlane_reactor::{Instant, Queue, Reactor, Task};
-use ringlane_transport::{Dialer, Properties, SecurityProtocol, TlsContext};
+use ringlane_transport::proxy::Proxy;
+use ringlane_transport::{Dialer, Properties, SecurityProtocol, TlsContext, tcp};
 
 use crate::io::Io;
+use crate::progress::{Meter, Watchdog};
 use crate::{Request, Response, body};
+
+/// The longest time between two checks of an exchange's progress.
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// The limits of a client.
 #[derive(Clone)]
@@ -26,8 +32,12 @@ pub struct ClientConfig {
     pub tls: Option<TlsContext>,
     /// The time for each of the name lookup, the TCP handshake and the TLS handshake.
     pub connect_timeout: Duration,
-    /// The time for a whole exchange.
+    /// The time for a whole exchange, unless `stall_timeout` is set.
     pub request_timeout: Duration,
+    /// Lets an exchange take any time, but fails it after this long without progress.
+    pub stall_timeout: Option<Duration>,
+    /// Carries the requests to all hosts that it applies to.
+    pub proxy: Option<Proxy>,
     /// The longest response body.
     pub body_bytes_max: usize,
     /// Connections kept for later requests, to all hosts together.
@@ -44,6 +54,8 @@ impl Default for ClientConfig {
             tls: None,
             connect_timeout: Duration::from_secs(10),
             request_timeout: Duration::from_secs(60),
+            stall_timeout: None,
+            proxy: None,
             body_bytes_max: 64 << 20,
             idle_connections_max: 8,
             idle_timeout: Duration::from_secs(15),
@@ -68,6 +80,10 @@ pub enum Error {
     /// The server was too slow. It may have acted on the request.
     #[error("the HTTP request timed out after {0:?}")]
     TimedOut(Duration),
+    /// No bytes moved for [`ClientConfig::stall_timeout`]. The server may have acted on the
+    /// request.
+    #[error("the HTTP request timed out after {0:?} without progress")]
+    Stalled(Duration),
     /// The server sent more than [`ClientConfig::body_bytes_max`].
     #[error("the HTTP response exceeds {0} bytes")]
     BodyTooLarge(usize),
@@ -76,8 +92,13 @@ pub enum Error {
 impl Error {
     /// Whether another attempt may succeed.
     pub fn is_transient(&self) -> bool {
-        use ringlane_transport::Error::Io;
-        matches!(self, Self::Connect(Io(_)) | Self::Exchange(_) | Self::TimedOut(_))
+        match self {
+            // A proxy or the host's firewall has refused the connection.
+            Self::Connect(ringlane_transport::Error::Io(error)) => {
+                error.kind() != ErrorKind::PermissionDenied
+            }
+            _ => matches!(self, Self::Exchange(_) | Self::TimedOut(_) | Self::Stalled(_)),
+        }
     }
 
     fn exchange(error: hyper::Error) -> Self {
@@ -101,6 +122,7 @@ struct Pool {
 struct Connection {
     origin: Origin,
     sender: SendRequest<Full<Bytes>>,
+    meter: Meter,
     _task: Task<()>,
 }
 
@@ -127,6 +149,9 @@ impl Client {
     pub fn send(&self, request: Request) -> Pin<Box<dyn Future<Output = Result<Response, Error>>>> {
         let pool = self.0.clone();
         Box::pin(async move {
+            if pool.config.stall_timeout.is_some() {
+                return pool.send(request).await;
+            }
             let timeout = pool.config.request_timeout;
             let response = pool.reactor.timeout(timeout, pool.send(request)).await;
             response.unwrap_or(Err(Error::TimedOut(timeout)))
@@ -137,19 +162,56 @@ impl Client {
 impl Pool {
     async fn send(&self, mut request: Request) -> Result<Response, Error> {
         let origin = Origin::of(request.uri())?;
-        to_origin_form(&mut request, &origin).map_err(|error| Error::Url(error.to_string()))?;
-        if let Some(mut connection) = self.take_idle(&origin)
-            && connection.sender.ready().await.is_ok()
-        {
-            match connection.sender.send_request(request.clone().map(Full::new)).await {
-                Ok(response) => return self.finish(connection, response).await,
-                Err(_) if request.method().is_idempotent() => {}
-                Err(error) => return Err(Error::exchange(error)),
+        let forwarder = self.proxy(&origin).filter(|_| !origin.has_tls);
+        address(&mut request, &origin, forwarder).map_err(|error| Error::Url(error.to_string()))?;
+        let body_bytes = request.body().len();
+        if let Some(mut connection) = self.take_idle(&origin) {
+            let meter = connection.meter.clone();
+            let exchange = async {
+                connection.sender.ready().await.ok()?;
+                match connection.sender.send_request(request.clone().map(Full::new)).await {
+                    Ok(response) => Some(self.finish(connection, response).await),
+                    Err(_) if request.method().is_idempotent() => None,
+                    Err(error) => Some(Err(Error::exchange(error))),
+                }
+            };
+            if let Some(result) = self.watch(&meter, body_bytes, exchange).await? {
+                return result;
             }
         }
-        let mut connection = self.connect(origin).await?;
-        let response = connection.sender.send_request(request.map(Full::new)).await;
-        self.finish(connection, response.map_err(Error::exchange)?).await
+        let timeout = self.config.stall_timeout.unwrap_or(self.config.request_timeout);
+        let connected = self.reactor.timeout(timeout, self.connect(origin)).await;
+        let mut connection = connected.unwrap_or(Err(Error::TimedOut(timeout)))?;
+        let meter = connection.meter.clone();
+        let exchange = async {
+            let response = connection.sender.send_request(request.map(Full::new)).await;
+            self.finish(connection, response.map_err(Error::exchange)?).await
+        };
+        self.watch(&meter, body_bytes, exchange).await?
+    }
+
+    /// Awaits `exchange` for as long as its connection makes progress.
+    async fn watch<T>(
+        &self,
+        meter: &Meter,
+        body_bytes: usize,
+        exchange: impl Future<Output = T>,
+    ) -> Result<T, Error> {
+        let Some(timeout) = self.config.stall_timeout else { return Ok(exchange.await) };
+        let mut watchdog = Watchdog::new(self.reactor.now(), meter.sample(), body_bytes);
+        let (mut exchange, interval) = (pin!(exchange), CHECK_INTERVAL_MAX.min(timeout / 4));
+        loop {
+            if let Ok(result) = self.reactor.timeout(interval, exchange.as_mut()).await {
+                return Ok(result);
+            }
+            if !watchdog.check(self.reactor.now(), meter.sample(), timeout) {
+                return Err(Error::Stalled(timeout));
+            }
+        }
+    }
+
+    fn proxy(&self, origin: &Origin) -> Option<&Proxy> {
+        self.config.proxy.as_ref().filter(|proxy| proxy.applies_to(origin.host(), origin.port()))
     }
 
     /// Reads the body, and returns the connection to the pool.
@@ -181,13 +243,20 @@ impl Pool {
 
     async fn connect(&self, origin: Origin) -> Result<Connection, Error> {
         let dialer = if origin.has_tls { self.tls_dialer().await? } else { Dialer::default() };
-        let host = origin.authority.host().trim_matches(['[', ']']);
-        let port = origin.authority.port_u16().unwrap_or(if origin.has_tls { 443 } else { 80 });
-        let stream = dialer.connect(&self.reactor, host, port, self.config.connect_timeout).await?;
-        let (sender, driver) = http1::handshake(Io::new(stream)).await.map_err(Error::exchange)?;
+        let (reactor, timeout) = (&self.reactor, self.config.connect_timeout);
+        let (host, port) = (origin.host(), origin.port());
+        let socket = match self.proxy(&origin) {
+            Some(proxy) if origin.has_tls => proxy.tunnel(reactor, host, port, timeout).await,
+            Some(proxy) => proxy.connect(reactor, timeout).await,
+            None => tcp::connect(reactor, host, port, timeout, timeout).await,
+        };
+        let socket = socket.map_err(ringlane_transport::Error::from)?;
+        let io = Io::new(dialer.secure(reactor, socket.clone(), host, timeout).await?);
+        let meter = Meter { socket, traffic: io.traffic.clone() };
+        let (sender, driver) = http1::handshake(io).await.map_err(Error::exchange)?;
         // hyper passes a connection's error on to the request that it affects.
         let task = self.reactor.spawn(self.config.queue, async move { drop(driver.await) });
-        Ok(Connection { origin, sender, _task: task })
+        Ok(Connection { origin, sender, meter, _task: task })
     }
 
     async fn tls_dialer(&self) -> Result<Dialer, Error> {
@@ -202,6 +271,14 @@ impl Pool {
 }
 
 impl Origin {
+    fn host(&self) -> &str {
+        self.authority.host().trim_matches(['[', ']'])
+    }
+
+    fn port(&self) -> u16 {
+        self.authority.port_u16().unwrap_or(if self.has_tls { 443 } else { 80 })
+    }
+
     /// The error omits the URL, whose query may hold a signature.
     fn of(uri: &Uri) -> Result<Self, Error> {
         // `Authority` reports an invalid port as none.
@@ -217,10 +294,17 @@ impl Origin {
     }
 }
 
-/// Moves the authority into the Host header (RFC 9112, section 3.2.1).
-fn to_origin_form(request: &mut Request, origin: &Origin) -> http::Result<()> {
-    let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
-    *request.uri_mut() = format!("{}{query}", request.uri().path()).parse()?;
+/// Moves the authority into the Host header. Only a proxy that forwards the request gets the
+/// absolute URL (RFC 9112, section 3.2).
+fn address(request: &mut Request, origin: &Origin, forwarder: Option<&Proxy>) -> http::Result<()> {
+    if forwarder.is_none() {
+        let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
+        *request.uri_mut() = format!("{}{query}", request.uri().path()).parse()?;
+    }
+    if let Some(login) = forwarder.and_then(Proxy::authorization) {
+        let login = HeaderValue::from_str(login.expose())?;
+        request.headers_mut().insert(header::PROXY_AUTHORIZATION, login);
+    }
     let host = HeaderValue::from_str(origin.authority.as_str())?;
     request.headers_mut().entry(header::HOST).or_insert(host);
     // hyper omits the length of an empty body, and some servers then respond with 411.

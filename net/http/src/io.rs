@@ -2,11 +2,14 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use ringlane_transport::Stream;
+
+use crate::progress::Traffic;
 
 /// Bytes copied for one send.
 const SEND_BYTES_MAX: usize = 256 << 10;
@@ -18,11 +21,18 @@ pub(crate) struct Io {
     received: Bytes,
     reading: Operation<Bytes>,
     writing: Operation<()>,
+    pub(crate) traffic: Rc<Traffic>,
 }
 
 impl Io {
     pub(crate) fn new(stream: Stream) -> Self {
-        Self { stream, received: Bytes::new(), reading: None, writing: None }
+        Self {
+            stream,
+            received: Bytes::new(),
+            reading: None,
+            writing: None,
+            traffic: Rc::default(),
+        }
     }
 }
 
@@ -44,6 +54,7 @@ impl Read for Io {
             let received = ready!(reading.as_mut().poll(context));
             io.reading = None;
             io.received = received?;
+            io.traffic.received.update(|bytes| bytes + io.received.len() as u64);
         }
         let len = buffer.remaining().min(io.received.len());
         buffer.put_slice(&io.received.split_to(len));
@@ -73,6 +84,7 @@ impl Write for Io {
         }
         let (len, stream) = (bytes.len(), self.stream.clone());
         self.writing = Some(Box::pin(async move { stream.write_all(vec![bytes.into()]).await }));
+        self.traffic.sent.update(|bytes| bytes + len as u64);
         Poll::Ready(Ok(len))
     }
 

@@ -7,6 +7,7 @@
 mod body;
 mod client;
 mod io;
+mod progress;
 mod server;
 mod target;
 

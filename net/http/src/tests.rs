@@ -5,7 +5,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::sim::{Options, Simulation};
-use ringlane_reactor::{Queue, Reactor, Task};
+use ringlane_reactor::{Listener, Queue, Reactor, Task};
+use ringlane_transport::proxy::Proxy;
 use ringlane_transport::{Acceptor, TlsContext, TlsRole, TlsSource};
 
 use super::*;
@@ -22,6 +23,10 @@ async fn handle(request: Request) -> Response {
     let mut reply = response(StatusCode::OK, TEXT, request.body().clone());
     match request.uri().path() {
         "/peer" => *reply.body_mut() = format!("{:?}", request.extensions().get::<Peer>()).into(),
+        "/target" => {
+            let login = request.headers().get(header::PROXY_AUTHORIZATION);
+            *reply.body_mut() = format!("{} {login:?}", request.uri()).into();
+        }
         "/abort" => drop(reply.extensions_mut().insert(Abort)),
         "/hang" => std::future::pending().await,
         _ => {}
@@ -101,6 +106,62 @@ fn the_client_limits_bytes_and_time() {
         assert!(matches!(client.send(put("/abort", 0)).await, Err(Error::Exchange(_))));
         assert!(matches!(client.send(put(":99999/", 0)).await, Err(Error::Url(_))));
         assert_eq!(client.send(put("?a", 4)).await.unwrap().status(), 200);
+    });
+}
+
+/// Serves one request of `len` bytes with a response of `len` bytes, at 8 KiB/s. It stalls after
+/// `limit` bytes in both directions together.
+async fn serve_slowly(reactor: Reactor, listener: Listener, len: usize, limit: usize) {
+    let (stream, mut moved) = (listener.accept().await.unwrap(), 0);
+    while moved < len.min(limit) {
+        let bytes = stream.read().await.unwrap().len();
+        moved += bytes;
+        reactor.sleep(Duration::from_secs_f64(bytes as f64 / 8192.0)).await;
+    }
+    let mut head = Some(format!("HTTP/1.1 200 OK\r\nContent-Length: {len}\r\n\r\n").into());
+    for _ in (moved..limit).step_by(8192).take(len / 8192) {
+        let parts = head.take().into_iter().chain([vec![0; 8192].into()]);
+        stream.write_all(parts.collect()).await.unwrap();
+        reactor.sleep(Duration::from_secs(1)).await;
+    }
+    std::future::pending().await
+}
+
+#[test]
+fn a_slow_exchange_outlasts_the_stall_timeout_and_a_stalled_one_does_not() {
+    simulate(|reactor| async move {
+        const LEN: usize = 1 << 20;
+        for limit in [3 * LEN, LEN / 2, LEN + LEN / 2] {
+            let (listener, _) = listen(&reactor, ADDRESS).await.unwrap();
+            let serve = serve_slowly(reactor.clone(), listener, LEN, limit);
+            let _server = reactor.spawn(Queue::Client, serve);
+            let stall_timeout = Some(Duration::from_secs(40));
+            let config = ClientConfig { stall_timeout, ..ClientConfig::default() };
+            let began = reactor.now();
+            let response = Client::new(&reactor, config).send(put("/", LEN)).await;
+            match response.map(|response| response.body().len()) {
+                Ok(len) => assert_eq!((len, limit), (LEN, 3 * LEN)),
+                Err(error) => assert!(matches!(error, Error::Stalled(_)) && limit < 2 * LEN),
+            }
+            assert!((reactor.now() - began).as_secs() < limit as u64 / 8192 + 45);
+        }
+    });
+}
+
+#[test]
+fn a_proxy_gets_the_absolute_url_unless_the_host_bypasses_it() {
+    simulate(|reactor| async move {
+        let _server = start(&reactor, ServerConfig::default()).await;
+        let proxy = Proxy::parse("http://a:b@10.0.0.1").unwrap().with_no_proxy("10.0.0.1");
+        let config = ClientConfig { proxy: Some(proxy), ..ClientConfig::default() };
+        let client = Client::new(&reactor, config);
+        for (url, seen) in [
+            ("http://s3.test/target?a", r#"http://s3.test/target?a Some("Basic YTpi")"#),
+            ("http://10.0.0.1/target?a", "/target?a None"),
+        ] {
+            let request = http::Request::get(url).body(Bytes::new()).unwrap();
+            assert_eq!(client.send(request).await.unwrap().body(), seen);
+        }
     });
 }
 

@@ -101,6 +101,19 @@ impl Stream {
         }
     }
 
+    /// Returns how many written bytes the peer's host has not acknowledged yet. The simulated
+    /// network has no send buffer.
+    ///
+    /// # Errors
+    /// As ioctl(2).
+    pub fn unacknowledged_bytes(&self) -> io::Result<usize> {
+        match &self.0 {
+            StreamSide::Uring(stream) => stream.unacknowledged_bytes(),
+            StreamSide::Epoll(stream) => stream.unacknowledged_bytes(),
+            StreamSide::Sim(_) => Ok(0),
+        }
+    }
+
     /// Ends both directions: a waiting read or write fails.
     pub fn shutdown(&self) {
         match &self.0 {

@@ -68,6 +68,10 @@ impl Stream {
         socket::set_keepalive(self.0.socket.get_ref(), timeout)
     }
 
+    pub(crate) fn unacknowledged_bytes(&self) -> io::Result<usize> {
+        socket::unacknowledged_bytes(self.0.socket.get_ref())
+    }
+
     pub(crate) fn peer(&self) -> SocketAddr {
         self.0.peer
     }

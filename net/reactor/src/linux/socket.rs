@@ -171,6 +171,14 @@ pub(crate) fn set_keepalive(fd: &OwnedFd, timeout: Duration) -> io::Result<()> {
     set_to(fd, libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT, timeout_ms)
 }
 
+/// See [`crate::Stream::unacknowledged_bytes`].
+pub(crate) fn unacknowledged_bytes(fd: &OwnedFd) -> io::Result<usize> {
+    let mut bytes: c_int = 0;
+    // SAFETY: the request, which sockets call SIOCOUTQ, writes one int to the local.
+    check(unsafe { libc::ioctl(fd.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) })?;
+    Ok(bytes.max(0) as usize)
+}
+
 /// Switches an option on.
 fn set(fd: &OwnedFd, level: c_int, option: c_int) -> io::Result<()> {
     set_to(fd, level, option, 1)
@@ -302,6 +310,17 @@ mod tests {
         set_keepalive(&fd, Duration::from_secs(20)).unwrap();
         let (source, _reserved) = ReservedSocket::bind(local(&fd).unwrap()).unwrap();
         listening_socket(source, 8).unwrap();
+    }
+
+    #[test]
+    fn bytes_that_the_peer_has_no_room_for_are_unacknowledged() {
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut client = std::net::TcpStream::connect(server.local_addr().unwrap()).unwrap();
+        let fd = OwnedFd::from(client.try_clone().unwrap());
+        assert_eq!(unacknowledged_bytes(&fd).unwrap(), 0);
+        client.set_nonblocking(true).unwrap();
+        while io::Write::write(&mut client, &[0; 1 << 16]).is_ok() {}
+        assert!(unacknowledged_bytes(&fd).unwrap() > 0);
     }
 
     #[test]

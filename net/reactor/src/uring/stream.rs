@@ -61,6 +61,10 @@ impl Stream {
         socket::set_keepalive(&self.0.fd, timeout)
     }
 
+    pub(crate) fn unacknowledged_bytes(&self) -> io::Result<usize> {
+        socket::unacknowledged_bytes(&self.0.fd)
+    }
+
     pub(crate) fn peer(&self) -> SocketAddr {
         self.0.peer
     }

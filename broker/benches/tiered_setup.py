@@ -61,17 +61,22 @@ class Process:
 class Minio(Process):
     """A server with the bucket `history`."""
 
-    def __init__(self, folder: pathlib.Path) -> None:
+    def __init__(
+        self, folder: pathlib.Path, scheme: str = "http", variables: dict[str, str] | None = None
+    ) -> None:
+        """For https, `folder` must have the key and the certificate in `.minio/certs`."""
         prefix = common.VENV.parent / "minio"
         binary = os.environ.get("MINIO", f"{prefix}/bin/minio")
         if not os.path.exists(binary):
             install = ["create", "-qy", "-p", str(prefix), "-c", "conda-forge", "minio-server"]
             subprocess.run(["micromamba", *install], check=True)
         address, self.data = f"127.0.0.1:{next(PORTS)}", folder / "minio"
-        self.endpoint = f"http://{address}"
+        self.endpoint = f"{scheme}://{address}"
         env = {"MINIO_ROOT_USER": KEY_ID, "MINIO_ROOT_PASSWORD": SECRET, "HOME": str(folder)}
         env |= {f"MINIO_{name}": "off" for name in ("UPDATE", "CALLHOME_ENABLE", "BROWSER")}
+        env |= variables or {}
         command = [binary, "server", "--quiet", "--address", address, str(self.data)]
+        command += ["--certs-dir", str(folder / ".minio/certs")]
         super().__init__(command, env, folder / "minio.log")
         create = [*CURL, "-X", "PUT", f"{self.endpoint}/history"]
         wait("MinIO has the bucket", lambda: subprocess.call(create) == 0)

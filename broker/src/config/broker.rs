@@ -157,11 +157,25 @@ settings! {
         "The URL of the S3 server. Empty means AWS_ENDPOINT_URL, or else Amazon S3.";
     fixed remote_region: String = String::new(), "ringlane.remote.region", any,
         "The bucket's region. Empty means AWS_REGION, that of the AWS profile, or us-east-1.";
+    fixed remote_addressing_style: String = "auto".to_owned(),
+        "ringlane.remote.addressing.style", any,
+        "path sends requests to HOST/BUCKET, and virtual to BUCKET.HOST. auto means virtual at \
+         Amazon's own endpoint, unless the bucket's name has dots, and otherwise path.";
+    fixed remote_checksum: String = "crc32c".to_owned(), "ringlane.remote.checksum", any,
+        "The checksum with which S3 verifies uploads: crc32c, crc32, sha1, sha256, md5 or none.";
+    fixed remote_encryption: String = "none".to_owned(), "ringlane.remote.encryption", any,
+        "Server-side encryption: sse-s3, sse-kms or sse-c. With none, the bucket's default applies.";
+    fixed remote_kms_key_id: String = String::new(), "ringlane.remote.encryption.kms.key.id", any,
+        "The id, ARN or alias of the key for sse-kms. Empty means the store's default key.";
+    fixed remote_kms_bucket_key_enable: bool = false,
+        "ringlane.remote.encryption.kms.bucket.key.enable", any,
+        "Ask for an S3 Bucket Key with sse-kms, which saves calls to KMS.";
     fixed remote_instance_role_enable: bool = false, "ringlane.remote.instance.role.enable", any,
         "Without other credentials, ask the metadata service of the instance or container.";
     fixed remote_request_timeout_ms: i32 = 30_000,
         "ringlane.remote.request.timeout.ms", within(1, i32::MAX),
-        "Time after which a request to S3 or to a file:// store is abandoned and repeated.";
+        "Time without progress after which a request to S3 or to a file:// store is abandoned and \
+         repeated.";
     fixed remote_cache_bytes: i64 = 1 << 30, "ringlane.remote.cache.bytes", within(0, i64::MAX),
         "Disk space for downloaded records. 0 caches only in memory.";
     fixed remote_cache_dir: String = String::new(), "ringlane.remote.cache.dir", any,

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use ringlane_remote::{Location, StoreConfig, check_endpoint};
+use ringlane_remote::{Encryption, Location, StoreConfig, check_endpoint};
 use ringlane_storage::Retention;
+use ringlane_transport::proxy::Proxy;
 
 use super::broker::BrokerConfig;
 use super::error::ConfigError;
@@ -11,8 +12,16 @@ use super::topic::TopicConfig;
 
 const KEY_ID: &str = "ringlane.remote.access.key.id";
 const SECRET: &str = "ringlane.remote.secret.access.key";
+const ENCRYPTION: &str = "ringlane.remote.encryption";
+const KMS_KEY_ID: &str = "ringlane.remote.encryption.kms.key.id";
+const BUCKET_KEY: &str = "ringlane.remote.encryption.kms.bucket.key.enable";
+const CUSTOMER_KEY: &str = "ringlane.remote.encryption.customer.secret";
+const PROXY: &str = "ringlane.remote.proxy.url";
 /// The local retention that means "as the whole log's".
 const AS_TOTAL: i64 = -2;
+
+/// The name of a setting, and what is wrong with it.
+type Problem = (&'static str, String);
 
 /// Returns how to reach the store of `ringlane.remote.url`, with this process's environment.
 pub fn store_config(broker: &BrokerConfig) -> Option<StoreConfig> {
@@ -25,7 +34,57 @@ pub fn store_config(broker: &BrokerConfig) -> Option<StoreConfig> {
     config.instance_role = broker.remote_instance_role_enable;
     config.request_timeout = Duration::from_millis(broker.remote_request_timeout_ms as u64);
     config.read_environment();
+    apply_s3_options(broker, &mut config).ok()?;
     Some(config)
+}
+
+fn apply_s3_options(broker: &BrokerConfig, config: &mut StoreConfig) -> Result<(), Problem> {
+    let style = broker.remote_addressing_style.parse();
+    config.addressing = style.map_err(|problem| ("ringlane.remote.addressing.style", problem))?;
+    let checksum = broker.remote_checksum.parse();
+    config.checksum = checksum.map_err(|problem| ("ringlane.remote.checksum", problem))?;
+    config.encryption = encryption(broker)?;
+    config.proxy = proxy(broker).map_err(|problem| (PROXY, problem))?;
+    Ok(())
+}
+
+/// A key without its kind of encryption is an error, because objects would be stored without it.
+fn encryption(broker: &BrokerConfig) -> Result<Encryption, Problem> {
+    let kind = broker.remote_encryption.to_ascii_lowercase();
+    let key_id = Some(broker.remote_kms_key_id.clone()).filter(|id| !id.is_empty());
+    let (bucket_key, key) =
+        (broker.remote_kms_bucket_key_enable, broker.security.non_empty(CUSTOMER_KEY));
+    if !broker.remote_kms_key_id.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err((KMS_KEY_ID, "must be a key's id, ARN or alias".to_owned()));
+    }
+    let options = [
+        (KMS_KEY_ID, key_id.is_some(), "sse-kms"),
+        (BUCKET_KEY, bucket_key, "sse-kms"),
+        (CUSTOMER_KEY, key.is_some(), "sse-c"),
+    ];
+    let encryption = match kind.as_str() {
+        "none" | "" => Encryption::None,
+        "sse-s3" => Encryption::S3,
+        "sse-kms" => Encryption::Kms { key_id, bucket_key },
+        "sse-c" => {
+            Encryption::customer(key.unwrap_or_default()).map_err(|it| (CUSTOMER_KEY, it))?
+        }
+        _ => return Err((ENCRYPTION, "must be none, sse-s3, sse-kms or sse-c".to_owned())),
+    };
+    match options.into_iter().find(|(_, is_set, needed)| *is_set && kind != *needed) {
+        Some((name, _, needed)) => Err((name, format!("needs {ENCRYPTION}={needed}"))),
+        None => Ok(encryption),
+    }
+}
+
+fn proxy(broker: &BrokerConfig) -> Result<Option<Proxy>, String> {
+    let Some(url) = broker.security.non_empty(PROXY) else { return Ok(None) };
+    // DescribeConfigs hides only the credentials that it recognises.
+    if url.contains('@') && !broker.security.property(PROXY).is_some_and(|it| it.is_sensitive()) {
+        return Err("must be http://USER:PASSWORD@HOST:PORT, percent-encoded".to_owned());
+    }
+    let bypass = broker.security.get("ringlane.remote.proxy.bypass").unwrap_or_default();
+    Ok(Some(Proxy::parse(url).map_err(|error| error.to_string())?.with_no_proxy(bypass)))
 }
 
 pub(super) fn check_broker(
@@ -48,7 +107,11 @@ pub(super) fn check_broker(
     if config.security.non_empty(KEY_ID).is_some() != config.security.non_empty(SECRET).is_some() {
         return Err(fault(KEY_ID, &format!("must be set together with {SECRET}")));
     }
-    Ok(())
+    let Ok(location) = config.remote_url.parse() else { return Ok(()) };
+    let options = apply_s3_options(config, &mut StoreConfig::new(location));
+    options.map_err(|(name, problem)| fault(name, &problem))?;
+    let checked = store_config(config).map_or(Ok(()), |store| store.check());
+    checked.map_err(|(name, problem)| fault(name, problem))
 }
 
 /// Checks the settings that a topic is about to get. The errors are for INVALID_CONFIG.
@@ -144,6 +207,35 @@ mod tests {
             topic.set(key, value).or_else(|_| broker.set(key, value)).expect(key);
         }
         check_topic(&broker, &topic, true)
+    }
+
+    #[test]
+    fn a_store_option_that_cannot_take_effect_is_refused_without_its_secret() {
+        let load = |settings: &str| {
+            let all = format!("url=s3://b endpoint=http://127.0.0.1:9 {settings}");
+            let all = Vec::from_iter(all.split(' ').map(|one| format!("ringlane.remote.{one}")));
+            crate::config::load(None, &all).map(|loaded| store_config(&loaded.config))
+        };
+        let sse_c = format!("encryption=sse-c encryption.customer.secret={}=", "A".repeat(43));
+        for (settings, named) in [
+            ("checksum=crc64", "crc32c"),
+            ("addressing.style=dns", "virtual"),
+            ("addressing.style=virtual", "host name"),
+            ("encryption=aws:kms", "sse-kms"),
+            ("encryption.kms.key.id=k", "encryption=sse-kms"),
+            ("encryption=sse-c encryption.customer.secret=hunter2", "32 bytes"),
+            (&sse_c, "https"),
+            ("encryption=sse-s3 url=file:///history", "s3://"),
+            ("proxy.url=socks5://a:hunter2@proxy.test", "http:"),
+            ("proxy.url=a:hunter2@proxy.test", "http://USER"),
+        ] {
+            let error = load(settings).err().expect(settings).to_string();
+            assert!(error.contains(named) && !error.contains("hunter2"), "{error}");
+        }
+        let settings = "encryption=SSE-KMS encryption.kms.key.id=k proxy.url=http://a:b@proxy.test";
+        let store = load(settings).ok().flatten().expect("valid");
+        assert!(matches!(store.encryption, Encryption::Kms { key_id: Some(_), .. }));
+        assert!(store.proxy.is_some_and(|proxy| proxy.authorization().is_some()));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlane_batch::{HighWatermark, LeaderEpoch, Offset, ProducerId, TimestampMs};
 use ringlane_reactor::FileRange;
-use ringlane_remote::{Head, ReadRequest};
+use ringlane_remote::{ConsumerId, Head, ReadRequest};
 use ringlane_storage::{AbortedTransaction, ProducerEntry, ReadError, TimestampedOffset};
 
 use super::{Partition, PartitionKey};
@@ -75,6 +75,8 @@ pub(crate) struct ReadPoint {
     offset: Offset,
     leader_epoch: LeaderEpoch,
     read_committed: bool,
+    /// Whose share of the cache a remote read uses.
+    pub(crate) consumer: ConsumerId,
     pub(crate) log_start: Offset,
     pub(crate) last_stable: Offset,
     pub(crate) high_watermark: Offset,
@@ -92,6 +94,7 @@ impl ReadPoint {
             offset,
             leader_epoch: partition.leader_epoch(),
             read_committed,
+            consumer: ConsumerId::default(),
             log_start: partition.log_start(),
             last_stable: log.last_stable_offset(high_watermark).offset(),
             high_watermark: high_watermark.offset(),
@@ -120,7 +123,7 @@ impl ReadPoint {
             return None;
         }
         if self.offset < partition.local_log_start() {
-            return partition.remote.get()?.is_loading(self.offset).then_some(0);
+            return partition.remote.get()?.is_loading(self.offset, self.consumer).then_some(0);
         }
         let readable_end = if self.read_committed {
             partition.last_stable_offset().offset()
@@ -177,6 +180,9 @@ impl Partition {
         allowed: Allowed,
     ) -> Result<(Read, Vec<AbortedTransaction>), ReadError> {
         let (from, until) = (point.offset, point.readable_end());
+        if self.is_remote(from) && from < until {
+            return Box::pin(self.read_remote(from, until, allowed, point.consumer)).await;
+        }
         if point.read_committed && from < until {
             return Box::pin(self.read_committed(from, until, allowed)).await;
         }
@@ -223,7 +229,8 @@ impl Partition {
         }
         let fetched = match self.log.read(from, bytes_max, until, at_least_one).await {
             Err(ReadError::OffsetOutOfRange { .. }) if self.is_remote(from) => {
-                return Ok(Box::pin(self.read_remote(from, until, allowed)).await?.0);
+                let read = self.read_remote(from, until, allowed, ConsumerId::default());
+                return Ok(Box::pin(read).await?.0);
             }
             fetched => fetched?,
         };
@@ -241,6 +248,7 @@ impl Partition {
         from: Offset,
         until: Offset,
         allowed: Allowed,
+        consumer: ConsumerId,
     ) -> Result<(Read, Vec<AbortedTransaction>), ReadError> {
         let remote = self.remote.get().filter(|_| self.leads()).ok_or(ReadError::Closed)?;
         if from >= remote.head().end.max(self.log_start()) {
@@ -250,7 +258,7 @@ impl Partition {
         }
         let Allowed { bytes_max, at_least_one, .. } = allowed;
         let request = ReadRequest { from, until, bytes_max, at_least_one };
-        let (batches, next_offset, aborted) = match remote.read(self, request).await? {
+        let (batches, next_offset, aborted) = match remote.read(self, request, consumer).await? {
             Some(records) => (records.batches, records.next_offset, records.aborted),
             None => (Vec::new(), from, Vec::new()),
         };
@@ -292,7 +300,8 @@ impl Partition {
     ) -> Result<(Read, Vec<AbortedTransaction>), ReadError> {
         loop {
             if self.is_remote(offset) {
-                return Box::pin(self.read_remote(offset, until, allowed)).await;
+                let read = self.read_remote(offset, until, allowed, ConsumerId::default());
+                return Box::pin(read).await;
             }
             let compactions = self.log.compaction_count();
             let read = self.read(offset, until, allowed).await?;

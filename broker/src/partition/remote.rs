@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use ringlane_batch::{LeaderEpoch, LogStartOffset, Offset, TimestampMs};
 use ringlane_reactor::{Instant, Queue};
-use ringlane_remote::{Cache, Error, Head, OnMiss, ReadRequest, Reader, Records};
+use ringlane_remote::{Cache, ConsumerId, Error, Head, OnMiss, ReadRequest, Reader, Records};
 use ringlane_storage::{ReadError, TimestampedOffset};
 
 use super::Partition;
@@ -21,6 +21,18 @@ const LOADS_MAX: usize = 32;
 const FAILURE_DELAY: Duration = Duration::from_millis(250);
 /// An error that no read has collected by then is outdated.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(5);
+/// The status remembers so many failed reads of a partition.
+const FAILED_READS_MAX: usize = 8;
+/// The least time between two attempts at those.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// What a client has asked of the store.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Lookup {
+    Offset(Offset),
+    /// `None` asks for the largest timestamp.
+    Timestamp(Option<TimestampMs>),
+}
 
 pub(crate) struct RemoteLog {
     partition: Weak<Partition>,
@@ -29,10 +41,11 @@ pub(crate) struct RemoteLog {
     head: RefCell<Rc<Head>>,
     /// The latest epoch in which this leader has found that the store is not ahead of the head.
     pub(crate) compared_in: Cell<LeaderEpoch>,
-    loading: RefCell<BTreeSet<Offset>>,
+    loading: RefCell<BTreeSet<(Offset, ConsumerId)>>,
     failed: RefCell<BTreeMap<Offset, (Instant, Error)>>,
-    /// The latest offset whose object was missing or corrupt, until it is read or deleted.
-    damage: RefCell<Option<(Offset, Error)>>,
+    /// What has failed for a client, until it succeeds or its records are deleted.
+    failed_reads: RefCell<BTreeMap<Lookup, Error>>,
+    is_retrying: Cell<bool>,
 }
 
 impl RemoteLog {
@@ -47,10 +60,11 @@ impl RemoteLog {
                 compared_in: Cell::new(LeaderEpoch::NONE),
                 loading: RefCell::default(),
                 failed: RefCell::default(),
-                damage: RefCell::default(),
+                failed_reads: RefCell::default(),
+                is_retrying: Cell::new(false),
             })
         });
-        remote.damage.borrow_mut().take_if(|(at, _)| !(head.start..head.end).contains(at));
+        remote.forget_failed_reads(|at| !(head.start..head.end).contains(&at));
         remote.head.replace(head);
     }
 
@@ -58,15 +72,72 @@ impl RemoteLog {
         self.head.borrow().clone()
     }
 
-    /// Returns the damage that a consumer has met.
-    pub(crate) fn damage(&self) -> Option<Error> {
-        self.damage.borrow().as_ref().map(|(_, error)| error.clone())
+    /// Describes a read that has failed for a client, and has not succeeded since.
+    pub(crate) fn failed_read(&self) -> Option<String> {
+        self.failed_reads.borrow().first_key_value().map(|(lookup, error)| match lookup {
+            Lookup::Offset(offset) => format!("cannot read offset {offset}: {error}"),
+            Lookup::Timestamp(_) => format!("cannot search by timestamp: {error}"),
+        })
+    }
+
+    fn note(&self, lookup: Lookup, error: Option<&Error>) {
+        let mut failed = self.failed_reads.borrow_mut();
+        failed.remove(&lookup);
+        if let Some(error) = error.filter(|_| failed.len() < FAILED_READS_MAX) {
+            failed.insert(lookup, error.clone());
+        }
+    }
+
+    fn forget_failed_reads(&self, is_over: impl Fn(Offset) -> bool) {
+        let mut failed = self.failed_reads.borrow_mut();
+        failed.retain(|lookup, _| !matches!(lookup, Lookup::Offset(at) if is_over(*at)));
+    }
+
+    /// Counts an error that a client gets.
+    fn report(&self, error: Error) -> ReadError {
+        self.cache.iter().for_each(|cache| cache.count_failed_read());
+        ReadError::Disk(error.to_string())
+    }
+
+    /// Repeats the failed reads in the background. Their clients may be gone, and the status must
+    /// neither forget a lasting fault nor show one that is over.
+    pub(crate) fn retry_failed_reads(self: &Rc<Self>) {
+        let Some(reactor) = self.cache.as_ref().map(|cache| cache.reactor().clone()) else {
+            return;
+        };
+        if self.failed_reads.borrow().is_empty() || self.is_retrying.replace(true) {
+            return;
+        }
+        let (remote, timer) = (self.clone(), reactor.clone());
+        let retry = async move {
+            let lookups = Vec::from_iter(remote.failed_reads.borrow().keys().copied());
+            for lookup in lookups {
+                let error = remote.retry(lookup).await;
+                remote.note(lookup, error.as_ref());
+                if error.is_some() {
+                    break;
+                }
+            }
+            timer.sleep(RETRY_INTERVAL).await;
+            remote.is_retrying.set(false);
+        };
+        reactor.spawn(Queue::Background, retry).detach();
+    }
+
+    /// Returns the store's error, if this broker still leads the partition.
+    async fn retry(&self, lookup: Lookup) -> Option<Error> {
+        let partition = self.partition.upgrade().filter(|partition| partition.leads())?;
+        match lookup {
+            Lookup::Offset(from) if from < partition.log_start() => None,
+            Lookup::Offset(from) => self.reader(&partition).ok()?.load(from).await.err(),
+            Lookup::Timestamp(time) => self.search_both_tiers(&partition, time).await.ok()?.err(),
+        }
     }
 
     /// Returns whether a read at `offset` must wait for a download.
-    pub(super) fn is_loading(&self, offset: Offset) -> bool {
+    pub(super) fn is_loading(&self, offset: Offset, consumer: ConsumerId) -> bool {
         let loading = self.loading.borrow();
-        loading.contains(&offset) || loading.len() >= LOADS_MAX
+        loading.contains(&(offset, consumer)) || loading.len() >= LOADS_MAX
     }
 
     /// Checks that the records between the head and the local log are lost. If the cluster's
@@ -95,49 +166,53 @@ impl RemoteLog {
         self: &Rc<Self>,
         partition: &Partition,
         request: ReadRequest,
+        consumer: ConsumerId,
     ) -> Result<Option<Records>, ReadError> {
         let (from, start) = (request.from, LogStartOffset::at(partition.log_start()));
         if from < start.offset() {
             return Err(ReadError::OffsetOutOfRange { start, end: partition.log.log_end() });
         }
-        let (reader, reactor) = (self.reader(partition)?, self.cache()?.reactor());
-        match reader.read(request, OnMiss::Fail).await {
+        let (reader, cache) = (self.reader(partition)?.for_consumer(consumer), self.cache()?);
+        // The consumer continues in the local log, so later blocks would be downloaded in vain.
+        let until = request.until.min(partition.local_log_start().max(from.plus(1)));
+        match reader.read(ReadRequest { until, ..request }, OnMiss::Fail).await {
             Err(Error::NotCached) => {}
-            Err(error) => return Err(read_error(error)),
+            Err(error) => {
+                self.note(Lookup::Offset(from), Some(&error));
+                return Err(self.report(error));
+            }
             Ok(records) => {
-                // The damage is repaired, whichever read or read-ahead has downloaded the block.
-                let served = from..records.next_offset;
-                self.damage.borrow_mut().take_if(|(at, _)| served.contains(at));
+                // The fault is over, whichever read or read-ahead has downloaded the block.
+                self.forget_failed_reads(|at| (from..records.next_offset).contains(&at));
                 return Ok(Some(records));
             }
         }
-        self.failed.borrow_mut().retain(|_, (at, _)| reactor.now() < *at + FAILURE_LIFETIME);
+        let now = cache.reactor().now();
+        self.failed.borrow_mut().retain(|_, (at, _)| now < *at + FAILURE_LIFETIME);
         if let Some((_, error)) = self.failed.borrow_mut().remove(&from) {
-            return Err(read_error(error));
+            return Err(self.report(error));
         }
-        if !self.is_loading(from) {
-            self.loading.borrow_mut().insert(from);
-            let load = self.clone().load(self.cache()?.clone(), reader, request);
-            reactor.spawn(Queue::Client, load).detach();
+        if !self.is_loading(from, consumer) {
+            self.loading.borrow_mut().insert((from, consumer));
+            let load = self.clone().load(cache.clone(), reader, (from, consumer));
+            cache.reactor().spawn(Queue::Client, load).detach();
         }
         Ok(None)
     }
 
-    /// Brings the records of `request` into the cache.
-    async fn load(self: Rc<Self>, cache: Rc<Cache>, reader: Reader, request: ReadRequest) {
-        let from = request.from;
-        match reader.read(request, OnMiss::Wait).await {
-            Ok(_) => _ = self.damage.borrow_mut().take_if(|(at, _)| *at == from),
+    /// Brings the records at an offset into the cache, if their consumer has room there.
+    async fn load(self: Rc<Self>, cache: Rc<Cache>, reader: Reader, wanted: (Offset, ConsumerId)) {
+        let (from, _) = wanted;
+        match reader.load(from).await {
+            Ok(()) | Err(Error::NotCached) => {}
             Err(error) if self.has_replaced(&reader, &error) => {}
             Err(error) => {
-                if !error.is_of_store() {
-                    self.damage.replace(Some((from, error.clone())));
-                }
+                self.note(Lookup::Offset(from), Some(&error));
                 cache.reactor().sleep(FAILURE_DELAY).await;
                 self.failed.borrow_mut().insert(from, (cache.reactor().now(), error));
             }
         }
-        self.loading.borrow_mut().remove(&from);
+        self.loading.borrow_mut().remove(&wanted);
         if let Some(partition) = self.partition.upgrade() {
             partition.changed.notify_all();
         }
@@ -155,6 +230,17 @@ impl RemoteLog {
         partition: &Partition,
         timestamp: Option<TimestampMs>,
     ) -> Result<Option<TimestampedOffset>, ReadError> {
+        let found = self.search_both_tiers(partition, timestamp).await?;
+        self.note(Lookup::Timestamp(timestamp), found.as_ref().err());
+        found.map_err(|error| self.report(error))
+    }
+
+    /// The inner error is the store's.
+    async fn search_both_tiers(
+        &self,
+        partition: &Partition,
+        timestamp: Option<TimestampMs>,
+    ) -> Result<Result<Option<TimestampedOffset>, Error>, ReadError> {
         loop {
             let local = match timestamp {
                 Some(timestamp) => partition.log.offset_for_timestamp(timestamp).await?,
@@ -168,14 +254,13 @@ impl RemoteLog {
                 None => reader.max_timestamp(least, until).await,
             };
             if !remote.as_ref().is_err_and(|error| self.has_replaced(&reader, error)) {
-                let found = remote.map_err(read_error)?.or(local);
                 let start = partition.log_start();
-                return Ok(found.map(|at| TimestampedOffset { offset: at.offset.max(start), ..at }));
+                let visible = |at: TimestampedOffset| TimestampedOffset {
+                    offset: at.offset.max(start),
+                    ..at
+                };
+                return Ok(remote.map(|remote| remote.or(local).map(visible)));
             }
         }
     }
-}
-
-fn read_error(error: Error) -> ReadError {
-    ReadError::Disk(error.to_string())
 }

@@ -26,12 +26,13 @@ pub(super) async fn add(page: &mut Page, shard: &Rc<Shard>) {
     }
 }
 
-fn of_shard(shard: &Shard) -> [(Family, u64); 6] {
+fn of_shard(shard: &Shard) -> [(Family, u64); 7] {
     let cache = shard.tiering.cache.as_ref();
     let store = cache.map(|cache| cache.store().metrics()).unwrap_or_default();
     [
         (Family::RemoteRequests, store.requests),
         (Family::RemoteErrors, store.errors),
+        (Family::RemoteFailedReads, cache.map_or(0, |cache| cache.failed_reads())),
         (Family::RemoteUploadedBytes, store.uploaded_bytes),
         (Family::RemoteDownloadedBytes, store.downloaded_bytes),
         (Family::RemoteCacheDiskBytes, cache.map_or(0, |cache| cache.disk_bytes())),

@@ -7,7 +7,8 @@ use std::rc::Rc;
 
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_controller::{ClusterImage, LeaderRecord, RecordKind, RecordValue};
-use ringlane_reactor::{OneshotSender, Reactor};
+use ringlane_reactor::{Instant, OneshotSender, Reactor, Task};
+use ringlane_remote::catalog::{Progress, StoredTopic};
 use ringlane_remote::{Cache, CacheConfig, Error, Store};
 
 use super::cluster::client::InterBrokerClient;
@@ -20,6 +21,13 @@ const CACHE_DIRECTORY: &str = "remote.cache";
 /// A change of a head, and who waits for its result.
 pub(crate) type Proposal = (LeaderRecord, OneshotSender<Result<(), Error>>);
 
+/// A task that reads a topic's manifests for a restore.
+pub(crate) struct Scan {
+    pub(crate) task: Task<Result<Option<Box<StoredTopic>>, Error>>,
+    pub(crate) progress: Rc<Cell<Progress>>,
+    pub(crate) polled: Instant,
+}
+
 #[derive(Default)]
 pub(crate) struct TieringState {
     /// The way to the store. `None` if tiered storage is off.
@@ -28,6 +36,8 @@ pub(crate) struct TieringState {
     pub(crate) store_error: RefCell<Option<Error>>,
     /// The led partitions whose latest turn failed for a reason of their own.
     pub(crate) errors: RefCell<BTreeMap<PartitionKey, Error>>,
+    /// By the client's attempt, the topic, and whether it is a dry run.
+    pub(crate) scans: RefCell<BTreeMap<(u64, String, bool), Scan>>,
     /// Changes of heads that will go to the controller together.
     pub(crate) proposals: RefCell<Vec<Proposal>>,
     pub(crate) is_proposing: Cell<bool>,

@@ -8,6 +8,7 @@ mod local;
 pub(crate) mod ownership;
 pub(crate) mod restore;
 mod rounds;
+pub(crate) mod scans;
 pub(crate) mod status;
 
 pub(crate) use admission::check_topic;

@@ -8,14 +8,14 @@ use ringlane_batch::TopicId;
 use ringlane_client::remote::{Restore, Restored};
 use ringlane_controller::{
     ClusterImage, Command, Extension, Fence, NewTopic, Outcome, RecordChange, RecordKind,
-    Transition, validate_topic_name,
+    Transition,
 };
 use ringlane_remote::Error;
-use ringlane_remote::catalog::{self, StoredTopic};
+use ringlane_remote::catalog::StoredTopic;
 use tracing::info;
 
 use super::heads::{submit, value};
-use super::ownership;
+use super::scans;
 use crate::config::{TopicConfig, tiering};
 use crate::shard::Shard;
 use crate::shard::tiering::{head_key, head_record, producer_id_floor};
@@ -29,11 +29,15 @@ const PRODUCER_ID_MARGIN: i64 = 100_000_000;
 
 /// Returns `None` if the store has no such topic, or this cluster has deleted it.
 pub(crate) async fn restore(shard: &Rc<Shard>, call: &Restore) -> Result<Option<Restored>, Error> {
-    validate_topic_name(&call.topic).map_err(Error::Config)?;
-    if !call.dry_run {
-        ownership::check(shard).await?;
-    }
-    let stored = catalog::topic(ownership::cache(shard)?, &call.topic).await?;
+    create(shard, call, scans::scan(shard, call, &Rc::default()).await?).await
+}
+
+/// Like [`restore`], with the result of the topic's scan.
+pub(crate) async fn create(
+    shard: &Rc<Shard>,
+    call: &Restore,
+    stored: Option<Box<StoredTopic>>,
+) -> Result<Option<Restored>, Error> {
     let image = shard.image.current();
     let Some(stored) = stored.filter(|stored| !is_deleted(&image, stored)) else { return Ok(None) };
     if let Some(topic) = image.topic_by_id(stored.id) {
@@ -55,7 +59,7 @@ pub(crate) async fn restore(shard: &Rc<Shard>, call: &Restore) -> Result<Option<
     if !call.dry_run {
         let floor = stored.next_producer_id.saturating_add(PRODUCER_ID_MARGIN);
         raise_producer_ids(shard, floor).await?;
-        submit(shard, Extension::TransitionTopics(transition(topic, stored))).await?;
+        submit(shard, Extension::TransitionTopics(transition(topic, *stored))).await?;
         info!(topic = call.topic, bytes = restored.bytes, "restored from the remote store");
     }
     Ok(Some(restored))
@@ -77,12 +81,17 @@ fn new_topic(
     let (settings, original) = (shard.settings(image), &stored.description);
     let mut configs = original.configs.clone();
     configs.extend(call.configs.clone());
-    configs.iter().try_for_each(|(key, value)| TopicConfig::check(key, value, &settings))?;
+    let remedy = |problem: String| {
+        format!("{}; --config KEY=VALUE replaces a setting", problem.trim_end_matches('.'))
+    };
+    for (key, value) in &configs {
+        TopicConfig::check(key, value, &settings).map_err(remedy)?;
+    }
     let config = TopicConfig::resolve(&settings, &configs);
     if !config.remote_storage_enable {
         return Err("a restored topic needs remote.storage.enable=true".to_owned());
     }
-    tiering::check_topic(&settings, &config, false)?;
+    tiering::check_topic(&settings, &config, false).map_err(remedy)?;
     let brokers = i16::try_from(image.brokers().len()).unwrap_or(i16::MAX);
     let topic = NewTopic {
         name: original.name.clone(),

@@ -12,7 +12,7 @@ use ringlane_remote::{Archiver, Error, Head, Leader, LocalFuture, Policy};
 use ringlane_storage::Log;
 use tracing::{error, info, warn};
 
-use super::{deleted_topics, heads, local, ownership};
+use super::{deleted_topics, heads, local, ownership, scans};
 use crate::config::TopicConfig;
 use crate::config::tiering::{copy_lag, local_retention, total_retention};
 use crate::partition::Partition;
@@ -44,6 +44,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         let (archiver, store_error) = (archiver.clone(), RefCell::default());
         let round = Rc::new(Round { shard: shard.clone(), archiver, store_error });
         let has_more = round.run().await;
+        scans::expire(&shard);
         if round.store_error.borrow().is_some() {
             reactor.sleep(interval.min(RETRY)).await;
         } else if !has_more {
@@ -120,6 +121,10 @@ impl Round {
         let leader = LeaderInEpoch { shard, partition, epoch: partition.leader_epoch() };
         let has_more =
             partition.leads() && self.note(&leader, self.lead(&leader, topic, &config).await);
+        if let Some(remote) = partition.remote.get().filter(|_| self.store_error.borrow().is_none())
+        {
+            remote.retry_failed_reads();
+        }
         if config.remote_storage_enable
             && self.may_evict(partition)
             && let Err(error) = local::evict(shard, partition, &config).await

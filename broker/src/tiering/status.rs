@@ -46,7 +46,8 @@ fn of_partition(shard: &Shard, partition: &Partition) -> TopicStatus {
         status.pending_bytes = bytes_from(end).saturating_sub(bytes_from(partition.log_end()));
     }
     let error = shard.tiering.errors.borrow().get(&partition.key).cloned();
-    let error = error.or_else(|| partition.remote.get()?.damage());
+    let error = error.map(|error| error.to_string());
+    let error = error.or_else(|| partition.remote.get()?.failed_read());
     status.failing_partitions = error.is_some().into();
     status.error = error.map(|error| format!("partition {}: {error}", partition.key.1));
     status

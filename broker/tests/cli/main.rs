@@ -14,6 +14,7 @@ mod groups;
 mod input;
 mod logs;
 mod records;
+mod remote;
 mod topics;
 mod transactions;
 mod tune;

@@ -162,6 +162,43 @@ impl Call for Restore {
     type Response = Option<Restored>;
 }
 
+/// Like [`Restore`], but returns within a moment, and is repeated until it is done. The broker
+/// reads the manifests in between. Only the last call creates the topic.
+#[derive(Serialize, Deserialize, Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct PollRestore {
+    /// What to restore.
+    pub restore: Restore,
+    /// A random number that all calls of one restore share.
+    pub attempt: u64,
+}
+
+impl Call for PollRestore {
+    const NAME: &str = "remote.poll_restore";
+    type Response = RestoreProgress;
+}
+
+/// How far the restore of a topic has come.
+#[derive(Serialize, Deserialize, Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct RestoreProgress {
+    /// Until it is done, the partitions that were found so far.
+    pub partitions: u64,
+    /// Those whose manifests were read.
+    pub partitions_read: u64,
+    /// Whether `restored` is the result.
+    pub is_done: bool,
+    /// As the response to [`Restore`].
+    pub restored: Option<Restored>,
+}
+
+impl RestoreProgress {
+    /// Returns the last response.
+    pub fn done(restored: Option<Restored>) -> Self {
+        Self { is_done: true, restored, ..Self::default() }
+    }
+}
+
 /// A topic that was restored, or would be.
 #[derive(Serialize, Deserialize, Clone, Default, Debug)]
 #[non_exhaustive]

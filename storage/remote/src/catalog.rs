@@ -1,19 +1,40 @@
 //! Finds topics and their manifests in a store, without the cluster that wrote them.
 
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use ringlane_batch::{LeaderEpoch, PartitionIndex, TopicId};
 use ringlane_reactor::Queue;
+use ringlane_storage::LogKey;
 
 use crate::cache::{Cache, OnMiss};
 use crate::error::Error;
 use crate::format::{
-    Directory, MANIFESTS, Manifest, ObjectId, SEGMENTS, TOPICS, TopicDescription, topic_directory,
+    Directory, MANIFESTS, Manifest, ObjectId, SEGMENTS, TOMBSTONE_EXTENSION, TOPIC_TOMBSTONE,
+    TOPICS, TopicDescription, topic_directory,
 };
 use crate::head::Head;
 use crate::store::Store;
 
-const PARTITIONS_AT_ONCE: usize = 12;
+const PARTITIONS_AT_ONCE: usize = 32;
+
+/// How far the search for a topic has come.
+#[derive(Clone, Copy, Default, Debug)]
+#[non_exhaustive]
+pub struct Progress {
+    /// The partitions that were found so far.
+    pub partitions: u64,
+    /// Those whose manifests were read.
+    pub partitions_read: u64,
+}
+
+/// What the store has of a partition.
+pub(crate) enum Stored {
+    Manifest(Rc<Manifest>),
+    /// Its topic is no longer tiered, and its objects are being deleted.
+    Tombstone,
+    Nothing,
+}
 
 /// A topic as the store describes it.
 #[derive(Clone, Debug)]
@@ -64,9 +85,21 @@ pub async fn topic_names(store: &Store) -> Result<Vec<String>, Error> {
 /// # Errors
 /// The store's, also if one partition's manifest is damaged or missing.
 pub async fn topic(cache: &Rc<Cache>, name: &str) -> Result<Option<StoredTopic>, Error> {
+    topic_with_progress(cache, name, &Rc::default()).await
+}
+
+/// Like [`topic`], and updates `progress` on its way.
+///
+/// # Errors
+/// As [`topic`].
+pub async fn topic_with_progress(
+    cache: &Rc<Cache>,
+    name: &str,
+    progress: &Rc<Cell<Progress>>,
+) -> Result<Option<StoredTopic>, Error> {
     let mut all = Vec::new();
     for id in topic_ids(cache.store(), name).await? {
-        all.extend(load_topic(cache, name, id).await?);
+        all.extend(load_topic(cache, name, id, progress).await?);
     }
     all.sort_by_key(|(topic, _)| topic.written_ms);
     let Some((mut newest, missing)) = all.pop() else { return Ok(None) };
@@ -74,34 +107,61 @@ pub async fn topic(cache: &Rc<Cache>, name: &str) -> Result<Option<StoredTopic>,
     missing.map_or(Ok(Some(newest)), Err)
 }
 
-/// Returns the topic unless it has no manifest at all, and the error of one that is missing.
+/// The partitions of a topic that were read so far.
+#[derive(Default)]
+struct Found {
+    topic: Option<StoredTopic>,
+    /// The error of a manifest that is missing.
+    missing: Option<Error>,
+    /// Any other error, after which no further partition is read.
+    failure: Option<Error>,
+}
+
+impl Found {
+    fn add(&mut self, name: &str, (id, index): LogKey, stored: Result<Stored, Error>) {
+        match stored {
+            Ok(Stored::Manifest(manifest)) if manifest.topic.name != name => {
+                let reason = "it was moved from the directory of another topic";
+                self.failure = Some(Error::corrupt(&topic_directory(name, id), reason));
+            }
+            Ok(Stored::Manifest(manifest)) => (self.topic)
+                .get_or_insert_with(|| StoredTopic::new(id, manifest.topic.clone()))
+                .add(index, &manifest),
+            Ok(Stored::Tombstone | Stored::Nothing) => {}
+            Err(error @ Error::NotFound(_)) => self.missing = Some(error),
+            Err(error) => self.failure = Some(error),
+        }
+    }
+}
+
+/// Returns the topic unless it is deleted or has no manifest at all, and the error of one that is
+/// missing.
 async fn load_topic(
     cache: &Rc<Cache>,
     name: &str,
     id: TopicId,
+    progress: &Rc<Cell<Progress>>,
 ) -> Result<Option<(StoredTopic, Option<Error>)>, Error> {
-    let (mut topic, mut missing) = (None, None);
-    for some in partitions(cache.store(), name, id).await?.chunks(PARTITIONS_AT_ONCE) {
-        let directories = some.iter().map(|index| Directory::new(name, (id, *index))).collect();
-        let shared = cache.clone();
-        let load = async move |directory: Directory| newest_manifest(&shared, &directory).await;
-        let all = cache.reactor().for_each(Queue::Replication, some.len(), directories, load).await;
-        for (index, manifest) in some.iter().zip(all) {
-            match manifest {
-                Ok(Some(manifest)) if manifest.topic.name != name => {
-                    let reason = "it was moved from the directory of another topic";
-                    return Err(Error::corrupt(&topic_directory(name, id), reason));
-                }
-                Ok(Some(manifest)) => topic
-                    .get_or_insert_with(|| StoredTopic::new(id, manifest.topic.clone()))
-                    .add(*index, &manifest),
-                Ok(None) => {}
-                Err(error @ Error::NotFound(_)) => missing = Some(error),
-                Err(error) => return Err(error),
-            }
+    let (indexes, false) = partitions(cache.store(), name, id).await? else { return Ok(None) };
+    progress.update(|it| Progress { partitions: it.partitions + indexes.len() as u64, ..it });
+    let (found, pending) = (Rc::<RefCell<Found>>::default(), RefCell::new(indexes.into_iter()));
+    let shared =
+        Rc::new((cache.clone(), name.to_owned(), pending, found.clone(), progress.clone()));
+    // Workers share the partitions, so that a slow one holds no other back.
+    let work = async move |()| {
+        let (cache, name, pending, found, progress) = &*shared;
+        let next = || pending.borrow_mut().next().filter(|_| found.borrow().failure.is_none());
+        while let Some(index) = next() {
+            let stored = partition(cache, &Directory::new(name, (id, index))).await;
+            found.borrow_mut().add(name, (id, index), stored);
+            progress.update(|it| Progress { partitions_read: it.partitions_read + 1, ..it });
         }
-    }
-    Ok(topic.map(|topic| (topic, missing)))
+    };
+    let workers = vec![(); PARTITIONS_AT_ONCE];
+    cache.reactor().for_each(Queue::Replication, PARTITIONS_AT_ONCE, workers, work).await;
+    let Found { mut topic, missing, failure } = found.take();
+    topic.iter_mut().for_each(|topic| topic.heads.sort_by_key(|(index, _)| *index));
+    failure.map_or(Ok(topic.map(|topic| (topic, missing))), Err)
 }
 
 pub(crate) async fn topic_ids(store: &Store, name: &str) -> Result<Vec<TopicId>, Error> {
@@ -109,15 +169,17 @@ pub(crate) async fn topic_ids(store: &Store, name: &str) -> Result<Vec<TopicId>,
     Ok(names.iter().filter_map(|id| id.parse().ok()).collect())
 }
 
+/// Returns the partitions that have a directory, and whether the topic is being deleted.
 pub(crate) async fn partitions(
     store: &Store,
     name: &str,
     id: TopicId,
-) -> Result<Vec<PartitionIndex>, Error> {
-    let names = store.list_all(&topic_directory(name, id)).await?.directories;
-    let mut all: Vec<_> = names.iter().flat_map(|name| name.parse().map(PartitionIndex)).collect();
+) -> Result<(Vec<PartitionIndex>, bool), Error> {
+    let listing = store.list_all(&topic_directory(name, id)).await?;
+    let names = listing.directories.iter();
+    let mut all: Vec<_> = names.flat_map(|name| name.parse().map(PartitionIndex)).collect();
     all.sort_unstable();
-    Ok(all)
+    Ok((all, listing.objects.iter().any(|name| name == TOPIC_TOMBSTONE)))
 }
 
 /// Returns the ids of a partition's manifests, the newest last.
@@ -125,29 +187,35 @@ pub(crate) async fn manifest_ids(
     store: &Store,
     directory: &Directory,
 ) -> Result<Vec<ObjectId>, Error> {
-    let names = store.list_all(&directory.join(MANIFESTS)).await?.objects;
-    let ids = names.iter().filter_map(|name| ObjectId::parse(name.strip_suffix(".json")?));
-    let mut ids: Vec<ObjectId> = ids.collect();
-    ids.sort_unstable();
-    Ok(ids)
+    Ok(ids(&store.list_all(&directory.join(MANIFESTS)).await?.objects, ".json"))
 }
 
-/// Returns the committed manifest, or a successor that was written but not committed. Both name
-/// only complete objects with committed records.
-pub(crate) async fn newest_manifest(
-    cache: &Rc<Cache>,
-    directory: &Directory,
-) -> Result<Option<Rc<Manifest>>, Error> {
+fn ids(names: &[String], extension: &str) -> Vec<ObjectId> {
+    let ids = names.iter().filter_map(|name| ObjectId::parse(name.strip_suffix(extension)?));
+    let mut ids: Vec<ObjectId> = ids.collect();
+    ids.sort_unstable();
+    ids
+}
+
+/// Finds the committed manifest, or a successor that was written but not committed. Both name only
+/// complete objects with committed records.
+pub(crate) async fn partition(cache: &Rc<Cache>, directory: &Directory) -> Result<Stored, Error> {
     let mut missing = None;
-    while let Some(id) = manifest_ids(cache.store(), directory).await?.pop() {
+    loop {
+        let names = cache.store().list_all(&directory.join(MANIFESTS)).await?.objects;
+        let [newest, tombstone] = [".json", TOMBSTONE_EXTENSION].map(|it| ids(&names, it).pop());
+        if tombstone.is_some() && tombstone >= newest {
+            return Ok(Stored::Tombstone);
+        }
+        let Some(id) = newest else { break };
         match cache.manifest(directory, id, OnMiss::Wait).await {
             // A running cluster has replaced it since the listing.
             Err(Error::NotFound(_)) if missing != Some(id) => missing = Some(id),
-            manifest => return manifest.map(Some),
+            manifest => return manifest.map(Stored::Manifest),
         }
     }
     if cache.store().list(&directory.join(SEGMENTS), None).await?.objects.is_empty() {
-        return Ok(None);
+        return Ok(Stored::Nothing);
     }
     Err(Error::NotFound(directory.join(&format!("{MANIFESTS}*.json"))))
 }

@@ -23,11 +23,15 @@ mod upload;
 pub mod verify;
 
 pub use archiver::{Archiver, Leader, LocalFuture, Policy};
+pub use cache::leases::ConsumerId;
 pub use cache::{Cache, CacheConfig, OnMiss};
 pub use error::Error;
 pub use head::Head;
 pub use reader::{ReadRequest, Reader, Records};
-pub use store::{Listing, Location, Store, StoreConfig, StoreMetrics, check_endpoint};
+pub use store::{
+    Addressing, Checksum, Encryption, Listing, Location, Store, StoreConfig, StoreMetrics,
+    check_endpoint,
+};
 pub use sweep::delete_topic;
 
 #[cfg(test)]

@@ -38,11 +38,21 @@ impl<V: Clone> Lru<V> {
 
     /// Returns the evicted values. An entry larger than the budget stays until the next insertion.
     pub(crate) fn insert(&mut self, key: &str, value: V, bytes: u64) -> Vec<V> {
+        self.insert_sparing(key, value, bytes, &|_| false)
+    }
+
+    /// Like [`Lru::insert`], but evicts the entries that are `spared` only if there are no others.
+    pub(crate) fn insert_sparing(
+        &mut self,
+        key: &str,
+        value: V,
+        bytes: u64,
+        spared: &dyn Fn(&str) -> bool,
+    ) -> Vec<V> {
         let mut evicted: Vec<V> = self.remove(key).into_iter().collect();
-        while self.bytes + bytes > self.bytes_max
-            && let Some(oldest) = self.pop()
-        {
-            evicted.push(oldest);
+        while self.bytes + bytes > self.bytes_max && !self.slots.is_empty() {
+            let victim = self.by_use.values().find(|key| !spared(key)).cloned();
+            evicted.extend(victim.and_then(|key| self.remove(&key)).or_else(|| self.pop()));
         }
         let key: Rc<str> = key.into();
         self.clock += 1;

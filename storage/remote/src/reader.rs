@@ -2,12 +2,14 @@
 
 use std::ops::Range;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_batch::{BatchError, Offset, ProducerId, batches};
 use ringlane_reactor::Queue;
 use ringlane_storage::{AbortedTransaction, LogKey, TimestampedOffset};
 
+use crate::cache::leases::{ConsumerId, END, Lease};
 use crate::cache::{Cache, OnMiss};
 use crate::error::Error;
 use crate::format::{Aborted, Directory, Entry, SegmentIndex};
@@ -17,6 +19,8 @@ use crate::tree::Walk;
 /// Read-ahead covers the rest of the current segment, and further segments up to these bounds.
 const READ_AHEAD_BYTES: u64 = 12 << 20;
 const READ_AHEAD_SEGMENTS: usize = 8;
+/// How long a load waits for its consumer to free a part of the cache.
+const ADMISSION_WAIT: Duration = Duration::from_millis(500);
 /// Every batch was decompressed and checked when it was appended.
 const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
 
@@ -51,12 +55,20 @@ pub struct Reader {
     cache: Rc<Cache>,
     directory: Directory,
     head: Rc<Head>,
+    key: LogKey,
+    consumer: Option<ConsumerId>,
 }
 
 impl Reader {
     /// Returns a reader of the partition `key`.
     pub fn new(cache: Rc<Cache>, key: LogKey, head: Rc<Head>) -> Self {
-        Self { cache, directory: Directory::new(&head.topic, key), head }
+        Self { cache, directory: Directory::new(&head.topic, key), head, key, consumer: None }
+    }
+
+    /// Keeps downloaded blocks cached until `consumer` has read them, within its share.
+    #[must_use]
+    pub fn for_consumer(self, consumer: ConsumerId) -> Self {
+        Self { consumer: Some(consumer), ..self }
     }
 
     /// Returns the serial of its head.
@@ -65,7 +77,7 @@ impl Reader {
     }
 
     async fn walk(&self, on_miss: OnMiss) -> Result<Walk<'_>, Error> {
-        let Self { cache, directory, head } = self;
+        let Self { cache, directory, head, .. } = self;
         let Some(id) = head.manifest else { return Ok(Walk::new(cache, directory, &[], on_miss)) };
         let manifest = cache.manifest(directory, id, on_miss).await?;
         Ok(Walk::new(cache, directory, &manifest.entries, on_miss))
@@ -76,8 +88,12 @@ impl Reader {
     pub async fn read(&self, request: ReadRequest, on_miss: OnMiss) -> Result<Records, Error> {
         let from = request.from;
         let mut records = Records { batches: Vec::new(), next_offset: from, aborted: Vec::new() };
-        let segment = self.walk(on_miss).await?.next_segment(&|entry| entry.end > from).await?;
-        let Some(segment) = segment else { return Ok(records) };
+        let lease = self.renew(from);
+        let needed = lease.as_ref().filter(|it| it.start == from).map_or(0, |it| it.batch_bytes);
+        if !request.at_least_one && request.bytes_max < needed.max(1) {
+            return Ok(records);
+        }
+        let Some(segment) = self.segment(from, lease, on_miss).await? else { return Ok(records) };
         let key = segment.key(&self.directory);
         let index = self.cache.index(&key, segment, on_miss).await?;
         let (mut rest, mut is_sequential) = (request, false);
@@ -87,17 +103,121 @@ impl Reader {
                 Err(_) if is_sequential => break,
                 bytes => bytes?,
             };
-            let taken = take(&bytes, &mut rest).map_err(|error| Error::corrupt(&key, error))?;
+            let (taken, batch_bytes) =
+                take(&bytes, &mut rest).map_err(|error| Error::corrupt(&key, error))?;
             records.batches.extend(Some(taken).filter(|taken| !taken.is_empty()));
             if rest.from < block.end {
+                let lease = self.cache.lease(&key, segment, block, rest.from);
+                self.hold(block.end, Lease { batch_bytes, ..lease });
                 break;
             }
             is_sequential = true;
         }
-        if is_sequential && self.cache.may_read_ahead() {
+        self.release(if rest.from < request.until { rest.from } else { END });
+        if is_sequential && rest.from < request.until && self.may_read_ahead() {
             self.spawn(self.clone().read_ahead(rest.from..request.until));
         }
         Ok(Records { next_offset: rest.from, aborted: aborted(&index, from..rest.from), ..records })
+    }
+
+    /// Brings the block with the offset `from` into the cache.
+    ///
+    /// # Errors
+    /// The store's, or [`Error::NotCached`] if the consumer has to read other blocks first.
+    pub async fn load(&self, from: Offset) -> Result<(), Error> {
+        let deadline = self.cache.reactor().now() + ADMISSION_WAIT;
+        loop {
+            let released = self.cache.released.notified();
+            match self.load_if_admitted(from).await {
+                Err(Error::NotCached) => {}
+                result => return result,
+            }
+            let left = deadline.saturating_since(self.cache.reactor().now());
+            if left.is_zero() || self.cache.reactor().timeout(left, released).await.is_err() {
+                return Err(Error::NotCached);
+            }
+        }
+    }
+
+    async fn load_if_admitted(&self, from: Offset) -> Result<(), Error> {
+        let lease = self.admit(from)?;
+        let Some(segment) = self.segment(from, lease, OnMiss::Wait).await? else { return Ok(()) };
+        let key = segment.key(&self.directory);
+        let index = self.cache.index(&key, segment, OnMiss::Wait).await?;
+        let Some(block) = index.blocks.iter().find(|block| block.end > from) else { return Ok(()) };
+        // Other partitions may have taken the room during those downloads.
+        self.admit(from)?;
+        let lease = || self.cache.lease(&key, segment, block, from);
+        self.insert(block.end, Lease { is_loading: true, ..lease() });
+        let bytes = self.cache.block(&key, *block, OnMiss::Wait).await;
+        let bytes = bytes.inspect_err(|_| self.release(block.end))?;
+        let mut nothing = ReadRequest { from, until: END, bytes_max: 0, at_least_one: false };
+        let batch_bytes = take(&bytes, &mut nothing).map_or(0, |(_, batch_bytes)| batch_bytes);
+        // Another read may have finished the block meanwhile.
+        if self.holds(block.end) {
+            self.insert(block.end, Lease { batch_bytes, ..lease() });
+        }
+        Ok(())
+    }
+
+    async fn segment(
+        &self,
+        from: Offset,
+        lease: Option<Lease>,
+        on_miss: OnMiss,
+    ) -> Result<Option<Entry>, Error> {
+        match lease {
+            Some(lease) => Ok(Some(lease.segment)),
+            None => self.walk(on_miss).await?.next_segment(&|entry| entry.end > from).await,
+        }
+    }
+
+    /// Returns the consumer's lease of `from`, and ends those of the blocks that it has skipped.
+    fn renew(&self, from: Offset) -> Option<Lease> {
+        self.release(from);
+        let now = self.cache.reactor().now();
+        self.cache.leases.borrow_mut().renew(self.consumer?, (self.key, from), now)
+    }
+
+    /// Like [`Reader::renew`], but fails if the consumer neither has that lease nor may take it.
+    fn admit(&self, from: Offset) -> Result<Option<Lease>, Error> {
+        let (lease, now) = (self.renew(from), self.cache.reactor().now());
+        let admit = |id| self.cache.leases.borrow_mut().admit(id, self.cache.capacity(), now);
+        (lease.is_some() || self.consumer.is_none_or(admit))
+            .then_some(lease)
+            .ok_or(Error::NotCached)
+    }
+
+    fn holds(&self, end: Offset) -> bool {
+        self.consumer.is_some_and(|id| self.cache.leases.borrow().holds(id, (self.key, end)))
+    }
+
+    fn has_spare(&self) -> bool {
+        let (capacity, now) = (self.cache.capacity(), self.cache.reactor().now());
+        self.consumer.is_none_or(|id| self.cache.leases.borrow().has_spare(id, capacity, now))
+    }
+
+    fn may_read_ahead(&self) -> bool {
+        self.cache.may_read_ahead() && self.has_spare()
+    }
+
+    /// Keeps a cached block that the consumer has begun.
+    fn hold(&self, end: Offset, lease: Lease) {
+        if self.holds(end) || self.has_spare() {
+            self.insert(end, lease);
+        }
+    }
+
+    fn insert(&self, end: Offset, lease: Lease) {
+        let Some(id) = self.consumer else { return };
+        self.cache.leases.borrow_mut().insert(id, (self.key, end), lease, self.cache.capacity());
+    }
+
+    fn release(&self, end: Offset) {
+        let release = |id| self.cache.leases.borrow_mut().release(id, (self.key, end));
+        if self.consumer.is_some_and(release) {
+            self.cache.released.notify_all();
+        }
     }
 
     /// The read that needs the data repeats a failed download, and reports its error.
@@ -113,8 +233,24 @@ impl Reader {
             if segment.base >= offsets.start {
                 bytes += segment.bytes;
             }
-            let (cache, key) = (self.cache.clone(), segment.key(&self.directory));
-            self.spawn(prefetch(cache, key, segment, offsets.start));
+            self.spawn(self.clone().prefetch(segment, offsets.clone()));
+        }
+        Ok(())
+    }
+
+    async fn prefetch(self, segment: Entry, offsets: Range<Offset>) -> Result<(), Error> {
+        let (key, mut next) = (segment.key(&self.directory), segment.base);
+        for block in &self.cache.index(&key, segment, OnMiss::Wait).await?.blocks {
+            let start = std::mem::replace(&mut next, block.end);
+            if start >= offsets.end || !self.may_read_ahead() {
+                break;
+            }
+            if block.end > offsets.start {
+                if !self.holds(block.end) {
+                    self.insert(block.end, self.cache.lease(&key, segment, block, start));
+                }
+                self.cache.prefetch(&key, *block);
+            }
         }
         Ok(())
     }
@@ -168,26 +304,14 @@ impl Reader {
     }
 }
 
-async fn prefetch(
-    cache: Rc<Cache>,
-    key: String,
-    segment: Entry,
-    from: Offset,
-) -> Result<(), Error> {
-    let index = cache.index(&key, segment, OnMiss::Wait).await?;
-    for block in index.blocks.iter().filter(|block| block.end > from) {
-        cache.prefetch(&key, *block);
-    }
-    Ok(())
-}
-
 fn overlaps(entry: &Entry, offsets: &Range<Offset>) -> bool {
     entry.end > offsets.start && entry.base < offsets.end
 }
 
-/// Returns the batches of `block` that `rest` wants, and reduces `rest` by them.
-fn take(block: &Bytes, rest: &mut ReadRequest) -> Result<Bytes, BatchError> {
-    let (mut start, mut len) = (0, 0);
+/// Returns the batches of `block` that `rest` wants, and reduces `rest` by them. Also returns the
+/// size of the block's next batch, or 0.
+fn take(block: &Bytes, rest: &mut ReadRequest) -> Result<(Bytes, usize), BatchError> {
+    let (mut start, mut len, mut next_len) = (0, 0, 0);
     for batch in batches(block) {
         let batch = batch?;
         if len == 0 && batch.next_offset() <= rest.from {
@@ -195,6 +319,7 @@ fn take(block: &Bytes, rest: &mut ReadRequest) -> Result<Bytes, BatchError> {
             continue;
         }
         if batch.base_offset() >= rest.until || batch.len() > rest.bytes_max && !rest.at_least_one {
+            next_len = batch.len();
             break;
         }
         len += batch.len();
@@ -203,7 +328,7 @@ fn take(block: &Bytes, rest: &mut ReadRequest) -> Result<Bytes, BatchError> {
     }
     let taken = block.slice(start..start + len);
     // A response is charged for its own bytes, so a small one must not keep a whole block alive.
-    Ok(if len < block.len() / 3 { Bytes::copy_from_slice(&taken) } else { taken })
+    Ok((if len < block.len() / 3 { Bytes::copy_from_slice(&taken) } else { taken }, next_len))
 }
 
 fn aborted(index: &SegmentIndex, offsets: Range<Offset>) -> Vec<AbortedTransaction> {

@@ -12,7 +12,7 @@ use ringlane_batch::{
     PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId, batches,
 };
 use ringlane_reactor::sim::{Options, Simulation};
-use ringlane_reactor::{OpenOptions, Reactor};
+use ringlane_reactor::{Instant, OpenOptions, Queue, Reactor};
 use ringlane_storage::journal::JournalConfig;
 use ringlane_storage::{
     Log, LogConfig, LogKey, LogManager, LogManagerConfig, Origin, Recovered, Retention,
@@ -406,6 +406,81 @@ fn the_cache_stays_within_its_bounds_and_serves_from_disk() {
             assert!(cache.memory_bytes() < 33 << 20);
         }
     });
+}
+
+#[test]
+fn a_consumer_of_more_partitions_than_the_cache_holds_downloads_each_block_once() {
+    const PARTITIONS: usize = 24;
+    simulate(async |reactor| {
+        let replica = Replica::new(&reactor, 1 << 30).await;
+        replica.append(0..4, 500_000).await;
+        replica.archive().await.unwrap();
+        let keys = Vec::from_iter((0..PARTITIONS as i32).map(|at| (KEY.0, PartitionIndex(at))));
+        for key in [replica.keys(SEGMENTS).await, replica.keys("manifests/").await].concat() {
+            let object = replica.store.get(&key, None).await.unwrap();
+            for (_, index) in &keys[1..] {
+                let copy = key.replace("/0/", &format!("/{index}/"));
+                replica.store.put(&copy, object.clone()).await.unwrap();
+            }
+        }
+        for disk_bytes in [0, 40 << 20] {
+            let (cache, head) = (replica.cache(disk_bytes), replica.head().unwrap());
+            let (before, mut next) = (replica.store.metrics(), [Offset(0); PARTITIONS]);
+            while next.iter().any(|from| *from < head.end) {
+                assert!(reactor.now().saturating_since(Instant::from_nanos(0)).as_secs() < 9999);
+                for (key, from) in keys.iter().zip(&mut next).filter(|(_, it)| **it < head.end) {
+                    let reader = Reader::new(cache.clone(), *key, head.clone());
+                    let (reader, at) = (reader.for_consumer(ConsumerId::default()), *from);
+                    let request =
+                        ReadRequest { from: at, until: head.end, bytes_max: 1, at_least_one: true };
+                    match reader.read(request, OnMiss::Fail).await {
+                        Ok(records) => *from = records.next_offset,
+                        Err(_) => reactor
+                            .spawn(Queue::Client, async move { reader.load(at).await })
+                            .detach(),
+                    }
+                }
+                reactor.sleep(Duration::from_secs(20)).await;
+            }
+            let downloaded = replica.store.metrics().downloaded_bytes - before.downloaded_bytes;
+            assert_eq!(downloaded / head.bytes, PARTITIONS as u64);
+        }
+    });
+}
+
+#[test]
+fn a_deletion_is_no_damage_at_any_moment_but_a_lost_manifest_is() {
+    for is_topic_deleted in [true, false] {
+        simulate(async move |reactor| {
+            let replica = Replica::new(&reactor, 100).await;
+            replica.append(0..100, 1).await;
+            replica.archive().await.unwrap();
+            let (store, key) = (replica.store.clone(), replica.keys("manifests/").await.remove(0));
+            let manifest = store.get(&key, None).await.unwrap();
+            store.delete(&key).await.unwrap();
+            assert_eq!(replica.verify().await.problems.len(), 1);
+            store.put(&key, manifest).await.unwrap();
+            let (cache, is_done) = (replica.cache(0), Rc::new(Cell::new(false)));
+            let (cleared, done) =
+                (Head::empty("t", replica.head().unwrap().serial + 1), is_done.clone());
+            let _deletion = reactor.spawn(Queue::Client, async move {
+                if is_topic_deleted {
+                    delete_topic(&store, "t", KEY.0).await.unwrap();
+                } else {
+                    sweep::sweep(&cache, &Directory::new("t", KEY), &cleared).await.unwrap();
+                }
+                done.set(true);
+            });
+            let mut was_seen = false;
+            while !is_done.get() {
+                for report in verify::topic(&replica.cache(0), "t", Depth::Indexes).await.unwrap() {
+                    assert_eq!(report.problems, [""; 0]);
+                    was_seen |= report.is_being_deleted;
+                }
+            }
+            assert!(was_seen && replica.keys("manifests/").await.is_empty());
+        });
+    }
 }
 
 #[test]

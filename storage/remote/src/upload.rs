@@ -16,7 +16,12 @@ use crate::limits::{Quota, Semaphore};
 use crate::store::Store;
 
 /// A local segment becomes remote segments of at most this size, unless one batch is larger.
-const SEGMENT_BYTES: usize = 8 << 20;
+const SEGMENT_BYTES_MAX: usize = 8 << 20;
+/// A slow link gets smaller segments, because only a whole one counts as uploaded.
+const SEGMENT_BYTES_MIN: usize = 1 << 20;
+const SEGMENT_BYTES_FIRST: usize = 2 << 20;
+/// Segments grow after a shorter upload, and shrink after a longer one.
+const UPLOAD_TIME: Range<Duration> = Duration::from_secs(5)..Duration::from_secs(20);
 /// Room for a usual index.
 const INDEX_BYTES: usize = 4 << 10;
 /// The shard reads and checks this much between two turns of its other tasks.
@@ -40,13 +45,15 @@ type Upload = Task<Result<Segment, Error>>;
 pub(crate) struct Uploader {
     store: Store,
     buffers: Rc<Semaphore>,
+    segment_bytes: Rc<Cell<usize>>,
     pub(crate) quota: Quota,
 }
 
 impl Uploader {
     pub(crate) fn new(store: &Store) -> Self {
         let buffers = Semaphore::new(UPLOADS_MAX);
-        Self { store: store.clone(), buffers, quota: Quota::unlimited() }
+        let segment_bytes = Rc::new(Cell::new(SEGMENT_BYTES_FIRST));
+        Self { store: store.clone(), buffers, segment_bytes, quota: Quota::unlimited() }
     }
 
     /// Uploads a first part of `offsets`, in which every transaction has ended. Adds the segments
@@ -83,14 +90,20 @@ impl Uploader {
         let (deadline, has_failed) = (reactor.now() + TURN, Rc::new(Cell::new(false)));
         while !offsets.is_empty() && uploads.len() < TURN_SEGMENTS && !has_failed.get() {
             let buffer = self.buffers.acquire().await;
+            if !uploads.is_empty() && reactor.now() >= deadline {
+                break;
+            }
             let id = ObjectId::new(reactor, manifest.serial, manifest.epoch);
             let Some((segment, object)) = self.build(log, &offsets, id).await? else { break };
             offsets.start = segment.entry.end;
             self.quota.take(reactor, segment.entry.bytes).await;
             let (store, key) = (self.store.clone(), segment.entry.key(directory));
-            let has_failed = has_failed.clone();
+            let (has_failed, segment_bytes) = (has_failed.clone(), self.segment_bytes.clone());
             uploads.push(reactor.spawn(Queue::Replication, async move {
+                let (began, bytes) = (store.reactor().now(), object.len());
                 let stored = store.put(&key, object).await;
+                let took = stored.is_ok().then(|| store.reactor().now() - began);
+                segment_bytes.update(|limit| next_segment_bytes(limit, bytes, took));
                 drop(buffer);
                 stored.inspect_err(|_| has_failed.set(true)).map(|()| segment)
             }));
@@ -109,14 +122,15 @@ impl Uploader {
         id: ObjectId,
     ) -> Result<Option<(Segment, Bytes)>, Error> {
         let (base, roll) = (offsets.start, log.segment_end(offsets.start).min(offsets.end));
-        let capacity = SEGMENT_BYTES.min(log.config().segment_bytes as usize) + INDEX_BYTES;
+        let limit = self.segment_bytes.get();
+        let capacity = limit.min(log.config().segment_bytes as usize) + INDEX_BYTES;
         let (mut builder, mut max_producer_id) = (SegmentBuilder::new(base, capacity), -1);
         'full: while builder.end() < roll {
             let read = log.read_for_upload(builder.end(), READ_BYTES, offsets.end).await;
             let Some(read) = read.map_err(Error::log)?.batches.pop() else { break };
             for batch in batches(&read) {
                 let batch = batch.map_err(Error::log)?;
-                if builder.len_bytes() > 0 && builder.len_bytes() + batch.len() > SEGMENT_BYTES {
+                if builder.len_bytes() > 0 && builder.len_bytes() + batch.len() > limit {
                     break 'full;
                 }
                 builder.push(&batch);
@@ -138,4 +152,23 @@ impl Uploader {
         let (entry, object) = builder.finish(id, aborted);
         Ok(Some((Segment { entry, aborting, max_producer_id }, object)))
     }
+}
+
+/// Returns the limit of segments after one of `bytes` that `took` so long, or failed.
+fn next_segment_bytes(limit: usize, bytes: usize, took: Option<Duration>) -> usize {
+    let next = match took {
+        Some(took) if took < UPLOAD_TIME.start => limit.max(bytes * 2),
+        Some(took) if took < UPLOAD_TIME.end => limit,
+        _ => limit.min(bytes / 2),
+    };
+    next.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
+}
+
+#[test]
+fn the_size_of_segments_follows_the_link() {
+    let next = |limit: usize, bytes: usize, seconds: Option<u64>| {
+        next_segment_bytes(limit << 20, bytes << 20, seconds.map(Duration::from_secs)) >> 20
+    };
+    assert_eq!([next(2, 2, Some(1)), next(8, 8, Some(1)), next(4, 0, Some(1))], [4, 8, 4]);
+    assert_eq!([next(8, 8, Some(10)), next(8, 8, Some(30)), next(1, 1, None)], [8, 4, 1]);
 }

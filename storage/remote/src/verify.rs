@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use ringlane_batch::{Offset, batches};
+use ringlane_batch::{Offset, TopicId, batches};
 use ringlane_reactor::{Queue, Task};
 use serde::Serialize;
 
 use crate::cache::{Cache, OnMiss};
-use crate::catalog::{newest_manifest, partitions, topic_ids};
+use crate::catalog::{Stored, partition, partitions, topic_ids};
 use crate::error::Error;
 use crate::format::{Directory, Entry, Manifest, SEGMENTS, SegmentIndex, parse_entry_name};
 use crate::store::Store;
@@ -51,6 +51,8 @@ pub struct Report {
     pub orphans: u64,
     /// What is missing or damaged.
     pub problems: Vec<String>,
+    /// Whether its topic was deleted or is no longer tiered, and its objects are being removed.
+    pub is_being_deleted: bool,
 }
 
 /// Checks every partition of the topics with this name.
@@ -60,30 +62,60 @@ pub struct Report {
 pub async fn topic(cache: &Rc<Cache>, name: &str, depth: Depth) -> Result<Vec<Report>, Error> {
     let mut reports = Vec::new();
     for id in topic_ids(cache.store(), name).await? {
-        let (mut found, mut count) = (BTreeMap::new(), 0);
-        let blank = Report { topic: name.into(), topic_id: id.to_string(), ..Report::default() };
-        for index in partitions(cache.store(), name, id).await? {
-            let report = Report { partition: index.0, ..blank.clone() };
-            let directory = Directory::new(name, (id, index));
-            let mut check = Check { cache, directory: &directory, depth, report };
-            match newest_manifest(cache, &directory).await {
-                Ok(Some(manifest)) => {
-                    count = count.max(manifest.topic.partitions);
-                    check.run(&manifest).await?;
-                }
-                Ok(None) => continue,
-                Err(error) => check.note(error).await?,
+        reports.extend(check_topic(cache, name, id, depth).await?);
+    }
+    Ok(reports)
+}
+
+async fn check_topic(
+    cache: &Rc<Cache>,
+    name: &str,
+    id: TopicId,
+    depth: Depth,
+) -> Result<Vec<Report>, Error> {
+    let (mut found, mut count) = (BTreeMap::new(), 0);
+    let blank = Report { topic: name.into(), topic_id: id.to_string(), ..Report::default() };
+    let deleted = |partition| Report { partition, is_being_deleted: true, ..blank.clone() };
+    let (indexes, is_deleted) = partitions(cache.store(), name, id).await?;
+    if is_deleted {
+        return Ok(indexes.iter().map(|index| deleted(index.0)).collect());
+    }
+    for index in indexes {
+        let report = Report { partition: index.0, ..blank.clone() };
+        let directory = Directory::new(name, (id, index));
+        let mut check = Check { cache, directory: &directory, depth, report };
+        match partition(cache, &directory).await {
+            Ok(Stored::Manifest(manifest)) => {
+                count = count.max(manifest.topic.partitions);
+                check.run(&manifest).await?;
             }
-            found.insert(index.0, check.report);
+            Ok(Stored::Tombstone) => check.report.is_being_deleted = true,
+            Ok(Stored::Nothing) => continue,
+            Err(error) => check.note(error).await?,
         }
+        // A deletion may have begun, or even ended, during the check.
+        let is_gone = !check.report.problems.is_empty()
+            && matches!(
+                partition(cache, &directory).await,
+                Ok(Stored::Tombstone | Stored::Nothing)
+            );
+        found.insert(index.0, if is_gone { deleted(index.0) } else { check.report });
+    }
+    // When tiering is disabled, some partitions are gone before the others.
+    if !found.values().any(|report| report.is_being_deleted) {
         let absent = (0..count).filter(|partition| !found.contains_key(partition));
         for partition in Vec::from_iter(absent.take(PROBLEMS_MAX)) {
             let problems = vec![ABSENT.to_owned()];
             found.insert(partition, Report { partition, problems, ..blank.clone() });
         }
-        reports.extend(found.into_values());
     }
-    Ok(reports)
+    if found.values().any(|report| !report.problems.is_empty()) {
+        let (left, is_deleted) = partitions(cache.store(), name, id).await?;
+        if is_deleted || left.is_empty() {
+            return Ok(found.into_keys().map(deleted).collect());
+        }
+    }
+    Ok(found.into_values().collect())
 }
 
 struct Check<'a> {
@@ -171,7 +203,9 @@ impl Check<'_> {
     async fn has_expired(&self, key: &str) -> bool {
         let named = key.rsplit('/').next().and_then(parse_entry_name);
         let Some((base, id)) = named else { return false };
-        let Ok(Some(now)) = newest_manifest(self.cache, self.directory).await else { return false };
+        let Ok(Stored::Manifest(now)) = partition(self.cache, self.directory).await else {
+            return false;
+        };
         now.entries.first().is_none_or(|oldest| base <= oldest.base && id != oldest.id)
     }
 }

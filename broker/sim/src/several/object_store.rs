@@ -33,6 +33,8 @@ pub(super) struct ObjectStore {
     pub(super) fault_one_in: Cell<u64>,
     /// Requests whose path contains this wait until it is cleared.
     pub(super) held: Cell<Option<&'static str>>,
+    /// Downloads whose path contains this are denied.
+    pub(super) denied: Cell<Option<&'static str>>,
 }
 
 impl ObjectStore {
@@ -105,6 +107,9 @@ impl ObjectStore {
                 respond(204, "")
             }
             _ if key.is_empty() => self.list(&Query::of(request.uri())),
+            _ if self.denied.get().is_some_and(|part| key.contains(part)) => {
+                error(403, "AccessDenied")
+            }
             _ => self.get(&key, request).unwrap_or_else(|| error(404, "NoSuchKey")),
         }
     }
@@ -186,7 +191,7 @@ pub(super) fn audit(brokers: &mut Brokers) -> Vec<Report> {
     let partitions = brokers.wait_in_sync();
     let is_clean = |report: &Report| {
         let exists = partitions.iter().any(|partition| partition.topic == report.topic);
-        exists && report.problems.is_empty() && report.orphans == 0
+        exists && !report.is_being_deleted && report.problems.is_empty() && report.orphans == 0
     };
     let deadline = brokers.simulation.now() + Duration::from_secs(60);
     loop {

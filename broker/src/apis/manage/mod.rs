@@ -61,6 +61,7 @@ calls! {
     registry::read, ClusterAction;
     remote::describe, Describe;
     remote::list, Alter;
+    remote::poll_restore, Alter;
     remote::producers, ClusterAction;
     remote::restore, Alter;
     remote::take_over, Alter;

@@ -6,7 +6,8 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use ringlane_batch::{Offset, PartitionIndex};
 use ringlane_client::remote::{
-    Describe, ListTopics, ProducerState, Restore, Restored, Status, TakeOver,
+    Describe, ListTopics, PollRestore, ProducerState, Restore, RestoreProgress, Restored, Status,
+    TakeOver,
 };
 use ringlane_remote::{Error, catalog};
 use ringlane_wire::{ErrorCode, Uuid};
@@ -17,6 +18,7 @@ use crate::apis::{Request, errors, topics};
 use crate::partition::PartitionKey;
 use crate::security::Resource;
 use crate::shard::Shard;
+use crate::tiering::scans::{self, Polled};
 use crate::tiering::{self, ownership, status};
 
 pub(super) async fn describe(request: &Request, _: Describe) -> Result<Status, Failure> {
@@ -36,7 +38,28 @@ pub(super) async fn take_over(request: &Request, _: TakeOver) -> Result<(), Fail
 }
 
 pub(super) async fn restore(request: &Request, call: Restore) -> Result<Option<Restored>, Failure> {
-    let result = tiering::restore::restore(&request.shard, &call).await.map_err(failure);
+    audited(request, &call, tiering::restore::restore(&request.shard, &call).await)
+}
+
+pub(super) async fn poll_restore(
+    request: &Request,
+    PollRestore { restore: call, attempt, .. }: PollRestore,
+) -> Result<RestoreProgress, Failure> {
+    let result = match scans::poll(&request.shard, &call, attempt).await {
+        Polled::Done(Ok(stored)) => tiering::restore::create(&request.shard, &call, stored).await,
+        Polled::Done(Err(error)) => Err(error),
+        Polled::Running(scanned) => {
+            let mut progress = RestoreProgress::default();
+            progress.partitions = scanned.partitions;
+            progress.partitions_read = scanned.partitions_read;
+            return Ok(progress);
+        }
+    };
+    audited(request, &call, result).map(RestoreProgress::done)
+}
+
+fn audited<T>(request: &Request, call: &Restore, result: Result<T, Error>) -> Result<T, Failure> {
+    let result = result.map_err(failure);
     if !call.dry_run {
         let details = || json!({ "restore_from": request.shard.config.remote_url });
         request.audit(Resource::topic(&call.topic), code(&result), details);

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_controller::BrokerId;
+use ringlane_remote::ConsumerId;
 use ringlane_storage::ReadError;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::fetch::AbortedTransaction;
@@ -40,6 +41,7 @@ pub(super) struct ReadOptions {
     pub(super) zero_copy_bytes_min: usize,
     /// The brokers in the consumer's rack. It is redirected to one that has its offset.
     pub(super) near: Vec<BrokerId>,
+    pub(super) consumer: ConsumerId,
 }
 
 /// The result of reading one partition.
@@ -115,7 +117,7 @@ pub(super) async fn read_partitions(
         };
         let find = if wanted.from_any_replica { topics::held } else { topics::led };
         let result = match find(&shard, wanted.key, wanted.current_leader_epoch) {
-            Ok(partition) => read_partition(&partition, wanted, &options.near, allowed).await,
+            Ok(partition) => read_partition(&partition, wanted, &options, allowed).await,
             Err(error_code) => error_code.into(),
         };
         turn_bytes += result.batches.memory_bytes();
@@ -128,16 +130,17 @@ pub(super) async fn read_partitions(
 async fn read_partition(
     partition: &Partition,
     wanted: &PartitionRead,
-    near: &[BrokerId],
+    options: &ReadOptions,
     allowed: Allowed,
 ) -> ReadResult {
-    let point = ReadPoint::new(partition, wanted.offset, wanted.read_committed);
+    let mut point = ReadPoint::new(partition, wanted.offset, wanted.read_committed);
+    point.consumer = options.consumer;
     let mut result = ReadResult {
         seen: Some(point),
         high_watermark: point.high_watermark.0,
         last_stable_offset: point.last_stable.0,
         log_start_offset: point.log_start.0,
-        nearest: partition.nearest(near, wanted.offset),
+        nearest: partition.nearest(&options.near, wanted.offset),
         ..ReadResult::from(ErrorCode::NONE)
     };
     if result.nearest.is_some() {

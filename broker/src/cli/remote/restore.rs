@@ -1,20 +1,30 @@
 //! `ringlane remote restore`: creates the topics of a store in a new cluster.
 
+mod pass;
+
+use std::collections::{BTreeMap, BTreeSet};
+
 use clap::Args;
 use ringlane_client::remote::{self, ListTopics, Restored, TakeOver};
-use ringlane_client::{Client, manage};
+use ringlane_client::{Client, ClientConfig, manage};
 use serde_json::json;
 
 use crate::cli::connect::Connect;
 use crate::cli::failure::Failure;
 use crate::cli::output::{Table, print, print_json, tell};
 use crate::cli::progress::in_units;
+use pass::{Results, Until};
+
+const HINT: &str = "`ringlane remote restore --dry-run` lists those that it has";
 
 /// Restore topics from the remote store into a new cluster, with their offsets.
 ///
 /// Start the new cluster with the ringlane.remote.url of the lost one, and run this before clients
-/// connect. No record is copied, so it takes seconds. Records that were not uploaded, consumer
-/// groups, users and ACLs are not restored. The command can be repeated.
+/// connect. No record is copied. Records that were not uploaded, consumer groups, users and ACLs
+/// are not restored.
+///
+/// A topic that is refused, or makes no progress for --timeout, does not stop the others. The exit
+/// code is then 1, and the command can be repeated.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   ringlane remote restore --dry-run                   what the store has
@@ -49,56 +59,80 @@ fn setting(text: &str) -> Result<(String, String), &'static str> {
 
 impl Restore {
     pub(super) fn run(self) -> Result<(), Failure> {
-        self.connect.clone().run(move |client| self.clone().restore(client))
+        let timeout = self.connect.timeout();
+        // A request waits for the store, so repeating it would only start that wait again.
+        let patient = move |config: &mut ClientConfig| config.request_timeout = timeout;
+        self.connect.clone().run_with(patient, move |client| self.clone().restore(client))
     }
 
     async fn restore(self, client: Client) -> Result<(), Failure> {
-        let mut names = self.topics.clone();
-        if names.is_empty() {
-            names = manage::call(&client, &ListTopics {}).await?;
-        }
-        // A mistake in the arguments must not take the store from its owner.
-        let mut topics = self.call_each(&client, &names, true).await?;
-        if !self.dry_run {
-            if self.take_over {
-                manage::call(&client, &TakeOver {}).await?;
-                tell("This cluster owns the remote store.");
+        let names = self.names(&client).await?;
+        if self.take_over && !self.dry_run {
+            // A mistake in the arguments must not take the store from its owner.
+            let (valid, failures) = self.pass(&client, &names, true, Until::FirstSuccess).await;
+            if let Some(failures) = failures.filter(|_| valid.is_empty()) {
+                return Err(format!("{failures}\nThe store was not taken over.").into());
             }
-            topics = self.call_each(&client, &names, false).await?;
+            manage::call(&client, &TakeOver {}).await?;
+            tell("This cluster owns the remote store.");
         }
+        let (topics, failures) = self.pass(&client, &names, self.dry_run, Until::Done).await;
         if topics.is_empty() {
-            return Err("the remote store has no topics; check ringlane.remote.url"
-                .to_owned()
-                .into());
+            let none = "the remote store has no topics; check ringlane.remote.url";
+            return Err(failures.unwrap_or_else(|| none.to_owned()).into());
         }
         for topic in &topics {
             for warning in &topic.warnings {
                 tell(format!("Warning: {}: {warning}", topic.topic));
             }
         }
-        if self.json { print_json(&json!(topics)) } else { print(self.table(&topics)) }
+        let printed =
+            if self.json { print_json(&json!(topics)) } else { print(self.table(&topics)) };
+        failures.map_or(printed, |failures| Err(failures.into()))
     }
 
-    async fn call_each(
+    async fn names(&self, client: &Client) -> Result<Vec<String>, Failure> {
+        let stored = BTreeSet::from_iter(manage::call(client, &ListTopics {}).await?);
+        if let Some(name) = self.topics.iter().find(|name| !stored.contains(*name)) {
+            return Err(format!("the remote store has no topic {name}; {HINT}").into());
+        }
+        let is_wanted = |name: &String| self.topics.is_empty() || self.topics.contains(name);
+        Ok(stored.into_iter().filter(is_wanted).collect())
+    }
+
+    /// Returns the topics that succeeded, and a line for each reason why others did not.
+    async fn pass(
         &self,
         client: &Client,
         names: &[String],
         dry_run: bool,
-    ) -> Result<Vec<Restored>, Failure> {
-        let (mut call, mut topics) = (remote::Restore::default(), Vec::new());
+        until: Until,
+    ) -> (Vec<Restored>, Option<String>) {
+        let mut call = remote::Restore::default();
         (call.replication_factor, call.dry_run) = (self.replication_factor, dry_run);
         call.configs.extend(self.configs.clone());
-        for name in names {
-            call.topic.clone_from(name);
-            let failed = |error| format!("cannot restore {name}: {}", Failure::from(error));
-            let topic = manage::call(client, &call).await.map_err(failed)?;
-            if topic.is_none() && !self.topics.is_empty() {
-                let hint = "`ringlane remote restore --dry-run` lists those that it has";
-                return Err(format!("the remote store has no topic {name}; {hint}").into());
-            }
-            topics.extend(topic);
+        self.split(pass::run(client, &call, names, self.connect.timeout(), until).await)
+    }
+
+    fn split(&self, results: Results) -> (Vec<Restored>, Option<String>) {
+        let (mut topics, mut failed) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+        for (name, result) in results {
+            let reason = match result {
+                Ok(None) if !self.topics.is_empty() => {
+                    format!("the remote store has no topic {name}; {HINT}")
+                }
+                Ok(topic) => {
+                    topics.extend(topic);
+                    continue;
+                }
+                Err(reason) => reason,
+            };
+            failed.entry(reason).or_default().push(name);
         }
-        Ok(topics)
+        let line = |(reason, names): (&String, &Vec<String>)| {
+            format!("cannot restore {}: {reason}", names.join(", "))
+        };
+        (topics, (!failed.is_empty()).then(|| Vec::from_iter(failed.iter().map(line)).join("\n")))
     }
 
     fn table(&self, topics: &[Restored]) -> String {

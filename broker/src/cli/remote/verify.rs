@@ -7,7 +7,7 @@ use clap::Args;
 use ringlane::config::{load, store_config};
 use ringlane_reactor::{Reactor, ShardConfig, read_small, run_shards};
 use ringlane_remote::verify::{self, Depth, Report};
-use ringlane_remote::{Cache, CacheConfig, Error, Store, StoreConfig, catalog, owner};
+use ringlane_remote::{Cache, CacheConfig, Error, Location, Store, StoreConfig, catalog, owner};
 use serde_json::json;
 
 use crate::cli::failure::Failure;
@@ -38,6 +38,9 @@ pub(super) struct Verify {
     /// Use the role of this instance or container if there are no other credentials.
     #[arg(long)]
     instance_role: bool,
+    /// A broker setting of the store, such as its proxy. Overrides the file. May be repeated.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    settings: Vec<String>,
     /// Check only this topic. May be repeated.
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
@@ -52,7 +55,6 @@ pub(super) struct Verify {
 impl Verify {
     pub(super) fn run(self) -> Result<(), Failure> {
         let mut config = self.config().map_err(Failure::Usage)?;
-        config.endpoint = self.endpoint.clone().or(config.endpoint);
         config.region = self.region.clone().or(config.region);
         config.instance_role |= self.instance_role;
         let main = move |reactor: Reactor| {
@@ -65,15 +67,19 @@ impl Verify {
 
     fn config(&self) -> Result<StoreConfig, String> {
         let name = &self.store;
-        if name.contains("://") {
-            let mut config = StoreConfig::new(name.parse().map_err(|e| format!("the URL {e}"))?);
-            config.read_environment();
-            return Ok(config);
-        }
-        let content = read_small(Path::new(name), FILE_BYTES_MAX).map_err(|error| {
-            format!("cannot read {name}: {error}; a store's URL begins with s3:// or file://")
-        })?;
-        let loaded = load(Some((name, &content)), &[]).map_err(|error| error.to_string())?;
+        let mut settings = self.settings.clone();
+        settings.extend(self.endpoint.iter().map(|url| format!("ringlane.remote.endpoint={url}")));
+        let loaded = if name.contains("://") {
+            name.parse::<Location>().map_err(|problem| format!("the URL {problem}"))?;
+            settings.push(format!("ringlane.remote.url={name}"));
+            load(None, &settings)
+        } else {
+            let content = read_small(Path::new(name), FILE_BYTES_MAX).map_err(|error| {
+                format!("cannot read {name}: {error}; a store's URL begins with s3:// or file://")
+            })?;
+            load(Some((name, &content)), &settings)
+        };
+        let loaded = loaded.map_err(|error| error.to_string())?;
         store_config(&loaded.config).ok_or(format!("{name} does not set ringlane.remote.url"))
     }
 
@@ -118,6 +124,7 @@ fn text(reports: &[Report]) -> String {
     let head = ["TOPIC", "PARTITION", "OFFSETS", "SEGMENTS", "SIZE", "ORPHANS", "RESULT"];
     let (mut table, mut problems) = (Table::new(&head), String::new());
     for report in reports {
+        let result = if report.problems.is_empty() { "ok" } else { "damaged" };
         table.row(vec![
             report.topic.clone(),
             report.partition.to_string(),
@@ -125,7 +132,7 @@ fn text(reports: &[Report]) -> String {
             report.segments.to_string(),
             in_units(report.bytes),
             report.orphans.to_string(),
-            if report.problems.is_empty() { "ok" } else { "damaged" }.to_owned(),
+            if report.is_being_deleted { "being deleted" } else { result }.to_owned(),
         ]);
         for problem in &report.problems {
             problems += &format!("{}-{}: {problem}\n", report.topic, report.partition);

@@ -183,6 +183,12 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
     "ringlane.remote.access.key.id" = "", Text,
         "The access key id of the remote store. Takes precedence over AWS_ACCESS_KEY_ID.";
     "ringlane.remote.secret.access.key" = "", Text, "The secret of that access key.";
+    "ringlane.remote.encryption.customer.secret" = "", Text,
+        "The key for ringlane.remote.encryption=sse-c: 32 bytes in Base64.";
+    "ringlane.remote.proxy.url" = "", Text,
+        "The HTTP proxy for S3 and STS: http://HOST:PORT or http://USER:PASSWORD@HOST:PORT.";
+    "ringlane.remote.proxy.bypass" = "", List,
+        "Domains, addresses and CIDR blocks that are reached without that proxy, as in NO_PROXY.";
     "ringlane.audit.log.file" = "", Text, "The file of the audit log. Empty disables it.";
     "ringlane.audit.log.max.bytes" = "104857600", AtLeast(4096),
         "Size at which the audit log is rotated.";

@@ -110,6 +110,8 @@ families! {
         "Requests to the remote store, retries included.";
     RemoteErrors: Counter, "remote_errors_total", [],
         "Requests to the remote store that failed.";
+    RemoteFailedReads: Counter, "remote_failed_reads_total", [],
+        "Reads and searches of remote records that failed for a client.";
     RemoteUploadedBytes: Counter, "remote_uploaded_bytes_total", [],
         "Bytes written to the remote store.";
     RemoteDownloadedBytes: Counter, "remote_downloaded_bytes_total", [],
@@ -125,7 +127,7 @@ families! {
     RemotePendingBytes: Gauge, "remote_pending_bytes", ["topic"],
         "Size of their closed segments that are not uploaded yet.";
     RemoteFailingPartitions: Gauge, "remote_failing_partitions", ["topic"],
-        "Partitions led here that cannot upload, or have damaged remote data.";
+        "Partitions led here that cannot upload, or cannot read their remote data.";
     OpenTransactions: Gauge, "transactions_open", [],
         "Transactions coordinated here that are ongoing or wait for their markers.";
     TransactionAge: Gauge, "transaction_age_seconds_max", [],

@@ -11,7 +11,7 @@ use ringlane_reactor::{Disk, OpenOptions, Reactor};
 use crate::lru::Lru;
 
 /// What a file counts for at least, so that the number of files is bounded, too.
-const FILE_BYTES_MIN: u64 = 64 << 10;
+pub(super) const FILE_BYTES_MIN: u64 = 64 << 10;
 /// The cache leaves this much of its file system to the logs.
 const FREE_BYTES_MIN: u64 = 1 << 30;
 
@@ -24,13 +24,21 @@ pub(super) struct DiskCache {
     /// The number that names each file.
     files: RefCell<Lru<u64>>,
     next_file: Cell<u64>,
+    /// Whether the latest write found no space, or failed.
+    is_failing: Cell<bool>,
 }
 
 impl DiskCache {
     pub(super) fn new(reactor: &Reactor, root: PathBuf, bytes_max: u64) -> Self {
         let directory = root.join(format!("shard.{}", reactor.shard().0));
         let files = RefCell::new(Lru::new(bytes_max));
-        Self { disk: reactor.disk(), root, directory, bytes_max, files, next_file: Cell::new(0) }
+        let (next_file, is_failing) = Default::default();
+        Self { disk: reactor.disk(), root, directory, bytes_max, files, next_file, is_failing }
+    }
+
+    /// Returns how much it can be expected to hold.
+    pub(super) fn capacity(&self) -> u64 {
+        if self.is_failing.get() { 0 } else { self.bytes_max }
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -58,17 +66,26 @@ impl DiskCache {
         file.read_at(vec![0; len], 0).await.ok()
     }
 
-    pub(super) async fn write(&self, name: &str, block: Arc<Vec<u8>>) {
+    pub(super) async fn write(
+        &self,
+        name: &str,
+        block: Arc<Vec<u8>>,
+        spared: &dyn Fn(&str) -> bool,
+    ) {
         let bytes = (block.len() as u64).max(FILE_BYTES_MIN);
-        if bytes > self.bytes_max || self.is_short_of_space() {
+        if bytes > self.bytes_max {
             return;
         }
+        if self.is_short_of_space() {
+            return self.is_failing.set(true);
+        }
         let file = self.next_file.replace(self.next_file.get() + 1);
-        let evicted = self.files.borrow_mut().insert(name, file, bytes);
+        let evicted = self.files.borrow_mut().insert_sparing(name, file, bytes, spared);
         for file in evicted {
             self.remove(file).await;
         }
         let written = self.create(file, block).await;
+        self.is_failing.set(written.is_err());
         if let Err(error) = &written {
             tracing::warn!("cannot cache remote data in {}: {error}", self.directory.display());
         }

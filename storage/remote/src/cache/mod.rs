@@ -2,9 +2,10 @@
 //! in memory and on disk. Readers of the same item share one download, which outlives them.
 
 mod disk;
+pub(crate) mod leases;
 
 use std::any::Any;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -12,6 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlane_batch::Offset;
 use ringlane_reactor::{Notify, Queue, Reactor};
 
 use crate::error::Error;
@@ -19,14 +21,15 @@ use crate::format::{Block, Directory, Entry, Manifest, ObjectId, SegmentIndex, d
 use crate::limits::{Quota, Semaphore};
 use crate::lru::Lru;
 use crate::store::Store;
-use disk::DiskCache;
+use disk::{DiskCache, FILE_BYTES_MIN};
+use leases::{Lease, Leases};
 
 const METADATA_BYTES_MAX: u64 = 8 << 20;
 const BLOCK_BYTES_MAX: u64 = 32 << 20;
 /// What an item's name and bookkeeping take.
 const OVERHEAD_BYTES: u64 = 512;
-/// Of blocks, and as many of metadata.
-const DOWNLOADS_MAX: usize = 12;
+const BLOCK_DOWNLOADS_MAX: usize = 12;
+const METADATA_DOWNLOADS_MAX: usize = 32;
 /// Read-ahead leaves the other downloads to reads that wait.
 const READ_AHEAD_DOWNLOADS_MAX: usize = 10;
 
@@ -88,6 +91,10 @@ pub struct Cache {
     metadata_permits: Rc<Semaphore>,
     block_permits: Rc<Semaphore>,
     quota: Quota,
+    pub(crate) leases: RefCell<Leases>,
+    /// Notified when a consumer has read a leased block.
+    pub(crate) released: Notify,
+    failed_reads: Cell<u64>,
 }
 
 impl Cache {
@@ -99,9 +106,12 @@ impl Cache {
             blocks: RefCell::new(Lru::new(BLOCK_BYTES_MAX)),
             disk: DiskCache::new(store.reactor(), config.directory, config.disk_bytes_max),
             downloads: RefCell::default(),
-            metadata_permits: Semaphore::new(DOWNLOADS_MAX),
-            block_permits: Semaphore::new(DOWNLOADS_MAX),
+            metadata_permits: Semaphore::new(METADATA_DOWNLOADS_MAX),
+            block_permits: Semaphore::new(BLOCK_DOWNLOADS_MAX),
             quota: Quota::unlimited(),
+            leases: RefCell::default(),
+            released: Notify::new(),
+            failed_reads: Cell::new(0),
         })
     }
 
@@ -128,6 +138,28 @@ impl Cache {
     /// Returns how much memory the cached items take.
     pub fn memory_bytes(&self) -> u64 {
         self.metadata.borrow().bytes() + self.blocks.borrow().bytes()
+    }
+
+    /// Counts a read or a search that has failed for a client.
+    pub fn count_failed_read(&self) {
+        self.failed_reads.update(|count| count + 1);
+    }
+
+    /// Returns how many were counted.
+    pub fn failed_reads(&self) -> u64 {
+        self.failed_reads.get()
+    }
+
+    /// Returns how many bytes of blocks it holds. Those in memory are on disk, too.
+    pub(crate) fn capacity(&self) -> u64 {
+        self.disk.capacity().max(BLOCK_BYTES_MAX)
+    }
+
+    /// Returns a lease of the offsets from `start` in a block of the segment at `key`.
+    pub(crate) fn lease(&self, key: &str, segment: Entry, block: &Block, start: Offset) -> Lease {
+        let (name, used) = (block_name(key, block).into(), self.reactor().now());
+        let bytes = u64::from(block.bytes).max(FILE_BYTES_MIN);
+        Lease { name, segment, start, bytes, used, is_loading: false, batch_bytes: 0 }
     }
 
     /// Removes the files of an earlier process.
@@ -209,6 +241,7 @@ impl Cache {
                 decode(&key, &bytes).inspect(|item| cache.insert(&key, item.clone(), bytes.len()))
             });
             cache.finish(&key, result);
+            cache.downloads.borrow_mut().remove(&key);
         };
         self.start(name, download).wait().await
     }
@@ -223,6 +256,11 @@ impl Cache {
         let name = block_name(key, &block);
         if let Some(bytes) = self.blocks.borrow_mut().touch(&name) {
             return Ok(bytes);
+        }
+        // Its file may still be being written.
+        let download = self.downloads.borrow().get(&name).cloned();
+        if let Some(Ok(item)) = download.as_ref().and_then(|download| download.result.get()) {
+            return Ok((*downcast::<Bytes>(item.clone())).clone());
         }
         let on_disk = self.disk.read(&name, block.bytes as usize).await;
         if let Some(bytes) = on_disk.filter(|bytes| block.check(key, bytes).is_ok()) {
@@ -254,21 +292,32 @@ impl Cache {
         let _permit = self.block_permits.acquire().await;
         self.quota.take(self.reactor(), block.bytes.into()).await;
         let bytes = self.store.get(&key, Some(block.range())).await;
-        let shared = match bytes.and_then(|bytes| block.check(&key, &bytes).map(|()| bytes)) {
-            Ok(bytes) => Arc::new(Vec::from(bytes)),
-            Err(error) => return self.finish(&name, Err(error)),
-        };
-        let bytes = self.keep_block(&name, Bytes::from_owner(SharedBlock(shared.clone())));
-        self.finish(&name, Ok(Rc::new(bytes)));
-        self.disk.write(&name, shared).await;
+        match bytes.and_then(|bytes| block.check(&key, &bytes).map(|()| bytes)) {
+            Ok(bytes) => {
+                let shared = Arc::new(Vec::from(bytes));
+                let bytes = self.keep_block(&name, Bytes::from_owner(SharedBlock(shared.clone())));
+                self.finish(&name, Ok(Rc::new(bytes)));
+                self.disk.write(&name, shared, &|name| self.is_leased(name)).await;
+            }
+            Err(error) => self.finish(&name, Err(error)),
+        }
+        self.downloads.borrow_mut().remove(&name);
+    }
+
+    fn is_leased(&self, name: &str) -> bool {
+        self.leases.borrow().is_leased(name)
     }
 
     fn keep_block(&self, name: &str, bytes: Bytes) -> Bytes {
-        self.blocks.borrow_mut().insert(name, bytes.clone(), bytes.len() as u64 + OVERHEAD_BYTES);
+        // A leased block that the disk has room for need not stay in memory.
+        let is_spared = |name: &str| self.disk.capacity() < BLOCK_BYTES_MAX && self.is_leased(name);
+        let cost = bytes.len() as u64 + OVERHEAD_BYTES;
+        self.blocks.borrow_mut().insert_sparing(name, bytes.clone(), cost, &is_spared);
         bytes
     }
 
-    /// Spawns `work`, which calls [`Cache::finish`], unless the item is being downloaded.
+    /// Spawns `work`, unless the item is being downloaded. It calls [`Cache::finish`], and removes
+    /// the item from `downloads` once it is cached.
     fn start(&self, name: String, work: impl Future<Output = ()> + 'static) -> Rc<Download> {
         if let Some(running) = self.downloads.borrow().get(&name) {
             return running.clone();
@@ -280,7 +329,7 @@ impl Cache {
     }
 
     fn finish(&self, name: &str, result: Result<Item, Error>) {
-        let download = self.downloads.borrow_mut().remove(name).expect("it was started");
+        let download = self.downloads.borrow()[name].clone();
         assert!(download.result.set(result).is_ok(), "a download finishes once");
         download.finished.notify_all();
     }

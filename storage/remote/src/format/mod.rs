@@ -7,6 +7,9 @@ mod segment;
 
 pub use manifest::{Entry, Epoch, Manifest, TopicDescription};
 pub use names::{Directory, ObjectId};
-pub(crate) use names::{MANIFESTS, PAGES, SEGMENTS, TOPICS, parse_entry_name, topic_directory};
+pub(crate) use names::{
+    MANIFESTS, PAGES, SEGMENTS, TOMBSTONE_EXTENSION, TOPIC_TOMBSTONE, TOPICS, parse_entry_name,
+    topic_directory,
+};
 pub use segment::{Aborted, SegmentBuilder};
 pub(crate) use segment::{Block, SegmentIndex};

@@ -11,6 +11,10 @@ pub(crate) const TOPICS: &str = "topics/";
 pub(crate) const MANIFESTS: &str = "manifests/";
 pub(crate) const PAGES: &str = "pages/";
 pub(crate) const SEGMENTS: &str = "segments/";
+/// In a topic's directory while the topic is being deleted.
+pub(crate) const TOPIC_TOMBSTONE: &str = "deleted";
+/// Follows an id among the manifests while a partition that is no longer tiered is being deleted.
+pub(crate) const TOMBSTONE_EXTENSION: &str = ".deleted";
 
 const RANDOM_BITS: u32 = 20;
 

@@ -6,7 +6,11 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use url::Url;
+use ringlane_transport::proxy::Proxy;
+use url::{Host, Url};
+
+use super::checksum::Checksum;
+use super::encryption::Encryption;
 
 /// The value of `ringlane.remote.url`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -71,6 +75,32 @@ pub(super) fn parse_endpoint(text: &str) -> Result<Url, String> {
     url.ok_or_else(|| "must be https://HOST[:PORT] or http://HOST[:PORT]".to_owned())
 }
 
+/// Where a request names its bucket: the value of `ringlane.remote.addressing.style`.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub enum Addressing {
+    /// In the host name at Amazon's own endpoint, unless the name has dots. Otherwise in the path.
+    #[default]
+    Auto,
+    /// `https://HOST/BUCKET/KEY`.
+    Path,
+    /// `https://BUCKET.HOST/KEY`.
+    Virtual,
+}
+
+impl FromStr for Addressing {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.to_ascii_lowercase().as_str() {
+            "auto" => Ok(Self::Auto),
+            "path" => Ok(Self::Path),
+            "virtual" => Ok(Self::Virtual),
+            _ => Err("must be auto, path or virtual".to_owned()),
+        }
+    }
+}
+
 /// The settings of a store. It has no `Debug`, because it holds secrets.
 #[derive(Clone)]
 #[non_exhaustive]
@@ -85,8 +115,16 @@ pub struct StoreConfig {
     pub access_key: Option<(String, String)>,
     /// Whether credentials may come from the metadata service of the instance or container.
     pub instance_role: bool,
-    /// The limit of one HTTP exchange.
+    /// How long a request may go without progress.
     pub request_timeout: Duration,
+    /// Where a request names its bucket.
+    pub addressing: Addressing,
+    /// What the store verifies uploads with.
+    pub checksum: Checksum,
+    /// How the store encrypts objects.
+    pub encryption: Encryption,
+    /// The way to S3 and STS. Metadata services are always reached directly.
+    pub proxy: Option<Proxy>,
     /// The `AWS_*` variables and `HOME`.
     pub environment: BTreeMap<String, String>,
 }
@@ -101,6 +139,10 @@ impl StoreConfig {
             access_key: None,
             instance_role: false,
             request_timeout: Duration::from_secs(30),
+            addressing: Addressing::default(),
+            checksum: Checksum::default(),
+            encryption: Encryption::default(),
+            proxy: None,
             environment: BTreeMap::new(),
         }
     }
@@ -110,6 +152,37 @@ impl StoreConfig {
         let all = std::env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         self.environment.extend(all.filter(|(name, _)| name.starts_with("AWS_") || name == "HOME"));
+    }
+
+    /// Checks that the store and its endpoint allow the addressing style and the encryption.
+    ///
+    /// # Errors
+    /// The name of a setting, and its problem.
+    pub fn check(&self) -> Result<(), (&'static str, &'static str)> {
+        const ENCRYPTION: &str = "ringlane.remote.encryption";
+        if matches!(self.location, Location::File(_)) {
+            return match self.encryption {
+                Encryption::None => Ok(()),
+                _ => Err((ENCRYPTION, "needs an s3:// store; encrypt the file system instead")),
+            };
+        }
+        let Some(Ok(url)) = self.s3_endpoint().map(parse_endpoint) else { return Ok(()) };
+        if self.addressing == Addressing::Virtual && !matches!(url.host(), Some(Host::Domain(_))) {
+            let problem = "needs a host name in ringlane.remote.endpoint, not an IP address";
+            return Err(("ringlane.remote.addressing.style", problem));
+        }
+        if matches!(self.encryption, Encryption::Customer(_)) && url.scheme() != "https" {
+            return Err((
+                ENCRYPTION,
+                "sends its key with each request, so the endpoint needs https",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the endpoint of S3, unless it is Amazon's own.
+    pub(super) fn s3_endpoint(&self) -> Option<&str> {
+        self.endpoint.as_deref().or(self.endpoint_variable("S3"))
     }
 
     /// Returns a variable, unless it is empty.

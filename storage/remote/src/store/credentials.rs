@@ -57,6 +57,8 @@ impl Credentials {
 pub(super) struct Provider {
     reactor: Reactor,
     client: Client,
+    /// For metadata services, where a proxy would get its own host's role.
+    direct: Client,
     config: StoreConfig,
     region: String,
     latest: RefCell<Option<Result<Rc<Credentials>, Error>>>,
@@ -68,13 +70,14 @@ pub(super) struct Provider {
 impl Provider {
     pub(super) fn new(
         reactor: &Reactor,
-        client: &Client,
+        [client, direct]: [Client; 2],
         config: &StoreConfig,
         region: &str,
     ) -> Self {
         Self {
             reactor: reactor.clone(),
-            client: client.clone(),
+            client,
+            direct,
             config: config.clone(),
             region: region.to_owned(),
             latest: RefCell::default(),
@@ -185,7 +188,7 @@ impl Provider {
         let request = Request::post(endpoint.unwrap_or(amazon_endpoint("sts", &self.region)))
             .header("content-type", "application/x-www-form-urlencoded");
         let source = format!("the web identity of {role}");
-        let body = self.call(&source, request, form.into()).await?;
+        let body = call(&self.client, &source, request, form.into()).await?;
         let names = ["AccessKeyId", "SecretAccessKey", "SessionToken"];
         Credentials::of(&source, names, |name| element(body.as_bytes(), name))
             .ok_or_else(|| no_credentials(&source, "the response has none"))
@@ -199,7 +202,7 @@ impl Provider {
             Some(url) => ("the container's role", self.container_request(url).await?),
             None => ("the instance's role", self.instance_request().await?),
         };
-        let body = self.call(source, request, Bytes::new()).await?;
+        let body = call(&self.direct, source, request, Bytes::new()).await?;
         let json: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
         let names = ["AccessKeyId", "SecretAccessKey", "Token"];
         Credentials::of(source, names, |name| json[name].as_str().map(str::to_owned))
@@ -231,24 +234,29 @@ impl Provider {
         }
         let session = Request::put(format!("{service}/latest/api/token"))
             .header("x-aws-ec2-metadata-token-ttl-seconds", "60");
-        let token = self.call(source, session, Bytes::new()).await?;
+        let token = call(&self.direct, source, session, Bytes::new()).await?;
         let request = |role: &str| {
             Request::get(format!("{service}/latest/meta-data/iam/security-credentials/{role}"))
                 .header("x-aws-ec2-metadata-token", &token)
         };
-        Ok(request(&self.call(source, request(""), Bytes::new()).await?))
+        Ok(request(&call(&self.direct, source, request(""), Bytes::new()).await?))
     }
+}
 
-    async fn call(&self, source: &str, request: Builder, body: Bytes) -> Result<String, Error> {
-        let request = request.body(body).map_err(|error| no_credentials(source, error))?;
-        let response = self.client.send(request).await;
-        let response = response.map_err(|error| no_credentials(source, error))?;
-        if !response.status().is_success() {
-            let code = element(response.body(), "Code").unwrap_or_default();
-            return Err(no_credentials(source, format!("HTTP {} {code:.64}", response.status())));
-        }
-        Ok(String::from_utf8_lossy(response.body()).trim().to_owned())
+async fn call(
+    client: &Client,
+    source: &str,
+    request: Builder,
+    body: Bytes,
+) -> Result<String, Error> {
+    let request = request.body(body).map_err(|error| no_credentials(source, error))?;
+    let response = client.send(request).await;
+    let response = response.map_err(|error| no_credentials(source, error))?;
+    if !response.status().is_success() {
+        let code = element(response.body(), "Code").unwrap_or_default();
+        return Err(no_credentials(source, format!("HTTP {} {code:.64}", response.status())));
     }
+    Ok(String::from_utf8_lossy(response.body()).trim().to_owned())
 }
 
 /// Returns whether a token and credentials may travel to and from `url`.

@@ -1,7 +1,9 @@
 //! An object store behind one interface, with retries. Keys are relative to the store's prefix.
 
+mod checksum;
 mod config;
 mod credentials;
+mod encryption;
 mod file;
 mod response;
 mod s3;
@@ -15,7 +17,9 @@ use bytes::Bytes;
 use ringlane_reactor::{Queue, Reactor};
 
 use crate::error::{Error, optional};
-pub use config::{Location, StoreConfig, check_endpoint};
+pub use checksum::Checksum;
+pub use config::{Addressing, Location, StoreConfig, check_endpoint};
+pub use encryption::Encryption;
 use file::FileStore;
 pub use response::Listing;
 use s3::S3Store;
@@ -100,9 +104,7 @@ impl Store {
         let attempt = async || match &self.0.backend {
             Backend::File(store) => {
                 let body = body.clone();
-                store
-                    .call(key, async move |store, key| store.put(key, &body, if_absent).await)
-                    .await
+                store.call(key, async move |call, key| call.put(key, &body, if_absent).await).await
             }
             Backend::S3(store) => store.put(key, &body, if_absent).await,
         };
@@ -116,7 +118,7 @@ impl Store {
         let attempt = async || match &self.0.backend {
             Backend::File(store) => {
                 let range = range.clone();
-                store.call(key, async move |store, key| store.get(key, range).await).await
+                store.call(key, async move |call, key| call.get(key, range).await).await
             }
             Backend::S3(store) => store.get(key, range.clone()).await,
         };
@@ -131,9 +133,7 @@ impl Store {
     /// Deletes an object, if it exists.
     pub async fn delete(&self, key: &str) -> Result<(), Error> {
         let attempt = async || match &self.0.backend {
-            Backend::File(store) => {
-                store.call(key, async |store, key| store.delete(key).await).await
-            }
+            Backend::File(store) => store.call(key, async |call, key| call.delete(key).await).await,
             Backend::S3(store) => store.delete(key).await,
         };
         optional(self.retry(attempt).await).map(drop)
@@ -156,7 +156,7 @@ impl Store {
     pub async fn list(&self, directory: &str, token: Option<&str>) -> Result<Listing, Error> {
         let attempt = async || match &self.0.backend {
             Backend::File(store) => {
-                store.call(directory, async |store, key| store.list(key).await).await
+                store.call(directory, async |call, key| call.list(key).await).await
             }
             Backend::S3(store) => store.list(directory, token).await,
         };
@@ -180,7 +180,7 @@ impl Store {
         match &self.0.backend {
             Backend::File(store) => {
                 let removed =
-                    store.call(directory, async |store, key| store.remove_directory(key).await);
+                    store.call(directory, async |call, key| call.remove_directory(key).await);
                 optional(removed.await).map(drop)
             }
             Backend::S3(_) => Ok(()),

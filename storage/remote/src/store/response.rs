@@ -73,14 +73,17 @@ pub(super) fn diagnose(response: &Response, attempt: &Attempt<'_>) -> Error {
         Error::NotFound((*key).to_owned())
     } else if status == 416 {
         Error::corrupt(key, "it is shorter than its manifest says")
+    } else if code == "InvalidObjectState" {
+        let reason = "it is archived; restore it, and remove the lifecycle rule that archives";
+        Error::corrupt(key, format!("{reason} ({said})"))
     } else if is_transient {
         Error::Unavailable(format!("{method} in bucket {bucket} at {endpoint}: {said}"))
     } else {
-        Error::Config(format!("{} ({said})", cause(response, &code, attempt)))
+        Error::Config(format!("{} ({said})", cause(response, &code, &message, attempt)))
     }
 }
 
-fn cause(response: &Response, code: &str, attempt: &Attempt<'_>) -> String {
+fn cause(response: &Response, code: &str, message: &str, attempt: &Attempt<'_>) -> String {
     let Attempt { method, bucket, endpoint, region, source, now_ms, .. } = attempt;
     let header = |name: &str| response.headers().get(name)?.to_str().ok();
     let date = header("date").and_then(|date| jiff::fmt::rfc2822::parse(date).ok());
@@ -97,6 +100,9 @@ fn cause(response: &Response, code: &str, attempt: &Attempt<'_>) -> String {
             "bucket {bucket} is in region {actual:.64}, not {region}; set ringlane.remote.region"
         );
     }
+    if let Some(remedy) = remedy(response.status().as_u16(), code, message) {
+        return format!("{method} in bucket {bucket} at {endpoint} is rejected; {remedy}");
+    }
     match code {
         "NoSuchBucket" | "InvalidBucketName" => format!(
             "bucket {bucket} does not exist at {endpoint}; create it or correct ringlane.remote.url"
@@ -111,11 +117,32 @@ fn cause(response: &Response, code: &str, attempt: &Attempt<'_>) -> String {
         "RequestTimeTooSkewed" => format!("this host's clock differs from that of {endpoint}"),
         "AccessDenied" => format!(
             "the credentials from {source} may not {method} in bucket {bucket}; allow \
-             s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket"
+             s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket, and check whether the \
+             bucket's policy requires ringlane.remote.encryption"
         ),
         _ => format!(
             "{endpoint} rejects {method} in bucket {bucket}; check ringlane.remote.endpoint and \
              ringlane.remote.region"
         ),
+    }
+}
+
+/// Returns the remedy for a rejection that concerns an optional setting. Stores use different codes
+/// for these, so the message counts, too.
+fn remedy(status: u16, code: &str, message: &str) -> Option<&'static str> {
+    let said = format!("{code} {message}").to_ascii_lowercase();
+    if status == 407 || status == 403 && code.is_empty() {
+        Some("check ringlane.remote.endpoint, and the rules and credentials of any proxy")
+    } else if said.contains("kms") {
+        Some(
+            "check that the KMS key exists and is enabled, and that the brokers may use it with \
+             kms:GenerateDataKey and kms:Decrypt",
+        )
+    } else if said.contains("encrypt") {
+        Some("check ringlane.remote.encryption and its key")
+    } else if said.contains("checksum") || said.contains("content-md5") {
+        Some("set ringlane.remote.checksum to one that the store supports")
+    } else {
+        None
     }
 }

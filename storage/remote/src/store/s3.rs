@@ -2,10 +2,9 @@
 //! multipart uploads, whose completion is ambiguous and whose parts leak.
 
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use ringlane_http::http::{self, StatusCode};
 use ringlane_http::{Client, ClientConfig, Request, Response};
@@ -13,15 +12,13 @@ use ringlane_reactor::{Queue, Reactor};
 use ringlane_transport::{TlsContext, TlsRole, TlsSource};
 use rusty_s3::{Bucket, Method, UrlStyle};
 
-use super::config::{StoreConfig, amazon_endpoint, parse_endpoint};
+use super::config::{Addressing, StoreConfig, amazon_endpoint, parse_endpoint};
 use super::credentials::{self, Credentials, Provider};
 use super::response::{self, Attempt, Listing};
 use crate::error::Error;
 
 const SIGNATURE_SECONDS: u64 = 15 * 60;
-const IDLE_CONNECTIONS_MAX: usize = 16;
-/// The shard checksums this much between two turns of its other tasks.
-const CHECKSUM_BYTES: usize = 512 << 10;
+const IDLE_CONNECTIONS_MAX: usize = 32;
 
 pub(super) struct S3Store {
     reactor: Reactor,
@@ -39,19 +36,19 @@ struct Session {
     credentials: Provider,
 }
 
-/// A request before it is signed. `query` and `headers` are sorted by name.
+/// A request before it is signed. `query` is sorted by name.
 struct Call<'a> {
     method: Method,
     /// `None` addresses the bucket.
     key: Option<&'a str>,
     query: Vec<(&'a str, &'a str)>,
-    headers: Vec<(&'a str, &'a str)>,
+    headers: BTreeMap<&'static str, String>,
     body: Bytes,
 }
 
 impl<'a> Call<'a> {
     fn new(method: Method, key: Option<&'a str>) -> Self {
-        Self { method, key, query: Vec::new(), headers: Vec::new(), body: Bytes::new() }
+        Self { method, key, query: Vec::new(), headers: BTreeMap::new(), body: Bytes::new() }
     }
 }
 
@@ -62,23 +59,29 @@ impl S3Store {
     }
 
     pub(super) async fn put(&self, key: &str, body: &Bytes, if_absent: bool) -> Result<(), Error> {
-        let mut crc = 0;
-        for part in body.chunks(CHECKSUM_BYTES) {
-            crc = crc32c::crc32c_append(crc, part);
-            self.reactor.yield_now().await;
-        }
-        let checksum = BASE64_STANDARD.encode(crc.to_be_bytes());
         let mut call = Call { body: body.clone(), ..Call::new(Method::Put, Some(key)) };
-        call.headers.extend(if_absent.then_some(("if-none-match", "*")));
-        call.headers.push(("x-amz-checksum-crc32c", &checksum));
+        call.headers.extend(if_absent.then(|| ("if-none-match", "*".to_owned())));
+        call.headers.extend(self.config.checksum.header(&self.reactor, body).await);
+        call.headers.extend(self.config.encryption.write_headers());
         self.send(&call).await.map(drop)
     }
 
     pub(super) async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, Error> {
         let range = range.map(|at| format!("bytes={}-{}", at.start, at.end.saturating_sub(1)));
         let mut call = Call::new(Method::Get, Some(key));
-        call.headers.extend(range.as_deref().map(|range| ("range", range)));
-        self.send(&call).await
+        call.headers.extend(range.map(|range| ("range", range)));
+        let customer_key = self.config.encryption.read_headers();
+        let has_key = !customer_key.is_empty();
+        call.headers.extend(customer_key);
+        match self.exchange(&call).await? {
+            // S3 rejects a key for an object that was stored before SSE-C was enabled.
+            Err((400, error)) if has_key => {
+                call.headers.retain(|name, _| *name == "range");
+                let plain = self.send(&call).await;
+                plain.map_err(|again| if matches!(again, Error::Config(_)) { error } else { again })
+            }
+            result => result.map_err(|(_, error)| error),
+        }
     }
 
     pub(super) async fn delete(&self, key: &str) -> Result<(), Error> {
@@ -99,6 +102,11 @@ impl S3Store {
     }
 
     async fn send(&self, call: &Call<'_>) -> Result<Bytes, Error> {
+        self.exchange(call).await?.map_err(|(_, error)| error)
+    }
+
+    /// The inner error is a response's, with its status.
+    async fn exchange(&self, call: &Call<'_>) -> Result<Result<Bytes, (u16, Error)>, Error> {
         let Session { client, endpoint, bucket, credentials: provider } = self.session().await?;
         let credentials = provider.current().await?;
         let response = client.send(self.sign(bucket, call, &credentials)?).await;
@@ -107,7 +115,7 @@ impl S3Store {
             if error.is_transient() { Error::Unavailable(message) } else { Error::Config(message) }
         })?;
         if is_success(call, &response) {
-            return Ok(response.into_body());
+            return Ok(Ok(response.into_body()));
         }
         let attempt = Attempt {
             method: call.key.map_or("LIST", |_| call.method.to_str()),
@@ -122,7 +130,7 @@ impl S3Store {
         if matches!(error, Error::Config(_)) {
             provider.refresh_soon();
         }
-        Err(error)
+        Ok(Err((response.status().as_u16(), error)))
     }
 
     fn sign(&self, bucket: &Bucket, call: &Call<'_>, by: &Credentials) -> Result<Request, Error> {
@@ -140,11 +148,11 @@ impl S3Store {
             bucket.region(),
             SIGNATURE_SECONDS,
             call.query.iter().copied(),
-            call.headers.iter().copied(),
+            call.headers.iter().map(|(name, value)| (*name, value.as_str())),
         );
         let mut request = http::Request::builder().method(call.method.to_str()).uri(url.as_str());
         for (name, value) in &call.headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value);
         }
         request.body(call.body.clone()).map_err(invalid)
     }
@@ -160,22 +168,29 @@ impl S3Store {
     async fn new_session(&self) -> Result<Session, Error> {
         let config = &self.config;
         let region = credentials::region(&self.reactor, config).await;
-        let given = config.endpoint.as_deref().or(config.endpoint_variable("S3"));
+        config.check().map_err(|(key, problem)| Error::Config(format!("{key} {problem}")))?;
+        let given = config.s3_endpoint();
         let endpoint = given.map_or_else(|| amazon_endpoint("s3", &region), str::to_owned);
         let url =
             parse_endpoint(&endpoint).map_err(|text| invalid(format!("the endpoint {text}")))?;
-        // Amazon's wildcard certificate does not cover a bucket name with dots.
-        let in_path = given.is_some() || self.bucket.contains('.');
+        let in_path = match config.addressing {
+            // Amazon's wildcard certificate does not cover a bucket name with dots.
+            Addressing::Auto => given.is_some() || self.bucket.contains('.'),
+            addressing => addressing == Addressing::Path,
+        };
         let style = if in_path { UrlStyle::Path } else { UrlStyle::VirtualHost };
-        let client = self.new_client(url.scheme() == "https").await?;
-        let credentials = Provider::new(&self.reactor, &client, config, &region);
+        let mut settings = self.client_config(url.scheme() == "https").await?;
+        let direct = Client::new(&self.reactor, settings.clone());
+        settings.proxy.clone_from(&config.proxy);
+        let client = Client::new(&self.reactor, settings);
+        let credentials = Provider::new(&self.reactor, [client.clone(), direct], config, &region);
         let bucket = Bucket::new(url, style, self.bucket.clone(), region).map_err(invalid)?;
         Ok(Session { client, endpoint, bucket, credentials })
     }
 
-    async fn new_client(&self, is_encrypted: bool) -> Result<Client, Error> {
+    async fn client_config(&self, is_encrypted: bool) -> Result<ClientConfig, Error> {
         let mut config = ClientConfig::default();
-        config.request_timeout = self.config.request_timeout;
+        config.stall_timeout = Some(self.config.request_timeout);
         // A block holds at least one batch, however large.
         config.body_bytes_max = i32::MAX as usize;
         config.idle_connections_max = IDLE_CONNECTIONS_MAX;
@@ -187,13 +202,13 @@ impl S3Store {
             let context = TlsContext::build(&self.reactor, source, TlsRole::Client).await;
             config.tls = Some(context.map_err(failed)?);
         }
-        Ok(Client::new(&self.reactor, config))
+        Ok(config)
     }
 }
 
 fn is_success(call: &Call<'_>, response: &Response) -> bool {
     if response.status() == StatusCode::PRECONDITION_FAILED {
-        return call.headers.contains(&("if-none-match", "*"));
+        return call.headers.contains_key("if-none-match");
     }
     // A stored object is confirmed without a body. One is an error, or a page of some proxy.
     let is_put = matches!(call.method, Method::Put);

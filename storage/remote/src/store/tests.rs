@@ -6,12 +6,18 @@ use std::path::Path;
 use ringlane_http::http::StatusCode;
 use ringlane_http::{Query, Request, Response, ServerConfig, TEXT};
 use ringlane_reactor::sim::{DiskFaults, Options, Simulation};
+use ringlane_transport::proxy::Proxy;
 
 use super::*;
 use crate::tests::simulate;
 
 const MOCK: &str = "http://127.0.0.1:9000";
 const LIFETIME_MS: i64 = 100_000;
+
+thread_local! {
+    /// The path and the signed headers of the latest request for the object `headers`.
+    static SIGNED: RefCell<String> = RefCell::default();
+}
 
 fn respond(status: u16, body: String) -> Response {
     ringlane_http::response(StatusCode::from_u16(status).unwrap(), TEXT, body)
@@ -48,6 +54,13 @@ fn mock(request: &Request, now_ms: i64) -> Response {
             response.headers_mut().insert(name, value.parse().unwrap());
             return response;
         }
+        [.., "headers"] => {
+            let signed = Query::of(request.uri()).get("X-Amz-SignedHeaders").unwrap().to_owned();
+            let lines = signed.split(';').map(|it| format!("{it}: {:?}\n", request.headers()[it]));
+            let text = format!("{}\n{}", request.uri().path(), String::from_iter(lines));
+            SIGNED.replace(text.replace('"', ""));
+            String::new()
+        }
         _ => Query::of(request.uri()).get("X-Amz-Credential").unwrap().to_owned(),
     };
     respond(200, body)
@@ -70,12 +83,16 @@ async fn serve(reactor: &Reactor) -> Rc<RefCell<Vec<String>>> {
 }
 
 fn store(reactor: &Reactor, instance_role: bool, variables: &[(&str, &str)]) -> Store {
+    Store::new(reactor, config(instance_role, variables))
+}
+
+fn config(instance_role: bool, variables: &[(&str, &str)]) -> StoreConfig {
     let mut config = StoreConfig::new("s3://history".parse().unwrap());
     let mocks = [("AWS_ENDPOINT_URL", MOCK), ("AWS_EC2_METADATA_SERVICE_ENDPOINT", MOCK)];
     let all = mocks.iter().chain(variables);
     config.environment.extend(all.map(|(name, value)| (name.to_string(), value.to_string())));
     config.instance_role = instance_role;
-    Store::new(reactor, config)
+    config
 }
 
 async fn who(store: &Store) -> Result<String, Error> {
@@ -176,6 +193,8 @@ fn errors_name_their_cause_and_only_transient_ones_are_retried() {
             ("403/SignatureDoesNotMatch", "secret access key", 1),
             ("403/Skewed", "clock", 1),
             ("301/Moved", "region eu-west-3", 1),
+            ("400/KMS.DisabledException", "KMS key", 1),
+            ("403/InvalidObjectState", "archived", 1),
             ("503/SlowDown", "SlowDown", 4),
             ("200/InternalError", "unavailable", 4),
         ] {
@@ -183,6 +202,67 @@ fn errors_name_their_cause_and_only_transient_ones_are_retried() {
             assert!(error.contains(named) && !error.contains("hunter2"), "{error}");
             assert_eq!(paths.take().len(), requests, "{error}");
         }
+    });
+}
+
+/// The mock serves as the proxy, because no host has these names.
+#[test]
+fn checksums_encryption_and_the_bucket_name_are_sent_and_signed() {
+    simulate(async |reactor| {
+        serve(&reactor).await;
+        let mut config = config(false, &[]);
+        config.access_key = Some(("id".to_owned(), "secret".to_owned()));
+        (config.endpoint, config.proxy) = (Some("http://s3.test".into()), Proxy::parse(MOCK).ok());
+        config.addressing = Addressing::Virtual;
+        config.encryption = Encryption::Kms { key_id: Some("k".to_owned()), bucket_key: true };
+        for (checksum, header) in [
+            ("crc32c", "x-amz-checksum-crc32c: 4waSgw==\n"),
+            ("crc32", "x-amz-checksum-crc32: y/Q5Jg==\n"),
+            ("sha1", "x-amz-checksum-sha1: 98O8HYCOBHMq32eZZczDTKeuNEE=\n"),
+            ("sha256", "x-amz-checksum-sha256: FeKw08M4keuw8e9gnsQZQgwg4yDOlMZfvIwzEkSOsiU=\n"),
+            ("md5", "content-md5: JfnnlDI7RTiF9RgfG2JNCw==\n"),
+            ("none", "host: history.s3.test\nx-amz-server"),
+        ] {
+            config.checksum = checksum.parse().unwrap();
+            let store = Store::new(&reactor, config.clone());
+            store.put("headers", Bytes::from_static(b"123456789")).await.unwrap();
+            let signed = SIGNED.take();
+            for part in [header, "encryption: aws:kms\n", "key-id: k\n", "key-enabled: true\n"] {
+                assert!(signed.contains(part), "{part} is not in {signed}");
+            }
+            store.get("headers", None).await.unwrap();
+            assert_eq!(SIGNED.take(), "/headers\nhost: history.s3.test\n");
+        }
+    });
+}
+
+#[test]
+fn a_metadata_service_is_never_asked_through_the_proxy() {
+    simulate(async |reactor| {
+        let (paths, mut config) = (serve(&reactor).await, config(true, &[]));
+        config.proxy = Proxy::parse("127.0.0.1:3128").ok();
+        let error = who(&Store::new(&reactor, config)).await.unwrap_err().to_string();
+        assert!(error.contains("proxy 127.0.0.1:3128"), "{error}");
+        assert_eq!(paths.take().len(), 3, "the token, the role and its credentials");
+    });
+}
+
+#[test]
+fn a_slow_directory_outlasts_the_timeout() {
+    let mut simulation = Simulation::new(Options::seed(1));
+    let host = simulation.host("host", [10, 0, 0, 1].into(), 1);
+    let faults = DiskFaults { latency_max: Duration::from_secs(1), ..DiskFaults::default() };
+    simulation.set_disk_faults(host, faults);
+    simulation.block_on(host, async |reactor: Reactor| {
+        let mut config = StoreConfig::new("file:///mount".parse().unwrap());
+        config.request_timeout = Duration::from_secs(8);
+        let (store, began) = (Store::new(&reactor, config), reactor.now());
+        let delete = async move |key: u8| {
+            store.delete(&key.to_string()).await.map(|()| store.metrics().errors)
+        };
+        let errors = reactor.for_each(Queue::Client, 250, (0..250).collect(), delete).await;
+        assert!(errors.iter().all(|errors| *errors == Ok(0)));
+        assert!(reactor.now() - began > Duration::from_secs(8));
     });
 }
 

@@ -64,6 +64,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         bytes_max: fetch_max_bytes.min(asked_bytes).min(request.fetched_bytes_max()),
         zero_copy_bytes_min: zero_copy_bytes_min(&request),
         near: routing::brokers_near(&request, &message, &image),
+        consumer: request.session.address.into(),
     };
     let max_wait = Duration::from_millis(message.max_wait_ms.max(0) as u64);
     let fetch = Fetch {

@@ -113,6 +113,28 @@ fn a_fetch_ends_at_its_deadline_while_the_store_stalls() {
 }
 
 #[test]
+fn a_denied_read_shows_in_the_status_for_as_long_as_it_would_fail() {
+    let (mut brokers, store) = with_two_remote_records();
+    let problems = |brokers: &mut Brokers| {
+        rounds(brokers);
+        call(brokers, &Describe {}).expect("a status").problems().concat()
+    };
+    for (offset, named) in [(None, "cannot search"), (Some(1), "cannot read offset 1")] {
+        store.denied.set(Some("segments/"));
+        let is_denied = brokers.client(move |mut client| async move {
+            match offset {
+                Some(offset) => client.fetch(TOPIC, 0, offset, 2000).await.is_err(),
+                None => client.list_offset(TOPIC, 0, 1).await.is_err(),
+            }
+        });
+        let shown = problems(&mut brokers);
+        assert!(is_denied && shown.contains(named) && shown.contains("AccessDenied"), "{shown}");
+        store.denied.set(None);
+        assert_eq!(problems(&mut brokers), "");
+    }
+}
+
+#[test]
 fn local_copies_stay_while_the_manifest_is_missing() {
     let (mut brokers, store) = cluster(1, 1, &[]);
     alter(&mut brokers, "local.retention.bytes", "-2");

@@ -1,0 +1,109 @@
+//! `ringlane remote restore` with a store in which some topics cannot be restored.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::{fs, thread};
+
+use crate::broker::{Broker, Directory, wait_until};
+use crate::command::{command, end, run};
+
+const TIERED: [&str; 2] =
+    ["remote.log.storage.system.enable=true", "remote.log.manager.task.interval.ms=100"];
+
+/// Serves the files in `store` as a bucket of S3, and returns the endpoint.
+fn serve(store: PathBuf) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let store = store.clone();
+            thread::spawn(move || respond(&store, &stream));
+        }
+    });
+    endpoint
+}
+
+/// Never responds for the objects of the topic `stalled`.
+fn respond(store: &Path, mut stream: &TcpStream) -> io::Result<()> {
+    let mut reader = BufReader::new(stream);
+    let head = reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+    let head = Vec::from_iter(head);
+    let mut words = head.first().ok_or(io::ErrorKind::UnexpectedEof)?.split([' ', '?']);
+    let [method, path, query] = [(); 3].map(|()| words.next().unwrap_or_default());
+    let key = path.trim_start_matches("/bucket/");
+    let mut body = Vec::new();
+    if key.contains("stalled") {
+        return reader.read_to_end(&mut body).map(drop);
+    } else if let Some(prefix) = query.split('&').find_map(|it| it.strip_prefix("prefix=")) {
+        body = listing(store, &prefix.replace("%2F", "/")).into();
+    } else if method == "GET" {
+        body = fs::read(store.join(key))?;
+    } else if let Some(len) = head.iter().find_map(|line| line.strip_prefix("content-length: ")) {
+        let mut object = vec![0; len.parse().expect("a length")];
+        reader.read_exact(&mut object)?;
+        fs::write(store.join("upload"), object)?;
+        fs::rename(store.join("upload"), store.join(key))?;
+    }
+    let head = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}", body.len());
+    stream.write_all(&[head.as_bytes(), b"\r\n\r\n", &body].concat())
+}
+
+fn listing(store: &Path, prefix: &str) -> String {
+    let rows = fs::read_dir(store.join(prefix)).into_iter().flatten().flatten().map(|entry| {
+        let name = format!("{prefix}{}", entry.file_name().display());
+        if entry.path().is_dir() {
+            format!("<CommonPrefixes><Prefix>{name}/</Prefix></CommonPrefixes>")
+        } else {
+            format!("<Contents><Key>{name}</Key></Contents>")
+        }
+    });
+    format!("<ListBucketResult>{}</ListBucketResult>", String::from_iter(rows))
+}
+
+fn manifest(store: &Path, topic: &str) -> Option<PathBuf> {
+    let first = |directory: PathBuf| Some(fs::read_dir(directory).ok()?.next()?.ok()?.path());
+    let manifest = first(first(store.join("topics").join(topic))?.join("0/manifests"));
+    manifest.filter(|path| path.extension().is_some_and(|extension| extension == "json"))
+}
+
+#[test]
+fn a_damaged_and_a_stalled_topic_do_not_stop_the_restore_of_the_others() {
+    let directory = Directory::new();
+    let store = directory.path("store");
+    let url = format!("ringlane.remote.url=file://{}", store.display());
+    let lost = Broker::start(&[TIERED[0], TIERED[1], &url]);
+    let [damaged, ..] = ["damaged", "stalled", "whole"].map(|topic| {
+        let tiered = "--config=remote.storage.enable=true";
+        run(&lost, &["topic", "create", topic, "--partitions=1", tiered]);
+        wait_until("the topic has a manifest", || manifest(&store, topic))
+    });
+    lost.kill();
+    fs::write(damaged, "{}").expect("a file");
+
+    let broker = Broker::start(&[
+        TIERED[0],
+        "ringlane.remote.url=s3://bucket",
+        &format!("ringlane.remote.endpoint={}", serve(store)),
+        "ringlane.remote.region=test",
+        "ringlane.remote.access.key.id=id",
+        "ringlane.remote.secret.access.key=key",
+    ]);
+    let restore = |more: &[&str]| {
+        end(command(&broker, &[&["remote", "restore", "--timeout=4"], more].concat()), b"")
+    };
+    let mistaken = restore(&["whole", "--take-over", "--config=retention.ms=soon"]);
+    assert!(mistaken.stderr.contains("not taken over"), "{}", mistaken.stderr);
+    assert!(restore(&["whole"]).stderr.contains("another cluster"));
+    let ended = restore(&["--take-over"]);
+    assert_eq!(ended.code, Some(1));
+    for part in [
+        "cannot restore damaged: ",
+        "stalled: the remote store has not responded",
+        "2 of 3 topics done",
+    ] {
+        assert!(ended.stderr.contains(part), "{}", ended.stderr);
+    }
+    assert!(run(&broker, &["topic", "list"]).contains("whole"));
+    broker.kill();
+}

@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ringlane_controller::{BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage};
+use ringlane_controller::{
+    BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage, Reassignment,
+};
 
 use crate::leaders::{self, Actions, RecentElections};
 use crate::model::{Model, Settings, Standing};
 use crate::moves::Moves;
-use crate::planner::{Goals, PlannedCoreMove, TOLERANCE, WIDE_TOLERANCE, plan};
-use crate::state::{BLOCKED_MAX, Findings, Rebalance, State, partitions};
+use crate::planner::{Goals, PlannedCoreMove, PlannedMove, TOLERANCE, WIDE_TOLERANCE, plan};
+use crate::reassignments;
+use crate::state::{BLOCKED_MAX, Findings, Rebalance, State, partition, partitions};
 use crate::survey::{Rates, Survey};
 
 /// How long write rates are measured when an operator waits for the result.
@@ -19,6 +22,8 @@ pub const MEASURING_WINDOW: Duration = Duration::from_secs(3);
 const PLANS_MAX: u32 = 3;
 /// How many replicas change cores in one step.
 const CORE_MOVES_MAX: usize = 32;
+/// How many reassignments get another target after one plan.
+const REDIRECTS_MAX: usize = 1000;
 /// The first and the longest wait before another plan. Brokers free disk space in the background.
 const REPLAN_BACKOFF: Duration = Duration::from_secs(1);
 const REPLAN_BACKOFF_MAX: Duration = Duration::from_secs(30);
@@ -32,7 +37,8 @@ pub enum Next {
     Idle,
     /// Waits this long.
     Wait(Duration),
-    /// Surveys the brokers, and calls [`Balancer::surveyed`].
+    /// Surveys the brokers, calls [`Balancer::surveyed`], and submits the result of
+    /// [`Balancer::take_redirects`].
     Survey,
     /// Submits the step, and calls [`Balancer::replan`] if that fails.
     Submit(BalanceStep),
@@ -48,6 +54,8 @@ pub struct Balancer {
     /// What the plan rests on.
     premises: Premises,
     moves: Moves,
+    /// Planned for partitions whose reassignment is not the balancer's.
+    redirects: Vec<PlannedMove>,
     /// Set once only leaders and cores are left to do.
     last_phase: Option<Vec<PlannedCoreMove>>,
     plan_count: u32,
@@ -96,6 +104,18 @@ impl Balancer {
         let mut records = vec![state.replacing(image)];
         records.extend(findings.as_ref().map(Findings::stored));
         Next::Submit(BalanceStep { records, actions })
+    }
+
+    /// Returns new targets, from the last plan, for the reassignments of operators and other tools
+    /// that wait for a leaving broker. They may change the replication factor, as those did.
+    pub fn take_redirects(&mut self, image: &ClusterImage) -> Vec<Reassignment> {
+        let planned = std::mem::take(&mut self.redirects);
+        // A decommission may have been cancelled during the survey.
+        if State::of(image).revision != self.premises.revision {
+            return Vec::new();
+        }
+        let redirects = planned.into_iter().filter_map(|it| reassignments::redirect(image, it));
+        redirects.take(REDIRECTS_MAX).collect()
     }
 
     /// Drops the plan. Moves that have started go on.
@@ -156,15 +176,18 @@ impl Balancer {
         if is_scanned && !self.elections.has_deferred {
             return Vec::new();
         }
-        let mut leaving = self.premises.standings.iter().filter(|broker| broker.2.is_leaving());
-        let must_evacuate = leaving.any(|(broker, ..)| {
+        let leaving = self.premises.standings.iter().filter(|broker| broker.2.is_leaving());
+        let leaving: Vec<_> = leaving.map(|(broker, ..)| *broker).collect();
+        let must_evacuate = leaving.iter().any(|broker| {
             partitions(image).any(|(_, it)| it.is_on(*broker) && !it.removing.contains(broker))
         });
         self.scanned = Some((image.version(), must_evacuate));
         if !must_evacuate {
             self.findings.get_or_insert_with(|| Findings::of(image)).blocked.clear();
         }
-        leaders::maintain(image, &mut state.returning)
+        let mut actions = leaders::maintain(image, &mut state.returning);
+        actions.extend(reassignments::complete(image, state, &leaving));
+        actions
     }
 
     /// Elects the preferred leaders, then moves replicas between cores, then ends the rebalance.
@@ -262,6 +285,10 @@ impl Balancer {
         if is_rebalancing && planned.moves.is_empty() && state.moves.is_empty() {
             self.last_phase = Some(planned.core_moves);
         }
-        self.moves.queue = planned.moves.into();
+        let is_redirect = |planned: &PlannedMove| {
+            partition(image, planned.id).is_some_and(|current| current.is_being_reassigned())
+        };
+        let (redirects, moves): (Vec<_>, _) = planned.moves.into_iter().partition(is_redirect);
+        (self.redirects, self.moves.queue) = (redirects, moves.into());
     }
 }

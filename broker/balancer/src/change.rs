@@ -13,6 +13,7 @@ use crate::leaders;
 use crate::model::{Model, Settings};
 use crate::planner::{self, Goals, PlannedMove, TOLERANCE};
 use crate::state::{Findings, Rebalance, State, numbers, partition, partitions, topic_name};
+use crate::status::held_by_moves;
 use crate::survey::Survey;
 
 /// Why an operator's change is impossible.
@@ -163,6 +164,11 @@ pub fn dry_run(
     let brokers = (asked == Change::Rebalance).then_some(TOLERANCE);
     let cores = brokers.or((asked == Change::RebalanceCores).then_some(TOLERANCE));
     let mut plan = describe(&image, &model, &planner::plan(&model, Goals { brokers, cores }));
+    let mut held = held_by_moves(&image, &State::of(&image), &plan.blocked);
+    held.retain(|it| {
+        !plan.moves.iter().any(|m| m.partition == it.partition && m.topic == it.topic)
+    });
+    plan.blocked.extend(held);
     let pause = brokers.and(model.pause());
     plan.notes.extend(pause.map(|why| format!("the rebalance would wait, because {why}")));
     Ok(plan)

@@ -11,6 +11,7 @@ mod leaders;
 mod model;
 mod moves;
 mod planner;
+mod reassignments;
 mod state;
 mod status;
 mod survey;
@@ -19,8 +20,7 @@ mod throttle;
 pub use balancer::{Balancer, MEASURING_WINDOW, Next};
 pub use change::{ChangeError, change, dry_run, set_core};
 pub use model::Settings;
-pub use state::{Gauges, gauges};
-pub use status::status;
+pub use status::{Gauges, gauges, status};
 pub use survey::{Checkpoint, Disk, Measure, ReplicaReport, Report, Survey};
 pub use throttle::{Pace, shares};
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 use ringlane_client::balance::Reason;
 use ringlane_controller::{BrokerId, BrokerMode, ClusterImage, Partition, PartitionId, Replica};
 
-use crate::state::partitions;
+use crate::reassignments;
+use crate::state::{State, partitions};
 use crate::survey::{Disk, Rates, Survey};
 
 /// The `ringlane.balance.*` settings.
@@ -88,6 +89,8 @@ pub(crate) struct Item {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Hold {
     Moving,
+    /// Its reassignment is not the balancer's, and waits for a leaving broker.
+    Stranded,
     Leaderless,
 }
 
@@ -113,13 +116,31 @@ impl Model {
         });
         let disk_max_percent = settings.disk_max_percent;
         let mut model = Self { nodes: nodes.collect(), items: Vec::new(), disk_max_percent };
+        let own = reassignments::own(image, &State::of(image));
         for (id, state) in partitions(image) {
-            model.add(id, state, survey, rates.get(&id).copied().unwrap_or(0));
+            let is_leaving = |broker| model.nodes[model.index_of(broker)].standing.is_leaving();
+            let hold = if state.leader.is_none() {
+                Some(Hold::Leaderless)
+            } else if !state.is_being_reassigned() {
+                None
+            } else if !own.contains(&id) && reassignments::is_stranded(image, state, is_leaving) {
+                Some(Hold::Stranded)
+            } else {
+                Some(Hold::Moving)
+            };
+            model.add(id, state, hold, survey, rates.get(&id).copied().unwrap_or(0));
         }
         model
     }
 
-    fn add(&mut self, id: PartitionId, state: &Partition, survey: &Survey, rate: u64) {
+    fn add(
+        &mut self,
+        id: PartitionId,
+        state: &Partition,
+        hold: Option<Hold>,
+        survey: &Survey,
+        rate: u64,
+    ) {
         let size = state.replicas.iter().map(|at| survey.size(at.broker, id)).max().unwrap_or(0);
         for Replica { broker, .. } in &state.replicas {
             let (node, present) = (self.index_of(*broker), survey.size(*broker, id));
@@ -129,8 +150,6 @@ impl Model {
                 self.nodes[node].disk.used_bytes += size - present;
             }
         }
-        let leaderless = state.leader.is_none().then_some(Hold::Leaderless);
-        let hold = leaderless.or(state.is_being_reassigned().then_some(Hold::Moving));
         let is_free = |at: &Replica| survey.replica(at.broker, id).is_some_and(|it| !it.pinned);
         let places = state.replicas.iter().map(|at| (*at, hold.is_none() && is_free(at))).collect();
         let replicas = state.target().into_iter().map(|broker| self.index_of(broker)).collect();

@@ -130,11 +130,13 @@ fn restore_order(started: &StartedMove, current: &Partition) -> BalanceAction {
     BalanceAction::Start { from, to: started.from.iter().copied().map(BrokerId).collect() }
 }
 
+/// A move waits for a broker in maintenance however long it is down, but a decommission does not.
 fn is_stalled(image: &ClusterImage, id: PartitionId, current: &Partition) -> bool {
+    let is_urgent = current.removing.iter().any(|it| BrokerMode::Decommissioning.is_on(image, *it));
     let mut added = current.replicas.iter().filter(|at| current.adding.contains(&at.broker));
     added.any(|at| {
         let is_failing = !image.is_live(at.broker) || ReplicaFault::of(image, id, *at).is_some();
-        is_failing && !BrokerMode::Maintenance.is_on(image, at.broker)
+        is_failing && (is_urgent || !BrokerMode::Maintenance.is_on(image, at.broker))
     })
 }
 

@@ -101,22 +101,6 @@ impl Findings {
     }
 }
 
-/// The balancer's metrics.
-#[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct Gauges {
-    /// Moves that are running or queued.
-    pub moves: u64,
-    /// Replicas that cannot leave a dead or decommissioning broker, up to 1,000.
-    pub blocked: u64,
-}
-
-/// Returns the balancer's metrics.
-pub fn gauges(image: &ClusterImage) -> Gauges {
-    let (state, blocked) = (State::of(image), Findings::of(image).blocked.len() as u64);
-    Gauges { moves: state.moves.len() as u64 + state.queued_moves, blocked }
-}
-
 fn read<T: DeserializeOwned + Default>(image: &ClusterImage, key: &[u8]) -> T {
     let record = image.record(RecordKind::BALANCER, key);
     record.and_then(|record| serde_json::from_slice(&record.bytes).ok()).unwrap_or_default()

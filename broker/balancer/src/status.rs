@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ringlane_client::balance::{BrokerState, BrokerStatus, Move, Reason, Status};
+use ringlane_client::balance::{Blocked, BrokerState, BrokerStatus, Move, Reason, Status};
 use ringlane_controller::{
     BalanceAction, Broker, BrokerId, BrokerMode, ClusterImage, Partition, PartitionId, Replica,
     ReplicaFault,
@@ -12,7 +12,8 @@ use crate::change::named;
 use crate::leaders;
 use crate::model::Settings;
 use crate::planner::PlannedMove;
-use crate::state::{BLOCKED_MAX, Findings, State, partitions};
+use crate::reassignments;
+use crate::state::{BLOCKED_MAX, Findings, State, partitions, topic_name};
 use crate::survey::Survey;
 
 /// Returns the status. The survey needs to list only the replicas that are being reassigned.
@@ -27,6 +28,7 @@ pub fn status(image: &ClusterImage, settings: &Settings, survey: &Survey) -> Sta
     status.completed_core_moves = state.completed_core_moves;
     status.paused = findings.paused.filter(|_| status.rebalancing);
     (status.blocked, status.notes) = (findings.blocked, findings.notes);
+    status.blocked.extend(held_by_moves(image, &state, &status.blocked));
     status.blocked.extend(leaders::endangered(image, BLOCKED_MAX));
     status.brokers = brokers(image, &state, survey);
     let own = state.moves.iter().filter(|started| started.in_progress(image).is_some());
@@ -36,10 +38,29 @@ pub fn status(image: &ClusterImage, settings: &Settings, survey: &Survey) -> Sta
         if let Some(started) = own.get(&id) {
             (moving.reason, moving.from) = (started.reason, started.from.clone());
         }
-        moving.stuck = obstacle(image, settings, id, current, moving.reason);
+        let is_own = moving.reason != Reason::Manual;
+        moving.stuck = obstacle(image, settings, id, current, is_own).map(|it| it.reason);
         status.moves.push(moving);
     }
     status
+}
+
+/// The balancer's metrics.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Gauges {
+    /// Moves that are running or queued.
+    pub moves: u64,
+    /// Replicas that cannot leave a dead or decommissioning broker, up to 1,000.
+    pub blocked: u64,
+}
+
+/// Returns the balancer's metrics.
+pub fn gauges(image: &ClusterImage) -> Gauges {
+    let (state, listed) = (State::of(image), Findings::of(image).blocked);
+    let blocked =
+        (listed.len() + held_by_moves(image, &state, &listed).len()).min(BLOCKED_MAX) as u64;
+    Gauges { moves: state.moves.len() as u64 + state.queued_moves, blocked }
 }
 
 fn brokers(image: &ClusterImage, state: &State, survey: &Survey) -> Vec<BrokerStatus> {
@@ -85,35 +106,88 @@ fn progress(image: &ClusterImage, survey: &Survey, id: PartitionId, current: &Pa
     moving
 }
 
-/// Returns why a reassignment cannot finish now.
+/// Returns the replicas that cannot leave a decommissioning broker because their reassignment waits
+/// for a dead or faulty one, apart from those that are `listed` already.
+pub(crate) fn held_by_moves(
+    image: &ClusterImage,
+    state: &State,
+    listed: &[Blocked],
+) -> Vec<Blocked> {
+    let brokers = image.brokers().map(|broker| broker.id);
+    let leaving: Vec<_> =
+        brokers.filter(|id| BrokerMode::Decommissioning.is_on(image, *id)).collect();
+    if leaving.is_empty() {
+        return Vec::new();
+    }
+    let (own, mut held) = (reassignments::own(image, state), Vec::new());
+    for (id, current) in partitions(image).filter(|(_, it)| it.is_being_reassigned()) {
+        let found = obstacle(image, &Settings::default(), id, current, own.contains(&id));
+        let Some(Obstacle { mut reason, is_lasting: true }) = found else { continue };
+        let (topic, partition) = (topic_name(image, id), id.partition.0);
+        if !own.contains(&id) {
+            let cancel =
+                format!("ringlane topic reassign {topic} --partition {partition} --cancel");
+            reason = format!("its reassignment is stuck: {reason}, or run `{cancel}`");
+        }
+        for broker in leaving.iter().filter(|it| current.is_on(**it)).map(|it| it.0) {
+            let is_same =
+                |it: &Blocked| (it.partition, it.broker, &it.topic) == (partition, broker, &topic);
+            if !listed.iter().any(is_same) {
+                held.push(Blocked {
+                    topic: topic.clone(),
+                    partition,
+                    broker,
+                    reason: reason.clone(),
+                });
+            }
+        }
+        if held.len() >= BLOCKED_MAX {
+            break;
+        }
+    }
+    held
+}
+
+/// Why a reassignment cannot finish now.
+struct Obstacle {
+    reason: String,
+    /// It waits for a dead or faulty broker, and will not be reverted for that.
+    is_lasting: bool,
+}
+
 fn obstacle(
     image: &ClusterImage,
     settings: &Settings,
     id: PartitionId,
     current: &Partition,
-    reason: Reason,
-) -> Option<String> {
+    is_own: bool,
+) -> Option<Obstacle> {
+    let found = |reason: String, is_lasting: bool| Some(Obstacle { reason, is_lasting });
     let Some(leader) = current.leader_core() else {
-        return Some("it has no leader; start a broker that has its records".to_owned());
+        return found("it has no leader; start a broker that has its records".to_owned(), true);
     };
     let is_missing = |broker| !current.isr.contains(broker) && !current.removing.contains(broker);
     let missing = current.replicas.iter().filter(|replica| is_missing(&replica.broker));
     let (new, old): (Vec<&Replica>, _) =
         missing.partition(|at| current.adding.contains(&at.broker));
-    let is_own = reason != Reason::Manual;
+    let can_end = |end: BalanceAction| is_own && end.is_possible(image, id);
     if !new.is_empty() {
+        if let Some(why) = new.iter().find_map(|replica| trouble(image, id, **replica)) {
+            return found(why, !can_end(BalanceAction::Revert(current.target())));
+        } else if let Some(why) = trouble(image, id, leader) {
+            return found(why, true);
+        }
         let is_stopped = is_own && settings.throttle == Some(0);
-        let stopped = || is_stopped.then(|| "the throttle is 0; raise it".to_owned());
-        let mut involved = new.into_iter().chain([&leader]);
-        return involved.find_map(|replica| trouble(image, id, *replica)).or_else(stopped);
+        return found("the throttle is 0; raise it".to_owned(), false).filter(|_| is_stopped);
     }
-    if is_own && BalanceAction::Complete(current.target()).is_possible(image, id) {
+    if can_end(BalanceAction::Complete(current.target())) {
         return None;
     }
     let lagging = **old.first()?;
     let why = trouble(image, id, lagging)
         .unwrap_or_else(|| format!("broker {} is catching up", lagging.broker.0));
-    Some(format!("too few of its replicas would be in sync, because {why}"))
+    let is_lasting = old.iter().all(|replica| trouble(image, id, **replica).is_some());
+    found(format!("too few of its replicas would be in sync, because {why}"), is_lasting)
 }
 
 fn trouble(image: &ClusterImage, id: PartitionId, replica: Replica) -> Option<String> {

@@ -65,8 +65,9 @@ impl Cluster {
         }]));
     }
 
-    fn keep_only(&mut self, partition: i32, broker: i32) {
-        let (partition, brokers) = (PartitionIndex(partition), Some(vec![BrokerId(broker)]));
+    fn reassign(&mut self, partition: i32, brokers: &[i32]) {
+        let brokers = Some(brokers.iter().copied().map(BrokerId).collect());
+        let partition = PartitionIndex(partition);
         let reassignments = vec![Reassignment { topic: "t1".into(), partition, brokers }];
         self.submit(Command::Reassign { may_change_replication: true, reassignments });
     }
@@ -128,7 +129,16 @@ impl Cluster {
             self.now += SECOND / 2;
             let survey = self.survey();
             match self.balancer.next(&self.image, &self.settings, self.now) {
-                Next::Survey => self.balancer.surveyed(&self.image, &self.settings, survey),
+                Next::Survey => {
+                    self.balancer.surveyed(&self.image, &self.settings, survey);
+                    let reassignments = self.balancer.take_redirects(&self.image);
+                    if !reassignments.is_empty() {
+                        self.submit(Command::Reassign {
+                            may_change_replication: true,
+                            reassignments,
+                        });
+                    }
+                }
                 Next::Submit(step) => {
                     assert_eq!(self.extend(Extension::Balance(step)), Outcome::Done)
                 }
@@ -237,7 +247,7 @@ fn a_move_to_a_broker_that_dies_goes_elsewhere() {
 #[test]
 fn the_only_replica_of_a_dead_broker_is_named_and_not_recreated() {
     let mut cluster = Cluster::new(3, &[&[3, 1], &[3, 1]]);
-    cluster.keep_only(1, 3);
+    cluster.reassign(1, &[3]);
     cluster.fence(3, true);
     cluster.ask(Change::Decommission(3));
     let blocked = cluster.run(200).blocked;
@@ -284,7 +294,7 @@ fn continuous_balancing_respects_maintenance_and_decommissions_and_comes_to_rest
 #[test]
 fn a_broker_in_maintenance_leads_only_what_no_other_can() {
     let mut cluster = Cluster::new(3, &[&[1, 2, 3], &[2, 1, 3], &[1, 2, 3]]);
-    cluster.keep_only(2, 1);
+    cluster.reassign(2, &[1]);
     let status = cluster.begin(Change::StartMaintenance(1));
     assert_eq!(Vec::from_iter(status.blocked.iter().map(|it| it.partition)), [2]);
     let all = partitions(&cluster.image).map(|(id, _)| id).collect();
@@ -386,4 +396,63 @@ fn a_rate_is_measured_only_within_one_leader_epoch() {
     let (first, same, other) = (survey(1, 5, 100), survey(3, 5, 300), survey(3, 6, 9000));
     assert!(same.has_leaders_of(&first) && same.rates_since(&first).into_values().eq([100]));
     assert!(!other.has_leaders_of(&first) && other.rates_since(&first).is_empty());
+}
+
+#[test]
+fn an_operators_reassignment_to_a_dead_leaving_broker_goes_elsewhere() {
+    // Broker 4 is a new replica, or an old one that was to stay.
+    let scenarios: [(&[i32], &[i32], &[i32]); 2] =
+        [(&[1, 2], &[1, 2, 4], &[1, 2, 3]), (&[1, 2, 4], &[1, 2, 4, 5], &[1, 2, 3, 5])];
+    for (before, wanted, after) in scenarios {
+        let mut cluster = Cluster::new(wanted.len() as i32 + 1, &[before]);
+        cluster.reassign(0, wanted);
+        cluster.fence(4, true);
+        cluster.ask(Change::Decommission(4));
+        let status = cluster.run(15);
+        assert_eq!(cluster.targets(), [after]);
+        assert_eq!(status.brokers[3].state, BrokerState::Decommissioned);
+        assert!(status.moves.is_empty() && status.blocked.is_empty());
+    }
+}
+
+#[test]
+fn an_uninvolved_dead_replica_does_not_keep_an_operators_move_on_a_leaving_broker() {
+    let mut cluster = Cluster::new(4, &[&[1, 2, 3]]);
+    cluster.fence(2, true);
+    cluster.reassign(0, &[4, 2, 3]);
+    assert_eq!(replica_counts(&cluster.run(10)), [1, 1, 1, 1]);
+    cluster.ask(Change::Decommission(1));
+    assert_eq!(replica_counts(&cluster.run(10)), [0, 1, 1, 1]);
+}
+
+#[test]
+fn a_reassignment_to_another_dead_broker_blocks_a_decommission_by_name() {
+    let mut cluster = Cluster::new(4, &[&[1, 2]]);
+    cluster.reassign(0, &[4, 2]);
+    cluster.fence(4, true);
+    cluster.ask(Change::Decommission(1));
+    let blocked = cluster.run(100).blocked;
+    assert_eq!((blocked.len(), blocked[0].broker, gauges(&cluster.image).blocked), (1, 1, 1));
+    assert!(blocked[0].reason.contains("reassign t1 --partition 0 --cancel"), "{blocked:?}");
+    assert_eq!(cluster.targets(), [[4, 2]]);
+}
+
+#[test]
+fn an_own_move_that_needs_a_dead_replica_is_listed_as_blocked() {
+    let mut cluster = Cluster::new(4, &[&[1, 2, 3]]);
+    assert!(cluster.begin(Change::Decommission(1)).blocked.is_empty());
+    (2..=3).for_each(|id| cluster.fence(id, true));
+    cluster.is_copying = true;
+    assert!(cluster.run(10).blocked[0].reason.contains("broker 2 is down"));
+}
+
+#[test]
+fn a_decommission_does_not_wait_for_a_new_broker_that_is_down_for_maintenance() {
+    let mut cluster = Cluster::new(3, &[&[1]]);
+    assert_eq!(cluster.begin(Change::Decommission(1)).moves[0].to, [2]);
+    cluster.ask(Change::StartMaintenance(2));
+    cluster.fence(2, true);
+    cluster.is_copying = true;
+    assert!(cluster.run(50).blocked.is_empty());
+    assert_eq!(replica_counts(&cluster.run(30)), [0, 0, 1]);
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use ringlane_balancer::{Balancer, Next, Settings};
 use ringlane_controller::{
-    BalanceAction, BalanceStep, ClusterImage, Extension, MetadataLevel, Outcome,
+    BalanceAction, BalanceStep, ClusterImage, Command, Extension, MetadataLevel, Outcome,
+    Reassignment,
 };
 use tracing::{debug, info};
 
@@ -45,7 +46,11 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         match balancer.next(&image, &settings, survey::now(&shard)) {
             Next::Idle => changed.await,
             Next::Wait(time) => shard.reactor.sleep(time).await,
-            Next::Survey => balancer = Box::pin(plan(&shard, image, settings, balancer)).await,
+            Next::Survey => {
+                balancer = Box::pin(plan(&shard, image, settings, balancer)).await;
+                let redirects = balancer.take_redirects(&shard.controller().image());
+                Box::pin(redirect(&shard, redirects)).await;
+            }
             Next::Submit(step) => {
                 if !Box::pin(submit(&shard, &image, step)).await {
                     balancer.replan();
@@ -71,6 +76,29 @@ async fn plan(
     shard.reactor.sleep(STEP_PAUSE).await;
     // Without a thread it starts over, as after a failover.
     planned.unwrap_or_default()
+}
+
+/// After a failure the next plan has the same redirects.
+async fn redirect(shard: &Rc<Shard>, reassignments: Vec<Reassignment>) {
+    if reassignments.is_empty() {
+        return;
+    }
+    let command =
+        Command::Reassign { may_change_replication: true, reassignments: reassignments.clone() };
+    let results = match crate::cluster::submit(shard, command).await {
+        Ok(Outcome::Reassigned(results)) => results,
+        _ => return debug!("the balancer's redirects were not applied: it plans again"),
+    };
+    for (Reassignment { topic, partition, brokers }, result) in
+        reassignments.into_iter().zip(results)
+    {
+        let (partition, to) =
+            (partition.0, Vec::from_iter(brokers.iter().flatten().map(|id| id.0)));
+        match result {
+            Ok(()) => info!(topic, partition, ?to, "the balancer redirects a reassignment"),
+            Err(error) => debug!(topic, partition, ?error, "the balancer cannot redirect it"),
+        }
+    }
 }
 
 /// Returns whether the step was applied.

@@ -97,6 +97,25 @@ fn a_throttle_outlasts_the_leader_and_the_balancer_and_can_be_raised() {
 }
 
 #[test]
+fn a_decommission_redirects_a_reassignment_that_waits_for_the_dead_broker() {
+    let mut brokers = started(4, &[]);
+    create(&mut brokers, 2);
+    assign(&mut brokers, &[1, 2]);
+    put(&mut brokers, "one");
+    brokers.crash(4, CrashKind::Process);
+    let assignment = [(TOPIC, 0, Some(vec![1, 2, 4]))];
+    brokers.client(async move |mut client| {
+        insist(&mut client, async |client| admin::reassign(client, &assignment).await).await
+    });
+    ask(&mut brokers, Change::Decommission(4));
+    let status = wait_for(&mut brokers, |it| {
+        it.brokers[3].state == BrokerState::Decommissioned && it.moves.is_empty()
+    });
+    assert_eq!(Vec::from_iter(status.brokers.iter().map(|it| it.replicas)), [1, 1, 1, 0]);
+    assert_eq!(all(&mut brokers), ["one"]);
+}
+
+#[test]
 fn one_partition_gets_all_of_kafkas_replication_throttle() {
     let mut brokers = started(2, &["leader.replication.throttled.rate=20000"]);
     let (spec, all) = (TopicSpec::durable(TOPIC, 1), "*".to_owned());

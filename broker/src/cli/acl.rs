@@ -147,17 +147,13 @@ fn table(acls: &[Acl]) -> String {
     for acl in acls {
         table.row(vec![
             acl.permission.to_string(),
-            printable(&acl.principal),
-            printable(&acl.host),
+            acl.principal.clone(),
+            acl.host.clone(),
             acl.operation.to_string(),
             acl.resource_type.to_string(),
             acl.pattern.to_string(),
-            printable(&acl.resource_name),
+            acl.resource_name.clone(),
         ]);
     }
     table.text()
-}
-
-fn printable(text: &str) -> String {
-    if text.contains(char::is_control) { text.escape_debug().to_string() } else { text.to_owned() }
 }

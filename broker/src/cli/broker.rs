@@ -10,7 +10,7 @@ use ringlane_wire::messages::UnregisterBrokerRequest;
 
 use super::connect::Connect;
 use super::failure::Failure;
-use super::output::print;
+use super::output::print_line;
 
 /// Show and change the settings, log levels and disks of running brokers.
 #[derive(Args)]
@@ -83,5 +83,5 @@ async fn unregister(client: &Client, broker_id: NodeId) -> Result<(), Failure> {
     let frame = route::call_once(client, Target::Any, &request).await?;
     let response = frame.decode::<UnregisterBrokerRequest>()?;
     frame.check(response.error_code, &format!("broker {broker_id}"), response.error_message)?;
-    print(format!("unregistered broker {broker_id}\n"))
+    print_line(format!("unregistered broker {broker_id}"))
 }

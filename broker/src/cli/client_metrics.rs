@@ -9,7 +9,7 @@ use serde_json::json;
 use super::configs::{CLIENT_METRICS, Resource};
 use super::connect::Connect;
 use super::failure::Failure;
-use super::output::print;
+use super::output::print_line;
 use super::rows::Rows;
 
 const KEYS: [&str; 3] = ["metrics", "interval.ms", "match"];
@@ -66,7 +66,7 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
             let values = [metrics, interval_ms.to_string(), matches.join(",")];
             let set: Vec<_> = keys.into_iter().zip(values).collect();
             Resource::subscription(&name).alter(&client, &set, &[]).await?;
-            print(format!("set {name}\n"))
+            print_line(format!("set {name}"))
         }
         Command::Delete { name } => {
             if !names(&client).await?.contains(&name) {
@@ -74,7 +74,7 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
                 return Err(format!("there is no subscription {name}; {advice}").into());
             }
             Resource::subscription(&name).alter(&client, &[], &keys).await?;
-            print(format!("deleted {name}\n"))
+            print_line(format!("deleted {name}"))
         }
     }
 }

@@ -3,6 +3,7 @@
 pub(super) mod balance;
 mod elect;
 mod features;
+pub(super) mod quorum;
 mod recover;
 mod state;
 mod survey;
@@ -12,6 +13,7 @@ use clap::{Args, Subcommand};
 use ringlane_client::Client;
 
 use super::connect::Connect;
+use super::escape;
 use super::failure::Failure;
 use super::output::{print, print_json};
 
@@ -39,7 +41,7 @@ enum Command {
 
 /// Show brokers, controllers, what is moved, and the partitions that need attention.
 ///
-/// A cluster is well when every broker is live, one controller is active, and the last line says that all replicas are in
+/// A cluster is well when every broker and voter is live, one controller is active, and the last line says that all replicas are in
 /// sync. A broker that was stopped is fenced until it is back. Its replicas are then out of sync for a moment.
 /// The exit code is 1 if no controller is active.
 #[derive(Args, Clone)]
@@ -56,7 +58,7 @@ struct Status {
     /// Show every partition that needs attention, not just the first.
     #[arg(long)]
     all: bool,
-    /// Exit with 1 unless every broker is live and every replica is in sync.
+    /// Exit with 1 unless every broker and every voter is live, and every replica is in sync.
     #[arg(long)]
     check: bool,
     /// As JSON, with every partition that needs attention.
@@ -89,7 +91,8 @@ async fn status(client: Client, args: Status) -> Result<(), Failure> {
         }
         print_json(&json)
     } else {
-        let remote = remote.iter().map(|problem| format!("Tiered storage, {problem}\n"));
+        let remote =
+            remote.iter().map(|problem| format!("Tiered storage, {}\n", escape::line(problem)));
         print(remote.chain([state.text(args.all)]).collect::<String>())
     };
     let faults = state.faults();

@@ -3,7 +3,7 @@
 use ringlane_client::Error;
 
 use super::failure::Failure;
-use super::output::{print, tell};
+use super::output::{print_line, tell};
 
 /// Calls `delete` for each name and prints which are gone. Fails at the end if one is not.
 pub(crate) async fn delete_each(
@@ -14,7 +14,7 @@ pub(crate) async fn delete_each(
     for name in names {
         match delete(name).await {
             Ok(()) => {
-                if let Err(unwritten) = print(format!("deleted {name}\n")) {
+                if let Err(unwritten) = print_line(format!("deleted {name}")) {
                     failure = Some(unwritten);
                 }
             }

@@ -14,6 +14,8 @@ use super::output::tell;
 pub(crate) enum Failure {
     /// It could not be done: exit code 1.
     Failed(String),
+    /// The same, in several lines. A line break in any other message is escaped.
+    Lines(Vec<String>),
     /// It was asked wrongly: exit code 2.
     Usage(String),
     /// Nobody reads the output any more: a quiet end.
@@ -29,6 +31,12 @@ impl Failure {
                 tell(format!("ringlane: {self}"));
                 ExitCode::FAILURE
             }
+            Self::Lines(lines) => {
+                for (index, line) in lines.iter().enumerate() {
+                    tell(format!("{}{line}", if index == 0 { "ringlane: " } else { "" }));
+                }
+                ExitCode::FAILURE
+            }
             Self::Usage(_) => {
                 tell(format!("ringlane: {self} (see --help)"));
                 ExitCode::from(2)
@@ -38,14 +46,11 @@ impl Failure {
 
     /// The same, with another sentence behind it if it has any words.
     pub(crate) fn and(self, sentence: &str) -> Self {
-        let both = |first: String| match sentence {
-            "" => first,
-            _ => format!("{first}\n{sentence}"),
-        };
         match self {
-            Self::Failed(first) => Self::Failed(both(first)),
-            Self::Usage(first) => Self::Usage(first),
-            Self::Unread => Self::Unread,
+            _ if sentence.is_empty() => self,
+            Self::Failed(first) => Self::Lines(vec![first, sentence.to_owned()]),
+            Self::Lines(lines) => Self::Lines([lines, vec![sentence.to_owned()]].concat()),
+            Self::Usage(_) | Self::Unread => self,
         }
     }
 
@@ -62,6 +67,7 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Failed(sentence) | Self::Usage(sentence) => f.write_str(sentence),
+            Self::Lines(lines) => f.write_str(&lines.join("; ")),
             Self::Unread => f.write_str("nobody reads the output"),
         }
     }

@@ -10,7 +10,7 @@ use clap_mangen::roff::{Roff, roman};
 use ringlane_reactor::host_files;
 
 use super::failure::Failure;
-use super::output::print;
+use super::output::{print, print_line};
 
 /// Print a completion script for a shell.
 #[derive(Args)]
@@ -48,7 +48,7 @@ impl ManPages {
         let directory = self.directory.display();
         let count = write_pages(&root, &self.directory)
             .map_err(|error| format!("cannot write to {directory}: {error}"))?;
-        print(format!("wrote {count} pages to {directory}\n"))
+        print_line(format!("wrote {count} pages to {directory}"))
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::connect::Connect;
 use super::delete::delete_each;
 use super::failure::Failure;
-use super::output::{Table, print, print_json};
+use super::output::{Table, print, print_json, print_line};
 
 /// List, describe, configure, reset and delete consumer, share and streams groups.
 #[derive(Args)]
@@ -127,7 +127,7 @@ async fn delete_offsets(client: Client, args: DeleteOffsets) -> Result<(), Failu
     let group = describe::existing(&client, &args.group).await?;
     for topic in &args.topics {
         groups::delete_offsets(&client, &group.id, group.kind, topic).await?;
-        print(format!("deleted the offsets of {} in {topic}\n", group.id))?;
+        print_line(format!("deleted the offsets of {} in {topic}", group.id))?;
     }
     Ok(())
 }

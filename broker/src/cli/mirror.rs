@@ -213,7 +213,8 @@ impl Mirror {
             let reason = promotion.waiting_for.unwrap_or_else(|| "the source is slow".to_owned());
             if now - began >= self.connect.timeout() {
                 let remedy = "try again, or use --force if the source is gone";
-                return Err(format!("not promoted within --timeout: {reason}\n{remedy}").into());
+                let failure = Failure::from(format!("not promoted within --timeout: {reason}"));
+                return Err(failure.and(remedy));
             }
             if reason != told && now - told_at >= PROGRESS_INTERVAL {
                 tell(format!("ringlane: waiting: {reason}"));
@@ -253,7 +254,7 @@ impl Mirror {
         let json =
             json!({ "equal": problems.is_empty(), "problems": problems, "partitions": audits });
         self.show(&json, reports::audits(&audits))?;
-        if problems.is_empty() { Ok(()) } else { Err(problems.join("\n").into()) }
+        if problems.is_empty() { Ok(()) } else { Err(Failure::Lines(problems)) }
     }
 }
 

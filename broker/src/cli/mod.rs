@@ -14,12 +14,15 @@ mod connect;
 mod consume;
 mod delete;
 mod dev;
+mod escape;
 mod failure;
 mod generate;
 mod group;
+mod kafka_tool;
 mod log;
 mod mirror;
 mod output;
+mod owner;
 mod position;
 mod produce;
 mod profile;
@@ -72,12 +75,22 @@ enum Command {
     Profile(profile::Profile),
     Completion(generate::Completion),
     Man(generate::ManPages),
+    #[command(hide = true)]
+    KafkaTool(kafka_tool::KafkaTool),
+}
+
+/// A usage error quotes the arguments, so it is taken from a second parse of their escaped forms.
+fn parse() -> Cli {
+    Cli::try_parse().unwrap_or_else(|error| {
+        let escaped = std::env::args_os().map(|argument| escape::line(&argument.to_string_lossy()));
+        Cli::try_parse_from(escaped).err().unwrap_or(error).exit()
+    })
 }
 
 /// Parses the arguments and carries them out. Errors are one sentence on standard error; the exit code is 1, or 2 when the
 /// command was asked wrongly.
 pub(crate) fn run() -> ExitCode {
-    let outcome = match Cli::parse().command {
+    let outcome = match parse().command {
         Command::Start(start) => start.run(),
         Command::Dev(dev) => dev.run(),
         Command::Topic(topic) => topic.run(),
@@ -101,6 +114,7 @@ pub(crate) fn run() -> ExitCode {
         Command::Profile(profile) => profile.run(),
         Command::Completion(completion) => completion.run(Cli::command()),
         Command::Man(pages) => pages.run(Cli::command()),
+        Command::KafkaTool(tool) => tool.run(),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,11 +1,24 @@
 //! What commands print: tables for people, JSON for programs.
+//!
+//! Clients and other clusters choose much of this text, so every function here escapes control
+//! characters. Commands write to standard output and standard error in no other way, which
+//! `broker/tests/tidy` checks. Only the records of `consume` bypass this file.
 
 use std::io::{self, IsTerminal, Write};
 
+use super::escape;
 use super::failure::Failure;
 
+/// Clears the line of a terminal and goes to its start.
+const START_OF_LINE: &str = "\r\x1b[K";
+
+/// Prints one line. A line break in `text`, as from a name, is escaped.
+pub(crate) fn print_line(text: impl AsRef<str>) -> Result<(), Failure> {
+    print(escape::line(text.as_ref()) + "\n")
+}
+
 /// Prints to standard output, if somebody reads it: what a command does, and its exit code, do not
-/// depend on that.
+/// depend on that. Line breaks stay, so names belong in a [`Table`] or in [`escape::line`].
 pub(crate) fn print(text: impl AsRef<[u8]>) -> Result<(), Failure> {
     match print_while_read(text) {
         Err(Failure::Unread) => Ok(()),
@@ -15,20 +28,29 @@ pub(crate) fn print(text: impl AsRef<[u8]>) -> Result<(), Failure> {
 
 /// Prints to standard output; `Unread` once nobody reads it, for commands that only print.
 pub(crate) fn print_while_read(text: impl AsRef<[u8]>) -> Result<(), Failure> {
-    let mut stdout = io::stdout().lock();
-    let written = stdout.write_all(text.as_ref()).and_then(|()| stdout.flush());
+    let (mut stdout, text) = (io::stdout().lock(), escape::text(text.as_ref()));
+    let written = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
     written.map_err(|error| Failure::output(&error))
 }
 
-/// Says something on standard error. Whoever closed that, or let it fill up, does not want to know.
+/// Writes one line to standard error. A failure to write it is ignored.
 pub(crate) fn tell(text: impl AsRef<str>) {
     // On a terminal a line may stand there that says how far the command is.
     let start = if io::stderr().is_terminal() { START_OF_LINE } else { "" };
-    let _ = writeln!(io::stderr(), "{start}{}", text.as_ref());
+    let _ = writeln!(io::stderr(), "{start}{}", escape::line(text.as_ref()));
 }
 
-/// Clears the line of a terminal and goes to its start.
-pub(crate) const START_OF_LINE: &str = "\r\x1b[K";
+/// Replaces the unfinished line on standard error, if that is a terminal.
+pub(crate) fn overwrite_line(text: &str) {
+    if io::stderr().is_terminal() {
+        let _ = write!(io::stderr(), "{START_OF_LINE}{}", escape::line(text));
+    }
+}
+
+/// Writes a question to standard error, and leaves the line open for the reply.
+pub(crate) fn prompt(text: &str) {
+    let _ = write!(io::stderr(), "{}", escape::line(text));
+}
 
 /// Prints a JSON value, in lines that a person can read too.
 pub(crate) fn print_json(value: &serde_json::Value) -> Result<(), Failure> {
@@ -47,7 +69,7 @@ impl Table {
 
     pub(crate) fn row(&mut self, cells: Vec<String>) {
         assert_eq!(cells.len(), self.rows[0].len(), "a row has a cell for each column");
-        self.rows.push(cells);
+        self.rows.push(cells.iter().map(|cell| escape::line(cell)).collect());
     }
 
     pub(crate) fn text(&self) -> String {
@@ -80,5 +102,12 @@ mod tests {
         let mut table = Table::new(&["NAME", "N"]);
         table.row(vec!["a-long-name".into(), "1".into()]);
         assert_eq!(table.text(), "NAME         N\na-long-name  1\n");
+    }
+
+    #[test]
+    fn a_cell_cannot_forge_a_row() {
+        let mut table = Table::new(&["NAME", "N"]);
+        table.row(vec!["a\nb\x07".into(), "1".into()]);
+        assert_eq!(table.text(), "NAME        N\na\\nb\\u0007  1\n");
     }
 }

@@ -9,7 +9,7 @@ use ringlane_reactor::{host_files, read_small, read_to_string};
 use serde_json::json;
 
 use super::failure::Failure;
-use super::output::print;
+use super::output::print_line;
 use super::rows::Rows;
 
 pub(crate) const BOOTSTRAP_KEY: &str = "bootstrap.servers";
@@ -74,7 +74,7 @@ impl Profile {
             Command::Use { name, .. } => {
                 name.as_deref().map(existing).transpose()?;
                 write(&directory()?.join(CURRENT), name.as_deref().unwrap_or_default())?;
-                print(format!("using {}\n", name.as_deref().unwrap_or("no profile")))
+                print_line(format!("using {}", name.as_deref().unwrap_or("no profile")))
             }
             Command::Delete { name } => {
                 let path = existing(&name)?;
@@ -82,7 +82,7 @@ impl Profile {
                 if stored_choice()?.as_ref() == Some(&name) {
                     write(&directory()?.join(CURRENT), "")?;
                 }
-                print(format!("deleted {name}\n"))
+                print_line(format!("deleted {name}"))
             }
         }
     }
@@ -165,7 +165,7 @@ fn create(args: &Create) -> Result<(), Failure> {
         return Err(Failure::Usage("give the cluster's address with --bootstrap".into()));
     }
     write(&path, &properties.iter().map(line).collect::<String>())?;
-    print(format!("created {name}; `ringlane profile use {name}` makes it the default\n"))
+    print_line(format!("created {name}; `ringlane profile use {name}` makes it the default"))
 }
 
 /// Formats a property. Paths become absolute, because a profile is used in any directory.

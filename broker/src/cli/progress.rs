@@ -1,13 +1,13 @@
 //! What a long command tells on standard error: how far it is, and in the end what it has done.
 
 use std::cell::Cell;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::{Queue, Reactor, Task};
 
-use super::output::{START_OF_LINE, tell};
+use super::output::{overwrite_line, tell};
 
 /// Nothing is told before.
 const QUIET: Duration = Duration::from_secs(2);
@@ -37,8 +37,7 @@ impl Progress {
             // A log file is not written over: it gets the end alone.
             while !is_hidden && io::stderr().is_terminal() {
                 of.told.set(true);
-                let _ = write!(io::stderr(), "{START_OF_LINE}{verb} {}", of.text());
-                let _ = io::stderr().flush();
+                overwrite_line(&format!("{verb} {}", of.text()));
                 own.sleep(INTERVAL).await;
             }
         });
@@ -68,7 +67,7 @@ impl Progress {
 impl Drop for Progress {
     fn drop(&mut self) {
         if self.counts.told.get() {
-            let _ = write!(io::stderr(), "{START_OF_LINE}");
+            overwrite_line("");
         }
     }
 }

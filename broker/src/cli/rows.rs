@@ -47,8 +47,7 @@ fn cell(field: &str, value: &Value) -> String {
         (_, Some(ms)) if field.ends_with("_time_ms") => time(ms),
         (Value::Null, _) => "-".to_owned(),
         (Value::Bool(flag), _) => if *flag { "yes" } else { "no" }.to_owned(),
-        // Clients choose many of these names, and must not control the terminal with them.
-        (Value::String(text), _) => text.replace(char::is_control, "\u{fffd}"),
+        (Value::String(text), _) => text.clone(),
         (Value::Array(items), _) => {
             items.iter().map(|item| cell(field, item)).collect::<Vec<_>>().join(",")
         }
@@ -69,10 +68,11 @@ pub(crate) fn time(ms: i64) -> String {
 }
 
 #[test]
-fn a_table_formats_sizes_and_times_and_hides_control_characters() {
+fn a_table_formats_sizes_and_times_and_escapes_control_characters() {
     let row = serde_json::json!({ "id": "a\x1b", "free_bytes": 1536, "end_time_ms": 1000 });
     assert_eq!(
         table("id free_bytes end_time_ms other", &[row]),
-        "ID  FREE     END-TIME              OTHER\na\u{fffd}  1.5 KiB  1970-01-01T00:00:01Z  -\n"
+        "ID       FREE     END-TIME              OTHER\n\
+         a\\u001b  1.5 KiB  1970-01-01T00:00:01Z  -\n"
     );
 }

@@ -44,7 +44,11 @@ pub(crate) fn whole_names(patterns: &[String]) -> Result<RegexSet, Failure> {
     // Checked alone first: an unbalanced parenthesis would escape the anchors.
     RegexSet::new(patterns)
         .and_then(|_| RegexSet::new(patterns.iter().map(|pattern| format!("^(?:{pattern})$"))))
-        .map_err(|error| Failure::Usage(error.to_string()))
+        .map_err(|error| {
+            // The lines before the last one draw the pattern.
+            let cause = error.to_string().lines().last().unwrap_or_default().replace("error: ", "");
+            Failure::Usage(format!("regex parse error in {}: {cause}", patterns.join(" or ")))
+        })
 }
 
 /// Returns the `wanted` partitions if they exist, or all if none is wanted.

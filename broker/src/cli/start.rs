@@ -57,11 +57,17 @@ impl Start {
         // From here on a request to end is kept until the broker can follow it.
         let _ = termination_requested();
         let (last_lines, log_filter) = logging::log_to_stderr()?;
-        logging::finish(last_lines, self.serve(log_filter)).map_err(Failure::from)
+        // Each invalid setting has a line of its own.
+        logging::finish(last_lines, self.serve(log_filter))
+            .map_err(|reason| Failure::Lines(reason.lines().map(String::from).collect()))
     }
 
     fn serve(&self, log_filter: LogFilter) -> Result<(), String> {
         let mut config = self.load()?;
+        // Not fatal: some platforms give a container another user id at each start.
+        if let Err(warning) = super::owner::keep(&config.metadata_directory()) {
+            warn!("{warning}");
+        }
         let cpus = shard_cpus(&config)?;
         let shards = u16::try_from(cpus.len()).map_err(|_| "ringlane.shards: too many")?;
         let driver = check_host(shards, config.reactor)?;
@@ -83,7 +89,7 @@ impl Start {
         let descriptors = Descriptors::within(open_files_max());
         let on_ready = {
             let config = config.clone();
-            move |address| tell_ready(listening::shown(address, &config))
+            move |address| tell_ready(listening::shown(address, &config), config.node_id)
         };
         let broker = Broker::new(config, listeners, shards, descriptors, on_ready)
             .with_log_filter(log_filter);
@@ -159,13 +165,13 @@ fn list_settings() -> String {
 }
 
 /// Says where the broker listens, for those who wait for it. It serves even if nobody can be told.
-fn tell_ready(address: SocketAddr) {
+fn tell_ready(address: SocketAddr, node_id: i32) {
     if let Err(failure) = output::print(format!("ringlane ready on {address}\n")) {
         warn!(
             "the broker is ready on {address}, but standard output does not take that: {failure}"
         );
     }
-    supervisors::report_ready(address);
+    supervisors::report_ready(address, node_id);
 }
 
 /// The driver of the shards, if the host has what it needs.

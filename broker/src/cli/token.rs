@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::connect::Connect;
 use super::failure::Failure;
-use super::output::{print, print_json};
+use super::output::{print_json, print_line};
 use super::rows::{Rows, time};
 
 /// Create, renew and expire delegation tokens.
@@ -91,7 +91,7 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
             let frame = route::call_once(&client, Target::Any, &request).await?;
             let response = frame.decode::<RenewDelegationTokenRequest<'_>>()?;
             frame.check(response.error_code, &id, None)?;
-            print(format!("renewed {id} until {}\n", time(response.expiry_timestamp_ms)))
+            print_line(format!("renewed {id} until {}", time(response.expiry_timestamp_ms)))
         }
         Command::Expire { id } => {
             let hmac = hmac(&client, &id).await?;
@@ -102,7 +102,7 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
                 &id,
                 None,
             )?;
-            print(format!("expired {id}\n"))
+            print_line(format!("expired {id}"))
         }
     }
 }

@@ -15,7 +15,7 @@ use serde_json::json;
 use super::connect::Connect;
 use super::delete::delete_each;
 use super::failure::Failure;
-use super::output::{Table, list, print, print_json};
+use super::output::{Table, list, print, print_json, print_line};
 use super::selection::{Topics, whole_names};
 
 /// Create, list, describe, alter and delete topics.
@@ -185,13 +185,13 @@ async fn create_one(client: &Client, name: &str, args: &Create) -> Result<(), Fa
         Err(error)
             if args.if_not_exists && error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) =>
         {
-            return print(format!("{name} exists\n"));
+            return print_line(format!("{name} exists"));
         }
         created => created?,
     };
     let count = created.partition_count;
     let partitions = if count == 1 { "partition" } else { "partitions" };
-    print(format!("created {} with {count} {partitions}, id {}\n", topic.name, created.id))
+    print_line(format!("created {} with {count} {partitions}, id {}", topic.name, created.id))
 }
 
 async fn list_all(client: Client, args: List) -> Result<(), Failure> {
@@ -338,7 +338,7 @@ async fn alter_one(client: &Client, name: &str, args: Alter) -> Result<(), Failu
         let altered = admin.create_partitions(name, count).await;
         altered.map_err(|error| Failure::from(error).and(done))?;
     }
-    print(format!("altered {name}\n"))
+    print_line(format!("altered {name}"))
 }
 
 async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
@@ -357,7 +357,7 @@ async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
     if args.dry_run {
         for name in &names {
             check(name).await?;
-            print(format!("would delete {name}\n"))?;
+            print_line(format!("would delete {name}"))?;
         }
         return Ok(());
     }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::connect::Connect;
 use super::failure::Failure;
-use super::output::{print, tell};
+use super::output::{print_line, tell};
 use super::rows::Rows;
 use super::selection;
 
@@ -121,7 +121,7 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
         Command::Abort(args) => abort(&client, &args).await,
         Command::Fence { id } => {
             transactions::fence(&client, &id).await?;
-            print(format!("fenced {id}\n"))
+            print_line(format!("fenced {id}"))
         }
     }
 }
@@ -242,5 +242,5 @@ async fn abort(client: &Client, args: &Abort) -> Result<(), Failure> {
         }
     }
     transactions::abort(client, producer).await?;
-    print(format!("aborted the transaction {place}\n"))
+    print_line(format!("aborted the transaction {place}"))
 }

@@ -16,7 +16,7 @@ use serde_json::json;
 use super::connect::Connect;
 use super::delete::delete_each;
 use super::failure::Failure;
-use super::output::{Table, print, print_json};
+use super::output::{Table, print, print_json, print_line};
 
 const PASSWORD_BYTES_MAX: u64 = 4096;
 const ITERATIONS_DEFAULT: u16 = 4096;
@@ -159,8 +159,8 @@ async fn set(client: Client, args: Set, is_new: bool) -> Result<(), Failure> {
             return print_json(&json!({"user": name, "mechanisms": done, "password": generated}));
         }
         let verb = if is_new { "created" } else { "changed the password of" };
-        let shown = generated.map(|password| format!("password: {password}\n")).unwrap_or_default();
-        print(format!("{verb} {name} for {}\n{shown}", done.join(" and ")))
+        print_line(format!("{verb} {name} for {}", done.join(" and ")))?;
+        generated.map_or(Ok(()), |password| print_line(format!("password: {password}")))
     };
     // One request each, because Kafka refuses two changes of a user in one.
     for (hash, iterations) in targets(&users, &args, is_new).await? {

@@ -22,6 +22,7 @@ mod random;
 mod recover;
 mod rounds;
 mod status;
+mod voters;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 

@@ -1,5 +1,6 @@
 //! `ringlane cluster recover` on the files of real processes.
 
+use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
 use serde_json::Value;
@@ -34,7 +35,14 @@ fn a_quorum_is_rebuilt_only_when_it_is_lost_and_only_on_request() {
     assert!(recover(&directory, &["--execute"]).expect_err("two run").contains("is not lost"));
     brokers.clear();
     assert_eq!(recover(&directory, &[]).expect("a dry run")["executed"], false);
+    // Only root can give the files away. The recovery must keep their owner either way.
+    let data = directory.path("data-0");
+    Command::new("chown").args(["-R", "54321"]).arg(&data).output().expect("chown runs");
     assert_eq!(recover(&directory, &["--execute"]).expect("it is lost")["generation"], 1);
+    let owner = |name: &str| data.join(name).metadata().expect("it exists").uid();
+    for name in ["vote", "snapshot", "before-recovery-1"] {
+        assert_eq!(owner(&format!("__cluster_metadata-0/{name}")), owner("meta.properties"));
+    }
     let mut survivor = start(0);
     wait_until_ready(&mut survivor);
     let (status, log) = start(1).ended();

@@ -9,6 +9,7 @@ mod layout;
 mod links;
 mod manual;
 mod names;
+mod output;
 mod parts;
 mod questions;
 mod sizes;

@@ -18,6 +18,7 @@ mod direct;
 mod epoll;
 mod executor;
 mod file;
+mod file_owner;
 pub mod gssapi;
 mod host;
 pub mod host_files;
@@ -55,6 +56,7 @@ pub use config::{Driver, ShardConfig, allowed_cpus};
 pub use direct::DirectFile;
 pub use executor::Task;
 pub use file::{Disk, File, FileLock};
+pub use file_owner::FileOwner;
 pub use host::{
     Space, hostname, is_out_of_descriptors, is_out_of_threads, open_files_max, read_small,
     read_to_string, resolve, resolve_all, resolve_to_listen, space,

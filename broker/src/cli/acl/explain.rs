@@ -14,6 +14,7 @@ use serde_json::json;
 use super::arguments::{self, Resources};
 use super::{requests, table};
 use crate::cli::connect::Connect;
+use crate::cli::escape;
 use crate::cli::failure::Failure;
 use crate::cli::output::{print, print_json};
 
@@ -101,11 +102,12 @@ impl Explain {
     fn text(&self, decision: Decision<'_>, acls: &[Acl], notes: &[String]) -> String {
         let Self { principal, operation, .. } = self;
         let (may, on) = (if decision.is_allowed() { "may" } else { "may not" }, self.resource());
-        let mut text = format!("{principal} {may} {operation} {on}\nbecause {decision}\n");
+        let lines = [format!("{principal} {may} {operation} {on}"), format!("because {decision}")];
+        let mut text = lines.map(|line| escape::line(&line) + "\n").concat();
         if !acls.is_empty() {
             text += &format!("\nACLs that cover this resource:\n{}", table(acls));
         }
-        text.extend(notes.iter().map(|note| format!("\nNote: {note}.\n")));
+        text.extend(notes.iter().map(|note| format!("\nNote: {}.\n", escape::line(note))));
         text
     }
 }

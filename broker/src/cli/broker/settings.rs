@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::cli::configs::Resource;
 use crate::cli::failure::Failure;
-use crate::cli::output::print;
+use crate::cli::output::print_line;
 use crate::cli::rows::Rows;
 use crate::cli::selection;
 use crate::cli::topic::key_value;
@@ -85,7 +85,7 @@ impl Config {
         if scope.has_changes() {
             Resource::broker(scope.broker).alter(client, &scope.set, &scope.unset).await?;
             let which = scope.broker.map_or("all brokers".into(), |id| format!("broker {id}"));
-            return print(format!("altered {which}\n"));
+            return print_line(format!("altered {which}"));
         }
         if keys.is_empty() {
             rows.retain(|row| defaults || row["source"] != "default");
@@ -121,7 +121,7 @@ impl Loggers {
         scope.set.iter_mut().for_each(|(_, level)| level.make_ascii_uppercase());
         for id in brokers {
             Resource::loggers(id).alter(client, &scope.set, &scope.unset).await?;
-            print(format!("altered the loggers of broker {id}\n"))?;
+            print_line(format!("altered the loggers of broker {id}"))?;
         }
         Ok(())
     }

@@ -9,9 +9,10 @@ use ringlane_client::balance::{self, Change};
 use ringlane_client::{Client, Error, manage};
 use serde_json::json;
 
+use super::quorum;
 use crate::cli::connect::Connect;
 use crate::cli::failure::Failure;
-use crate::cli::output::{print, print_json};
+use crate::cli::output::{print, print_json, print_line};
 
 #[derive(Subcommand)]
 pub(super) enum Command {
@@ -69,7 +70,8 @@ pub(super) struct Decommission {
 /// Move leadership off a broker, and wait until it can be stopped without an outage.
 ///
 /// Its replicas stay, and are not replaced however long it is down. It stays in maintenance across
-/// restarts, until --end. The exit code is 1 if partitions need it; each is listed with the reason.
+/// restarts, until --end. The exit code is 1 if partitions need it, each of which is listed with
+/// the reason, or if the controllers need its vote.
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane cluster maintenance 2 --dry-run
@@ -187,7 +189,12 @@ async fn carry_out(
         let rate = throttle.map(i64::unsigned_abs).or(before.throttle_bytes_per_second);
         if how.json { print_json(&json!(plan)) } else { print(text::plan(&plan, rate)) }?;
         let count = plan.blocked.len();
-        return if count == 0 { Ok(()) } else { Err(format!("blocked replicas: {count}").into()) };
+        if count > 0 {
+            return Err(format!("blocked replicas: {count}").into());
+        }
+        let Change::StartMaintenance(id) = change else { return Ok(()) };
+        return quorum::check_majority(&quorum::voters(&client).await?, &before.brokers, id)
+            .map_err(|why| format!("broker {id} could not be stopped: {why}").into());
     }
     if let Some(rate) = throttle {
         balance::set_throttle(&client, rate).await?;
@@ -217,7 +224,7 @@ async fn moves(client: Client, rate: Option<i64>, wait: bool, json: bool) -> Res
 async fn set_core(client: Client, call: balance::SetCore) -> Result<(), Failure> {
     manage::call(&client, &call).await.map_err(explain)?;
     let balance::SetCore { topic, partition, broker, core } = call;
-    print(format!("{topic}-{partition} is assigned to core {core} of broker {broker}\n"))
+    print_line(format!("{topic}-{partition} is assigned to core {core} of broker {broker}"))
 }
 
 /// The balancer's own messages name the cause and the remedy.

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::cli::connect::Connect;
 use crate::cli::failure::Failure;
-use crate::cli::output::print;
+use crate::cli::output::print_line;
 use crate::cli::rows::Rows;
 use crate::cli::topic::key_value;
 
@@ -89,5 +89,5 @@ async fn update(client: &Client, args: &Features) -> Result<(), Failure> {
     });
     updated.await?;
     let verb = if args.dry_run { "would set" } else { "set" };
-    args.set.iter().try_for_each(|(name, level)| print(format!("{verb} {name} to {level}\n")))
+    args.set.iter().try_for_each(|(name, level)| print_line(format!("{verb} {name} to {level}")))
 }

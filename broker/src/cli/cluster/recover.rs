@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use crate::cli::connect::{CommandConfig, run_on_shard};
 use crate::cli::failure::Failure;
 use crate::cli::output::{Table, list, print, print_json};
+use crate::cli::owner;
 
 /// How many partitions the text lists. `--json` has all.
 const PARTITIONS_SHOWN_MAX: usize = 10;
@@ -63,6 +64,9 @@ struct Waiting<'a> {
 
 impl Recover {
     pub(super) fn run(self) -> Result<(), Failure> {
+        if self.execute {
+            owner::keep(&self.dir)?;
+        }
         run_on_shard(move |reactor| self.clone().recover(reactor))
     }
 

@@ -8,6 +8,8 @@ use ringlane_client::cluster::{
 use ringlane_client::{NodeId, PartitionInfo};
 use serde_json::{Value, json};
 
+use super::quorum::{Voter, VoterState};
+use crate::cli::escape;
 use crate::cli::output::{Table, list};
 
 /// So many partitions are shown unless all are wanted.
@@ -20,6 +22,7 @@ pub(super) struct State {
     /// `min.insync.replicas` of the topics that have fewer replicas in sync than replicas.
     pub(super) min_in_sync: BTreeMap<String, usize>,
     pub(super) quorum: Option<QuorumDescription>,
+    pub(super) voters: Vec<Voter>,
     pub(super) moving: Vec<Reassignment>,
     /// Brokers that count as live, but did not respond to this command.
     pub(super) unreachable: BTreeSet<NodeId>,
@@ -80,6 +83,11 @@ impl State {
         self.quorum.as_ref().is_some_and(|quorum| quorum.active.is_none())
     }
 
+    /// Returns whether a voter could not be judged, as during an election.
+    pub(super) fn has_unknown_voter(&self) -> bool {
+        self.voters.iter().any(|voter| voter.state == VoterState::Unknown)
+    }
+
     /// Returns what keeps the cluster from being healthy, the worst first.
     pub(super) fn faults(&self) -> Vec<String> {
         let controller = self.lacks_controller().then(|| "no controller is active".to_owned());
@@ -87,9 +95,11 @@ impl State {
             let [.., state] = self.words(id);
             (state != "live").then(|| format!("broker {id} is {state}"))
         });
+        let voters =
+            self.voters.iter().filter(|_| !self.lacks_controller()).filter_map(Voter::fault);
         let cases = self.cases().len();
         let partitions = (cases > 0).then(|| format!("{} degraded", count(cases, "partition")));
-        controller.into_iter().chain(brokers).chain(partitions).collect()
+        controller.into_iter().chain(brokers).chain(voters).chain(partitions).collect()
     }
 
     /// `replaced` is the number of replicas that a move replaces, which do not raise the minimum.
@@ -156,9 +166,10 @@ impl State {
     /// Returns the tables for people; `all` shows every partition that needs attention.
     pub(super) fn text(&self, all: bool) -> String {
         let count = count(self.partitions.len(), "partition");
-        let mut text = format!("cluster {}, {count}\n\n{}", self.cluster.id, self.brokers());
+        let id = escape::line(&self.cluster.id);
+        let mut text = format!("cluster {id}, {count}\n\n{}", self.brokers());
         if let Some(quorum) = &self.quorum {
-            text.push_str(&format!("\n{}", controllers(quorum)));
+            text.push_str(&format!("\n{}", controllers(quorum, &self.voters)));
         }
         if !self.moving.is_empty() {
             text.push_str(&format!("\n{}", moving(&self.moving)));
@@ -211,7 +222,7 @@ impl State {
             "healthy": self.faults().is_empty(),
             "unreachable": self.unreachable,
             "brokers": brokers.collect::<Vec<_>>(),
-            "quorum": self.quorum.as_ref().map(quorum_json),
+            "quorum": self.quorum.as_ref().map(|quorum| quorum_json(quorum, &self.voters)),
             "partitions": {
                 "count": self.partitions.len(),
                 "without_leader": with(Problem::NoLeader),
@@ -227,25 +238,30 @@ fn count(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-fn quorum_json(quorum: &QuorumDescription) -> Value {
-    let all = |controllers: &[ControllerDescription]| -> Vec<Value> {
-        let controller = |controller: &ControllerDescription| json!({ "id": controller.id, "log_end": controller.log_end });
-        controllers.iter().map(controller).collect()
-    };
+/// Returns the worst state of the voters with this id.
+fn voter_state(voters: &[Voter], id: NodeId) -> &'static str {
+    let states = voters.iter().filter(|voter| voter.id == id).map(|voter| voter.state);
+    states.max_by_key(|state| *state != VoterState::Live).unwrap_or(VoterState::Unknown).word()
+}
+
+fn quorum_json(quorum: &QuorumDescription, states: &[Voter]) -> Value {
+    let observer = |it: &ControllerDescription| json!({ "id": it.id, "log_end": it.log_end });
+    let voter = |it: &ControllerDescription| json!({ "id": it.id, "log_end": it.log_end, "state": voter_state(states, it.id) });
     json!({
         "active": quorum.active, "epoch": quorum.epoch,
-        "voters": all(&quorum.voters), "observers": all(&quorum.observers),
+        "voters": quorum.voters.iter().map(voter).collect::<Vec<_>>(),
+        "observers": quorum.observers.iter().map(observer).collect::<Vec<_>>(),
     })
 }
 
-fn controllers(quorum: &QuorumDescription) -> String {
-    let mut table = Table::new(&["CONTROLLER", "ROLE", "LOG END"]);
-    let voters = quorum.voters.iter().map(|controller| (controller, "voter"));
-    let observers = quorum.observers.iter().map(|controller| (controller, "observer"));
-    for (controller, role) in voters.chain(observers) {
+fn controllers(quorum: &QuorumDescription, states: &[Voter]) -> String {
+    let mut table = Table::new(&["CONTROLLER", "ROLE", "LOG END", "STATE"]);
+    let voters = quorum.voters.iter().map(|it| (it, "voter", voter_state(states, it.id)));
+    let observers = quorum.observers.iter().map(|it| (it, "observer", "-"));
+    for (controller, role, state) in voters.chain(observers) {
         let role = if quorum.active == Some(controller.id) { "active" } else { role };
         let log_end = controller.log_end.map_or("-".into(), |end| end.to_string());
-        table.row(vec![controller.id.to_string(), role.to_owned(), log_end]);
+        table.row(vec![controller.id.to_string(), role.to_owned(), log_end, state.to_owned()]);
     }
     let mut text = table.text();
     if quorum.active.is_none() {
@@ -313,6 +329,7 @@ mod tests {
             partitions: named.collect(),
             min_in_sync: BTreeMap::from([("t".to_owned(), 2)]),
             quorum: None,
+            voters: Vec::new(),
             moving: Vec::new(),
             unreachable: BTreeSet::new(),
         }
@@ -363,6 +380,22 @@ mod tests {
         assert!(!text.contains("in sync") && !text.contains(" live "), "{text}");
         assert_eq!(state.faults()[..2], ["no controller is active", "broker 1 is unreachable"]);
         assert_eq!(state.json()["healthy"], false);
+    }
+
+    #[test]
+    fn a_voter_that_is_no_broker_counts() {
+        let mut state = state(Vec::new());
+        state.cluster.brokers.pop();
+        let voters = [1, 9].map(|id| ControllerDescription { id, log_end: Some(5) }).to_vec();
+        state.quorum =
+            Some(QuorumDescription { active: Some(1), epoch: 1, voters, observers: Vec::new() });
+        state.voters = vec![
+            Voter { id: 1, state: VoterState::Live },
+            Voter { id: 9, state: VoterState::Down },
+        ];
+        assert_eq!(state.faults(), ["voter 9 is down"]);
+        assert!(state.text(false).contains("9           voter   5        down\n"));
+        assert_eq!(state.json()["quorum"]["voters"][1]["state"], "down");
     }
 
     #[test]

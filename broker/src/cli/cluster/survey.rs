@@ -7,6 +7,7 @@ use ringlane_client::cluster::{self, BrokerDescription};
 use ringlane_client::{Client, ClientConfig, Connection, Error, NodeId, remote};
 use ringlane_reactor::Queue;
 
+use super::quorum;
 use super::state::State;
 
 /// A broker that takes longer to respond counts as unreachable.
@@ -20,7 +21,7 @@ const DETECTION_TIME: Duration = Duration::from_secs(3);
 pub(super) async fn survey(client: &Client) -> Result<State, Error> {
     let detected_at = client.reactor().now() + DETECTION_TIME;
     let mut state = look(client).await?;
-    if !state.unreachable.is_empty() && !state.lacks_controller() {
+    if (!state.unreachable.is_empty() || state.has_unknown_voter()) && !state.lacks_controller() {
         client.reactor().sleep_until(detected_at).await;
         state = look(client).await?;
     }
@@ -50,6 +51,8 @@ pub(super) async fn remote_problems(client: &Client, state: &State) -> Vec<Strin
 
 /// Asks one broker for everything. An older cluster does not know all of it.
 async fn look(client: &Client) -> Result<State, Error> {
+    // This may wait for a silent voter, so it comes first.
+    let voters = known(quorum::voters(client).await)?.unwrap_or_default();
     let cluster = cluster::describe(client).await?;
     let partitions = cluster::partitions(client).await?;
     let shrunk = partitions.iter().filter(|(_, info)| info.isr.len() < info.replicas.len());
@@ -59,7 +62,7 @@ async fn look(client: &Client) -> Result<State, Error> {
     let quorum = known(cluster::quorum(client).await)?;
     let moving = known(cluster::reassignments(client).await)?.unwrap_or_default();
     let unreachable = unreachable(client, &cluster.brokers).await;
-    Ok(State { cluster, partitions, min_in_sync, quorum, moving, unreachable })
+    Ok(State { cluster, partitions, min_in_sync, quorum, voters, moving, unreachable })
 }
 
 fn known<T>(response: Result<T, Error>) -> Result<Option<T>, Error> {

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use ringlane_client::route::{self, Target};
-use ringlane_client::{Client, NodeId};
+use ringlane_client::{Client, Error, NodeId, balance};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::add_raft_voter::Listener;
 use ringlane_wire::messages::describe_quorum::response::{Node, PartitionData, ReplicaState};
@@ -10,18 +10,19 @@ use ringlane_wire::messages::describe_quorum::{self, TopicData};
 use ringlane_wire::messages::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest};
 use serde_json::{Value, json};
 
+use super::quorum::{self, METADATA_TOPIC};
 use crate::cli::connect::Connect;
 use crate::cli::failure::Failure;
-use crate::cli::output::print;
+use crate::cli::output::print_line;
 use crate::cli::rows::Rows;
 
-const METADATA_TOPIC: &str = "__cluster_metadata";
 const ADD_TIMEOUT_MS: i32 = 20_000;
 
-/// List, add and remove the voters of the controller quorum.
+/// List, check, add and remove the voters of the controller quorum.
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane cluster voters list
+  ringlane cluster voters check 1 && ssh controller1 reboot
   ringlane cluster voters add 4
   ringlane cluster voters remove 1")]
 pub(super) struct Voters {
@@ -35,6 +36,14 @@ pub(super) struct Voters {
 enum Command {
     /// List voters and observers, with their progress in the metadata log.
     List(Rows),
+    /// Exit with 1 if the controllers would lose their majority without this node.
+    ///
+    /// Run it before you stop a dedicated controller. For a broker, `ringlane cluster maintenance`
+    /// checks this and its partitions.
+    Check {
+        /// Its node.id.
+        id: NodeId,
+    },
     /// Give a vote to an observer that runs with the controller role.
     Add {
         /// Its node.id.
@@ -70,6 +79,15 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
             "node role log_end lag response_time_ms caught_up_time_ms addresses",
             members(quorum, &response.nodes),
         ),
+        Command::Check { id } => {
+            let mut members = quorum.current_voters.iter().chain(&quorum.observers);
+            if !members.any(|member| member.replica_id == id) {
+                return Err(
+                    format!("node {id} is unknown; see `ringlane cluster voters list`").into()
+                );
+            }
+            check(&client, id).await
+        }
         Command::Add { id } => {
             add(&client, find(&quorum.observers, id, "an observer")?, &response.nodes).await
         }
@@ -77,6 +95,17 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
             remove(&client, find(&quorum.current_voters, id, "a voter")?).await
         }
     }
+}
+
+async fn check(client: &Client, id: NodeId) -> Result<(), Failure> {
+    // Kafka has no maintenance.
+    let brokers = match balance::status(client).await {
+        Err(Error::Unsupported { .. }) => Vec::new(),
+        status => status?.brokers,
+    };
+    quorum::check_majority(&quorum::voters(client).await?, &brokers, id)
+        .map_err(|why| format!("do not stop node {id}: {why}"))?;
+    print_line(format!("the controllers keep their majority without node {id}"))
 }
 
 /// A node that has lost its disk may be listed twice. The entry that responded last is current.
@@ -123,7 +152,7 @@ async fn add(client: &Client, member: &ReplicaState, nodes: &[Node<'_>]) -> Resu
     let frame = route::call_once(client, Target::Any, &request).await?;
     let response = frame.decode::<AddRaftVoterRequest<'_>>()?;
     frame.check(response.error_code, &format!("node {voter_id}"), response.error_message)?;
-    print(format!("node {voter_id} is now a voter\n"))
+    print_line(format!("node {voter_id} is now a voter"))
 }
 
 async fn remove(client: &Client, member: &ReplicaState) -> Result<(), Failure> {
@@ -136,5 +165,5 @@ async fn remove(client: &Client, member: &ReplicaState) -> Result<(), Failure> {
     let frame = route::call_once(client, Target::Any, &request).await?;
     let response = frame.decode::<RemoveRaftVoterRequest<'_>>()?;
     frame.check(response.error_code, &format!("node {voter_id}"), response.error_message)?;
-    print(format!("node {voter_id} is now an observer\n"))
+    print_line(format!("node {voter_id} is now an observer"))
 }

@@ -110,17 +110,38 @@ fn escape(character: Option<char>) -> Result<u8, String> {
 impl Format {
     /// Appends `record`, of this topic and partition, to `buffer`. What is null is empty.
     pub(super) fn write(&self, place: (&str, i32), record: &Record<'_>, buffer: &mut Vec<u8>) {
+        self.0.iter().for_each(|part| part.write(place, record, buffer));
+    }
+
+    /// Like [`Self::write`], with the control characters of the record escaped. Those of the
+    /// template are the user's own.
+    pub(super) fn write_escaped(
+        &self,
+        place: (&str, i32),
+        record: &Record<'_>,
+        buffer: &mut Vec<u8>,
+    ) {
         for part in &self.0 {
-            match part {
-                Part::Text(text) => buffer.extend_from_slice(text),
-                Part::Key => buffer.extend_from_slice(record.key.unwrap_or_default()),
-                Part::Value => buffer.extend_from_slice(record.value.unwrap_or_default()),
-                Part::Headers => write_headers(record, buffer),
-                Part::Topic => buffer.extend_from_slice(place.0.as_bytes()),
-                Part::Partition => write_number(i64::from(place.1), buffer),
-                Part::Offset => write_number(record.offset.0, buffer),
-                Part::Timestamp => write_number(record.timestamp.0, buffer),
+            let start = buffer.len();
+            part.write(place, record, buffer);
+            if !matches!(part, Part::Text(_)) {
+                crate::cli::escape::tail(buffer, start);
             }
+        }
+    }
+}
+
+impl Part {
+    fn write(&self, place: (&str, i32), record: &Record<'_>, buffer: &mut Vec<u8>) {
+        match self {
+            Part::Text(text) => buffer.extend_from_slice(text),
+            Part::Key => buffer.extend_from_slice(record.key.unwrap_or_default()),
+            Part::Value => buffer.extend_from_slice(record.value.unwrap_or_default()),
+            Part::Headers => write_headers(record, buffer),
+            Part::Topic => buffer.extend_from_slice(place.0.as_bytes()),
+            Part::Partition => write_number(i64::from(place.1), buffer),
+            Part::Offset => write_number(record.offset.0, buffer),
+            Part::Timestamp => write_number(record.timestamp.0, buffer),
         }
     }
 }

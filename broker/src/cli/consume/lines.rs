@@ -1,6 +1,6 @@
 //! Records as text on standard output, and how many of them arrived there.
 
-use std::io;
+use std::io::{self, IsTerminal};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use ringlane_reactor::{File, Reactor};
 use super::decode::Decoded;
 use super::format::{Format, write_json};
 use super::written::Written;
+use crate::cli::escape;
 use crate::cli::failure::Failure;
 
 /// The longest pause between two looks at what the reader of a pipe has taken.
@@ -20,6 +21,8 @@ pub(super) struct Lines {
     reactor: Reactor,
     stdout: File,
     style: Style,
+    /// Only a terminal gets control characters escaped. A pipe or a file gets the exact bytes.
+    is_terminal: bool,
     /// Not written yet.
     buffer: Vec<u8>,
     /// Where each record ends in it.
@@ -35,15 +38,25 @@ impl Lines {
     pub(super) fn open(reactor: &Reactor, style: Style) -> Result<Self, Failure> {
         let stdout = reactor.disk().stdout().map_err(|error| Failure::output(&error))?;
         let (buffer, ends) = (Vec::new(), Vec::new());
-        Ok(Self { reactor: reactor.clone(), stdout, style, buffer, ends })
+        let is_terminal = io::stdout().is_terminal();
+        Ok(Self { reactor: reactor.clone(), stdout, style, is_terminal, buffer, ends })
     }
 
     pub(super) fn add(&mut self, place: (&str, i32), record: &Record<'_>, decoded: &Decoded) {
+        let start = self.buffer.len();
         match &self.style {
+            Style::Template(format) if self.is_terminal => {
+                format.write_escaped(place, &decoded.applied(record), &mut self.buffer)
+            }
             Style::Template(format) => {
                 format.write(place, &decoded.applied(record), &mut self.buffer)
             }
-            Style::Json => write_json(place, record, decoded, &mut self.buffer),
+            Style::Json => {
+                write_json(place, record, decoded, &mut self.buffer);
+                if self.is_terminal {
+                    escape::tail(&mut self.buffer, start);
+                }
+            }
         }
         self.ends.push(self.buffer.len());
     }

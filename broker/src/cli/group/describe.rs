@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::cli::connect::Connect;
 use crate::cli::failure::Failure;
-use crate::cli::output::{Table, list, print, print_json};
+use crate::cli::output::{Table, list, print, print_json, print_line};
 
 /// Show a group: its state, and for each partition its offset, its lag and who reads it.
 #[derive(Args, Clone)]
@@ -46,7 +46,8 @@ pub(super) async fn run(client: Client, args: Describe) -> Result<(), Failure> {
     };
     let kind = group.epoch.map(|epoch| format!(", {} group at epoch {epoch}", group.kind));
     let kind = kind.unwrap_or_default();
-    print(format!("{}, {}, {count}{kind}\n\n{}", group.id, group.state, table.text()))
+    print_line(format!("{}, {}, {count}{kind}", group.id, group.state))?;
+    print(format!("\n{}", table.text()))
 }
 
 fn or_dash(value: Option<impl ToString>) -> String {

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::cli::connect::Connect;
 use crate::cli::failure::Failure;
-use crate::cli::output::{Table, print, print_json};
+use crate::cli::output::{Table, print, print_json, print_line};
 use crate::cli::position::{self, Place};
 
 /// Move a group that has no members: it goes on from another place.
@@ -114,5 +114,6 @@ fn show(
         true => format!("nothing is changed; {group} would go on at COMMITTED"),
         false => format!("moved {group}: it goes on at COMMITTED"),
     };
-    print(format!("{what}\n\n{}", table.text()))
+    print_line(what)?;
+    print(format!("\n{}", table.text()))
 }

@@ -14,7 +14,7 @@ use super::verify::total_bytes;
 use super::{partitions, warn_if_in_use};
 use crate::cli::connect::run_on_shard;
 use crate::cli::failure::Failure;
-use crate::cli::output::print;
+use crate::cli::output::print_line;
 
 /// Say which index files are missing or wrong; with --rebuild, build those anew from the batches.
 #[derive(Args, Clone)]
@@ -56,12 +56,15 @@ impl Tally {
     /// Tells why something is passed over: the others have their turn.
     fn fail(&mut self, error: &StorageError) -> Result<(), Failure> {
         self.failed += 1;
-        print(format!("{}\n", unread_sentence(error)))
+        print_line(unread_sentence(error))
     }
 }
 
 impl Index {
     pub(crate) fn run(self) -> Result<(), Failure> {
+        if self.rebuild {
+            crate::cli::owner::keep(&self.dir)?;
+        }
         run_on_shard(move |reactor| self.clone().index(reactor))
     }
 
@@ -95,7 +98,7 @@ impl Index {
         match (self.rebuild, wrong) {
             (true, _) => Ok(()),
             (false, 0) => {
-                print(format!("the indexes of {segments} segments agree with the batches\n"))
+                print_line(format!("the indexes of {segments} segments agree with the batches"))
             }
             (false, _) => Err(Failure::Failed(format!(
                 "the indexes of {wrong} of {segments} segments are wrong: stop the broker and give --rebuild"
@@ -137,11 +140,11 @@ impl Index {
         tally.segments += 1;
         tally.wrong += u64::from(!state.faults.is_empty());
         for fault in &state.faults {
-            print(format!("{fault}\n"))?;
+            print_line(fault.to_string())?;
         }
         if state.damaged_bytes > 0 {
-            print(format!(
-                "{}: {} bytes are damaged and have no entries; see `ringlane log verify`\n",
+            print_line(format!(
+                "{}: {} bytes are damaged and have no entries; see `ringlane log verify`",
                 path.display(),
                 state.damaged_bytes
             ))?;
@@ -150,8 +153,8 @@ impl Index {
             return Ok(());
         }
         match rebuild_index(&reactor.disk(), path, self.interval_bytes, &|_| ()).await {
-            Ok([(_, offsets), (_, times)]) => print(format!(
-                "{}: rebuilt with {offsets} offset and {times} time entries\n",
+            Ok([(_, offsets), (_, times)]) => print_line(format!(
+                "{}: rebuilt with {offsets} offset and {times} time entries",
                 path.with_extension("index").display()
             )),
             Err(error) => tally.fail(&error),

@@ -1,13 +1,13 @@
 //! How far a command has come, on standard error, once it takes long.
 
 use std::cell::Cell;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::{Queue, Reactor, Task};
 
-use crate::cli::output::tell;
+use crate::cli::output::{overwrite_line, tell};
 
 /// Nothing is told before.
 const QUIET: Duration = Duration::from_secs(2);
@@ -34,8 +34,7 @@ impl Progress {
                 let text = text(read.get(), total_bytes);
                 if is_terminal {
                     tells.set(true);
-                    let mut stderr = io::stderr();
-                    let _ = write!(stderr, "\r{text}").and_then(|()| stderr.flush());
+                    overwrite_line(&text);
                 } else {
                     tell(text);
                 }
@@ -54,7 +53,7 @@ impl Progress {
 impl Drop for Progress {
     fn drop(&mut self) {
         if self.told.get() {
-            let _ = writeln!(io::stderr());
+            overwrite_line("");
         }
     }
 }

@@ -13,7 +13,7 @@ use super::told::{Told, foretell, image};
 use super::{tell_unserved, warn_if_in_use};
 use crate::cli::connect::run_on_shard;
 use crate::cli::failure::Failure;
-use crate::cli::output::{Table, print, print_json};
+use crate::cli::output::{Table, print, print_json, print_line};
 
 /// Say what a start would do with the logs of a data directory: what is synced, where each would end.
 ///
@@ -86,15 +86,15 @@ fn print_table(told: &[Told]) -> Result<(), Failure> {
         let name = name(&told.log);
         let reach = told.log.reach.as_ref();
         if let Some((was, first)) = reach.and_then(|reach| Some((reach.start_lost?, reach.first))) {
-            print(format!(
-                "{name}: the log started at {was}, and would start at {first}: its first segments are gone, and nothing here deleted them\n"
+            print_line(format!(
+                "{name}: the log started at {was}, and would start at {first}: its first segments are gone, and nothing here deleted them"
             ))?;
         }
         if let Some(problem) = &told.log.problem {
-            print(format!("{name}: {problem}\n"))?;
+            print_line(format!("{name}: {problem}"))?;
         }
         if let Some(sentence) = told.stray_sentence() {
-            print(format!("{name}: {sentence}\n"))?;
+            print_line(format!("{name}: {sentence}"))?;
         }
     }
     Ok(())

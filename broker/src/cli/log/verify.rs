@@ -14,7 +14,7 @@ use super::told::{Told, foretell, image};
 use super::{partitions, resolved, tell_unserved, warn_if_in_use};
 use crate::cli::connect::run_on_shard;
 use crate::cli::failure::Failure;
-use crate::cli::output::{Table, print, tell};
+use crate::cli::output::{Table, print, print_line, tell};
 
 /// Check the logs of a data directory, or of one partition: batches, segments, indexes, snapshots, epochs.
 ///
@@ -136,7 +136,7 @@ impl Output {
     ) -> Result<(), Failure> {
         self.count += report.problem_count;
         if self.json {
-            return print(format!("{}\n", log_json(partition, report, told)));
+            return print_line(log_json(partition, report, told).to_string());
         }
         self.table.row(row(partition, report));
         self.sentences.extend(report.problems.iter().map(sentence));
@@ -153,7 +153,7 @@ impl Output {
     fn end(self, dir: &Path) -> Result<(), Failure> {
         if !self.json {
             print(self.table.text())?;
-            self.sentences.iter().try_for_each(|sentence| print(format!("{sentence}\n")))?;
+            self.sentences.iter().try_for_each(print_line)?;
         }
         match self.count {
             0 => Ok(()),

@@ -6,9 +6,13 @@ use std::sync::Arc;
 use ringlane::loggers::LogFilter;
 use ringlane_reactor::{LogEnd, LogOutput};
 use tracing::{Event, Subscriber};
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, fmt, reload};
+
+use crate::cli::escape::OneLine;
 
 /// `raft_inner` logs an error for each call that a shutdown interrupts. Its callers get that error.
 const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft::raft_inner=off,glommio=warn";
@@ -19,6 +23,19 @@ struct RateLimit(LogOutput);
 impl<S: Subscriber> Layer<S> for RateLimit {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         self.0.admits(event)
+    }
+}
+
+/// Escapes the control characters in messages and fields, where clients' names appear.
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(
+        &self,
+        writer: Writer<'writer>,
+        fields: R,
+    ) -> std::fmt::Result {
+        DefaultFields::new().format_fields(Writer::new(&mut OneLine(writer)), fields)
     }
 }
 
@@ -56,7 +73,7 @@ pub(super) fn log_to_stderr() -> Result<(LogEnd, LogFilter), String> {
     let lines = if is_json()? {
         lines.json().flatten_event(true).with_span_list(false).boxed()
     } else {
-        lines.with_ansi(io::stderr().is_terminal()).boxed()
+        lines.with_ansi(io::stderr().is_terminal()).fmt_fields(EscapedFields).boxed()
     };
     let (filter, writing) = reload::Layer::new(filter);
     let reading = writing.clone();

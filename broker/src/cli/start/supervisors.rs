@@ -11,13 +11,13 @@ use crate::cli::output;
 /// Testcontainers waits for one of these phrases of Kafka's log. They are printed, not logged, so
 /// that no log level hides them.
 const KAFKA_READY: &str =
-    "for tools that wait for Kafka: Transitioning from RECOVERY to RUNNING, Kafka Server started\n";
+    "for tools that wait for Kafka: Transitioning from RECOVERY to RUNNING, Kafka Server started";
 
-pub(super) fn report_ready(address: SocketAddr) {
+pub(super) fn report_ready(address: SocketAddr, node_id: i32) {
     notify(&format!("READY=1\nSTATUS=ready on {address}"));
     if sources::environment().is_ok_and(|environment| environment.is_enabled()) {
         // A broken standard output was already reported with the ready line.
-        let _ = output::print(KAFKA_READY);
+        let _ = output::print_line(format!("{KAFKA_READY}, [KafkaServer id={node_id}] started"));
     }
 }
 

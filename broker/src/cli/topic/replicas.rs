@@ -14,7 +14,7 @@ use ringlane_wire::messages::alter_partition_reassignments::{
 use super::placement::{Candidate, Placement};
 use crate::cli::connect::Connect;
 use crate::cli::failure::Failure;
-use crate::cli::output::{list, print};
+use crate::cli::output::{list, print_line};
 use crate::cli::selection;
 
 const PROGRESS: &str = "`ringlane cluster moves` shows the progress";
@@ -49,9 +49,9 @@ pub(super) async fn reassign(client: Client, args: Reassign) -> Result<(), Failu
     submit(&client, &args.topic, moves.collect()).await?;
     let which = format!("partitions {} of {}", list(&indexes), args.topic);
     if args.cancel {
-        return print(format!("cancelled the move of {which}\n"));
+        return print_line(format!("cancelled the move of {which}"));
     }
-    print(format!("moving {which} to brokers {}; {PROGRESS}\n", list(&args.replicas)))
+    print_line(format!("moving {which} to brokers {}; {PROGRESS}", list(&args.replicas)))
 }
 
 /// Starts the reassignments that give every partition of `topics` this many replicas.
@@ -73,11 +73,11 @@ pub(super) async fn set_factor(
     }
     for (topic, moves) in plan {
         if moves.is_empty() {
-            print(format!("{topic} already has replication factor {factor}\n"))?;
+            print_line(format!("{topic} already has replication factor {factor}"))?;
             continue;
         }
         submit(client, topic, moves).await?;
-        print(format!("changing {topic} to replication factor {factor}; {PROGRESS}\n"))?;
+        print_line(format!("changing {topic} to replication factor {factor}; {PROGRESS}"))?;
     }
     Ok(())
 }

@@ -1,13 +1,13 @@
 //! `ringlane tune apply` and `revert`: what would be changed is shown, somebody agrees, and each change is told.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 
 use clap::Args;
 use ringlane_tuning::{Applied, Outcome, Planned, Report, SAVED_FILE, apply, plan, revert};
 
 use super::scope::{HostRoot, Scope};
 use crate::cli::failure::Failure;
-use crate::cli::output::{print, tell as say};
+use crate::cli::output::{print, prompt, tell as say};
 
 /// Change what `check` found, after asking, and after saving what is there. Until the next boot: run it from the unit.
 #[derive(Args)]
@@ -105,7 +105,7 @@ fn line(planned: &Planned) -> String {
 
 fn agreed(to: &str) -> Result<bool, Failure> {
     // A standard error that is closed shows no question: the answer is awaited all the same.
-    let _ = write!(io::stderr(), "{to}? [y/N] ").and_then(|()| io::stderr().flush());
+    prompt(&format!("{to}? [y/N] "));
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer);
     let read = read.map_err(|error| Failure::Failed(format!("cannot read the answer: {error}")))?;

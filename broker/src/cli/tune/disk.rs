@@ -1,6 +1,6 @@
 //! `ringlane tune disk`: measures the disk of a data directory and leaves what was found there for the broker.
 
-use std::io::{self, IsTerminal, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use ringlane_tuning::disk::{
 use ringlane_tuning::{Machine, Root};
 
 use crate::cli::failure::Failure;
-use crate::cli::output::{print, print_json};
+use crate::cli::output::{overwrite_line, print, print_json};
+use crate::cli::owner;
 
 /// Measure the disk of a data directory: durable writes by size and depth, bandwidth, buffered writes; and choose the
 /// sizes of the journals and the segment writer, direct or cached.
@@ -45,6 +46,7 @@ const WRITERS_PART: f64 = 0.25;
 
 impl Disk {
     pub(super) fn run(self) -> Result<(), Failure> {
+        owner::keep(&self.dir)?;
         let shards = self.shards.unwrap_or(allowed_cpus().len() as u16);
         let main = move |reactor: Reactor| {
             let dir = self.dir.clone();
@@ -88,9 +90,7 @@ async fn measure_and_write(
         )));
     }
     let measured = measure_all(reactor, dir, Bounds { time, file_bytes }).await;
-    if io::stderr().is_terminal() {
-        eprint!("\r\x1b[K");
-    }
+    overwrite_line("");
     let (measured, writers) = measured.map_err(failed("write to"))?;
     let profile = profile(dir, measured, shards, free);
     let text = profile.toml() + &writers.toml();
@@ -144,10 +144,9 @@ fn progress() -> impl FnMut(Progress) {
     let mut told = None;
     move |progress: Progress| {
         let now = (progress.what, (progress.part * 100.0) as u32);
-        if io::stderr().is_terminal() && told != Some(now) {
+        if told != Some(now) {
             told = Some(now);
-            eprint!("\r\x1b[K{:3} % {}", now.1, now.0);
-            let _ = io::stderr().flush();
+            overwrite_line(&format!("{:3} % {}", now.1, now.0));
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ringlane_client::balance::{Blocked, BrokerPlan, BrokerStatus, Load, Move, Plan, Status};
 
+use crate::cli::escape;
 use crate::cli::output::{Table, list};
 
 /// Returns a table and an empty line, or nothing without rows.
@@ -28,7 +29,7 @@ fn remarks(blocked: &[Blocked], notes: &[String]) -> String {
     let table = section(&["BLOCKED", "BROKER", "REASON"], blocked, |it| {
         vec![format!("{}-{}", it.topic, it.partition), it.broker.to_string(), it.reason.clone()]
     });
-    notes.iter().fold(table, |text, note| format!("{text}note: {note}\n"))
+    notes.iter().fold(table, |text, note| format!("{text}note: {}\n", escape::line(note)))
 }
 
 pub(super) fn plan(plan: &Plan, throttle: Option<u64>) -> String {

@@ -1,17 +1,18 @@
 //! Follows a change of the balancer to its end.
 
 use std::collections::BTreeSet;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use ringlane_client::balance::{self, BrokerState, Change, Reason, Status};
-use ringlane_client::{Client, cluster};
+use ringlane_client::Client;
+use ringlane_client::balance::{self, BrokerState, BrokerStatus, Change, Move, Reason, Status};
 use ringlane_reactor::Instant;
 use serde_json::json;
 
 use super::text;
+use crate::cli::cluster::quorum;
 use crate::cli::failure::Failure;
-use crate::cli::output::{START_OF_LINE, print, print_json, tell};
+use crate::cli::output::{overwrite_line, print, print_json, tell};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time between progress lines that go to a file.
@@ -86,9 +87,13 @@ fn judge(status: &Status, change: Option<Change>) -> Verdict {
 }
 
 fn judge_decommission(status: &Status, id: i32) -> Verdict {
+    // A move of the balancer may free the disk space that a blocked replica needs.
+    let matters =
+        |it: &&Move| it.reason != Reason::Manual || it.from.contains(&id) || it.to.contains(&id);
+    let moves: Vec<_> = status.moves.iter().filter(matters).collect();
     let is_blocked = status.blocked.iter().any(|blocked| blocked.broker == id)
-        && status.queued_moves == 0
-        && status.moves.iter().all(|moving| moving.stuck.is_some());
+        && (status.queued_moves == 0 || moves.iter().any(|it| it.reason != Reason::Manual))
+        && moves.iter().all(|moving| moving.stuck.is_some());
     match status.brokers.iter().find(|broker| broker.id == id).map(|broker| broker.state) {
         Some(BrokerState::Decommissioning) if is_blocked => Verdict::Blocked(format!(
             "broker {id} keeps the listed replicas; the cluster moves them as soon as it can"
@@ -105,9 +110,17 @@ fn judge_maintenance(status: &Status, id: i32) -> Verdict {
     let found =
         status.brokers.iter().find(|it| it.id == id && it.state == BrokerState::Maintenance);
     let Some(broker) = found else { return Verdict::Failed("the maintenance was ended".into()) };
+    // A broker that has just died is in the ISRs until it is fenced.
+    let is_silent =
+        |it: &&BrokerStatus| it.id != id && it.live && it.replicas > 0 && it.size_bytes.is_none();
     if status.blocked.iter().any(|blocked| blocked.broker == id) {
         Verdict::Blocked(format!(
             "broker {id} is in maintenance, but the listed partitions need it; --end undoes this"
+        ))
+    } else if let Some(silent) = status.brokers.iter().find(is_silent) {
+        Verdict::Blocked(format!(
+            "broker {id} is in maintenance, but broker {} does not respond; --end undoes this",
+            silent.id
         ))
     } else if broker.leaders > 0 {
         Verdict::Going
@@ -137,27 +150,27 @@ async fn conclude(client: &Client, status: &Status, change: Change) -> Result<St
     let (Change::Decommission(id) | Change::StartMaintenance(id)) = change else {
         return Ok(String::new());
     };
-    let broker = |id: i32| status.brokers.iter().find(|broker| broker.id == id);
-    let voters = cluster::quorum(client).await?.voters;
-    let votes = voters.iter().any(|voter| voter.id == id);
+    let voters = quorum::voters(client).await?;
+    let majority = quorum::check_majority(&voters, &status.brokers, id);
     if change == Change::StartMaintenance(id) {
-        let stays =
-            |id| broker(id).is_none_or(|it| it.live && it.state != BrokerState::Maintenance);
-        if votes && voters.iter().filter(|voter| stays(voter.id)).count() * 2 <= voters.len() {
-            let why = "without its vote the controllers have no majority";
-            return Err(format!("broker {id} is in maintenance, but {why}").into());
-        }
+        majority.map_err(|why| format!("broker {id} is in maintenance, but {why}"))?;
         return Ok(String::new());
     }
-    let mut rest = String::new();
-    if broker(id).is_some_and(|broker| broker.live) {
-        rest.push_str("; stop it, and run this command again to unregister it");
-    } else if broker(id).is_some() {
-        balance::unregister(client, id).await?;
-        rest.push_str(", and is unregistered");
-    }
-    if votes {
-        rest.push_str("\nit is still a controller voter: see `ringlane cluster voters --help`");
+    let mut rest = match status.brokers.iter().find(|broker| broker.id == id) {
+        Some(broker) if broker.live => {
+            majority
+                .map_err(|why| format!("broker {id} has no replicas, but do not stop it: {why}"))?;
+            "; stop it, and run this command again to unregister it".to_owned()
+        }
+        Some(_) => {
+            balance::unregister(client, id).await?;
+            ", and is unregistered".to_owned()
+        }
+        None => String::new(),
+    };
+    if voters.iter().any(|voter| voter.id == id) {
+        rest +=
+            &format!("\nit is still a controller voter: run `ringlane cluster voters remove {id}`");
     }
     Ok(rest)
 }
@@ -182,11 +195,5 @@ impl Progress {
             self.next_line = None;
             tell(text::progress(status));
         }
-    }
-}
-
-fn overwrite_line(line: &str) {
-    if io::stderr().is_terminal() {
-        let _ = write!(io::stderr(), "{START_OF_LINE}{line}");
     }
 }

@@ -61,7 +61,7 @@ external:
   allowAnonymous: false
 
 upgrade:
-  # Refuse `helm upgrade` unless all brokers are live and all replicas in sync.
+  # Refuse `helm upgrade` unless all brokers and voters are live and all replicas in sync.
   check: true
   # How long a ready pod delays its shutdown while that is not so.
   waitSeconds: 120

@@ -112,8 +112,14 @@ def unhealthy(release):
     waiting = subprocess.Popen(last.command(last.pre_stop()), stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
     assert "not healthy" in job.run(*hook, fails=True)
     assert waiting.stderr.readline() and waiting.poll() is None
+    # A pod that fails its probes stays too, because the quorum needs its vote.
+    failing = write(last.root / "tmp/bin/curl", '#!/bin/sh\ncase "$*" in */live) ;; *) exit 22 ;; esac\n')
+    failing.chmod(0o755)
+    voter = last.command(["env", "PATH=/tmp/bin:/usr/bin", *last.pre_stop()])
+    voting = subprocess.Popen(voter, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    assert "no majority" in voting.stderr.readline() and voting.poll() is None
     first.start(*first.container["command"])
-    assert waiting.wait(90) == 0
+    assert waiting.wait(90) == 0 and voting.wait(90) == 0
     until(lambda: job.run(*hook))
 
 

@@ -1,11 +1,26 @@
 #!/bin/bash
-# pre-stop.sh SECONDS: delays a broker's shutdown while another is down or out of sync. A
-# StatefulSet's rolling update ignores the disruption budget, and pods that it has yet to update.
+# pre-stop.sh SECONDS: delays a broker's shutdown while another broker or a voter is down or out of
+# sync. A StatefulSet's rolling update ignores the disruption budget, and pods that it has yet to
+# update.
+id=${POD_NAME##*-}
+
+probe() { curl --fail --silent --max-time 5 "http://127.0.0.1:9404/$1"; }
+
+# Succeeds if the quorum works, and would not without this pod.
+is_vote_needed() {
+  ((VOTER_COUNT > 1 && id < VOTER_COUNT)) && probe live || return 1
+  ringlane cluster status --timeout 5 >/dev/null || return 1
+  ringlane cluster voters check "$id" --timeout 5
+  # An older image lacks that command, and exits with 2.
+  (($? == 1))
+}
+
 while ((SECONDS < $1)); do
-  # A broker that is not ready or has lost its quorum protects nothing by staying.
-  for probe in ready health; do
-    curl --fail --silent --max-time 5 "http://127.0.0.1:9404/$probe" || exit 0
-  done
-  ringlane cluster status --check --timeout 5 && exit 0
+  if probe ready && probe health; then
+    ringlane cluster status --check --timeout 5 && exit 0
+  else
+    # A broker that is not ready or not healthy protects no partition by staying, but it may vote.
+    is_vote_needed || exit 0
+  fi
   sleep 2
 done

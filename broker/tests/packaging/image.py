@@ -124,7 +124,8 @@ def mounted_file():
     host.mounts["/mnt/shared/config"] = write(WORK / "mounted/server.properties", settings).parent
     start_all([host])
     topics = functools.partial(host.run, "/opt/kafka/bin/kafka-topics.sh", "--bootstrap-server=kafka:7000")
-    assert "5 partitions" in topics("--create", "--if-not-exists", "--topic", "t", "--config", "retention.ms=9")
+    topics("--create", "--if-not-exists", "--topic", "t", "--config", "retention.ms=9")
+    assert "PartitionCount: 5" in topics("--describe")
     assert topics("--list") == "t\n"
     assert "not supported" in topics("--list", "--zookeeper", fails=True)
     host.run("kafka-broker-api-versions.sh", "--bootstrap-server", "kafka:7000")

@@ -8,8 +8,9 @@ import chart
 import image
 import packages
 import sandbox
+import tools
 
-PARTS = {"packages": packages.checks, "image": image.checks, "chart": chart.checks}
+PARTS = {"packages": packages.checks, "image": image.checks, "tools": tools.checks, "chart": chart.checks}
 
 sandbox.set_up()
 for part in sys.argv[1:]:

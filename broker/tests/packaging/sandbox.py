@@ -114,6 +114,8 @@ class Host:
         if not root:
             self.user = built_image()[1]["User"]
             self.variables = dict(pair.split("=", 1) for pair in built_image()[1]["Env"])
+            # Containers edit these in place, so hard links would share the edits.
+            run("cp", "-aT", "--remove-destination", built_image()[0] / "etc/kafka", self.root / "etc/kafka")
         run("cp", "-a", "--remove-destination", "/dev/null", "/dev/urandom", self.root / "dev")
         self.connect()
 
@@ -124,6 +126,9 @@ class Host:
         inside = f"link set lo up\nlink set eth0 up\naddr add {self.address}/24 dev eth0\n"
         run("ip", "-n", name, "-batch", "-", stdin=inside)
         write(self.root / "etc/resolv.conf", "")
+        for number, stream in enumerate(["stdin", "stdout", "stderr"]):
+            run("ln", "-sfn", f"/proc/self/fd/{number}", self.root / "dev" / stream)
+        run("ln", "-sfn", "/proc/self/fd", self.root / "dev/fd")
         HOSTS.append(self)
         names = "".join(f"{host.address} {host.alias} {host.name}\n" for host in HOSTS)
         for host in HOSTS:

@@ -89,6 +89,7 @@ fn text(status: &remote::Status) -> String {
     }
     let none = "No topic has remote.storage.enable=true.\n";
     let topics = if status.topics.is_empty() { none.to_owned() } else { topics.text() };
-    let problems = status.problems().into_iter().map(|problem| problem + "\n");
+    let problems =
+        status.problems().into_iter().map(|problem| super::escape::line(&problem) + "\n");
     [brokers.text(), topics].into_iter().chain(problems).collect::<Vec<_>>().join("\n")
 }

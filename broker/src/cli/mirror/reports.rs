@@ -5,6 +5,7 @@ use ringlane_client::mirror::{
     Audit, Checked, MirrorState, MirrorStatus, PromotedPartition, Promotion, Tally, Window,
 };
 
+use crate::cli::escape;
 use crate::cli::output::Table;
 
 fn word(variant: impl std::fmt::Debug) -> String {
@@ -44,6 +45,7 @@ pub(super) fn status(mirror: &MirrorStatus, by_partition: bool) -> String {
     let contact = mirror.last_contact_ms.filter(|_| mirror.lag.is_none() && lines.len() > 1);
     lines.extend(contact.map(|ms| format!("last contact with the source: {}", time(ms))));
     lines.extend((mirror.state == MirrorState::Deleted).then(|| remains(name)));
+    lines.iter_mut().for_each(|line| *line = escape::line(line));
     lines.push(if by_partition { partitions(mirror) } else { topics(mirror) }.text());
     lines.join("\n")
 }
@@ -80,7 +82,8 @@ pub(super) fn checked(checked: &Checked) -> String {
         topics.len()
     );
     for finding in &checked.findings {
-        text += &format!("{}: {}: {}\n", word(finding.severity), finding.subject, finding.message);
+        let line = format!("{}: {}: {}", word(finding.severity), finding.subject, finding.message);
+        text += &(escape::line(&line) + "\n");
     }
     if checked.findings.is_empty() { text + "everything can be mirrored\n" } else { text }
 }
@@ -99,7 +102,8 @@ pub(super) fn promotion(promotion: &Promotion, is_forced: bool) -> String {
     } else if is_forced {
         text += &missing(&promotion.partitions).text();
     }
-    promotion.warnings.iter().fold(text, |text, warning| format!("{text}warning: {warning}\n"))
+    let warnings = promotion.warnings.iter().map(|warning| escape::line(warning));
+    warnings.fold(text, |text, warning| format!("{text}warning: {warning}\n"))
 }
 
 fn missing(partitions: &[PromotedPartition]) -> Table {

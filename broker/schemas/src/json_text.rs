@@ -12,9 +12,18 @@ use serde_json::{Number, Value};
 use crate::error::{Result, invalid};
 use crate::limits::MAX_DEPTH;
 
-pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T> {
+fn parse<T: DeserializeOwned>(text: &str) -> Result<T> {
     check_depth(text)?;
     serde_json::from_str(text).map_err(|error| invalid!("invalid JSON: {error}"))
+}
+
+/// Parses a schema, which may start with a byte order mark.
+pub(crate) fn parse_document<T: DeserializeOwned>(text: &str) -> Result<T> {
+    parse(without_mark(text))
+}
+
+pub(crate) fn without_mark(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}')
 }
 
 /// Removes the whitespace between tokens. Numbers keep every digit.

@@ -10,6 +10,7 @@
 mod avro;
 mod comparison;
 mod datum;
+pub mod encoding;
 mod error;
 pub mod framing;
 mod json;
@@ -20,9 +21,11 @@ mod reference;
 mod schema;
 mod varint;
 
+pub use avro::LogicalTypes;
 pub use comparison::{Incompatibility, Policy};
 pub use error::SchemaError;
 pub use limits::{MAX_PAYLOAD_BYTES, MAX_REFERENCES, MAX_SCHEMA_BYTES};
+pub use protobuf::Numbering;
 pub use reference::Reference;
 pub use schema::{Schema, SchemaType, check_compatibility, check_compatibility_with};
 

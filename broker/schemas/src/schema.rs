@@ -4,12 +4,12 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::str::FromStr;
 
-use crate::avro::Avro;
+use crate::avro::{Avro, LogicalTypes};
 use crate::comparison::{Incompatibility, Policy};
 use crate::error::{Result, SchemaError, invalid};
 use crate::json::JsonSchema;
 use crate::limits::{self, MAX_REFERENCES, MAX_SCHEMA_BYTES, MAX_TOTAL_BYTES};
-use crate::protobuf::Protobuf;
+use crate::protobuf::{Numbering, Protobuf};
 use crate::reference::Reference;
 
 /// A schema language. `Display` and `FromStr` use `AVRO`, `PROTOBUF` and `JSON`.
@@ -87,7 +87,9 @@ impl Schema {
         let (text, normalized, compiled) = match schema_type {
             SchemaType::Avro => {
                 let avro = Avro::parse(text, references)?;
-                (avro.text(), avro.normalized(), Compiled::Avro(avro))
+                let text = avro.text();
+                crate::json_text::check_depth(&text)?;
+                (text, avro.normalized(), Compiled::Avro(avro))
             }
             SchemaType::Protobuf => {
                 let (protobuf, texts) = Protobuf::parse(text, references)?;
@@ -95,7 +97,7 @@ impl Schema {
             }
             SchemaType::Json => {
                 let json = Box::new(JsonSchema::parse(text, references)?);
-                let text = crate::json_text::compact(text)?;
+                let text = crate::json_text::compact(crate::json_text::without_mark(text))?;
                 // Rounding would make two schemas the same.
                 let is_exact = crate::json_text::has_exact_numbers(&text);
                 let normalized = if is_exact { json.normalized() } else { text.clone() };
@@ -124,6 +126,15 @@ impl Schema {
     /// so a lookup that misses by `text` may compare these.
     pub fn normalized(&self) -> &str {
         &self.normalized
+    }
+
+    /// How the text that was parsed numbers its messages. A lookup by [`Self::normalized`] has to
+    /// compare these too.
+    pub fn numbering(&self) -> Numbering {
+        match &self.compiled {
+            Compiled::Protobuf(protobuf) => protobuf.numbering(),
+            _ => Numbering::default(),
+        }
     }
 
     /// The text for `format=serialized`: Protobuf's base64 descriptor, otherwise `text`.
@@ -156,7 +167,8 @@ impl Schema {
         })
     }
 
-    /// Decodes the payload that follows the schema id to one line of JSON.
+    /// Decodes the payload that follows the schema id to one line of JSON. Logical types appear as
+    /// their underlying type, and whatever can be read is returned.
     pub fn decode(&self, payload: &[u8]) -> Result<String> {
         self.decode_within(payload, limits::MAX_PAYLOAD_BYTES)
     }
@@ -164,11 +176,30 @@ impl Schema {
     /// Like [`Self::decode`], but fails once the JSON exceeds `max_bytes`. This also bounds the
     /// time, which a small payload with many empty values could otherwise prolong.
     pub fn decode_within(&self, payload: &[u8], max_bytes: usize) -> Result<String> {
+        self.convert(payload, max_bytes, None)
+    }
+
+    /// Like [`Self::decode`], but fails if the schema forbids the value, and applies `logical`.
+    pub fn decode_checked(&self, payload: &[u8], logical: LogicalTypes) -> Result<String> {
+        let json = self.convert(payload, limits::MAX_PAYLOAD_BYTES, Some(logical))?;
+        if let Compiled::Json(schema) = &self.compiled {
+            contained(|| schema.check(&json))?;
+        }
+        Ok(json)
+    }
+
+    fn convert(
+        &self,
+        payload: &[u8],
+        max_bytes: usize,
+        checked: Option<LogicalTypes>,
+    ) -> Result<String> {
         limits::check_payload_size(payload.len())?;
         let mut out = limits::Output::new(max_bytes);
+        let logical = checked.unwrap_or(LogicalTypes::None);
         contained(|| match &self.compiled {
-            Compiled::Avro(avro) => avro.decode(payload, &mut out),
-            Compiled::Protobuf(protobuf) => protobuf.decode(payload, &mut out),
+            Compiled::Avro(avro) => avro.decode(payload, logical, &mut out),
+            Compiled::Protobuf(protobuf) => protobuf.decode(payload, checked.is_some(), &mut out),
             Compiled::Json(_) => JsonSchema::decode(payload, &mut out),
         })?;
         out.finish()

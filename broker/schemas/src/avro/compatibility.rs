@@ -1,6 +1,6 @@
 //! Avro's rules of schema resolution, as a check. Logical types play no part, as in Java.
 
-use super::default::is_usable;
+use super::default::try_default;
 use super::model::{Enum, Field, Model, Node, NodeId, Record, Type, split_name};
 use crate::comparison::{Compare, Comparison, Incompatibility};
 
@@ -114,7 +114,7 @@ impl Check<'_> {
     /// The writer lacks `field`.
     fn default(&mut self, field: &Field) {
         let fault = match &field.default {
-            Some(_) if is_usable(self.reader, field, self.comparison.budget()) => return,
+            Some(_) if try_default(self.reader, field, self.comparison.budget()) => return,
             Some(value) => format!("the default {value}, which is not of its type"),
             None => "no default value".into(),
         };

@@ -3,17 +3,22 @@
 //! Every value writes at least one byte, so the limit of the output also ends a block that claims
 //! billions of empty items.
 
+use super::logical::{Logical, LogicalTypes, Underlying};
 use super::model::{Model, NodeId, Record, Type};
 use crate::error::{Result, invalid};
 use crate::limits::{Output, deeper};
 use crate::varint::{read_zigzag, take};
 
-pub(super) fn decode(model: &Model, payload: &[u8], out: &mut Output) -> Result<()> {
-    // Confluent's serializers write a schema of plain bytes without a length.
-    if matches!(model.nodes[model.root].ty, Type::Bytes) {
-        return out.serialize(&latin1(payload));
-    }
-    let mut decoder = Decoder { model, input: payload, out };
+/// The logical type of each node, and which of them to apply.
+type Annotations<'a> = (&'a [Option<Logical>], LogicalTypes);
+
+pub(super) fn decode(
+    model: &Model,
+    logical: Annotations<'_>,
+    payload: &[u8],
+    out: &mut Output,
+) -> Result<()> {
+    let mut decoder = Decoder { model, logical, input: payload, out };
     decoder.value(model.root, 0)?;
     match decoder.input.len() {
         0 => Ok(()),
@@ -23,6 +28,7 @@ pub(super) fn decode(model: &Model, payload: &[u8], out: &mut Output) -> Result<
 
 struct Decoder<'a> {
     model: &'a Model,
+    logical: Annotations<'a>,
     input: &'a [u8],
     out: &'a mut Output,
 }
@@ -34,7 +40,40 @@ impl<'a> Decoder<'a> {
             Type::Map(values) => self.blocks(*values, true, deeper(depth)?),
             Type::Record(record) => self.record(record, deeper(depth)?),
             Type::Union(branches) => self.union(branches, depth),
+            Type::Int | Type::Long | Type::Bytes | Type::String | Type::Fixed(_) => {
+                self.annotatable(id)
+            }
             scalar => self.scalar(scalar),
+        }
+    }
+
+    /// Reads a type that may have a logical type.
+    fn annotatable(&mut self, id: NodeId) -> Result<()> {
+        let (ty, (types, shown)) = (&self.model.nodes[id].ty, self.logical);
+        let value = match ty {
+            Type::Int | Type::Long => Underlying::Number(read_zigzag(&mut self.input)?),
+            Type::Fixed(size) => Underlying::Bytes(take(&mut self.input, (*size).into())?),
+            // Confluent's serializers write a schema of plain bytes without a length.
+            Type::Bytes if id == self.model.root => {
+                Underlying::Bytes(std::mem::take(&mut self.input))
+            }
+            _ => Underlying::Bytes(self.sized()?),
+        };
+        if let (Type::Int, Underlying::Number(number)) = (ty, &value)
+            && i32::try_from(*number).is_err()
+        {
+            return Err(invalid!("the payload has {number} for an int"));
+        }
+        if let Some(logical) = types[id].filter(|_| shown != LogicalTypes::None)
+            && let Some(json) = logical.json(&value)?
+            && (shown == LogicalTypes::All || matches!(logical, Logical::Decimal(_)))
+        {
+            return self.out.push(json);
+        }
+        match (value, ty) {
+            (Underlying::Number(number), _) => self.out.serialize(&number),
+            (Underlying::Bytes(bytes), Type::String) => self.string(bytes),
+            (Underlying::Bytes(bytes), _) => self.out.serialize(&latin1(bytes)),
         }
     }
 
@@ -44,7 +83,6 @@ impl<'a> Decoder<'a> {
                 [byte @ (0 | 1)] => self.out.serialize(&(byte == 1)),
                 [byte] => Err(invalid!("the payload has {byte} for a boolean")),
             },
-            Type::Int | Type::Long => self.out.serialize(&read_zigzag(&mut self.input)?),
             Type::Float => {
                 let number = f32::from_le_bytes(self.array()?);
                 if number.is_finite() {
@@ -57,11 +95,6 @@ impl<'a> Decoder<'a> {
                 let number = f64::from_le_bytes(self.array()?);
                 if number.is_finite() { self.out.serialize(&number) } else { self.word(number) }
             }
-            Type::Bytes => self.sized().and_then(|bytes| self.out.serialize(&latin1(bytes))),
-            Type::Fixed(size) => {
-                self.out.serialize(&latin1(take(&mut self.input, (*size).into())?))
-            }
-            Type::String => self.string(),
             Type::Enum(enumeration) => {
                 let symbol = self.choice(&enumeration.symbols, "an enum")?;
                 self.out.serialize(symbol)
@@ -87,8 +120,8 @@ impl<'a> Decoder<'a> {
         take(&mut self.input, length.cast_unsigned())
     }
 
-    fn string(&mut self) -> Result<()> {
-        let text = str::from_utf8(self.sized()?);
+    fn string(&mut self, bytes: &[u8]) -> Result<()> {
+        let text = str::from_utf8(bytes);
         self.out
             .serialize(text.map_err(|_| invalid!("the payload has a string that is not UTF-8"))?)
     }
@@ -142,7 +175,7 @@ impl<'a> Decoder<'a> {
             for _ in 0..count.unsigned_abs() {
                 self.out.push(std::mem::replace(&mut separator, ","))?;
                 if is_map {
-                    self.string()?;
+                    self.sized().and_then(|key| self.string(key))?;
                     self.out.push(":")?;
                 }
                 self.value(items, depth)?;

@@ -5,7 +5,8 @@ use super::model::{Field, Model, NodeId, Type};
 use crate::json_text::Ordered;
 use crate::limits::{Budget, MAX_DEPTH};
 
-pub(super) fn is_usable(model: &Model, field: &Field, budget: &mut Budget) -> bool {
+/// Whether the default of `field` fits its type. The work is charged to `budget`.
+pub(super) fn try_default(model: &Model, field: &Field, budget: &mut Budget) -> bool {
     Defaults { model, budget }.field(field, 0)
 }
 

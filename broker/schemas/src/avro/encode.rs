@@ -3,10 +3,14 @@
 //! A union's value may name its branch, as Avro's JSON encoding does, or stand alone. Then the
 //! first branch that fits is taken.
 
-use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 
-use super::model::{Model, NodeId, Record, Type, split_name};
+use super::default::quoted_number;
+use super::logical::{Logical, Underlying};
+use super::model::{Field, Model, NodeId, Record, Type, split_name};
+use crate::datum::Datum;
 use crate::error::{Result, SchemaError, invalid};
+use crate::json_text::Ordered;
 use crate::limits::{Budget, check_payload_size, deeper};
 use crate::varint::write_zigzag;
 
@@ -14,14 +18,14 @@ use crate::varint::write_zigzag;
 const STEPS_PER_BYTE: usize = 16;
 const MIN_STEPS: usize = 200_000;
 
-pub(super) fn encode(model: &Model, value: &Value, json_bytes: usize) -> Result<Vec<u8>> {
-    let root = &model.nodes[model.root].ty;
-    // Confluent's serializers write a schema of plain bytes without a length.
-    if matches!(root, Type::Bytes) {
-        return latin1(value).ok_or_else(|| expected("bytes", value));
-    }
+pub(super) fn encode(
+    model: &Model,
+    logical: &[Option<Logical>],
+    value: &Datum<'_>,
+    json_bytes: usize,
+) -> Result<Vec<u8>> {
     let budget = Budget::new(MIN_STEPS + json_bytes * STEPS_PER_BYTE);
-    let mut encoder = Encoder { model, out: Vec::new(), budget };
+    let mut encoder = Encoder { model, logical, out: Vec::new(), budget };
     encoder.value(model.root, value, 0)?;
     check_payload_size(encoder.out.len())?;
     Ok(encoder.out)
@@ -29,47 +33,73 @@ pub(super) fn encode(model: &Model, value: &Value, json_bytes: usize) -> Result<
 
 struct Encoder<'a> {
     model: &'a Model,
+    /// Empty inside a default, which is always written as the underlying type.
+    logical: &'a [Option<Logical>],
     out: Vec<u8>,
     budget: Budget,
 }
 
 impl Encoder<'_> {
-    fn value(&mut self, id: NodeId, value: &Value, depth: usize) -> Result<()> {
+    fn logical(&self, id: NodeId) -> Option<Logical> {
+        *self.logical.get(id)?
+    }
+
+    fn value(&mut self, id: NodeId, value: &Datum<'_>, depth: usize) -> Result<()> {
         self.budget.spend(1 + value.as_str().map_or(0, |text| text.len() / 16))?;
         check_payload_size(self.out.len())?;
         let node = &self.model.nodes[id];
         match (&node.ty, value) {
             (Type::Union(branches), _) => self.union(branches, value, depth),
-            (Type::Record(record), Value::Object(members)) => {
+            (Type::Record(record), Datum::Object(members)) => {
                 self.record(record, members, deeper(depth)?)
             }
-            (Type::Array(items), Value::Array(values)) => {
+            (Type::Array(items), Datum::Array(values)) => {
                 self.block(*items, values.iter().map(|value| (None, value)), deeper(depth)?)
             }
-            (Type::Map(values), Value::Object(members)) => {
+            (Type::Map(values), Datum::Object(members)) => {
                 self.block(*values, members.iter().map(|(k, v)| (Some(k), v)), deeper(depth)?)
+            }
+            (Type::Int | Type::Long | Type::Bytes | Type::String | Type::Fixed(_), _) => {
+                self.annotatable(id, value)
             }
             (ty, _) => self.scalar(ty, value).ok_or_else(|| expected(node.label(), value)),
         }
     }
 
-    fn scalar(&mut self, ty: &Type, value: &Value) -> Option<()> {
-        match ty {
-            Type::Null => value.as_null()?,
-            Type::Boolean => self.out.push(value.as_bool()?.into()),
-            Type::Int => write_zigzag(i32::try_from(value.as_i64()?).ok()?.into(), &mut self.out),
-            Type::Long => write_zigzag(value.as_i64()?, &mut self.out),
-            Type::Float => {
+    /// Writes a type that may have a logical type.
+    fn annotatable(&mut self, id: NodeId, value: &Datum<'_>) -> Result<()> {
+        let (node, logical) = (&self.model.nodes[id], self.logical(id));
+        let underlying = match logical.map(|it| it.parse(value)).transpose()?.flatten() {
+            Some(converted) => converted,
+            None => {
+                let given =
+                    underlying(&node.ty, value).ok_or_else(|| expected(node.label(), value))?;
+                logical.map(|it| it.json(&given)).transpose()?;
+                given
+            }
+        };
+        match (underlying, &node.ty) {
+            (Underlying::Number(number), _) => write_zigzag(number, &mut self.out),
+            (Underlying::Bytes(bytes), Type::Fixed(_)) => self.out.extend(bytes),
+            // Confluent's serializers write a schema of plain bytes without a length.
+            (Underlying::Bytes(bytes), Type::Bytes) if id == self.model.root => {
+                self.out.extend(bytes)
+            }
+            (Underlying::Bytes(bytes), _) => self.sized(&bytes),
+        }
+        Ok(())
+    }
+
+    fn scalar(&mut self, ty: &Type, value: &Datum<'_>) -> Option<()> {
+        match (ty, value) {
+            (Type::Null, Datum::Null) => {}
+            (Type::Boolean, Datum::Bool(value)) => self.out.push((*value).into()),
+            (Type::Float, _) => {
                 let number = float(value).filter(|n| (*n as f32).is_finite() == n.is_finite())?;
                 self.out.extend((number as f32).to_le_bytes());
             }
-            Type::Double => self.out.extend(float(value)?.to_le_bytes()),
-            Type::Bytes => self.sized(&latin1(value)?),
-            Type::String => self.sized(value.as_str()?.as_bytes()),
-            Type::Fixed(size) => {
-                self.out.extend(latin1(value).filter(|bytes| bytes.len() == *size as usize)?);
-            }
-            Type::Enum(enumeration) => self.count(*enumeration.positions.get(value.as_str()?)?),
+            (Type::Double, _) => self.out.extend(float(value)?.to_le_bytes()),
+            (Type::Enum(known), Datum::String(symbol)) => self.count(*known.positions.get(symbol)?),
             _ => return None,
         }
         Some(())
@@ -87,7 +117,7 @@ impl Encoder<'_> {
     fn block<'v>(
         &mut self,
         ty: NodeId,
-        entries: impl ExactSizeIterator<Item = (Option<&'v String>, &'v Value)>,
+        entries: impl ExactSizeIterator<Item = (Option<&'v String>, &'v Datum<'v>)>,
         depth: usize,
     ) -> Result<()> {
         if entries.len() > 0 {
@@ -110,7 +140,7 @@ impl Encoder<'_> {
     fn record(
         &mut self,
         record: &Record,
-        members: &Map<String, Value>,
+        members: &BTreeMap<String, Datum<'_>>,
         depth: usize,
     ) -> Result<()> {
         self.budget.spend(members.len())?;
@@ -120,10 +150,7 @@ impl Encoder<'_> {
         for field in &record.fields {
             let written = match (members.get(&field.name), &field.default) {
                 (Some(value), _) => self.value(field.ty, value, depth),
-                (None, Some(default)) => {
-                    self.budget.spend(default.to_string().len() / 4)?;
-                    self.value(field.ty, &default.to_value(), depth)
-                }
+                (None, Some(default)) => self.default(field, default, depth),
                 (None, None) => Err(invalid!("the field is missing and has no default")),
             };
             written.map_err(|error| error.within(&field.name))?;
@@ -131,11 +158,24 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn union(&mut self, branches: &[NodeId], value: &Value, depth: usize) -> Result<()> {
+    fn default(&mut self, field: &Field, default: &Ordered, depth: usize) -> Result<()> {
+        self.budget.spend(default.to_string().len() / 4)?;
+        let number = quoted_number(self.model, field).filter(|number| number.is_finite());
+        let value = Datum::from(&number.map_or_else(|| default.to_value(), Into::into));
+        let logical = std::mem::take(&mut self.logical);
+        let written = self.value(field.ty, &value, depth);
+        self.logical = logical;
+        written
+    }
+
+    fn union(&mut self, branches: &[NodeId], value: &Datum<'_>, depth: usize) -> Result<()> {
         self.budget.spend(branches.len())?;
         let model = self.model;
         let label = |index: usize| model.nodes[branches[index]].label();
-        let wrapped = value.as_object().filter(|o| o.len() == 1).and_then(|o| o.iter().next());
+        let wrapped = match value {
+            Datum::Object(members) if members.len() == 1 => members.first_key_value(),
+            _ => None,
+        };
         let named = wrapped.and_then(|(name, inner)| {
             let exact = (0..branches.len()).find(|index| label(*index) == name);
             let short = || (0..branches.len()).find(|index| split_name(label(*index)).1 == name);
@@ -143,10 +183,16 @@ impl Encoder<'_> {
         });
         let start = self.out.len();
         let mut errors = Vec::new();
-        for (index, value) in named.into_iter().chain((0..branches.len()).map(|at| (at, value))) {
+        // A branch that takes the value as it is comes before one that converts it.
+        let mut order: Vec<_> = (0..branches.len()).collect();
+        order
+            .sort_by_key(|at| self.logical(branches[*at]).is_some_and(|it| it.is_converted(value)));
+        for (index, value) in named.into_iter().chain(order.into_iter().map(|at| (at, value))) {
             let ty = &model.nodes[branches[index]].ty;
             // Only a reference can hold a union in a union, which Avro forbids.
-            if matches!(ty, Type::Union(_)) || (matches!(ty, Type::Null) && !value.is_null()) {
+            if matches!(ty, Type::Union(_))
+                || (matches!(ty, Type::Null) && !matches!(value, Datum::Null))
+            {
                 continue;
             }
             self.count(index);
@@ -164,24 +210,27 @@ impl Encoder<'_> {
     }
 }
 
-fn expected(what: &str, found: &Value) -> SchemaError {
-    match found {
-        Value::Array(_) => invalid!("expected {what}, found an array"),
-        Value::Object(_) => invalid!("expected {what}, found an object"),
-        Value::String(text) => invalid!("expected {what}, found \"{text:.80}\""),
-        _ => invalid!("expected {what}, found {found}"),
-    }
+fn expected(what: &str, found: &Datum<'_>) -> SchemaError {
+    invalid!("expected {what}, found {found}")
 }
 
-fn float(value: &Value) -> Option<f64> {
+fn underlying(ty: &Type, value: &Datum<'_>) -> Option<Underlying<Vec<u8>>> {
+    let latin1 =
+        || value.as_str()?.chars().map(|c| u8::try_from(c).ok()).collect::<Option<Vec<_>>>();
+    Some(match ty {
+        Type::Int => Underlying::Number(value.number::<i32>()?.into()),
+        Type::Long => Underlying::Number(value.number()?),
+        Type::String => Underlying::Bytes(value.as_str()?.into()),
+        Type::Fixed(size) => Underlying::Bytes(latin1().filter(|it| it.len() == *size as usize)?),
+        _ => Underlying::Bytes(latin1()?),
+    })
+}
+
+fn float(value: &Datum<'_>) -> Option<f64> {
     match value.as_str() {
         Some("NaN") => Some(f64::NAN),
         Some("Infinity") => Some(f64::INFINITY),
         Some("-Infinity") => Some(f64::NEG_INFINITY),
-        _ => value.as_f64(),
+        _ => value.number(),
     }
-}
-
-fn latin1(value: &Value) -> Option<Vec<u8>> {
-    value.as_str()?.chars().map(|c| u8::try_from(c).ok()).collect()
 }

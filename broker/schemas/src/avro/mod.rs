@@ -5,30 +5,38 @@
 //! printing, comparing and encoding work on `model` instead.
 
 mod compatibility;
+mod decimal;
 mod decode;
 mod default;
 mod encode;
+mod logical;
 mod model;
 mod print;
 mod resolve;
+mod sameness;
 
+use logical::Logical;
+pub use logical::LogicalTypes;
 use model::Model;
 use print::Style;
 
 use crate::comparison::Incompatibility;
+use crate::datum::Datum;
 use crate::error::{Result, SchemaError};
-use crate::json_text;
 use crate::limits::Output;
 use crate::reference::Reference;
 
-pub(crate) struct Avro(Model);
+/// The model, and the logical type of each of its nodes.
+pub(crate) struct Avro(Model, Vec<Option<Logical>>);
 
 impl Avro {
     pub(crate) fn parse(text: &str, references: &[Reference]) -> Result<Self> {
         let model = resolve::resolve(text, references)?;
+        print::check_depth(&model)?;
         let structure = print::print(&model, Style::Structure).to_string();
         apache_avro::Schema::parse_str(&structure).map_err(SchemaError::new)?;
-        Ok(Self(model))
+        let logical = model.nodes.iter().map(Logical::of).collect();
+        Ok(Self(model, logical))
     }
 
     pub(crate) fn text(&self) -> String {
@@ -44,10 +52,15 @@ impl Avro {
     }
 
     pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {
-        encode::encode(&self.0, &json_text::parse(json)?, json.len())
+        encode::encode(&self.0, &self.1, &Datum::parse(json)?, json.len())
     }
 
-    pub(crate) fn decode(&self, payload: &[u8], out: &mut Output) -> Result<()> {
-        decode::decode(&self.0, payload, out)
+    pub(crate) fn decode(
+        &self,
+        payload: &[u8],
+        logical: LogicalTypes,
+        out: &mut Output,
+    ) -> Result<()> {
+        decode::decode(&self.0, (&self.1, logical), payload, out)
     }
 }

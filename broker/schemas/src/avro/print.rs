@@ -2,13 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::default::quoted_number;
 use super::model::{Attributes, Field, Model, Node, NodeId, Type, split_name};
+use crate::error::{Result, invalid};
 use crate::json_text::{Members, Ordered};
+use crate::limits::MAX_DEPTH;
+
+/// The keys that Java drops from a type that has no use for them.
+const RESERVED: [&str; 9] =
+    ["doc", "fields", "items", "name", "namespace", "size", "symbols", "values", "aliases"];
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Style {
     Stored,
-    /// With sorted properties and aliases.
+    /// With sorted properties and aliases, and without what Java drops.
     Normalized,
     /// Only names and types, for `apache-avro` to validate. Referenced types become placeholders.
     Structure,
@@ -17,6 +24,28 @@ pub(super) enum Style {
 pub(super) fn print(model: &Model, style: Style) -> Ordered {
     Printer { model, style, defined: BTreeSet::new(), namespaces: BTreeMap::new() }
         .schema(model.root, "")
+}
+
+/// A type is printed where it is first used, which may be deeper than where it was defined.
+pub(super) fn check_depth(model: &Model) -> Result<()> {
+    let mut defined = BTreeSet::new();
+    let mut open = vec![(model.root, 0)];
+    while let Some((id, depth)) = open.pop() {
+        if id < model.first_own || !defined.insert(id) {
+            continue;
+        }
+        let (children, depth) = match &model.nodes[id].ty {
+            Type::Array(child) | Type::Map(child) => (vec![*child], depth + 1),
+            Type::Union(branches) => (branches.clone(), depth + 1),
+            Type::Record(record) => (record.fields.iter().map(|it| it.ty).collect(), depth + 3),
+            _ => continue,
+        };
+        if depth > MAX_DEPTH && !children.is_empty() {
+            return Err(invalid!("the types are nested deeper than {MAX_DEPTH} levels"));
+        }
+        open.extend(children.into_iter().rev().map(|child| (child, depth)));
+    }
+    Ok(())
 }
 
 struct Printer<'a> {
@@ -46,7 +75,7 @@ impl<'a> Printer<'a> {
             }
             _ => {}
         }
-        members.extend(self.properties(&node.attributes));
+        members.extend(self.properties(&node.attributes, &RESERVED));
         if members.len() == 1 { members.remove(0).1 } else { Ordered::Object(members) }
     }
 
@@ -99,7 +128,7 @@ impl<'a> Printer<'a> {
             Type::Fixed(size) => members.push(member("size", *size)),
             _ => {}
         }
-        members.extend(self.properties(&node.attributes));
+        members.extend(self.properties(&node.attributes, &RESERVED));
         members.extend(self.aliases(node.attributes.aliases.iter().map(|alias| match split_name(
             alias,
         ) {
@@ -115,10 +144,15 @@ impl<'a> Printer<'a> {
         let mut members = vec![member("name", self.identifier(&field.name)), ty];
         if self.style != Style::Structure {
             members.extend(field.attributes.doc.as_deref().map(|doc| member("doc", doc)));
-            members.extend(field.default.iter().map(|value| ("default".into(), self.value(value))));
+            let is_normalized = self.style == Style::Normalized;
+            let number =
+                quoted_number(self.model, field).filter(|it| is_normalized && it.is_finite());
+            let default =
+                number.map(Ordered::scalar).or(field.default.as_ref().map(|it| self.value(it)));
+            members.extend(default.map(|value| ("default".into(), value)));
             members.extend(field.order.as_deref().map(|order| member("order", order)));
             members.extend(self.aliases(field.attributes.aliases.iter().cloned()));
-            members.extend(self.properties(&field.attributes));
+            members.extend(self.properties(&field.attributes, &[]));
         }
         Ordered::Object(members)
     }
@@ -131,10 +165,11 @@ impl<'a> Printer<'a> {
         if self.style == Style::Stored { value.clone() } else { Ordered::Scalar(value.to_value()) }
     }
 
-    fn properties(&self, attributes: &Attributes) -> Members {
+    fn properties(&self, attributes: &Attributes, reserved: &[&str]) -> Members {
         let kept = attributes.properties.iter().filter(|_| self.style != Style::Structure);
         let mut members: Members = kept.map(|(k, v)| (k.clone(), self.value(v))).collect();
         if self.style == Style::Normalized {
+            members.retain(|(key, _)| !reserved.contains(&key.as_str()));
             members.sort_by(|a, b| a.0.cmp(&b.0));
         }
         members
@@ -144,6 +179,7 @@ impl<'a> Printer<'a> {
         let mut aliases: Vec<_> = aliases.filter(|_| self.style != Style::Structure).collect();
         if self.style == Style::Normalized {
             aliases.sort();
+            aliases.dedup();
         }
         (!aliases.is_empty()).then(|| member("aliases", aliases))
     }

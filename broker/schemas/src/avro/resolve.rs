@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::model::{Attributes, Enum, Field, Model, Node, NodeId, Record, Type, split_name};
+use super::sameness::is_same_definition;
+use crate::encoding::blank_comments;
 use crate::error::{Result, invalid};
 use crate::json_text::{self, Members, Ordered};
 use crate::limits::{MAX_TOTAL_BYTES, check_name};
@@ -21,14 +23,22 @@ pub(super) fn resolve(text: &str, references: &[Reference]) -> Result<Model> {
 struct Resolver {
     model: Model,
     names: BTreeMap<String, NodeId>,
+    /// The names that were used before their definition, with the node that awaits it.
+    undefined: BTreeMap<String, NodeId>,
     name_bytes: usize,
 }
 
 impl Resolver {
     fn document(&mut self, text: &str) -> Result<()> {
         self.model.first_own = self.model.nodes.len();
-        self.model.root = self.schema(json_text::parse(text)?, "")?;
-        Ok(())
+        let mut bytes = text.as_bytes().to_vec();
+        blank_comments(&mut bytes);
+        let json = json_text::parse_document(&String::from_utf8_lossy(&bytes))?;
+        self.model.root = self.schema(json, "")?;
+        match self.undefined.keys().next() {
+            Some(name) => Err(invalid!("the type {name:?} is neither defined nor in a reference")),
+            None => Ok(()),
+        }
     }
 
     fn add(&mut self, ty: Type, properties: Members) -> NodeId {
@@ -67,10 +77,22 @@ impl Resolver {
         if let Some(primitive) = Type::primitive(name) {
             return Ok(self.add(primitive, properties));
         }
-        let known = self.names.get(&qualified(name, namespace)?).or_else(|| self.names.get(name));
-        known.copied().ok_or_else(|| {
-            invalid!("the type {name:?} is neither defined before its use nor in a reference")
-        })
+        let full = qualified(name, namespace)?;
+        let defined = self.names.get(&full).or_else(|| self.names.get(name));
+        if let Some(id) = defined.or_else(|| self.undefined.get(&full)) {
+            return Ok(*id);
+        }
+        self.count(&full)?;
+        let id = self.add_named(&full);
+        self.undefined.insert(full, id);
+        Ok(id)
+    }
+
+    /// Adds the node of a type whose definition has yet to be read.
+    fn add_named(&mut self, name: &str) -> NodeId {
+        let id = self.add(Type::Null, Members::new());
+        self.model.nodes[id].name = name.into();
+        id
     }
 
     fn object(&mut self, mut object: Object, namespace: &str) -> Result<NodeId> {
@@ -88,17 +110,16 @@ impl Resolver {
 
     fn named(&mut self, keyword: &str, mut object: Object, enclosing: &str) -> Result<NodeId> {
         let simple = object.required_string("name")?;
-        let name = qualified(&simple, object.string("namespace")?.as_deref().unwrap_or(enclosing))?;
+        let name = qualified(&simple, object.text("namespace").as_deref().unwrap_or(enclosing))?;
         self.count(&name)?;
         let (namespace, simple) = split_name(&name);
         if simple.is_empty() || Type::primitive(&name).is_some() {
             return Err(invalid!("a type cannot be named {name:?}"));
         }
+        let first = self.names.get(&name).copied().filter(|it| *it >= self.model.first_own);
+        let id = self.undefined.remove(&name).unwrap_or_else(|| self.add_named(&name));
         // The name is known before the fields are, which may use it.
-        let id = self.add(Type::Null, Members::new());
-        if self.names.insert(name.clone(), id).is_some_and(|other| other >= self.model.first_own) {
-            return Err(invalid!("the type {name} is defined twice"));
-        }
+        self.names.insert(name.clone(), first.unwrap_or(id));
         let ty = match keyword {
             "enum" => enumeration(&mut object),
             "fixed" => fixed(&mut object),
@@ -111,7 +132,13 @@ impl Resolver {
             self.count(alias)?;
         }
         self.model.nodes[id] = Node { ty, name, attributes };
-        Ok(id)
+        match first {
+            Some(first) if !is_same_definition(&self.model, first, id) => Err(invalid!(
+                "the type {} is defined twice, and differently",
+                self.model.nodes[id].name
+            )),
+            _ => Ok(first.unwrap_or(id)),
+        }
     }
 
     fn record(&mut self, object: &mut Object, namespace: &str, is_error: bool) -> Result<Type> {
@@ -148,7 +175,7 @@ impl Resolver {
 fn enumeration(object: &mut Object) -> Result<Type> {
     let symbols = names("symbols", &object.required("symbols")?)?;
     let positions: BTreeMap<_, _> = symbols.iter().cloned().zip(0..).collect();
-    let default = object.string("default")?;
+    let default = object.text("default");
     if let Some(default) = default.as_ref().filter(|symbol| !positions.contains_key(*symbol)) {
         return Err(invalid!("the default {default:?} is not among the symbols"));
     }
@@ -203,12 +230,17 @@ impl Object {
         }
     }
 
+    /// Java takes a value that is no string for an absent one.
+    fn text(&mut self, key: &str) -> Option<String> {
+        self.take(key).and_then(|value| value.as_str().map(str::to_owned))
+    }
+
     fn required_string(&mut self, key: &str) -> Result<String> {
         self.string(key)?.ok_or_else(|| invalid!("{key:?} is missing"))
     }
 
     fn attributes(mut self) -> Result<Attributes> {
-        let doc = self.take("doc").and_then(|doc| doc.as_str().map(str::to_owned));
+        let doc = self.text("doc");
         let aliases = self.take("aliases").map(|list| names("aliases", &list)).transpose()?;
         Ok(Attributes { doc, aliases: aliases.unwrap_or_default(), properties: self.0 })
     }

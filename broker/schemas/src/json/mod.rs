@@ -63,7 +63,14 @@ impl JsonSchema {
         json_text::compact(json).map(String::into_bytes)
     }
 
-    /// Does not validate, so that a consumer can see a record that breaks its schema.
+    /// Checks a payload that `decode` has accepted, unless the schema cannot validate.
+    pub(crate) fn check(&self, json: &str) -> Result<()> {
+        match self.validator() {
+            Ok(validator) => validator.validate(&self.graph, &Datum::parse(json)?, json.len()),
+            Err(_) => Ok(()),
+        }
+    }
+
     pub(crate) fn decode(payload: &[u8], out: &mut Output) -> Result<()> {
         let text = str::from_utf8(payload).map_err(|_| invalid!("the payload is not UTF-8"))?;
         out.push(json_text::compact(text)?)

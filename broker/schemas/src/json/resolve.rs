@@ -50,9 +50,9 @@ const LISTS: &[&str] = &["allOf", "anyOf", "oneOf"];
 const MAPS: &[&str] = &["properties", "patternProperties", "definitions", "$defs"];
 
 pub(super) fn resolve(text: &str, references: &[Reference]) -> Result<Graph> {
-    let mut documents: Vec<Value> = vec![json_text::parse(text)?];
+    let mut documents: Vec<Value> = vec![json_text::parse_document(text)?];
     for Reference { name, text } in references {
-        documents.push(json_text::parse(text).map_err(|error| error.within(name))?);
+        documents.push(json_text::parse_document(text).map_err(|error| error.within(name))?);
     }
     let graph = build(&documents, references, true)
         .or_else(|error| build(&documents, references, false).map_err(|_| error))?;

@@ -9,8 +9,10 @@ use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 use prost_reflect::{DescriptorError, DescriptorPool, FileDescriptor};
 use protox::file::{FileResolver, GoogleFileResolver};
 
+use super::indexes::Implicit;
 use super::options::{self, Options};
-use super::{builtin, print, source};
+use super::scope::Style;
+use super::{builtin, clashes, print, source};
 use crate::error::{Result, SchemaError, invalid};
 use crate::reference::Reference;
 
@@ -26,10 +28,16 @@ pub(super) struct Linked {
     pub(super) written: FileDescriptorProto,
     /// The custom options that `file` lacks because one of them is not defined.
     pub(super) unlinked: Options,
+    pub(super) implicit: Implicit,
 }
 
 pub(super) fn link(text: &str, references: &[Reference]) -> Result<Linked> {
-    let mut linker = Linker { pool: DescriptorPool::new(), tokens: 0, import_steps: 0 };
+    let mut linker = Linker {
+        pool: DescriptorPool::new(),
+        implicit: Implicit::default(),
+        tokens: 0,
+        import_steps: 0,
+    };
     for Reference { name, text } in references {
         // `prost-reflect` relies on the well-known types being the real ones.
         if linker.pool.get_file_by_name(name).is_none() && well_known(name).is_none() {
@@ -51,6 +59,7 @@ fn well_known(name: &str) -> Option<FileDescriptorProto> {
 #[derive(Clone)]
 struct Linker {
     pool: DescriptorPool,
+    implicit: Implicit,
     tokens: usize,
     import_steps: usize,
 }
@@ -78,11 +87,13 @@ impl Linker {
     fn add_reference(&mut self, name: &str, text: &str) -> Result<()> {
         let text = self.source(name, text)?;
         let mut file = source::parse(name, &text, &mut self.tokens)?;
+        self.implicit.add(&file);
         self.import(&file)?;
         let missing = self.take_missing_imports(&mut file);
         let explain = |error| unlinkable(&error, &missing);
         // Nothing prints them, and they need not be defined.
         options::take_custom(&mut file);
+        clashes::rename(&mut file);
         let mut exported = BTreeSet::new();
         let public = std::mem::take(&mut file.public_dependency);
         let paths = public.iter().filter_map(|at| file.dependency.get(*at as usize));
@@ -115,21 +126,23 @@ impl Linker {
             .map_err(|_| invalid!("the schema is neither .proto text nor a base64 descriptor"))?;
         print::check_printable(&file)?;
         self.import(&file)?;
-        let text = print::print(&file, &options::linked(&self.pool, bytes)?, false)?;
+        let text = print::print(&file, &options::linked(&self.pool, bytes)?, Style::Descriptor)?;
         if file.extension.is_empty() && !file.message_type.iter().any(declares_extensions) {
             return Ok(text);
         }
         // The file may use options that it defines itself.
         let draft = self.clone().add_text(name, &text)?.file;
-        print::print(&file, &options::linked(draft.parent_pool(), bytes)?, false)
+        print::print(&file, &options::linked(draft.parent_pool(), bytes)?, Style::Descriptor)
     }
 
     /// Confluent's registry looks up neither custom options nor imports that no type needs, so
     /// schemas come without the references for them.
     fn add_text(&mut self, name: &str, text: &str) -> Result<Linked> {
         let written = source::parse(name, text, &mut self.tokens)?;
+        self.implicit.add(&written);
         self.import(&written)?;
         let mut linkable = written.clone();
+        clashes::rename(&mut linkable);
         let missing = self.take_missing_imports(&mut linkable);
         let mut unlinked = Options::new();
         let mut added = self.pool.add_file_descriptor_proto(linkable.clone());
@@ -141,7 +154,7 @@ impl Linker {
         }
         added.map_err(|error| unlinkable(&error, &missing))?;
         let file = self.pool.get_file_by_name(name).ok_or_else(|| invalid!("{name} is missing"))?;
-        Ok(Linked { file, written, unlinked })
+        Ok(Linked { file, written, unlinked, implicit: std::mem::take(&mut self.implicit) })
     }
 
     fn take_missing_imports(&self, file: &mut FileDescriptorProto) -> Vec<String> {

@@ -6,8 +6,9 @@ use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
     UninterpretedOption,
 };
-use prost_reflect::{DescriptorPool, DynamicMessage, Kind, ReflectMessage, Value};
+use prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kind, ReflectMessage, Value};
 
+use super::literal::{self, quoted};
 use crate::error::{Result, invalid};
 
 /// A value of one byte may print as a long name.
@@ -23,6 +24,7 @@ pub(super) mod list {
     pub(crate) const MEMBERS: usize = 2;
     pub(crate) const MESSAGES: usize = 3;
     pub(crate) const ENUMS: usize = 4;
+    pub(crate) const EXTENSION_RANGES: usize = 5;
     pub(crate) const EXTENSIONS: usize = 6;
     pub(crate) const ONEOFS: usize = 8;
 }
@@ -107,6 +109,9 @@ impl Taker {
             self.fields(&mut message.extension, &path, list::EXTENSIONS);
             self.enums(&mut message.enum_type, &path, list::ENUMS);
             self.messages(&mut message.nested_type, &path, list::MESSAGES);
+            for (index, range) in message.extension_range.iter_mut().enumerate() {
+                take_from!(self, range, &child(&path, list::EXTENSION_RANGES, index));
+            }
             for (index, oneof) in message.oneof_decl.iter_mut().enumerate() {
                 take_from!(self, oneof, &child(&path, list::ONEOFS, index));
             }
@@ -124,25 +129,8 @@ fn spelled(option: UninterpretedOption) -> (String, String) {
         .or(option.negative_int_value.map(|number| number.to_string()))
         .or(option.double_value.map(|number| format!("{number:?}")))
         .or(option.string_value.map(|bytes| quoted(&bytes)))
-        .or(option.aggregate_value.map(|fields| format!("{{ {fields} }}")));
+        .or(option.aggregate_value.map(|tokens| literal::aggregate(&tokens)));
     (parts.collect::<Vec<_>>().join("."), value.unwrap_or_default())
-}
-
-/// A string literal.
-pub(super) fn quoted(bytes: &[u8]) -> String {
-    let mut literal = String::from('"');
-    for chunk in bytes.utf8_chunks() {
-        for c in chunk.valid().chars() {
-            match u8::try_from(c) {
-                Ok(byte) if c.is_ascii() && c != '\'' => {
-                    literal.extend(byte.escape_ascii().map(char::from));
-                }
-                _ => literal.push(c),
-            }
-        }
-        literal.extend(chunk.invalid().escape_ascii().map(char::from));
-    }
-    literal + "\""
 }
 
 /// The options of an encoded descriptor, as far as `pool` defines them.
@@ -234,7 +222,12 @@ fn literal(kind: &Kind, value: &Value) -> String {
 }
 
 fn aggregate(message: &DynamicMessage) -> String {
-    let fields = message.fields().map(|(f, value)| (f.name().to_owned(), f.kind(), value));
+    // The text format calls a group by the name of its type.
+    let name = |field: &FieldDescriptor| match field.kind() {
+        Kind::Message(group) if field.is_group() => group.name().to_owned(),
+        _ => field.name().to_owned(),
+    };
+    let fields = message.fields().map(|(f, value)| (name(&f), f.kind(), value));
     let custom = message.extensions().map(|(e, v)| (format!("[{}]", e.full_name()), e.kind(), v));
     let spelled = |(name, kind, value)| format!("{name}: {}", literal(&kind, value));
     format!("{{ {} }}", fields.chain(custom).map(spelled).collect::<Vec<_>>().join(", "))

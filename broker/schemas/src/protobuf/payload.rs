@@ -3,61 +3,71 @@
 use std::io;
 
 use prost_reflect::prost::Message;
-use prost_reflect::{DynamicMessage, FileDescriptor, MessageDescriptor};
+use prost_reflect::{DynamicMessage, MessageDescriptor};
 use serde::Serialize;
 use serde_json::ser::Formatter;
 
+use super::complete;
 use crate::error::{Result, SchemaError, invalid};
 use crate::json_text;
 use crate::limits::{MAX_DECLARATION_DEPTH, Output, deeper};
 use crate::varint::{read_zigzag, write_zigzag};
 
-pub(super) fn encode(descriptor: MessageDescriptor, json: &str) -> Result<Vec<u8>> {
-    // A message's path alternates between the number of a list and an index into it.
-    let indexes: Vec<_> = descriptor.path().iter().skip(1).step_by(2).copied().collect();
+pub(super) fn encode(
+    indexes: &[usize],
+    descriptor: MessageDescriptor,
+    json: &str,
+) -> Result<Vec<u8>> {
     let mut out = Vec::new();
     if indexes == [0] {
         out.push(0);
     } else {
         write_zigzag(indexes.len() as i64, &mut out);
-        indexes.iter().for_each(|index| write_zigzag((*index).into(), &mut out));
+        indexes.iter().for_each(|index| write_zigzag(*index as i64, &mut out));
     }
     json_text::check_depth(json)?;
     let mut deserializer = serde_json::Deserializer::from_str(json);
     let message = DynamicMessage::deserialize(descriptor, &mut deserializer);
     let message = message.and_then(|message| deserializer.end().map(|()| message));
-    message.map_err(SchemaError::new)?.encode(&mut out).map_err(SchemaError::new)?;
+    let message = message.map_err(SchemaError::new)?;
+    complete::check(&message)?;
+    message.encode(&mut out).map_err(SchemaError::new)?;
     Ok(out)
 }
 
-pub(super) fn decode(file: &FileDescriptor, mut payload: &[u8], out: &mut Output) -> Result<()> {
-    let descriptor = indexed_message(file, &mut payload)?;
+/// Of two `candidates`, the second is taken only if the payload fits it better.
+pub(super) fn decode(
+    candidates: Vec<MessageDescriptor>,
+    payload: &[u8],
+    is_checked: bool,
+    out: &mut Output,
+) -> Result<()> {
     // The library holds all of a message in memory before it writes any of it.
     if payload.len() > out.max_bytes() {
         return Err(out.overflow());
     }
-    let message = DynamicMessage::decode(descriptor, payload).map_err(SchemaError::new)?;
+    let decoded = candidates.into_iter().map(|it| DynamicMessage::decode(it, payload));
+    let best =
+        decoded.min_by_key(|it| it.as_ref().map_or(usize::MAX, |it| it.unknown_fields().count()));
+    let message = best.ok_or_else(no_message)?.map_err(SchemaError::new)?;
+    if is_checked {
+        complete::check(&message)?;
+    }
     let mut serializer = serde_json::Serializer::with_formatter(out, Shallow { depth: 0 });
     message.serialize(&mut serializer).map_err(SchemaError::new)
 }
 
-fn indexed_message(file: &FileDescriptor, payload: &mut &[u8]) -> Result<MessageDescriptor> {
-    let missing = || invalid!("the payload's message indexes name no message of the schema");
-    let count = usize::try_from(read_zigzag(payload)?).map_err(|_| missing())?;
-    if count > MAX_DECLARATION_DEPTH {
-        return Err(missing());
+pub(super) fn read_indexes(payload: &mut &[u8]) -> Result<Vec<usize>> {
+    let mut next = || usize::try_from(read_zigzag(payload)?).map_err(|_| no_message());
+    match next()? {
+        0 => Ok(vec![0]),
+        count @ ..=MAX_DECLARATION_DEPTH => (0..count).map(|_| next()).collect(),
+        _ => Err(no_message()),
     }
-    let mut index = || usize::try_from(read_zigzag(payload)?).map_err(|_| missing());
-    let first = if count == 0 { 0 } else { index()? };
-    let mut message = file.messages().nth(first).ok_or_else(missing)?;
-    for _ in 1..count {
-        // Java's serializer does not count map entries, and the others do.
-        let at = index()?;
-        let counted = message.child_messages().nth(at).filter(|child| !child.is_map_entry());
-        let uncounted = message.child_messages().filter(|child| !child.is_map_entry()).nth(at);
-        message = counted.or(uncounted).ok_or_else(missing)?;
-    }
-    Ok(message)
+}
+
+fn no_message() -> SchemaError {
+    invalid!("the payload's message indexes name no message of the schema")
 }
 
 /// Compact JSON of bounded depth. The library's own limit starts again inside each `Any`, which

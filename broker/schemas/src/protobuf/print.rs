@@ -7,10 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
-    ServiceDescriptorProto, UninterpretedOption,
+    ServiceDescriptorProto,
 };
 
-use super::options::{Options, Path, child, list, quoted};
+use super::clashes::camel_case;
+use super::literal::{quoted, unescaped};
+use super::options::{Options, Path, child, list};
+use super::scope::{Declaration, PLACEHOLDER_SUFFIX, Scope, Style};
 use crate::error::{Result, invalid};
 use crate::limits::{MAX_DECLARATION_DEPTH, MAX_SCHEMA_BYTES};
 
@@ -38,21 +41,17 @@ pub(super) fn check_printable(file: &FileDescriptorProto) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn print(
-    file: &FileDescriptorProto,
-    options: &Options,
-    is_sorted: bool,
-) -> Result<String> {
-    let printer = Printer { options, is_sorted, is_proto3: file.syntax() == "proto3" };
+pub(super) fn print(file: &FileDescriptorProto, options: &Options, style: Style) -> Result<String> {
+    let printer = Printer { options, style, is_proto3: file.syntax() == "proto3" };
     let mut head = format!("syntax = \"proto{}\";\n", if printer.is_proto3 { 3 } else { 2 });
     if !file.package().is_empty() {
         head += &format!("package {};\n", file.package());
     }
     let mut scope =
-        Scope::new(&file.message_type, Path::new(), list::FILE_MESSAGES, &file.extension);
+        Scope::new(&file.message_type, (Path::new(), list::FILE_MESSAGES), &file.extension, style);
     let extensions = printer.extensions(&file.extension, list::FILE_EXTENSIONS, &mut scope);
-    let types = printer.messages_before(usize::MAX, &mut scope)
-        + &printer.enums(&file.enum_type, &[], list::FILE_ENUMS);
+    let types =
+        printer.messages(&mut scope) + &printer.enums(&file.enum_type, &[], list::FILE_ENUMS);
     let services = file.service.iter().enumerate();
     let services = services.map(|(at, s)| printer.service(s, &child(&[], list::SERVICES, at)));
     let imports = printer.imports(file);
@@ -84,67 +83,9 @@ fn block(head: &str, body: &str) -> String {
     }
 }
 
-fn simple_name(field: &FieldDescriptorProto) -> &str {
-    field.type_name().rsplit('.').next().unwrap_or_default()
-}
-
-/// The messages of a file or of a message, and which of them have been printed.
-struct Scope<'a> {
-    messages: &'a [DescriptorProto],
-    path: Path,
-    list: usize,
-    /// The map entries and groups by name, which their fields print.
-    implicit: BTreeMap<&'a str, usize>,
-    /// Those that a field has printed. In a malformed descriptor, many fields may claim one.
-    claimed: BTreeSet<usize>,
-    printed: usize,
-}
-
-impl<'a> Scope<'a> {
-    fn new(
-        messages: &'a [DescriptorProto],
-        path: Path,
-        list: usize,
-        fields: impl IntoIterator<Item = &'a FieldDescriptorProto>,
-    ) -> Self {
-        let by_name: BTreeMap<_, _> = messages.iter().map(DescriptorProto::name).zip(0..).collect();
-        let implicit = (fields.into_iter())
-            .filter_map(|field| {
-                let (&name, &index) = by_name.get_key_value(simple_name(field))?;
-                declares(field, &messages[index]).then_some((name, index))
-            })
-            .collect();
-        Self { messages, path, list, implicit, claimed: BTreeSet::new(), printed: 0 }
-    }
-
-    /// The index of the map entry or group that `field` declares.
-    fn implicit_of(&self, field: &FieldDescriptorProto) -> Option<usize> {
-        let index = *self.implicit.get(simple_name(field))?;
-        declares(field, &self.messages[index]).then_some(index)
-    }
-}
-
-/// Whether `field` is the map or the group that `message` was made for.
-fn declares(field: &FieldDescriptorProto, message: &DescriptorProto) -> bool {
-    let is_map = field.label() == Label::Repeated
-        && message.name().eq_ignore_ascii_case(&(field.name().replace('_', "") + "entry"))
-        && is_map_entry(message);
-    is_map || field.r#type() == Type::Group
-}
-
-/// Confluent's registry also spells a map as a message with `option map_entry = true`.
-fn is_map_entry(message: &DescriptorProto) -> bool {
-    let is_set = |option: &UninterpretedOption| {
-        matches!(&option.name[..], [part] if part.name_part == "map_entry")
-            && option.identifier_value() == "true"
-    };
-    let options = message.options.as_ref().filter(|_| message.field.len() == 2);
-    options.is_some_and(|o| o.map_entry() || o.uninterpreted_option.iter().any(is_set))
-}
-
 struct Printer<'a> {
     options: &'a Options,
-    is_sorted: bool,
+    style: Style,
     is_proto3: bool,
 }
 
@@ -152,7 +93,7 @@ impl Printer<'_> {
     /// The items with their indexes, sorted by `key` if the text is to be normalized.
     fn ordered<'i, T, K: Ord>(&self, items: &'i [T], key: fn(&'i T) -> K) -> Vec<(usize, &'i T)> {
         let mut items: Vec<_> = items.iter().enumerate().collect();
-        if self.is_sorted {
+        if self.style == Style::Normalized {
             items.sort_by_key(|(_, item)| key(item));
         }
         items
@@ -187,12 +128,17 @@ impl Printer<'_> {
         }
     }
 
-    /// Each range includes its end.
-    fn ranges(&self, keyword: &str, ranges: impl Iterator<Item = (i64, i64)>, max: i64) -> String {
-        let line = |(_, &(start, end)): (usize, &(i64, i64))| match end {
-            _ if end == start => format!("{keyword} {start};\n"),
-            _ if end == max => format!("{keyword} {start} to max;\n"),
-            _ => format!("{keyword} {start} to {end};\n"),
+    /// Each range includes its end. `tail` gives the options of the range of an index.
+    fn ranges(
+        &self,
+        keyword: &str,
+        (ranges, max): (impl Iterator<Item = (i64, i64)>, i64),
+        tail: impl Fn(usize) -> String,
+    ) -> String {
+        let line = |(at, &(start, end)): (usize, &(i64, i64))| match end {
+            _ if end == start => format!("{keyword} {start}{};\n", tail(at)),
+            _ if end >= max => format!("{keyword} {start} to max{};\n", tail(at)),
+            _ => format!("{keyword} {start} to {end}{};\n", tail(at)),
         };
         self.ordered(&ranges.collect::<Vec<_>>(), |range| range).into_iter().map(line).collect()
     }
@@ -202,35 +148,48 @@ impl Printer<'_> {
         names.map(|(_, name)| format!("reserved {};\n", quoted(name.as_bytes()))).collect()
     }
 
-    /// Prints the messages before index `end` that neither were printed nor belong to a field.
-    fn messages_before(&self, end: usize, scope: &mut Scope<'_>) -> String {
-        let (start, end) = (scope.printed, end.min(scope.messages.len()));
-        scope.printed = start.max(end);
-        let is_implicit = |at: &usize| scope.implicit.get(scope.messages[*at].name()) == Some(at);
-        let message = |at: usize| {
-            let body = self.body(&scope.messages[at], child(&scope.path, scope.list, at));
-            block(&format!("message {}", scope.messages[at].name()), &body)
+    /// Prints the messages that neither were printed nor belong to a field.
+    fn messages(&self, scope: &mut Scope<'_>) -> String {
+        let declarations = scope.take_declarations();
+        let message = |declaration| match declaration {
+            Declaration::Message(at) => {
+                let body = self.body(&scope.messages[at], child(&scope.path, scope.list, at));
+                block(&format!("message {}", scope.messages[at].name()), &body)
+            }
+            Declaration::Placeholder(at) => block(
+                &format!("message {}{PLACEHOLDER_SUFFIX}", scope.messages[at].name()),
+                "option map_entry = true;\noptional bool key = 1;\noptional bool value = 2;\n",
+            ),
         };
-        (start..end).filter(|at| !is_implicit(at)).map(message).collect()
+        declarations.into_iter().map(message).collect()
     }
 
     fn body(&self, message: &DescriptorProto, path: Path) -> String {
         let all_fields = message.field.iter().chain(&message.extension);
-        let mut scope = Scope::new(&message.nested_type, path.clone(), list::MESSAGES, all_fields);
+        let mut scope = Scope::new(
+            &message.nested_type,
+            (path.clone(), list::MESSAGES),
+            all_fields,
+            self.style,
+        );
         let span = |start: i32, end: i32| (i64::from(start), i64::from(end) - 1);
         let reserved = message.reserved_range.iter().map(|range| span(range.start(), range.end()));
         let open = message.extension_range.iter().map(|range| span(range.start(), range.end()));
         let (fields, oneofs) = self.fields(message, &mut scope);
+        // Earlier releases stored no options of ranges, and their schemas must still be found.
+        let range_options = |at| match self.style {
+            Style::Normalized => String::new(),
+            _ => self.brackets(&child(&path, list::EXTENSION_RANGES, at), Vec::new()),
+        };
         sections([
-            self.ranges("reserved", reserved, MAX_FIELD_NUMBER)
+            self.ranges("reserved", (reserved, MAX_FIELD_NUMBER), |_| String::new())
                 + &self.reserved_names(&message.reserved_name),
             self.statements(&path),
             fields,
             oneofs,
-            self.ranges("extensions", open, MAX_FIELD_NUMBER),
+            self.ranges("extensions", (open, MAX_FIELD_NUMBER), range_options),
             self.extensions(&message.extension, list::EXTENSIONS, &mut scope),
-            self.messages_before(usize::MAX, &mut scope)
-                + &self.enums(&message.enum_type, &path, list::ENUMS),
+            self.messages(&mut scope) + &self.enums(&message.enum_type, &path, list::ENUMS),
         ])
     }
 
@@ -248,10 +207,14 @@ impl Printer<'_> {
                 oneofs.extend((position == oneofs.len()).then(|| (at, String::new())));
                 oneofs[position].1 += &self.field(field, &path, true, scope);
             } else {
-                // A map's entry takes an index among the nested messages where its field stands.
-                plain += &self.messages_before(scope.implicit_of(field).unwrap_or(0), scope);
+                if scope.implicit_of(field).is_some() {
+                    plain += &self.messages(scope);
+                }
                 plain += &self.field(field, &path, false, scope);
             }
+        }
+        if scope.has_implicit() {
+            plain += &self.messages(scope);
         }
         let oneof = |(at, fields): (usize, String)| {
             let body = sections([self.statements(&child(&scope.path, list::ONEOFS, at)), fields]);
@@ -274,7 +237,7 @@ impl Printer<'_> {
             Label::Optional => "optional ",
         };
         let tail = format!("= {}{}", field.number(), self.brackets(path, pseudo_options(field)));
-        let Some(index) = scope.implicit_of(field).filter(|at| scope.claimed.insert(*at)) else {
+        let Some(index) = scope.claim(field) else {
             return format!("{label}{} {} {tail};\n", type_name(field), field.name());
         };
         let implicit = &scope.messages[index];
@@ -313,7 +276,7 @@ impl Printer<'_> {
             let path = child(path, list, at);
             let reserved =
                 declared.reserved_range.iter().map(|r| (r.start().into(), r.end().into()));
-            let mut body = self.ranges("reserved", reserved, i32::MAX.into())
+            let mut body = self.ranges("reserved", (reserved, i32::MAX.into()), |_| String::new())
                 + &self.reserved_names(&declared.reserved_name)
                 + &self.statements(&path);
             let mut values = self.ordered(&declared.value, |value| value.number());
@@ -353,20 +316,17 @@ fn type_name(field: &FieldDescriptorProto) -> String {
 fn pseudo_options(field: &FieldDescriptorProto) -> Vec<(String, String)> {
     let default = field.default_value.as_ref().map(|value| match field.r#type() {
         Type::String => quoted(value.as_bytes()),
-        Type::Bytes => format!("\"{value}\""),
+        Type::Bytes => match String::from_utf8(unescaped(value)) {
+            Ok(text) if !text.is_ascii() => quoted(text.as_bytes()),
+            _ => format!("\"{value}\""),
+        },
+        // Wire stops at a plus sign, and `protox` spells out all the digits of 1e300.
+        Type::Float | Type::Double if value.contains('+') || value.len() > 24 => {
+            value.parse::<f64>().map_or_else(|_| value.clone(), |number| format!("{number:?}"))
+        }
         _ => value.clone(),
     });
     let json_name = field.json_name.as_ref().filter(|name| **name != camel_case(field.name()));
     let json_name = json_name.map(|name| ("json_name".into(), quoted(name.as_bytes())));
     default.map(|value| ("default".into(), value)).into_iter().chain(json_name).collect()
-}
-
-fn camel_case(name: &str) -> String {
-    let mut is_word_start = false;
-    let letter = |c: char| match std::mem::replace(&mut is_word_start, c == '_') {
-        _ if c == '_' => None,
-        true => Some(c.to_ascii_uppercase()),
-        false => Some(c),
-    };
-    name.chars().filter_map(letter).collect()
 }

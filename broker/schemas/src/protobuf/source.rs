@@ -29,11 +29,14 @@ pub(super) fn parse(name: &str, text: &str, tokens: &mut usize) -> Result<FileDe
 }
 
 /// Drops comments and escapes what is not ASCII, because the lexer recurses for each such
-/// character. Also bounds the nesting and the dotted names, for which the parser recurses.
+/// character. Respells what the parser lacks. Also bounds the nesting and the dotted names, for
+/// which the parser recurses.
 fn simplified(text: &str, tokens: &mut usize) -> Result<String> {
     let mut out = String::with_capacity(text.len());
     let mut chars = text.trim_start_matches('\u{feff}').chars().peekable();
     let (mut depth, mut dots, mut word) = (0_usize, 0, 0);
+    // The depth inside an option's list of values, and what stands for each of its commas.
+    let mut list: Option<(usize, String)> = None;
     while let Some(c) = chars.next() {
         word = if c.is_ascii_alphanumeric() || c == '_' { word + 1 } else { 0 };
         *tokens += usize::from(word <= 1 && !c.is_whitespace());
@@ -43,7 +46,24 @@ fn simplified(text: &str, tokens: &mut usize) -> Result<String> {
                 while chars.next_if(|c| *c != '\n').is_some() {}
             }
             '"' | '\'' => copy_string(c, &mut chars, &mut out)?,
+            '[' if list.is_none() && out.trim_end().ends_with('=') => {
+                list = Some((depth + 1, next_assignment(&out)));
+            }
+            ']' if list.take_if(|list| list.0 == depth).is_some() => {}
+            ',' if list.as_ref().is_some_and(|list| list.0 == depth) => {
+                let assignment = list.as_ref().map_or("", |list| &list.1);
+                *tokens += assignment.len() / 4;
+                out.push_str(assignment);
+            }
+            '[' => {
+                close_range(&mut out);
+                out.push(c);
+            }
             _ => out.push(c),
+        }
+        if word > 0 && chars.peek().is_none_or(|c| !c.is_ascii_alphanumeric() && !"_.".contains(*c))
+        {
+            respell(&mut out, word)?;
         }
         match c {
             '{' | '<' | '[' => (depth, dots) = (depth + 1, 0),
@@ -67,6 +87,51 @@ fn simplified(text: &str, tokens: &mut usize) -> Result<String> {
     Ok(out)
 }
 
+/// Rewrites the word of `length` bytes at the end of `out` if `protoc` reads it and `protox` not.
+fn respell(out: &mut String, length: usize) -> Result<()> {
+    let (before, word) = out.split_at(out.len() - length);
+    let is_any = |names: &[&str]| names.iter().any(|name| word.eq_ignore_ascii_case(name));
+    if word == "edition" && before.trim_start().is_empty() {
+        return Err(invalid!("editions are not supported: use syntax \"proto2\" or \"proto3\""));
+    }
+    if is_any(&["inf", "infinity", "nan"]) {
+        let unsigned = before.trim_end().strip_suffix('-');
+        if let Some(start) = unsigned.filter(|it| it.trim_end().ends_with('=')).map(str::len) {
+            out.replace_range(start.., if is_any(&["nan"]) { "nan" } else { "-1e999" });
+        }
+    } else if word.bytes().all(|it| it.is_ascii_digit())
+        && !word.starts_with('0')
+        && !before.ends_with('.')
+        && word.parse::<u64>().is_err()
+    {
+        out.push_str(".0");
+    }
+    Ok(())
+}
+
+/// What starts another assignment to the option at the end of `out`. Confluent's registry stores
+/// `(tags) = ["a", "b"]`, for which `protoc` needs two.
+fn next_assignment(out: &str) -> String {
+    let head = out.rsplit([';', '{', '}', '[', ',']).next().unwrap_or_default().trim();
+    let is_statement = head.starts_with("option");
+    format!("{} {head}", if is_statement { ';' } else { ',' })
+}
+
+/// Makes `extensions 5` into `extensions 5 to 5`: `protox` takes options only after a range.
+fn close_range(out: &mut String) {
+    let is_part = |c: char| c.is_ascii_alphanumeric() || c.is_whitespace() || c == ',';
+    let before = out.trim_end_matches(is_part);
+    let statement = out[before.len()..].trim();
+    if let Some(ranges) =
+        statement.strip_prefix("extensions").filter(|_| before.ends_with([';', '{', '}']))
+        && let Some(last) = ranges.rsplit(',').next().map(str::trim)
+        && last.starts_with(|c: char| c.is_ascii_digit())
+        && !last.contains(char::is_whitespace)
+    {
+        *out += &format!(" to {last} ");
+    }
+}
+
 fn skip_block_comment(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<()> {
     out.push(' ');
     while let Some(c) = chars.next() {
@@ -81,8 +146,13 @@ fn skip_block_comment(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Resu
 fn copy_string(quote: char, chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<()> {
     out.push(quote);
     let mut is_escaped = false;
-    for c in chars.take_while(|c| *c != '\n') {
-        if c.is_ascii() {
+    while let Some(c) = chars.next_if(|c| *c != '\n') {
+        if is_escaped
+            && c == 'u'
+            && let Some(joined) = surrogate_pair(chars)
+        {
+            out.push_str(&format!("U{:08x}", u32::from(joined)));
+        } else if c.is_ascii() && c != '\0' {
             out.push(c);
         } else {
             out.extend(c.to_string().as_bytes().escape_ascii().map(char::from));
@@ -93,6 +163,15 @@ fn copy_string(quote: char, chars: &mut Peekable<Chars<'_>>, out: &mut String) -
         is_escaped = c == '\\' && !is_escaped;
     }
     Err(invalid!("a string does not end on its line"))
+}
+
+/// Takes the rest of `\ud83d\ude00`, whose halves `protox` would refuse one by one.
+fn surrogate_pair(chars: &mut Peekable<Chars<'_>>) -> Option<char> {
+    let ahead: String = chars.clone().take(10).collect();
+    let (high, low) = ahead.split_once("\\u")?;
+    let units = [high, low].map(|hex| u16::from_str_radix(hex, 16).unwrap_or_default());
+    let joined = char::decode_utf16(units).next()?.ok().filter(|c| c.len_utf16() == 2)?;
+    chars.nth(9).map(|_| joined)
 }
 
 fn check_scope(

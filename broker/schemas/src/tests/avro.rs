@@ -56,13 +56,13 @@ fn invalid_schemas_say_why() {
     for (text, part) in [
         ("{", "invalid JSON"),
         ("7", "not a schema"),
-        (&record(r#"{"name":"a","type":"Other"}"#), "field a: the type \"Other\""),
+        (&record(r#"{"name":"a","type":"Other"}"#), "the type \"Other\" is neither"),
         (&record(&format!("{field},{field}")), "uplicate field"),
         (&record(r#"{"name":"a-b","type":"int"}"#), "a-b"),
         (r#"["int",{"type":"int"}]"#, "duplicate"),
         (&format!(r#"[{fixed},"F"]"#), "F"),
         (r#"["int",["null"]]"#, "union"),
-        (&format!("[{fixed},{fixed}]"), "defined twice"),
+        (&format!("[{fixed},{}]", fixed.replace('1', "2")), "defined twice"),
         (r#"{"type":"enum","name":"E","symbols":["A","A"]}"#, "uplicate"),
         (r#"{"type":"enum","name":"E","symbols":["A"],"default":"B"}"#, "not among"),
         (r#"{"type":"fixed","name":"F","size":-1}"#, "size"),
@@ -177,4 +177,31 @@ fn a_field_and_its_aliases_name_only_one_field_of_the_writer() {
     let both = avro(&record(r#"{"name":"a","type":"int"},{"name":"b","type":"int"}"#));
     let merged = avro(&record(r#"{"name":"a","type":"int","aliases":["b"]}"#));
     assert_eq!(verdict(&merged, &both), "AMBIGUOUS_ALIAS");
+}
+
+#[test]
+fn comments_early_uses_and_repeated_definitions_are_spelling() {
+    let link =
+        r#"{"type":"record","name":"L","fields":[{"name":"a","type":["null","L"],"doc":"/*//"}]}"#;
+    let with = |a: &str, b: &str| {
+        record(&format!(r#"{{"name":"a","type":{a}}},{{"name":"b","type":{b}}}"#))
+    };
+    let plain = with(link, r#""L""#);
+    for text in [
+        format!("\u{feff}/* it's \"é\" */\r\n{}// end", plain.replacen(',', ",// \"\r\n", 1)),
+        with(r#""L""#, link),
+        with(link, &link.replace("/*//", "another doc")),
+    ] {
+        assert_eq!(avro(&text).text(), plain);
+    }
+    assert_invalid(SchemaType::Avro, &with(link, &link.replace("null", "int")), "defined twice");
+}
+
+#[test]
+fn the_text_that_java_prints_has_the_same_normal_form() {
+    let written = record(r#"{"name":"a","type":{"type":"double","doc":"d"},"default":"1.5"}"#);
+    let printed = record(r#"{"name":"a","type":"double","default":1.5}"#);
+    assert_eq!(avro(&written).text(), written);
+    assert_eq!(avro(&written).normalized(), printed);
+    assert_eq!(avro(&written).encode("{}", None).unwrap(), 1.5_f64.to_le_bytes());
 }

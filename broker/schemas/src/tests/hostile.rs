@@ -60,6 +60,15 @@ fn the_depth_of_a_schema_is_limited() {
     assert_eq!(verdict(&deepest, &deepest), "");
     assert_invalid(Avro, &array(20_000), "nested deeper");
 
+    // Each type is used by the one before it, so the stored text would nest them all.
+    let link = |at: usize| {
+        format!(
+            "{{'type':'record','name':'T{at}','fields':[{{'name':'a','type':'T{}'}}]}}",
+            (at + 1) % 5000
+        )
+    };
+    assert_invalid(Avro, &format!("[{}]", joined(5000, link)).replace('\'', "\""), "nested deeper");
+
     let not = |depth| nested("{'not':", "{}", "}", depth);
     let deepest = parse(Json, &not(MAX_DECLARATION_DEPTH));
     assert_eq!(verdict(&deepest, &deepest), "");

@@ -1,7 +1,7 @@
 //! JSON Schema: identity, drafts, references, compatibility and payloads.
 
 use super::{assert_invalid, assert_verdicts, parse_with, verdict};
-use crate::{Policy, Schema, SchemaType, check_compatibility_with};
+use crate::{LogicalTypes, Policy, Schema, SchemaType, check_compatibility_with};
 
 /// Single quotes stand for double ones.
 fn json(text: &str) -> Schema {
@@ -306,4 +306,12 @@ fn a_pattern_takes_long_text_of_any_script() {
         assert_eq!(fault(&schema, &format!("'{allowed}'")), "", "{pattern}");
         assert!(fault(&schema, &format!("'{forbidden}'")).contains("does not match"), "{pattern}");
     }
+}
+
+#[test]
+fn a_checked_payload_must_be_valid_if_the_schema_can_tell() {
+    let schema = json("\u{feff}{'type':'string'}");
+    assert_eq!(schema.decode(b"1").unwrap(), "1");
+    assert!(schema.decode_checked(b"1", LogicalTypes::All).is_err());
+    assert_eq!(json("{'pattern':'(?!a)'}").decode_checked(b"1", LogicalTypes::All).unwrap(), "1");
 }

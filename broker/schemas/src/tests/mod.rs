@@ -1,8 +1,11 @@
 //! Tests through the public API.
 
 mod avro;
+mod encoding;
 mod hostile;
+mod java;
 mod json;
+mod logical;
 mod properties;
 mod protobuf;
 

@@ -1,7 +1,7 @@
 //! Protobuf: texts and descriptors, imports, compatibility and payloads.
 
 use super::{assert_invalid, assert_verdicts, parse_with, verdict};
-use crate::{Schema, SchemaType};
+use crate::{LogicalTypes, Schema, SchemaType};
 
 fn protobuf(text: &str) -> Schema {
     parse_with(SchemaType::Protobuf, text, &[])
@@ -24,7 +24,7 @@ message Order {
   reserved 20 to 29;
   reserved "old";
 
-  int64 id = 1 [(confluent.field_meta) = { doc : "é" params : [ { key : "k" , value : "v" } ] }];
+  int64 id = 1 [(confluent.field_meta) = { doc: "é", params: [{ key: "k", value: "v" }] }];
   optional string note = 2 [
     json_name = "remark",
     deprecated = true
@@ -32,6 +32,7 @@ message Order {
   message Line {
     uint64 count = 1;
   }
+  message Empty {}
   map<string, Line> lines = 3;
   google.protobuf.Timestamp at = 4;
   repeated confluent.type.Decimal prices = 5;
@@ -40,8 +41,6 @@ message Order {
     string card = 6;
     State state = 7;
   }
-
-  message Empty {}
 }
 enum State {
   NEW = 0;
@@ -78,7 +77,7 @@ extend google.protobuf.MessageOptions {
 fn the_text_has_a_fixed_layout_without_comments() {
     for text in [PROTO3, PROTO2] {
         let squeezed = text.replace("\n  ", " /* é */ ").replace("\n\n", " // ü\n");
-        assert_eq!(protobuf(&squeezed).text(), text.replace("\"é\"", r#""\xc3\xa9""#));
+        assert_eq!(protobuf(&squeezed).text(), text);
     }
 }
 
@@ -216,11 +215,49 @@ fn a_payload_starts_with_the_indexes_of_its_message() {
     let line = schema.encode(r#"{"count":18446744073709551615}"#, Some("Order.Line")).unwrap();
     assert_eq!(line[..3], [4, 0, 0]);
     assert_eq!(schema.decode(&line).unwrap(), r#"{"count":"18446744073709551615"}"#);
-    assert_eq!(schema.encode("{}", Some("shop.Order.Empty")).unwrap(), [4, 0, 4]);
-    // As Java numbers it, without the map's entry.
-    assert_eq!(schema.decode(&[4, 0, 2]).unwrap(), "{}");
+    assert_eq!(schema.encode("{}", Some("shop.Order.Empty")).unwrap(), [4, 0, 2]);
 
     assert!(schema.decode(&[2, 2]).unwrap_err().to_string().contains("name no message"));
     assert!(schema.encode("{}", Some("Other")).unwrap_err().to_string().contains("[Order]"));
     assert!(schema.encode(r#"{"nope":1}"#, None).unwrap_err().to_string().contains("nope"));
+}
+
+#[test]
+fn a_proto2_message_needs_its_required_fields_and_listed_enum_values() {
+    let schema = protobuf(
+        "message A { repeated B b = 1; map<int32, B> m = 2; optional E e = 3; }
+         message B { required int32 id = 1; } enum E { X = 1; }",
+    );
+    schema.encode(r#"{"b":[{"id":0}],"e":1}"#, None).unwrap();
+    for (json, message) in [
+        (r#"{"b":[{"id":1},{}]}"#, "b: item 1: the required field id is missing"),
+        (r#"{"m":{"1":{}}}"#, "m: the required field id is missing"),
+        (r#"{"e":2}"#, "e: the enum E has no value 2"),
+    ] {
+        assert_eq!(schema.encode(json, None).unwrap_err().to_string(), message);
+    }
+    assert_eq!(schema.decode(&[2, 2]).unwrap(), "{}");
+    assert!(schema.decode_checked(&[2, 2], LogicalTypes::All).is_err());
+}
+
+#[test]
+fn what_protoc_reads_is_valid() {
+    for (declaration, stored) in [
+        ("option (o) = -inf;", "option (o) = -inf;"),
+        ("option (o) = 100000000000000000000000;", "option (o) = 1e23;"),
+        (r#"option (o) = "\ud83d\ude00";"#, r#"option (o) = "😀";"#),
+        ("optional double a = 1 [default = 1e300];", "[default = 1e300]"),
+        ("extensions 3, 5 [(o) = 1];", "extensions 5 [(o) = 1];"),
+        ("option message_set_wire_format = true; extensions 4 to max;", "4 to max;"),
+        ("optional int32 a_b = 1; optional int32 aB = 2;", "optional int32 aB = 2;"),
+    ] {
+        let schema = protobuf(&format!("message M {{ {declaration} }}"));
+        assert!(schema.text().contains(stored), "{}", schema.text());
+    }
+    proto3("message M { optional int32 a = 1; int32 _a = 2; }");
+    let alike = proto3("message M { int32 user_id = 1; int32 userid = 2; }");
+    assert_eq!(protobuf(&alike.serialized()).text(), alike.normalized());
+    let json = r#"{"userId":1,"userid":2}"#;
+    assert_eq!(alike.decode(&alike.encode(json, None).unwrap()).unwrap(), json);
+    assert_invalid(SchemaType::Protobuf, "// c\nedition = '2023';", "editions are not supported");
 }

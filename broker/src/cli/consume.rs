@@ -21,7 +21,7 @@ use super::progress::Progress;
 use super::registry::RegistryUrl;
 use super::selection::Topics;
 use super::topic_name::TopicName;
-use decode::{Decoded, Decoder, Parts};
+use decode::{Decoded, Decoder, Logical, Parts};
 use format::Format;
 use source::Source;
 use written::Output;
@@ -105,6 +105,10 @@ pub(crate) struct Consume {
         conflicts_with = "output"
     )]
     decode: Option<Parts>,
+    /// Which of Avro's logical types --decode prints as what they mean. The default is `all`, and
+    /// with --json `decimals`.
+    #[arg(long, value_name = "WHICH", requires = "decode")]
+    logical_types: Option<Logical>,
     /// Nothing on standard error but errors.
     #[arg(long, short)]
     quiet: bool,
@@ -156,7 +160,10 @@ async fn consume(client: Client, args: Consume) -> Result<(), Failure> {
     let mut output = Output::open(&client, &args).await?;
     let mut decoder = match args.decode {
         Some(parts) => {
-            Some(Decoder::new(args.registry.client(&reactor, &args.connect).await?, parts))
+            let client = args.registry.client(&reactor, &args.connect).await?;
+            // Scripts that read --json rely on timestamps being numbers.
+            let default = if args.json { Logical::Decimals } else { Logical::All };
+            Some(Decoder::new(client, parts, args.logical_types.unwrap_or(default)))
         }
         None => None,
     };

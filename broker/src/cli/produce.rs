@@ -3,6 +3,7 @@
 mod encode;
 mod files;
 mod json;
+mod line_numbers;
 mod lines;
 mod unwritten;
 
@@ -26,6 +27,7 @@ use super::progress::Progress;
 use super::topic::key_value;
 use super::topic_name::TopicName;
 use encode::{Encoders, SchemaArgs, encode};
+use line_numbers::LineNumbers;
 use lines::Form;
 use unwritten::Sent;
 
@@ -130,6 +132,7 @@ struct Sink<'a> {
     ledger: RefCell<Ledger>,
     /// The names of the files that were sent.
     names: RefCell<Vec<String>>,
+    lines: RefCell<LineNumbers>,
     /// The longest record: its number from 0, and its bytes.
     longest: Cell<(u64, usize)>,
     interrupted: Cell<bool>,
@@ -152,7 +155,8 @@ impl Sink<'_> {
     fn unfit(&self, why: &str) -> Failure {
         let index = self.ledger.borrow().record_count();
         let name = self.names.borrow().get(index as usize).cloned();
-        Failure::Failed(format!("{}: {why}", name.unwrap_or_else(|| format!("line {}", index + 1))))
+        let line = self.lines.borrow().line_of(index);
+        Failure::Failed(format!("{}: {why}", name.unwrap_or_else(|| format!("line {line}"))))
     }
 
     async fn send(&self, record: &ProducerRecord<'_>) -> Result<(), Failure> {
@@ -193,6 +197,7 @@ impl Sink<'_> {
         let sent = Sent {
             topic: &self.args.topic,
             names: &self.names.borrow(),
+            lines: &self.lines.borrow(),
             count: ledger.record_count(),
             is_complete: source.is_ok() && !self.interrupted.get(),
             failed: ledger.failed(),
@@ -251,6 +256,7 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
         progress: Progress::new(&reactor, "sent", is_typed),
         ledger: RefCell::default(),
         names: RefCell::default(),
+        lines: RefCell::default(),
         longest: Cell::default(),
         interrupted: Cell::new(false),
     };

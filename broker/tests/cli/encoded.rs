@@ -95,3 +95,39 @@ fn failures_name_the_record_and_a_group_skips_nothing() {
         assert!(ended.stderr.contains(warning), "{}", ended.stderr);
     }
 }
+
+#[test]
+fn files_from_windows_are_read_and_blank_lines_keep_their_numbers() {
+    let setup = Setup::new(&[("O.AVSC", &format!("\u{feff}// orders\r\n{AVRO}"))]);
+    let lines = "\u{feff}{\"id\":1}\r\n\r\n \r\n{\"id\":2}\r\n\r\n{\"id\":\"x\"}\r\n";
+    let utf_16: Vec<_> = lines.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let mut produce = command(&setup.broker, &["produce", "a", "--schema", "1"]);
+    produce.env("RINGLANE_REGISTRY", &setup.url);
+    let ended = end(produce, &utf_16);
+    for part in ["line 6: the value does not fit", "first 5 lines; go on with line 6"] {
+        assert!(ended.stderr.contains(part), "{}", ended.stderr);
+    }
+    let decoded = setup.run("consume a -e --decode", "");
+    assert_eq!(decoded, "{\"id\":1,\"note\":null}\n{\"id\":2,\"note\":null}\n");
+    setup.run("produce b", "\u{feff}\n\n");
+    assert_eq!(setup.run("consume b -e", ""), "\u{feff}\n\n");
+}
+
+#[test]
+fn logical_types_are_converted_and_a_forbidden_record_is_not_decoded() {
+    let pay = r#"{"type":"record","name":"Pay","fields":[
+        {"name":"sum","type":{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}},
+        {"name":"day","type":{"type":"int","logicalType":"date"}}]}"#;
+    let setup = Setup::new(&[("p.avsc", pay), ("n.json", r#"{"type":"null"}"#)]);
+    let line = "{\"sum\":0.97,\"day\":\"1970-01-02\"}\n";
+    setup.run("produce a --schema 1", line);
+    assert_eq!(setup.run("consume a -e --decode", ""), line);
+    assert!(setup.run("consume a -e --decode --json", "").contains(r#"{"sum":0.97,"day":1}"#));
+    let underlying = setup.run("consume a -e --decode --logical-types none", "");
+    assert_eq!(underlying, "{\"sum\":\"a\",\"day\":1}\n");
+
+    setup.run("produce b", "\0\0\0\0\x02true");
+    let ended = setup.end("consume b -e --decode", "");
+    assert_eq!(ended.stdout, b"\0\0\0\0\x02true\n");
+    assert!(ended.stderr.contains("expected null, found true"), "{}", ended.stderr);
+}

@@ -6,8 +6,8 @@ use clap::ValueEnum;
 use ringlane_batch::Record;
 use ringlane_client::Fetched;
 use ringlane_registry::client::Client;
-use ringlane_schemas::Schema;
 use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
+use ringlane_schemas::{LogicalTypes, Schema};
 
 use crate::cli::failure::Failure;
 use crate::cli::output::tell;
@@ -21,6 +21,16 @@ pub(super) enum Parts {
     Key,
     Value,
     Both,
+}
+
+#[derive(ValueEnum, Clone, Copy)]
+pub(super) enum Logical {
+    /// Decimals, dates, times, timestamps, UUIDs and durations.
+    All,
+    /// Decimals; the others as their underlying type.
+    Decimals,
+    /// Each as its underlying type, even if its value is invalid.
+    None,
 }
 
 /// A key or a value as JSON, with the schema that it named.
@@ -50,14 +60,20 @@ impl Decoded {
 pub(super) struct Decoder {
     client: Client,
     parts: Parts,
+    logical: LogicalTypes,
     /// The error says why records with this id cannot be decoded.
     schemas: BTreeMap<SchemaId, Result<Schema, String>>,
     failures: u64,
 }
 
 impl Decoder {
-    pub(super) fn new(client: Client, parts: Parts) -> Self {
-        Self { client, parts, schemas: BTreeMap::new(), failures: 0 }
+    pub(super) fn new(client: Client, parts: Parts, logical: Logical) -> Self {
+        let logical = match logical {
+            Logical::All => LogicalTypes::All,
+            Logical::Decimals => LogicalTypes::Decimals,
+            Logical::None => LogicalTypes::None,
+        };
+        Self { client, parts, logical, schemas: BTreeMap::new(), failures: 0 }
     }
 
     /// Fetches the schemas that the records name. Fails if the registry cannot say whether it has
@@ -99,7 +115,9 @@ impl Decoder {
         let [key, value] = self.framed(record);
         let mut decode = |part: &str, (id, payload): (SchemaId, Vec<u8>)| {
             let schema = self.schemas.get(&id)?.as_ref().map_err(String::clone);
-            let json = schema.and_then(|it| it.decode(&payload).map_err(|error| error.to_string()));
+            let json = schema.and_then(|it| {
+                it.decode_checked(&payload, self.logical).map_err(|error| error.to_string())
+            });
             if let Err(why) = &json {
                 let (topic, partition, offset) = (&from.topic, from.partition, record.offset.0);
                 let place = format!("the {part} at offset {offset} of {topic}-{partition}");

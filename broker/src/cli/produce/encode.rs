@@ -131,7 +131,9 @@ pub(super) fn encode<'a>(
     let (Some(Encoder { part, id, schema, message }), Some(json)) = (encoder, json) else {
         return Ok(json.map(Cow::Borrowed));
     };
-    let json = str::from_utf8(json).map_err(|_| format!("the {part} is not JSON in UTF-8"))?;
+    // Zero bytes are the sign of UTF-16 without a byte order mark.
+    let json = str::from_utf8(json).ok().filter(|json| !json.contains('\0'));
+    let json = json.ok_or_else(|| format!("the {part} is not JSON in UTF-8: save it as UTF-8"))?;
     let payload = schema.encode(json, message.as_deref());
     let payload =
         payload.map_err(|error| format!("the {part} does not fit schema {id}: {error}"))?;

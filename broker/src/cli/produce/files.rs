@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ringlane_reactor::Reactor;
+use ringlane_schemas::encoding::decode_file;
 
 use super::Sink;
 use crate::cli::failure::Failure;
@@ -28,7 +29,11 @@ pub(super) async fn produce(
             open.extend(files_in(&path).map_err(failed)?.into_iter().rev());
             continue;
         }
-        let content = disk.read(&path, FILE_BYTES_MAX).await.map_err(failed)?;
+        let mut content = disk.read(&path, FILE_BYTES_MAX).await.map_err(failed)?;
+        if sink.encoders.value.is_some() {
+            let text = decode_file(&content).map_err(|error| failed(io::Error::other(error)))?;
+            content = text.into_bytes();
+        }
         let key = key(&path);
         let key = match (key_is_path, &key) {
             (false, _) => None,

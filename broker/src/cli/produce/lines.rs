@@ -3,6 +3,7 @@
 use ringlane_batch::Header;
 use ringlane_client::ProducerRecord;
 use ringlane_reactor::Reactor;
+use ringlane_schemas::encoding::Transcoder;
 
 use super::Sink;
 use super::json::{self, JsonRecord};
@@ -32,10 +33,14 @@ pub(super) async fn produce(
     let stdin = reactor.disk().stdin().map_err(failed)?;
     let mut number = 0;
     let mut pending: Vec<u8> = Vec::new();
-    loop {
-        let chunk = stdin.read_at(vec![0; CHUNK_BYTES], 0).await.map_err(failed)?;
-        if chunk.is_empty() {
-            break;
+    let mut transcoder = is_json(sink, form).then(Transcoder::default);
+    let mut is_ended = false;
+    while !is_ended {
+        let mut chunk = stdin.read_at(vec![0; CHUNK_BYTES], 0).await.map_err(failed)?;
+        is_ended = chunk.is_empty();
+        if let Some(transcoder) = &mut transcoder {
+            let unreadable = |why| Failure::Failed(format!("line {}: {why}", number + 1));
+            chunk = transcoder.convert(&chunk).map_err(unreadable)?;
         }
         let mut rest = &chunk[..];
         while let Some(end) = rest.iter().position(|&byte| byte == b'\n') {
@@ -60,7 +65,20 @@ pub(super) async fn produce(
     Ok(())
 }
 
-async fn put(sink: &Sink<'_>, line: &[u8], form: Form<'_>, number: u64) -> Result<(), Failure> {
+/// Whether the lines hold JSON. Other lines are bytes, of which none may be dropped or converted.
+fn is_json(sink: &Sink<'_>, form: Form<'_>) -> bool {
+    matches!(form, Form::Json) || sink.encoders.key.is_some() || sink.encoders.value.is_some()
+}
+
+async fn put(sink: &Sink<'_>, mut line: &[u8], form: Form<'_>, number: u64) -> Result<(), Failure> {
+    if is_json(sink, form) {
+        // Files that were concatenated each start with their own byte order mark.
+        line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
+        if line.trim_ascii().is_empty() {
+            sink.lines.borrow_mut().skip(sink.ledger.borrow().record_count());
+            return Ok(());
+        }
+    }
     let separator = match form {
         Form::Value => return sink.put(None, line).await,
         Form::KeyAndValue(separator) => separator,

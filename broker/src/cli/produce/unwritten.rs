@@ -6,6 +6,7 @@ use std::ops::Range;
 use ringlane_client::{Error, FailedRecords, Refusal};
 use ringlane_wire::ErrorCode;
 
+use super::line_numbers::LineNumbers;
 use crate::cli::failure::Failure;
 
 /// How many lines or files are named one by one.
@@ -20,6 +21,7 @@ pub(super) struct Sent<'a> {
     pub(super) topic: &'a str,
     /// The files, in order; empty when the records are lines.
     pub(super) names: &'a [String],
+    pub(super) lines: &'a LineNumbers,
     /// How many records were sent.
     pub(super) count: u64,
     /// There is no more to send.
@@ -78,7 +80,11 @@ impl Sent<'_> {
         let (Some(first), Some(last)) = (self.failed.first(), self.failed.last()) else {
             return match self.count {
                 0 => String::new(),
-                count => format!("the topic has the first {count} {noun}; {}", self.go_on(count)),
+                count => format!(
+                    "the topic has the first {} {noun}; {}",
+                    self.before(count),
+                    self.go_on(count)
+                ),
             };
         };
         let (start, end) = (first.records.start, last.records.end);
@@ -91,14 +97,23 @@ impl Sent<'_> {
                 0 if self.count == 1 => String::new(),
                 0 => format!("the topic has none of the {noun}"),
                 _ => {
-                    format!("the topic has the first {start} {noun}{doubt}; {}", self.go_on(start))
+                    let written = self.before(start);
+                    format!(
+                        "the topic has the first {written} {noun}{doubt}; {}",
+                        self.go_on(start)
+                    )
                 }
             };
         }
         let doubt = if is_in_doubt { ", of which it may have some" } else { "" };
-        let but =
-            format!("the topic has the first {} {noun} but {}{doubt}", self.count, self.list());
+        let sent = self.before(self.count);
+        let but = format!("the topic has the first {sent} {noun} but {}{doubt}", self.list());
         if self.is_complete { but } else { format!("{but}; {}", self.go_on(self.count)) }
+    }
+
+    /// How many lines or files precede the record with this index.
+    fn before(&self, record: u64) -> u64 {
+        self.lines.line_of(record) - 1
     }
 
     /// How to write what is behind the first `count` records.
@@ -106,7 +121,7 @@ impl Sent<'_> {
         match self.names.get(count as usize) {
             Some(name) => format!("go on with {name}"),
             None if self.names.is_empty() => {
-                format!("go on with line {0}, as `tail -n +{0}` does", count + 1)
+                format!("go on with line {0}, as `tail -n +{0}` does", self.lines.line_of(count))
             }
             None => "go on with the files behind them".into(),
         }
@@ -114,7 +129,7 @@ impl Sent<'_> {
 
     fn name(&self, number: u64) -> String {
         let file = self.names.get(number as usize).cloned();
-        file.unwrap_or_else(|| format!("line {}", number + 1))
+        file.unwrap_or_else(|| format!("line {}", self.lines.line_of(number)))
     }
 
     fn list(&self) -> String {
@@ -148,7 +163,9 @@ mod tests {
     }
 
     fn told(count: u64, failed: &[FailedRecords], is_complete: bool) -> String {
-        let sent = Sent { topic: "t", names: &[], count, is_complete, failed, longest: (0, 0) };
+        let lines = &LineNumbers::default();
+        let sent =
+            Sent { topic: "t", names: &[], lines, count, is_complete, failed, longest: (0, 0) };
         sent.how_far()
     }
 
@@ -183,6 +200,7 @@ mod tests {
         let sent = Sent {
             topic: "t",
             names: &names,
+            lines: &LineNumbers::default(),
             count: 3,
             is_complete: true,
             failed: &failed,

@@ -1,13 +1,17 @@
 //! A schema file and its references, as the body of a request.
 
-use std::io;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use ringlane_schemas::SchemaType;
+use ringlane_schemas::encoding::decode_file;
 use serde_json::{Value, json};
 
 use crate::cli::failure::Failure;
+
+/// Well above the largest schema in UTF-16, so that the registry names its own limit.
+const FILE_BYTES_MAX: u64 = 64 << 20;
 
 #[derive(Args, Clone)]
 pub(super) struct Source {
@@ -41,7 +45,8 @@ impl Source {
     }
 
     pub(super) fn read(&self) -> Result<Value, Failure> {
-        let by_name = match self.file.extension().and_then(|it| it.to_str()) {
+        let extension = self.file.extension().map(|it| it.to_string_lossy().to_lowercase());
+        let by_name = match extension.as_deref() {
             Some("avsc") => Some(SchemaType::Avro),
             Some("proto") => Some(SchemaType::Protobuf),
             Some("json") => Some(SchemaType::Json),
@@ -49,12 +54,15 @@ impl Source {
         };
         let unknown = || Failure::Usage("add --type AVRO, PROTOBUF or JSON".to_owned());
         let schema_type = self.schema_type.or(by_name).ok_or_else(unknown)?;
-        let text = if self.file == Path::new("-") {
-            io::read_to_string(io::stdin())
+        let bytes = if self.file == Path::new("-") {
+            let mut bytes = Vec::new();
+            io::stdin().read_to_end(&mut bytes).map(|_| bytes)
         } else {
-            ringlane_reactor::read_to_string(&self.file)
+            ringlane_reactor::read_small(&self.file, FILE_BYTES_MAX)
         };
-        let text = text.map_err(|error| format!("cannot read {}: {error}", self.file.display()))?;
+        let unreadable = |why: String| format!("cannot read {}: {why}", self.file.display());
+        let bytes = bytes.map_err(|error| unreadable(error.to_string()))?;
+        let text = decode_file(&bytes).map_err(|error| unreadable(error.to_string()))?;
         let references = &self.references;
         Ok(json!({ "schemaType": schema_type.as_str(), "schema": text, "references": references }))
     }

@@ -24,13 +24,56 @@ pub enum Cause {
     DeliveryLimit,
 }
 
-impl Cause {
+/// Like [`Cause`], with the causes that Kafka does not have.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Reason {
+    /// A member rejected it.
+    Rejected,
+    /// Its last delivery failed.
+    DeliveryLimit,
+    /// Retention is about to delete it.
+    Expired,
+}
+
+impl Reason {
     /// Returns the value of `__dlq.errors.message`. Applications compare it, so it is Kafka's.
     fn message(self) -> &'static str {
         match self {
             Self::Rejected => "Offset rejected by client.",
             Self::DeliveryLimit => "Offset delivery count exceeded the threshold.",
+            Self::Expired => "Offset expired by retention.",
         }
+    }
+
+    pub(crate) fn cause(self) -> Option<Cause> {
+        match self {
+            Self::Rejected => Some(Cause::Rejected),
+            Self::DeliveryLimit => Some(Cause::DeliveryLimit),
+            Self::Expired => None,
+        }
+    }
+}
+
+/// Like [`DeadRange`], for any [`Reason`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct GivenUp {
+    /// Their offsets.
+    pub offsets: Range<Offset>,
+    /// How often each was delivered.
+    pub delivery_count: i16,
+    /// Why they were given up.
+    pub reason: Reason,
+}
+
+impl From<DeadRange> for GivenUp {
+    fn from(DeadRange { offsets, delivery_count, cause }: DeadRange) -> Self {
+        let reason = match cause {
+            Cause::Rejected => Reason::Rejected,
+            Cause::DeliveryLimit => Reason::DeliveryLimit,
+        };
+        Self { offsets, delivery_count, reason }
     }
 }
 
@@ -67,7 +110,7 @@ pub struct Envelope<'a> {
 /// One batch of dead letters, for as many of the given ranges as fit.
 pub struct DeadLetters<'a> {
     envelope: Envelope<'a>,
-    pending: VecDeque<DeadRange>,
+    pending: VecDeque<GivenUp>,
     included: Vec<Range<Offset>>,
     builder: BatchBuilder,
 }
@@ -75,6 +118,11 @@ pub struct DeadLetters<'a> {
 impl<'a> DeadLetters<'a> {
     /// Starts a batch for `ranges`, which are in order.
     pub fn new(envelope: Envelope<'a>, ranges: VecDeque<DeadRange>) -> Self {
+        Self::of(envelope, ranges.into_iter().map(GivenUp::from).collect())
+    }
+
+    /// Like [`Self::new`], for any [`Reason`].
+    pub fn of(envelope: Envelope<'a>, ranges: VecDeque<GivenUp>) -> Self {
         let builder = BatchBuilder::new(Codec::None);
         let mut this = Self { envelope, pending: ranges, included: Vec::new(), builder };
         while !envelope.copies_record && !envelope.copies_headers && !this.pending.is_empty() {
@@ -114,7 +162,8 @@ impl<'a> DeadLetters<'a> {
         self.add_without_copy(end, "deleted");
     }
 
-    fn add_without_copy(&mut self, end: Offset, reason: &str) {
+    /// Adds the dead letters before `end`, with `reason` in [`NOT_COPIED_HEADER`].
+    pub fn add_without_copy(&mut self, end: Offset, reason: &str) {
         while self.next_offset().is_some_and(|next| next < end) {
             self.add(None, Some(reason));
         }
@@ -164,7 +213,7 @@ impl<'a> DeadLetters<'a> {
             ("__dlq.errors.offset", next.offsets.start.to_string()),
             ("__dlq.errors.group", envelope.group.to_owned()),
             ("__dlq.errors.delivery.count", next.delivery_count.to_string()),
-            ("__dlq.errors.message", next.cause.message().to_owned()),
+            ("__dlq.errors.message", next.reason.message().to_owned()),
         ]
     }
 

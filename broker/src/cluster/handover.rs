@@ -22,6 +22,7 @@ use super::roles;
 use crate::partition::{Partition, PartitionKey};
 use crate::replication;
 use crate::shard::log_dirs::Place;
+use crate::shard::share::{MovedQueue, pack_queues};
 use crate::shard::{Departing, Retry, Shard};
 
 /// What the new shard needs to continue a replica.
@@ -36,6 +37,7 @@ struct Parcel {
     overtaken: Option<Offset>,
     /// The new shard must find the damaged ranges again.
     is_damaged: bool,
+    queues: Vec<MovedQueue>,
 }
 
 /// Runs on the controller's shard, never beside another change of the shards' logs.
@@ -118,6 +120,7 @@ async fn release_all(
 /// Returns `None` if the replica was deleted or has returned meanwhile.
 async fn release(shard: &Rc<Shard>, image: &ClusterImage, departing: Departing) -> Option<Parcel> {
     let Departing { partition, released } = departing;
+    let queues = Box::pin(pack_queues(shard, partition.key)).await;
     let Some(core) = core_of(shard, image, partition.key) else {
         delete(shard, partition).await;
         return None;
@@ -128,14 +131,14 @@ async fn release(shard: &Rc<Shard>, image: &ClusterImage, departing: Departing) 
         None if core == own_core(shard) => {
             let part = part_of(shard, image, partition.key);
             partition.log.set_config(part.log_config.clone());
-            let parcel = pack(shard, &partition, Err(String::new()));
+            let parcel = Parcel { queues, ..pack(shard, &partition, Err(String::new())) };
             resume(shard, &part, &parcel, partition.log.clone());
             shard.logs.disks.watch(partition.key, |_| ());
             return None;
         }
         None => Handover::release(&partition.log).await.map_err(|error| error.to_string()),
     };
-    let parcel = pack(shard, &partition, log.clone());
+    let parcel = Parcel { queues, ..pack(shard, &partition, log.clone()) };
     let departing = Departing { partition, released: log.ok() };
     shard.logs.handovers.departing.borrow_mut().insert(parcel.key, departing);
     Some(parcel)
@@ -157,6 +160,7 @@ fn pack(shard: &Shard, partition: &Partition, log: Result<Handover, String>) -> 
                 .borrow()
                 .get(&key)
                 .is_some_and(|it| it.needs_scan || it.reads.is_present()),
+        queues: Vec::new(),
     }
 }
 
@@ -239,6 +243,10 @@ fn resume(shard: &Rc<Shard>, part: &TopicPart, parcel: &Parcel, log: Log) {
     let image = shard.image.current();
     let topic = image.topic_by_id(key.0).unwrap_or(&part.topic);
     roles::take_first_role(shard, &image, topic, &partition);
+    if partition.leads() && !parcel.queues.is_empty() {
+        let arrived = (partition.leader_epoch(), parcel.queues.clone());
+        shard.share.arrived.borrow_mut().insert(key, arrived);
+    }
 }
 
 async fn complete_all(shard: Rc<Shard>, pending: BTreeSet<PartitionKey>) {

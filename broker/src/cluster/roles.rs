@@ -100,6 +100,7 @@ pub(super) fn take_role(
     // A replica that is about to change cores neither leads nor follows on the old one.
     let here = shard.reactor.shard().0;
     let has_moved = state.core_on(shard.broker()).is_some_and(|core| core.0 != here);
+    shard.share.expect_role(partition.key, has_moved && state.leader == Some(shard.broker()));
     let idle = has_moved.then(|| ringlane_controller::Partition { leader: None, ..state.clone() });
     let state = idle.as_ref().unwrap_or(state);
     let min_in_sync = image.min_in_sync_of(topic, state);
@@ -116,12 +117,16 @@ pub(super) fn take_role(
         abandon_copy(shard, partition);
         remote_heads::end_uploaded_transactions(shard, partition);
         take_office(shard, image, partition);
-    } else if has_skipped_epoch && partition.leads() {
+    } else if has_skipped_epoch && partition.leads() && has_coordinator(partition) {
         // Another broker may have led in between. Its markers would fence those of a coordinator
         // that kept its old epoch, and their transactions would never end.
         resign(shard, partition);
         take_office(shard, image, partition);
     }
+}
+
+fn has_coordinator(partition: &Partition) -> bool {
+    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC].contains(&&*partition.topic)
 }
 
 /// Records that a replica was elected, uncleanly, before it had copied a compacted log. Its own

@@ -505,6 +505,10 @@ settings! {
         "ringlane.share.partition.max.waiting.ranges", within(1, 20_000),
         "Maximum number of offset ranges that a share partition tracks for delayed records and \
          retries. At the limit, later records wait.";
+    dynamic share_retention_hold_max_ms: i64 = 3_600_000,
+        "ringlane.share.retention.hold.max.ms", within(0, i64::MAX),
+        "How long retention waits for the dead letters of expired records that a share group has \
+         not settled.";
     fixed share_coordinator_state_topic_num_partitions: i32 = 50,
         "share.coordinator.state.topic.num.partitions", within(1, 10_000),
         "Partition count of __share_group_state. Applies only when that topic is created.";

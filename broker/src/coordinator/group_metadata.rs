@@ -100,6 +100,10 @@ impl Metadata for ImageView {
         settings
     }
 
+    fn share_priorities(&self, group_id: &str) -> Vec<String> {
+        GroupSettings::of(&self.config, &self.image, group_id).share_topic_priority.0
+    }
+
     fn assignors(&self) -> &[Assignor] {
         &self.assignors
     }

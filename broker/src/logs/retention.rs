@@ -7,9 +7,9 @@ use ringlane_batch::HighWatermark;
 use ringlane_storage::StorageError;
 
 use super::disks::is_in_cluster;
-use crate::cluster;
 use crate::partition::Partition;
 use crate::shard::Shard;
+use crate::{cluster, share};
 
 /// How long retention waits for the controller. A broker that is cut off has noticed by then.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -45,6 +45,10 @@ impl RetentionPass {
         }
         if shard.has_pending_settings(partition) {
             end = log.log_start().offset();
+        }
+        if share::retention::may_wait(shard, partition) {
+            end = log.retention_end(HighWatermark::at(end)).await?.max(log.log_start().offset());
+            end = end.min(Box::pin(share::retention::limit(shard, partition, end)).await);
         }
         log.enforce_retention(HighWatermark::at(end.min(partition.retention_limit().offset())))
             .await

@@ -10,8 +10,9 @@ use ringlane_reactor::Instant;
 use ringlane_share::partition::{Acquired, Acquisition, Owner, SharePartition};
 use ringlane_storage::{AbortedTransaction, ReadError};
 
+use super::isolation::{self, Access};
 use crate::partition::{Allowed, Batches, Partition, ReadPoint};
-use crate::shard::share::ShareQueue;
+use crate::shard::share::{Claim, ShareQueue};
 use crate::shard::{Reply, Shard, detach};
 
 /// Reads are sized by the records that are wanted, within these limits.
@@ -100,7 +101,7 @@ pub(crate) async fn due_bytes(queue: &ShareQueue, demand: &Demand, enough: usize
 
 fn next_read(queue: &ShareQueue, demand: &Demand, from: Offset) -> Option<Range<Offset>> {
     let readable = from.max(queue.partition.log_start())..queue.readable_end(demand.read_committed);
-    queue.inspect(|machine| machine.next_read(readable))?.filter(|_| !queue.is_deposed())
+    queue.inspect(|machine| machine.next_read(readable))?.filter(|_| queue.is_current())
 }
 
 /// Reads into memory, because the batches have to be inspected.
@@ -144,15 +145,25 @@ impl Reader<'_> {
             queue.reads.blocked_since.set((!has_batches).then_some(since));
             let read = read?;
             shard.metrics.partitions_read.increment();
-            if !has_batches || queue.is_deposed() {
+            if !has_batches || !queue.is_current() {
                 queue.pause(shard, shard.reactor.now() + DOWNLOAD_PAUSE);
+                break;
+            }
+            // A claim on the member may have arrived during the read.
+            let access = isolation::access(shard, queue, &self.demand.owner.member);
+            if matches!(access, Access::Claim | Access::Denied) {
                 break;
             }
             self.progress.position = due.start;
             // In this order a delay never ends early.
             self.progress.wall_clock_ms = shard.reactor.wall_clock_ms();
             self.progress.now = shard.reactor.now();
-            queue.update(shard, |machine, _| self.offer(machine, &read));
+            let is_isolated = access == Access::Isolated;
+            queue.update(shard, |machine, _| self.offer(machine, &read, is_isolated));
+            if is_isolated && let Some(last) = self.progress.acquired.last() {
+                let used = Claim::Used(last.offsets.clone());
+                queue.claims.borrow_mut().insert(self.demand.owner.member.clone(), used);
+            }
             read_bytes += read.0.iter().map(Bytes::len).sum::<usize>();
             if self.demand.is_met() || read_bytes >= READ_BYTES_MAX {
                 break;
@@ -168,7 +179,12 @@ impl Reader<'_> {
         wanted.min(self.demand.bytes).clamp(READ_BYTES_MIN, READ_BYTES_MAX)
     }
 
-    fn offer(&mut self, machine: &mut SharePartition, (parts, aborted): &LogRead) {
+    fn offer(
+        &mut self,
+        machine: &mut SharePartition,
+        (parts, aborted): &LogRead,
+        is_isolated: bool,
+    ) {
         for part in parts {
             for batch in batches(part).map_while(Result::ok) {
                 if batch.len() > self.demand.bytes && !self.demand.is_first {
@@ -177,7 +193,8 @@ impl Reader<'_> {
                 if self.demand.is_met() {
                     return;
                 }
-                if machine.acquire(&batch, is_aborted(&batch, aborted), &mut self.progress) {
+                let is_aborted = is_aborted(&batch, aborted);
+                if machine.acquire_for(&batch, is_aborted, &mut self.progress, is_isolated) {
                     self.batches.push(part.slice_ref(batch.as_bytes()));
                     self.demand.bytes = self.demand.bytes.saturating_sub(batch.len());
                     self.demand.is_first = false;
@@ -192,7 +209,7 @@ impl Reader<'_> {
     }
 }
 
-fn is_aborted(batch: &BatchView<'_>, aborted: &[AbortedTransaction]) -> bool {
+pub(super) fn is_aborted(batch: &BatchView<'_>, aborted: &[AbortedTransaction]) -> bool {
     batch.is_transactional()
         && aborted.iter().any(|transaction| {
             transaction.producer_id == batch.producer_id()
@@ -213,8 +230,13 @@ fn confirm(
     let has_replicated = queue.reads.idle.get().is_some_and(|(time, log_end)| {
         time >= demand.arrived_at && queue.partition.high_watermark().offset() > log_end
     });
-    if queue.is_deposed() || has_replicated || !queue.partition.has_others() {
-        return Reply::Ready(Some(!queue.is_deposed() && queue.error.get().is_none()));
+    if queue.is_deposed() {
+        // The queue may continue on another core.
+        queue.update(shard, |machine, _| machine.undo(&demand.owner, acquired));
+        return Reply::Ready(Some(false));
+    }
+    if queue.is_current() && (has_replicated || !queue.partition.has_others()) {
+        return Reply::Ready(Some(queue.error.get().is_none()));
     }
     let ticket = queue.confirm_since(demand.arrived_at);
     let (own, queue) = (shard.clone(), queue.clone());

@@ -1,13 +1,16 @@
 //! Writes the dead letters of a queue. A record is settled only after its dead letter is
-//! acknowledged, so a failure can repeat a dead letter but never lose one.
+//! acknowledged, so a failover can repeat a dead letter but never lose one.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_batch::{TimestampMs, batches};
-use ringlane_share::dead_letter::{DeadLetters, DeadRange, Envelope};
-use tracing::{info, warn};
+use ringlane_batch::{Offset, TimestampMs, batches};
+use ringlane_reactor::Instant;
+use ringlane_share::dead_letter::{DeadLetters, Envelope, GivenUp};
+use ringlane_share::partition::{DEAD_RANGES_MAX, SharePartition};
+use tracing::{error, info, warn};
 
 use super::acquire::{self, DOWNLOAD_PAUSE, READ_BYTES_MAX};
 use super::destination::{DeadLetterError, Destination};
@@ -21,67 +24,142 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Limits the reads for one batch of dead letters.
 const RANGES_AT_ONCE: usize = 256;
+/// After failing for this long, dead letters at their limit are discarded instead of pausing
+/// deliveries. It outlasts the election of a new leader for their topic.
+const DISCARD_AFTER: Duration = Duration::from_secs(30);
 
 /// Runs within the queue's task, and never returns.
 pub(super) async fn run(shard: &Rc<Shard>, queue: &ShareQueue) {
-    let (group, topic) = (&queue.key.group, &queue.partition.topic);
-    let partition = queue.key.partition.1.0;
-    let (mut reported, mut backoff) = (None, BACKOFF_MIN);
+    let (from, records_max) = (Offset::ZERO, i64::MAX);
+    let mut writer = Writer { shard, queue, from, records_max, refused: None, failure: None };
+    let mut backoff = BACKOFF_MIN;
     loop {
-        let ranges = queue.inspect(|it| it.dead_ranges().take(RANGES_AT_ONCE).collect());
-        let ranges: VecDeque<_> = ranges.unwrap_or_default();
+        let ranges = writer.next_ranges();
         if ranges.is_empty() {
-            queue.stored.notified().await;
-        } else if let Err(error) = Box::pin(write(shard, queue, ranges)).await {
-            shard.metrics.share_dead_letter_errors.increment();
-            if reported.replace(error.to_string()) != reported {
-                warn!(?group, %topic, partition, "records wait for their dead letters: {error}");
+            if std::mem::replace(&mut writer.from, Offset::ZERO) == Offset::ZERO {
+                queue.stored.notified().await;
             }
+        } else if let Err(error) = Box::pin(writer.write(ranges)).await {
+            writer.note_failure(&error);
             race(shard.image.changed(), shard.reactor.sleep(backoff)).await;
             backoff = (backoff * 2).min(BACKOFF_MAX);
-        } else if reported.take().is_some() {
-            info!(?group, %topic, partition, "records no longer wait for their dead letters");
+        } else if writer.failure.is_none() {
             backoff = BACKOFF_MIN;
         }
     }
 }
 
-/// Writes one batch of dead letters, and settles their records.
-async fn write(
-    shard: &Rc<Shard>,
-    queue: &ShareQueue,
-    ranges: VecDeque<DeadRange>,
-) -> Result<(), DeadLetterError> {
-    // After this write no leader delivers the records again.
-    let ticket = queue.writes.borrow().latest();
-    queue.wait_for(shard, ticket).await.map_err(DeadLetterError::State)?;
-    let (settings, source) = (ShareSettings::of(shard, &queue.key.group), &queue.partition);
-    let name = settings.group.errors_deadletterqueue_topic_name.as_str();
-    // A record of the dead-letter topic is there already, and a copy would loop.
-    let is_needed = !name.is_empty() && *name != *source.topic;
-    if !is_needed || !features::has_dead_letters(&shard.image.current()) {
-        queue.update(shard, |it, _| ranges.into_iter().for_each(|r| it.settle_dead(r.offsets)));
-        return Ok(());
+/// Keeps one record whose dead letter fails from holding back those of the others.
+struct Writer<'a> {
+    shard: &'a Rc<Shard>,
+    queue: &'a ShareQueue,
+    /// Earlier ranges could not be read, and are retried after the later ones.
+    from: Offset,
+    /// Halved for each batch that the topic refuses, to find the record that is at fault.
+    records_max: i64,
+    /// A record whose copy the topic has refused, and the reason for its header.
+    refused: Option<(Offset, &'static str)>,
+    /// Since when writes fail, and the cause that was logged last.
+    failure: Option<(Instant, String)>,
+}
+
+impl<'a> Writer<'a> {
+    fn next_ranges(&self) -> VecDeque<GivenUp> {
+        let mut room = self.records_max;
+        let fit = |mut range: GivenUp| {
+            let len = range.offsets.end.distance_from(range.offsets.start).min(room);
+            (range.offsets.end, room) = (range.offsets.start.plus(len), room - len);
+            (len > 0).then_some(range)
+        };
+        let ranges = self.queue.inspect(|machine| {
+            let later = machine.given_up().skip_while(|range| range.offsets.end <= self.from);
+            later.take(RANGES_AT_ONCE).map_while(fit).collect()
+        });
+        ranges.filter(|_| !self.queue.is_deposed()).unwrap_or_default()
     }
-    let destination = Destination::find(shard, name, source.key.1).await?;
-    let envelope = Envelope {
-        group: &queue.key.group,
-        topic: &source.topic,
-        partition: source.key.1,
-        copies_record: settings.group.errors_deadletterqueue_copy_record_enable,
-        copies_headers: settings.group.share_deadletter_copy_headers,
-        bytes_max: destination.bytes_max,
-        now: TimestampMs(shard.reactor.wall_clock_ms()),
-    };
-    let mut letters = DeadLetters::new(envelope, ranges);
-    copy_records(shard, source, &mut letters).await?;
-    let Some((batch, included)) = letters.finish() else { return Ok(()) };
-    destination.produce(shard, batch).await?;
-    for offsets in included {
-        shard.metrics.share_dead_letters.add(offsets.end.distance_from(offsets.start) as u64);
-        queue.update(shard, |machine, _| machine.settle_dead(offsets));
+
+    /// Writes one batch of dead letters, and settles their records.
+    async fn write(&mut self, ranges: VecDeque<GivenUp>) -> Result<(), DeadLetterError> {
+        let (shard, queue, first) = (self.shard, self.queue, ranges[0].offsets.clone());
+        // After this write no leader delivers the records again.
+        let ticket = queue.writes.borrow().latest();
+        queue.wait_for(shard, ticket).await.map_err(DeadLetterError::State)?;
+        let (settings, source) = (ShareSettings::of(shard, &queue.key.group), &queue.partition);
+        let name = settings.group.errors_deadletterqueue_topic_name.as_str();
+        // A record of the dead-letter topic is there already, and a copy would loop.
+        let is_needed = !name.is_empty() && *name != *source.topic;
+        if !is_needed || !features::has_dead_letters(&shard.image.current()) {
+            self.settle(ranges.into_iter().map(|range| range.offsets));
+            return Ok(());
+        }
+        let destination = Destination::find(shard, name, source.key.1).await?;
+        let mut letters = DeadLetters::of(self.envelope(&settings, &destination), ranges);
+        let refused = self.refused.take().filter(|(offset, _)| *offset == first.start);
+        if let Some((offset, reason)) = refused {
+            letters.add_without_copy(offset.plus(1), reason);
+        }
+        let copied = copy_records(shard, source, &mut letters).await;
+        let Some((batch, included)) = letters.finish() else {
+            self.from = first.end;
+            return copied;
+        };
+        let count: i64 = included.iter().map(|it| it.end.distance_from(it.start)).sum();
+        if let Err(error) = destination.produce(shard, batch).await {
+            let reason = error.refusal().filter(|_| count > 1 || refused.is_none());
+            let Some(reason) = reason else { return Err(error) };
+            self.records_max = (count / 2).max(1);
+            self.refused = (count == 1).then_some((first.start, reason));
+            return Ok(());
+        }
+        shard.metrics.share_dead_letters.add(count as u64);
+        self.records_max = self.records_max.saturating_mul(2);
+        self.settle(included.into_iter());
+        Ok(())
     }
-    Ok(())
+
+    fn envelope(&self, settings: &ShareSettings, destination: &Destination) -> Envelope<'a> {
+        let source = &self.queue.partition;
+        Envelope {
+            group: &self.queue.key.group,
+            topic: &source.topic,
+            partition: source.key.1,
+            copies_record: settings.group.errors_deadletterqueue_copy_record_enable,
+            copies_headers: settings.group.share_deadletter_copy_headers,
+            bytes_max: destination.bytes_max,
+            now: TimestampMs(self.shard.reactor.wall_clock_ms()),
+        }
+    }
+
+    fn settle(&mut self, ranges: impl Iterator<Item = Range<Offset>>) {
+        let (key, topic) = (&self.queue.key, &self.queue.partition.topic);
+        self.queue.discards_dead_letters.set(false);
+        self.queue.update(self.shard, |machine, _| ranges.for_each(|it| machine.settle_dead(it)));
+        if self.failure.take().is_some() {
+            let (group, partition) = (&key.group, key.partition.1.0);
+            info!(?group, %topic, partition, "records no longer wait for their dead letters");
+        }
+    }
+
+    fn note_failure(&mut self, error: &DeadLetterError) {
+        let (shard, queue, now) = (self.shard, self.queue, self.shard.reactor.now());
+        let (group, topic) = (&queue.key.group, &queue.partition.topic);
+        let partition = queue.key.partition.1.0;
+        shard.metrics.share_dead_letter_errors.increment();
+        let (since, logged) = self.failure.get_or_insert((now, String::new()));
+        if std::mem::replace(logged, error.to_string()) != *logged {
+            warn!(?group, %topic, partition, "records wait for their dead letters: {error}");
+        }
+        if now >= *since + DISCARD_AFTER
+            && queue.inspect(SharePartition::is_at_dead_limit) == Some(true)
+        {
+            queue.discards_dead_letters.set(true);
+            queue.update(shard, |_, _| ());
+            error!(
+                ?group, %topic, partition,
+                "discarding the oldest dead letters, because {DEAD_RANGES_MAX} ranges wait: {error}"
+            );
+        }
+    }
 }
 
 async fn copy_records(

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_batch::{
-    BatchError, PartitionIndex, TimestampMs, TimestampType, stamp_log_append_time,
+    BatchError, BatchView, Decompressor, Limits, PartitionIndex, TimestampMs, TimestampType,
+    recompress, stamp_log_append_time,
 };
 use ringlane_controller::{BrokerId, Topic};
 use ringlane_reactor::ShardId;
-use ringlane_storage::{Origin, ReadError};
+use ringlane_storage::{AppendError, Origin, ReadError};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
@@ -36,14 +37,56 @@ pub(super) enum DeadLetterError {
     NotEnabled(String),
     #[error("compaction would remove them from the topic {0}; set its cleanup.policy to delete")]
     Compacted(String),
+    #[error("the topic {0} is a read-only copy of a mirror until `ringlane mirror promote`")]
+    ReadOnly(String),
     #[error("cannot produce to {0}: {1}")]
-    Produce(String, ErrorCode),
+    Produce(String, ProduceError),
     #[error("cannot write __share_group_state: {0}")]
     State(ErrorCode),
     #[error("cannot read the records: {0}")]
     Read(#[from] ReadError),
     #[error("cannot decode the records: {0}")]
     Decode(#[from] BatchError),
+}
+
+impl DeadLetterError {
+    /// Returns the value for `__dlq.errors.not.copied` if the topic refuses what the batch holds.
+    pub(super) fn refusal(&self) -> Option<&'static str> {
+        let Self::Produce(_, ProduceError { code, .. }) = self else { return None };
+        match *code {
+            ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => Some("too large"),
+            ErrorCode::INVALID_RECORD | ErrorCode::CORRUPT_MESSAGE => Some("refused"),
+            _ => None,
+        }
+    }
+}
+
+/// The error of the leader of a dead-letter topic.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", .message.as_deref().unwrap_or(.code.message()))]
+pub(super) struct ProduceError {
+    code: ErrorCode,
+    message: Option<String>,
+}
+
+impl From<ErrorCode> for ProduceError {
+    fn from(code: ErrorCode) -> Self {
+        Self { code, message: None }
+    }
+}
+
+impl From<AppendError> for ProduceError {
+    fn from(error: AppendError) -> Self {
+        let code = match error {
+            AppendError::FencedLeaderEpoch { .. } => {
+                return ErrorCode::NOT_LEADER_OR_FOLLOWER.into();
+            }
+            AppendError::LargerThanSegment { .. } => ErrorCode::RECORD_LIST_TOO_LARGE,
+            AppendError::StorageFull | AppendError::Offline(_) => ErrorCode::KAFKA_STORAGE_ERROR,
+            _ => ErrorCode::UNKNOWN_SERVER_ERROR,
+        };
+        Self { code, message: Some(error.to_string()) }
+    }
 }
 
 /// A partition of a dead-letter topic.
@@ -71,6 +114,9 @@ impl Destination {
             create(shard, name).await;
         }
         let topic = find().ok_or_else(|| DeadLetterError::Missing(name.to_owned()))?;
+        if ringlane_mirror::is_mirror(&shard.image.current(), topic.id) {
+            return Err(DeadLetterError::ReadOnly(name.to_owned()));
+        }
         let config = TopicConfig::resolve(&broker, &topic.configs);
         if !config.errors_deadletterqueue_group_enable {
             return Err(DeadLetterError::NotEnabled(name.to_owned()));
@@ -91,17 +137,22 @@ impl Destination {
     ) -> Result<(), DeadLetterError> {
         let key = (self.topic.id, self.index);
         let result = match self.topic.partition(self.index).and_then(|it| it.leader_core()) {
-            None => Err(ErrorCode::LEADER_NOT_AVAILABLE),
+            None => Err(ErrorCode::LEADER_NOT_AVAILABLE.into()),
             Some(leader) if leader.broker == shard.broker() => {
-                let job = move |shard: &Rc<Shard>| append(shard.clone(), key, batch.into());
+                let job = move |shard: &Rc<Shard>| append(shard.clone(), key, batch);
                 shard.router.call(shard, ShardId(leader.core.0), job).await
             }
             Some(leader) => self.send(shard, leader.broker, batch).await,
         };
-        result.map_err(|code| DeadLetterError::Produce(self.topic.name.to_string(), code))
+        result.map_err(|error| DeadLetterError::Produce(self.topic.name.to_string(), error))
     }
 
-    async fn send(&self, shard: &Shard, broker: BrokerId, batch: Bytes) -> Result<(), ErrorCode> {
+    async fn send(
+        &self,
+        shard: &Shard,
+        broker: BrokerId,
+        batch: Bytes,
+    ) -> Result<(), ProduceError> {
         let (image, failed) = (shard.image.current(), ErrorCode::NETWORK_EXCEPTION);
         let endpoint = peers::endpoint(&image, &shard.config, broker, None).ok_or(failed)?;
         let data = PartitionProduceData { index: self.index.0, records: Some(batch.into()) };
@@ -121,8 +172,9 @@ impl Destination {
         let frame = frame.map_err(|_| failed)?;
         let response = frame.decode::<ProduceRequest<'_>>().map_err(|_| failed)?;
         let result = response.responses.first().and_then(|it| it.partition_responses.first());
-        let error_code = result.ok_or(failed)?.error_code;
-        if error_code.is_none() { Ok(()) } else { Err(error_code) }
+        let result = result.ok_or(failed)?;
+        let (code, message) = (result.error_code, result.error_message.map(str::to_owned));
+        if code.is_none() { Ok(()) } else { Err(ProduceError { code, message }) }
     }
 }
 
@@ -139,18 +191,34 @@ async fn create(shard: &Rc<Shard>, name: &str) {
     let _ = topic_creation::create(shard, vec![topic], Mode::Carry).await;
 }
 
-async fn append(shard: Rc<Shard>, key: PartitionKey, mut batch: Vec<u8>) -> Result<(), ErrorCode> {
+async fn append(shard: Rc<Shard>, key: PartitionKey, batch: Bytes) -> Result<(), ProduceError> {
     let led = shard.partitions.find(key).filter(|found| found.leads() && !found.is_stopping());
     let partition = led.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
     if !partition.has_enough_in_sync() {
-        return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
+        return Err(ErrorCode::NOT_ENOUGH_REPLICAS.into());
     }
+    let mut batch = Vec::from(as_stored(batch, &partition.config())?);
     let (epoch, now_ms) = (partition.leader_epoch(), shard.reactor.wall_clock_ms());
     if partition.config().message_timestamp_type == TimestampType::LogAppendTime {
         stamp_log_append_time(&mut batch, TimestampMs(now_ms));
     }
-    let appended = partition.append(&mut batch, Origin::Client, now_ms).await;
-    let end = appended.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?.last_offset.plus(1);
+    let end = partition.append(&mut batch, Origin::Client, now_ms).await?.last_offset.plus(1);
     let replicated = partition.acknowledged(end, epoch, Acks::All).await;
-    replicated.map_err(|_| ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND)
+    replicated.map_err(|_| ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND.into())
+}
+
+/// Applies the topic's `compression.type` and `max.message.bytes`, as a produce does.
+fn as_stored(mut batch: Bytes, config: &TopicConfig) -> Result<Bytes, ErrorCode> {
+    let limits = Limits::new(config.max_message_bytes as usize);
+    let view = BatchView::parse(&batch).map_err(|_| ErrorCode::CORRUPT_MESSAGE)?;
+    if let Some(wanted) = config.compression().filter(|wanted| view.codec() != Ok(wanted.codec)) {
+        let bytes =
+            recompress(&view, wanted, &mut Decompressor::new(), limits.decompressed_bytes_max);
+        batch = bytes.map_err(|_| ErrorCode::MESSAGE_TOO_LARGE)?;
+    }
+    if batch.len() > limits.max_message_bytes {
+        Err(ErrorCode::MESSAGE_TOO_LARGE)
+    } else {
+        Ok(batch)
+    }
 }

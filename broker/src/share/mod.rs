@@ -5,9 +5,12 @@ pub(crate) mod acquire;
 mod cleanup;
 mod dead_letters;
 mod destination;
+pub(crate) mod isolation;
 pub(crate) mod persister;
 pub(crate) mod priority;
 mod remote;
+pub(crate) mod retention;
+pub(crate) mod start;
 pub(crate) mod task;
 
 pub(crate) use cleanup::remove_deleted_topics;

@@ -12,7 +12,7 @@ use ringlane_share::state::{Operation, Response, State, UNRESOLVED};
 use ringlane_wire::ErrorCode;
 use tracing::warn;
 
-use super::{dead_letters, persister};
+use super::{dead_letters, persister, retention};
 use crate::config::OffsetReset;
 use crate::partition::Partition;
 use crate::race::race;
@@ -34,6 +34,7 @@ pub(crate) fn open(
     partition: Rc<Partition>,
     joined_at: Instant,
 ) -> Result<Rc<ShareQueue>, ErrorCode> {
+    resume_arrived(shard);
     if let Some(queue) = shard.share.find(group, partition.key).filter(|it| !it.is_deposed()) {
         match queue.error.get() {
             None => {
@@ -52,20 +53,46 @@ pub(crate) fn open(
     if queue.is_deposed() {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    // Loading counts as the first write.
-    queue.writes.borrow_mut().begin(queue.opened_at);
-    shard.share.insert(queue.clone());
-    let task = run(shard.clone(), queue.clone(), Some(shard.share.loading.clone()));
-    shard.reactor.spawn(Queue::Client, task).detach();
+    start(shard, &queue);
     Ok(queue)
 }
 
-async fn run(shard: Rc<Shard>, queue: Rc<ShareQueue>, mut loading: Option<Rc<()>>) {
+/// Continues the queues that have come from another core.
+pub(crate) fn resume_arrived(shard: &Rc<Shard>) {
+    for (key, (epoch, all)) in shard.share.arrived.take() {
+        let led = shard.partitions.find(key).filter(|partition| partition.has_led_since(epoch));
+        let Some(partition) = led else { continue };
+        for moved in all {
+            let queue = ShareQueue::new(moved.group, partition.clone(), shard.reactor.now());
+            queue.leader_epoch.set(moved.sent.leader_epoch);
+            queue.sent.replace(moved.sent);
+            queue.machine.replace(Some(moved.machine));
+            start(shard, &queue);
+        }
+    }
+}
+
+fn start(shard: &Rc<Shard>, queue: &Rc<ShareQueue>) {
+    // Loading counts as the first write.
+    queue.writes.borrow_mut().begin(queue.opened_at);
+    shard.share.insert(queue.clone());
+    let (log_end, loading) = (queue.partition.log_end(), shard.share.loading.clone());
+    let task = run(shard.clone(), queue.clone(), log_end, Some(loading));
+    shard.reactor.spawn(Queue::Client, task).detach();
+}
+
+async fn run(
+    shard: Rc<Shard>,
+    queue: Rc<ShareQueue>,
+    log_end: Offset,
+    mut loading: Option<Rc<()>>,
+) {
     let store = async {
-        let Err(error) = load_and_store(&shard, &queue, &mut loading).await;
+        let Err(error) = load_and_store(&shard, &queue, log_end, &mut loading).await;
         queue.close(error);
     };
-    let upkeep = race(watch_state(&shard, &queue), dead_letters::run(&shard, &queue));
+    let dead_letters = race(retention::expire(&shard, &queue), dead_letters::run(&shard, &queue));
+    let upkeep = race(watch_state(&shard, &queue), dead_letters);
     race(tick_until_closed(&shard, &queue), race(store, upkeep)).await;
     if !queue.is_deposed() {
         shard.reactor.sleep(RETRY_PAUSE).await;
@@ -97,44 +124,87 @@ async fn tick_until_closed(shard: &Shard, queue: &ShareQueue) {
 async fn load_and_store(
     shard: &Rc<Shard>,
     queue: &ShareQueue,
+    log_end: Offset,
     loading: &mut Option<Rc<()>>,
 ) -> Result<Infallible, ErrorCode> {
-    let state = Box::pin(load(shard, queue)).await?;
-    let policy = ShareSettings::of(shard, &queue.key.group).policy;
-    queue.machine.replace(Some(SharePartition::load(&state, policy, shard.reactor.now())));
+    if queue.inspect(|_| ()).is_some() {
+        // The last write from the previous core may be missing.
+        let sent = queue.sent.borrow().clone();
+        call(shard, queue, Operation::Write(sent)).await?;
+    } else {
+        let state = Box::pin(load(shard, queue, log_end)).await?;
+        let policy = ShareSettings::of(shard, &queue.key.group).policy;
+        queue.machine.replace(Some(SharePartition::load(&state, policy, shard.reactor.now())));
+        queue.sent.replace(state);
+    }
     *loading = None;
     loop {
         queue.writes.borrow_mut().finish();
         queue.stored.notify_all();
         queue.update(shard, |_, _| ());
-        while !queue.writes.borrow().is_wanted() {
+        while !queue.writes.borrow().is_wanted() && !has_new_epoch(queue) {
             queue.work.notified().await;
+        }
+        while has_new_epoch(queue) {
+            Box::pin(enter_epoch(shard, queue)).await?;
         }
         let change = queue.machine.borrow_mut().as_mut().map(SharePartition::take_change);
         let change = change.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
         queue.writes.borrow_mut().begin(shard.reactor.now());
+        queue.sent.borrow_mut().merge(&change);
         call(shard, queue, Operation::Write(change)).await?;
         shard.metrics.share_state_writes.increment();
     }
 }
 
-/// Fences earlier leaders, and returns the state with a start offset that is stored.
-async fn load(shard: &Rc<Shard>, queue: &ShareQueue) -> Response {
-    let log_end = queue.partition.log_end();
+fn has_new_epoch(queue: &ShareQueue) -> bool {
+    !queue.is_deposed() && !queue.is_current()
+}
+
+/// Takes a queue with its locks into a new epoch of the same leader. It fails if another leader,
+/// in an epoch that this broker has missed, or a reset has touched the state.
+async fn enter_epoch(shard: &Rc<Shard>, queue: &ShareQueue) -> Result<(), ErrorCode> {
+    // A read would erase the other leader's epoch, which `load` needs.
+    let summary = call(shard, queue, Operation::Summarize).await?;
+    if queue.inspect(|machine| machine.is_described_by(&summary)) != Some(true) {
+        return Err(ErrorCode::FENCED_STATE_EPOCH);
+    }
+    let epoch = queue.partition.leader_epoch();
+    if queue.is_deposed() {
+        return Ok(());
+    }
+    let stored = call(shard, queue, Operation::Read(epoch)).await?;
+    // The summary may have been outdated.
+    let mut sent = queue.sent.borrow_mut();
+    if (stored.state_epoch, stored.start_offset, &stored.batches)
+        != (sent.state_epoch, sent.start_offset, &sent.batches)
+    {
+        return Err(ErrorCode::FENCED_STATE_EPOCH);
+    }
+    sent.leader_epoch = epoch;
+    queue.leader_epoch.set(epoch);
+    queue.machine.borrow_mut().iter_mut().for_each(|machine| machine.enter_epoch(epoch));
+    Ok(())
+}
+
+/// Fences earlier leaders, and returns the state with a start offset that is stored. `log_end` is
+/// that at which the queue was opened.
+async fn load(shard: &Rc<Shard>, queue: &ShareQueue, log_end: Offset) -> Response {
     // The read replaces the previous leader's epoch.
     let summary = call(shard, queue, Operation::Summarize).await?;
-    let mut state = call(shard, queue, Operation::Read(queue.leader_epoch)).await?;
+    let mut state = call(shard, queue, Operation::Read(queue.leader_epoch.get())).await?;
     if queue.is_deposed() {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
     let epoch_end = queue.partition.end_offset_for_epoch(summary.leader_epoch).map(|it| it.1);
+    let known_end = epoch_end.unwrap_or(log_end).min(log_end);
     let has_diverged = epoch_end.is_some_and(|end| state.settled_end_at(&summary) > Some(end));
     if has_diverged || state.end_offset() > queue.partition.log_end() {
-        truncate(shard, queue, state, epoch_end.unwrap_or(log_end).min(log_end)).await?;
+        truncate(shard, queue, state, known_end).await?;
         return Err(ErrorCode::FENCED_STATE_EPOCH);
     }
     if state.start_offset == UNRESOLVED {
-        state.start_offset = initial_offset(shard, queue, log_end).await?;
+        state.start_offset = initial_offset(shard, queue, known_end).await?;
         call(shard, queue, Operation::Write(state.clone())).await?;
     }
     Ok(state)
@@ -157,22 +227,20 @@ async fn truncate(
     state.state_epoch = state.state_epoch.saturating_add(1);
     let State { state_epoch, start_offset, .. } = state;
     call(shard, queue, Operation::Initialize { state_epoch, start_offset }).await?;
-    call(shard, queue, Operation::Read(queue.leader_epoch)).await?;
+    call(shard, queue, Operation::Read(queue.leader_epoch.get())).await?;
     call(shard, queue, Operation::Write(state)).await
 }
 
-/// Applies `share.auto.offset.reset`. `log_end` is that of the first fetch, so that `latest`
-/// includes what was produced while the state was loading.
+/// Applies `share.auto.offset.reset`. Records from `log_end` on may have been produced after the
+/// partition was assigned, so no policy skips them.
 async fn initial_offset(
     shard: &Shard,
     queue: &ShareQueue,
     log_end: Offset,
 ) -> Result<Offset, ErrorCode> {
     let partition = &queue.partition;
-    while partition.is_undecided() {
-        partition.changed().await;
-    }
-    let latest = partition.high_watermark().offset().min(log_end);
+    let visible_end = partition.high_watermark().offset();
+    let latest = if partition.is_undecided() { log_end } else { visible_end.min(log_end) };
     match ShareSettings::of(shard, &queue.key.group).group.share_auto_offset_reset {
         OffsetReset::Latest => Ok(latest),
         OffsetReset::Earliest => Ok(partition.log_start()),

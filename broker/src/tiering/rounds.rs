@@ -248,6 +248,10 @@ impl Leader for LeaderInEpoch<'_> {
         })
     }
 
+    fn retention_limit(&self, expired_end: Offset) -> LocalFuture<'_, Offset> {
+        Box::pin(crate::share::retention::limit(self.shard, self.partition, expired_end))
+    }
+
     fn commit<'a>(
         &'a self,
         change: &'a dyn Fn(Head) -> Option<Head>,

@@ -2,7 +2,7 @@
 //! under new names; commit the head; delete what the new manifest has dropped. A crash or a lost
 //! response at any point leaves only orphans.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -44,6 +44,12 @@ pub trait Leader {
 
     /// Checks that the cluster still owns the store, and that no later epoch is known.
     fn confirm(&self) -> LocalFuture<'_, Result<(), Error>>;
+
+    /// Announces that the records before `expired_end` have expired. Returns the offset before
+    /// which retention may delete.
+    fn retention_limit(&self, _expired_end: Offset) -> LocalFuture<'_, Offset> {
+        Box::pin(std::future::ready(Offset(i64::MAX)))
+    }
 
     /// Durably replaces the head by what `change` makes of the current one. Fails with
     /// [`Error::Fenced`] if that is `None`, or if the epoch has ended.
@@ -144,7 +150,8 @@ impl Archiver {
             let key = leader.log().key();
             let directory = Directory::new(&policy.topic.name, key);
             let (cache, uploader) = (&self.cache, &self.uploader);
-            let turn = Turn { cache, uploader, leader, policy, directory };
+            let retention_limit = Cell::new(Offset(i64::MAX));
+            let turn = Turn { cache, uploader, leader, policy, directory, retention_limit };
             let known = self.progress.borrow().get(&key).copied();
             let mut progress = match known.filter(|known| known.epoch == leader.epoch()) {
                 Some(known) => known,
@@ -163,6 +170,7 @@ struct Turn<'a> {
     leader: &'a dyn Leader,
     policy: &'a Policy,
     directory: Directory,
+    retention_limit: Cell<Offset>,
 }
 
 impl Turn<'_> {
@@ -261,6 +269,7 @@ impl Turn<'_> {
     /// Writes and commits the next manifest if one is due, or owed to the sweep. Returns whether
     /// another one is due.
     async fn advance(&self, head: &Head, is_owed: bool) -> Result<bool, Error> {
+        self.retention_limit.set(self.leader.retention_limit(self.expired_end(head).await?).await);
         let until = self.upload_end(head).await?;
         if !is_owed && !self.is_due(head, until) {
             return Ok(false);
@@ -301,6 +310,21 @@ impl Turn<'_> {
         Ok(end)
     }
 
+    /// Returns about where the log would start if retention had no limit. Pages count as a whole.
+    async fn expired_end(&self, head: &Head) -> Result<Offset, Error> {
+        let mut total_bytes = head.bytes + self.leader.log().bytes_from(head.end);
+        let is_due = head.oldest.is_some_and(|it| self.is_expired(&it, head.start, total_bytes));
+        let Some(id) = head.manifest.filter(|_| is_due) else { return Ok(head.start) };
+        let mut end = head.start;
+        for entry in &self.cache.manifest(&self.directory, id, OnMiss::Wait).await?.entries {
+            if !self.is_expired(entry, head.start, total_bytes) {
+                break;
+            }
+            (end, total_bytes) = (end.max(entry.end), total_bytes - entry.bytes);
+        }
+        Ok(end)
+    }
+
     fn is_due(&self, head: &Head, until: Offset) -> bool {
         let total_bytes = head.bytes + self.leader.log().bytes_from(head.end);
         head.manifest.is_none()
@@ -315,8 +339,9 @@ impl Turn<'_> {
         let Retention { ms, bytes } = self.policy.retention;
         let age_ms = self.cache.reactor().wall_clock_ms().saturating_sub(oldest.newest_ms());
         oldest.end <= start
-            || ms >= 0 && age_ms > ms
-            || u64::try_from(bytes).is_ok_and(|bytes| total_bytes - oldest.bytes >= bytes)
+            || oldest.end <= self.retention_limit.get()
+                && (ms >= 0 && age_ms > ms
+                    || u64::try_from(bytes).is_ok_and(|bytes| total_bytes - oldest.bytes >= bytes))
     }
 
     fn new_id(&self, serial: u64) -> ObjectId {

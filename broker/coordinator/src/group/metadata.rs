@@ -167,6 +167,11 @@ pub trait Metadata: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
         StreamsSettings::default()
     }
 
+    /// Returns the topics that have a priority in a share group, the highest first.
+    fn share_priorities(&self, _group_id: &str) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the assignors of consumer groups. The first is the default.
     fn assignors(&self) -> &[Assignor] {
         &[Assignor::Uniform, Assignor::Range]

@@ -1,6 +1,7 @@
 //! Ends or renews locks: by acknowledgements, and at the end of a session.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use ringlane_batch::Offset;
 use ringlane_reactor::Instant;
@@ -9,7 +10,7 @@ use ringlane_wire::ErrorCode;
 use super::SharePartition;
 use super::acquire::LOCKS_LIMIT;
 use super::spans::{Span, Status};
-use crate::dead_letter::Cause;
+use crate::dead_letter::Reason;
 
 /// What a member says about a record, in the order of Kafka's numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -99,6 +100,23 @@ impl SharePartition {
         Ok(())
     }
 
+    /// Returns whether `member` holds a lock among `offsets`.
+    pub fn has_lock(&self, member: &str, offsets: &Range<Offset>) -> bool {
+        self.spans.all_of(&self.spans.locked).any(|span| {
+            matches!(&span.status, Status::Locked(owner, _) if *owner.member == *member)
+                && span.offsets.start < offsets.end
+                && offsets.start < span.offsets.end
+        })
+    }
+
+    /// Returns the member of a session that holds locks.
+    pub fn member_of(&self, session: u64) -> Option<Arc<str>> {
+        self.spans.all_of(&self.spans.locked).find_map(|span| match &span.status {
+            Status::Locked(owner, _) if owner.session == session => Some(owner.member.clone()),
+            _ => None,
+        })
+    }
+
     /// Releases the records of a session that has ended. Their delivery counts as failed.
     pub fn release_session(&mut self, session: u64, now: Instant) {
         let held = self.spans.all_of(&self.spans.locked).filter(
@@ -122,7 +140,7 @@ impl SharePartition {
             }
             AcknowledgeType::Reject => {
                 self.counts.rejected += span.len();
-                self.give_up(span, Cause::Rejected);
+                self.give_up(span, Reason::Rejected);
             }
             AcknowledgeType::Renew => {
                 if let Status::Locked(_, deadline) = &mut span.status {

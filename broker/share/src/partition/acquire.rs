@@ -1,5 +1,6 @@
-//! Locks records for a member. The caller reads the log where [`SharePartition::next_read`] says,
-//! and passes each batch to [`SharePartition::acquire`].
+//! Takes records from the log: to lock them for a member, or to give them up before retention
+//! deletes them. The caller reads where [`SharePartition::next_read`] or
+//! [`SharePartition::next_expiring`] says, and passes each batch on.
 
 use std::ops::Range;
 
@@ -7,8 +8,9 @@ use ringlane_batch::{BatchView, Offset};
 use ringlane_reactor::Instant;
 
 use super::spans::{Owner, Span, Status};
-use super::{SharePartition, after};
+use super::{DEAD_RANGES_MAX, SharePartition, after};
 use crate::DECOMPRESSED_BYTES_MAX;
+use crate::dead_letter::Reason;
 
 /// A batch is locked whole even beyond `Policy::locks_max`, but never beyond this.
 pub(super) const LOCKS_LIMIT: i64 = 10_000;
@@ -61,14 +63,19 @@ impl SharePartition {
     /// Returns the first offsets within `readable` that might be acquired now.
     pub fn next_read(&self, readable: Range<Offset>) -> Option<Range<Offset>> {
         let room = self.policy.locks_max - self.locks_used();
-        let due = self.first_due(readable).filter(|_| room > 0)?;
+        let due = self.first_due(readable).filter(|_| room > 0 && !self.is_at_dead_limit())?;
         Some(due.offsets.start..due.offsets.start.plus(due.len().min(room)))
+    }
+
+    /// Returns how many of the records that are due first have only one delivery left.
+    pub fn last_attempts_due(&self, end: Offset) -> i64 {
+        let due = self.first_due(Offset::ZERO..end);
+        due.filter(|it| self.policy.is_last_attempt(it.delivery_count)).map_or(0, |it| it.len())
     }
 
     /// Returns whether records before `end` wait for nothing but consumers.
     pub fn has_due_records(&self, end: Offset) -> bool {
-        self.spans.dead.records < self.policy.locks_max
-            && self.first_due(Offset::ZERO..end).is_some()
+        !self.is_at_dead_limit() && self.first_due(Offset::ZERO..end).is_some()
     }
 
     /// Locks the records of `batch` that are due, and returns whether there were any. It settles
@@ -79,22 +86,76 @@ impl SharePartition {
         is_aborted: bool,
         by: &mut Acquisition,
     ) -> bool {
+        self.acquire_for(batch, is_aborted, by, true)
+    }
+
+    /// Like [`Self::acquire`]. Unless the member `is_isolated` from all other records, it ends
+    /// before a record that has only one delivery left.
+    pub fn acquire_for(
+        &mut self,
+        batch: &BatchView<'_>,
+        is_aborted: bool,
+        by: &mut Acquisition,
+        is_isolated: bool,
+    ) -> bool {
         let offsets = batch.base_offset()..batch.next_offset();
-        let is_hidden = is_aborted || batch.is_control() || batch.record_count() == 0;
+        let is_hidden = is_aborted || is_without_records(batch);
         self.skip(by.position..if is_hidden { offsets.end } else { offsets.start });
         by.position = offsets.end;
         if is_hidden || self.locks_used() >= self.policy.locks_max {
             return false;
         }
-        let has_gaps = i64::from(batch.record_count()) < offsets.end.distance_from(offsets.start);
-        let is_decoded = (has_gaps || !self.policy.delay_max.is_zero())
+        let is_decoded = (has_gaps(batch) || !self.policy.delay_max.is_zero())
             && self.spans.first_in(&self.spans.unread, offsets.clone()).is_some()
             && self.admit_records(batch, by).is_some();
         // A batch that cannot be decoded is delivered, and the client reports it.
         if !is_decoded {
             self.admit(offsets.clone(), &Status::Available);
         }
-        self.lock(offsets, by)
+        self.lock(offsets, by, is_isolated)
+    }
+
+    /// Returns the first offset before `end` that [`Self::expire`] can give up now. It leaves room
+    /// for the records that members give up.
+    pub fn next_expiring(&self, end: Offset) -> Option<Offset> {
+        let first = self.first_deliverable(&(Offset::ZERO..end));
+        first.filter(|_| self.may_expire()).map(|span| span.offsets.start)
+    }
+
+    /// Gives up the records of `batch` among `offsets` that are not locked, and returns their
+    /// number. The log has no record between the start of `offsets` and `batch`.
+    pub fn expire(
+        &mut self,
+        batch: &BatchView<'_>,
+        is_aborted: bool,
+        offsets: Range<Offset>,
+    ) -> i64 {
+        let Range { start: mut at, end } = offsets;
+        let all = batch.base_offset()..batch.next_offset();
+        let runs = if is_aborted || is_without_records(batch) {
+            Vec::new()
+        } else {
+            has_gaps(batch).then(|| runs_of(batch)).flatten().unwrap_or_else(|| vec![all.clone()])
+        };
+        let mut count = 0;
+        for run in runs.into_iter().chain(std::iter::once(all.end..all.end)) {
+            if !self.may_expire() {
+                break;
+            }
+            self.skip(at..run.start.min(end));
+            while self.may_expire()
+                && let Some(span) = self.first_deliverable(&(run.start..run.end.min(end)))
+            {
+                count += span.len();
+                self.give_up(span, Reason::Expired);
+            }
+            at = run.end;
+        }
+        count
+    }
+
+    fn may_expire(&self) -> bool {
+        self.policy.has_dead_letters && self.spans.dead.starts.len() < DEAD_RANGES_MAX / 2
     }
 
     /// Takes back records that were never sent. Their delivery does not count.
@@ -113,7 +174,7 @@ impl SharePartition {
     }
 
     fn locks_used(&self) -> i64 {
-        self.spans.locked.records + self.spans.dead.records
+        self.spans.locked.records
     }
 
     fn first_due(&self, offsets: Range<Offset>) -> Option<Span> {
@@ -154,7 +215,7 @@ impl SharePartition {
         Some(())
     }
 
-    fn lock(&mut self, offsets: Range<Offset>, by: &mut Acquisition) -> bool {
+    fn lock(&mut self, offsets: Range<Offset>, by: &mut Acquisition, is_isolated: bool) -> bool {
         let (mut room, mut has_locked) = (LOCKS_LIMIT - self.locks_used(), false);
         if by.is_strict {
             room = by.records_left.min(self.policy.locks_max - self.locks_used());
@@ -164,7 +225,8 @@ impl SharePartition {
         {
             if let Some(len) = self.policy.isolated_len(span.delivery_count, span.len()) {
                 by.records_left = 0;
-                if !by.acquired.is_empty() {
+                let is_last = self.policy.is_last_attempt(span.delivery_count);
+                if !by.acquired.is_empty() || is_last && !is_isolated {
                     break;
                 }
                 room = room.min(len);
@@ -182,4 +244,27 @@ impl SharePartition {
         }
         has_locked
     }
+}
+
+fn is_without_records(batch: &BatchView<'_>) -> bool {
+    batch.is_control() || batch.record_count() == 0
+}
+
+/// Returns whether compaction has removed records from the batch.
+fn has_gaps(batch: &BatchView<'_>) -> bool {
+    i64::from(batch.record_count()) < batch.next_offset().distance_from(batch.base_offset())
+}
+
+/// Returns the ranges of offsets that have records, unless the batch is malformed.
+fn runs_of(batch: &BatchView<'_>) -> Option<Vec<Range<Offset>>> {
+    let mut runs: Vec<Range<Offset>> = Vec::new();
+    for record in batch.records(DECOMPRESSED_BYTES_MAX).ok()?.iter() {
+        let rest = runs.last().map_or(batch.base_offset(), |run| run.end)..batch.next_offset();
+        let offset = record.ok().map(|record| record.offset).filter(|at| rest.contains(at))?;
+        match runs.last_mut().filter(|run| run.end == offset) {
+            Some(run) => run.end = offset.plus(1),
+            None => runs.push(offset..offset.plus(1)),
+        }
+    }
+    Some(runs)
 }

@@ -6,6 +6,8 @@
 //!    └────► waiting ◄─────┘  └► dead ─┘
 //! ```
 //!
+//! Retention also makes unread, available and waiting records dead.
+//!
 //! Changes take effect at once and are never rolled back. The caller stores them, and confirms an
 //! acknowledgement only after that. Locks and deadlines are not stored.
 
@@ -22,7 +24,7 @@ use std::time::Duration;
 use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_reactor::Instant;
 
-use crate::dead_letter::{Cause, DeadRange};
+use crate::dead_letter::{DeadRange, GivenUp, Reason};
 use crate::state::{DeliveryState, State, StateBatch, StateBatches};
 use policy::end_of_wait;
 use spans::{Span, Spans, Status, UNBOUNDED};
@@ -31,6 +33,12 @@ pub use acknowledge::{AcknowledgeType, Acknowledgements};
 pub use acquire::{Acquired, Acquisition};
 pub use policy::{DELAY_HEADER, DELIVER_AT_HEADER, Policy};
 pub use spans::Owner;
+
+/// Limits the ranges that wait for their dead letters, and so the size of the stored state.
+pub const DEAD_RANGES_MAX: usize = 10_000;
+
+/// Added to the stored delivery count of an expired record, because Kafka's state has no cause.
+const EXPIRED_COUNT_BASE: i16 = 1000;
 
 /// Records by what has happened to them since [`SharePartition::take_counts`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -66,7 +74,8 @@ pub struct Backlog {
     pub is_at_range_limit: bool,
 }
 
-/// The delivery state of one partition for one share group, under one leader epoch.
+/// The delivery state of one partition for one share group, under one leader.
+#[derive(Clone)]
 pub struct SharePartition {
     policy: Policy,
     state_epoch: i32,
@@ -92,12 +101,16 @@ impl SharePartition {
         this.spans.insert(Span { offsets, status: Status::Unread, delivery_count: 0 });
         let mut batches = state.batches.clone();
         batches.trim(state.start_offset);
-        for StateBatch { offsets, state, delivery_count } in batches.iter().cloned() {
+        for StateBatch { offsets, state, mut delivery_count } in batches.iter().cloned() {
             let is_exhausted = delivery_count >= policy.delivery_limit;
             let status = match state {
                 DeliveryState::Available => after(now, policy.backoff_after(delivery_count)),
-                DeliveryState::Archiving if is_exhausted => Status::Dead(Cause::DeliveryLimit),
-                DeliveryState::Archiving => Status::Dead(Cause::Rejected),
+                DeliveryState::Archiving if delivery_count >= EXPIRED_COUNT_BASE => {
+                    delivery_count -= EXPIRED_COUNT_BASE;
+                    Status::Dead(Reason::Expired)
+                }
+                DeliveryState::Archiving if is_exhausted => Status::Dead(Reason::DeliveryLimit),
+                DeliveryState::Archiving => Status::Dead(Reason::Rejected),
                 DeliveryState::Acknowledged | DeliveryState::Archived => {
                     this.spans.cut(&offsets);
                     continue;
@@ -125,6 +138,11 @@ impl SharePartition {
             };
             self.spans.set(Span { status, ..span });
         }
+    }
+
+    /// Continues under a later epoch of the same leader, which the coordinator has stored.
+    pub fn enter_epoch(&mut self, leader_epoch: LeaderEpoch) {
+        self.leader_epoch = leader_epoch;
     }
 
     /// Returns when [`Self::tick`] is due.
@@ -169,10 +187,17 @@ impl SharePartition {
     }
 
     /// Returns the records that wait for their dead letter, in order.
-    pub fn dead_ranges(&self) -> impl Iterator<Item = DeadRange> {
+    pub fn given_up(&self) -> impl Iterator<Item = GivenUp> {
         self.spans.all_of(&self.spans.dead).map(|span| {
-            let Status::Dead(cause) = span.status else { unreachable!("the index is by status") };
-            DeadRange { offsets: span.offsets.clone(), delivery_count: span.delivery_count, cause }
+            let Status::Dead(reason) = span.status else { unreachable!("the index is by status") };
+            GivenUp { offsets: span.offsets.clone(), delivery_count: span.delivery_count, reason }
+        })
+    }
+
+    /// Like [`Self::given_up`], without the records that have expired.
+    pub fn dead_ranges(&self) -> impl Iterator<Item = DeadRange> {
+        self.given_up().filter_map(|GivenUp { offsets, delivery_count, reason }| {
+            Some(DeadRange { offsets, delivery_count, cause: reason.cause()? })
         })
     }
 
@@ -181,6 +206,24 @@ impl SharePartition {
         while let Some(span) = self.spans.first_in(&self.spans.dead, offsets.clone()) {
             self.settle(span.offsets);
         }
+    }
+
+    /// Returns whether deliveries wait until dead letters are written or discarded.
+    pub fn is_at_dead_limit(&self) -> bool {
+        self.spans.dead.starts.len() >= DEAD_RANGES_MAX
+    }
+
+    /// Settles the oldest dead records without their letters, as far as deliveries need that.
+    /// Returns their number.
+    pub fn discard_excess_dead(&mut self) -> i64 {
+        let mut count = 0;
+        while self.is_at_dead_limit()
+            && let Some(span) = self.spans.first_in(&self.spans.dead, Offset::ZERO..UNBOUNDED)
+        {
+            count += span.len();
+            self.settle(span.offsets);
+        }
+        count
     }
 
     /// Returns the counts since the last call.
@@ -205,15 +248,21 @@ impl SharePartition {
     /// Settles offsets that have nothing to deliver, and returns how many were not settled yet.
     fn skip(&mut self, offsets: Range<Offset>) -> i64 {
         let mut count = 0;
-        while !offsets.is_empty()
-            && let Some(span) = [&self.spans.unread, &self.spans.available, &self.spans.waiting]
-                .iter()
-                .find_map(|index| self.spans.first_in(index, offsets.clone()))
-        {
+        while let Some(span) = self.first_deliverable(&offsets) {
             count += span.len();
             self.settle(span.offsets);
         }
         count
+    }
+
+    /// Returns the first of `offsets` that are unread, available or waiting.
+    fn first_deliverable(&self, offsets: &Range<Offset>) -> Option<Span> {
+        if offsets.is_empty() {
+            return None;
+        }
+        let Spans { unread, available, waiting, .. } = &self.spans;
+        let first = [unread, available, waiting].map(|it| self.spans.first_in(it, offsets.clone()));
+        first.into_iter().flatten().min_by_key(|span| span.offsets.start)
     }
 
     fn settle(&mut self, offsets: Range<Offset>) {
@@ -226,21 +275,24 @@ impl SharePartition {
     fn retry(&mut self, span: Span, now: Instant) {
         if span.delivery_count >= self.policy.delivery_limit {
             self.counts.exhausted += span.len();
-            return self.give_up(span, Cause::DeliveryLimit);
+            return self.give_up(span, Reason::DeliveryLimit);
         }
         let status = after(now, self.policy.backoff_after(span.delivery_count));
         self.set_and_store(Span { status, ..span }, DeliveryState::Available);
     }
 
-    fn give_up(&mut self, span: Span, cause: Cause) {
+    fn give_up(&mut self, span: Span, reason: Reason) {
         if !self.policy.has_dead_letters {
             return self.settle(span.offsets);
         }
-        self.set_and_store(Span { status: Status::Dead(cause), ..span }, DeliveryState::Archiving);
+        self.set_and_store(Span { status: Status::Dead(reason), ..span }, DeliveryState::Archiving);
     }
 
     fn set_and_store(&mut self, span: Span, state: DeliveryState) {
-        let (offsets, delivery_count) = (span.offsets.clone(), span.delivery_count);
+        let base =
+            if span.status == Status::Dead(Reason::Expired) { EXPIRED_COUNT_BASE } else { 0 };
+        let (offsets, delivery_count) =
+            (span.offsets.clone(), span.delivery_count.saturating_add(base));
         self.unstored.merge(StateBatch { offsets, state, delivery_count });
         self.spans.set(span);
     }

@@ -20,7 +20,7 @@ pub struct Policy {
     pub lock_duration: Duration,
     /// A record is given up after this many deliveries.
     pub delivery_limit: i16,
-    /// Limits the records that are locked or wait for their dead letter.
+    /// Limits the records that are locked.
     pub locks_max: i64,
     /// Whether locks can be renewed (KIP-1222).
     pub allows_renewal: bool,
@@ -77,9 +77,15 @@ impl Policy {
     /// if that is limited. One record that crashes its consumer must not take its neighbours to
     /// the delivery limit, so late attempts halve the range, and the last has a single record.
     pub(super) fn isolated_len(&self, delivery_count: i16, len: i64) -> Option<i64> {
-        let is_suspect = delivery_count >= ((self.delivery_limit + 1) / 2).max(2);
-        let is_last = delivery_count >= self.delivery_limit - 1;
-        is_suspect.then_some(if is_last { 1 } else { (len / 2).max(1) })
+        if self.is_last_attempt(delivery_count) {
+            return Some(1);
+        }
+        (delivery_count >= ((self.delivery_limit + 1) / 2).max(2)).then_some((len / 2).max(1))
+    }
+
+    /// Returns whether a record that has failed `delivery_count` times has one delivery left.
+    pub(super) fn is_last_attempt(&self, delivery_count: i16) -> bool {
+        delivery_count >= (self.delivery_limit - 1).max(1)
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ringlane_batch::Offset;
 use ringlane_reactor::Instant;
 
-use crate::dead_letter::Cause;
+use crate::dead_letter::Reason;
 
 /// The end of the last span, which covers all offsets that are yet to be produced.
 pub(super) const UNBOUNDED: Offset = Offset(i64::MAX);
@@ -31,7 +31,7 @@ pub(super) enum Status {
     Waiting(Instant),
     Locked(Owner, Instant),
     /// Waits for its dead letter.
-    Dead(Cause),
+    Dead(Reason),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,14 +53,14 @@ impl Span {
 }
 
 /// The spans of one status.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Index {
     pub(super) starts: BTreeSet<Offset>,
     pub(super) records: i64,
 }
 
 /// Disjoint spans. Only `add` and `remove` change the fields.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Spans {
     by_start: BTreeMap<Offset, Span>,
     deadlines: BTreeSet<(Instant, Offset)>,

@@ -8,6 +8,7 @@ use ringlane_batch::{BatchBuilder, BatchFields, BatchView, Codec, Header, Timest
 
 use super::AcknowledgeType::{Accept, Reject, Release, Renew};
 use super::*;
+use crate::dead_letter::Cause;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -169,16 +170,62 @@ fn locks_are_bounded_and_one_slow_record_blocks_no_others() {
 
 #[test]
 fn a_record_that_crashes_its_consumer_is_given_up_alone() {
-    let mut world = World::new(Policy { has_dead_letters: true, ..Policy::default() }, &[40]);
-    while let [(offsets, _)] = &world.fetch(1, 99)[..] {
-        assert!(world.ack(1, offsets.clone(), if offsets.contains(&7) { Release } else { Accept }));
+    for delivery_limit in 2..=10 {
+        let policy = Policy { has_dead_letters: true, delivery_limit, ..Policy::default() };
+        let mut world = World::new(policy, &[40]);
+        while let [(offsets, _)] = &world.fetch(1, 99)[..] {
+            let kind = if offsets.contains(&7) { Release } else { Accept };
+            assert!(world.ack(1, offsets.clone(), kind));
+        }
+        world.fail_over();
+        let (offsets, cause) = (Offset(7)..Offset(8), Cause::DeliveryLimit);
+        let expected = DeadRange { offsets, delivery_count: delivery_limit, cause };
+        assert!(world.queue.dead_ranges().eq([expected]), "at {delivery_limit}");
+        assert_eq!((world.lag(), world.fetch(1, 99)), (1, vec![]));
+        world.queue.settle_dead(Offset(7)..Offset(8));
+        assert_eq!(world.lag(), 0);
     }
+}
+
+#[test]
+fn dead_records_take_no_locks_and_the_oldest_ranges_can_be_discarded() {
+    let policy = Policy { has_dead_letters: true, locks_max: 10, ..Policy::default() };
+    let mut world = World::new(policy, &[DEAD_RANGES_MAX * 2 + 1]);
+    world.is_strict = true;
+    for at in (0..DEAD_RANGES_MAX as i64).map(|range| range * 2) {
+        assert_eq!(world.queue.discard_excess_dead(), 0);
+        assert_eq!(world.fetch(1, 2), [(at..at + 2, 1)]);
+        assert!(world.ack(1, at..at + 1, Reject) && world.ack(1, at + 1..at + 2, Accept));
+    }
+    assert_eq!(world.fetch(1, 2), []);
+    assert_eq!(world.queue.discard_excess_dead(), 1);
+    assert_eq!(world.queue.take_change().start_offset, Offset(2));
+    assert_eq!(world.fetch(1, 2).len(), 1);
+}
+
+#[test]
+fn expiry_gives_up_all_records_that_are_not_locked_and_a_new_leader_knows_why() {
+    let base = Policy { has_dead_letters: true, ..Policy::default() };
+    let mut world = World::new(Policy { delay_max: SECOND * 60, backoff: SECOND, ..base }, &[]);
+    world.produce(&["ringlane-delay-ms=9000", "=", "=", "="]);
+    world.fetch(1, 9);
+    assert!(world.ack(1, 1..2, Release) && world.ack(1, 2..3, Accept));
+    world.produce(&["gap", "=", "gap"]);
+    world.produce(&["="]);
+    world.log[2].1 = true;
+    world.produce(&["="; 3]);
+    while let Some(from) = world.queue.next_expiring(Offset(10)) {
+        let mut log = world.log.iter().map(|it| (BatchView::parse(&it.0).unwrap(), it.1));
+        let (batch, is_aborted) = log.find(|it| it.0.next_offset() > from).unwrap();
+        world.queue.expire(&batch, is_aborted, from..Offset(10));
+    }
+    assert!(world.ack(1, 3..4, Accept));
     world.fail_over();
-    let (offsets, cause) = (Offset(7)..Offset(8), Cause::DeliveryLimit);
-    assert!(world.queue.dead_ranges().eq([DeadRange { offsets, delivery_count: 5, cause }]));
-    assert_eq!((world.lag(), world.fetch(1, 99)), (1, vec![]));
-    world.queue.settle_dead(Offset(7)..Offset(8));
-    assert_eq!(world.lag(), 0);
+    assert!(world.queue.given_up().all(|it| it.reason == Reason::Expired));
+    let dead = world.queue.given_up();
+    let dead = dead.map(|it| (it.offsets.start.0..it.offsets.end.0, it.delivery_count));
+    assert_eq!(Vec::from_iter(dead), [(0..1, 0), (1..2, 1), (5..6, 0), (8..10, 0)]);
+    assert_eq!(world.fetch(1, 9), [(10..11, 1)]);
 }
 
 /// KAFKA-19954.

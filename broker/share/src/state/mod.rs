@@ -104,7 +104,7 @@ impl State {
     }
 
     /// Adds a change. Changes commute, so one that is repeated or late undoes nothing.
-    pub(crate) fn merge(&mut self, change: &Self) {
+    pub fn merge(&mut self, change: &Self) {
         self.leader_epoch = self.leader_epoch.max(change.leader_epoch);
         self.start_offset = self.start_offset.max(change.start_offset);
         change.batches.iter().for_each(|batch| self.batches.merge(batch.clone()));

@@ -1,5 +1,6 @@
 //! A workload for share groups. Its members accept, release, reject, renew, overrun their locks
-//! and crash, on topics with delays, priorities and dead letters. `ledger` has the invariants.
+//! and crash, on topics with delays, priorities and dead letters. In some seeds the group starts at
+//! `latest`, and subscribes to its second topic late. `ledger` has the invariants.
 
 mod ledger;
 mod member;
@@ -22,6 +23,7 @@ use ledger::Ledger;
 const GROUP: &str = "workers";
 const TOPICS: [&str; 2] = ["queue-high", "queue-low"];
 const DEAD_LETTERS: &str = "dlq.queue";
+const EARLIEST: &str = "share.auto.offset.reset=earliest";
 const BATCHES_MAX: usize = 40;
 const LOCK: Duration = Duration::from_secs(2);
 
@@ -73,7 +75,11 @@ impl Queues {
     async fn run(self, work: Work, mut client: Client, mut rng: Rng, replicas: i16) {
         let library = client.library().await;
         // A broker that knows the topics then knows the settings.
-        set_group(&library, GROUP, &draw_settings(&mut rng)).await;
+        let settings = draw_settings(&mut rng);
+        set_group(&library, GROUP, &settings).await;
+        if settings.contains(&EARLIEST) {
+            self.ledger.borrow_mut().start_at_earliest();
+        }
         for name in TOPICS.into_iter().chain([DEAD_LETTERS]) {
             let settings = [
                 ("errors.deadletterqueue.group.enable", (name == DEAD_LETTERS).to_string()),
@@ -83,13 +89,19 @@ impl Queues {
             let spec = TopicSpec { replicas, ..TopicSpec::durable(name, 1) };
             create_topic_with(&work, &mut client, &spec, &settings).await;
         }
-        let mut members = Vec::new();
-        for _ in 0..2 + rng.below(2) {
-            let own = Rng::new(rng.next_u64());
-            let member = member::run(client.library().await, self.ledger.clone(), own);
+        let (mut members, subscribes_late) = (Vec::new(), rng.one_in(2));
+        for index in 0..2 + rng.below(2) {
+            let (topics, delay_ms) = match (subscribes_late, index) {
+                (true, 0) => (&TOPICS[..], rng.below(8000)),
+                (true, _) => (&TOPICS[..1], 0),
+                (false, _) => (&TOPICS[..], 0),
+            };
+            let (own, delay) = (Rng::new(rng.next_u64()), Duration::from_millis(delay_ms));
+            let member =
+                member::run(client.library().await, self.ledger.clone(), own, topics, delay);
             members.push(client.reactor().spawn(Queue::Client, member));
         }
-        produce(&work, &mut client, &mut rng).await;
+        produce(&work, &mut client, &mut rng, &self.ledger).await;
         self.drain(&mut client, &library).await;
     }
 
@@ -129,7 +141,6 @@ impl Queues {
 
 fn draw_settings(rng: &mut Rng) -> Vec<&'static str> {
     let always = [
-        "share.auto.offset.reset=earliest",
         "share.record.lock.duration.ms=2000",
         "share.delivery.count.limit=10",
         "errors.deadletterqueue.topic.name=dlq.queue",
@@ -137,6 +148,7 @@ fn draw_settings(rng: &mut Rng) -> Vec<&'static str> {
         "ringlane.share.retry.backoff.max.ms=400",
     ];
     let sometimes = [
+        EARLIEST,
         "share.isolation.level=read_committed",
         "ringlane.share.retry.backoff.ms=50",
         "ringlane.share.delay.max.ms=10000",
@@ -146,20 +158,20 @@ fn draw_settings(rng: &mut Rng) -> Vec<&'static str> {
 }
 
 /// Sends each batch once, so that every value in the logs is unique.
-async fn produce(work: &Work, client: &mut Client, rng: &mut Rng) {
+async fn produce(work: &Work, client: &mut Client, rng: &mut Rng, ledger: &RefCell<Ledger>) {
     for number in (0..BATCHES_MAX).take_while(|number| *number < 12 || !work.is_stopping()) {
-        let mut builder = BatchBuilder::new(Codec::None);
+        let (topic, mut builder) = (TOPICS[rng.below(2) as usize], BatchBuilder::new(Codec::None));
         for index in 0..1 + rng.below(8) {
             let prefix = if rng.one_in(25) { member::POISON } else { "job" };
             let (value, delay) =
                 (format!("{prefix}-{number}-{index}"), rng.below(20_000).to_string());
+            ledger.borrow_mut().producing(topic, &value);
             let header = Header { key: b"ringlane-delay-ms", value: Some(delay.as_bytes()) };
             let now = TimestampMs(client.reactor().wall_clock_ms());
             let headers = rng.one_in(3).then_some(header);
             builder.append(now, None, Some(value.as_bytes()), headers.as_slice());
         }
-        let (topic, batch) =
-            (TOPICS[rng.below(2) as usize], builder.finish(&BatchFields::default()));
+        let batch = builder.finish(&BatchFields::default());
         let spec = ProduceSpec { topic, partition: 0, acks: Acks::All, batch };
         if let Err(failure) = client.produce(&spec).await {
             retry_after(client, &failure, "producing to a queue").await;

@@ -64,10 +64,15 @@ async fn heartbeat(
     };
     heartbeat.validate()?;
     let (response, initialized) = submit(shard, heartbeat.clone()).await?;
-    let Some(initialized) = initialized.filter(|_| message.member_epoch == 0) else {
+    // A new assignment may have partitions whose start offset a reset has left unresolved.
+    let Some(initialized) = initialized.filter(|_| response.member_epoch != message.member_epoch)
+    else {
         return Ok(response);
     };
     race(initialized, shard.reactor.sleep(INITIALIZATION_WAIT)).await;
+    if message.member_epoch != 0 {
+        return Ok(response);
+    }
     Ok(submit(shard, heartbeat).await?.0)
 }
 

@@ -10,8 +10,9 @@ use ringlane_wire::ErrorCode;
 use crate::apis::groups;
 use crate::group::share::{self, StateChange};
 use crate::group::{Effects, Error, Groups, TopicPartitions};
+use crate::race::{Either, race};
 use crate::shard::Shard;
-use crate::share::persister;
+use crate::share::{persister, start};
 
 /// The state epoch that leaves existing state alone, so a late retry loses no acknowledgement.
 const IF_ABSENT: i32 = 0;
@@ -70,11 +71,27 @@ pub(super) async fn carry_out(
     change: StateChange,
     reset: Option<Reset<'_>>,
 ) -> Result<(), Error> {
-    let result = Box::pin(persist(shard, group_id, &change, reset)).await;
+    // A successor repeats the change, and a late deletion would remove the state that it creates.
+    let persisted = Box::pin(persist(shard, group_id, &change, reset));
+    let result = match race(Box::pin(until_deposed(shard, group_id)), persisted).await {
+        Either::First(error) => Err(error),
+        Either::Second(result) => result,
+    };
     let (id, succeeded) = (group_id.to_owned(), result.is_ok());
     let act = move |all: &mut Groups, now| share::finish_change(all, &id, &change, succeeded, now);
     groups::write(shard, group_id, act).await?;
     Ok(result?)
+}
+
+/// Returns the error of a broker that no longer coordinates the group.
+async fn until_deposed(shard: &Rc<Shard>, group_id: &str) -> ErrorCode {
+    loop {
+        let changed = shard.image.changed();
+        if let Err(error) = groups::with(shard, group_id, |_, _| ((), Effects::default())).await {
+            return error;
+        }
+        changed.await;
+    }
 }
 
 async fn persist(
@@ -91,5 +108,5 @@ async fn persist(
     for (epoch, offsets) in writes.filter(|(_, offsets)| !offsets.is_empty()) {
         persister::initialize(shard, group_id, epoch, offsets).await?;
     }
-    Ok(())
+    start::resolve(shard, group_id, &change.resolve).await
 }

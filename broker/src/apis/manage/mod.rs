@@ -47,7 +47,9 @@ calls! {
     mirror::status, Describe;
     mirror::verify, Alter;
     share::due_rank, ClusterAction;
+    share::isolate, ClusterAction;
     share::log_bounds, ClusterAction;
+    share::resolve_start, ClusterAction;
     balance::change, Alter;
     balance::set_core, Alter;
     balance::plan, Describe;

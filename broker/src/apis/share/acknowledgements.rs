@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_batch::LeaderEpoch;
 use ringlane_share::partition::Acknowledgements;
@@ -15,10 +16,15 @@ use crate::apis::{Request, topics};
 use crate::partition::PartitionKey;
 use crate::race::join_all;
 use crate::shard::Shard;
+use crate::share::task;
 
 /// Limits the memory of one request's acknowledgements.
 const RANGES_MAX: usize = 1 << 20;
 const NO_LOCKS: &str = "The locks were lost in a leader change or a reset of the offsets.";
+
+/// How long acknowledgements wait for a partition that changes cores. Clients do not retry them.
+const MOVE_WAIT: Duration = Duration::from_secs(5);
+const MOVE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The error code and the message for one partition.
 pub(super) type Outcome = (ErrorCode, Option<&'static str>);
@@ -90,21 +96,60 @@ impl Applied {
 }
 
 async fn apply_one(
-    shard: &Shard,
-    (group, member): &SessionKey,
+    shard: &Rc<Shard>,
+    by: &SessionKey,
     key: PartitionKey,
     all: &Acknowledgements,
 ) -> PartitionResult<Refusal> {
-    topics::led(shard, key, LeaderEpoch::NONE.0)?;
-    if all.range_count() == 0 {
-        return Ok(None);
+    match apply_if_led(shard, by, key, all).await {
+        Some(result) => result,
+        None => Box::pin(follow_move(shard, by, key, all)).await,
+    }
+}
+
+/// Retries on whichever shard has the partition, as long as this broker is its leader.
+async fn follow_move(
+    shard: &Rc<Shard>,
+    by: &SessionKey,
+    key: PartitionKey,
+    all: &Acknowledgements,
+) -> PartitionResult<Refusal> {
+    let deadline = shard.reactor.now() + MOVE_WAIT;
+    while shard.reactor.now() < deadline && !shard.cluster.isolation.is_isolated() {
+        let image = shard.image.current();
+        let topic = image.topic_by_id(key.0).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
+        let (owner, by, all) = (topics::owner(shard, topic, key.1.0)?, by.clone(), all.clone());
+        let job = move |shard: &Rc<Shard>| {
+            let shard = shard.clone();
+            async move { apply_if_led(&shard, &by, key, &all).await }
+        };
+        if let Some(result) = shard.router.call(shard, owner, job).await {
+            return result;
+        }
+        shard.reactor.sleep(MOVE_PAUSE).await;
+    }
+    Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+}
+
+/// Returns `None`, and changes nothing, if this shard does not lead the partition.
+async fn apply_if_led(
+    shard: &Rc<Shard>,
+    (group, member): &SessionKey,
+    key: PartitionKey,
+    all: &Acknowledgements,
+) -> Option<PartitionResult<Refusal>> {
+    match topics::led(shard, key, LeaderEpoch::NONE.0) {
+        Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) => return None,
+        Err(error) => return Some(Err(error)),
+        Ok(_) if all.range_count() == 0 => return Some(Ok(None)),
+        Ok(_) => task::resume_arrived(shard),
     }
     let queue = shard.share.find(group, key).filter(|queue| !queue.is_deposed());
-    let Some(queue) = queue else { return Ok(Some(NO_LOCKS)) };
+    let Some(queue) = queue else { return Some(Ok(Some(NO_LOCKS))) };
     let applied = queue.update(shard, |machine, now| machine.acknowledge(member, all, now));
     if let Err(message) = applied.unwrap_or(Err(NO_LOCKS)) {
-        return Ok(Some(message));
+        return Some(Ok(Some(message)));
     }
     let ticket = queue.writes.borrow().latest();
-    queue.wait_for(shard, ticket).await.map(|()| None)
+    Some(queue.wait_for(shard, ticket).await.map(|()| None))
 }

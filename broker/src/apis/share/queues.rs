@@ -17,6 +17,7 @@ use crate::race::{first_of, race};
 use crate::shard::Shard;
 use crate::shard::share::{ShareQueue, ShareSettings};
 use crate::share::acquire::{self, Delivery, Demand};
+use crate::share::isolation::{self, Access};
 use crate::share::{priority, task};
 
 /// The partitions of a fetch that have the same shard and the same priority.
@@ -25,6 +26,7 @@ pub(super) struct Visit {
     pub(super) owner: ShardId,
     pub(super) rank: usize,
     pub(super) group: Arc<str>,
+    pub(super) member: Arc<str>,
     pub(super) joined_at: Instant,
     pub(super) read_committed: bool,
     pub(super) keys: Vec<PartitionKey>,
@@ -57,10 +59,13 @@ impl Visit {
     ) -> PartitionResult<Option<Delivery>> {
         let queue = self.open(shard, key)?;
         queue.reads.fetched_at.set(now);
-        if self.rank > 0 && self.is_readable(&queue) {
+        if self.rank > 0 && matches!(self.access(shard, &queue), Access::Shared | Access::Claim) {
             priority::yield_to_higher(shard, &queue, &ShareSettings::of(shard, &self.group)).await;
         }
-        if !self.is_readable(&queue) {
+        if self.access(shard, &queue) == Access::Claim {
+            Box::pin(isolation::claim(shard, &queue, &self.member)).await;
+        }
+        if matches!(self.access(shard, &queue), Access::Claim | Access::Denied) {
             queue.reads.idle.set(Some((now, queue.partition.log_end())));
             return Ok(None);
         }
@@ -81,9 +86,14 @@ impl Visit {
     ) -> usize {
         for &key in &self.keys {
             let Ok(queue) = self.open(&shard, key) else { return 0 };
-            if missing > 0 && self.is_readable(&queue) {
-                missing =
-                    missing.saturating_sub(acquire::due_bytes(&queue, &demand, missing).await);
+            match self.access(&shard, &queue) {
+                // A last delivery has one record, however long the fetch waits.
+                Access::Claim | Access::Isolated => return 0,
+                Access::Shared if missing > 0 => {
+                    let due = acquire::due_bytes(&queue, &demand, missing).await;
+                    missing = missing.saturating_sub(due);
+                }
+                _ => {}
             }
         }
         missing
@@ -98,8 +108,9 @@ impl Visit {
         )
     }
 
-    fn is_readable(&self, queue: &ShareQueue) -> bool {
-        queue.is_readable(self.read_committed, self.joined_at)
+    fn access(&self, shard: &Shard, queue: &ShareQueue) -> Access {
+        let is_readable = queue.is_readable(self.read_committed, self.joined_at);
+        if is_readable { isolation::access(shard, queue, &self.member) } else { Access::Denied }
     }
 
     async fn wait(self, shard: Rc<Shard>) {
@@ -110,10 +121,23 @@ impl Visit {
             return;
         };
         poll_fn(|cx| {
-            let is_over = watches.iter_mut().any(|watch| watch.poll(&self, cx).is_ready());
+            let is_over = watches.iter_mut().any(|watch| watch.poll(&shard, &self, cx).is_ready());
             if is_over { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
+    }
+}
+
+/// Opens the queues of a session that has gained partitions, also those that no fetch gets to.
+/// That fixes their start offsets if the group's coordinator could not.
+pub(super) async fn open_all(shard: &Rc<Shard>, visits: Vec<Visit>) {
+    for visit in visits {
+        let owner = visit.owner;
+        let job = move |shard: &Rc<Shard>| {
+            visit.keys.iter().for_each(|key| drop(visit.open(shard, *key)));
+            std::future::ready(())
+        };
+        drop(shard.router.submit(shard, owner, job).await);
     }
 }
 
@@ -146,7 +170,7 @@ struct Watch {
 }
 
 impl Watch {
-    fn poll(&mut self, visit: &Visit, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll(&mut self, shard: &Shard, visit: &Visit, cx: &mut Context<'_>) -> Poll<()> {
         let queue = &self.queue;
         loop {
             if let Some((appended, ready)) = &mut self.changes
@@ -155,7 +179,8 @@ impl Watch {
             {
                 return Poll::Pending;
             }
-            if queue.error.get().is_some() || queue.is_deposed() || visit.is_readable(queue) {
+            let has_ended = queue.error.get().is_some() || queue.is_deposed();
+            if has_ended || visit.access(shard, queue) != Access::Denied {
                 return Poll::Ready(());
             }
             self.changes = Some((queue.partition.changed(), queue.ready.notified()));

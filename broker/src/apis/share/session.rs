@@ -14,6 +14,7 @@ use crate::cluster::features;
 use crate::partition::PartitionKey;
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
+use crate::share::task;
 
 /// Kafka's limit: the length of a UUID.
 const MEMBER_ID_BYTES_MAX: usize = 36;
@@ -90,8 +91,12 @@ fn watch_connection(request: &Request) -> u64 {
 /// Releases the records of a session that has ended, also in partitions that it has forgotten.
 pub(super) async fn release(shard: &Rc<Shard>, group: Arc<str>, session: u64) {
     let job = move |shard: &Rc<Shard>| {
+        task::resume_arrived(shard);
         for queue in shard.share.of_group(&group) {
-            queue.update(shard, |machine, now| machine.release_session(session, now));
+            if let Some(member) = queue.inspect(|machine| machine.member_of(session)).flatten() {
+                shard.share.exits.note((group.clone(), member), shard.reactor.now());
+                queue.update(shard, |machine, now| machine.release_session(session, now));
+            }
         }
         ready(())
     };

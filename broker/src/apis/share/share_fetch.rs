@@ -70,6 +70,7 @@ async fn begin(
     let key = session::identify(request, message.group_id, message.member_id)?;
     let (step, acknowledgements) = parse(key.clone(), message);
     validate(message, &acknowledgements)?;
+    let before = request.shard.reactor.now();
     let session = session::advance(request, step).await?;
     // It takes the time first, so that the write of the acknowledgements confirms its locks, too.
     let mut fetch = Fetch::new(request, message, key.clone(), session);
@@ -77,6 +78,8 @@ async fn begin(
     if message.share_session_epoch == FINAL_EPOCH {
         session::release(&request.shard, key.0, fetch.session.id).await;
         fetch.demand.records = 0;
+    } else if fetch.session.joined_at >= before && !fetch.session.partitions.is_empty() {
+        queues::open_all(&request.shard, fetch.plan(request)).await;
     }
     Ok((fetch, applied))
 }
@@ -211,10 +214,11 @@ impl Fetch {
             match visits.iter_mut().find(|visit| (visit.owner, visit.rank) == (owner, rank)) {
                 Some(visit) => visit.keys.push(key),
                 None => {
-                    let (group, joined_at) = (self.key.0.clone(), self.session.joined_at);
-                    let read_committed = self.demand.read_committed;
-                    let keys = vec![key];
-                    visits.push(Visit { owner, rank, group, joined_at, read_committed, keys });
+                    let ((group, member), joined_at) = (self.key.clone(), self.session.joined_at);
+                    let (read_committed, keys) = (self.demand.read_committed, vec![key]);
+                    let visit =
+                        Visit { owner, rank, group, member, joined_at, read_committed, keys };
+                    visits.push(visit);
                 }
             }
         }

@@ -1,5 +1,8 @@
 //! A shard's state for share groups. Their tasks are in `crate::share`.
 
+mod claims;
+mod holds;
+mod moves;
 mod queue;
 mod settings;
 mod writes;
@@ -9,6 +12,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlane_batch::LeaderEpoch;
 use ringlane_share::sessions::Sessions;
 use ringlane_share::state::ShareStates;
 use ringlane_wire::ErrorCode;
@@ -17,8 +21,10 @@ use super::InterBrokerClient;
 use crate::coordinator::Coordinators;
 use crate::partition::PartitionKey;
 
+pub(crate) use claims::Claim;
+pub(crate) use moves::{MovedQueue, pack_queues};
 pub(crate) use queue::ShareQueue;
-pub(crate) use settings::ShareSettings;
+pub(crate) use settings::{ShareSettings, dead_letter_groups};
 
 type ByGroup = BTreeMap<Arc<str>, Rc<ShareQueue>>;
 
@@ -30,9 +36,19 @@ pub(crate) struct ShareState {
     /// Responses come in request order, so requests that wait for replication have connections of
     /// their own.
     pub(crate) state_client: InterBrokerClient,
+    /// Also for calls that wait for a queue to load.
     pub(crate) dead_letter_client: InterBrokerClient,
     /// Each queue holds a reference until its state is loaded.
     pub(crate) loading: Rc<()>,
+    pub(crate) leases: claims::Leases,
+    pub(crate) exits: claims::Exits,
+    pub(crate) holds: RefCell<BTreeMap<PartitionKey, holds::Hold>>,
+    /// Queues from another core, with the epoch of their arrival. The next request to any queue
+    /// starts their tasks.
+    pub(crate) arrived: RefCell<BTreeMap<PartitionKey, (LeaderEpoch, Vec<MovedQueue>)>>,
+    /// Those of `arrived` that move on before any request has come.
+    passing: RefCell<BTreeMap<PartitionKey, Vec<MovedQueue>>>,
+    departing: RefCell<BTreeMap<PartitionKey, Vec<Rc<ShareQueue>>>>,
     queues: RefCell<BTreeMap<PartitionKey, ByGroup>>,
     settings: settings::Cache,
 }
@@ -44,6 +60,10 @@ impl ShareState {
 
     pub(crate) fn of_group(&self, group: &str) -> Vec<Rc<ShareQueue>> {
         self.queues.borrow().values().filter_map(|groups| groups.get(group)).cloned().collect()
+    }
+
+    pub(crate) fn of_partition(&self, key: PartitionKey) -> Vec<Rc<ShareQueue>> {
+        self.queues.borrow().get(&key).into_iter().flat_map(BTreeMap::values).cloned().collect()
     }
 
     pub(crate) fn all(&self) -> Vec<Rc<ShareQueue>> {
@@ -62,6 +82,10 @@ impl ShareState {
 
     /// Removes a queue, unless another has replaced it.
     pub(crate) fn remove(&self, queue: &Rc<ShareQueue>) {
+        self.departing.borrow_mut().retain(|_, all| {
+            all.retain(|other| !Rc::ptr_eq(other, queue));
+            !all.is_empty()
+        });
         let mut queues = self.queues.borrow_mut();
         let Some(groups) = queues.get_mut(&queue.key.partition) else { return };
         if groups.get(&queue.key.group).is_some_and(|found| Rc::ptr_eq(found, queue)) {
@@ -72,9 +96,29 @@ impl ShareState {
         }
     }
 
+    /// Prepares the queues for a new state of their partition. If its leader `changes_cores`, they
+    /// wait for [`pack_queues`]. Otherwise their tasks look at the leader epoch.
+    pub(crate) fn expect_role(&self, key: PartitionKey, changes_cores: bool) {
+        let (queues, mut departing) = (self.of_partition(key), self.departing.borrow_mut());
+        if !changes_cores {
+            queues.iter().for_each(|queue| queue.work.notify_all());
+            self.passing.borrow_mut().remove(&key);
+            let stale = departing.remove(&key).unwrap_or_default();
+            stale.iter().for_each(|queue| queue.close(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+            return;
+        }
+        let unopened = self.arrived.borrow_mut().remove(&key);
+        self.passing.borrow_mut().extend(unopened.map(|(_, all)| (key, all)));
+        if self.queues.borrow_mut().remove(&key).is_some() {
+            departing.insert(key, queues);
+        }
+    }
+
     /// Ends the queues and the coordinator of a partition that this shard no longer leads.
     pub(crate) fn resign(&self, key: PartitionKey) {
         self.coordinators.resign(key);
+        self.holds.borrow_mut().remove(&key);
+        self.arrived.borrow_mut().remove(&key);
         let groups = self.queues.borrow_mut().remove(&key).unwrap_or_default();
         groups.values().for_each(|queue| queue.close(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }

@@ -1,6 +1,7 @@
 //! A queue: a share partition at its leader, with what its requests and its task wait on.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,9 +9,10 @@ use std::time::Duration;
 use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_reactor::{Instant, Notify};
 use ringlane_share::partition::{Counts, SharePartition};
-use ringlane_share::state::StateKey;
+use ringlane_share::state::{State, StateKey};
 use ringlane_wire::ErrorCode;
 
+use super::claims::Claim;
 use super::settings::ShareSettings;
 use super::writes::{Ticket, Writes};
 use crate::partition::Partition;
@@ -19,20 +21,30 @@ use crate::shard::Shard;
 /// How long a request waits for the share coordinator. Clients give up after 30 s.
 const STORE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A share partition under one leader epoch and one state epoch.
+/// A share partition under one leader and one state epoch.
 ///
 /// Contract: requests change the state machine through [`ShareQueue::update`]. Only the queue's
 /// task (`crate::share::task`) talks to the coordinator.
 pub(crate) struct ShareQueue {
     pub(crate) key: StateKey,
     pub(crate) partition: Rc<Partition>,
-    pub(crate) leader_epoch: LeaderEpoch,
+    /// The epoch that the coordinator has stored. The task makes it follow the partition's.
+    pub(crate) leader_epoch: Cell<LeaderEpoch>,
+    opened_in: LeaderEpoch,
     pub(crate) opened_at: Instant,
     /// `None` until the state is loaded, and once the queue is closed.
     pub(crate) machine: RefCell<Option<SharePartition>>,
     /// Why it was closed. FENCED_STATE_EPOCH means that a new queue can take over.
     pub(crate) error: Cell<Option<ErrorCode>>,
     pub(crate) writes: RefCell<Writes>,
+    /// What the coordinator has once the write in flight has succeeded.
+    pub(crate) sent: RefCell<State>,
+    /// The members that are to get a last delivery.
+    pub(crate) claims: RefCell<BTreeMap<Arc<str>, Claim>>,
+    /// Retention waits for the records before this offset.
+    pub(crate) expired_end: Cell<Offset>,
+    /// Dead letters have failed for so long that the oldest are dropped at their limit.
+    pub(crate) discards_dead_letters: Cell<bool>,
     pub(crate) reads: Reads,
     /// When the task next calls `tick`.
     pub(crate) timer: Cell<Option<Instant>>,
@@ -63,12 +75,17 @@ impl ShareQueue {
     pub(crate) fn new(group: Arc<str>, partition: Rc<Partition>, now: Instant) -> Rc<Self> {
         Rc::new(Self {
             key: StateKey { group, partition: partition.key },
-            leader_epoch: partition.leader_epoch(),
+            leader_epoch: Cell::new(partition.leader_epoch()),
+            opened_in: partition.leader_epoch(),
             partition,
             opened_at: now,
             machine: RefCell::default(),
             error: Cell::default(),
             writes: RefCell::default(),
+            sent: RefCell::default(),
+            claims: RefCell::default(),
+            expired_end: Cell::new(Offset::ZERO),
+            discards_dead_letters: Cell::new(false),
             reads: Reads { fetched_at: Cell::new(now), ..Reads::default() },
             timer: Cell::default(),
             work: Notify::new(),
@@ -77,10 +94,15 @@ impl ShareQueue {
         })
     }
 
-    /// Returns whether the leader epoch of the queue has ended.
+    /// Returns whether the replica has stopped leading since the queue was opened.
     pub(crate) fn is_deposed(&self) -> bool {
-        let partition = &self.partition;
-        partition.leader_epoch() != self.leader_epoch || partition.is_gone() || !partition.leads()
+        !self.partition.has_led_since(self.opened_in) || self.partition.is_gone()
+    }
+
+    /// Returns whether the queue may read the log. In a new epoch, the coordinator must first
+    /// confirm that no other leader came between.
+    pub(crate) fn is_current(&self) -> bool {
+        !self.is_deposed() && self.partition.leader_epoch() == self.leader_epoch.get()
     }
 
     /// Ends the task, and fails the requests that wait.
@@ -107,6 +129,9 @@ impl ShareQueue {
         machine.configure(settings.policy, now);
         let result = change(machine, now);
         machine.trim(self.partition.log_start());
+        if self.discards_dead_letters.get() {
+            shard.metrics.share_dead_letters_discarded.add(machine.discard_excess_dead() as u64);
+        }
         count(shard, machine.take_counts());
         if machine.has_change() {
             self.writes.borrow_mut().request();
@@ -145,6 +170,7 @@ impl ShareQueue {
         let (writes, readable) = (self.writes.borrow(), self.readable_end(read_committed));
         let is_held = self.reads.is_busy.get() || self.reads.paused_until.get().is_some();
         !is_held
+            && self.is_current()
             && !writes.is_stalled
             && writes.is_confirmed_since(joined_at)
             && self.inspect(|it| it.next_read(Offset::ZERO..readable)).flatten().is_some()

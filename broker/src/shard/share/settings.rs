@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_reactor::{Instant, Notify};
@@ -13,12 +14,30 @@ use crate::shard::Shard;
 
 /// Clients choose group ids, so the cache is cleared at this size.
 const CACHE_BYTES_MAX: usize = 8 << 20;
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 #[derive(Default)]
 pub(super) struct Cache {
     image_version: Cell<u64>,
     bytes: Cell<usize>,
     groups: RefCell<BTreeMap<String, Rc<ShareSettings>>>,
+    /// With the version of its image.
+    dead_letter_groups: RefCell<Option<(u64, DeadLetterGroups)>>,
+}
+
+/// The groups that have a dead-letter topic, each with its name.
+type DeadLetterGroups = Rc<[(Arc<str>, String)]>;
+
+pub(crate) fn dead_letter_groups(shard: &Shard) -> DeadLetterGroups {
+    let image = shard.image.current();
+    let mut cached = shard.share.settings.dead_letter_groups.borrow_mut();
+    cached.take_if(|(version, _)| *version != image.version());
+    let with_topic = |group: &str| {
+        let name = GroupSettings::overrides(&image, group).remove(DEAD_LETTER_TOPIC)?;
+        (!name.trim().is_empty()).then(|| (group.into(), name.trim().to_owned()))
+    };
+    let list = || GroupSettings::configured_groups(&image).filter_map(with_topic).collect();
+    cached.get_or_insert_with(|| (image.version(), list())).1.clone()
 }
 
 /// The settings of one share group.

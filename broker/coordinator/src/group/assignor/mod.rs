@@ -32,11 +32,18 @@ pub(crate) struct Assignable {
     partition_count: usize,
     /// Indexes of members, in ascending order. An assignor never sees a topic without any.
     subscribers: Vec<usize>,
+    /// Every subscriber gets all partitions. Only share groups set it.
+    is_for_all: bool,
 }
 
 impl Assignable {
     pub(super) fn new(id: TopicId, partition_count: usize) -> Self {
-        Self { id, partition_count, subscribers: Vec::new() }
+        Self { id, partition_count, subscribers: Vec::new(), is_for_all: false }
+    }
+
+    /// Gives every subscriber all partitions.
+    pub(super) fn share_with_all(&mut self) {
+        self.is_for_all = true;
     }
 
     /// Returns the partitions in a member's previous target that still exist.
@@ -66,7 +73,9 @@ pub(super) fn plan(
     topics: BTreeMap<String, Assignable>,
 ) -> Plan<TopicId> {
     let size = |it: &Subscriber| it.named.len() + it.matched.as_ref().map_or(0, |it| it.0.len());
-    let cost = members.iter().map(size).chain(topics.values().map(|it| it.partition_count)).sum();
+    let given =
+        |it: &Assignable| it.partition_count * if it.is_for_all { members.len() } else { 1 };
+    let cost = members.iter().map(size).chain(topics.values().map(given)).sum();
     Plan { cost, run: Box::new(move || run(assign, members, topics)) }
 }
 

@@ -1,11 +1,17 @@
 //! `simple`, for share groups: in each topic, every partition gets a subscriber and every
 //! subscriber a partition. Partitions are shared only if there are more subscribers than
-//! partitions.
+//! partitions, or if the topic has a priority.
 
 use super::{Assignable, Assigned, Subscriber, spread};
 
 pub(crate) fn assign(members: &[Subscriber], topics: &[Assignable], assigned: &mut Assigned) {
     for (number, topic) in topics.iter().enumerate() {
+        if topic.is_for_all {
+            for &member in &topic.subscribers {
+                (0..topic.partition_count).for_each(|it| assigned.give(member, topic, it));
+            }
+            continue;
+        }
         // Rotated, so that the remainders of different topics go to different members.
         let mut subscribers = topic.subscribers.clone();
         subscribers.rotate_left(number % topic.subscribers.len());

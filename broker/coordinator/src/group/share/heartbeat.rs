@@ -72,7 +72,7 @@ pub fn heartbeat(
         let admitted = group.admit(identity, None, |profile| request.update(profile), cx)?;
         let topics = &group.members()[member_id].profile.details;
         let has_changed = admitted.previous.is_some_and(|previous| previous.details != *topics);
-        let hash = group.kind.subscriptions.check(&**cx.metadata);
+        let hash = group.kind.check(cx);
         group.update_epoch(admitted.is_new || has_changed, hash, cx);
         group.kind.partitions.is_complete &= hash.is_none();
         let change = group.kind.partitions.next_change(&group.kind.subscriptions, cx);

@@ -32,6 +32,9 @@ pub struct StateChange {
     pub delete: Vec<TopicId>,
     /// Partitions that get state with this start offset, unless they have state.
     pub initialize: Vec<(TopicId, i32, i64)>,
+    /// Topics that are about to be assigned, with the number of their partitions that have state.
+    /// Those without a start offset get one.
+    pub resolve: Vec<(TopicId, i32)>,
     /// Also identifies the change.
     deadline: Instant,
 }
@@ -45,6 +48,8 @@ struct TopicState {
     known_count: i32,
     /// Older state must be deleted before any partition is initialized.
     is_deleting: bool,
+    /// Every partition has a start offset. This is not stored, so a new coordinator checks again.
+    is_resolved: bool,
 }
 
 #[derive(Debug, Default)]
@@ -91,8 +96,11 @@ impl StatePartitions {
             self.store(cx);
         }
         let is_done = |it: &TopicState| !it.is_deleting && it.initialized_count == it.known_count;
-        self.is_complete = self.topics.values().all(is_done);
-        (!self.is_complete).then(|| self.begin(|_| true, cx))
+        let unresolved = self.topics.iter().filter(|(_, state)| !state.is_resolved);
+        let unresolved = unresolved.filter(|(_, state)| subscriptions.contains(&state.name));
+        let resolve: Vec<_> = unresolved.map(|(id, state)| (*id, state.known_count)).collect();
+        self.is_complete = self.topics.values().all(is_done) && resolve.is_empty();
+        (!self.is_complete).then(|| StateChange { resolve, ..self.begin(|_| true, cx) })
     }
 
     pub(super) fn begin_reset(
@@ -101,6 +109,9 @@ impl StatePartitions {
         cx: &mut Context<'_>,
     ) -> StateChange {
         topics.iter().filter_map(|id| cx.metadata.topic_by_id(*id)).for_each(|it| self.add(it));
+        for id in topics {
+            self.topics.entry(*id).and_modify(|state| state.is_resolved = false);
+        }
         self.store(cx);
         self.begin(|id| topics.contains(id), cx)
     }
@@ -113,6 +124,7 @@ impl StatePartitions {
         let is_named = |id: &TopicId| topics.is_none_or(|topics| topics.contains(id));
         for (_, state) in self.topics.iter_mut().filter(|(id, _)| is_named(id)) {
             (state.initialized_count, state.known_count, state.is_deleting) = (0, 0, true);
+            state.is_resolved = false;
         }
         self.store(cx);
         self.begin(is_named, cx)
@@ -134,7 +146,8 @@ impl StatePartitions {
     fn begin(&mut self, is_included: impl Fn(&TopicId) -> bool, cx: &Context<'_>) -> StateChange {
         let deadline = cx.now.instant + CHANGE_TIMEOUT;
         (self.busy_until, self.is_complete) = (Some(deadline), false);
-        let mut change = StateChange { delete: Vec::new(), initialize: Vec::new(), deadline };
+        let (delete, initialize, resolve) = Default::default();
+        let mut change = StateChange { delete, initialize, resolve, deadline };
         for (id, state) in self.topics.iter().filter(|(id, _)| is_included(id)) {
             change.delete.extend(state.is_deleting.then_some(*id));
             // KAFKA-20742: every record of an added partition is newer than the subscription.
@@ -148,6 +161,12 @@ impl StatePartitions {
     /// Returns whether more partitions can now be assigned.
     pub(super) fn finish(&mut self, change: &StateChange, ok: bool, cx: &mut Context<'_>) -> bool {
         if self.busy_until.take_if(|until| *until == change.deadline).is_none() || !ok {
+            return false;
+        }
+        for (id, _) in &change.resolve {
+            self.topics.entry(*id).and_modify(|state| state.is_resolved = true);
+        }
+        if change.delete.is_empty() && change.initialize.is_empty() {
             return false;
         }
         for id in &change.delete {

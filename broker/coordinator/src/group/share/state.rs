@@ -1,5 +1,6 @@
 //! What a share group has beside its members, and the records of those.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ringlane_batch::TopicId;
@@ -13,12 +14,15 @@ use super::partitions::StatePartitions;
 use crate::group::assignor::{self, Assignable, Subscriber, simple};
 use crate::group::modern::{
     Context, Current, Kind, Member, ModernGroup, Plan, Profile, RecordTypes, Subscriptions,
-    TopicNames, with_epoch,
+    TopicNames, topics_hash, with_epoch,
 };
 use crate::group::records::{Decoded, Encoded, RecordKey, decode_value, encode_value};
 use crate::group::{GroupType, Metadata, Partitions};
 
 pub(super) type ShareGroup = ModernGroup<Share>;
+
+/// Limits members times partitions of the topics that are assigned to all members.
+const SHARED_WITH_ALL_MAX: usize = 200_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Share {
@@ -30,6 +34,14 @@ impl Share {
     /// Returns whether a share coordinator may have state of this group.
     pub(crate) fn has_state(&self) -> bool {
         !self.partitions.is_empty()
+    }
+
+    /// Like [`Subscriptions::check`]. Priorities count too, because they change the assignment.
+    pub(super) fn check(&mut self, cx: &Context<'_>) -> Option<i64> {
+        let hash = self.subscriptions.check(&**cx.metadata)?;
+        let listed = cx.metadata.share_priorities(cx.group_id);
+        let listed = listed.iter().map(String::as_str).filter(|it| self.subscriptions.contains(it));
+        Some(hash ^ topics_hash(listed, &**cx.metadata).rotate_left(1))
     }
 }
 
@@ -133,7 +145,19 @@ impl Kind for Share {
                 Assignable::new(id, group.kind.partitions.initialized_count(id)),
             ))
         });
-        Some(assignor::plan(simple::assign, members.collect(), topics.collect()))
+        let mut topics: BTreeMap<_, _> = topics.collect();
+        // Due records of these topics hold back all members, so each must be able to take them.
+        let mut room = SHARED_WITH_ALL_MAX;
+        for name in cx.metadata.share_priorities(cx.group_id) {
+            let count = cx.metadata.topic(&name).map_or(0, |it| it.partition_count as usize);
+            if let Some(topic) = topics.get_mut(&name)
+                && let Some(left) = room.checked_sub(count * group.members().len())
+            {
+                room = left;
+                topic.share_with_all();
+            }
+        }
+        Some(assignor::plan(simple::assign, members.collect(), topics))
     }
 
     fn consumes(&self, topic: &str) -> bool {

@@ -3,9 +3,10 @@
 //! - A fetch that is sent after a confirmed acknowledgement does not get the record again or, after
 //!   a release, gets it with a higher delivery count.
 //! - No record is delivered while another member holds its lock.
-//! - Every record is accepted or has a dead letter.
+//! - Every record is accepted or has a dead letter. With `latest`, that holds for those that are
+//!   sent after a member was first assigned their partition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_client::share::Acknowledge;
 use ringlane_reactor::Instant;
@@ -30,13 +31,33 @@ struct History {
     confirmed: Vec<(Instant, i16)>,
 }
 
-/// The history of each record, by its unique value.
 #[derive(Default)]
-pub(super) struct Ledger(BTreeMap<String, History>);
+pub(super) struct Ledger {
+    /// By the unique value of each record.
+    histories: BTreeMap<String, History>,
+    /// The topics in which the group must not skip any further record.
+    started: BTreeSet<&'static str>,
+    /// The records that were sent before that.
+    early: BTreeSet<String>,
+}
 
 impl Ledger {
+    pub(super) fn start_at_earliest(&mut self) {
+        self.assigned(&super::TOPICS);
+    }
+
+    pub(super) fn assigned(&mut self, topics: &[&'static str]) {
+        self.started.extend(topics);
+    }
+
+    pub(super) fn producing(&mut self, topic: &str, value: &str) {
+        if !self.started.contains(topic) {
+            self.early.insert(value.to_owned());
+        }
+    }
+
     pub(super) fn delivered(&mut self, value: &str, delivery: Delivery) {
-        let history = self.0.entry(value.to_owned()).or_default();
+        let history = self.histories.entry(value.to_owned()).or_default();
         history.deliveries.push(delivery);
         let mut known = history.confirmed.iter().filter(|(at, _)| *at < delivery.requested_at);
         let is_new = known.all(|(_, count)| *count < delivery.count);
@@ -44,7 +65,7 @@ impl Ledger {
     }
 
     pub(super) fn sent(&mut self, value: &str, kind: Acknowledge) {
-        let history = self.0.entry(value.to_owned()).or_default();
+        let history = self.histories.entry(value.to_owned()).or_default();
         history.verdicts.extend(Some(kind).filter(|kind| *kind != Acknowledge::Release));
     }
 
@@ -55,7 +76,7 @@ impl Ledger {
         (own, kind): (Delivery, Acknowledge),
         (sent_at, now): (Instant, Instant),
     ) {
-        let history = self.0.entry(value.to_owned()).or_default();
+        let history = self.histories.entry(value.to_owned()).or_default();
         let is_verdict = kind != Acknowledge::Release;
         history.confirmed.push((now, if is_verdict { i16::MAX } else { own.count }));
         // Success proves that the lock was held throughout, unless the record was settled before.
@@ -68,7 +89,10 @@ impl Ledger {
     }
 
     pub(super) fn check_settled(&self, value: &str, has_dead_letter: bool) {
-        let history = self.0.get(value);
+        let history = self.histories.get(value);
+        if history.is_none() && self.early.contains(value) {
+            return;
+        }
         let is_accepted = history.is_some_and(|it| it.verdicts.contains(&Acknowledge::Accept));
         assert!(is_accepted || has_dead_letter, "queues: {value} is lost: {history:?}");
     }
@@ -92,6 +116,16 @@ mod tests {
     #[should_panic(expected = "locked twice")]
     fn a_delivery_during_a_lock_is_found() {
         deliver_again_at(5);
+    }
+
+    #[test]
+    #[should_panic(expected = "late is lost")]
+    fn a_record_that_is_skipped_after_the_assignment_is_found() {
+        let mut ledger = Ledger::default();
+        ledger.producing("t", "early");
+        ledger.assigned(&["t"]);
+        ledger.producing("t", "late");
+        ["early", "late"].into_iter().for_each(|value| ledger.check_settled(value, false));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use ringlane_reactor::{Queue, Reactor, Rng};
 use ringlane_wire::ErrorCode;
 
 use super::ledger::{Delivery, Ledger};
-use super::{GROUP, LOCK, TOPICS};
+use super::{GROUP, LOCK};
 
 /// Records whose value starts with this are always released.
 pub(super) const POISON: &str = "poison";
@@ -23,14 +23,28 @@ struct Member {
 }
 
 /// Runs one consumer after the other. Each ends by closing or crashing.
-pub(super) async fn run(client: Client, ledger: Rc<RefCell<Ledger>>, rng: Rng) {
+pub(super) async fn run(
+    client: Client,
+    ledger: Rc<RefCell<Ledger>>,
+    rng: Rng,
+    topics: &'static [&'static str],
+    delay: Duration,
+) {
     let mut member = Member { reactor: client.reactor().clone(), ledger, rng };
+    member.reactor.sleep(delay).await;
     loop {
-        let mut config = ShareConfig::new(GROUP, TOPICS);
+        let mut config = ShareConfig::new(GROUP, topics.iter().copied());
         config.records_max = 1 + member.rng.below(12) as i32;
         config.is_strict = member.rng.one_in(2);
         config.max_wait = Duration::from_millis(500 + member.rng.below(3000));
         let mut consumer = ShareConsumer::new(&client, config);
+        // Each topic has one partition.
+        while consumer.assigned_count() < topics.len() {
+            member.reactor.sleep(Duration::from_millis(100)).await;
+        }
+        member.ledger.borrow_mut().assigned(topics);
+        // Records that come before the first fetch must not be skipped.
+        member.reactor.sleep(Duration::from_millis(member.rng.below(2000))).await;
         while !member.rng.one_in(25) {
             match consumer.poll().await {
                 Ok(records) => member.process(&consumer, &records).await,

@@ -25,17 +25,17 @@ fn started(count: i32, settings: &[&str]) -> Brokers {
     brokers
 }
 
-fn ask<C: Call + 'static>(brokers: &mut Brokers, asked: C) -> C::Response {
+pub(super) fn ask<C: Call + 'static>(brokers: &mut Brokers, asked: C) -> C::Response {
     brokers.client(async move |mut client| {
         insist(&mut client, async |client| call(client, &asked).await).await
     })
 }
 
-fn set_core(broker: i32, core: u16) -> SetCore {
+pub(super) fn set_core(broker: i32, core: u16) -> SetCore {
     SetCore { topic: TOPIC.into(), partition: 0, broker, core }
 }
 
-fn assign(brokers: &mut Brokers, replicas: &[i32]) {
+pub(super) fn assign(brokers: &mut Brokers, replicas: &[i32]) {
     let assignment = [(TOPIC, 0, Some(replicas.to_vec()))];
     brokers.client(async move |mut it| admin::reassign(&mut it, &assignment).await).unwrap();
     brokers.wait_in_sync();

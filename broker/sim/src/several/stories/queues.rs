@@ -1,5 +1,6 @@
 //! Share groups on three brokers: what their scenarios have in common.
 
+mod dead_letters;
 mod failover;
 mod features;
 mod offsets;
@@ -62,6 +63,12 @@ fn join(client: &Client) -> ShareConsumer {
     ShareConsumer::new(client, ShareConfig::new(GROUP, [TOPIC]))
 }
 
+async fn wait_assigned(client: &Client, consumer: &ShareConsumer, count: usize) {
+    while consumer.assigned_count() < count {
+        client.reactor().sleep(SECOND / 10).await;
+    }
+}
+
 /// Returns each record as `value/delivery count`.
 fn values(records: &ShareRecords) -> Vec<String> {
     let mut all = Vec::new();
@@ -74,9 +81,7 @@ fn values(records: &ShareRecords) -> Vec<String> {
 /// Joins, accepts records until none come for a while, and leaves.
 async fn drain(client: &Client) -> Vec<String> {
     let (mut consumer, mut all) = (join(client), Vec::new());
-    while consumer.assigned_count() == 0 {
-        client.reactor().sleep(SECOND / 10).await;
-    }
+    wait_assigned(client, &consumer, 1).await;
     while let Ok(records) = client.reactor().timeout(SECOND * 2, consumer.poll()).await {
         let records = records.unwrap();
         all.extend(values(&records));

@@ -59,10 +59,31 @@ fn partitions_are_assigned_once_they_have_state() {
     world.fail_over();
     assert_eq!(next_change(&mut world), change);
     finish(&mut world, &change, true);
-    world.fail_over();
     assert_eq!(beat(&mut world, "ann", 0), Ok((4, None)));
+    world.fail_over();
+    assert_eq!(beat(&mut world, "ann", 0).unwrap().0, 4);
     assert_eq!(beat(&mut world, "bob", 0), Ok((2, None)), "nobody waits for a revocation");
     assert_eq!(beat(&mut world, "bob", 99), Err(ErrorCode::FENCED_MEMBER_EPOCH));
+}
+
+#[test]
+fn start_offsets_are_resolved_for_a_subscription_but_not_for_a_reset() {
+    let (mut world, topics) = (World::new(), BTreeSet::from([topic_id(TOPIC)]));
+    for fails_over in [false, true, false] {
+        let reset =
+            write(&mut world, |groups, now| share::begin_reset(groups, GROUP, &topics, now));
+        let change = reset.unwrap().1;
+        assert_eq!(change.resolve, []);
+        finish(&mut world, &change, true);
+        if fails_over {
+            world.fail_over();
+        }
+        let change = next_change(&mut world);
+        assert_eq!((&change.resolve, change.initialize.len()), (&vec![(topic_id(TOPIC), 4)], 0));
+        finish(&mut world, &change, true);
+        assert_eq!(beat(&mut world, "ann", 0), Ok((4, None)));
+        beat(&mut world, "ann", -1).unwrap();
+    }
 }
 
 /// KAFKA-20742

@@ -100,6 +100,51 @@ fn a_topic_waits_while_one_of_higher_priority_has_records_on_another_broker() {
 }
 
 #[test]
+fn every_member_can_take_the_records_that_hold_back_its_other_topics() {
+    run(&mut start(&[], &[]), async |client| {
+        Admin::new(client).create_topic(&NewTopic::new("urgent", 4)).await.unwrap();
+        let members =
+            [(); 2].map(|()| ShareConsumer::new(client, ShareConfig::new(GROUP, ["urgent"])));
+        client.reactor().sleep(SECOND * 15).await;
+        assert_eq!(members.each_ref().map(ShareConsumer::assigned_count), [2, 2]);
+        queues::set_group(client, GROUP, &["ringlane.share.topic.priority=urgent"]).await;
+        client.reactor().sleep(SECOND * 15).await;
+        assert_eq!(members.each_ref().map(ShareConsumer::assigned_count), [4, 4]);
+    });
+}
+
+#[test]
+fn a_fatal_record_takes_none_from_other_partitions_or_brokers_with_it() {
+    run(&mut start(&["share.delivery.count.limit=2"], &[]), async |client| {
+        Admin::new(client).create_topic(&NewTopic::new("wide", 6)).await.unwrap();
+        for partition in 0..6 {
+            let last = if partition % 4 == 0 { "fatal" } else { "fine" };
+            produce(client, ("wide", partition), &["fine", last, "fine"]).await;
+        }
+        let mut config = ShareConfig::new(GROUP, ["wide"]);
+        config.max_wait = SECOND / 10;
+        let (mut consumer, mut done) = (ShareConsumer::new(client, config.clone()), 0);
+        // Like Kafka's clients, it processes what all brokers have sent as one poll.
+        while let Ok(first) = client.reactor().timeout(SECOND * 10, consumer.poll()).await {
+            let mut polled = vec![first.unwrap()];
+            while let Ok(more) = client.reactor().timeout(SECOND / 5, consumer.poll()).await {
+                polled.push(more.unwrap());
+            }
+            if polled.iter().flat_map(values).any(|value| value.starts_with("fatal")) {
+                let next = ShareConsumer::new(client, config.clone());
+                std::mem::replace(&mut consumer, next).close().await.unwrap();
+                continue;
+            }
+            for records in polled {
+                consumer.acknowledge_all(&records, Acknowledge::Accept).await.unwrap();
+                done += values(&records).len();
+            }
+        }
+        assert_eq!(done, 16);
+    });
+}
+
+#[test]
 fn read_committed_waits_for_open_transactions_and_skips_aborted_ones() {
     run(&mut start(&["share.isolation.level=read_committed"], &[]), async |client| {
         let config = ProducerConfig { transactional_id: Some("t".into()), ..Default::default() };

@@ -4,6 +4,7 @@ use ringlane_wire::ErrorCode;
 
 use super::*;
 use crate::several::operator;
+use crate::several::stories::balancing::assign;
 use crate::several::stories::leader_and_follower;
 
 #[test]
@@ -60,5 +61,39 @@ fn latest_skips_old_records_but_none_of_an_added_partition() {
         client.refresh(&[TOPIC]).await.unwrap();
         produce(client, (TOPIC, 1), &["new"]).await;
         assert_eq!(values(&join(client).poll().await.unwrap()), ["new/1"]);
+    });
+}
+
+#[test]
+fn latest_is_fixed_by_the_assignment_and_not_by_the_first_fetch() {
+    run(&mut start(&["share.auto.offset.reset=latest"], &[]), async |client| {
+        // The second round starts from a reset that leaves the choice to the policy.
+        for _ in 0..2 {
+            produce(client, (TOPIC, 0), &["old"]).await;
+            let mut consumer = join(client);
+            wait_assigned(client, &consumer, 1).await;
+            produce(client, (TOPIC, 0), &["new"]).await;
+            assert_eq!(values(&consumer.poll().await.unwrap()), ["new/1"]);
+            consumer.close().await.unwrap();
+            reset(client, -1).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_partition_that_is_assigned_while_it_is_offline_skips_no_later_record() {
+    let mut brokers = start(&["share.auto.offset.reset=latest"], &[]);
+    let (leader, _) = leader_and_follower(&mut brokers);
+    assign(&mut brokers, &[leader]);
+    run(&mut brokers, async |client| produce(client, (TOPIC, 0), &["old"]).await);
+    run(&mut brokers, async |client| reset(client, -1).await.unwrap());
+    brokers.stop([leader]);
+    brokers.simulation.run_for(SECOND * 10);
+    run(&mut brokers, async |client| wait_assigned(client, &join(client), 1).await);
+    brokers.start();
+    brokers.wait_in_sync();
+    run(&mut brokers, async |client| {
+        produce(client, (TOPIC, 0), &["new"]).await;
+        assert_eq!(drain(client).await, ["new/1"]);
     });
 }

@@ -31,6 +31,18 @@ impl Session {
         session
     }
 
+    /// Fetches and accepts the record at offset 0.
+    pub(super) async fn accept_first(client: RawClient) {
+        let topic_id = client.library().await.topic(TOPIC).await.unwrap().id;
+        let mut session = Self { client, topic_id, epoch: 0 };
+        while session.fetch(|_| {}).await.records == 0 {}
+        let accept = |request: &mut ShareFetchRequest<'_>| {
+            request.max_records = 0;
+            acknowledge(request, 1);
+        };
+        assert_eq!(session.fetch(accept).await.error, None);
+    }
+
     pub(super) async fn try_fetch(&mut self, change: Change) -> Option<Fetched> {
         let partitions = vec![FetchPartition::default()];
         let mut request = ShareFetchRequest {

@@ -56,6 +56,8 @@ impl RecordKind {
     pub const MIRROR_STOPS: Self = Self(56);
     /// The ACLs that mirrors have created, by the mirror's name, a zero byte and the ACL's key.
     pub const MIRROR_ACLS: Self = Self(57);
+    /// By topic id: the offset at which the first copy of each mirrored partition is complete.
+    pub const MIRROR_FIRST_COPIES: Self = Self(58);
     /// The settings that each group overrides, by group id.
     pub const GROUP_CONFIGS: Self = Self(28);
     /// The [`crate::BrokerMode`] (one byte) of brokers, by big-endian id.

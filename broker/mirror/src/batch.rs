@@ -11,6 +11,7 @@ use ringlane_batch::{
 use siphasher::sip::SipHasher13;
 
 use crate::host::OpenTransaction;
+use crate::legacy;
 
 /// Set in the producer id of every copied batch. No cluster hands out such ids, so no producer of
 /// this cluster, present or future, can be taken for one of a source. Sources may share ids,
@@ -96,9 +97,10 @@ pub(crate) fn starting_at(batch: &BatchView<'_>, start: Offset) -> Result<Vec<u8
 
 /// Returns the batch at the start of `bytes`, or `None` where a fetch has cut it short.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Option<BatchView<'_>>, String> {
-    if let Some(magic @ (0 | 1)) = bytes.get(BatchHeader::MAGIC) {
+    if legacy::is_message(bytes) {
+        let Some((offset, fault)) = legacy::fault(bytes) else { return Ok(None) };
         return Err(format!(
-            "records have format {magic}, from before Kafka 0.11; delete them or let them expire"
+            "the message at offset {offset}, from before Kafka 0.11, is damaged: {fault}"
         ));
     }
     let batch = match BatchView::parse(bytes) {
@@ -216,12 +218,10 @@ mod tests {
     }
 
     #[test]
-    fn damaged_and_old_batches_are_rejected() {
+    fn damaged_batches_are_rejected() {
         let mut bytes = batch(5, &[(0, "a")]);
         assert!(parse(&bytes[..40]).unwrap().is_none());
         *bytes.last_mut().unwrap() ^= 1;
         assert!(parse(&bytes).unwrap_err().contains("damaged"));
-        bytes[BatchHeader::MAGIC] = 1;
-        assert!(parse(&bytes).unwrap_err().contains("0.11"));
     }
 }

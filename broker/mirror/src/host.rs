@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
 use ringlane_controller::{
-    BrokerId, ClusterImage, Command, CommandError, Extension, Outcome, RecordChange,
+    BrokerId, ClusterImage, Command, CommandError, Extension, Outcome, RecordChange, RecordKind,
 };
 use ringlane_reactor::{Notified, Reactor};
 use serde::{Deserialize, Serialize};
@@ -52,10 +52,35 @@ pub trait Host {
     fn topic_defaults(&self) -> BTreeMap<String, String>;
     /// Returns why a topic cannot have this setting.
     fn reject_setting(&self, key: &str, value: &str) -> Option<String>;
+    /// Returns why a new topic, or the `existing` one, cannot have these settings together.
+    fn reject_settings(
+        &self,
+        _existing: Option<&str>,
+        _overrides: &BTreeMap<String, String>,
+    ) -> Option<String> {
+        None
+    }
     /// Whether the broker has an authorizer.
     fn enforces_acls(&self) -> bool;
     /// Returns the record key of an ACL that is valid here.
     fn acl_key(&self, acl: &Acl) -> Option<Vec<u8>>;
+    /// Reverses [`Host::acl_key`].
+    fn acl_of_key(&self, key: &[u8]) -> Option<Acl> {
+        let image = self.image();
+        let mut markers = image.records(RecordKind::MIRROR_ACLS);
+        let (_, value) = markers.find(|(marker, _)| marker.ends_with(key))?;
+        serde_json::from_slice(&value.bytes).ok()
+    }
+    /// Like [`Host::submit_extension`], and audits the ACLs that `mirror` changes with it, even if
+    /// the future is dropped.
+    fn submit_acls(
+        &self,
+        extension: Extension,
+        _mirror: &str,
+        _changes: Vec<AclChange>,
+    ) -> LocalFuture<'_, Result<Outcome>> {
+        self.submit_extension(extension)
+    }
 }
 
 /// A partition in one epoch of this shard's leadership.
@@ -136,7 +161,7 @@ pub struct Committed {
 }
 
 /// An ACL with the protocol's codes.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct Acl {
     /// The type of the resources.
     pub resource_type: i8,
@@ -154,9 +179,23 @@ pub struct Acl {
     pub permission: i8,
 }
 
+/// An ACL that a mirror creates or deletes.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct AclChange {
+    /// The ACL.
+    pub acl: Acl,
+    /// Otherwise it is deleted.
+    pub is_created: bool,
+}
+
 /// Submits a command that is answered by `Done`.
 pub(crate) async fn commit(host: &dyn Host, extension: Extension) -> Result<()> {
-    match host.submit_extension(extension).await? {
+    done(host.submit_extension(extension).await?)
+}
+
+pub(crate) fn done(outcome: Outcome) -> Result<()> {
+    match outcome {
         Outcome::Refused(CommandError::InvalidUpdateVersion) => {
             Err(Error::unavailable("the mirror was changed at the same time"))
         }

@@ -11,6 +11,7 @@ mod copy;
 mod error;
 mod host;
 mod join;
+mod legacy;
 mod lineage;
 mod local_groups;
 mod manage;
@@ -23,7 +24,9 @@ mod supervisor;
 mod verify;
 
 pub use error::Error;
-pub use host::{Acl, Committed, Host, Key, LocalFuture, Offsets, OpenTransaction, Replica};
+pub use host::{
+    Acl, AclChange, Committed, Host, Key, LocalFuture, Offsets, OpenTransaction, Replica,
+};
 pub use lineage::{DescribeLineage, Lineage};
 pub use message::{Envelope, Reply};
 pub use service::Service;

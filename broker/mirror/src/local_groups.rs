@@ -131,5 +131,8 @@ fn check(code: ErrorCode, group: &str) -> Result<()> {
     if code.is_none() {
         return Ok(());
     }
-    Err(Error::unavailable(format!("this cluster's group {group}: {}", code.name())))
+    let is_large = code == ErrorCode::OFFSET_METADATA_TOO_LARGE;
+    let remedy = "; raise offset.metadata.max.bytes here, or use `mirror alter --exclude-groups`";
+    let remedy = if is_large { remedy } else { "" };
+    Err(Error::unavailable(format!("this cluster's group {group}: {}{remedy}", code.name())))
 }

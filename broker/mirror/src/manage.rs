@@ -13,6 +13,7 @@ use crate::selection::Selection;
 use crate::source::Source;
 use crate::stored::{self, Cause, Link, Mirror, Phase, Stop, bare};
 use crate::supervisor::round::survey;
+use crate::supervisor::tiering;
 
 const NAME_BYTES_MAX: usize = 64;
 /// Each mirror has its own connections and buffers on every shard.
@@ -61,6 +62,7 @@ fn names_a_file(key: &str, value: &str) -> bool {
 /// Checks a spec, logs in to its source, and returns the mirror that it describes.
 pub(crate) async fn contact(host: &dyn Host, spec: Spec, id: Option<&str>) -> Result<Mirror> {
     validate(&spec)?;
+    tiering::validate(host, &spec)?;
     let source = Source::new(host.reactor(), &spec, id);
     let reached = host.reactor().timeout(CONTACT_TIMEOUT, source.any()).await;
     reached.unwrap_or_else(|_| Err(Error::Source("no broker responds".to_owned()))).or_else(
@@ -115,6 +117,9 @@ pub(crate) async fn alter(host: &dyn Host, Alter { name, changes }: Alter) -> Re
     validate(&mirror.spec)?;
     let (old, new) = (&before.spec, &mirror.spec);
     let is_deleted = mirror.state == MirrorState::Deleted;
+    if old.tiering != new.tiering {
+        tiering::validate(host, new)?;
+    }
     if !has_login && reveals_login(old, new) {
         return invalid("a stored login is sent to no new address; give --source-config again");
     }
@@ -158,6 +163,11 @@ fn apply(mirror: &mut Mirror, change: Change) -> Result<()> {
         Change::Exclude(patterns) => spec.exclude = patterns,
         Change::SkipAcls => spec.skips_acls = true,
         Change::Truncate => spec.truncates = true,
+        Change::Groups(patterns) => (spec.groups, spec.skips_groups) = (patterns, false),
+        Change::ExcludeGroups(patterns) => spec.exclude_groups = patterns,
+        Change::SkipGroups => spec.skips_groups = true,
+        Change::AlwaysSkipTrimmed(skips) => spec.skips_trimmed = skips,
+        Change::Tiering(tiering) => spec.tiering = tiering,
         _ => return invalid("this release does not know that change"),
     }
     Ok(())
@@ -191,20 +201,28 @@ fn disown(image: &ClusterImage, name: &str) -> Vec<RecordChange> {
 pub(crate) fn leftovers(image: &ClusterImage, is_busy: &dyn Fn(&str) -> bool) -> Vec<RecordChange> {
     let mut changes = Vec::new();
     for name in stored::mirror_names(image).filter(|name| !is_busy(name)) {
-        let is_deleted =
-            stored::mirror(image, name).is_ok_and(|it| it.state == MirrorState::Deleted);
-        if is_deleted && stored::unpromoted(image, name).is_empty() {
+        let deleted =
+            stored::mirror(image, name).ok().filter(|it| it.state == MirrorState::Deleted);
+        if let Some(mirror) = deleted.filter(|_| stored::unpromoted(image, name).is_empty()) {
             changes.extend(disown(image, name));
             changes.push(stored::set_mirror(image, name, None));
-            let acls = image.records(RecordKind::MIRROR_ACLS).map(|(key, _)| key);
-            let own = acls.filter(|key| stored::acl_owner(key).0 == name);
-            changes
-                .extend(own.map(|key| RecordChange::delete(RecordKind::MIRROR_ACLS, key.into())));
+            changes.extend(release_acls(image, name, &mirror));
         }
     }
     use RecordKind as Kind;
-    for kind in [Kind::MIRROR_TOPICS, Kind::MIRROR_FORKS, Kind::MIRROR_REWINDS, Kind::MIRROR_STOPS]
-    {
+    changes.extend(image.records(Kind::MIRROR_ACLS).filter_map(|(marker, _)| {
+        let (owner, key) = stored::acl_owner(marker);
+        let is_stale =
+            validate_topic_name(owner).is_err() && image.record(Kind::ACLS, key).is_none();
+        is_stale.then(|| RecordChange::delete(Kind::MIRROR_ACLS, marker.into()))
+    }));
+    for kind in [
+        Kind::MIRROR_TOPICS,
+        Kind::MIRROR_FORKS,
+        Kind::MIRROR_REWINDS,
+        Kind::MIRROR_STOPS,
+        Kind::MIRROR_FIRST_COPIES,
+    ] {
         let keys = image.records(kind).map(|(key, _)| key);
         let unused = keys
             .filter(|key| key.first_chunk().is_some_and(|id| is_unused(image, kind, TopicId(*id))));
@@ -213,9 +231,22 @@ pub(crate) fn leftovers(image: &ClusterImage, is_busy: &dyn Fn(&str) -> bool) ->
     changes
 }
 
+/// Leaves the ACLs of a removed mirror to the next mirror of its source.
+fn release_acls(image: &ClusterImage, name: &str, mirror: &Mirror) -> Vec<RecordChange> {
+    let (kind, heir) = (RecordKind::MIRROR_ACLS, stored::former_owner(&mirror.source_cluster_id));
+    let own = image.records(kind).filter(|(marker, _)| stored::acl_owner(marker).0 == name);
+    let moves = own.flat_map(|(marker, value)| {
+        let moved = stored::acl_marker(&heir, stored::acl_owner(marker).1);
+        [RecordChange::delete(kind, marker.into()), RecordChange::put(kind, moved, value.clone())]
+    });
+    moves.collect()
+}
+
 fn is_unused(image: &ClusterImage, kind: RecordKind, id: TopicId) -> bool {
     if image.topic_by_id(id).is_some() {
-        return kind == RecordKind::MIRROR_STOPS && !stored::is_mirror(image, id);
+        let is_for_copying =
+            [RecordKind::MIRROR_STOPS, RecordKind::MIRROR_FIRST_COPIES].contains(&kind);
+        return is_for_copying && !stored::is_mirror(image, id);
     }
     // The link keeps its mirror from copying a topic again that was promoted and then deleted.
     let is_remembered = |link: Link| link.phase == Phase::Promoted && !link.mirror.is_empty();

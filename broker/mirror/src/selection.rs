@@ -41,24 +41,36 @@ impl Patterns {
     }
 }
 
-pub(crate) struct Selection {
-    topics: Patterns,
+/// The names that match one list of patterns and not another.
+pub(crate) struct Filter {
+    include: Patterns,
     exclude: Patterns,
-    pub(crate) groups: Patterns,
+}
+
+impl Filter {
+    fn new(include: &[String], exclude: &[String]) -> Result<Self> {
+        Ok(Self { include: Patterns::new(include)?, exclude: Patterns::new(exclude)? })
+    }
+
+    pub(crate) fn includes(&self, name: &str) -> bool {
+        self.include.includes(name) && !self.exclude.0.as_ref().is_some_and(|it| it.is_match(name))
+    }
+}
+
+pub(crate) struct Selection {
+    topics: Filter,
+    pub(crate) groups: Filter,
 }
 
 impl Selection {
     pub(crate) fn new(spec: &Spec) -> Result<Self> {
         Ok(Self {
-            topics: Patterns::new(&spec.topics)?,
-            exclude: Patterns::new(&spec.exclude)?,
-            groups: Patterns::new(&spec.groups)?,
+            topics: Filter::new(&spec.topics, &spec.exclude)?,
+            groups: Filter::new(&spec.groups, &spec.exclude_groups)?,
         })
     }
 
     pub(crate) fn has_topic(&self, name: &str) -> bool {
-        let is_excluded = self.exclude.0.is_some() && self.exclude.includes(name)
-            || INTERNAL_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-        self.topics.includes(name) && !is_excluded
+        self.topics.includes(name) && !INTERNAL_PREFIXES.iter().any(|it| name.starts_with(it))
     }
 }

@@ -197,6 +197,22 @@ pub(crate) fn set_forks(id: TopicId, forks: impl Iterator<Item = i64>) -> Record
     RecordChange::put(RecordKind::MIRROR_FORKS, id.0.to_vec(), RecordValue { version: 0, bytes })
 }
 
+/// Returns the offset at which the first copy of a partition is complete, unless it is long since.
+pub(crate) fn first_copy_goal(image: &ClusterImage, (id, index): Key) -> Option<i64> {
+    let goals = numbers(image, RecordKind::MIRROR_FIRST_COPIES, id);
+    goals.get(usize::try_from(index.0).ok()?).copied().map(i64::from_be_bytes)
+}
+
+/// Deletes the record if nothing is to be copied.
+pub(crate) fn set_first_copy(id: TopicId, goals: &[i64]) -> RecordChange {
+    let (kind, key) = (RecordKind::MIRROR_FIRST_COPIES, id.0.to_vec());
+    if goals.iter().all(|goal| *goal == 0) {
+        return RecordChange::delete(kind, key);
+    }
+    let bytes = goals.iter().flat_map(|goal| goal.to_be_bytes()).collect();
+    RecordChange::put(kind, key, RecordValue { version: 0, bytes })
+}
+
 /// Voids the records from `ends` on that were written before `epoch`. Each entry of the record is
 /// the epoch, a count and as many offsets. Entries stay, for replicas that are away for long.
 pub(crate) fn add_rewind(
@@ -255,6 +271,17 @@ pub(crate) fn orphans(
     let fork = fork(image, key).unwrap_or(0);
     open.retain(|open| is_imported(open.producer_id) || open.start.0 < fork);
     open
+}
+
+/// Returns the key of [`RecordKind::MIRROR_ACLS`] which says that `owner` has created an ACL.
+pub(crate) fn acl_marker(owner: &str, key: &[u8]) -> Vec<u8> {
+    [owner.as_bytes(), &[0], key].concat()
+}
+
+/// Returns the owner of the ACLs that removed mirrors of a source have left. No mirror can have
+/// that name.
+pub(crate) fn former_owner(source_cluster_id: &str) -> String {
+    format!("/{}", source_cluster_id.escape_debug())
 }
 
 /// Splits a key of [`RecordKind::MIRROR_ACLS`] into the mirror's name and the ACL's key.

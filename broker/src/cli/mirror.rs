@@ -60,7 +60,8 @@ struct Name {
 
 #[derive(Subcommand, Clone)]
 enum Action {
-    /// Report what would not work here. Changes nothing, and fails if data would be missing.
+    /// Report what would stop a move or behave differently after it. Changes nothing, and fails
+    /// if data would be missing.
     Check(Definition),
     /// Start copying. An existing topic with records is never overwritten.
     Create {
@@ -111,7 +112,8 @@ enum Action {
         #[arg(long)]
         skip_trimmed: bool,
     },
-    /// Change the throttle, the selected topics, or the source's address or credentials.
+    /// Change the throttle, the selected topics and groups, tiering, or the source's address or
+    /// credentials.
     Alter {
         /// The mirror's name.
         name: String,

@@ -1,5 +1,6 @@
 //! Runs the crate `ringlane_mirror` on a shard.
 
+mod acls;
 mod replica;
 
 use std::collections::BTreeMap;
@@ -9,7 +10,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ringlane_client::manage::{self, Call};
 use ringlane_controller::{BrokerId, ClusterImage, Command, Extension, Outcome};
-use ringlane_mirror::{Envelope, Error, Host, Key, LocalFuture, Replica, Reply, Service};
+use ringlane_mirror::{
+    AclChange, Envelope, Error, Host, Key, LocalFuture, Replica, Reply, Service,
+};
 use ringlane_reactor::{Notified, Reactor, ShardId};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::ManageRequest;
@@ -18,8 +21,9 @@ use crate::cluster::{self, ControllerUnavailable, topic_creation};
 use crate::config::TopicConfig;
 use crate::coordinator::{OFFSETS_TOPIC, partition_of};
 use crate::peers;
-use crate::security::{Acl, Operation, PatternType, Permission, ResourceType};
-use crate::shard::{InterBrokerClient, Shard};
+use crate::security::Acl;
+use crate::shard::{InterBrokerClient, Shard, detach};
+use crate::tiering;
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -152,20 +156,40 @@ impl Host for ShardHost {
         TopicConfig::check(key, value, &self.shard.config).err()
     }
 
+    fn reject_settings(
+        &self,
+        existing: Option<&str>,
+        overrides: &BTreeMap<String, String>,
+    ) -> Option<String> {
+        let settings = self.shard.settings(&self.image());
+        TopicConfig::check_together(&settings, overrides)
+            .and_then(|()| tiering::check_topic(&self.shard, &settings, existing, overrides))
+            .err()
+    }
+
     fn enforces_acls(&self) -> bool {
         self.shard.authorizer.is_enabled()
     }
 
     fn acl_key(&self, acl: &ringlane_mirror::Acl) -> Option<Vec<u8>> {
-        let acl = Acl {
-            resource_type: ResourceType::from_code(acl.resource_type)?,
-            pattern: PatternType::from_code(acl.pattern)?,
-            resource_name: acl.name.clone(),
-            principal: acl.principal.clone(),
-            host: acl.host.clone(),
-            operation: Operation::from_code(acl.operation)?,
-            permission: Permission::from_code(acl.permission)?,
-        };
-        acl.validate().is_ok().then(|| acl.to_key())
+        Some(acls::from_codes(acl)?.to_key())
+    }
+
+    fn acl_of_key(&self, key: &[u8]) -> Option<ringlane_mirror::Acl> {
+        Acl::from_key(key).map(acls::to_codes)
+    }
+
+    fn submit_acls(
+        &self,
+        extension: Extension,
+        mirror: &str,
+        changes: Vec<AclChange>,
+    ) -> LocalFuture<'_, Result<Outcome>> {
+        let submit = acls::submit(self.shard.clone(), extension, mirror.to_owned(), changes);
+        Box::pin(async move {
+            acls::wait_for_audit_log(&self.shard).await;
+            // The change takes effect even if its round is interrupted.
+            detach(&self.shard, submit, ()).await.map_err(no_controller)
+        })
     }
 }

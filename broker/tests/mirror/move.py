@@ -104,6 +104,7 @@ def prepare_kafka(bootstrap: str) -> None:
         ("mirror", "READ", "TOPIC", "*"), ("mirror", "DESCRIBE_CONFIGS", "TOPIC", "*"),
         ("mirror", "DESCRIBE", "GROUP", "*"), ("mirror", "DESCRIBE", "TRANSACTIONAL_ID", "*"),
         ("mirror", "DESCRIBE", "BROKER", "kafka-cluster"),
+        ("mirror", "DESCRIBE_CONFIGS", "BROKER", "kafka-cluster"),
     ]
     wait_all(client.create_acls([
         admin.AclBinding(kind, name, "LITERAL", f"User:{user}", "*", operation, "ALLOW")

@@ -62,6 +62,24 @@ pub struct Spec {
     pub throttle: u64,
     /// On the way back, records that the source never received may be saved and truncated.
     pub truncates: bool,
+    /// Regular expressions for groups to leave out.
+    pub exclude_groups: Vec<String>,
+    /// A partition that the source has trimmed past always continues at its log start.
+    pub skips_trimmed: bool,
+    /// Tiers the copies that are not compacted.
+    pub tiering: Option<Tiering>,
+}
+
+/// What a tiered copy keeps on its brokers' disks. `None` takes the value of the source's topic if
+/// that is tiered, and else the brokers' default.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Tiering {
+    /// Its `local.retention.ms`.
+    pub local_retention_ms: Option<i64>,
+    /// Its `local.retention.bytes`.
+    pub local_retention_bytes: Option<i64>,
 }
 
 /// Reports what would not work. Changes nothing.
@@ -116,6 +134,16 @@ pub enum Change {
     Truncate,
     /// Sets [`Spec::skips_acls`]. The ACLs that were copied stay.
     SkipAcls,
+    /// Sets [`Spec::groups`], and clears [`Spec::skips_groups`]. Offsets that were copied stay.
+    Groups(Vec<String>),
+    /// Sets [`Spec::exclude_groups`]. Offsets that were copied stay.
+    ExcludeGroups(Vec<String>),
+    /// Sets [`Spec::skips_groups`]. Offsets that were copied stay.
+    SkipGroups,
+    /// Sets [`Spec::skips_trimmed`].
+    AlwaysSkipTrimmed(bool),
+    /// Sets [`Spec::tiering`]. Copies that are tiered stay so.
+    Tiering(Option<Tiering>),
 }
 
 /// Describes mirrors.

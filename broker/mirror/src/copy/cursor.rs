@@ -7,13 +7,16 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_batch::{BatchView, Offset};
+use ringlane_controller::Topic;
 use ringlane_reactor::Instant;
 use ringlane_wire::{ErrorCode, Uuid};
-use tracing::{error, info, warn};
+use tracing::{debug, error, info, warn};
 
+use super::streams::is_repartition;
 use crate::batch::{self, Likeness, SPAN_MAX};
 use crate::error::{Error, Result};
 use crate::host::{Host, Replica};
@@ -28,9 +31,9 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// How often the source must deny a topic. One of its brokers may not know a new topic yet.
 const MISSES_MIN: u32 = 4;
 /// A gap takes one segment for each [`SPAN_MAX`] offsets, until the log start passes it.
-const GAP_MAX: i64 = SPAN_MAX << 14;
+pub(crate) const GAP_MAX: i64 = SPAN_MAX << 14;
 /// A shorter `delete.retention.ms` would stop a partition at every restart.
-const LAG_MS_MIN: i64 = 5 * 60_000;
+pub(crate) const LAG_MS_MIN: i64 = 5 * 60_000;
 
 const REMEDY: &str = "delete the topic here to copy it again, or promote it with --force";
 
@@ -295,16 +298,21 @@ impl Cursor {
     }
 
     fn may_skip(&self) -> bool {
-        let stored = stored::stop(&self.host.image(), self.replica.key());
-        // Kafka Streams deletes these records as soon as it has processed them.
-        self.link.source_name.ends_with("-repartition")
-            || stored.is_some_and(|stop| stop.cause == Cause::Skipping)
+        let (image, key) = (self.host.image(), self.replica.key());
+        let is_purged = |topic: &Arc<Topic>| is_repartition(&self.link.source_name, &topic.configs);
+        stored::first_copy_goal(&image, key).is_some_and(|goal| self.end().0 < goal)
+            || image.topic_by_id(key.0).is_some_and(is_purged)
+            || stored::stop(&image, key).is_some_and(|stop| stop.cause == Cause::Skipping)
+            || stored::mirror(&image, &self.link.mirror).is_ok_and(|it| it.spec.skips_trimmed)
     }
 
     async fn skip_to(&self, start: Offset) -> Result<()> {
         if self.stop.borrow().is_some() {
             let (topic, partition) = (&self.link.source_name, self.replica.key().1.0);
             warn!(%topic, partition, "the mirror skips from offset {} to {start}", self.end());
+        } else if self.end().0 > 0 {
+            let (topic, partition) = (&self.link.source_name, self.replica.key().1.0);
+            debug!(%topic, partition, "the mirror skips from offset {} to {start}", self.end());
         }
         // Their markers may be in the gap. Their records are before the new log start.
         let room = (start.0 - self.end().0) as usize;

@@ -114,7 +114,7 @@ async fn fetch<'a>(
     let connection = shared.source.node(Purpose::Fetch, node).await?;
     let reads = cursors.iter().filter_map(|it| Some((it, it.next_read(options.bytes_max)?)));
     let (cursors, reads): (Vec<_>, Vec<_>) = reads.unzip();
-    let (results, pause) = records::fetch(&connection, &reads, options).await?;
+    let (results, pause) = records::fetch(&shared.source, &connection, &reads, options).await?;
     let size = |result: &Option<Fetched>| result.as_ref().map_or(0, |it| it.batches.len());
     shared.throttle.borrow_mut().charge(results.iter().map(size).sum());
     let last = results.iter().rposition(|result| size(result) > 0);

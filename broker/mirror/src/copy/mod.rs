@@ -4,6 +4,7 @@
 mod cursor;
 mod fetcher;
 mod lane;
+mod streams;
 pub(crate) mod throttle;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use crate::batch;
 use crate::host::{Host, Key, Replica};
 use crate::message::{Body, Position, Survey};
 use crate::stored::{self, Mirror, Phase};
+pub(crate) use cursor::{GAP_MAX, LAG_MS_MIN};
 use fetcher::{Assigned, Fetcher};
 
 const ABORT_BACKOFF: Duration = Duration::from_millis(200);

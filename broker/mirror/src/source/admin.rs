@@ -20,6 +20,11 @@ const ANY: i8 = 1;
 const TOPIC_RESOURCE: i8 = 2;
 const TOPIC_CONFIG_SOURCE: i8 = 1;
 
+/// What to do about an open transaction at a source that cannot list transactions.
+pub(crate) const UNLISTED_REMEDY: &str = "Kafka before 3.0 does not tell whether it is being \
+    committed, so wait for its timeout (the producer's transaction.timeout.ms), or start and stop \
+    its application against the source, which ends it";
+
 /// The effective value of a topic's setting.
 #[derive(Clone, Debug)]
 pub(crate) struct Setting {
@@ -97,16 +102,20 @@ pub(crate) async fn acls(source: &Source) -> Result<Option<Vec<Acl>>> {
 }
 
 /// Returns the producers whose transactions are in `state`, as far as the user may describe them.
-pub(crate) async fn transactions(source: &Source, state: &str) -> Result<BTreeSet<i64>> {
+/// `None` if the source cannot list transactions, like Kafka before 3.0.
+pub(crate) async fn transactions(source: &Source, state: &str) -> Result<Option<BTreeSet<i64>>> {
     let request = ListTransactionsRequest { state_filters: vec![state], ..Default::default() };
     let mut producers = BTreeSet::new();
     for node in source.nodes() {
-        let answer = call(&source.node(Purpose::Control, node).await?, 0, &request).await?;
+        let answer = match call(&source.node(Purpose::Control, node).await?, 0, &request).await {
+            Err(ClientError::Unsupported { .. }) => return Ok(None),
+            answer => answer?,
+        };
         let response = answer.decode::<ListTransactionsRequest<'_>>()?;
         answer.check(response.error_code, "", None)?;
         producers.extend(response.transaction_states.iter().map(|it| it.producer_id));
     }
-    Ok(producers)
+    Ok(Some(producers))
 }
 
 /// Returns what the source has copied from the cluster `own_id`: nothing, unless it is Ringlane

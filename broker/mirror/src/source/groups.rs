@@ -63,7 +63,7 @@ pub(crate) async fn offsets(
     let answer = connection.call_in(version, &request).await?;
     let response = answer.decode::<OffsetFetchRequest<'_>>()?;
     let is_denied = response.error_code == ErrorCode::GROUP_AUTHORIZATION_FAILED;
-    let remedy = "allow the mirror's user Describe on the group, or leave it out of --groups";
+    let remedy = "allow the mirror's user Describe on the group, or use --exclude-groups";
     if response.error_code != ErrorCode::GROUP_ID_NOT_FOUND {
         answer.check(response.error_code, &group.id, is_denied.then_some(remedy))?;
     }

@@ -14,6 +14,7 @@ use ringlane_wire::{ErrorCode, Uuid};
 use super::{Leader, Purpose, Source, SourceTopic, call, version};
 use crate::error::{Error, Result};
 use crate::join::join_all;
+use crate::legacy;
 
 /// The first version of Fetch that checks the last fetched epoch, and the last with topic names.
 const FETCH_BY_NAME: i16 = 12;
@@ -94,8 +95,9 @@ impl Fetched {
 }
 
 /// Returns a result for each read, and the pause that the source's quota demands. A throttled
-/// response has no results.
+/// response has no results. Messages of old formats arrive as batches.
 pub(crate) async fn fetch(
+    source: &Source,
     connection: &Connection,
     reads: &[Read<'_>],
     options: FetchOptions,
@@ -116,7 +118,13 @@ pub(crate) async fn fetch(
         let key = if version < FETCH_BY_ID { (topic, Uuid::ZERO, index) } else { ("", id, index) };
         found.get(&key).map(|data| Fetched::new(&answer, data))
     });
-    Ok((results.collect(), Duration::from_millis(response.throttle_time_ms.max(0) as u64)))
+    let mut results: Vec<_> = results.collect();
+    for fetched in results.iter_mut().flatten().filter(|it| legacy::has_messages(&it.batches)) {
+        let messages = fetched.batches.clone();
+        let converted = source.reactor.compute(move || legacy::convert(&messages)).await;
+        fetched.batches = converted.map_err(Error::unavailable)?.into();
+    }
+    Ok((results, Duration::from_millis(response.throttle_time_ms.max(0) as u64)))
 }
 
 fn fetch_request<'a>(reads: &[Read<'a>], options: FetchOptions, version: i16) -> FetchRequest<'a> {
@@ -155,7 +163,7 @@ pub(crate) async fn read(
     let read_committed = until == Bound::LastStable;
     let options = FetchOptions { bytes_max, wait: Duration::ZERO, read_committed };
     let read = Read { target, offset, last_epoch: -1, bytes_max };
-    let (mut results, pause) = fetch(&connection, &[read], options).await?;
+    let (mut results, pause) = fetch(source, &connection, &[read], options).await?;
     source.reactor.sleep(pause).await;
     let fetched = results.pop().flatten().filter(|it| pause.is_zero() || !it.batches.is_empty());
     let fetched = fetched.ok_or_else(|| Error::Source("its quota is exceeded".to_owned()))?;

@@ -2,6 +2,7 @@
 //! and its promotions in turn, so a round never undoes what a promotion has copied.
 
 pub(crate) mod acls;
+mod first_copy;
 pub(crate) mod groups;
 mod memory;
 pub(crate) mod plan;
@@ -10,6 +11,7 @@ mod promotion;
 pub(crate) mod round;
 mod settings;
 mod status;
+pub(crate) mod tiering;
 mod topics;
 
 use std::cell::{Cell, RefCell};
@@ -97,6 +99,7 @@ impl Supervisor {
             let origin =
                 |it: &stored::Mirror| (it.source_cluster_id.clone(), it.spec.groups.clone());
             origin(it) == origin(&round.mirror)
+                && it.spec.exclude_groups == round.mirror.spec.exclude_groups
                 && it.spec.skips_groups == round.mirror.spec.skips_groups
         };
         let Some(mirror) = mirror.filter(is_same) else { return false };
@@ -185,11 +188,13 @@ impl Supervisor {
             let written = memory.groups.write(round, &topics, &positions).await;
             _ = memory.note(round, Step::Groups, read.and(written));
         }
-        let passed = memory.progress.advance(round, &topics, &positions, |key| {
+        let source_end = |key| {
             let observed = memory.observed.borrow().get(&key).copied();
             Some(observed.filter(|it| it.is_fresh(reactor.now()))?.end)
-        });
-        _ = memory.note(round, Step::Progress, progress::store(round, passed).await);
+        };
+        let passed = memory.progress.advance(round, &topics, &positions, source_end);
+        let renewed = first_copy::renew(round, &topics, &positions, source_end).await;
+        _ = memory.note(round, Step::Progress, renewed.and(progress::store(round, passed).await));
         let status = status::build(round, memory, &positions);
         // A round that met timeouts or elections says nothing about the source's size.
         let knows_lags =

@@ -1,7 +1,7 @@
 //! Decides what becomes of each selected topic of the source. Changes nothing, so that
 //! `ringlane mirror check` can show the plan.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ringlane_batch::TopicId;
@@ -86,6 +86,8 @@ pub(crate) async fn plan(round: &Round) -> Result<(Vec<Planned>, Lineage)> {
     let mut planned: Vec<_> = planned.collect();
     check_adoptions(round, &mut planned).await;
     read_settings(round, &mut planned).await?;
+    let defaults = round.host.topic_defaults();
+    planned.iter_mut().for_each(|it| super::tiering::fit(round, it, &defaults));
     check_creations(round, &mut planned).await;
     Ok((planned, lineage))
 }
@@ -251,11 +253,4 @@ impl Planned {
             configs: overrides.filter_map(|(key, value)| Some((key, value?))).collect(),
         }
     }
-}
-
-/// Returns the source's names of the topics that are in conflict, or of all others.
-pub(crate) fn source_names(planned: &[Planned], in_conflict: bool) -> BTreeSet<String> {
-    let is_conflict = |it: &Planned| matches!(&it.action, Action::Skip(skip) if skip.is_conflict);
-    let chosen = planned.iter().filter(|it| is_conflict(it) == in_conflict);
-    chosen.map(|it| it.source_name.clone()).collect()
 }

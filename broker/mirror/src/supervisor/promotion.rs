@@ -203,9 +203,14 @@ impl Attempt<'_> {
         let unstable = groups.read(round, true).await?;
         if topics.iter().any(|it| unstable.contains(&it.link.source_name)) {
             // The records of a transaction that is committing may have their markers already.
-            if !may_abort || !admin::transactions(&round.source, "PrepareCommit").await?.is_empty()
-            {
-                return wait("a transaction at the source is committing group offsets");
+            let text = "a transaction at the source is committing group offsets";
+            if !may_abort {
+                return wait(text);
+            }
+            match admin::transactions(&round.source, "PrepareCommit").await? {
+                Some(committing) if committing.is_empty() => {}
+                Some(_) => return wait(text),
+                None => return wait(format!("{text}; {}", admin::UNLISTED_REMEDY)),
             }
             groups.read(round, false).await?;
         }
@@ -222,13 +227,17 @@ impl Attempt<'_> {
         let open = keys(topics)
             .flat_map(|(topic, key)| positions[&key].open.iter().map(move |id| (topic, *id)));
         let mut open: Vec<_> = open.collect();
+        let mut remedy = String::new();
         if may_abort && !open.is_empty() {
-            let undecided = admin::transactions(&self.round.source, "Ongoing").await?;
-            open.retain(|(_, id)| !undecided.contains(id));
+            remedy = match admin::transactions(&self.round.source, "Ongoing").await? {
+                Some(undecided) => {
+                    open.retain(|(_, id)| !undecided.contains(id));
+                    "; wait for its timeout, or allow the mirror's user Describe on its id".into()
+                }
+                None => format!("; {}", admin::UNLISTED_REMEDY),
+            };
         }
         let Some((topic, id)) = open.first() else { return Ok(()) };
-        let remedy = "; wait for its timeout, or allow the mirror's user Describe on its id";
-        let remedy = if may_abort { remedy } else { "" };
         wait(format!("producer {id} of the source has an open transaction in {topic}{remedy}"))
     }
 

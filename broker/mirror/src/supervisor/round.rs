@@ -8,7 +8,7 @@ use std::time::Duration;
 use ringlane_controller::{BrokerId, Extension, RecordChange, RecordKind, Topic, Transition};
 
 use crate::error::Result;
-use crate::host::{Host, Key, ask, commit};
+use crate::host::{AclChange, Host, Key, ask, commit, done};
 use crate::join::join_all;
 use crate::message::{Body, Demand, Message, Position, Survey};
 use crate::selection::Selection;
@@ -62,6 +62,17 @@ impl Round {
     pub(crate) async fn commit(&self, mut transition: Transition) -> Result<()> {
         transition.records.insert(0, self.guard.clone());
         commit(&*self.host, Extension::TransitionTopics(transition)).await
+    }
+
+    /// Like [`Self::commit`], for `records` that make these `changes`, which are audited.
+    pub(crate) async fn commit_acls(
+        &self,
+        mut records: Vec<RecordChange>,
+        changes: Vec<AclChange>,
+    ) -> Result<()> {
+        records.insert(0, self.guard.clone());
+        let command = Extension::TransitionTopics(Transition { records, ..Transition::default() });
+        done(self.host.submit_acls(command, &self.name, changes).await?)
     }
 
     pub(crate) async fn positions(&self, topics: &[Arc<Topic>]) -> Positions {

@@ -12,6 +12,7 @@ use ringlane_controller::{
 };
 use tracing::info;
 
+use super::first_copy;
 use super::plan::{Action, Planned};
 use super::round::Round;
 use crate::error::{Error, Result};
@@ -49,6 +50,7 @@ pub(super) async fn apply(
 
 async fn create(round: &Round, plan: &[Planned]) -> Result<()> {
     let mut new = plan.iter().filter(|it| matches!(it.action, Action::Create)).peekable();
+    let goals = first_copy::goals(round, new.clone()).await;
     while new.peek().is_some() {
         let (image, mut transition, mut count) = (round.host.image(), Transition::default(), 0);
         while let Some(planned) =
@@ -57,6 +59,9 @@ async fn create(round: &Round, plan: &[Planned]) -> Result<()> {
             let topic = planned.new_topic(round);
             let link = link(round, planned, Phase::Copying);
             transition.records.push(stored::set_link(&image, topic.id, Some(&link)));
+            transition
+                .records
+                .push(stored::set_first_copy(topic.id, &goals[&*planned.source_name]));
             transition.created.push(topic);
             count += planned.source.leaders.len();
         }
@@ -104,7 +109,7 @@ async fn follow(round: &Round, planned: &Planned, topic: &Topic) -> Result<()> {
         let more = NewPartitions { topic: topic.name.clone(), total_count, assignments: None };
         submit(round, Command::CreatePartitions(vec![more])).await?;
     }
-    Ok(())
+    planned.settings.obstacle.clone().map_or(Ok(()), |reason| Err(Error::Unavailable(reason)))
 }
 
 async fn submit(round: &Round, command: Command) -> Result<()> {
@@ -144,6 +149,10 @@ async fn adopt(
     transition.fenced[0].epoch_min = epoch;
     // Also where the leader has no surplus: another replica may have an uncommitted one.
     transition.records.push(stored::add_rewind(before, topic.id, epoch, &ends));
+    // The way back continues a complete copy.
+    let is_first = std::iter::once(planned).filter(|_| forks.is_empty());
+    let goals = first_copy::goals(round, is_first).await.into_values().next();
+    transition.records.push(stored::set_first_copy(topic.id, &goals.unwrap_or_default()));
     round.commit(transition).await?;
     info!(mirror = %round.name, topic = %topic.name, "an existing topic became a mirror topic");
     follow(round, planned, topic).await

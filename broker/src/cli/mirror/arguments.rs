@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use regex::RegexSet;
-use ringlane_client::mirror::{Change, Credentials, Spec, TopicStatus};
+use ringlane_client::mirror::{Change, Credentials, Spec, Tiering, TopicStatus};
 use ringlane_client::{Client, Dialer, Properties};
 use ringlane_transport::TlsSource;
 
@@ -32,8 +32,11 @@ pub(super) struct Definition {
     /// Copy the offsets of these groups only.
     #[arg(long, value_name = "PATTERN")]
     groups: Vec<String>,
+    /// Not the offsets of these groups.
+    #[arg(long, alias = "exclude-group", value_name = "PATTERN")]
+    exclude_groups: Vec<String>,
     /// Copy no group offsets.
-    #[arg(long, conflicts_with = "groups")]
+    #[arg(long, conflicts_with_all = ["groups", "exclude_groups"])]
     no_groups: bool,
     /// Copy no ACLs.
     #[arg(long)]
@@ -48,6 +51,20 @@ pub(super) struct Definition {
     /// truncated/ of the log directories, and remove them from their topics.
     #[arg(long)]
     truncate: bool,
+    /// Never stop at records that the source has deleted before they were copied. A first copy
+    /// skips them anyway.
+    #[arg(long)]
+    skip_trimmed: bool,
+    /// Turn on tiered storage for every copy that is not compacted.
+    #[arg(long)]
+    tier: bool,
+    /// How long uploaded records stay on the brokers' disks, such as 30m, 6h or 2d. The default is
+    /// that of the source's topic if it is tiered, and else log.local.retention.ms.
+    #[arg(long, value_name = "TIME", requires = "tier", value_parser = millis)]
+    local_retention: Option<i64>,
+    /// The same by the size of a partition, such as 10GiB.
+    #[arg(long, value_name = "SIZE", requires = "tier", value_parser = size)]
+    local_retention_bytes: Option<i64>,
 }
 
 #[derive(Args, Clone)]
@@ -68,12 +85,39 @@ pub(super) struct Changes {
     /// Leave these topics out from now on. '' leaves out none.
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<String>,
+    /// Copy the offsets of these groups from now on. '.*' selects all.
+    #[arg(long, value_name = "PATTERN")]
+    groups: Vec<String>,
+    /// Leave these groups out from now on. '' leaves out none. Offsets that were copied stay.
+    #[arg(long, alias = "exclude-group", value_name = "PATTERN")]
+    exclude_groups: Vec<String>,
+    /// Copy no group offsets from now on.
+    #[arg(long, conflicts_with_all = ["groups", "exclude_groups"])]
+    no_groups: bool,
     /// Copy no ACLs from now on. Those that were copied stay.
     #[arg(long)]
     no_acls: bool,
     /// As in `create`.
     #[arg(long)]
     truncate: bool,
+    /// As in `create`.
+    #[arg(long)]
+    skip_trimmed: bool,
+    /// Stop again at records that the source has deleted before they were copied.
+    #[arg(long, conflicts_with = "skip_trimmed")]
+    no_skip_trimmed: bool,
+    /// Turn on tiered storage for present and future copies that are not compacted.
+    #[arg(long)]
+    tier: bool,
+    /// As in `create`.
+    #[arg(long, value_name = "TIME", requires = "tier", value_parser = millis)]
+    local_retention: Option<i64>,
+    /// As in `create`.
+    #[arg(long, value_name = "SIZE", requires = "tier", value_parser = size)]
+    local_retention_bytes: Option<i64>,
+    /// Tier no further copies. Those that are tiered stay so.
+    #[arg(long, conflicts_with = "tier")]
+    no_tier: bool,
 }
 
 #[derive(Args, Clone)]
@@ -98,6 +142,9 @@ impl Definition {
         (spec.skips_groups, spec.skips_acls) = (self.no_groups, self.no_acls);
         spec.replication_factor = self.replication_factor;
         (spec.throttle, spec.truncates) = (self.throttle.unwrap_or(0), self.truncate);
+        (spec.exclude_groups, spec.skips_trimmed) =
+            (split(&self.exclude_groups), self.skip_trimmed);
+        spec.tiering = self.tier.then(|| tiering(self.local_retention, self.local_retention_bytes));
         Ok(spec)
     }
 }
@@ -109,6 +156,16 @@ impl Changes {
         changes.extend(given(&self.source).map(Change::Source));
         changes.extend(given(&self.topics).map(Change::Topics));
         changes.extend(given(&self.exclude).map(Change::Exclude));
+        changes.extend(given(&self.groups).map(Change::Groups));
+        changes.extend(given(&self.exclude_groups).map(Change::ExcludeGroups));
+        changes.extend(self.no_groups.then_some(Change::SkipGroups));
+        if self.skip_trimmed || self.no_skip_trimmed {
+            changes.push(Change::AlwaysSkipTrimmed(self.skip_trimmed));
+        }
+        if self.tier || self.no_tier {
+            let tiering = tiering(self.local_retention, self.local_retention_bytes);
+            changes.push(Change::Tiering(self.tier.then_some(tiering)));
+        }
         changes.extend(self.no_acls.then_some(Change::SkipAcls));
         changes.extend(self.truncate.then_some(Change::Truncate));
         if let Some(path) = &self.source_config {
@@ -132,6 +189,12 @@ impl Topics {
         }
         Ok(all)
     }
+}
+
+fn tiering(ms: Option<i64>, bytes: Option<i64>) -> Tiering {
+    let mut tiering = Tiering::default();
+    (tiering.local_retention_ms, tiering.local_retention_bytes) = (ms, bytes);
+    tiering
 }
 
 /// Splits at commas, except in a repetition such as `{1,3}`.
@@ -168,6 +231,11 @@ fn with_unit(text: &str, units: &[(&str, u64)]) -> Option<u64> {
 
 fn rate(text: &str) -> Result<u64, String> {
     parse_rate(text).map(|rate| if rate == i64::MAX { 0 } else { rate.unsigned_abs() })
+}
+
+fn size(text: &str) -> Result<i64, &'static str> {
+    let bytes = parse_rate(text).ok().filter(|bytes| *bytes < i64::MAX && !text.ends_with("/s"));
+    bytes.ok_or("expected a size such as 500MiB or 10GB")
 }
 
 pub(super) fn millis(text: &str) -> Result<i64, &'static str> {

@@ -15,6 +15,7 @@ use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
 use tracing::info;
 
+use super::acl::Acl;
 use super::principal::Session;
 use super::resource::{Operation, Resource};
 use crate::config::BrokerConfig;
@@ -129,15 +130,44 @@ impl Audit {
         result: ErrorCode,
         details: impl FnOnce() -> Value,
     ) {
-        let kind = if result.is_none() { Kind::Change } else { Kind::ChangeFailed };
-        self.push(kind, None, || {
+        self.change(result, || {
             let mut fields = origin.fields(resource);
             fields["details"] = details();
+            fields
+        });
+    }
+
+    /// Records that a mirror has changed an ACL, as the `api` that a client would have used.
+    pub(crate) fn mirrored_acl(&self, mirror: &str, api: &str, acl: &Acl, result: ErrorCode) {
+        self.change(result, || {
+            json!({
+                "principal": format!("Mirror:{mirror}"),
+                "api": api,
+                "resource_type": acl.resource_type.name(),
+                "resource_name": acl.resource_name,
+                "details": acl.to_json(),
+            })
+        });
+    }
+
+    fn change(&self, result: ErrorCode, fields: impl FnOnce() -> Value) {
+        let kind = match result {
+            ErrorCode::NONE => Kind::Change,
+            ErrorCode::REQUEST_TIMED_OUT => Kind::ChangeTimedOut,
+            _ => Kind::ChangeFailed,
+        };
+        self.push(kind, None, || {
+            let mut fields = fields();
             if !result.is_none() {
                 fields["error"] = result.name().into();
             }
             fields
         });
+    }
+
+    /// Returns whether so many changes are queued that a large one could be dropped.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.queue.borrow().is_half_full(Kind::Change)
     }
 
     /// Removes the queued events.

@@ -19,6 +19,8 @@ pub(super) enum Kind {
     Denied,
     Change,
     ChangeFailed,
+    /// It may still take effect, so it must not be dropped sooner than a change.
+    ChangeTimedOut,
 }
 
 impl Kind {
@@ -28,14 +30,14 @@ impl Kind {
             Self::LoginFailed => "login_failed",
             Self::Denied => "denied",
             Self::Change => "change",
-            Self::ChangeFailed => "change_failed",
+            Self::ChangeFailed | Self::ChangeTimedOut => "change_failed",
         }
     }
 
     fn bytes_max(self) -> usize {
         match self {
             // One request may change 10,000 ACLs.
-            Self::Change => 8 << 20,
+            Self::Change | Self::ChangeTimedOut => 8 << 20,
             Self::Login => 1 << 20,
             Self::LoginFailed | Self::Denied | Self::ChangeFailed => 256 << 10,
         }
@@ -117,6 +119,10 @@ impl EventQueue {
             }
         }
         std::mem::take(&mut self.events)
+    }
+
+    pub(super) fn is_half_full(&self, kind: Kind) -> bool {
+        self.shares.get(&kind).is_some_and(|share| share.bytes >= kind.bytes_max() / 2)
     }
 
     pub(super) fn dropped_count(&self) -> u64 {

@@ -1,6 +1,9 @@
 //! Two clusters, of which one mirrors the other.
 
+mod acls;
+mod check;
 mod compaction;
+mod first_copy;
 mod following;
 mod promotion;
 mod schemas;

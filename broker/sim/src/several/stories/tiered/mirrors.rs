@@ -1,6 +1,6 @@
 //! Mirrors whose topics are tiered.
 
-use ringlane_client::mirror::{Alter, Change, Create, Promote, Spec, Status, TopicState};
+use ringlane_client::mirror::{Alter, Change, Create, Promote, Spec, Status, Tiering, TopicState};
 
 use super::*;
 use crate::several::backups::Backup;
@@ -71,6 +71,26 @@ fn a_tiered_copy_finds_out_that_its_source_has_diverged() {
     change(&mut copy, Change::Resume);
     assert_eq!(committed(&mut copy), ["lost"]);
     assert_eq!(state(&mut copy), TopicState::Stopped);
+}
+
+#[test]
+fn the_option_tiers_a_copy_and_the_source_never_gives_it_forbidden_settings() {
+    let (mut copy, mut source) = clusters(1000);
+    source.visit(&mut copy, |source| put(source, "one"));
+    mirror(&mut copy, &mut source);
+    let mut tiering = Tiering::default();
+    (tiering.local_retention_ms, tiering.local_retention_bytes) = (Some(86_400_000), Some(0));
+    change(&mut copy, Change::Tiering(Some(tiering)));
+    rounds(&mut copy);
+    assert_eq!(offset(&mut copy, LATEST_TIERED), 0);
+    for (key, value) in [("retention.ms", "3600000"), ("cleanup.policy", "compact")] {
+        assert_eq!(source.visit(&mut copy, |source| alter(source, key, value)), ErrorCode::NONE);
+        rounds(&mut copy);
+        // Every alteration checks all settings of the topic together.
+        assert_eq!(alter(&mut copy, "ringlane.durable", "true"), ErrorCode::NONE, "{key}");
+        let topic = call(&mut copy, &Status { name: None }).unwrap().remove(0).topics.remove(0);
+        assert_eq!(topic.error.is_some_and(|it| it.contains("compacted")), value == "compact");
+    }
 }
 
 #[test]

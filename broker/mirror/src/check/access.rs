@@ -1,0 +1,179 @@
+//! Checks who could do more or less after the move: ACLs, users, tokens and quotas.
+
+use std::collections::BTreeSet;
+
+use ringlane_client::mirror::Severity;
+use ringlane_wire::messages::{
+    DescribeClientQuotasRequest, DescribeDelegationTokenRequest,
+    DescribeUserScramCredentialsRequest,
+};
+
+use super::brokers::Settings;
+use super::{Local, Report, list};
+use crate::host::Acl;
+use crate::source::{Source, admin, call};
+use crate::supervisor::acls::patterns::{Names, TOPIC, covered, is_administrative, is_denial};
+use crate::supervisor::acls::{self, Scope, Wanted};
+use crate::supervisor::plan::Planned;
+use crate::supervisor::round::Round;
+use crate::supervisor::tiering::is_true;
+
+const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+const SUPER_USERS: &str = "super.users";
+
+pub(super) async fn check(
+    report: &mut Report,
+    round: &Round,
+    plan: &[Planned],
+    local: &Local,
+    settings: &Settings,
+) {
+    users(report, &round.source).await;
+    let (host, is_open) = (&round.host, is_true(local.0.get(ALLOW_EVERYONE)));
+    if round.mirror.spec.skips_acls {
+        return;
+    }
+    let mut theirs = match admin::acls(&round.source).await {
+        Ok(Some(_)) if !host.enforces_acls() => {
+            let text = "none is copied, and every client may read the topics, because this cluster \
+                        has no authorizer; set authorizer.class.name";
+            return report.warn("ACLs", text);
+        }
+        Ok(None) if host.enforces_acls() && !is_open => {
+            let text = "the source has no authorizer, so its applications need ACLs here";
+            return report.warn("ACLs", text);
+        }
+        Ok(None) => return,
+        Ok(Some(theirs)) => theirs,
+        Err(error) => {
+            let severity = if host.enforces_acls() { Severity::Error } else { Severity::Warning };
+            let text = format!("{error}; without that, groups may also be hidden from it");
+            return report.add(severity, "ACLs", text);
+        }
+    };
+    omissions(report, round, &theirs);
+    theirs.retain(|acl| host.acl_key(acl).is_some());
+    let scope = acls::scope(round, plan);
+    let wanted = scope.translate(&theirs);
+    report.0.acls = wanted.acls.len();
+    overlaps(report, &scope, &wanted);
+    policy(report, &scope, &wanted, local, settings);
+}
+
+fn principals<'a>(acls: impl Iterator<Item = &'a Acl>) -> Option<String> {
+    list(BTreeSet::from_iter(acls.map(|acl| &acl.principal)))
+}
+
+fn topics<'a>(acls: impl Iterator<Item = &'a Acl>, among: &'a Names) -> BTreeSet<&'a String> {
+    acls.flat_map(|acl| covered(acl, among)).collect()
+}
+
+/// Reports the ACLs that no mirror with this spec copies.
+fn omissions(report: &mut Report, round: &Round, theirs: &[Acl]) {
+    let spec = &round.mirror.spec;
+    let is_whole = spec.prefix.is_empty() && spec.topics.is_empty() && spec.exclude.is_empty();
+    let mut warn = |text: &str, is_left: &dyn Fn(&Acl) -> bool| {
+        if let Some(names) = principals(theirs.iter().filter(|acl| is_left(acl))) {
+            report.warn("ACLs", format!("the rights of {names} {text}"));
+        }
+    };
+    warn("on the cluster itself are not copied", &is_administrative);
+    warn("are not all valid here", &|acl| round.host.acl_key(acl).is_none());
+    warn("on groups and transactional ids are not copied with --prefix", &|acl| {
+        !spec.prefix.is_empty() && acl.resource_type != TOPIC && !is_administrative(acl)
+    });
+    warn("on all topics are copied only for the mirrored ones", &|acl| {
+        !is_whole && acl.resource_type == TOPIC && acl.name == "*"
+    });
+    warn("on subjects are not copied with --topics, --exclude or --prefix", &|acl| {
+        !is_whole && acl.resource_type == TOPIC && acl.name.starts_with('@') && !is_denial(acl)
+    });
+}
+
+/// Reports where the ACLs of one cluster would apply to the topics of the other.
+fn overlaps(report: &mut Report, scope: &Scope, wanted: &Wanted) {
+    let mut own = scope.unrelated.clone();
+    own.retain(|name| !name.starts_with("__"));
+    let new = || wanted.acls.difference(&scope.local_acls);
+    for (verb, denies) in [("allow", false), ("deny", true)] {
+        let acls = new().filter(|acl| is_denial(acl) == denies);
+        let acls: Vec<_> = acls.filter(|acl| covered(acl, &own).next().is_some()).collect();
+        let found = principals(acls.iter().copied()).zip(list(topics(acls.into_iter(), &own)));
+        if let Some((principals, topics)) = found {
+            let text = format!(
+                "copied ACLs that {verb} {principals} also apply to this cluster's own {topics}"
+            );
+            report.warn("ACLs", text);
+        }
+    }
+    if let Some(names) = principals(wanted.narrowed.iter()) {
+        let text = format!(
+            "patterns of {names} become an ACL for each mirrored topic, because their denials \
+             would override ACLs of this cluster; new topics need new ACLs after the move"
+        );
+        report.warn("ACLs", text);
+    }
+    let others = scope.local_acls.difference(&wanted.acls);
+    let others: Vec<_> =
+        others.filter(|acl| covered(acl, &scope.copied).next().is_some()).collect();
+    let found =
+        principals(others.iter().copied()).zip(list(topics(others.into_iter(), &scope.copied)));
+    if let Some((principals, topics)) = found {
+        let text = format!("ACLs of {principals} that the source lacks apply to {topics} here");
+        report.warn("ACLs", text);
+    }
+}
+
+/// Reports the settings that decide beside the ACLs. Kafka shows only whether they are set.
+fn policy(report: &mut Report, scope: &Scope, wanted: &Wanted, local: &Local, theirs: &Settings) {
+    let given = |key: &str| theirs.get(key).filter(|it| !it.is_default).map(|it| it.value.as_ref());
+    let (is_open, setting) = (is_true(local.0.get(ALLOW_EVERYONE)), given(ALLOW_EVERYONE));
+    let guarded = topics(wanted.acls.iter().chain(&scope.local_acls), &scope.copied);
+    let bare = list(scope.copied.iter().filter(|name| !guarded.contains(name)));
+    let such = bare.map(|names| format!(", such as {names},")).unwrap_or_default();
+    if is_open && !is_true(setting.flatten()) {
+        let text = format!(
+            "{ALLOW_EVERYONE} is true here, so resources without ACLs{such} are open to everyone; \
+             check that the source has the same"
+        );
+        report.warn("ACLs", text);
+    } else if !is_open && setting.is_some_and(|value| value.is_none() || is_true(value)) {
+        let text = format!(
+            "the source sets {ALLOW_EVERYONE}, which is false here, so resources without \
+             ACLs{such} are closed"
+        );
+        report.warn("ACLs", text);
+    }
+    let own = local.0.get(SUPER_USERS).map_or("", String::as_str);
+    let is_missing = |user: &str| !own.split(';').any(|it| it.trim() == user.trim());
+    if given(SUPER_USERS).is_some_and(|users| users.is_none_or(|it| it.split(';').any(is_missing)))
+    {
+        report.warn("ACLs", "the source's super.users have no ACLs to copy; compare that setting");
+    }
+}
+
+/// The source may lack these APIs or deny them, which says nothing about the mirror.
+async fn users(report: &mut Report, source: &Source) {
+    let Ok(connection) = source.any().await else { return };
+    let request = DescribeUserScramCredentialsRequest { users: None };
+    if let Ok(answer) = call(&connection, 0, &request).await
+        && let Ok(response) = answer.decode::<DescribeUserScramCredentialsRequest<'_>>()
+        && let Some(names) = list(response.results.iter().map(|it| it.user))
+    {
+        let text = format!("passwords cannot be copied; add {names} with `ringlane user`");
+        report.warn("SCRAM users", text);
+    }
+    if let Ok(answer) = call(&connection, 2, &DescribeDelegationTokenRequest { owners: None }).await
+        && let Ok(response) = answer.decode::<DescribeDelegationTokenRequest<'_>>()
+        && let Some(names) =
+            list(BTreeSet::from_iter(response.tokens.iter().map(|it| it.principal_name)))
+    {
+        report.warn("delegation tokens", format!("they are not copied; {names} need new ones"));
+    }
+    if let Ok(answer) = call(&connection, 1, &DescribeClientQuotasRequest::default()).await
+        && let Ok(response) = answer.decode::<DescribeClientQuotasRequest<'_>>()
+        && response.entries.is_some_and(|entries| !entries.is_empty())
+    {
+        report.warn("quotas", "they are not copied; see `ringlane quota`");
+    }
+}

@@ -29,7 +29,8 @@ pub enum Action {
     Configure,
 }
 
-/// The broker's authorizer and audit log. Without a subject, the whole registry is meant.
+/// The broker's authorizer and audit log. Subjects are qualified, as in `:.prod:orders-value`.
+/// Without one, the whole registry is meant.
 pub trait Access {
     /// Decides, and records nothing.
     fn is_allowed(&self, caller: &Caller, action: Action, subject: Option<&str>) -> bool;
@@ -39,6 +40,11 @@ pub trait Access {
 
     /// Records a change, or the attempt at one.
     fn audit(&self, caller: &Caller, subject: Option<&str>, has_succeeded: bool, details: Value);
+
+    /// Returns the context that a topic's settings name for its schemas, such as `.prod`.
+    fn context_of(&self, _topic: &str) -> Option<String> {
+        None
+    }
 }
 
 /// Asks a broker for the principal of the connection.

@@ -5,16 +5,19 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use ringlane_reactor::Reactor;
-use ringlane_schemas::{Reference, Schema, check_compatibility};
+use ringlane_schemas::{Policy, Reference, Schema, check_compatibility_with};
 
 use crate::error::{Error, Result, UNAVAILABLE};
 use crate::lock::Lock;
-use crate::model::{Content, Definition, Level};
+use crate::model::{Content, Definition, Level, NormalForm};
 use crate::state::Dependencies;
 
 /// The most text that one schema refers to.
 const DEPENDENCY_BYTES_MAX: usize = 8 << 20;
 const MESSAGES_MAX: usize = 100;
+
+/// How a new version is compared with earlier ones.
+pub(crate) type Standard = (Level, Policy);
 
 pub(crate) struct Compiler {
     reactor: Reactor,
@@ -57,8 +60,19 @@ pub(crate) fn compile(definition: &Definition, dependencies: &Dependencies) -> R
         .map_err(Error::invalid_schema)
 }
 
-/// Returns why `new` cannot follow version `number` at `level`.
-pub(crate) fn check(level: Level, new: &Schema, number: i32, old: Result<Schema>) -> Vec<String> {
+pub(crate) fn normal_form(definition: &Definition, schema: &Schema) -> NormalForm {
+    let whole = (!definition.references.is_empty()).then(|| schema.self_contained()).flatten();
+    let whole = whole.as_deref().unwrap_or(schema.normalized());
+    definition.normal_form(schema.normalized(), whole, schema.numbering())
+}
+
+/// Returns why `new` cannot follow version `number`.
+pub(crate) fn check(
+    (level, policy): Standard,
+    new: &Schema,
+    number: i32,
+    old: Result<Schema>,
+) -> Vec<String> {
     let old = match old {
         Ok(old) => old,
         Err(error) => return vec![format!("Version {number} cannot be compared: {error}")],
@@ -69,7 +83,8 @@ pub(crate) fn check(level: Level, new: &Schema, number: i32, old: Result<Schema>
     ];
     let mut messages = Vec::new();
     for (_, reader, writer, summary) in directions.into_iter().filter(|it| it.0) {
-        let reasons = check_compatibility(reader, writer).into_iter().take(MESSAGES_MAX);
+        let reasons =
+            check_compatibility_with(reader, writer, policy).into_iter().take(MESSAGES_MAX);
         messages.extend(reasons.map(|reason| format!("{reason} ({level}: {summary})")));
     }
     messages

@@ -39,6 +39,7 @@ pub(crate) const INVALID_MODE: u32 = 42204;
 pub(crate) const NOT_PERMITTED: u32 = 42205;
 pub(crate) const IS_REFERENCED: u32 = 42206;
 pub(crate) const INVALID_SUBJECT: u32 = 42208;
+pub(crate) const CONTEXT_NOT_EMPTY: u32 = 42211;
 pub(crate) const STORE_FAILED: u32 = 50001;
 pub(crate) const TIMED_OUT: u32 = 50002;
 pub(crate) const UNAVAILABLE: u32 = 503;

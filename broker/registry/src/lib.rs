@@ -8,9 +8,11 @@
 mod access;
 pub mod client;
 mod compiler;
+mod contract;
 mod decide;
 mod error;
 mod guid;
+mod locate;
 mod lock;
 pub mod log;
 mod model;
@@ -18,6 +20,7 @@ mod records;
 mod rest;
 mod state;
 mod store;
+pub mod subject;
 
 pub use access::{Access, Action, Caller, WhoAmI};
 pub use error::Error;

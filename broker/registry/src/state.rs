@@ -1,17 +1,21 @@
 //! The registry in memory: what the records of `_schemas` add up to, whether compacted or not.
 
+mod ids;
+mod settings;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
 use ringlane_schemas::MAX_REFERENCES;
-use ringlane_schemas::framing::SchemaId;
 use tracing::warn;
 
 use crate::error::{Error, Result};
-use crate::guid::Guid;
-use crate::model::{Config, Content, Digest, Mode, Reference, Version};
+use crate::model::{Content, Definition, Digest, Reference, Version};
 use crate::records::{Change, Key};
+use crate::subject::{self, DEFAULT_CONTEXT};
+pub(crate) use ids::Ids;
+use settings::Settings;
 
 /// Further skipped records are only counted.
 const SKIPS_LOGGED_MAX: u64 = 20;
@@ -27,22 +31,19 @@ pub(crate) type Dependencies = Vec<(String, Arc<Content>)>;
 
 #[derive(Default)]
 pub(crate) struct State {
+    /// By their qualified names.
     subjects: BTreeMap<Arc<str>, Versions>,
-    schemas: BTreeMap<i32, Arc<Content>>,
-    /// Id, subject and version.
-    uses: BTreeSet<(i32, Arc<str>, i32)>,
-    by_digest: BTreeSet<(Digest, i32)>,
-    by_guid: BTreeSet<(Guid, i32)>,
-    /// Subject and version, and the id of a schema that refers to them.
-    referrers: BTreeSet<(String, i32, i32)>,
-    /// The schemas of ids that were deleted for good.
-    retired: BTreeMap<i32, Digest>,
-    configs: BTreeMap<Option<String>, Config>,
-    modes: BTreeMap<Option<String>, Mode>,
+    /// By context. One stays after its deletion, so that its ids are never given out again.
+    ids: BTreeMap<String, Ids>,
+    /// The contexts that have a record of their own.
+    declared: BTreeSet<String>,
+    /// Subject and version, and the context and id of a schema that refers to them.
+    referrers: BTreeSet<(String, i32, String, i32)>,
+    /// The keys whose last record gave an id to a second schema, with that id.
+    refused: BTreeMap<(String, i32), i32>,
+    pub(crate) settings: Settings,
     /// The keys that other registries wrote with other bytes.
     spellings: BTreeMap<Key, BTreeSet<Vec<u8>>>,
-    /// The highest id that was ever given out.
-    pub(crate) max_id: i32,
     pub(crate) skipped_count: u64,
 }
 
@@ -50,74 +51,64 @@ impl State {
     pub(crate) fn apply(&mut self, change: Change) {
         match change {
             Change::Schema(subject, number, version) => self.insert(&subject, number, version),
-            Change::Config(subject, config) => drop(self.configs.insert(subject, config)),
-            Change::Mode(subject, mode) => drop(self.modes.insert(subject, mode)),
+            Change::Config(scope, config) => drop(self.settings.configs.insert(scope, config)),
+            Change::Mode(scope, mode) => drop(self.settings.modes.insert(scope, mode)),
             Change::DeleteSubject(subject, last) => {
                 let versions = self.subjects.get_mut(&*subject).into_iter();
                 let covered = versions.flat_map(|all| all.range_mut(..=last));
                 covered.for_each(|(_, version)| version.is_deleted = true);
             }
-            Change::ClearSubject(subject) => self.clear(subject.as_deref()),
-            Change::Retired(id, digest) => {
-                self.max_id = self.max_id.max(id);
-                self.retired.insert(id, digest);
-            }
+            Change::ClearSubject(scope) => self.clear(scope.as_deref().unwrap_or(subject::GLOBAL)),
+            Change::Retired(context, id, digest) => self.ids_mut(&context).retire(id, digest),
+            Change::Context(name) => drop(self.declared.insert(name)),
             Change::Tombstone(key, spelling) => self.delete(key, spelling),
             Change::Spelling(key, bytes) => {
                 self.spellings.entry(key).or_default().insert(bytes);
             }
             Change::Skipped(offset, reason, id) => {
-                if let Some(id) = id {
-                    self.max_id = self.max_id.max(id);
-                    // No schema has this digest, so no import can take the id.
-                    self.retired.entry(id).or_default();
+                if let Some((context, id)) = id {
+                    self.ids_mut(&context).reserve(id);
                 }
-                self.skipped_count += 1;
-                if self.skipped_count <= SKIPS_LOGGED_MAX {
-                    warn!(offset, "the schema registry skips a record of _schemas: {reason}");
-                }
+                self.skip(format_args!("at offset {offset}: {reason}"));
             }
         }
     }
 
+    fn skip(&mut self, what: std::fmt::Arguments<'_>) {
+        self.skipped_count += 1;
+        if self.skipped_count <= SKIPS_LOGGED_MAX {
+            warn!("the schema registry skips a record of _schemas {what}");
+        }
+    }
+
+    fn ids_mut(&mut self, context: &str) -> &mut Ids {
+        self.ids.entry(context.to_owned()).or_default()
+    }
+
+    /// The first schema of an id holds, as in Confluent's registry: records carry that one.
     fn insert(&mut self, subject: &str, number: i32, mut version: Version) {
+        let (context, id, key) = (subject::split(subject).0, version.id, (subject.into(), number));
+        if let Some(known) = self.ids(context).schema(id) {
+            let new = &version.content;
+            // A registry may print the text differently when it soft-deletes a version.
+            let is_deletion = version.is_deleted
+                && self.version(subject, Some(number), true).is_ok_and(|it| it.1.id == id);
+            let is_same = known.digest == new.digest
+                || is_deletion
+                || known.definition.has_text_of(&new.definition);
+            if !is_same {
+                self.refused.insert(key, id);
+                return self
+                    .skip(format_args!("that gives id {id} to another schema: {subject:?}"));
+            }
+            version.content = known.clone();
+        }
+        self.refused.remove(&key);
         self.remove(subject, number);
-        let id = version.id;
-        match self.schemas.get(&id) {
-            Some(known) if known.digest == version.content.digest => {
-                version.content = known.clone();
-            }
-            known => {
-                if known.is_some() {
-                    warn!(id, subject, "_schemas gives an id to two schemas; the later one holds");
-                }
-                self.unindex(id);
-                self.index(id, &version.content);
-            }
-        }
-        self.max_id = self.max_id.max(id);
-        self.retired.remove(&id);
         let name = self.subjects.get_key_value(subject).map_or(subject.into(), |it| it.0.clone());
-        self.uses.insert((id, name.clone(), number));
+        self.ids_mut(context).add(&name, number, &version);
+        self.referrers.extend(referrals(id, &version.content.definition));
         self.subjects.entry(name).or_default().insert(number, version);
-    }
-
-    fn index(&mut self, id: i32, content: &Arc<Content>) {
-        self.by_digest.insert((content.digest, id));
-        self.by_guid.insert((content.guid, id));
-        for reference in &content.definition.references {
-            self.referrers.insert((reference.subject.clone(), reference.version, id));
-        }
-        self.schemas.insert(id, content.clone());
-    }
-
-    fn unindex(&mut self, id: i32) {
-        let Some(content) = self.schemas.remove(&id) else { return };
-        self.by_digest.remove(&(content.digest, id));
-        self.by_guid.remove(&(content.guid, id));
-        for reference in &content.definition.references {
-            self.referrers.remove(&(reference.subject.clone(), reference.version, id));
-        }
     }
 
     fn remove(&mut self, subject: &str, number: i32) {
@@ -126,19 +117,18 @@ impl State {
         if versions.is_empty() {
             self.subjects.remove(subject);
         }
-        self.uses.remove(&(id, subject.into(), number));
-        if self.uses_of(id).next().is_none() {
-            self.unindex(id);
-            self.retired.insert(id, content.digest);
+        let ids = self.ids_mut(&content.definition.context);
+        ids.remove(id, subject, number);
+        if ids.schema(id).is_none() {
+            for referral in referrals(id, &content.definition) {
+                self.referrers.remove(&referral);
+            }
         }
     }
 
-    fn clear(&mut self, only: Option<&str>) {
+    fn clear(&mut self, scope: &str) {
         let mut deleted = Vec::new();
-        for (name, versions) in self.subjects_from(only.unwrap_or_default()) {
-            if only.is_some_and(|only| only != &**name) {
-                break;
-            }
+        for (name, versions) in self.subjects_within(scope) {
             let numbers = versions.iter().filter(|(_, version)| version.is_deleted);
             deleted.extend(numbers.map(|(number, _)| (name.clone(), *number)));
         }
@@ -153,10 +143,14 @@ impl State {
             }
         }
         match key {
-            Key::Schema(subject, number) => self.remove(&subject, number),
-            Key::Config(subject) => drop(self.configs.remove(&subject)),
-            Key::Mode(subject) => drop(self.modes.remove(&subject)),
-            Key::DeleteSubject(_) | Key::ClearSubject(_) | Key::Retired(_) => {}
+            Key::Schema(subject, number) => {
+                self.remove(&subject, number);
+                self.refused.remove(&(subject, number));
+            }
+            Key::Config(scope) => drop(self.settings.configs.remove(&scope)),
+            Key::Mode(scope) => drop(self.settings.modes.remove(&scope)),
+            Key::Context(name) => drop(self.declared.remove(&name)),
+            Key::DeleteSubject(_) | Key::ClearSubject(_) | Key::Retired(..) => {}
         }
     }
 
@@ -166,12 +160,33 @@ impl State {
         others.chain([None]).map(|bytes| Change::Tombstone(key.clone(), bytes)).collect()
     }
 
+    /// Returns the records that undo the refused writes of this id. They must precede a deletion:
+    /// after compaction, a refused schema would otherwise be the first of its id.
+    pub(crate) fn rollbacks(&self, context: &str, id: i32) -> Vec<Change> {
+        let keys = self.refused.iter().filter(|(_, refused)| **refused == id).map(|it| it.0);
+        let undo = |(subject, number): &(String, i32)| {
+            let mut changes = self.tombstones(Key::Schema(subject.clone(), *number));
+            let held = self.version(subject, Some(*number), true).ok();
+            changes.extend(held.map(|it| Change::Schema(subject.clone(), *number, it.1.clone())));
+            changes
+        };
+        keys.filter(|key| subject::split(&key.0).0 == context).flat_map(undo).collect()
+    }
+
+    /// Gives out no id that `previous` has given out.
+    pub(crate) fn continue_ids_of(&mut self, previous: &Self) {
+        for (context, ids) in &previous.ids {
+            let own = self.ids_mut(context);
+            own.max = own.max.max(ids.max);
+        }
+    }
+
     pub(crate) fn subject_count(&self) -> usize {
         self.subjects.len()
     }
 
     pub(crate) fn schema_count(&self) -> usize {
-        self.schemas.len()
+        self.ids.values().map(Ids::len).sum()
     }
 
     /// Returns the subjects in order, from `first` on.
@@ -180,6 +195,16 @@ impl State {
         first: &str,
     ) -> impl Iterator<Item = (&Arc<str>, &Versions)> {
         self.subjects.range::<str, _>((Bound::Included(first), Bound::Unbounded))
+    }
+
+    /// Returns the subjects of a context, or the one subject that `scope` is.
+    pub(crate) fn subjects_within<'a>(
+        &'a self,
+        scope: &'a str,
+    ) -> impl Iterator<Item = (&'a Arc<str>, &'a Versions)> {
+        let prefix = if scope == subject::GLOBAL { "" } else { scope };
+        let run = self.subjects_from(prefix).take_while(move |it| it.0.starts_with(prefix));
+        run.filter(move |it| subject::is_within(it.0, scope))
     }
 
     /// Returns the versions of a subject, oldest first.
@@ -210,58 +235,58 @@ impl State {
         found.map(|version| (number, version)).ok_or_else(|| Error::no_version(number))
     }
 
-    pub(crate) fn schema(&self, id: i32) -> Option<&Arc<Content>> {
-        self.schemas.get(&id)
+    /// Returns the ids of a context.
+    pub(crate) fn ids(&self, context: &str) -> &Ids {
+        static NONE: Ids = Ids::new();
+        self.ids.get(context).unwrap_or(&NONE)
     }
 
-    /// Returns the existing ids that `name` means. An import can give a schema a second id.
-    pub(crate) fn ids(&self, name: SchemaId) -> Vec<i32> {
-        match name {
-            SchemaId::Id(id) => self.schemas.get(&id).map(|_| id).into_iter().collect(),
-            SchemaId::Guid(guid) => {
-                let range = (Guid(guid), i32::MIN)..=(Guid(guid), i32::MAX);
-                self.by_guid.range(range).map(|(_, id)| *id).collect()
-            }
-        }
+    /// Returns the contexts that have schemas in order, which puts the default context first.
+    pub(crate) fn used_contexts(&self) -> impl Iterator<Item = (&str, &Ids)> {
+        self.ids.iter().filter(|(_, ids)| ids.len() > 0).map(|(name, ids)| (name.as_str(), ids))
     }
 
-    pub(crate) fn id_of(&self, digest: Digest) -> Option<i32> {
-        self.by_digest.range((digest, i32::MIN)..=(digest, i32::MAX)).next().map(|(_, id)| *id)
+    /// Returns the contexts that exist, empty ones included.
+    pub(crate) fn contexts(&self) -> BTreeSet<&str> {
+        let declared = self.declared.iter().map(String::as_str);
+        declared.chain(self.used_contexts().map(|it| it.0)).chain([DEFAULT_CONTEXT]).collect()
     }
 
-    /// Returns the schema that has or ever had this id.
-    pub(crate) fn owner_of(&self, id: i32) -> Option<Digest> {
-        self.schemas.get(&id).map(|content| content.digest).or(self.retired.get(&id).copied())
-    }
-
-    pub(crate) fn has_retired(&self, digest: Digest) -> bool {
-        self.retired.values().any(|retired| *retired == digest)
+    pub(crate) fn is_declared(&self, context: &str) -> bool {
+        self.declared.contains(context)
     }
 
     /// Returns the subjects and versions that have this id, and whether each is soft-deleted.
-    pub(crate) fn uses_of(&self, id: i32) -> impl Iterator<Item = (&str, i32, bool)> {
-        let uses =
-            self.uses.range((id, Arc::from(""), i32::MIN)..).take_while(move |it| it.0 == id);
-        uses.map(|(_, name, number)| (&**name, *number, self.subjects[name][number].is_deleted))
+    pub(crate) fn uses_of(
+        &self,
+        context: &str,
+        id: i32,
+    ) -> impl Iterator<Item = (&str, i32, bool)> + use<'_> {
+        let uses = self.ids(context).uses(id);
+        uses.map(|(name, number)| (name, number, self.subjects[name][&number].is_deleted))
     }
 
-    /// Returns the ids of the schemas that refer to this version.
-    pub(crate) fn referrers(&self, subject: &str, number: i32) -> impl Iterator<Item = i32> {
-        let bound = |id| (subject.to_owned(), number, id);
-        self.referrers.range(bound(i32::MIN)..=bound(i32::MAX)).map(|(.., id)| *id)
+    /// Returns the contexts and ids of the schemas that refer to this version.
+    pub(crate) fn referrers<'a>(
+        &'a self,
+        subject: &'a str,
+        number: i32,
+    ) -> impl Iterator<Item = (&'a str, i32)> {
+        let from = self.referrers.range((subject.to_owned(), number, String::new(), i32::MIN)..);
+        from.take_while(move |it| it.0 == subject && it.1 == number).map(|it| (&*it.2, it.3))
     }
 
-    /// Collects what `references` lead to. A cycle, which only another registry can store, ends at
-    /// the first repeated name.
-    pub(crate) fn resolve(&self, references: &[Reference]) -> Result<Dependencies> {
+    /// Collects what the references of a schema lead to. A cycle, which only another registry can
+    /// store, ends at the first repeated name.
+    pub(crate) fn resolve(&self, root: &Definition) -> Result<Dependencies> {
         let (mut resolved, mut seen) = (Dependencies::new(), BTreeSet::new());
-        let (mut stack, mut steps) = (vec![(None, references.iter())], 0);
-        while let Some((owner, mut rest)) = stack.pop() {
+        let (mut stack, mut steps) = (vec![(None, &root.context, root.references.iter())], 0);
+        while let Some((owner, context, mut rest)) = stack.pop() {
             let Some(reference) = rest.next() else {
                 resolved.extend(owner);
                 continue;
             };
-            stack.push((owner, rest));
+            stack.push((owner, context, rest));
             steps += 1;
             if steps > REFERENCE_STEPS_MAX {
                 return Err(Error::invalid_schema(format!(
@@ -276,46 +301,43 @@ impl State {
                     "more than {MAX_REFERENCES} references"
                 )));
             }
-            let content = &self.referenced(reference, true)?.1.content;
+            let content = &self.referenced(context, reference, true)?.1.content;
             let owner = Some((reference.name.clone(), content.clone()));
-            stack.push((owner, content.definition.references.iter()));
+            stack.push((owner, &content.definition.context, content.definition.references.iter()));
         }
         Ok(resolved)
     }
 
-    /// Returns the target of a reference. Version -1 is the latest.
+    /// Returns the target of a reference from `context`. Version -1 is the latest.
     pub(crate) fn referenced(
         &self,
-        Reference { subject, version, .. }: &Reference,
+        context: &str,
+        reference: &Reference,
         with_deleted: bool,
     ) -> Result<(i32, &Version)> {
-        self.version(subject, Some(*version).filter(|it| *it != -1), with_deleted).map_err(|_| {
+        let (subject, version) = (reference.target(context), reference.version);
+        self.version(&subject, Some(version).filter(|it| *it != -1), with_deleted).map_err(|_| {
             Error::invalid_schema(format!(
                 "No schema reference found for subject \"{subject}\" and version {version}"
             ))
         })
     }
 
-    /// Returns what is set for exactly this subject, or for the registry.
-    pub(crate) fn own_config(&self, subject: Option<&str>) -> Option<&Config> {
-        self.configs.get(&subject.map(str::to_owned))
+    /// Returns whether two schemas mean the same. Equal references may lead to different schemas
+    /// in two contexts.
+    pub(crate) fn is_same(&self, one: &Content, other: &Content) -> bool {
+        let resolved = |it: &Content| self.resolve(&it.definition).map(|all| digests(&all)).ok();
+        one.digest == other.digest
+            && (one.definition.context == other.definition.context
+                || resolved(one) == resolved(other))
     }
+}
 
-    /// Returns the settings in force.
-    pub(crate) fn config(&self, subject: Option<&str>, defaults: &Config) -> Config {
-        let [own, global] = [subject, None].map(|it| self.own_config(it).cloned());
-        own.unwrap_or_default().or(&global.unwrap_or_default()).or(defaults)
-    }
+pub(crate) fn digests(dependencies: &Dependencies) -> Vec<Digest> {
+    dependencies.iter().map(|(_, content)| content.digest).collect()
+}
 
-    pub(crate) fn own_mode(&self, subject: Option<&str>) -> Option<Mode> {
-        self.modes.get(&subject.map(str::to_owned)).copied()
-    }
-
-    /// Returns the mode in force.
-    pub(crate) fn mode(&self, subject: Option<&str>) -> Mode {
-        match self.own_mode(None) {
-            Some(Mode::ReadOnlyOverride) => Mode::ReadOnlyOverride,
-            global => self.own_mode(subject).or(global).unwrap_or(Mode::ReadWrite),
-        }
-    }
+/// Returns a schema's entries of [`State::referrers`].
+fn referrals(id: i32, of: &Definition) -> impl Iterator<Item = (String, i32, String, i32)> {
+    of.references.iter().map(move |it| (it.target(&of.context), it.version, of.context.clone(), id))
 }

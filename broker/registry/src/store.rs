@@ -17,6 +17,7 @@ use crate::lock::Lock;
 use crate::log::{Append, Appended, BATCH_BYTES_MAX, Chunk, Log, Position, Read};
 use crate::records::{self, Change};
 use crate::state::State;
+use crate::subject::{self, DEFAULT_CONTEXT};
 
 /// Without requests, the state is at most this old.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -151,7 +152,7 @@ impl Store {
                 "the schema registry has loaded _schemas"
             );
             // If the topic lost records, their ids may still be in use.
-            loaded.max_id = loaded.max_id.max(self.state.borrow().max_id);
+            loaded.continue_ids_of(&self.state.borrow());
             let previous = self.state.replace(loaded);
             self.position.set(from);
             if previous.schema_count() > RECORDS_AT_ONCE {
@@ -241,7 +242,8 @@ impl Store {
                     return Ok(value);
                 }
                 // Nothing is awaited between this and the log's check that the topic is no mirror.
-                let gap = self.log.promotion().and_then(|it| self.with(|state| gap(state, it)));
+                let promotion = self.log.promotion();
+                let gap = promotion.and_then(|it| self.with(|state| gap(state, it, &changes)));
                 let is_gap = gap.is_some();
                 match self.append(at, gap.map_or(changes, |gap| vec![gap])).await? {
                     None if is_gap => {}
@@ -280,19 +282,36 @@ impl Store {
         Ok(None)
     }
 
-    /// Returns those of `ids` that no subject accepted by `fits` has. It never returns one that was
-    /// registered before the call.
+    /// Like [`Self::unregistered_in`], for the default context.
     ///
     /// # Errors
-    /// If an id is unknown here, and the topic cannot be read to its end.
+    /// As that.
     pub async fn unregistered(
         &self,
         ids: &[SchemaId],
         fits: impl Fn(&str) -> bool,
     ) -> Result<Vec<SchemaId>> {
+        self.unregistered_in(DEFAULT_CONTEXT, ids, fits).await
+    }
+
+    /// Returns those of `ids` that no subject of `context` has whose unqualified name `fits`. It
+    /// never returns one that was registered before the call.
+    ///
+    /// # Errors
+    /// If an id is unknown here, and the topic cannot be read to its end.
+    pub async fn unregistered_in(
+        &self,
+        context: &str,
+        ids: &[SchemaId],
+        fits: impl Fn(&str) -> bool,
+    ) -> Result<Vec<SchemaId>> {
         let missing = |state: &State| {
-            let is_used = |id: &i32| state.uses_of(*id).any(|(subject, ..)| fits(subject));
-            ids.iter().copied().filter(|id| !state.ids(*id).iter().any(is_used)).collect::<Vec<_>>()
+            let known = state.ids(context);
+            let is_used = |id: &i32| known.uses(*id).any(|it| fits(subject::split(it.0).1));
+            ids.iter()
+                .copied()
+                .filter(|id| !known.find(*id).iter().any(is_used))
+                .collect::<Vec<_>>()
         };
         if self.with(missing).is_empty() {
             return Ok(Vec::new());

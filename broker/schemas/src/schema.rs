@@ -137,6 +137,15 @@ impl Schema {
         }
     }
 
+    /// For Avro, [`Self::normalized`] with the referenced types written out, as generated classes
+    /// carry it. `None` for other languages, and if it would be nested too deeply to parse.
+    pub fn self_contained(&self) -> Option<String> {
+        match &self.compiled {
+            Compiled::Avro(avro) => avro.self_contained(),
+            _ => None,
+        }
+    }
+
     /// The text for `format=serialized`: Protobuf's base64 descriptor, otherwise `text`.
     pub fn serialized(&self) -> String {
         match &self.compiled {

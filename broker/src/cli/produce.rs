@@ -243,7 +243,7 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
     let reactor = client.reactor().clone();
     let headers = args.headers.iter();
     let headers = headers.map(|(k, v)| Header { key: k.as_bytes(), value: Some(v.as_bytes()) });
-    let encoders = args.schemas.load(&reactor, &args.connect).await?;
+    let encoders = args.schemas.load(&reactor, &args.connect, &args.topic).await?;
     let is_typed = args.files.is_empty() && io::stdin().is_terminal();
     if is_typed && !args.quiet {
         tell("each line that you type becomes a record; Ctrl-D ends");

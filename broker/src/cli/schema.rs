@@ -5,7 +5,7 @@ mod source;
 use clap::{Args, Subcommand};
 use ringlane_http::http::Method;
 use ringlane_registry::Level;
-use ringlane_registry::client::{Client, escape};
+use ringlane_registry::client::{Client, Error, escape};
 use serde_json::{Value, json};
 
 use super::connect::{Connect, run_on_shard};
@@ -29,6 +29,7 @@ const PAGE_ROWS: usize = 1000;
   ringlane schema register orders-value order.proto --reference money.proto=money:1
   ringlane schema check orders-value order.avsc          fails if it is incompatible
   ringlane schema list
+  ringlane schema list --context .prod                   only the subjects of this context
   ringlane schema versions orders-value
   ringlane schema show orders-value --version 1
   ringlane schema show --id 7
@@ -56,6 +57,8 @@ enum Command {
         #[arg(long)]
         deleted: bool,
     },
+    /// List the contexts. Each has its own subjects and counts its own ids.
+    Contexts,
     /// List the versions of a subject, soft-deleted ones included.
     Versions {
         /// The subject.
@@ -94,13 +97,16 @@ enum Command {
 
 #[derive(Args, Clone)]
 struct Config {
-    /// The subject. Without one, the default of all subjects.
+    /// The subject. Without one, the default of the context's subjects.
     subject: Option<String>,
     /// BACKWARD: a new version reads old records, so update consumers first. FORWARD: old versions
     /// read new records. FULL: both. With _TRANSITIVE, against all versions and not only the
     /// latest. NONE: no check.
     #[arg(long, value_name = "LEVEL")]
     compatibility: Option<Level>,
+    /// For JSON Schema. LENIENT lets optional properties come and go in any content model.
+    #[arg(long, ignore_case = true, value_parser = ["STRICT", "LENIENT"])]
+    policy: Option<String>,
     /// READONLY refuses changes. IMPORT takes the ids of another registry.
     #[arg(long, ignore_case = true)]
     #[arg(value_parser = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"])]
@@ -109,7 +115,7 @@ struct Config {
     #[arg(long, requires = "mode")]
     force: bool,
     /// Return the subject to the registry's level and mode.
-    #[arg(long, requires = "subject", conflicts_with_all = ["compatibility", "mode"])]
+    #[arg(long, requires = "subject", conflicts_with_all = ["compatibility", "policy", "mode"])]
     reset: bool,
 }
 
@@ -137,18 +143,17 @@ async fn execute(
 ) -> Result<(), Failure> {
     match command {
         Command::List { prefix, deleted } => {
-            let prefix = escape(&prefix.unwrap_or_default());
+            let prefix = escape(&in_all_contexts(client, prefix.unwrap_or_default()).await);
             let query = format!("subjectPrefix={prefix}&latestOnly=true&deleted={deleted}");
             rows.print("subject version id type deleted", list(client, &query).await?)
         }
+        Command::Contexts => {
+            let names = client.get("/contexts").await?;
+            let names = names.as_array().into_iter().flatten();
+            rows.print("context", names.map(|name| json!({ "context": name })))
+        }
         Command::Versions { subject } => {
-            client.get(&format!("/subjects/{}/versions?deleted=true", escape(&subject))).await?;
-            let all =
-                list(client, &format!("subjectPrefix={}&deleted=true", escape(&subject))).await?;
-            rows.print(
-                "version id type deleted",
-                all.into_iter().filter(|it| it["subject"] == subject),
-            )
+            rows.print("version id type deleted", versions(client, &subject).await?)
         }
         Command::Show { subject, version, id } => {
             let subject = escape(&subject.unwrap_or_default());
@@ -195,11 +200,37 @@ fn readable(text: &str) -> String {
     text.trim_end().replace(|c: char| c.is_control() && !"\n\t".contains(c), "\u{fffd}")
 }
 
+/// Adds the wildcard for contexts only where there are some: not every registry knows it.
+async fn in_all_contexts(client: &Client, prefix: String) -> String {
+    if client.has_context() || prefix.starts_with(":.") || prefix.starts_with(":*:") {
+        return prefix;
+    }
+    let contexts = client.get("/contexts").await.unwrap_or_default();
+    if contexts[1].is_null() { prefix } else { format!(":*:{prefix}") }
+}
+
+async fn versions(client: &Client, subject: &str) -> Result<Vec<Value>, Failure> {
+    let path = format!("/subjects/{}/versions", escape(subject));
+    let numbers = client.get(&format!("{path}?deleted=true")).await?;
+    // Rows have the qualified name.
+    let first = client.get(&format!("{path}/{}?deleted=true", numbers[0])).await?;
+    let mut all = list(client, &format!("subjectPrefix={}&deleted=true", escape(subject))).await?;
+    all.retain(|it| it["subject"] == first["subject"]);
+    Ok(all)
+}
+
 async fn list(client: &Client, query: &str) -> Result<Vec<Value>, Failure> {
-    let mut rows = Vec::new();
+    let (mut rows, mut limit) = (Vec::new(), PAGE_ROWS);
     loop {
-        let path = format!("/schemas?{query}&offset={}&limit={PAGE_ROWS}", rows.len());
-        let page = client.get(&path).await?;
+        let path = format!("/schemas?{query}&offset={}&limit={limit}", rows.len());
+        let page = match client.get(&path).await {
+            // The schemas are too large for one response.
+            Err(Error::Api { code: 422, .. }) if limit > 1 => {
+                limit /= 2;
+                continue;
+            }
+            page => page?,
+        };
         let page = page.as_array().map_or(&[][..], Vec::as_slice);
         rows.extend(page.iter().map(|it| {
             json!({
@@ -210,7 +241,7 @@ async fn list(client: &Client, query: &str) -> Result<Vec<Value>, Failure> {
                 "deleted": it["deleted"] == true,
             })
         }));
-        if page.len() != PAGE_ROWS {
+        if page.len() != limit {
             return Ok(rows);
         }
     }
@@ -224,7 +255,12 @@ async fn check(client: &Client, source: &Source, body: &Value, rows: Rows) -> Re
         return report(rows, &result, format!("the schema is compatible with {subject}"));
     }
     let reasons = result["messages"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    report(rows, &result, readable(&reasons.collect::<Vec<_>>().join("\n")))?;
+    let reasons = readable(&reasons.collect::<Vec<_>>().join("\n"));
+    // A verbose check reports an invalid schema as an incompatible one.
+    if reasons.starts_with("Invalid schema") {
+        return Err(Failure::Failed(reasons));
+    }
+    report(rows, &result, reasons)?;
     Err(Failure::Failed(format!("the schema is incompatible with {subject}")))
 }
 
@@ -246,6 +282,10 @@ async fn configure(client: &Client, args: Config, rows: Rows) -> Result<(), Fail
     if let Some(level) = args.compatibility {
         client.call(Method::PUT, &config, &json!({ "compatibility": level.to_string() })).await?;
     }
+    if let Some(policy) = &args.policy {
+        let body = json!({ "compatibilityPolicy": policy.to_uppercase() });
+        client.call(Method::PUT, &config, &body).await?;
+    }
     if locks {
         set_mode().await?;
     }
@@ -258,6 +298,10 @@ async fn configure(client: &Client, args: Config, rows: Rows) -> Result<(), Fail
     let config = client.get(&format!("{config}?defaultToGlobal=true")).await?;
     let mode = client.get(&format!("{mode}?defaultToGlobal=true")).await?;
     let (level, mode) = (&config["compatibilityLevel"], &mode["mode"]);
-    let row = json!({ "subject": args.subject, "compatibility": level, "mode": mode });
-    if rows.json { print_json(&row) } else { rows.print("subject compatibility mode", [row]) }
+    let mut row = json!({ "subject": args.subject, "compatibility": level, "mode": mode });
+    let mut columns = "subject compatibility mode";
+    if let Some(policy) = config.get("compatibilityPolicy") {
+        (row["policy"], columns) = (policy.clone(), "subject compatibility mode policy");
+    }
+    if rows.json { print_json(&row) } else { rows.print(columns, [row]) }
 }

@@ -1,12 +1,18 @@
 //! The values of the schema registry's settings.
 
 use ringlane_controller::Topic;
-use ringlane_registry::{Level, TOPIC};
+use ringlane_registry::{Level, TOPIC, subject};
 
 use super::value::{Type, Value};
 
 /// The topic setting that marks `_schemas` as the registry's own.
 pub(crate) const PROTECTED: &str = "ringlane.registry.protected";
+
+/// The topic setting that names the context of its schemas.
+const CONTEXT: &str = "confluent.schema.validation.context.name";
+
+/// Confluent's value of [`CONTEXT`] for a topic that names none.
+pub(super) const NO_CONTEXT: &str = "default";
 
 const PACKAGE: &str = "io.confluent.kafka.serializers.subject.";
 
@@ -46,6 +52,22 @@ impl Value for SubjectStrategy {
 pub(crate) fn is_registrys(topic: &Topic) -> bool {
     topic.name == TOPIC
         && topic.configs.get(PROTECTED).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+}
+
+/// Returns the context, such as `.prod`, that a value of [`CONTEXT`] names.
+pub(crate) fn context(value: &str) -> Option<String> {
+    let value = Some(value.trim()).filter(|it| !it.is_empty() && *it != NO_CONTEXT)?;
+    subject::context(value).ok()
+}
+
+/// Returns the context that a topic's settings name.
+pub(crate) fn context_of(topic: &Topic) -> Option<String> {
+    context(topic.configs.get(CONTEXT)?)
+}
+
+/// The name of a context: a check for the rows of a settings table.
+pub(super) fn context_name(text: &str) -> Result<(), String> {
+    subject::context(text).map(drop).map_err(str::to_owned)
 }
 
 /// A compatibility level: a check for the rows of a settings table.

@@ -7,7 +7,7 @@ use ringlane_batch::{Codec, Compression, TimestampType};
 
 use super::broker::BrokerConfig;
 use super::policy::{CleanupPolicy, CompressionType, ThrottledReplicas, gzip_level};
-use super::schemas::SubjectStrategy;
+use super::schemas::{NO_CONTEXT, SubjectStrategy, context_name};
 use super::table::settings;
 use super::value::{any, within};
 
@@ -119,6 +119,11 @@ settings! {
     dynamic value_subject_name_strategy: SubjectStrategy = SubjectStrategy::TopicName,
         "confluent.value.subject.name.strategy", any,
         "The same for values, with TOPIC-value.";
+    dynamic schema_context: String = NO_CONTEXT.into(),
+        "confluent.schema.validation.context.name", context_name,
+        "The schema registry's context for this topic, such as .prod. Validation, the console, \
+         produce and consume take ids as those of this context, and the topic's ACLs cover its \
+         subjects there.";
     dynamic registry_protected: bool = false, "ringlane.registry.protected", any,
         "Only for _schemas, where the registry sets it: clients cannot write to the topic or \
          delete it. An explicit false allows both, and makes the registry read-only.";

@@ -1,14 +1,18 @@
 //! Permissions for subjects, from the ACLs of topics, which every tool can manage.
 //!
 //! The subject `S` is the topic resource `@S`. No topic can have that name, and no prefix of a
-//! topic's name covers it. `T-key` and `T-value` also follow the ACLs of the topic `T`.
+//! topic's name covers it. `T-key` and `T-value` also follow the ACLs of the topic `T`. In a
+//! context that the topic does not name, they only restrict: anyone could otherwise create
+//! contexts, or read those of other teams.
 
 use std::rc::Rc;
 
+use ringlane_registry::subject::{self, DEFAULT_CONTEXT};
 use ringlane_registry::{Access, Action, Caller};
 use ringlane_wire::ErrorCode;
 use serde_json::Value;
 
+use crate::config::schemas;
 use crate::security::audit::Origin;
 use crate::security::{Decision, Operation, Principal, Resource, Session};
 use crate::shard::Shard;
@@ -45,11 +49,15 @@ fn operation(action: Action) -> Operation {
     }
 }
 
-fn topic_of(subject: &str) -> Option<&str> {
-    subject
-        .strip_suffix("-value")
-        .or(subject.strip_suffix("-key"))
-        .filter(|it| !it.starts_with('@'))
+impl ShardAccess {
+    /// Returns the topic of a subject, and whether that topic's ACLs can grant access to it.
+    fn topic_of<'a>(&self, subject: &'a str) -> Option<(&'a str, bool)> {
+        let (context, name) = subject::split(subject);
+        let topic = name.strip_suffix("-value").or(name.strip_suffix("-key"));
+        let topic = topic.filter(|it| !it.starts_with('@'))?;
+        let is_own = || self.context_of(topic).is_some_and(|own| own == context);
+        Some((topic, context == DEFAULT_CONTEXT || is_own()))
+    }
 }
 
 fn session(caller: &Caller) -> Session {
@@ -70,14 +78,17 @@ impl Access for ShardAccess {
         }
         let session = session(caller);
         let judge = |it: Resource<'_>| authorizer.explain(&session, operation(action), it, verdict);
-        let of_topic = subject.and_then(topic_of).map(|topic| judge(Resource::topic(topic)));
+        let of_topic = subject.and_then(|it| self.topic_of(it)).and_then(|(topic, grants)| {
+            Some(judge(Resource::topic(topic))).filter(|it| grants || *it != Verdict::Allowed)
+        });
         let strongest = with_resource(subject, judge).max(of_topic.unwrap_or(Verdict::Unprotected));
         matches!(strongest, Verdict::Unprotected | Verdict::Allowed)
     }
 
     fn deny(&self, caller: &Caller, action: Action, subject: Option<&str>) -> String {
         let (session, operation) = (session(caller), operation(action));
-        let topic = subject.and_then(topic_of).map(|topic| format!(" or {topic:?}"));
+        let topic = subject.and_then(|it| self.topic_of(it)).filter(|(_, grants)| *grants);
+        let topic = topic.map(|(topic, _)| format!(" or {topic:?}"));
         self.0.metrics.authorization_denials.increment();
         with_resource(subject, |resource| {
             let missing = format!("{operation} on {resource}{}", topic.unwrap_or_default());
@@ -91,5 +102,9 @@ impl Access for ShardAccess {
         let origin = Origin { session: &session(caller), api: API, client_id: "" };
         let result = if has_succeeded { ErrorCode::NONE } else { ErrorCode::INVALID_REQUEST };
         with_resource(subject, |it| self.0.audit.administration(origin, it, result, || details));
+    }
+
+    fn context_of(&self, topic: &str) -> Option<String> {
+        schemas::context_of(self.0.image.current().topic(topic)?)
     }
 }

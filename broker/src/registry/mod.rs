@@ -27,8 +27,10 @@ pub(crate) fn store(shard: &Rc<Shard>) -> Rc<Store> {
     let store = Rc::new(Store::new(&shard.reactor, log, shard.broker().0));
     shard.registry.store.replace(Rc::downgrade(&store));
     let (own, closing) = (store.clone(), shard.lifecycle.closing.notified());
+    let host = shard.clone();
     let following = async move {
-        race(Box::pin(own.run()), closing).await;
+        let protecting = Box::pin(topic::protect_after_promotions(&host));
+        race(race(Box::pin(own.run()), protecting), closing).await;
     };
     shard.reactor.spawn(Queue::Background, following).detach();
     store

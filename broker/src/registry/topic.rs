@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
+use ringlane_batch::PartitionIndex;
 use ringlane_controller::{
     ClusterImage, Command, ConfigAlteration, ConfigChange, ConfigResource, Outcome, Topic,
 };
@@ -27,6 +29,8 @@ const REQUIRED: [(&str, &str); 4] = [
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
+const PROTECTION_BACKOFF: Duration = Duration::from_secs(1);
+
 /// Why a client may not delete or extend the topic.
 pub(crate) const IS_PROTECTED: &str = "The topic holds the schema registry, without which records \
     cannot be decoded. Set ringlane.registry.protected=false on it first.";
@@ -42,6 +46,36 @@ pub(crate) fn is_protected(shard: &Shard, image: &ClusterImage, topic: &Topic) -
         && topic.name == TOPIC
         && !topic.configs.contains_key(PROTECTED);
     (is_served || is_registrys(topic)) && !ringlane_mirror::is_mirror(image, topic.id)
+}
+
+/// Returns whether this is a promoted mirror that this broker serves, and that lacks the setting.
+fn awaits_protection(shard: &Shard, image: &ClusterImage, topic: &Topic) -> bool {
+    topic.name == TOPIC
+        && !topic.configs.contains_key(PROTECTED)
+        && topic.partitions.len() == 1
+        && is_protected(shard, image, topic)
+        && ringlane_mirror::fork(image, (topic.id, PartitionIndex(0))).is_some()
+}
+
+/// Returns whether clients may not produce to this topic.
+pub(crate) fn is_closed(shard: &Shard, image: &ClusterImage, topic: &Topic) -> bool {
+    topic.name == TOPIC && (is_registrys(topic) || awaits_protection(shard, image, topic))
+}
+
+/// Protects the topic as soon as it is promoted: the registry's first write may be months away.
+pub(super) async fn protect_after_promotions(shard: &Rc<Shard>) {
+    loop {
+        let image = shard.image.current();
+        let due = image.topic(TOPIC).filter(|it| awaits_protection(shard, &image, it)).cloned();
+        drop(image);
+        match due {
+            Some(topic) => {
+                adopt(shard, &topic).await;
+                shard.reactor.sleep(PROTECTION_BACKOFF).await;
+            }
+            None => shard.image.changed().await,
+        }
+    }
 }
 
 /// Checks the settings that a client wants for the topic `name`.

@@ -9,14 +9,15 @@ use std::time::Duration;
 
 use ringlane_batch::{BatchView, Record, RecordError, Rejected};
 use ringlane_registry::Guid;
+use ringlane_registry::subject::DEFAULT_CONTEXT;
 use ringlane_schemas::framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
 
 use crate::config::TopicConfig;
-use crate::config::schemas::SubjectStrategy;
+use crate::config::schemas::{self, SubjectStrategy};
 use crate::partition::Partition;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
-/// After this time a deleted schema or a changed strategy takes effect.
+/// After this time a deleted schema or a changed strategy or context takes effect.
 const ACCEPTED_FOR: Duration = Duration::from_secs(10);
 const ACCEPTED_MAX: usize = 10_000;
 const SCHEMAS_PER_BATCH_MAX: usize = 1000;
@@ -60,7 +61,7 @@ impl Side {
         }
     }
 
-    fn problem(self, topic: &str, schema: Option<SchemaId>) -> String {
+    fn problem(self, topic: &str, context: Option<&str>, schema: Option<SchemaId>) -> String {
         let side = self.name();
         let id = match schema {
             Some(SchemaId::Id(id)) => id.to_string(),
@@ -72,7 +73,8 @@ impl Side {
             SubjectStrategy::TopicRecordName => format!("a subject that begins with {topic}-"),
             SubjectStrategy::RecordName => "any subject".to_owned(),
         };
-        format!("The schema {id} of the {side} is not registered under {subject}.")
+        let place = context.map(|it| format!(" in the context {it}")).unwrap_or_default();
+        format!("The schema {id} of the {side} is not registered under {subject}{place}.")
     }
 }
 
@@ -94,7 +96,8 @@ pub(crate) async fn check(
     ];
     for (_, is_key, strategy) in sides.into_iter().filter(|side| side.0) {
         let side = Side { is_key, strategy };
-        let checked = check_side(shard, partition, side, batch, decompressed_bytes_max).await;
+        let checked = check_side(shard, partition, (config, side), batch, decompressed_bytes_max);
+        let checked = checked.await;
         if matches!(checked, Err(Failure::Invalid(_))) {
             shard.metrics.schema_validation_failures.increment();
         }
@@ -106,7 +109,7 @@ pub(crate) async fn check(
 async fn check_side(
     shard: &Rc<Shard>,
     partition: &Partition,
-    side: Side,
+    (config, side): (&TopicConfig, Side),
     batch: &BatchView<'_>,
     bytes_max: usize,
 ) -> Result<(), Failure> {
@@ -115,12 +118,18 @@ async fn check_side(
     let is_accepted =
         |id| shard.registry.accepted.borrow().get(&key(id)).is_some_and(|it| now < *it);
     let mut unknown = records_by_schema(batch, side, bytes_max, is_accepted)?;
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    let context = schemas::context(&config.schema_context);
     let ids: Vec<SchemaId> = unknown.keys().flatten().copied().collect();
     if !ids.is_empty() {
         let (asked, topic) = (ids.clone(), topic.clone());
+        let context = context.clone().unwrap_or_else(|| DEFAULT_CONTEXT.to_owned());
         let job = move |shard: &Rc<Shard>| {
             let store = super::store(shard);
-            async move { store.unregistered(&asked, |subject| side.fits(&topic, subject)).await }
+            let fits = move |name: &str| side.fits(&topic, name);
+            async move { store.unregistered_in(&context, &asked, fits).await }
         };
         let missing = shard.router.call(shard, CONTROLLER_SHARD, job).await;
         let missing = missing.map_err(|error| Failure::Unavailable(error.message))?;
@@ -134,7 +143,7 @@ async fn check_side(
         }
     }
     let errors = unknown.iter().flat_map(|(schema, indexes)| {
-        let message = side.problem(&topic, *schema);
+        let message = side.problem(&topic, context.as_deref(), *schema);
         indexes.iter().map(move |index| RecordError { index: *index, message: message.clone() })
     });
     let mut errors: Vec<_> = errors.take(RECORD_ERRORS_MAX).collect();

@@ -131,3 +131,38 @@ fn logical_types_are_converted_and_a_forbidden_record_is_not_decoded() {
     assert_eq!(ended.stdout, b"\0\0\0\0\x02true\n");
     assert!(ended.stderr.contains("expected null, found true"), "{}", ended.stderr);
 }
+
+#[test]
+fn an_id_is_decoded_in_the_context_of_its_topic_or_not_at_all() {
+    let (setup, directory) = (Setup::new(&[("o.avsc", AVRO)]), Directory::new());
+    let register = |subject: &str, name: &str, options: &str| {
+        let text = format!(r#"{{"type":"enum","name":"E","symbols":["{name}"]}}"#);
+        let (part, whole) = (directory.path("part.avsc"), directory.path("whole.avsc"));
+        fs::write(&part, text).expect("a file");
+        fs::write(&whole, r#"{"type":"array","items":"E"}"#).expect("a file");
+        setup.run(&format!("schema register part {} {options}", part.display()), "");
+        let whole = whole.display();
+        setup.run(&format!("schema register {subject} {whole} --reference E=part {options}"), "");
+    };
+    register("other", "DEFAULT", "--json");
+    register("a-value", "EU", "--context eu");
+    register("b-value", "US", "--context .us");
+    setup.run("produce a --schema :.eu:a-value", r#"["EU"]"#);
+    setup.run("produce b --schema b-value", r#"["US"]"#);
+    let both = setup.run("consume a b -e --decode", "");
+    assert!(both.contains(r#"["EU"]"#) && both.contains(r#"["US"]"#), "{both}");
+
+    register("a-value", "US", "--context us");
+    let ended = setup.end("consume a -e --decode", "");
+    assert!(ended.stdout.starts_with(b"\0") && ended.stderr.contains(".eu and .us"));
+    assert_eq!(setup.run("consume a -e --decode --context eu", ""), "[\"EU\"]\n");
+    setup.run("topic alter a --set confluent.schema.validation.context.name=eu", "");
+    assert_eq!(setup.run("consume a -e --decode", ""), "[\"EU\"]\n");
+
+    let (all, own) = (setup.run("schema list", ""), setup.run("schema list --context us", ""));
+    assert!(all.contains(":.eu:part") && all.contains("other") && !own.contains("other"));
+    assert_eq!(setup.run("schema versions part --context us", "").lines().count(), 2);
+    // The broker's own port is no registry.
+    let servers = format!("{},{}", setup.broker.address, setup.url);
+    assert!(setup.run(&format!("schema contexts --registry {servers}"), "").contains(".eu"));
+}

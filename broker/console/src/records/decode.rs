@@ -5,12 +5,11 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use ringlane_batch::{Record, batches};
-use ringlane_schemas::framing::SchemaId;
 use serde::Serialize;
 
 use super::filter::Filter;
 use super::payload::{Decoded, Detail, Payload, decode};
-use super::schemas::{Part, Schemas};
+use super::schemas::{Name, Part, Schemas};
 
 const BATCH_BYTES_MAX: usize = 64 << 20;
 
@@ -73,7 +72,7 @@ pub(super) struct Job {
     /// Absent while the schema registry is off.
     pub(super) schemas: Option<Schemas>,
     /// The schemas that the next batch waits for.
-    pub(super) missing: BTreeSet<SchemaId>,
+    pub(super) missing: BTreeSet<Name>,
 }
 
 impl Job {

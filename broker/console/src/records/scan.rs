@@ -110,8 +110,8 @@ impl Scanner<'_> {
                 if is_slow { reactor.blocking(work).await } else { reactor.compute(work).await };
             job = done.map_err(ApiError::unavailable)?;
             if let Some(lookup) = self.lookup.filter(|_| !job.missing.is_empty()) {
-                for id in std::mem::take(&mut job.missing) {
-                    lookup.load(id).await;
+                for name in std::mem::take(&mut job.missing) {
+                    lookup.load(self.topic, name).await;
                 }
                 job.schemas = Some(lookup.known());
                 continue;

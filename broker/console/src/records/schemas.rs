@@ -45,13 +45,15 @@ impl Lookup {
         self.known.borrow().clone()
     }
 
-    pub(super) async fn load(&self, id: SchemaId) {
-        let schema = self.compile(id).await.map(Arc::new);
-        self.known.borrow_mut().0.insert(id, schema);
+    /// A request reads one topic, so that is no part of what is remembered.
+    pub(super) async fn load(&self, topic: &str, name: Name) {
+        let schema = self.compile(topic, name).await.map(Arc::new);
+        self.known.borrow_mut().0.insert(name, schema);
     }
 
-    async fn compile(&self, id: SchemaId) -> Result<Schema, String> {
-        let found = self.registry.schema_for(&self.session, &self.request, id).await;
+    async fn compile(&self, topic: &str, (part, id): Name) -> Result<Schema, String> {
+        let place = (topic, part == Part::Key);
+        let found = self.registry.schema_of_record(&self.session, &self.request, place, id).await;
         let resolved = found.map_err(|error| error.to_string())?;
         let referenced: usize = resolved.references.iter().map(|it| it.text.len()).sum();
         let text_bytes = self.text_bytes.get() + resolved.text.len() + referenced;
@@ -64,11 +66,14 @@ impl Lookup {
     }
 }
 
+/// Keys and values may take their ids from different contexts.
+pub(super) type Name = (Part, SchemaId);
+
 /// Each id that was looked up, with its schema or the reason why the caller gets none.
 #[derive(Clone, Default)]
-pub(super) struct Schemas(BTreeMap<SchemaId, Result<Arc<Schema>, String>>);
+pub(super) struct Schemas(BTreeMap<Name, Result<Arc<Schema>, String>>);
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Part {
     Key,
     Value,
@@ -105,11 +110,11 @@ impl Schemas {
     }
 
     /// Adds the ids in `record` that are still to be looked up to `missing`.
-    pub(super) fn find_missing(&self, record: &Record<'_>, missing: &mut BTreeSet<SchemaId>) {
+    pub(super) fn find_missing(&self, record: &Record<'_>, missing: &mut BTreeSet<Name>) {
         for (part, count_max) in [(Part::Value, SCHEMAS_MAX), (Part::Key, SCHEMAS_MAX / 2)] {
             if self.0.len() + missing.len() < count_max {
-                let id = part.framed(record).map(|(id, _)| id);
-                missing.extend(id.filter(|id| !self.0.contains_key(id)));
+                let name = part.framed(record).map(|(id, _)| (part, id));
+                missing.extend(name.filter(|name| !self.0.contains_key(name)));
             }
         }
     }
@@ -122,7 +127,7 @@ impl Schemas {
         budget_bytes: &mut usize,
     ) -> Option<Typed> {
         let (id, payload) = part.framed(record)?;
-        let schema = match self.0.get(&id) {
+        let schema = match self.0.get(&(part, id)) {
             Some(Ok(schema)) => schema,
             other => {
                 let why = other.and_then(|failed| failed.as_ref().err().cloned());

@@ -1,4 +1,4 @@
-//! Deletes versions: first softly, which only hides them, then permanently.
+//! Deletes versions: first softly, which only hides them, then permanently. Deletes contexts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,6 +7,7 @@ use crate::error::{self, Error, Result};
 use crate::model::Version;
 use crate::records::{Change, Key};
 use crate::state::State;
+use crate::subject::{DEFAULT_CONTEXT, join, split};
 
 /// Deletes all versions of a subject, and returns their numbers.
 pub(crate) fn subject(state: &State, subject: &str, is_permanent: bool) -> Decision<Vec<i32>> {
@@ -59,11 +60,25 @@ pub(crate) fn version(
         return Ok((number, purge(state, subject, &[number].into())));
     }
     let deleted = Version { is_deleted: true, ..version.clone() };
-    let mut changes = vec![Change::Schema(subject.to_owned(), number, deleted)];
+    let mut changes = state.rollbacks(split(subject).0, version.id);
+    changes.push(Change::Schema(subject.to_owned(), number, deleted));
     if state.versions(subject, false).nth(1).is_none() {
         changes.extend(settings(state, subject));
     }
     Ok((number, changes))
+}
+
+/// Deletes an empty context. Its config, its mode and its retired ids stay.
+pub(crate) fn context(state: &State, context: &str) -> Decision<()> {
+    if state.ids(context).len() > 0 {
+        let message = format!("Context '{context}' is not empty. Delete its subjects permanently.");
+        return Err(Error::new(error::CONTEXT_NOT_EMPTY, message));
+    }
+    if context == DEFAULT_CONTEXT || !state.is_declared(context) {
+        return Ok(((), Vec::new()));
+    }
+    require_writable(state, Some(&join(context, "")))?;
+    Ok(((), state.tombstones(Key::Context(context.to_owned()))))
 }
 
 /// A soft-deleted schema still decodes records, so it keeps its references from being purged.
@@ -77,11 +92,13 @@ fn require_unreferenced(
         (is_permanent || !is_deleted) && !(name == subject && numbers.contains(&number))
     };
     for number in numbers {
-        if let Some(id) = state.referrers(subject, *number).find(|id| state.uses_of(*id).any(stays))
-        {
+        let mut referrers = state.referrers(subject, *number);
+        if let Some((context, id)) = referrers.find(|it| state.uses_of(it.0, it.1).any(stays)) {
+            let place = (context != split(subject).0).then(|| format!(" of context {context}"));
             let message = format!(
-                "One or more references exist to the schema: id {id} refers to version {number} \
-                 of subject '{subject}'."
+                "One or more references exist to the schema: id {id}{} refers to version {number} \
+                 of subject '{subject}'.",
+                place.unwrap_or_default()
             );
             return Err(Error::new(error::IS_REFERENCED, message));
         }
@@ -96,8 +113,10 @@ fn purge(state: &State, subject: &str, numbers: &BTreeSet<i32>) -> Vec<Change> {
         |(name, number, _): (&str, i32, bool)| name == subject && numbers.contains(&number);
     let versions = state.versions(subject, true).filter(|(number, _)| numbers.contains(number));
     let mut ids: BTreeMap<_, _> = versions.map(|(_, it)| (it.id, it.content.digest)).collect();
-    ids.retain(|id, _| state.uses_of(*id).all(is_purged));
-    let mut changes: Vec<_> = ids.into_iter().map(|(id, sum)| Change::Retired(id, sum)).collect();
+    let context = split(subject).0;
+    let mut changes: Vec<_> = ids.keys().flat_map(|id| state.rollbacks(context, *id)).collect();
+    ids.retain(|id, _| state.uses_of(context, *id).all(is_purged));
+    changes.extend(ids.into_iter().map(|(id, sum)| Change::Retired(context.to_owned(), id, sum)));
     for number in numbers {
         changes.extend(state.tombstones(Key::Schema(subject.to_owned(), *number)));
     }
@@ -110,7 +129,7 @@ fn purge(state: &State, subject: &str, numbers: &BTreeSet<i32>) -> Vec<Change> {
 /// A subject loses its settings with its last version.
 fn settings(state: &State, subject: &str) -> Vec<Change> {
     let name = || Some(subject.to_owned());
-    let config = state.own_config(Some(subject)).map(|_| Key::Config(name()));
-    let mode = state.own_mode(Some(subject)).map(|_| Key::Mode(name()));
+    let config = state.settings.own_config(Some(subject)).map(|_| Key::Config(name()));
+    let mode = state.settings.own_mode(Some(subject)).map(|_| Key::Mode(name()));
     config.into_iter().chain(mode).flat_map(|key| state.tombstones(key)).collect()
 }

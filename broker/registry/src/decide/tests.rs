@@ -1,18 +1,25 @@
 //! Decisions on a log that is compacted and read again, as after a restart.
 
+mod contexts;
+mod foreign;
+mod versions;
+
 use std::collections::BTreeMap;
 
-use ringlane_schemas::SchemaType;
 use ringlane_schemas::framing::SchemaId;
+use ringlane_schemas::{Policy, SchemaType};
 
-use super::register::{Candidate, Step, register};
+use super::lookup::{Candidate, Step};
+use super::register::{Terms, register};
 use super::{Decision, delete, gap, settings};
+use crate::compiler;
 use crate::error::{self, Result};
 use crate::guid::Guid;
 use crate::log::Promotion;
-use crate::model::{self, Config, Content, Definition, Level, Mode, Reference, Version};
+use crate::model::{Config, Content, Definition, Level, Mode, Reference, Version};
 use crate::records::{self, Change};
 use crate::state::State;
+use crate::subject;
 
 type Record = (Vec<u8>, Option<Vec<u8>>);
 
@@ -25,7 +32,7 @@ struct Topic {
 impl Topic {
     fn push(&mut self, (key, value): Record) {
         let mut changes = Vec::new();
-        records::decode(0, &key, value.as_deref(), &mut changes);
+        records::decode(self.records.len() as i64, &key, value.as_deref(), &mut changes);
         changes.into_iter().for_each(|change| self.state.apply(change));
         self.records.push((key, value));
     }
@@ -51,18 +58,57 @@ impl Topic {
     /// Returns the version and the id.
     fn add(&mut self, subject: &str, candidate: &Candidate) -> Result<(i32, i32)> {
         loop {
-            match self.commit(|state| register(state, subject, candidate, &Config::default(), 0))? {
+            match self
+                .commit(|state| register(state, subject, candidate, &terms(&Config::default())))?
+            {
                 Step::Found(number, it) | Step::Added(number, it) => return Ok((number, it.id)),
-                Step::Normalize(all) => all.iter().for_each(|it| _ = it.normal_form.set(it.digest)),
-                step @ Step::Check(..) => panic!("{step:?}"),
+                Step::Normalize(all) => all.iter().for_each(|it| self.normalize(it)),
+                step => panic!("{step:?}"),
             }
         }
+    }
+
+    fn normalize(&self, content: &Content) {
+        let dependencies = self.state.resolve(&content.definition).unwrap();
+        match compiler::compile(&content.definition, &dependencies) {
+            Ok(it) => _ = content.normal_form.set(compiler::normal_form(&content.definition, &it)),
+            Err(_) => content.set_incomparable(),
+        }
+    }
+
+    /// Returns a schema for `subject` that refers to version 1 of each name and subject.
+    fn candidate(&self, subject: &str, text: &str, references: &[(&str, &str)]) -> Candidate {
+        let reference =
+            |it: &(&str, &str)| Reference { name: it.0.into(), subject: it.1.into(), version: 1 };
+        let definition = Definition {
+            context: subject::split(subject).0.to_owned(),
+            text: text.to_owned(),
+            references: references.iter().map(reference).collect(),
+            ..Definition::default()
+        };
+        let dependencies = self.state.resolve(&definition).unwrap();
+        let candidate = Candidate { dependencies, ..candidate(definition) };
+        self.normalize(&candidate.content);
+        candidate
+    }
+
+    /// Returns the id.
+    fn add_text(&mut self, subject: &str, text: &str, references: &[(&str, &str)]) -> i32 {
+        self.add(subject, &self.candidate(subject, text, references)).unwrap().1
+    }
+
+    fn content(&self, context: &str, id: i32) -> &Content {
+        self.state.ids(context).schema(id).unwrap()
     }
 
     fn purge(&mut self, subject: &str) -> Result<Vec<i32>> {
         self.commit(|state| delete::subject(state, subject, false))?;
         self.commit(|state| delete::subject(state, subject, true))
     }
+}
+
+fn terms(defaults: &Config) -> Terms<'_> {
+    Terms { defaults, is_forced: false, now_ms: 0 }
 }
 
 fn candidate(definition: Definition) -> Candidate {
@@ -73,8 +119,10 @@ fn candidate(definition: Definition) -> Candidate {
         rule_set: None,
         id: None,
         version: None,
+        is_latest: false,
+        is_inherited: false,
         guid: None,
-        passed: (Level::None, [].into()),
+        passed: Default::default(),
     }
 }
 
@@ -94,7 +142,7 @@ fn a_purged_id_goes_to_no_other_schema_after_compaction() {
     assert_eq!(topic.add("b", &schema("two")), Ok((2, 2)));
     assert_eq!(topic.purge("b"), Ok(vec![1, 2]));
     topic.compact_and_restart();
-    assert!(topic.state.schema(1).is_some() && topic.state.schema(2).is_none());
+    assert!(topic.state.ids(".").schema(1).is_some() && topic.state.ids(".").schema(2).is_none());
     assert_eq!(topic.add("b", &schema("three")), Ok((1, 3)));
     topic.commit(|state| settings::set_mode(state, Some("c"), Mode::Import, false)).unwrap();
     let import = |text, id| Candidate { id: Some(id), version: Some(7), ..schema(text) };
@@ -122,7 +170,7 @@ fn another_registrys_records_are_read_and_deleted_with_their_own_key_bytes() {
     );
     topic.push((br#"{"keytype":"NOOP","magic":0}"#.into(), None));
     topic.push_text("junk", "junk");
-    assert_eq!(topic.state.skipped_count, 3);
+    assert_eq!(topic.state.skipped_count, 2);
     assert_eq!(topic.add("a", &schema("\"int\"")), Ok((1, 41)));
     assert_eq!(topic.add("b", &schema("new")), Ok((1, 43)));
     assert_eq!(
@@ -153,10 +201,7 @@ fn a_soft_delete_survives_compaction_and_keeps_the_id() {
 fn a_referenced_version_outlives_its_referrers() {
     let mut topic = Topic::default();
     topic.add("part", &schema("part")).unwrap();
-    let references = vec![Reference { name: "p".into(), subject: "part".into(), version: 1 }];
-    let dependencies = topic.state.resolve(&references).unwrap();
-    let definition = Definition { text: "whole".into(), references, ..Definition::default() };
-    let whole = Candidate { dependencies, ..candidate(definition) };
+    let whole = topic.candidate("whole", "whole", &[("p", "part")]);
     topic.add("whole", &whole).unwrap();
     assert_eq!(code(topic.purge("part")), error::IS_REFERENCED);
     topic.commit(|state| delete::subject(state, "whole", false)).unwrap();
@@ -173,12 +218,12 @@ fn a_version_that_arrives_during_the_check_is_checked_too() {
     let mut topic = Topic::default();
     let config = Config { compatibility_level: Some(Level::Full), ..Config::default() };
     let (first, mut late) = (schema("one"), schema("late"));
-    late.passed = (Level::Full, [first.content.digest].into());
+    late.passed = (Some((Level::Full, Policy::Strict)), [first.content.digest].into());
     let mut step_after = |earlier: &Candidate| {
         topic.add("a", earlier).unwrap();
         let all = topic.state.versions("a", false).map(|it| &it.1.content);
-        all.for_each(|it| _ = it.normal_form.set(it.digest));
-        register(&topic.state, "a", &late, &config, 0).unwrap().0
+        all.for_each(|it| it.set_incomparable());
+        register(&topic.state, "a", &late, &terms(&config)).unwrap().0
     };
     assert!(matches!(step_after(&first), Step::Added(2, _)));
     assert!(matches!(step_after(&schema("two")), Step::Check(_, all) if all[0].0 == 2));
@@ -190,8 +235,8 @@ fn one_text_in_two_languages_has_two_ids_and_two_guids() {
     for (id, schema_type) in [(1, SchemaType::Avro), (2, SchemaType::Json)] {
         let definition = Definition { schema_type, text: "same".into(), ..Definition::default() };
         assert_eq!(topic.add("a", &candidate(definition)), Ok((id, id)));
-        let guid = topic.state.schema(id).unwrap().guid;
-        assert_eq!(topic.state.ids(SchemaId::Guid(guid.0)), [id]);
+        let guid = topic.content(".", id).guid;
+        assert_eq!(topic.state.ids(".").find(SchemaId::Guid(guid.0)), [id]);
     }
 }
 
@@ -208,11 +253,8 @@ fn a_read_only_subject_still_returns_its_ids() {
 
 #[test]
 fn a_subject_that_readers_would_skip_is_never_stored() {
-    assert_eq!(model::subject(":.:a"), Ok("a"));
-    for name in [":.::.:a", ":.::.other:a", ":.::."] {
-        assert_eq!(code(model::subject(name)), error::INVALID_SUBJECT);
-    }
-    let decision = register(&State::default(), ":.:a", &schema("one"), &Config::default(), 0);
+    let defaults = Config::default();
+    let decision = register(&State::default(), ":.::.a:b", &schema("one"), &terms(&defaults));
     assert!(records::encode_batch(decision.unwrap().1, 0).is_err());
 }
 
@@ -222,7 +264,7 @@ fn each_promotion_leaves_one_gap_that_imports_may_fill() {
     topic.add("a", &schema("one")).unwrap();
     for offset in [1, 1, 5] {
         let promotion = Promotion { topic: [7; 16], offset };
-        topic.commit(|state| Ok(((), Vec::from_iter(gap(state, promotion))))).unwrap();
+        topic.commit(|state| Ok(((), Vec::from_iter(gap(state, promotion, &[]))))).unwrap();
         topic.compact_and_restart();
     }
     assert_eq!(topic.add("a", &schema("two")), Ok((2, 20_002)));
@@ -240,8 +282,9 @@ fn a_dense_graph_of_references_is_not_walked_to_its_end() {
         state.apply(Change::Schema("a".into(), id, version));
         references.push(Reference { name: id.to_string(), subject: "a".into(), version: id });
     }
-    assert_eq!(state.resolve(&references[..100]).unwrap().len(), 100);
-    assert_eq!(code(state.resolve(&references).map(drop)), error::INVALID_SCHEMA);
+    let root = |count| Definition { references: references[..count].into(), ..Default::default() };
+    assert_eq!(state.resolve(&root(100)).unwrap().len(), 100);
+    assert_eq!(code(state.resolve(&root(210)).map(drop)), error::INVALID_SCHEMA);
 }
 
 #[test]
@@ -252,11 +295,11 @@ fn an_import_keeps_its_guid_and_is_found_in_another_spelling() {
         |text, id, guid| Candidate { id: Some(id), guid: Some(Guid([guid; 16])), ..schema(text) };
     assert_eq!(topic.add("a", &import("one", 1, 1)), Ok((1, 1)));
     assert_eq!(topic.add("b", &import("one", 2, 2)), Ok((1, 2)));
-    assert_eq!(topic.state.ids(SchemaId::Guid([2; 16])), [2]);
+    assert_eq!(topic.state.ids(".").find(SchemaId::Guid([2; 16])), [2]);
     assert_eq!(code(topic.add("c", &import("two", 3, 2))), error::NOT_PERMITTED);
     assert_eq!(code(topic.add("c", &import("one", 1, 3))), error::NOT_PERMITTED);
-    let respelled = schema(" one ");
-    respelled.content.normal_form.set(schema("one").content.digest).unwrap();
-    assert_eq!(topic.add("a", &respelled), Ok((1, 1)));
+    assert_eq!(topic.add("a", &import(r#""int""#, 4, 4)), Ok((2, 4)));
+    let respelled = topic.candidate("a", r#"{"type":"int"}"#, &[]);
+    assert_eq!(topic.add("a", &respelled), Ok((2, 4)));
     assert_eq!(code(topic.add("a", &schema("two"))), error::NOT_PERMITTED);
 }

@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ringlane_http::{Query, Request};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -10,23 +11,72 @@ use serde_json::{Value, json};
 use super::Registry;
 use crate::access::{Action, Caller};
 use crate::error::{self, Error, Result};
-use crate::model;
+use crate::locate;
 use crate::state::{State, Versions};
+use crate::subject::{self, ANY_CONTEXT, DEFAULT_CONTEXT};
 
 /// Other tasks run after so many subjects of a listing.
 const SUBJECTS_AT_ONCE: usize = 500;
 
 /// The body of a successful response.
-pub(super) struct Body(pub(super) String);
+pub(super) struct Body(pub(super) Bytes);
+
+impl Body {
+    /// For the status 204.
+    pub(super) const NONE: Self = Self(Bytes::new());
+}
+
+impl From<String> for Body {
+    fn from(text: String) -> Self {
+        Self(text.into())
+    }
+}
+
+impl From<Value> for Body {
+    fn from(value: Value) -> Self {
+        value.to_string().into()
+    }
+}
+
+/// A subject from a path.
+pub(super) struct Named {
+    /// Qualified.
+    pub(super) subject: String,
+    /// The request names no context, so a read may find the subject in any.
+    is_open: bool,
+}
 
 pub(super) struct Context<'a> {
     pub(super) registry: &'a Registry,
     pub(super) caller: Caller,
     pub(super) request: &'a Request,
     pub(super) query: Query,
+    /// The schema context of the prefix `/contexts/CONTEXT`.
+    pub(super) prefix: Option<String>,
 }
 
 impl Context<'_> {
+    /// Returns the schema context of the URL's prefix, or else that of the parameter `topic`.
+    pub(super) fn home(&self) -> Option<String> {
+        self.prefix.clone().or_else(|| self.registry.access.context_of(self.query.get("topic")?))
+    }
+
+    pub(super) fn named(&self, given: &str) -> Result<Named> {
+        let home = self.home();
+        let subject = subject::checked(home.as_deref().unwrap_or(DEFAULT_CONTEXT), given)?;
+        Ok(Named { subject, is_open: home.is_none() && subject::parts(given).0.is_none() })
+    }
+
+    /// Returns the subjects that a read looks in, the best first. There is at least one.
+    pub(super) fn subjects(&self, named: &Named, with_deleted: bool) -> Vec<String> {
+        let mut found = Vec::new();
+        if named.is_open {
+            found = self.with(|state| locate::subjects(state, &named.subject, with_deleted));
+            found.retain(|subject| self.may_read(subject));
+        }
+        if found.is_empty() { vec![named.subject.clone()] } else { found }
+    }
+
     pub(super) fn may_read(&self, subject: &str) -> bool {
         self.registry.access.is_allowed(&self.caller, Action::Read, Some(subject))
     }
@@ -84,7 +134,8 @@ impl Context<'_> {
             let invalid = |_| Error::new(error::BAD_REQUEST, format!("{name} must be a number."));
             parsed.map(|number| usize::try_from(number).ok()).map_err(invalid)
         };
-        Ok((number("offset")?.unwrap_or(0), number("limit")?.unwrap_or(usize::MAX)))
+        let limit = number("limit")?.filter(|limit| *limit > 0);
+        Ok((number("offset")?.unwrap_or(0), limit.unwrap_or(usize::MAX)))
     }
 
     /// Returns the items that `offset` and `limit` select.
@@ -111,21 +162,33 @@ impl Context<'_> {
     }
 
     /// Visits the subjects that begin with `subjectPrefix` and that the caller may read, in order.
+    /// `default` stands in for that parameter, unless the URL names a context.
     pub(super) async fn scan(
         &self,
+        default: &str,
         mut visit: impl FnMut(&Arc<str>, &Versions) -> ControlFlow<()>,
     ) -> Result<()> {
-        let prefix = self.query.get("subjectPrefix").unwrap_or_default();
-        let prefix = prefix.strip_prefix(":*:").or(model::in_default_context(prefix));
-        let prefix = prefix.ok_or_else(|| Error::unsupported("contexts"))?;
+        let default = if self.prefix.is_some() { "" } else { default };
+        let given = self.query.get("subjectPrefix").unwrap_or(default);
+        let (context, start) = match given.strip_prefix(ANY_CONTEXT) {
+            Some(start) => (None, start),
+            None => {
+                let (own, start) = subject::parts(given);
+                (own.or(self.prefix.as_deref()).or(Some(DEFAULT_CONTEXT)), start)
+            }
+        };
+        let is_wanted = |subject: &str| {
+            let (own, name) = subject::split(subject);
+            context.is_none_or(|it| it == own) && name.starts_with(start) && self.may_read(subject)
+        };
+        let prefix = context.map(|it| subject::join(it, start)).unwrap_or_default();
         self.registry.store.sync().await?;
-        let mut next = Some(Arc::<str>::from(prefix));
+        let mut next = Some(Arc::<str>::from(&*prefix));
         while let Some(first) = next {
             next = self.with(|state| {
                 let mut rest =
-                    state.subjects_from(&first).take_while(|it| it.0.starts_with(prefix));
-                let mut some =
-                    rest.by_ref().take(SUBJECTS_AT_ONCE).filter(|it| self.may_read(it.0));
+                    state.subjects_from(&first).take_while(|it| it.0.starts_with(&prefix));
+                let mut some = rest.by_ref().take(SUBJECTS_AT_ONCE).filter(|it| is_wanted(it.0));
                 some.try_for_each(|(name, versions)| visit(name, versions)).continue_value()?;
                 rest.next().map(|(name, _)| name.clone())
             });

@@ -1,6 +1,9 @@
 //! The REST API: checks a request, finds out who sent it, and routes it.
 
+mod candidate;
 mod context;
+mod contexts;
+mod listings;
 mod register;
 mod render;
 mod schemas;
@@ -16,15 +19,18 @@ use ringlane_http::http::{HeaderValue, StatusCode, header};
 use ringlane_http::{Peer, Query, Request, Response, path_segments, response};
 use ringlane_schemas::framing::SchemaId;
 use ringlane_service::{Guard, LoginError, Session, Sessions};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::access::{Access, Caller, WhoAmI};
 use crate::client::{CONTENT_TYPE, Resolved};
 use crate::compiler::{self, Compiler};
 use crate::error::{self, Error, Result};
-use crate::model::{self, Config, Level};
+use crate::locate::Hint;
+use crate::model::{Config, Level};
 use crate::store::Store;
-use context::{Body, Context};
+use crate::subject::{self, DEFAULT_CONTEXT};
+use context::{Body, Context, Named};
+use listings::Listings;
 
 const JSON: &str = "application/json";
 const MEDIA_TYPES: [&str; 4] =
@@ -41,6 +47,7 @@ pub struct Registry {
     sessions: Sessions,
     guard: Guard,
     compiler: Compiler,
+    listings: Listings,
     defaults: Config,
 }
 
@@ -55,7 +62,7 @@ impl Registry {
     ) -> Self {
         let compiler = Compiler::new(&sessions.cluster().reactor);
         let defaults = Config { compatibility_level: Some(level), ..Config::default() };
-        Self { store, access, sessions, guard, compiler, defaults }
+        Self { store, access, sessions, guard, compiler, listings: Listings::default(), defaults }
     }
 
     /// Serves one request.
@@ -64,7 +71,10 @@ impl Registry {
         let wants_json = accepted.is_some_and(|it| it.contains(JSON) && !it.contains(CONTENT_TYPE));
         let media_type = if wants_json { JSON } else { CONTENT_TYPE };
         let error = match Box::pin(self.serve(&request)).await {
-            Ok(Body(body)) => return response(StatusCode::OK, media_type, body),
+            Ok(Body(body)) => {
+                let status = if body.is_empty() { StatusCode::NO_CONTENT } else { StatusCode::OK };
+                return response(status, media_type, body);
+            }
             Err(error) => error,
         };
         let status = StatusCode::from_u16(error.status()).expect("codes begin with a status");
@@ -78,7 +88,7 @@ impl Registry {
     }
 
     /// Returns a schema to another HTTP service of this broker, with the permissions of its caller.
-    /// Compile it with `Reactor::compute`.
+    /// An id is one of the default context. Compile the schema with `Reactor::compute`.
     ///
     /// # Errors
     /// As `GET /schemas/ids/ID`.
@@ -88,11 +98,38 @@ impl Registry {
         request: &Request,
         id: SchemaId,
     ) -> Result<Resolved> {
-        let caller = self.caller(Some(session), request).await?;
-        let context = Context { registry: self, caller, request, query: Query::default() };
-        let (id, content) = schemas::find(&context, id).await?;
+        self.resolved(session, request, id, Hint::Context(DEFAULT_CONTEXT)).await
+    }
+
+    /// Like [`Self::schema_for`], for a key or a value of `topic`, in that topic's context.
+    ///
+    /// # Errors
+    /// Also if the id could mean different schemas in two contexts.
+    pub async fn schema_of_record(
+        &self,
+        session: &Session,
+        request: &Request,
+        (topic, is_key): (&str, bool),
+        id: SchemaId,
+    ) -> Result<Resolved> {
+        let subject = &format!("{topic}-{}", if is_key { "key" } else { "value" });
+        let home = self.access.context_of(topic);
+        let hint = home.as_deref().map_or(Hint::Record { topic, subject }, Hint::Context);
+        self.resolved(session, request, id, hint).await
+    }
+
+    async fn resolved(
+        &self,
+        session: &Session,
+        request: &Request,
+        id: SchemaId,
+        hint: Hint<'_>,
+    ) -> Result<Resolved> {
+        let (caller, query) = (self.caller(Some(session), request).await?, Query::default());
+        let context = Context { registry: self, caller, request, query, prefix: None };
+        let (id, content) = schemas::find(&context, id, hint).await?;
         let definition = &content.definition;
-        let dependencies = self.store.with(|state| state.resolve(&definition.references))?;
+        let dependencies = self.store.with(|state| state.resolve(definition))?;
         Ok(Resolved {
             id: Some(id),
             schema_type: definition.schema_type,
@@ -110,13 +147,17 @@ impl Registry {
         };
         let caller = self.caller(session.as_ref(), request).await?;
         check_media_type(request)?;
-        let context = Context { registry: self, caller, request, query: Query::of(request.uri()) };
-        let segments = path_segments(request.uri());
-        let mut path: &[&str] = &segments.iter().map(String::as_str).collect::<Vec<_>>();
-        if let ["contexts", "." | ":.:", rest @ ..] = path {
-            path = rest;
+        let (segments, query) = (path_segments(request.uri()), Query::of(request.uri()));
+        let segments: Vec<_> = segments.iter().map(String::as_str).collect();
+        let (prefix, path) = match &segments[..] {
+            ["contexts", name, rest @ ..] => (Some(contexts::name(name)?), rest),
+            all => (None, all),
+        };
+        let context = Context { registry: self, caller, request, query, prefix };
+        match (request.method().as_str(), path, &context.prefix) {
+            ("DELETE", [], Some(name)) => contexts::delete(&context, name).await,
+            (method, ..) => route(&context, method, path).await,
         }
-        route(&context, request.method().as_str(), path).await
     }
 
     /// The serializers of an application start together, and many do not retry.
@@ -169,7 +210,8 @@ fn check_media_type(request: &Request) -> Result<()> {
 async fn route(context: &Context<'_>, method: &str, path: &[&str]) -> Result<Body> {
     match (method, path) {
         ("GET" | "POST", []) => Ok(json!({}).into()),
-        ("GET", ["contexts"]) => Ok(json!(["."]).into()),
+        ("GET", ["contexts"]) => contexts::list(context).await,
+        ("DELETE", ["contexts", name]) => contexts::delete(context, &contexts::name(name)?).await,
         ("GET", ["schemas", "types"]) => Ok(json!(["JSON", "PROTOBUF", "AVRO"]).into()),
         ("GET", ["schemas"]) => schemas::list(context).await,
         ("GET", ["schemas", kind @ ("ids" | "guids"), id, rest @ ..]) if rest.len() <= 1 => {
@@ -177,22 +219,23 @@ async fn route(context: &Context<'_>, method: &str, path: &[&str]) -> Result<Bod
         }
         ("GET", ["subjects"]) => subjects::list(context).await,
         (_, ["subjects", subject, rest @ ..]) => {
-            route_subject(context, method, model::subject(subject)?, rest).await
+            route_subject(context, method, &context.named(subject)?, rest).await
         }
         ("POST", ["compatibility", "subjects", subject, "versions", rest @ ..])
             if rest.len() <= 1 =>
         {
-            register::check(context, model::subject(subject)?, rest.first().copied()).await
+            register::check(context, &context.named(subject)?.subject, rest.first().copied()).await
         }
         (_, [kind @ ("config" | "mode"), rest @ ..]) if rest.len() <= 1 => {
-            let subject = rest.first().filter(|it| **it != ":.:").map(|it| model::subject(it));
-            match (*kind, method, subject.transpose()?) {
-                ("config", "GET", subject) => settings::config(context, subject).await,
-                ("config", "PUT", subject) => settings::set_config(context, subject).await,
-                ("config", "DELETE", subject) => settings::delete_config(context, subject).await,
-                ("mode", "GET", subject) => settings::mode(context, subject).await,
-                ("mode", "PUT", subject) => settings::set_mode(context, subject).await,
-                ("mode", "DELETE", Some(subject)) => settings::delete_mode(context, subject).await,
+            let home = context.prefix.as_deref().unwrap_or(DEFAULT_CONTEXT);
+            let scope = subject::scope(home, rest.first().copied().unwrap_or_default())?;
+            match (*kind, method, scope.as_deref()) {
+                ("config", "GET", scope) => settings::config(context, scope).await,
+                ("config", "PUT", scope) => settings::set_config(context, scope).await,
+                ("config", "DELETE", scope) => settings::delete_config(context, scope).await,
+                ("mode", "GET", scope) => settings::mode(context, scope).await,
+                ("mode", "PUT", scope) => settings::set_mode(context, scope).await,
+                ("mode", "DELETE", scope) => settings::delete_mode(context, scope).await,
                 _ => Err(wrong_method()),
             }
         }
@@ -206,24 +249,25 @@ async fn route(context: &Context<'_>, method: &str, path: &[&str]) -> Result<Bod
 async fn route_subject(
     context: &Context<'_>,
     method: &str,
-    subject: &str,
+    named: &Named,
     path: &[&str],
 ) -> Result<Body> {
+    let subject = &*named.subject;
     match (method, path) {
-        ("POST", []) => register::look_up(context, subject).await,
+        ("POST", []) => register::look_up(context, named).await,
         ("DELETE", []) => subjects::delete(context, subject, None).await,
         ("GET", ["metadata"]) => subjects::with_metadata(context, subject).await,
         ("GET", ["versions"]) => subjects::versions(context, subject).await,
         ("POST", ["versions"]) => register::register(context, subject).await,
-        ("GET", ["versions", version]) => subjects::get(context, subject, version, false).await,
+        ("GET", ["versions", version]) => subjects::get(context, named, version, false).await,
         ("DELETE", ["versions", version]) => {
             subjects::delete(context, subject, Some(version)).await
         }
         ("GET", ["versions", version, "schema"]) => {
-            subjects::get(context, subject, version, true).await
+            subjects::get(context, named, version, true).await
         }
         ("GET", ["versions", version, "referencedby"]) => {
-            subjects::referenced_by(context, subject, version).await
+            subjects::referenced_by(context, named, version).await
         }
         (_, [] | ["versions"] | ["versions", _]) => Err(wrong_method()),
         _ => Err(no_route()),
@@ -237,10 +281,4 @@ fn wrong_method() -> Error {
 /// Serializers take this for "none" when they ask for associations.
 fn no_route() -> Error {
     Error::new(error::NO_ROUTE, "HTTP 404 Not Found: this registry has no such resource")
-}
-
-impl From<Value> for Body {
-    fn from(value: Value) -> Self {
-        Self(value.to_string())
-    }
 }

@@ -1,142 +1,33 @@
 //! The requests that carry a schema: registration, lookup and the compatibility check.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ringlane_schemas::{MAX_REFERENCES, SchemaType};
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use ringlane_schemas::SchemaType;
+use serde_json::json;
 
-use super::context::{Body, Context, version_number};
+use super::candidate::{Missing, SchemaRequest, compile, is_descriptor};
+use super::context::{Body, Context, Named, version_number};
 use super::render;
 use crate::access::Action;
-use crate::compiler;
-use crate::decide::register::{self, Candidate, Step};
+use crate::compiler::{self, Standard};
+use crate::decide::lookup::{self, Candidate, Step};
+use crate::decide::register::{self, Terms};
 use crate::error::{self, Error, Result};
-use crate::guid::Guid;
-use crate::model::{self, Content, Definition, Level, Mode, Reference};
+use crate::model::{Content, Level, Version};
 use crate::state::State;
-
-/// For metadata and rules together.
-const EXTRA_BYTES_MAX: usize = 64 << 10;
-const REFERENCE_NAME_BYTES_MAX: usize = 1024;
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct SchemaRequest {
-    schema: Option<String>,
-    schema_type: Option<String>,
-    references: Option<Vec<Reference>>,
-    metadata: Option<Map<String, Value>>,
-    rule_set: Option<Map<String, Value>>,
-    id: Option<i32>,
-    version: Option<i32>,
-    guid: Option<String>,
-    schema_tags_to_add: Option<Vec<Value>>,
-    schema_tags_to_remove: Option<Vec<Value>>,
-    propagate_schema_tags: Option<bool>,
-}
-
-impl SchemaRequest {
-    /// Takes out all but the metadata and the rules.
-    fn definition(&mut self) -> Result<Definition> {
-        let mut tags = self.schema_tags_to_add.iter().chain(&self.schema_tags_to_remove).flatten();
-        if tags.next().is_some() || self.propagate_schema_tags == Some(true) {
-            return Err(Error::unsupported("schema tags"));
-        }
-        let extras = serde_json::to_vec(&(&self.metadata, &self.rule_set)).expect("plain data");
-        if extras.len() > EXTRA_BYTES_MAX {
-            return Err(Error::invalid_schema("its metadata and rules exceed 64 KiB"));
-        }
-        let references = self.references.take().unwrap_or_default();
-        let names: BTreeSet<_> = references.iter().map(|reference| &reference.name).collect();
-        if names.len() < references.len() || names.len() > MAX_REFERENCES {
-            let reason = format!("references need distinct names, and {MAX_REFERENCES} at most");
-            return Err(Error::invalid_schema(reason));
-        }
-        if names.iter().any(|name| name.len() > REFERENCE_NAME_BYTES_MAX) {
-            return Err(Error::invalid_schema("the name of a reference exceeds 1,024 bytes"));
-        }
-        let schema_type = self.schema_type.as_deref().filter(|name| !name.is_empty());
-        let schema_type = schema_type.map(|name| format!("{name:.40}").parse::<SchemaType>());
-        let text = self.schema.take().filter(|text| !text.trim().is_empty());
-        Ok(Definition {
-            schema_type: schema_type
-                .transpose()
-                .map_err(Error::invalid_schema)?
-                .unwrap_or_default(),
-            text: text.ok_or_else(|| Error::invalid_schema("Empty schema"))?,
-            references,
-            ..Definition::default()
-        })
-    }
-}
-
-fn is_descriptor(text: &str) -> bool {
-    !text.contains(['"', ';', '{'])
-}
-
-/// Compiles the schema of the request, with its references as they are now.
-async fn compile(context: &Context<'_>, subject: &str) -> Result<Candidate> {
-    let split = |mut request: SchemaRequest| Ok((request.definition()?, request));
-    let (registry, (mut definition, request)) = (context.registry, context.body(split).await?);
-    // Nothing is stored for a request whose response cannot be given.
-    render::is_serialized(context, definition.schema_type)?;
-    let (config, mode) = context
-        .with(|state| (state.config(Some(subject), &registry.defaults), state.mode(Some(subject))));
-    let is_normalized = context.flag("normalize") || config.normalize == Some(true);
-    for reference in &mut definition.references {
-        reference.subject = model::subject(&reference.subject)?.to_owned();
-        context.require(Action::Read, Some(&reference.subject))?;
-        let with_deleted = reference.version != -1;
-        reference.version =
-            context.with(|it| it.referenced(reference, with_deleted).map(|it| it.0))?;
-    }
-    if is_normalized {
-        definition.references.sort();
-    }
-    let dependencies = context.with(|state| state.resolve(&definition.references))?;
-    let job = move || {
-        let schema = compiler::compile(&definition, &dependencies)?;
-        let normal_form = definition.normal_form(schema.normalized());
-        // An import keeps its text, unless that is a descriptor, and so the source's GUID.
-        if is_normalized {
-            definition.text = schema.normalized().to_owned();
-        } else if mode != Mode::Import || is_descriptor(&definition.text) {
-            definition.text = schema.text().to_owned();
-        }
-        let content = Content::new(definition, None);
-        let _ = content.normal_form.set(normal_form);
-        let guid = request.guid.filter(|it| !it.is_empty()).map(|it| it.parse::<Guid>());
-        Ok(Candidate {
-            content,
-            dependencies,
-            metadata: request.metadata.map(Value::from),
-            rule_set: request.rule_set.map(Value::from),
-            // Clients send 0 or -1 for none.
-            id: request.id.filter(|id| *id > 0),
-            version: request.version.filter(|version| *version > 0),
-            guid: guid.transpose().map_err(Error::invalid_schema)?,
-            passed: (Level::None, BTreeSet::new()),
-        })
-    };
-    registry.compiler.run(job).await
-}
 
 async fn normalize(context: &Context<'_>, contents: Vec<Arc<Content>>) -> Result<()> {
     for content in contents.into_iter().filter(|it| it.normal_form.get().is_none()) {
-        let dependencies = context.with(|state| state.resolve(&content.definition.references));
+        let dependencies = context.with(|state| state.resolve(&content.definition));
         let own = content.clone();
         let job = move || {
             let schema = compiler::compile(&own.definition, &dependencies?)?;
-            Ok(own.definition.normal_form(schema.normalized()))
+            Ok(compiler::normal_form(&own.definition, &schema))
         };
-        let normal_form = match context.registry.compiler.run(job).await {
-            // A stored schema that does not compile equals no other.
-            Err(error) if error.code == error::INVALID_SCHEMA => content.digest,
-            result => result?,
-        };
-        let _ = content.normal_form.set(normal_form);
+        match context.registry.compiler.run(job).await {
+            Err(error) if error.code == error::INVALID_SCHEMA => content.set_incomparable(),
+            result => _ = content.normal_form.set(result?),
+        }
     }
     Ok(())
 }
@@ -145,16 +36,16 @@ async fn normalize(context: &Context<'_>, contents: Vec<Arc<Content>>) -> Result
 async fn compare(
     context: &Context<'_>,
     candidate: &Candidate,
-    level: Level,
+    standard: Standard,
     versions: &[(i32, Arc<Content>)],
 ) -> Result<Vec<String>> {
-    for (number, old) in versions.iter().filter(|_| level != Level::None).cloned() {
-        let dependencies = context.with(|state| state.resolve(&old.definition.references));
+    for (number, old) in versions.iter().filter(|_| standard.0 != Level::None).cloned() {
+        let dependencies = context.with(|state| state.resolve(&old.definition));
         let (new, of_new) = (candidate.content.clone(), candidate.dependencies.clone());
         let job = move || {
             let schema = compiler::compile(&new.definition, &of_new)?;
             let old = dependencies.and_then(|all| compiler::compile(&old.definition, &all));
-            Ok(compiler::check(level, &schema, number, old))
+            Ok(compiler::check(standard, &schema, number, old))
         };
         let messages = context.registry.compiler.run(job).await?;
         if !messages.is_empty() {
@@ -167,6 +58,10 @@ async fn compare(
 /// `POST /subjects/SUBJECT/versions`
 pub(super) async fn register(context: &Context<'_>, subject: &str) -> Result<Body> {
     context.begin(Action::Register, Some(subject)).await?;
+    // Whoever may set the level NONE may also skip one check.
+    if context.flag("force") {
+        context.require(Action::Configure, Some(subject))?;
+    }
     let result = find_or_add(context, subject).await;
     match &result {
         Ok(Step::Added(number, version)) => {
@@ -190,15 +85,15 @@ pub(super) async fn register(context: &Context<'_>, subject: &str) -> Result<Bod
 }
 
 async fn find_or_add(context: &Context<'_>, subject: &str) -> Result<Step> {
-    let (registry, mut candidate) = (context.registry, compile(context, subject).await?);
+    let (registry, mut candidate) =
+        (context.registry, compile(context, subject, Missing::Latest).await?);
     let now_ms = registry.sessions.cluster().reactor.wall_clock_ms();
+    let terms = Terms { defaults: &registry.defaults, is_forced: context.flag("force"), now_ms };
     loop {
-        let decide = |state: &State| {
-            register::register(state, subject, &candidate, &registry.defaults, now_ms)
-        };
+        let decide = |state: &State| register::register(state, subject, &candidate, &terms);
         let step = match context.with(decide)?.0 {
             Step::Added(..) => {
-                // All subjects share the ids, and the highest one would use them up for good.
+                // A context's subjects share its ids, and the highest would use them up for good.
                 if candidate.id.is_some() {
                     context.require(Action::Configure, None)?;
                 }
@@ -206,15 +101,19 @@ async fn find_or_add(context: &Context<'_>, subject: &str) -> Result<Step> {
             }
             step => step,
         };
-        let (level, versions) = match step {
+        let (standard, versions) = match step {
             Step::Found(..) | Step::Added(..) => return Ok(step),
             Step::Normalize(contents) => {
                 normalize(context, contents).await?;
                 continue;
             }
-            Step::Check(level, versions) => (level, versions),
+            Step::Recompile => {
+                candidate = compile(context, subject, Missing::Latest).await?;
+                continue;
+            }
+            Step::Check(standard, versions) => (standard, versions),
         };
-        let messages = compare(context, &candidate, level, &versions).await?;
+        let messages = compare(context, &candidate, standard, &versions).await?;
         if !messages.is_empty() {
             let message = format!(
                 "Schema being registered is incompatible with an earlier schema for subject \
@@ -223,24 +122,34 @@ async fn find_or_add(context: &Context<'_>, subject: &str) -> Result<Step> {
             );
             return Err(Error::new(error::INCOMPATIBLE, message));
         }
-        if candidate.passed.0 != level {
-            candidate.passed = (level, BTreeSet::new());
+        if candidate.passed.0 != Some(standard) {
+            candidate.passed = (Some(standard), [].into());
         }
         candidate.passed.1.extend(versions.iter().map(|(_, content)| content.digest));
     }
 }
 
 /// `POST /subjects/SUBJECT`
-pub(super) async fn look_up(context: &Context<'_>, subject: &str) -> Result<Body> {
-    context.begin(Action::Read, Some(subject)).await?;
+pub(super) async fn look_up(context: &Context<'_>, named: &Named) -> Result<Body> {
+    context.begin(Action::Read, Some(&named.subject)).await?;
+    let mut failure = None;
+    for subject in context.subjects(named, context.flag("deleted")) {
+        match find(context, &subject).await {
+            Ok(found) => return render::respond(context, &subject, found).await,
+            Err(error) if error.status() < 500 => failure = failure.or(Some(error)),
+            Err(error) => return Err(error),
+        }
+    }
+    Err(failure.unwrap_or_else(|| Error::no_subject(&named.subject)))
+}
+
+async fn find(context: &Context<'_>, subject: &str) -> Result<(i32, Version)> {
     let with_deleted = context.flag("deleted");
     context.with(|state| state.version(subject, None, with_deleted).map(drop))?;
-    let candidate = compile(context, subject).await?;
+    let candidate = compile(context, subject, Missing::Invalid).await?;
     loop {
-        match context.with(|state| register::find(state, subject, &candidate, with_deleted)) {
-            Some(Step::Found(number, version)) => {
-                return render::respond(context, subject, (number, version)).await;
-            }
+        match context.with(|state| lookup::find(state, subject, &candidate, with_deleted)) {
+            Some(Step::Found(number, version)) => return Ok((number, version)),
             Some(Step::Normalize(contents)) => normalize(context, contents).await?,
             _ => return Err(Error::new(error::NO_SCHEMA, "Schema not found")),
         }
@@ -253,26 +162,40 @@ pub(super) async fn check(
     subject: &str,
     version: Option<&str>,
 ) -> Result<Body> {
-    let number = version.map(version_number).transpose()?;
+    let (number, is_verbose) = (version.map(version_number).transpose()?, context.flag("verbose"));
     context.begin(Action::Read, Some(subject)).await?;
-    let candidate = compile(context, subject).await?;
-    let config = context.with(|state| state.config(Some(subject), &context.registry.defaults));
-    let versions = context.with(|state| {
-        let Some(number) = number else {
-            return Ok(register::predecessors(state, subject, &candidate, &config));
-        };
-        match (state.version(subject, number, false), number) {
-            (Ok((number, version)), _) => Ok(vec![(number, version.content.clone())]),
-            (Err(_), Some(number)) => Err(Error::no_version(number)),
-            // Any schema can be the first.
-            (Err(_), None) => Ok(Vec::new()),
-        }
-    })?;
-    let level = config.compatibility_level.unwrap_or(Level::None);
-    let messages = compare(context, &candidate, level, &versions).await?;
+    let messages = match obstacles(context, subject, number).await {
+        Err(error) if error.code == error::INVALID_SCHEMA && is_verbose => vec![error.message],
+        result => result?,
+    };
     let mut result = json!({ "is_compatible": messages.is_empty() });
-    if context.flag("verbose") {
+    if is_verbose {
         result["messages"] = messages.into();
     }
     Ok(result.into())
+}
+
+/// Checks against one version, where `Some(None)` is the latest, or else as a registration would.
+async fn obstacles(
+    context: &Context<'_>,
+    subject: &str,
+    number: Option<Option<i32>>,
+) -> Result<Vec<String>> {
+    let candidate = compile(context, subject, Missing::Invalid).await?;
+    let (standard, versions) = context.with(|state| {
+        let config = state.settings.config(Some(subject), &context.registry.defaults);
+        let versions: Vec<_> = match number {
+            None => state.versions(subject, false).rev().collect(),
+            // Any schema can be the first.
+            Some(None) => state.versions(subject, false).rev().take(1).collect(),
+            Some(Some(number)) => {
+                let found = state.version(subject, Some(number), false);
+                vec![found.map_err(|_| Error::no_version(number))?]
+            }
+        };
+        let chosen =
+            register::predecessors((state, subject), versions.into_iter(), &candidate, &config);
+        register::standard(&config).map(|standard| (standard, chosen))
+    })?;
+    compare(context, &candidate, standard, &versions).await
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::context::{Body, Context};
 use crate::compiler;
 use crate::error::{Error, Result};
-use crate::model::{Content, Version};
+use crate::model::{Content, Definition, Reference, Version};
 
 /// Omits what has its default value, as Confluent does.
 pub(super) fn schema(content: &Content, text: String) -> Value {
@@ -27,6 +27,16 @@ pub(super) fn schema(content: &Content, text: String) -> Value {
     }
     object["schema"] = text.into();
     object
+}
+
+/// Spells out the contexts of the references, if the request asks for it or `is_needed`.
+pub(super) fn qualify(context: &Context<'_>, object: &mut Value, of: &Definition, is_needed: bool) {
+    let is_wanted = is_needed || context.query.get("referenceFormat") == Some("qualified");
+    if is_wanted && !of.references.is_empty() {
+        let qualified =
+            |it: &Reference| Reference { subject: it.target(&of.context), ..it.clone() };
+        object["references"] = json!(of.references.iter().map(qualified).collect::<Vec<_>>());
+    }
 }
 
 pub(super) fn version(subject: &str, number: i32, version: &Version, text: String) -> Value {
@@ -58,7 +68,7 @@ pub(super) async fn text(context: &Context<'_>, content: &Arc<Content>) -> Resul
     if !is_serialized(context, content.definition.schema_type)? {
         return Ok(content.definition.text.clone());
     }
-    let dependencies = context.with(|state| state.resolve(&content.definition.references))?;
+    let dependencies = context.with(|state| state.resolve(&content.definition))?;
     let content = content.clone();
     let serialize = move || Ok(compiler::compile(&content.definition, &dependencies)?.serialized());
     context.registry.compiler.run(serialize).await
@@ -70,5 +80,7 @@ pub(super) async fn respond(
     subject: &str,
     (number, found): (i32, Version),
 ) -> Result<Body> {
-    Ok(version(subject, number, &found, text(context, &found.content).await?).into())
+    let mut object = version(subject, number, &found, text(context, &found.content).await?);
+    qualify(context, &mut object, &found.content.definition, false);
+    Ok(object.into())
 }

@@ -47,6 +47,10 @@ impl Avro {
         print::print(&self.0, Style::Normalized).to_string()
     }
 
+    pub(crate) fn self_contained(&self) -> Option<String> {
+        print::self_contained(&self.0).map(|printed| printed.to_string())
+    }
+
     pub(crate) fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
         compatibility::check(&self.0, &writer.0)
     }

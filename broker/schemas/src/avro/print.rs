@@ -22,8 +22,13 @@ pub(super) enum Style {
 }
 
 pub(super) fn print(model: &Model, style: Style) -> Ordered {
-    Printer { model, style, defined: BTreeSet::new(), namespaces: BTreeMap::new() }
-        .schema(model.root, "")
+    Printer::new(model, style, model.first_own).schema(model.root, "")
+}
+
+/// Normalized, with the referenced types written out. `None` if no text may be nested so deeply.
+pub(super) fn self_contained(model: &Model) -> Option<Ordered> {
+    let mut printer = Printer::new(model, Style::Normalized, 0);
+    Some(printer.schema(model.root, "")).filter(|_| !printer.is_too_deep)
 }
 
 /// A type is printed where it is first used, which may be deeper than where it was defined.
@@ -53,6 +58,10 @@ struct Printer<'a> {
     style: Style,
     defined: BTreeSet<NodeId>,
     namespaces: BTreeMap<&'a str, usize>,
+    /// The nodes before this one are printed by name only.
+    first_own: NodeId,
+    depth: usize,
+    is_too_deep: bool,
 }
 
 fn member(key: &str, value: impl Into<serde_json::Value>) -> (String, Ordered) {
@@ -60,7 +69,24 @@ fn member(key: &str, value: impl Into<serde_json::Value>) -> (String, Ordered) {
 }
 
 impl<'a> Printer<'a> {
+    fn new(model: &'a Model, style: Style, first_own: NodeId) -> Self {
+        let (defined, namespaces) = Default::default();
+        Self { model, style, defined, namespaces, first_own, depth: 0, is_too_deep: false }
+    }
+
     fn schema(&mut self, id: NodeId, namespace: &str) -> Ordered {
+        // Each reference is bounded by itself, but a chain of them is not.
+        if id < self.model.first_own && self.first_own == 0 && self.depth > MAX_DEPTH {
+            self.is_too_deep = true;
+            return Ordered::Array(Vec::new());
+        }
+        self.depth += 1;
+        let printed = self.node(id, namespace);
+        self.depth -= 1;
+        printed
+    }
+
+    fn node(&mut self, id: NodeId, namespace: &str) -> Ordered {
         let node = &self.model.nodes[id];
         if !node.name.is_empty() {
             return self.named(id, namespace);
@@ -81,7 +107,7 @@ impl<'a> Printer<'a> {
 
     fn named(&mut self, id: NodeId, enclosing: &str) -> Ordered {
         let node: &'a Node = &self.model.nodes[id];
-        let is_referenced = id < self.model.first_own;
+        let is_referenced = id < self.first_own;
         if self.style == Style::Structure {
             // Java allows any namespace, and connectors put host names there: each gets a number.
             let (namespace, simple) = split_name(&node.name);

@@ -1,7 +1,7 @@
 //! Writers that register and delete schemas at the same moments, each time on any broker.
 //!
-//! Invariant: no id is acknowledged for two schemas, and every broker that responds returns an
-//! acknowledged schema under its id from then on, unless it was deleted.
+//! Invariant: no id of a context is acknowledged for two schemas, and every broker that responds
+//! returns an acknowledged schema under its context and id from then on, unless it was deleted.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -24,6 +24,12 @@ const WRITERS: usize = 3;
 const OPERATIONS_MAX: usize = 20;
 /// Writers start at multiples of this time, so that they meet.
 const TICK: Duration = Duration::from_millis(700);
+
+/// The prefixes of subjects. Each context counts from 1, so their ids overlap.
+const CONTEXTS: [&str; 3] = [":.:", ":.a:", ":.b:"];
+
+/// A context of [`CONTEXTS`] and an id.
+type Id = (&'static str, i64);
 
 pub(super) fn enable(brokers: &mut Brokers) {
     brokers.set("ringlane.registry.listener=0.0.0.0:8081");
@@ -54,7 +60,7 @@ pub(super) async fn hasten_compaction(client: &mut Client) -> Result<(), Failure
 pub(super) struct Schemas {
     hosts: Vec<IpAddr>,
     /// By id: the response, and whether the schema is to stay.
-    ids: Rc<RefCell<BTreeMap<i64, (Value, bool)>>>,
+    ids: Rc<RefCell<BTreeMap<Id, (Value, bool)>>>,
 }
 
 impl Schemas {
@@ -99,22 +105,45 @@ impl Schemas {
             let (name, stays) = (format!("s{writer}_{number}"), rng.one_in(2));
             let subject = if stays { format!("shared-{}", rng.below(2)) } else { name.clone() };
             let (first, second) = (self.any(&client, &mut rng), self.any(&client, &mut rng));
-            let Some(id) = self.register(&first, &subject, &name, stays).await else { continue };
-            let (status, found) = second.get(&format!("/schemas/ids/{id}")).await;
-            let is_right = status == 200 && found["schema"] == self.ids.borrow()[&id].0["schema"];
-            assert!(is_right || is_failure(status), "schema ids last: {id} is {status} {found}");
+            let context = CONTEXTS[rng.below(3) as usize];
+            let path = match rng.one_in(2) {
+                true => format!("/contexts/{context}/subjects/{subject}"),
+                false => format!("/subjects/{context}{subject}"),
+            };
+            let Some(id) = self.register(&first, (context, &path), &name, stays).await else {
+                continue;
+            };
+            let by_context = format!("/contexts/{context}/schemas/ids/{}", id.1);
+            if self.read(&second, id, &by_context).await && !stays {
+                // As a deserializer that knows no context. No other context has this subject.
+                self.read(&second, id, &format!("/schemas/ids/{}?subject={subject}", id.1)).await;
+            }
             if !stays {
-                purge(&second, &first, &subject).await;
+                purge(&second, &first, &path).await;
             }
             is_hastened = is_hastened || hasten_compaction(&mut client).await.is_ok();
         }
     }
 
-    async fn register(&self, at: &Browser, subject: &str, name: &str, stays: bool) -> Option<i64> {
-        let path = format!("/subjects/{subject}/versions");
-        let (status, response) = at.call("POST", &path, &schema(name)).await;
+    /// Returns whether the broker has returned the schema.
+    async fn read(&self, at: &Browser, id: Id, path: &str) -> bool {
+        let (status, found) = at.get(path).await;
+        let is_right = status == 200 && found["schema"] == self.ids.borrow()[&id].0["schema"];
+        assert!(is_right || is_failure(status), "schema ids last: {path} is {status} {found}");
+        is_right
+    }
+
+    /// `path` is that of the subject.
+    async fn register(
+        &self,
+        at: &Browser,
+        (context, path): (&'static str, &str),
+        name: &str,
+        stays: bool,
+    ) -> Option<Id> {
+        let (status, response) = at.call("POST", &format!("{path}/versions"), &schema(name)).await;
         assert!(status == 200 || is_failure(status), "registering {name}: {status} {response}");
-        let id = response["id"].as_i64()?;
+        let id = (context, response["id"].as_i64()?);
         if let Some((earlier, _)) = self.ids.borrow_mut().insert(id, (response.clone(), stays)) {
             panic!("schema ids are unique: {earlier} and {response}");
         }
@@ -128,11 +157,14 @@ impl Schemas {
         while !self.hosts.is_empty() {
             assert!(client.reactor().now() < deadline, "bounded: no registry responds");
             let registry = self.any(client, &mut rng);
-            if let (200, Value::Array(stored)) = registry.get("/schemas?deleted=true").await {
+            let listing = registry.get("/schemas?deleted=true&subjectPrefix=:*:").await;
+            if let (200, Value::Array(stored)) = listing {
                 self.compare(&stored);
                 let name = format!("audit_{}", client.reactor().now().as_nanos());
-                if self.register(&registry, &name, &name, false).await.is_some() {
-                    return purge(&registry, &registry, &name).await;
+                let context = CONTEXTS[rng.below(3) as usize];
+                let path = format!("/subjects/{context}{name}");
+                if self.register(&registry, (context, &path), &name, false).await.is_some() {
+                    return purge(&registry, &registry, &path).await;
                 }
             }
             client.back_off().await;
@@ -141,7 +173,7 @@ impl Schemas {
 
     fn compare(&self, stored: &[Value]) {
         for (id, (acknowledged, stays)) in &*self.ids.borrow() {
-            let rows: Vec<_> = stored.iter().filter(|row| row["id"] == *id).collect();
+            let rows: Vec<_> = stored.iter().filter(|row| id_of(row) == *id).collect();
             let is_right = rows.iter().all(|row| row["schema"] == acknowledged["schema"]);
             assert!(is_right, "schema ids are unique: {acknowledged} and {rows:?}");
             assert!(!stays || rows == [acknowledged], "schema ids last: {acknowledged}: {rows:?}");
@@ -149,14 +181,20 @@ impl Schemas {
     }
 }
 
+fn id_of(row: &Value) -> Id {
+    let subject = row["subject"].as_str().unwrap_or_default();
+    let context = CONTEXTS.into_iter().find(|it| subject.starts_with(it)).unwrap_or(CONTEXTS[0]);
+    (context, row["id"].as_i64().unwrap_or_default())
+}
+
 /// No response, or one that says to try again.
 fn is_failure(status: u16) -> bool {
     matches!(status, 0 | 500 | 503)
 }
 
-async fn purge(first: &Browser, second: &Browser, subject: &str) {
+async fn purge(first: &Browser, second: &Browser, subject_path: &str) {
     for (registry, query) in [(first, ""), (second, "?permanent=true")] {
-        let path = format!("/subjects/{subject}{query}");
+        let path = format!("{subject_path}{query}");
         let (status, body) = registry.call("DELETE", &path, &Value::Null).await;
         // The HTTP client may repeat a DELETE, which then finds nothing left to do.
         let is_repeated = body["error_code"] == if query.is_empty() { 40404 } else { 40401 };

@@ -44,6 +44,7 @@ mod replication_errors;
 mod restored_directory;
 mod rolling_restart;
 mod sasl;
+mod schema_contexts;
 mod schema_registry;
 mod secured_listeners;
 mod stalled_producer;

@@ -57,12 +57,15 @@ impl Decoded {
     }
 }
 
+/// By whether keys name it, and its id. The error says why such records cannot be decoded.
+type Schemas = BTreeMap<(bool, SchemaId), Result<Schema, String>>;
+
 pub(super) struct Decoder {
     client: Client,
     parts: Parts,
     logical: LogicalTypes,
-    /// The error says why records with this id cannot be decoded.
-    schemas: BTreeMap<SchemaId, Result<Schema, String>>,
+    /// By topic: an id can mean another schema in another topic, whose context differs.
+    schemas: BTreeMap<String, Schemas>,
     failures: u64,
 }
 
@@ -82,19 +85,23 @@ impl Decoder {
         let mut ids = BTreeSet::new();
         // An unreadable batch is reported when the records before it have been written.
         let _ = fetched.for_each(|record| {
-            ids.extend(self.framed(record).into_iter().flatten().map(|(id, _)| id));
+            let parts = [true, false].into_iter().zip(self.framed(record));
+            ids.extend(parts.filter_map(|(is_key, framed)| Some((is_key, framed?.0))));
         });
-        if self.schemas.len() > SCHEMAS_MAX {
-            self.schemas.retain(|id, _| ids.contains(id));
+        let topic: &str = &fetched.topic;
+        if self.schemas.values().map(BTreeMap::len).sum::<usize>() > SCHEMAS_MAX {
+            self.schemas.retain(|other, _| other == topic);
+            self.schemas.values_mut().for_each(|all| all.retain(|id, _| ids.contains(id)));
         }
-        ids.retain(|id| !self.schemas.contains_key(id));
-        for id in ids {
-            let schema = match self.client.schema(id).await {
+        let schemas = self.schemas.entry(topic.to_owned()).or_default();
+        ids.retain(|id| !schemas.contains_key(id));
+        for (is_key, id) in ids {
+            let schema = match self.client.schema_of_record((topic, is_key), id).await {
                 Ok(resolved) => resolved.compile().map_err(|error| error.to_string()),
-                Err(error) if error.is_not_found() => Err("the registry does not have it".into()),
+                Err(error) if error.is_not_found() => Err(error.to_string()),
                 Err(error) => return Err(error.into()),
             };
-            self.schemas.insert(id, schema);
+            schemas.insert((is_key, id), schema);
         }
         Ok(())
     }
@@ -114,7 +121,8 @@ impl Decoder {
     pub(super) fn decode(&mut self, from: &Fetched, record: &Record<'_>) -> Decoded {
         let [key, value] = self.framed(record);
         let mut decode = |part: &str, (id, payload): (SchemaId, Vec<u8>)| {
-            let schema = self.schemas.get(&id)?.as_ref().map_err(String::clone);
+            let schema = self.schemas.get::<str>(&from.topic)?.get(&(part == "key", id))?;
+            let schema = schema.as_ref().map_err(String::clone);
             let json = schema.and_then(|it| {
                 it.decode_checked(&payload, self.logical).map_err(|error| error.to_string())
             });

@@ -77,6 +77,7 @@ impl SchemaArgs {
         &self,
         reactor: &Reactor,
         connect: &Connect,
+        topic: &str,
     ) -> Result<Encoders, Failure> {
         let mut encoders = Encoders::default();
         if self.schema.is_none() && self.key_schema.is_none() {
@@ -84,10 +85,12 @@ impl SchemaArgs {
         }
         let client = self.registry.client(reactor, connect).await?;
         if let Some(selector) = &self.key_schema {
-            encoders.key = Some(load(&client, "key", selector, self.key_message.clone()).await?);
+            encoders.key =
+                Some(load(&client, (topic, "key"), selector, self.key_message.clone()).await?);
         }
         if let Some(selector) = &self.schema {
-            encoders.value = Some(load(&client, "value", selector, self.message.clone()).await?);
+            encoders.value =
+                Some(load(&client, (topic, "value"), selector, self.message.clone()).await?);
         }
         Ok(encoders)
     }
@@ -95,13 +98,15 @@ impl SchemaArgs {
 
 async fn load(
     client: &Client,
-    part: &'static str,
+    (topic, part): (&str, &'static str),
     selector: &Selector,
     message: Option<String>,
 ) -> Result<Encoder, Failure> {
     let found = match selector {
-        Selector::Id(id) => client.schema(SchemaId::Id(*id)).await,
-        Selector::Subject(subject, version) => client.version(subject, *version).await,
+        Selector::Id(id) => {
+            client.schema_of_record((topic, part == "key"), SchemaId::Id(*id)).await
+        }
+        Selector::Subject(subject, version) => client.version_for(topic, subject, *version).await,
     };
     let resolved = found.map_err(|error| {
         let advice =

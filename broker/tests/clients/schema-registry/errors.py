@@ -17,7 +17,7 @@ STEPS = [
     (ADD, {**INT, "references": [{"name": "self", "subject": "e", "version": 1}]}, 42201),
     (ADD, {**INT, "schemaTagsToAdd": [{}]}, 422),
     (ADD, {**INT, "id": 9000}, 42205),
-    ("POST /subjects/:.other:e/versions", INT, 42208),
+    ("POST /subjects/:.__GLOBAL:e/versions", INT, 42208),
     ("GET /subjects/e/versions", None, 40401),
     (ADD, {**INT, "metadata": OWNER, "ruleSet": RULES}, {"version": 1}),
     (ADD, INT, {"version": 1, "metadata": OWNER, "ruleSet": RULES}),

@@ -20,7 +20,7 @@ use crate::several::schemas::{self, schema};
 use crate::several::secured::Security;
 use crate::several::{Brokers, guarded};
 
-fn cluster(count: i32) -> Brokers {
+pub(super) fn cluster(count: i32) -> Brokers {
     let mut brokers = Brokers::new(Options::seed(1), count);
     schemas::enable(&mut brokers);
     brokers.set("offsets.topic.segment.bytes=1024");
@@ -38,7 +38,7 @@ pub(super) fn call(brokers: &mut Brokers, node: i32, request: &str, body: Value)
     })
 }
 
-fn status(brokers: &mut Brokers, node: i32, request: &str) -> u16 {
+pub(super) fn status(brokers: &mut Brokers, node: i32, request: &str) -> u16 {
     call(brokers, node, request, Value::Null).0
 }
 
@@ -48,7 +48,7 @@ pub(super) fn register(brokers: &mut Brokers, node: i32, subject: &str, name: &s
     response.1["id"].as_i64().unwrap_or_else(|| panic!("{response:?}"))
 }
 
-fn purge(brokers: &mut Brokers, node: i32, subject: &str) {
+pub(super) fn purge(brokers: &mut Brokers, node: i32, subject: &str) {
     for query in ["", "?permanent=true"] {
         assert_eq!(status(brokers, node, &format!("DELETE /subjects/{subject}{query}")), 200);
     }
@@ -68,7 +68,11 @@ fn schemas_leader(brokers: &mut Brokers) -> i32 {
     partitions.iter().find(|it| it.topic == "_schemas").and_then(|it| it.leader).unwrap()
 }
 
-fn produce(brokers: &mut Brokers, topic: &'static str, value: &[u8]) -> Option<ErrorCode> {
+pub(super) fn produce(
+    brokers: &mut Brokers,
+    topic: &'static str,
+    value: &[u8],
+) -> Option<ErrorCode> {
     let batch = batch_of(&[value.to_vec()], Codec::Lz4, None);
     let spec = ProduceSpec { topic, partition: 0, acks: Acks::All, batch };
     let result = brokers.client(async move |mut client| client.produce(&spec).await);
@@ -222,7 +226,7 @@ fn a_topic_takes_only_registered_schemas_and_takes_them_at_once() {
     }
 }
 
-fn secured() -> Brokers {
+pub(super) fn secured() -> Brokers {
     let mut brokers = Brokers::new(Options::seed(1), 1);
     let (protocol, tls_version) = (SecurityProtocol::SaslPlaintext, "TLSv1.3");
     let (mechanism, has_authorizer) = ("PLAIN", true);
@@ -287,4 +291,33 @@ fn a_subject_follows_its_own_acls_and_those_of_its_topic() {
     });
     let last = json!({ "schema": "\"int\"", "id": i32::MAX });
     assert_eq!(call(&mut brokers, 1, "POST /subjects/open/versions", last).0, 403);
+}
+
+#[test]
+fn a_request_may_name_a_version_a_policy_or_only_metadata() {
+    let mut brokers = cluster(1);
+    let mut send = |request: &str, body: Value| call(&mut brokers, 1, request, body);
+    let object = |properties: Value| {
+        let text = json!({ "type": "object", "properties": properties }).to_string();
+        json!({ "schemaType": "JSON", "schema": text })
+    };
+    let (add, empty) = ("POST /subjects/a/versions", object(json!({})));
+    let wider = object(json!({ "n": { "type": "string" } }));
+    assert_eq!(send("PUT /config", json!({ "compatibility": "FULL" })).0, 200);
+    assert_eq!([send(add, empty.clone()).0, send(add, wider.clone()).0], [200, 409]);
+    assert_eq!(send("PUT /config/a", json!({ "compatibilityPolicy": "LOGICAL" })).0, 422);
+    assert_eq!(send("PUT /config/a", json!({ "compatibilityPolicy": "lenient" })).0, 200);
+    let config = json!({ "compatibilityLevel": "FULL", "compatibilityPolicy": "LENIENT" });
+    assert_eq!(send("GET /config/a", Value::Null).1, config);
+    assert_eq!(send(add, wider.clone()).1["version"], 2);
+
+    let owned = send(add, json!({ "metadata": { "properties": { "owner": "x" } } })).1;
+    assert_eq!((&owned["version"], &owned["schema"]), (&json!(3), &wider["schema"]));
+    let mut rollback = empty;
+    rollback["version"] = json!(-1);
+    assert_eq!(send("PUT /config/a", json!({ "compatibilityPolicy": null })).1, json!({}));
+    assert_eq!(send(add, rollback.clone()).0, 409);
+    assert_eq!(send("POST /subjects/a/versions?force=true", rollback).1["version"], 4);
+    let check = "POST /compatibility/subjects/a/versions?verbose=true";
+    assert_eq!(send(check, json!({ "schema": "{" })).1["is_compatible"], false);
 }

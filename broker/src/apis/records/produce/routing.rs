@@ -14,8 +14,8 @@ use super::append::{ACKS_ALL, PartitionAppend};
 use super::result::ProduceResult;
 use crate::apis::scatter::ByOwner;
 use crate::apis::{Request, topics};
-use crate::config::schemas::is_registrys;
 use crate::partition::PartitionKey;
+use crate::registry;
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
@@ -82,7 +82,8 @@ fn find_topic(
         return Err(ErrorCode::INVALID_REQUIRED_ACKS);
     }
     let topic = topic?;
-    if topics::is_internal(&topic.name) || is_registrys(&topic) {
+    if topics::is_internal(&topic.name) || registry::topic::is_closed(&request.shard, image, &topic)
+    {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     Ok(topic)

@@ -64,7 +64,7 @@ pub(crate) fn date(seconds: i64) -> String {
 }
 
 /// Formats `name` by RFC 2253 as Java's `X500Principal` does, so that Kafka's ACLs keep matching.
-fn distinguished_name(name: &X509Name<'_>) -> String {
+pub(crate) fn distinguished_name(name: &X509Name<'_>) -> String {
     let parts = name.iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+"));
     let mut parts: Vec<String> = parts.collect();
     parts.reverse();
@@ -88,7 +88,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     format!("{keyword}={}", text(value).map_or_else(|| hexadecimal(value), |text| escape(&text)))
 }
 
-fn text(value: &Any<'_>) -> Option<String> {
+pub(crate) fn text(value: &Any<'_>) -> Option<String> {
     match value.tag() {
         Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::GeneralString => {
             String::from_utf8(value.data.to_vec()).ok()

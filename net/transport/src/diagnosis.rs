@@ -2,7 +2,7 @@
 
 use rustls::{AlertDescription as Alert, CertificateError, Error};
 
-use crate::certificate::date;
+use crate::pkix::Defect;
 
 const NOT_TLS: &str = "the peer does not use TLS; the client's security.protocol must match the \
                        listener's protocol";
@@ -31,43 +31,15 @@ pub(crate) fn defect(error: &CertificateError) -> String {
     use CertificateError as E;
     match error {
         E::ExpiredContext { not_after, .. } => {
-            format!("expired on {}; renew it", date(not_after.as_secs() as i64))
+            Defect::Expired(not_after.as_secs() as i64).to_string()
         }
         E::NotValidYetContext { not_before, .. } => {
-            format!("is not valid before {}; check the clocks", date(not_before.as_secs() as i64))
+            Defect::NotValidYet(not_before.as_secs() as i64).to_string()
         }
-        E::UnknownIssuer | E::BadSignature => "is not signed by a trusted CA; add its CA to the \
-                                               trust store (ssl.truststore.location)"
-            .into(),
-        E::NotValidForNameContext { expected, presented } => format!(
-            "is not valid for the host name {} (it lists [{}]); add that name to its \
-             subjectAltName, or connect by a name that it lists",
-            expected.to_str(),
-            presented.join(", ")
-        ),
-        E::InvalidPurposeContext { required, .. } => format!(
-            "does not allow {required}; a broker's certificate needs \
-             extendedKeyUsage=serverAuth,clientAuth"
-        ),
-        E::UnsupportedSignatureAlgorithmContext { .. }
-        | E::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-            "has a signature that cannot be verified; check its CA, and that it is signed with \
-             SHA-256 or better by an RSA, P-256, P-384 or Ed25519 key"
-                .into()
-        }
-        E::Other(other) => match other.0.downcast_ref() {
-            Some(webpki::Error::UnsupportedCertVersion) => {
-                "is X.509 version 1 and not signed directly by a trusted CA; add its issuer to the \
-                 trust store, or reissue it with extensions (openssl x509 -req -extfile)"
-                    .into()
-            }
-            Some(webpki::Error::CaUsedAsEndEntity) => {
-                "is a CA certificate that is not trusted; add it to the trust store, or reissue it \
-                 with basicConstraints=CA:FALSE"
-                    .into()
-            }
-            _ => format!("is invalid: {other}"),
-        },
+        E::UnknownIssuer => Defect::UnknownIssuer.to_string(),
+        E::BadSignature => "does not match the key that signed the handshake".into(),
+        // Names in a certificate may contain anything.
+        E::Other(defect) => defect.to_string().replace(char::is_control, " "),
         _ => format!("is invalid: {error}"),
     }
 }

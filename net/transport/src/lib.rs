@@ -8,12 +8,15 @@
 //! numbers come from the kernel even there. A seed still replays if the keys have signatures of
 //! fixed length (Ed25519, RSA), because only lengths affect the simulated network.
 
+mod ber;
 mod certificate;
 mod credentials;
 mod diagnosis;
 mod dialer;
 mod error;
+mod java_options;
 mod login;
+mod pkix;
 mod principal_rules;
 mod protocol;
 mod provider;
@@ -26,6 +29,7 @@ mod tls;
 pub use certificate::CertificateSummary;
 pub use dialer::Dialer;
 pub use error::Error;
+pub use java_options::JavaOptions;
 pub use login::{LOGIN_CORRELATION_ID, explain_frame_error};
 pub use protocol::SecurityProtocol;
 pub use provider::ProviderEndpoint;

@@ -34,8 +34,10 @@ pub(super) enum StoreError {
         "the private key's encryption is unsupported; convert it: openssl pkcs8 -topk8 -v2 aes256"
     )]
     KeyEncryption,
-    #[error("is damaged or unsupported PKCS#12 ({0}); export it again with keytool or openssl")]
+    #[error("is unsupported PKCS#12 ({0}); export it again with keytool or openssl")]
     Pkcs12(String),
+    #[error("holds a secret key, which is a Java object; remove that entry with keytool -delete")]
+    SecretKey,
     #[error("holds no private key; a key store needs the key and its certificate chain")]
     NoKey,
     #[error("holds no certificate")]
@@ -43,8 +45,8 @@ pub(super) enum StoreError {
     #[error("no certificate matches the private key; a key store needs the key and its chain")]
     KeyMismatch,
     #[error(
-        "the private key is unsupported or damaged; use RSA with 2048 to 4096 bits, ECDSA with \
-         P-256 or P-384, or Ed25519"
+        "the private key is unsupported or damaged; use RSA with 1024 to 16384 bits, ECDSA with \
+         P-256, P-384 or P-521, or Ed25519"
     )]
     KeyType,
 }

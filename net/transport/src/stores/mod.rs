@@ -1,4 +1,4 @@
-//! Key stores and trust stores. PEM, PKCS#12 and JKS are recognised by their content.
+//! Key stores and trust stores. PEM, PKCS#12, JKS and JCEKS are recognised by their content.
 
 mod contents;
 mod encrypted;
@@ -6,6 +6,7 @@ mod identity;
 mod jks;
 mod pem;
 mod pkcs12;
+mod signer;
 mod source;
 
 pub use source::TlsSource;

@@ -6,6 +6,7 @@ use rustls::pki_types::PrivateKeyDer;
 
 use super::contents::{Contents, Passwords, StoreError};
 use super::encrypted;
+use crate::ber::Element;
 
 const MALFORMED: StoreError = StoreError::Malformed("PEM");
 
@@ -20,6 +21,11 @@ pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, S
         let (body, _) = rest.split_once("-----END ").ok_or(MALFORMED)?;
         if matches!(label, "CERTIFICATE" | "X509 CERTIFICATE") {
             contents.certificates.push(decode(body)?.into());
+        } else if label == "TRUSTED CERTIFICATE" {
+            // Kafka ignores the trust settings that OpenSSL appends, too.
+            let der = decode(body)?;
+            let certificate = Element::first(&der).ok_or(MALFORMED)?;
+            contents.certificates.push(certificate.encoded.to_vec().into());
         } else if let Some(password) = passwords.key.filter(|_| label.ends_with("PRIVATE KEY")) {
             contents.keys.push(read_key(label, body, password)?);
         }

@@ -1,5 +1,6 @@
 //! Reads the stores that the `ssl.*` settings name or contain.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use ringlane_properties::Properties;
@@ -11,6 +12,7 @@ use super::contents::{Contents, Passwords, StoreError};
 use super::{identity, jks, pem, pkcs12};
 use crate::certificate;
 use crate::error::Error;
+use crate::java_options::JavaOptions;
 
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
@@ -48,18 +50,23 @@ pub struct TlsSource {
 }
 
 impl TlsSource {
-    /// Reads the files that `properties` name. Without a trust store, reads the system's CAs.
+    /// Reads the files that `properties` name. Without a trust store, reads the one that
+    /// `javax.net.ssl.trustStore` names in the [`JavaOptions`], or else the system's CAs.
     ///
     /// # Errors
     /// A file is unreadable, or a store is given both as a file and inline.
     pub async fn read(reactor: &Reactor, properties: &Properties) -> Result<Self, Error> {
         let key_stores = read_stores(reactor, properties, KEY_SETTINGS).await?;
         let mut trust_stores = read_stores(reactor, properties, TRUST_SETTINGS).await?;
+        let mut properties = properties.clone();
+        if trust_stores.is_empty() {
+            trust_stores.extend(read_java_trust_store(reactor, &mut properties).await?);
+        }
         let uses_system_cas = trust_stores.is_empty();
         if uses_system_cas {
             trust_stores.extend(read_system_cas(reactor).await);
         }
-        Ok(Self { properties: properties.clone(), key_stores, trust_stores, uses_system_cas })
+        Ok(Self { properties, key_stores, trust_stores, uses_system_cas })
     }
 
     /// Whether no trust store is set.
@@ -149,7 +156,7 @@ impl TlsSource {
 
 fn parse(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, StoreError> {
     let is_der = matches!(bytes, [0x30, 0x80..=0x84, ..] | [0x30, _, 0x02, ..]);
-    if bytes.starts_with(jks::MAGIC) {
+    if jks::MAGICS.iter().any(|magic| bytes.starts_with(magic)) {
         jks::read(bytes, passwords)
     } else if !is_der {
         pem::read(bytes, passwords)
@@ -185,6 +192,24 @@ async fn read_stores(
         stores.push((setting, bytes));
     }
     Ok(stores)
+}
+
+/// Also puts its location and password into `properties`. Java skips a file that does not exist.
+async fn read_java_trust_store(
+    reactor: &Reactor,
+    properties: &mut Properties,
+) -> Result<Option<Store>, Error> {
+    let options = JavaOptions::from_environment();
+    let Some(location) = options.property(JavaOptions::TRUST_STORE) else { return Ok(None) };
+    let bytes = match reactor.disk().read(Path::new(&location.value), FILE_BYTES_MAX).await {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(location.error(format!("cannot be read: {error}")).into()),
+    };
+    properties.insert_property(TRUST_SETTINGS[0], location.clone());
+    let password = options.get("javax.net.ssl.trustStorePassword").unwrap_or_default();
+    properties.insert("ssl.truststore.password", password);
+    Ok(Some((TRUST_SETTINGS[0], bytes)))
 }
 
 async fn read_system_cas(reactor: &Reactor) -> Option<Store> {

@@ -25,6 +25,7 @@ use super::verifier::Verifier;
 use crate::certificate::CertificateSummary;
 use crate::diagnosis::{defect, explain};
 use crate::error::Error;
+use crate::pkix::TrustStore;
 use crate::principal_rules::PrincipalRules;
 use crate::stores::TlsSource;
 
@@ -100,9 +101,10 @@ impl TlsContext {
         self.0.verifier.offer_client_auth()
     }
 
-    /// Applies `ssl.principal.mapping.rules` to a certificate's subject.
+    /// Applies `ssl.principal.mapping.rules` to a certificate's subject. As in Kafka, an empty
+    /// subject gives an empty user name.
     pub fn user_of(&self, subject: &str) -> Option<String> {
-        self.0.rules.apply(subject).filter(|user| !user.is_empty())
+        self.0.rules.apply(subject)
     }
 
     /// Returns why a peer with the same settings would reject this side's certificate at `host`.
@@ -136,7 +138,9 @@ impl TlsContext {
 const NO_KEY: &str = "a TLS listener needs a key store with a private key and its certificate";
 
 fn server_name(host: &str) -> Result<ServerName<'static>, Error> {
-    let name = ServerName::try_from(host.to_owned());
+    // An IPv6 address may have brackets and a zone.
+    let bare = host.trim_matches(['[', ']']).split('%').next().unwrap_or(host);
+    let name = ServerName::try_from(bare.to_owned());
     name.map_err(|_| Error::Tls(format!("{host:?} is neither a DNS name nor an IP address")))
 }
 
@@ -144,7 +148,7 @@ impl Inner {
     fn anonymous_client(&self) -> Result<Self, Error> {
         let provider = self.client.crypto_provider();
         let chain = self.identity.as_ref().map_or(&[][..], |key| &key.cert);
-        let verifier = Arc::new(self.verifier.also_trusting(chain, provider));
+        let verifier = Arc::new(self.verifier.also_trusting(chain));
         let builder = ClientConfig::builder_with_details(provider.clone(), self.clock.clone())
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::Settings(error.to_string()))?;
@@ -173,7 +177,8 @@ impl Inner {
             own_cas.filter_map(|der| Some(CertificateSummary::of(der)?.not_after)).min();
         let provider = Arc::new(settings::provider(properties)?);
         let checks_host_name = settings::checks_host_name(properties)?;
-        let verifier = Arc::new(Verifier::new(trusted, &provider, client_auth, checks_host_name));
+        let trusted = TrustStore::new(trusted, source.uses_system_cas());
+        let verifier = Arc::new(Verifier::new(trusted, client_auth, checks_host_name));
         let versions = settings::versions(properties, &provider)?;
         let clock = Arc::new(Clock::default());
         let invalid = |error: rustls::Error| Error::Settings(error.to_string());

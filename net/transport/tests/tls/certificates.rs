@@ -83,11 +83,14 @@ fn the_host_name_must_match_unless_the_check_is_off() {
         "issue san ca /CN=localhost subjectAltName=DNS:elsewhere
          issue cn ca /CN=localhost basicConstraints=CA:FALSE
          issue other-cn ca /CN=elsewhere basicConstraints=CA:FALSE
+         issue sub ca /CN=sub basicConstraints=CA:TRUE
+         issue deep sub /CN=localhost subjectAltName=IP:127.0.0.1; cat sub.crt >> deep.pem
          ca narrow -addext 'nameConstraints=permitted;DNS:elsewhere'
          issue evading narrow /CN=localhost basicConstraints=CA:FALSE",
     );
     let cause = "not valid for the host name localhost";
     assert_eq!(handshake(&pki, &keys("cn"), ""), Ok(None));
+    assert_eq!(handshake(&pki, &keys("deep"), ""), Ok(None));
     assert_fails(&pki, &keys("san"), "", cause);
     assert_fails(&pki, &keys("other-cn"), "", cause);
     assert_fails(&pki, &keys("evading"), "truststore.location=/narrow.crt", cause);

@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "reads what other programs wrote")]
 
 mod certificates;
+mod java;
 mod pki;
 mod stores;
 mod streams;

@@ -31,6 +31,9 @@ fn stores_from_openssl_load() {
         format!("{pem} pkcs8 -topk8 -v2 des3 -v2prf hmacWithSHA1 {key}"),
         format!("{pem} pkcs8 -topk8 -v1 PBE-SHA1-3DES {key}"),
         format!("{pem} pkcs8 -topk8 -v1 PBE-MD5-DES -provider legacy -provider default {key}"),
+        format!("{pem} pkcs8 -topk8 -v1 PBE-SHA1-RC2-128 -provider legacy -provider default {key}"),
+        format!("{pem} pkcs8 -topk8 -v1 PBE-SHA1-RC4-128 -provider legacy -provider default {key}"),
+        format!("{p12} -macalg sha512-256 -keypbe PBE-SHA1-2DES"),
         p12.to_owned(),
         format!("{p12} -legacy"),
     ] {
@@ -43,10 +46,13 @@ fn stores_from_openssl_load() {
     }
     pki.run(
         "openssl x509 -in ca.crt -outform DER -out ca.der
+         openssl x509 -in ca.crt -addtrust serverAuth -out ca.trusted
+         openssl pkcs12 -export -nokeys -in ca.crt -passout pass:a -certpbe NONE -out ca.open
          openssl pkcs12 -export -nokeys -in ca.crt -passout pass: -out ca.p12",
     );
-    for client in ["truststore.location=/ca.der", "truststore.location=/ca.p12"] {
-        assert_eq!(handshake(&pki, "keystore.location=/node.pem", client), Ok(None));
+    for file in ["der", "trusted", "open", "p12"] {
+        let client = format!("truststore.location=/ca.{file}");
+        assert_eq!(handshake(&pki, "keystore.location=/node.pem", &client), Ok(None), "{file}");
     }
 }
 
@@ -90,11 +96,89 @@ fn stores_from_keytool_load() {
 }
 
 #[test]
+fn jceks_and_a_pkcs12_key_with_its_own_password_load() {
+    let pki = Pki::new();
+    pki.run(
+        "openssl pkcs12 -export -in node.pem -name node -passout pass:secret -out node.p12
+         keytool -J-Djdk.jceks.iterationCount=10000 -importkeystore -srckeystore node.p12 \\
+             -srcstorepass secret -srcalias node -destkeystore jceks -deststoretype JCEKS \\
+             -deststorepass secret -destkeypass another
+         openssl pkcs12 -export -in node.pem -certpbe NONE -nomac -passout pass:another -out p12",
+    );
+    for file in ["jceks", "p12"] {
+        let server = format!("keystore.location=/{file};keystore.password=secret;key.password=");
+        assert_eq!(handshake(&pki, &format!("{server}another"), ""), Ok(None), "{file}");
+        assert_fails(&pki, &format!("{server}wrong"), "", "ssl.key.password");
+    }
+}
+
+/// Gives every constructed value an indefinite length, and splits long octet strings. The values
+/// in a string are converted too, where it holds some.
+fn to_ber(mut der: &[u8]) -> Option<Vec<u8>> {
+    let mut ber = Vec::new();
+    while let [tag, first, rest @ ..] = der {
+        let (digits, rest) = rest.split_at_checked(first.saturating_sub(0x80).into())?;
+        let long = digits.iter().take(3).fold(0, |len, digit| len << 8 | usize::from(*digit));
+        let (content, rest) =
+            rest.split_at_checked(if *first < 0x80 { usize::from(*first) } else { long })?;
+        // A certificate is signed, and the parameters of PBES2 are DER everywhere.
+        let is_kept = content.starts_with(&[6, 9, 42, 134, 72, 134, 247, 13, 1, 5, 13])
+            || content.starts_with(&[6, 10, 42, 134, 72, 134, 247, 13, 1, 9, 22, 1]);
+        if tag & 0x20 != 0 && !is_kept {
+            ber.extend([&[*tag, 0x80], &to_ber(content)?[..], &[0, 0]].concat());
+        } else if matches!(tag, 0x04 | 0x80) && content.len() > 100 {
+            let inner = content.starts_with(&[0x30, 0x82]).then(|| to_ber(content)).flatten();
+            ber.extend([tag | 0x20, 0x80]);
+            for piece in inner.as_deref().unwrap_or(content).chunks(100) {
+                ber.extend([&[4, piece.len() as u8], piece].concat());
+            }
+            ber.extend([0, 0]);
+        } else {
+            ber.extend(&der[..der.len() - rest.len()]);
+        }
+        der = rest;
+    }
+    Some(ber)
+}
+
+#[test]
+fn a_pkcs12_store_in_ber_loads() {
+    let pki = Pki::new();
+    // A MAC would cover the old encoding.
+    pki.run(
+        "openssl pkcs12 -export -in node.pem -iter 1 -nomac -certpbe PBE-SHA1-3DES \\
+             -passout pass:secret -out der",
+    );
+    let ber = to_ber(&std::fs::read(pki.0.join("der")).unwrap()).unwrap();
+    assert!(ber.starts_with(&[0x30, 0x80]));
+    std::fs::write(pki.0.join("ber"), ber).unwrap();
+    assert_eq!(handshake(&pki, "keystore.location=/ber;keystore.password=secret", ""), Ok(None));
+    fuzz(&pki, "/ber", "keystore.location=/damaged;keystore.password=secret");
+}
+
+#[test]
+fn keys_that_ring_lacks_sign_on_both_sides() {
+    let pki = Pki::new();
+    for (options, versions) in [
+        ("EC -pkeyopt group:P-521", &["TLSv1.2", "TLSv1.3"][..]),
+        ("RSA -pkeyopt bits:1024", &["TLSv1.2", "TLSv1.3"]),
+        ("RSA-PSS -pkeyopt bits:1024", &["TLSv1.3"]),
+    ] {
+        pki.run(&format!("openssl genpkey -algorithm {options} -out a.key; issue a ca /CN=a"));
+        for version in versions {
+            let both = "keystore.location=/a.pem;client.auth=required;enabled.protocols";
+            let both = format!("{both}={version}");
+            assert_eq!(handshake(&pki, &both, &both), Ok(Some("CN=a".into())), "{options}");
+        }
+    }
+}
+
+#[test]
 fn an_unusable_store_is_explained() {
     let pki = Pki::new();
     pki.run(
         "cat node.key alice.crt > mixed; head -c 400 node.pem > cut; : > empty
-         openssl genrsa -out weak.key 1024; issue weak ca /CN=weak",
+         openssl genrsa -out weak.key 512; issue weak ca /CN=weak",
     );
     for (file, cause) in [
         ("missing", "cannot be read"),

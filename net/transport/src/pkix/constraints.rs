@@ -1,0 +1,146 @@
+//! A CA's name constraints (RFC 5280, section 4.2.1.10).
+
+use std::mem::discriminant;
+use std::net::IpAddr;
+
+use x509_parser::asn1_rs::FromDer;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
+use x509_parser::oid_registry::OID_X509_EXT_NAME_CONSTRAINTS;
+
+use super::defect::Defect;
+use super::name::{Name, common_name};
+use crate::ber::Element;
+
+const PERMITTED: u8 = 0xa0;
+const EXCLUDED: u8 = 0xa1;
+
+const MALFORMED: Defect = Defect::Malformed("its name constraints are invalid or unsupported");
+
+#[derive(Default)]
+pub(super) struct Constraints<'a> {
+    permitted: Vec<GeneralName<'a>>,
+    excluded: Vec<GeneralName<'a>>,
+}
+
+impl<'a> Constraints<'a> {
+    /// Parses the extension itself, because x509-parser drops the parts that it cannot read.
+    pub(super) fn of(ca: &X509Certificate<'a>) -> Result<Option<Self>, Defect> {
+        let extension = ca.get_extension_unique(&OID_X509_EXT_NAME_CONSTRAINTS);
+        let extension = extension.map_err(|_| MALFORMED)?;
+        extension.map(|it| Self::parse(it.value).ok_or(MALFORMED)).transpose()
+    }
+
+    fn parse(der: &'a [u8]) -> Option<Self> {
+        let mut constraints = Self::default();
+        for list in Element::first(der)?.children()? {
+            let bases = match list.identifier() {
+                PERMITTED => &mut constraints.permitted,
+                EXCLUDED => &mut constraints.excluded,
+                _ => return None,
+            };
+            for subtree in list.children()? {
+                let base = match subtree.children()?[..] {
+                    [base] => base,
+                    [base, minimum] if minimum.encoded == [0x80, 1, 0] => base,
+                    _ => return None,
+                };
+                match GeneralName::from_der(base.encoded).ok()?.1 {
+                    GeneralName::Invalid(..) => return None,
+                    GeneralName::IPAddress(block) if ![8, 32].contains(&block.len()) => {
+                        return None;
+                    }
+                    base => bases.push(base),
+                }
+            }
+        }
+        Some(constraints)
+    }
+
+    /// Checks the subject and the alternative names.
+    pub(super) fn check(&self, certificate: &X509Certificate<'_>) -> Result<(), Defect> {
+        let subject = certificate.subject();
+        if !Name::of(subject).is_empty() {
+            self.check_name(&GeneralName::DirectoryName(subject.clone()))?;
+        }
+        let extension = certificate.subject_alternative_name();
+        match extension.map_err(|_| Defect::Malformed("subjectAltName cannot be parsed"))? {
+            Some(names) => names.value.general_names.iter().try_for_each(|it| self.check_name(it)),
+            None => subject.iter_email().try_for_each(|address| {
+                self.check_name(&GeneralName::RFC822Name(address.as_str().unwrap_or_default()))
+            }),
+        }
+    }
+
+    /// Java also checks a common name that looks like a host, unless an alternative name of that
+    /// type takes its place.
+    pub(super) fn check_common_name(&self, of: &X509Certificate<'_>) -> Result<(), Defect> {
+        let Some(text) = common_name(of.subject()) else { return Ok(()) };
+        let address = text.parse().ok().map(octets);
+        let name = match &address {
+            Some(address) => GeneralName::IPAddress(address),
+            None if is_host_name(&text) => GeneralName::DNSName(&text),
+            None => return Ok(()),
+        };
+        let extension = of.subject_alternative_name().ok().flatten();
+        let mut names = extension.iter().flat_map(|extension| &extension.value.general_names);
+        if names.any(|other| discriminant(other) == discriminant(&name)) {
+            return Ok(());
+        }
+        self.check_name(&name)
+    }
+
+    pub(super) fn check_name(&self, name: &GeneralName<'_>) -> Result<(), Defect> {
+        let is_same_type = |base: &&GeneralName<'_>| discriminant(*base) == discriminant(name);
+        let mut permitted = self.permitted.iter().filter(is_same_type).peekable();
+        let mut excluded = self.excluded.iter().filter(is_same_type);
+        let is_allowed = !matches!(name, GeneralName::Invalid(..))
+            && (permitted.peek().is_none() || permitted.any(|it| contains(it, name) == Some(true)))
+            && excluded.all(|base| contains(base, name) == Some(false));
+        if is_allowed { Ok(()) } else { Err(Defect::NameConstraint(name.to_string())) }
+    }
+}
+
+/// `None` if that cannot be decided, which counts against the name.
+fn contains(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
+    use GeneralName::{DNSName, DirectoryName, IPAddress, OtherName, RFC822Name, URI};
+    Some(match (base, name) {
+        (DNSName(base), DNSName(name)) => {
+            let name = name.trim_end_matches('.');
+            has_host(base, name) || has_host(&format!(".{base}"), name)
+        }
+        (RFC822Name(base), RFC822Name(name)) if base.contains('@') => {
+            base.eq_ignore_ascii_case(name)
+        }
+        (RFC822Name(base), RFC822Name(name)) => has_host(base, name.rsplit_once('@')?.1),
+        (URI(base), URI(name)) => has_host(base, url::Url::parse(name).ok()?.host_str()?),
+        (DirectoryName(base), DirectoryName(name)) => Name::of(name).is_within(&Name::of(base)),
+        (IPAddress(block), IPAddress(address)) => {
+            let (network, mask) = block.split_at(block.len() / 2);
+            address.len() == mask.len()
+                && (0..mask.len()).all(|at| (address[at] ^ network[at]) & mask[at] == 0)
+        }
+        (OtherName(base, _), OtherName(kind, _)) if base != kind => false,
+        _ => return None,
+    })
+}
+
+/// A base names one host or, with a leading dot, the hosts below a domain. An empty one names all.
+fn has_host(base: &str, host: &str) -> bool {
+    let (base, host) = (base.to_ascii_lowercase(), host.to_ascii_lowercase());
+    base.is_empty() || if base.starts_with('.') { host.ends_with(&base) } else { host == base }
+}
+
+fn is_host_name(text: &str) -> bool {
+    text.split('.').all(|label| {
+        label.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && label.chars().all(|next| next.is_ascii_alphanumeric() || next == '-')
+    })
+}
+
+pub(super) fn octets(address: IpAddr) -> Vec<u8> {
+    match address.to_canonical() {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    }
+}

@@ -103,8 +103,8 @@ impl Start {
 
     fn load(&self) -> Result<BrokerConfig, String> {
         let mut loaded = sources::load(self.config.as_deref(), &self.settings)?;
-        let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
-        loaded.take_java_options(&java_options).map_err(|error| error.to_string())?;
+        let java_options = ringlane_transport::JavaOptions::from_environment();
+        loaded.apply_java_options(&java_options).map_err(|error| error.to_string())?;
         take_disk_profile(&mut loaded);
         fit_into_container(&mut loaded)?;
         for warning in &loaded.warnings {

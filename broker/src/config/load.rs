@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use ringlane_properties::{Property, PropertyError};
+use ringlane_transport::JavaOptions;
 
 use super::broker::BrokerConfig;
 use super::connections::listener_limit;
@@ -24,14 +25,24 @@ pub struct Loaded {
 }
 
 impl Loaded {
-    /// Applies the security options in the value of `KAFKA_OPTS`. Settings take precedence.
+    /// Applies the security options in the value of `KAFKA_OPTS`, and warns about the others.
+    /// Settings take precedence.
     ///
     /// # Errors
     /// A node with a secured listener is asked to check for revoked certificates.
     pub fn take_java_options(&mut self, options: &str) -> Result<(), ConfigError> {
+        self.apply_java_options(&JavaOptions::default().with(JavaOptions::VARIABLE, options))
+    }
+
+    /// Like [`Loaded::take_java_options`], for the options of any variables.
+    ///
+    /// # Errors
+    /// As that function.
+    pub fn apply_java_options(&mut self, options: &JavaOptions) -> Result<(), ConfigError> {
         let is_secured = self.config.has_secured_listener();
-        security::java_options::apply(options, &mut self.config.security, is_secured)
-            .map_err(ConfigError)
+        let applied = security::java_options::apply(options, &mut self.config.security, is_secured);
+        self.warnings.extend(applied.map_err(ConfigError)?);
+        Ok(())
     }
 }
 

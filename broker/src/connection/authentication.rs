@@ -6,6 +6,7 @@
 //! (KIP-368). Responses join the connection's ordinary queue, so those to earlier requests keep
 //! flowing meanwhile (KAFKA-19561).
 
+mod bearer;
 mod exchange;
 mod framing;
 mod outcome;

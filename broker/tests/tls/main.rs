@@ -9,6 +9,7 @@
 mod broker;
 mod clusters;
 mod listeners;
+mod oauth;
 #[path = "../../../net/transport/tests/tls/pki.rs"]
 mod pki;
 #[path = "../kill/ports.rs"]

@@ -45,6 +45,11 @@ impl Site {
     }
 
     pub(crate) fn launch(&self, node: u16, settings: &str) -> Launch {
+        self.launch_with(&[], node, settings)
+    }
+
+    /// Each of the environment `variables` is `NAME=VALUE`.
+    pub(crate) fn launch_with(&self, variables: &[&str], node: u16, settings: &str) -> Launch {
         let file = format!("node-{node}.properties");
         let text = format!(
             "node.id={node}
@@ -54,7 +59,7 @@ impl Site {
              {settings}"
         );
         fs::write(self.pki.0.join(&file), text).expect("written");
-        let way = ["env", "-C", self.pki.0.to_str().expect("text")];
+        let way = [&["env", "-C", self.pki.0.to_str().expect("text")], variables].concat();
         Launch::by_way_of(&way, &self.output, &["--config".into(), file])
     }
 

@@ -48,6 +48,13 @@ impl Module {
         options.filter_map(move |(key, value)| Some((key.strip_prefix(prefix)?, value.as_str())))
     }
 
+    /// Sets an option.
+    #[must_use]
+    pub fn with_option(mut self, key: &str, value: &str) -> Self {
+        self.options.insert(key.to_owned(), value.to_owned());
+        self
+    }
+
     /// Returns the module as a value for `sasl.jaas.config`, passwords included.
     pub fn to_config(&self) -> String {
         let options = self.options("").map(|(key, value)| [quote(key), quote(value)].join("="));

@@ -3,8 +3,9 @@
 mod jwks;
 mod jwt;
 mod message;
+pub mod strimzi;
 
-pub use jwks::KeySet;
+pub use jwks::{KeySet, KeyUse};
 pub use jwt::{Claims, Validator, unverified_expiry_ms, unverified_subject};
 pub use message::{Message, client_message};
 

@@ -35,6 +35,14 @@ impl<'a> Message<'a> {
             _ => Err(Rejection::Malformed("expected three fields separated by NUL")),
         }
     }
+
+    /// Returns the password, for a server that checks it elsewhere.
+    ///
+    /// # Errors
+    /// If the client asks to act as another user.
+    pub fn password(&self) -> Result<&'a str, Rejection> {
+        gs2::check_authorization_id(self.authorization_id, self.user).map(|()| self.password)
+    }
 }
 
 /// The users that a server accepts. It compares digests, so that the time taken reveals neither

@@ -2,6 +2,7 @@
 //! of `ringlane_sasl` their randomness, threads and tokens.
 
 mod bearer;
+mod grant;
 
 use std::cell::RefCell;
 use std::io;

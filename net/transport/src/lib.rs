@@ -32,7 +32,7 @@ pub use error::Error;
 pub use java_options::JavaOptions;
 pub use login::{LOGIN_CORRELATION_ID, explain_frame_error};
 pub use protocol::SecurityProtocol;
-pub use provider::ProviderEndpoint;
+pub use provider::{ProviderEndpoint, strimzi};
 pub use ringlane_properties::Properties;
 pub use stores::TlsSource;
 pub use stream::{Chunk, Stream};

@@ -1,55 +1,58 @@
 //! An endpoint of an OAuth identity provider: a `file:`, `http:` or `https:` URL from the settings.
-//! Each request has its own connection. Redirects are not followed, so neither a secret nor trust
-//! goes to a host that the operator did not name.
 
+mod redirect;
 mod response;
+mod server;
+pub mod strimzi;
 
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use http::Uri;
 use percent_encoding::percent_decode_str;
 use ringlane_properties::{Properties, PropertyError, Secret};
 use ringlane_reactor::Reactor;
 use ringlane_sasl::ClientError;
 use ringlane_sasl::jaas::Module;
 
-use crate::error::Error;
-use crate::stores::TlsSource;
-use crate::stream::Stream;
-use crate::tcp;
-use crate::tls::{self, TlsContext, TlsRole};
-
-use response::Response;
+use server::{Server, Settings};
 
 const BYTES_MAX: usize = 1 << 20;
 const TIMEOUT_MS: u32 = 10_000;
 
 /// Where a JWKS or an access token comes from.
-pub struct ProviderEndpoint(Location);
+pub struct ProviderEndpoint {
+    location: Location,
+    login: Option<Login>,
+}
 
 enum Location {
     File(PathBuf),
     Server(Box<Server>),
 }
 
-struct Server {
-    uri: Uri,
-    tls: Option<TlsContext>,
-    connect_timeout: Duration,
-    read_timeout: Duration,
+/// How this side logs in to the endpoint.
+enum Login {
+    /// The value of the Authorization header.
+    Header(Secret),
+    Bearer(Text),
 }
 
-/// The content of a POST request.
-pub(crate) struct Form {
-    pub(crate) authorization: Secret,
-    pub(crate) body: String,
+/// A token from the settings, or from a file that is read for each use.
+pub(crate) enum Text {
+    Given(Secret),
+    File(PathBuf),
+}
+
+/// A GET request, or a POST request if it has a form.
+#[derive(Clone, Default)]
+pub(crate) struct Request {
+    pub(crate) authorization: Option<Secret>,
+    pub(crate) form: Option<Secret>,
 }
 
 impl ProviderEndpoint {
     /// Loads the URL in the setting `key`. As in Kafka, the `ssl.*` options of the JAAS `module`
-    /// configure HTTPS. Without them, the system's CAs are trusted.
+    /// configure HTTPS, and the [`crate::JavaOptions`] give the default trust store and the proxy.
     ///
     /// # Errors
     /// If the URL is missing or invalid, or a key store cannot be used.
@@ -63,30 +66,33 @@ impl ProviderEndpoint {
         if let Some(path) = url.strip_prefix("file:") {
             let path = path.strip_prefix("//localhost").or(path.strip_prefix("//")).unwrap_or(path);
             let path = percent_decode_str(path).decode_utf8_lossy().into_owned();
-            return Ok(Self(Location::File(path.into())));
+            return Ok(Self { location: Location::File(path.into()), login: None });
         }
         let invalid = "expected an https:, http: or file: URL without a user name";
-        let uri =
-            url.parse().ok().filter(is_usable).ok_or_else(|| properties.error(key, invalid))?;
-        let tls = match uri.scheme_str() {
-            Some("https") => Some(tls_context(reactor, properties, module).await),
-            _ => None,
-        };
+        let url = redirect::parse(url).ok_or_else(|| properties.error(key, invalid))?;
         let timeout = |key: &str| {
             let ms = properties.number::<u32>(key).map(|ms| ms.filter(|ms| *ms > 0));
             ms.map(|ms| Duration::from_millis(ms.unwrap_or(TIMEOUT_MS).into()))
         };
-        Ok(Self(Location::Server(Box::new(Server {
-            uri,
-            tls: tls.transpose().map_err(|error| properties.error(key, error))?,
+        let librdkafka =
+            properties.non_empty("https.ca.location").map(|path| ("ssl.truststore.location", path));
+        let options = module.options("").filter(|(key, _)| key.starts_with("ssl."));
+        let settings = Settings {
+            tls: librdkafka.into_iter().chain(options).collect(),
+            trust_option: "ssl.truststore.location",
             connect_timeout: timeout("sasl.login.connect.timeout.ms")?,
             read_timeout: timeout("sasl.login.read.timeout.ms")?,
-        }))))
+            sends_accept: true,
+            retries: 0,
+            retry_pause: Duration::ZERO,
+        };
+        let server = Server::load(reactor, properties, key, url, settings).await?;
+        Ok(Self { location: Location::Server(server.into()), login: None })
     }
 
     /// Returns whether the URL names a local file.
     pub fn is_file(&self) -> bool {
-        matches!(self.0, Location::File(_))
+        matches!(self.location, Location::File(_))
     }
 
     /// Returns the content, of at most 1 MiB.
@@ -94,113 +100,63 @@ impl ProviderEndpoint {
     /// # Errors
     /// If it cannot be read in time, or the HTTP status is not a success.
     pub async fn get(&self, reactor: &Reactor) -> Result<Vec<u8>, ClientError> {
-        self.request(reactor, None).await
+        self.send(reactor, Request::default()).await
     }
 
-    pub(crate) async fn post(
+    pub(crate) async fn send(
         &self,
         reactor: &Reactor,
-        form: &Form,
+        mut request: Request,
     ) -> Result<Vec<u8>, ClientError> {
-        self.request(reactor, Some(form)).await
-    }
-
-    async fn request(
-        &self,
-        reactor: &Reactor,
-        form: Option<&Form>,
-    ) -> Result<Vec<u8>, ClientError> {
-        let server = match &self.0 {
-            Location::Server(server) => server,
-            Location::File(path) => {
-                return reactor.disk().read(path, BYTES_MAX as u64).await.map_err(|error| {
-                    ClientError::Config(format!("cannot read {}: {error}", path.display()))
-                });
+        match &self.login {
+            Some(Login::Header(value)) => request.authorization = Some(value.clone()),
+            Some(Login::Bearer(token)) => {
+                request.authorization = Some(bearer(token.read(reactor).await?.expose()));
             }
-        };
-        let (is_transient, problem) = match Box::pin(server.send(reactor, form)).await {
-            Ok(Response { status: 200..300, body }) => return Ok(body),
-            Ok(response) => (matches!(response.status, 408 | 429 | 500..), response.describe()),
-            Err(error) => (!matches!(error, Error::Tls(_)), error.to_string()),
-        };
-        let text = format!("identity provider {}: {problem}", authority(&server.uri));
-        Err(if is_transient { ClientError::Unavailable(text) } else { ClientError::Rejected(text) })
+            None => {}
+        }
+        match &self.location {
+            Location::Server(server) => Box::pin(server.send(reactor, &request)).await,
+            Location::File(path) => read(reactor, path).await,
+        }
     }
 }
 
-impl Server {
-    async fn send(&self, reactor: &Reactor, form: Option<&Form>) -> Result<Response, Error> {
-        let host = self.uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        let port = self.uri.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
-        let timeout = self.connect_timeout;
-        let socket = tcp::connect(reactor, host, port, timeout, timeout).await?;
-        let deadline = reactor.now() + self.read_timeout;
-        let exchange = async {
-            let stream: Stream = match &self.tls {
-                Some(context) => tls::connect(reactor, context, socket, host, deadline).await?,
-                None => socket.into(),
-            };
-            stream.write_all(vec![self.encode(form).into()]).await?;
-            Ok::<_, Error>(receive(&stream).await?)
-        };
-        tcp::within(reactor, self.read_timeout, "the HTTP request", exchange).await
-    }
-
-    fn encode(&self, form: Option<&Form>) -> String {
-        let query = self.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-        let head = format!(
-            "{}{query} HTTP/1.1\r\nHost: {}\r\nUser-Agent: ringlane\r\n\
-             Accept: application/json, application/jwk-set+json\r\nConnection: close\r\n",
-            self.uri.path(),
-            authority(&self.uri)
-        );
-        let Some(Form { authorization, body }) = form else { return format!("GET {head}\r\n") };
-        format!(
-            "POST {head}Authorization: {}\r\nContent-Type: application/x-www-form-urlencoded\r\n\
-             Content-Length: {}\r\n\r\n{body}",
-            authorization.expose(),
-            body.len()
-        )
+impl Text {
+    pub(crate) async fn read(&self, reactor: &Reactor) -> Result<Secret, ClientError> {
+        Ok(match self {
+            Self::Given(text) => text.clone(),
+            Self::File(path) => token_in(&read(reactor, path).await?),
+        })
     }
 }
 
-async fn receive(stream: &Stream) -> io::Result<Response> {
-    let mut bytes = Vec::new();
-    loop {
-        let is_closed = stream.read_with(|chunk| bytes.extend_from_slice(chunk)).await? == 0;
-        let problem = match Response::parse(&bytes, is_closed) {
-            _ if bytes.len() > BYTES_MAX => "the HTTP response is larger than 1 MiB",
-            Ok(Some(response)) => return Ok(response),
-            Ok(None) if is_closed => "the connection closed before the HTTP response was complete",
-            Ok(None) => continue,
-            Err(problem) => problem,
-        };
-        return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
-    }
+/// Returns the token in the content of a file.
+pub(crate) fn token_in(bytes: &[u8]) -> Secret {
+    Secret::new(String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').trim())
 }
 
-fn authority(uri: &Uri) -> &str {
-    uri.authority().map_or("", |authority| authority.as_str())
+async fn read(reactor: &Reactor, path: &std::path::Path) -> Result<Vec<u8>, ClientError> {
+    let read = reactor.disk().read(path, BYTES_MAX as u64).await;
+    read.map_err(|error| ClientError::Config(format!("cannot read {}: {error}", path.display())))
 }
 
-fn is_usable(uri: &Uri) -> bool {
-    let host = uri.host().unwrap_or_default();
-    // `Uri` reports an invalid port as none.
-    let has_valid_port = authority(uri) == host || uri.port().is_some();
-    matches!(uri.scheme_str(), Some("http" | "https"))
-        && !host.is_empty()
-        && has_valid_port
-        && !authority(uri).contains('@')
+fn bearer(token: &str) -> Secret {
+    Secret::new(format!("Bearer {token}"))
 }
 
-async fn tls_context(
-    reactor: &Reactor,
-    properties: &Properties,
-    module: &Module,
-) -> Result<TlsContext, Error> {
-    let librdkafka =
-        properties.non_empty("https.ca.location").map(|path| ("ssl.truststore.location", path));
-    let options = module.options("").filter(|(key, _)| key.starts_with("ssl."));
-    let source = TlsSource::read(reactor, &librdkafka.into_iter().chain(options).collect()).await?;
-    TlsContext::build(reactor, source, TlsRole::Client).await
+pub(crate) fn basic(user: &str, password: &str) -> Secret {
+    use base64::Engine;
+    let pair = base64::engine::general_purpose::STANDARD.encode(format!("{user}:{password}"));
+    Secret::new(format!("Basic {pair}"))
+}
+
+pub(crate) fn url_encode(text: &str) -> String {
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
+}
+
+/// Encodes the fields that have a value.
+pub(crate) fn form(fields: &[(&str, Option<&str>)]) -> Secret {
+    let given = fields.iter().filter_map(|(name, value)| Some((name, (*value)?)));
+    Secret::new(form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish())
 }

@@ -1,6 +1,7 @@
 //! Checks the value of one security setting. No problem quotes the value.
 
 use ringlane_properties::Properties;
+use ringlane_sasl::oauth::strimzi;
 
 use super::keys::security_setting;
 use super::table::Allowed;
@@ -57,6 +58,7 @@ pub(super) fn check(allowed: Allowed, value: &str) -> Result<(), String> {
 fn is_built_in(class: &str) -> bool {
     let name = class.rsplit('.').next().unwrap_or(class);
     class.starts_with("org.apache.kafka.common.security.") && SASL_CLASSES.contains(&name)
+        || strimzi::HANDLERS.contains(&class)
 }
 
 /// The entries of `super.users`.

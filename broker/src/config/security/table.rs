@@ -1,6 +1,8 @@
 //! The security settings. Their values stay text, because a listener may override them and because
 //! clients' properties go through the same parsers.
 
+use ringlane_sasl::oauth::strimzi;
+
 use crate::config::table::Setting;
 use crate::config::value::Type;
 use Allowed::{AtLeast, Boolean, Class, KafkaClass, List, OneOf, Principals, Text};
@@ -50,7 +52,7 @@ pub(in crate::config) const AUTHORIZERS: &[&str] = &[
     "kafka.security.authorizer.AclAuthorizer",
     "kafka.security.auth.SimpleAclAuthorizer",
 ];
-const STORE_TYPES: &[&str] = &["JKS", "PKCS12", "PEM"];
+const STORE_TYPES: &[&str] = &["JKS", "PKCS12", "PEM", "JCEKS"];
 const PRINCIPAL_BUILDER: &str =
     "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
 const ENGINE_FACTORY: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
@@ -70,16 +72,17 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
     "ssl.keystore.location" = "", Text,
         "The file with this node's private key and certificate chain: PEM, PKCS#12 or JKS.";
     "ssl.keystore.type" = "JKS", OneOf(STORE_TYPES),
-        "JKS, PKCS12 or PEM. The file's content takes precedence.";
+        "JKS, PKCS12, PEM or JCEKS. The file's content takes precedence.";
     "ssl.keystore.password" = "", Text, "The password of a PKCS#12 or JKS key store.";
     "ssl.key.password" = "", Text, "The password of the private key, if it has its own.";
     "ssl.keystore.key" = "", Text, "The private key as PEM text, instead of a file.";
     "ssl.keystore.certificate.chain" = "", Text,
         "The certificate chain of ssl.keystore.key as PEM text.";
     "ssl.truststore.location" = "", Text,
-        "The file with the trusted CA certificates: PEM, PKCS#12 or JKS.";
+        "The file with the trusted CA certificates: PEM, PKCS#12 or JKS. If unset: the file that \
+         -Djavax.net.ssl.trustStore names in KAFKA_OPTS, or else the system's CAs.";
     "ssl.truststore.type" = "JKS", OneOf(STORE_TYPES),
-        "JKS, PKCS12 or PEM. The file's content takes precedence.";
+        "JKS, PKCS12, PEM or JCEKS. The file's content takes precedence.";
     "ssl.truststore.password" = "", Text, "The password of a PKCS#12 or JKS trust store.";
     "ssl.truststore.certificates" = "", Text,
         "The trusted CA certificates as PEM text, instead of a file.";
@@ -125,9 +128,11 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
         "Time after which a SASL client must authenticate again (KIP-368). 0 means never.";
     "connection.failed.authentication.delay.ms" = "100", AtLeast(0),
         "Delay before a failed login gets its response.";
-    "sasl.server.callback.handler.class" = "", KafkaClass, "Only Kafka's classes are supported.";
+    "sasl.server.callback.handler.class" = "", KafkaClass,
+        "Only Kafka's classes and Strimzi's OAuth handlers are supported.";
     "sasl.client.callback.handler.class" = "", KafkaClass, "Only Kafka's classes are supported.";
-    "sasl.login.callback.handler.class" = "", KafkaClass, "Only Kafka's classes are supported.";
+    "sasl.login.callback.handler.class" = "", KafkaClass,
+        "Only Kafka's classes and Strimzi's OAuth handlers are supported.";
     "sasl.login.class" = "", KafkaClass, "Only Kafka's classes are supported.";
     "sasl.kerberos.service.name" = "", Text, "The first part of the brokers' Kerberos principal.";
     "sasl.kerberos.principal.to.local.rules" = "DEFAULT", List,
@@ -160,6 +165,9 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
         "URL-encode the client id and secret for the token endpoint.";
     "sasl.oauthbearer.jwt.retriever.class" = "", KafkaClass, "Only Kafka's classes are supported.";
     "sasl.oauthbearer.jwt.validator.class" = "", KafkaClass, "Only Kafka's classes are supported.";
+    "ringlane.sasl.oauthbearer.proxy.url" = "", Text,
+        "The proxy for identity providers, as http://USER:PASSWORD@HOST:PORT with optional \
+         credentials. If unset: -Dhttps.proxyHost or -Dhttp.proxyHost in KAFKA_OPTS.";
     "sasl.login.connect.timeout.ms" = "", AtLeast(1), "Timeout for connecting to the issuer.";
     "sasl.login.read.timeout.ms" = "", AtLeast(1), "Timeout for the issuer's response.";
 
@@ -178,8 +186,8 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
         "Principals that may do everything, separated by semicolons: User:admin;User:node.";
     "allow.everyone.if.no.acl.found" = "false", Boolean,
         "Allow every operation on a resource that has no ACL.";
-    "principal.builder.class" = "", Class(&[PRINCIPAL_BUILDER]),
-        "Only Kafka's default is supported.";
+    "principal.builder.class" = "", Class(&[PRINCIPAL_BUILDER, strimzi::PRINCIPAL_BUILDER]),
+        "Only Kafka's default and Strimzi's OAuth builder are supported.";
     "ringlane.remote.access.key.id" = "", Text,
         "The access key id of the remote store. Takes precedence over AWS_ACCESS_KEY_ID.";
     "ringlane.remote.secret.access.key" = "", Text, "The secret of that access key.";

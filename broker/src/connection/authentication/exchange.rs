@@ -1,17 +1,16 @@
 //! Runs the server's side of one mechanism. Signatures and Kerberos run off the shard.
 
 use std::rc::Rc;
-use std::sync::Arc;
 
 use ringlane_sasl::kerberos::{self, ServerStep};
-use ringlane_sasl::oauth::{self, KeySet, Validator};
 use ringlane_sasl::scram::ClientFirst;
-use ringlane_sasl::{Rejection, plain};
+use ringlane_sasl::{Mechanism, oauth, plain};
 
+use super::bearer::Bearer;
 use super::outcome::{Failure, Login, Progress};
 use super::scram::Challenged;
 use crate::security::sasl::{Enabled, Kerberos, Verifier};
-use crate::shard::{CONTROLLER_SHARD, Shard};
+use crate::shard::Shard;
 
 /// A login between its handshake and its last token.
 pub(super) struct Exchange {
@@ -35,6 +34,7 @@ impl Exchange {
         token: &[u8],
     ) -> Result<Progress, Failure> {
         let enabled = self.enabled.clone();
+        let bearer = Bearer { shard, listener, mechanism: enabled.mechanism };
         let login = match (&enabled.verifier, self.scram.take()) {
             (Verifier::Plain(users), _) => {
                 let message = plain::Message::parse(token)?;
@@ -50,7 +50,17 @@ impl Exchange {
                 return Ok(Progress::Challenge(challenge));
             }
             (Verifier::Scram(_), Some(challenged)) => challenged.finish(shard, token).await?,
-            (Verifier::OAuth(validator), _) => bearer(shard, listener, validator, token).await?,
+            (Verifier::OAuth(validator), _) => {
+                bearer.kafka(validator, oauth::Message::parse(token)?).await?
+            }
+            (Verifier::Strimzi(strimzi), _) if enabled.mechanism == Mechanism::Plain => {
+                let message = plain::Message::parse(token)?;
+                self.claimed_user = Some(message.user.to_owned());
+                bearer.plain(strimzi, &message).await?
+            }
+            (Verifier::Strimzi(strimzi), _) => {
+                bearer.strimzi(strimzi, oauth::Message::parse(token)?).await?
+            }
             (Verifier::Kerberos(settings), _) => return self.gssapi(shard, settings, token).await,
         };
         Ok(Progress::Complete(login))
@@ -81,46 +91,4 @@ impl Exchange {
             }
         }
     }
-}
-
-/// An invalid token fails at once. RFC 7628 would first send the error as a challenge, which not
-/// every Kafka client tells from success.
-async fn bearer(
-    shard: &Rc<Shard>,
-    listener: &str,
-    validator: &Arc<Validator>,
-    token: &[u8],
-) -> Result<Login, Failure> {
-    let message = Arc::new(oauth::Message::parse(token)?);
-    let validate = |keys: Arc<KeySet>| {
-        let (validator, message) = (validator.clone(), message.clone());
-        let now_ms = shard.reactor.wall_clock_ms();
-        shard.reactor.compute(move || validator.validate(&message, &keys, now_ms))
-    };
-    let known = keys(shard, listener, false).await?;
-    let claims = match validate(known.clone()).await? {
-        Err(rejection @ (Rejection::UnknownKey | Rejection::InvalidSignature)) => {
-            let fetched = keys(shard, listener, true).await?;
-            if Arc::ptr_eq(&known, &fetched) {
-                return Err(Failure::Undecided(format!("{rejection}, and the refresh failed")));
-            }
-            validate(fetched).await??
-        }
-        result => result?,
-    };
-    Ok(Login { user: claims.subject, expiry_ms: Some(claims.expiry_ms), ..Login::default() })
-}
-
-async fn keys(
-    shard: &Rc<Shard>,
-    listener: &str,
-    wants_newer: bool,
-) -> Result<Arc<KeySet>, Failure> {
-    let listener = listener.to_owned();
-    let job = move |shard: &Rc<Shard>| {
-        let shard = shard.clone();
-        async move { shard.sasl.key_source(&listener)?.keys(wants_newer).await }
-    };
-    let keys = shard.router.call(shard, CONTROLLER_SHARD, job).await;
-    keys.ok_or_else(|| Failure::Undecided("the JWKS could not be fetched yet".to_owned()))
 }

@@ -3,7 +3,7 @@
 use std::io;
 
 use ringlane_sasl::scram::{Credential, Hash};
-use ringlane_sasl::{Mechanism, Rejection};
+use ringlane_sasl::{ClientError, Mechanism, Rejection};
 
 pub(super) enum Progress {
     Challenge(Vec<u8>),
@@ -36,6 +36,9 @@ pub(super) enum Failure {
     Rejected(#[from] Rejection),
     #[error("re-authentication cannot change the principal or the mechanism")]
     IdentityChanged,
+    /// The identity provider rejected the credentials.
+    #[error(transparent)]
+    Provider(ClientError),
     /// The broker cannot tell now whether the credentials are valid.
     #[error("{0}")]
     Undecided(String),
@@ -63,6 +66,7 @@ impl Failure {
             (Self::IdentityChanged | Self::Rejected(Malformed(_) | Impersonation), _) => {
                 format!("Authentication failed: {self}")
             }
+            (Self::Provider(_), Mechanism::OAuthBearer) => r#"{"status":"invalid_token"}"#.into(),
             (_, Mechanism::OAuthBearer) => format!("{{\"status\":\"invalid_token\"}}: {self}"),
             (_, Mechanism::Plain) => "Authentication failed: Invalid username or password".into(),
             _ => format!(

@@ -6,6 +6,7 @@ use ringlane_properties::{Properties, PropertyError};
 use ringlane_reactor::read_small;
 use ringlane_sasl::Mechanism;
 use ringlane_sasl::jaas::{self, Module};
+use ringlane_sasl::oauth::strimzi::LOGIN_HANDLER;
 
 use crate::config::BrokerConfig;
 
@@ -93,7 +94,10 @@ pub(crate) fn client_properties(
 ) -> Result<Properties, String> {
     let mechanism = mechanism.parse::<Mechanism>().map_err(|error| error.to_string())?;
     let mut properties = config.mechanism_properties(listener, mechanism.name());
-    let module = own_module(config, listener, mechanism).map_err(|error| error.to_string())?;
+    let mut module = own_module(config, listener, mechanism).map_err(|error| error.to_string())?;
+    if properties.get("sasl.login.callback.handler.class") == Some(LOGIN_HANDLER) {
+        module = module.map(super::strimzi::with_environment);
+    }
     if module.is_none() && mechanism != Mechanism::OAuthBearer {
         let setting = setting(listener, mechanism);
         return Err(format!("this node has no {mechanism} login of its own; add one to {setting}"));

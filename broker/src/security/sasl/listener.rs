@@ -14,6 +14,7 @@ use ringlane_sasl::scram::Hash;
 use ringlane_sasl::{Mechanism, plain};
 use tracing::warn;
 
+use super::strimzi::Strimzi;
 use super::{jaas, jwks};
 use crate::config::BrokerConfig;
 
@@ -43,6 +44,8 @@ pub(crate) enum Verifier {
     Plain(plain::Users),
     Scram(Hash),
     OAuth(Arc<Validator>),
+    /// For OAUTHBEARER, or for OAuth over PLAIN.
+    Strimzi(Box<Strimzi>),
     Kerberos(Kerberos),
 }
 
@@ -80,13 +83,17 @@ impl Listener {
     pub(crate) fn mechanism_names(&self) -> Vec<&'static str> {
         self.enabled.iter().map(|enabled| enabled.mechanism.name()).collect()
     }
-
-    pub(super) fn has_oauth(&self) -> bool {
-        self.enabled.iter().any(|enabled| enabled.mechanism == Mechanism::OAuthBearer)
-    }
 }
 
 impl Enabled {
+    /// Whether it checks logins with a JWKS.
+    pub(super) fn needs_keys(&self) -> bool {
+        match &self.verifier {
+            Verifier::Strimzi(strimzi) => strimzi.introspection.is_none(),
+            verifier => matches!(verifier, Verifier::OAuth(_)),
+        }
+    }
+
     async fn load(
         reactor: &Reactor,
         config: &BrokerConfig,
@@ -95,6 +102,12 @@ impl Enabled {
     ) -> Result<Self, PropertyError> {
         let properties = config.mechanism_properties(listener, mechanism.name());
         let modules = jaas::modules(config, listener, mechanism)?;
+        let session_ms_max = properties.number("connections.max.reauth.ms")?.filter(|ms| *ms > 0);
+        let strimzi = Box::pin(Strimzi::load(reactor, &properties, mechanism, &modules)).await?;
+        if let Some(strimzi) = strimzi {
+            let verifier = Verifier::Strimzi(Box::new(strimzi));
+            return Ok(Self { mechanism, session_ms_max, verifier });
+        }
         let setting = jaas::setting(listener, mechanism);
         let missing = || {
             let problem = format!(
@@ -115,7 +128,6 @@ impl Enabled {
                 Verifier::Kerberos(Kerberos::load(reactor, &properties, module).await?)
             }
         };
-        let session_ms_max = properties.number("connections.max.reauth.ms")?.filter(|ms| *ms > 0);
         Ok(Self { mechanism, session_ms_max, verifier })
     }
 }

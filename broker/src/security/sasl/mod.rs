@@ -5,6 +5,7 @@ mod initial_users;
 mod jaas;
 mod jwks;
 mod listener;
+mod strimzi;
 pub(crate) mod tokens;
 pub(crate) mod users;
 
@@ -14,6 +15,7 @@ use std::rc::Rc;
 
 use ringlane_properties::PropertyError;
 use ringlane_reactor::Reactor;
+use ringlane_sasl::Mechanism;
 
 use crate::config::BrokerConfig;
 
@@ -21,6 +23,7 @@ use initial_users::InitialUsers;
 pub(crate) use jaas::{client_properties, own_mechanism_setting};
 use jwks::KeySource;
 pub(crate) use listener::{Enabled, Kerberos, Listener, Verifier};
+pub(crate) use strimzi::Strimzi;
 use tokens::Tokens;
 
 /// A shard's SASL state. It is loaded once, before the listeners open.
@@ -29,7 +32,8 @@ pub(crate) struct Sasl(OnceCell<Loaded>);
 
 struct Loaded {
     listeners: BTreeMap<String, Rc<Listener>>,
-    key_sources: BTreeMap<String, KeySource>,
+    /// By listener and mechanism.
+    key_sources: BTreeMap<(String, &'static str), KeySource>,
     initial_users: InitialUsers,
     tokens: Option<Tokens>,
 }
@@ -50,8 +54,9 @@ impl Sasl {
         let names = config.served_listeners().into_iter().map(|served| served.endpoint.name);
         for name in names.filter(|name| config.security_protocol(name).has_sasl()) {
             let listener = Listener::load(reactor, config, &name).await?;
-            if fetches_keys && listener.has_oauth() {
-                key_sources.insert(name.clone(), KeySource::start(reactor, config, &name).await?);
+            for enabled in listener.enabled.iter().filter(|it| fetches_keys && it.needs_keys()) {
+                let source = KeySource::start(reactor, config, &name, enabled.mechanism).await?;
+                key_sources.insert((name.clone(), enabled.mechanism.name()), source);
             }
             listeners.insert(name, Rc::new(listener));
         }
@@ -69,8 +74,8 @@ impl Sasl {
     }
 
     /// Returns a listener's JWKS, on the shard that fetches it.
-    pub(crate) fn key_source(&self, listener: &str) -> Option<&KeySource> {
-        self.loaded().key_sources.get(listener)
+    pub(crate) fn key_source(&self, listener: &str, mechanism: Mechanism) -> Option<&KeySource> {
+        self.loaded().key_sources.get(&(listener.to_owned(), mechanism.name()))
     }
 
     pub(crate) fn initial_users(&self) -> &InitialUsers {

@@ -100,14 +100,26 @@ impl Keys {
             );
         }
         let is_alone = shard.config.quorum() == ringlane_controller::Quorum::Alone;
-        if let Some(problem) = self.peer_objection(&self.context, now_ms).filter(|_| !is_alone) {
+        let objection = self.peer_objection(&self.context, &shard.config, now_ms);
+        if let Some(problem) = objection.filter(|_| !is_alone) {
             warn!(listener, "nodes with the same TLS settings will reject this one: {problem}");
         }
         Ok(())
     }
 
-    fn peer_objection(&self, context: &TlsContext, now_ms: i64) -> Option<String> {
-        context.peer_objection(self.host.as_ref().filter(|_| self.is_between_nodes)?, now_ms)
+    fn peer_objection(
+        &self,
+        context: &TlsContext,
+        config: &BrokerConfig,
+        now_ms: i64,
+    ) -> Option<String> {
+        let host = self.host.as_ref().filter(|_| self.is_between_nodes)?;
+        let subject = &context.certificate()?.subject;
+        let is_unmapped = context.authenticates_clients()
+            && !config.security_protocol(&self.listener).has_sasl()
+            && context.user_of(subject).is_none();
+        let unmapped = || format!("no rule of ssl.principal.mapping.rules maps {subject:?}");
+        context.peer_objection(host, now_ms).or_else(|| is_unmapped.then(unmapped))
     }
 
     /// Loads renewed files for as long as the node runs.
@@ -132,6 +144,10 @@ impl Keys {
         let source = read(shard, &self.properties).await?;
         if source == self.source {
             return Ok(());
+        }
+        // Like Java, the transport skips a default trust store that does not exist.
+        if source.uses_system_cas() && !self.source.uses_system_cas() {
+            return Err("the trust store has disappeared".to_owned());
         }
         let built = match self.rejected.take() {
             Some((rejected, built)) if rejected == source => built,
@@ -164,8 +180,8 @@ impl Keys {
         if let Some(problem) = new.validity_problem(now_ms) {
             return Err(problem);
         }
-        if let Some(problem) = self.peer_objection(renewed, now_ms)
-            && self.peer_objection(&self.context, now_ms).is_none()
+        if let Some(problem) = self.peer_objection(renewed, config, now_ms)
+            && self.peer_objection(&self.context, config, now_ms).is_none()
         {
             let changed = if old == new { "trust store" } else { "key store" };
             return Err(format!("with the new {changed}, nodes would reject this one: {problem}"));

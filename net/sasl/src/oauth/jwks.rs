@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use p521::ecdsa::signature::Verifier;
 use ring::signature::{self as algorithms, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
@@ -10,10 +11,14 @@ use crate::error::{Rejection, SyntaxError};
 /// A token without a key id is tried against at most this many keys.
 const CANDIDATES_MAX: usize = 8;
 
+const P521_BYTES: usize = 66;
+
 enum Algorithm {
     Rsa(&'static algorithms::RsaParameters),
     /// With the name of the curve that the key must be on.
     Curve(&'static str, &'static dyn algorithms::VerificationAlgorithm),
+    /// ring lacks this curve.
+    P521,
 }
 
 impl Algorithm {
@@ -28,6 +33,7 @@ impl Algorithm {
             "PS512" => Self::Rsa(&algorithms::RSA_PSS_2048_8192_SHA512),
             "ES256" => Self::Curve("P-256", &algorithms::ECDSA_P256_SHA256_FIXED),
             "ES384" => Self::Curve("P-384", &algorithms::ECDSA_P384_SHA384_FIXED),
+            "ES512" => Self::P521,
             "EdDSA" | "Ed25519" => Self::Curve("Ed25519", &algorithms::ED25519),
             _ => return None,
         })
@@ -53,11 +59,6 @@ impl Key {
         // Some providers write a sign byte, which `ring` refuses.
         let integer =
             |name: &str| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect());
-        if text("use").is_some_and(|purpose| purpose != "sig")
-            || json["key_ops"].as_array().is_some_and(|all| all.iter().all(|one| one != "verify"))
-        {
-            return None;
-        }
         let material = match (text("kty")?, text("crv")) {
             ("RSA", _) => {
                 Material::Rsa(RsaPublicKeyComponents { n: integer("n")?, e: integer("e")? })
@@ -65,6 +66,14 @@ impl Key {
             // 4 marks an uncompressed point.
             ("EC", Some(curve @ ("P-256" | "P-384"))) => {
                 Material::Curve(curve.to_owned(), [vec![4], bytes("x")?, bytes("y")?].concat())
+            }
+            // Some providers drop the leading zero, which every second coordinate has.
+            ("EC", Some(curve @ "P-521")) => {
+                let padded = |name| {
+                    let digits: Vec<u8> = integer(name)?;
+                    Some([vec![0; P521_BYTES.checked_sub(digits.len())?], digits].concat())
+                };
+                Material::Curve(curve.to_owned(), [vec![4], padded("x")?, padded("y")?].concat())
             }
             ("OKP", Some(curve @ "Ed25519")) => Material::Curve(curve.to_owned(), bytes("x")?),
             _ => return None,
@@ -82,7 +91,37 @@ impl Key {
             (Material::Curve(curve, key), Algorithm::Curve(name, algorithm)) if curve == name => {
                 Some(UnparsedPublicKey::new(*algorithm, key).verify(signed, signature).is_ok())
             }
+            (Material::Curve(curve, key), Algorithm::P521) if curve == "P-521" => {
+                let key = p521::ecdsa::VerifyingKey::from_sec1_bytes(key).ok()?;
+                let signature = p521::ecdsa::Signature::from_slice(signature);
+                Some(signature.is_ok_and(|signature| key.verify(signed, &signature).is_ok()))
+            }
             _ => None,
+        }
+    }
+}
+
+/// Which keys of a JWKS count, by the purpose that they declare.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub enum KeyUse {
+    /// Those for signatures, and those that declare none.
+    #[default]
+    NotOther,
+    /// Only those with `"use": "sig"`.
+    Signature,
+    /// All.
+    Any,
+}
+
+impl KeyUse {
+    fn includes(self, key: &Value) -> bool {
+        let operations = key["key_ops"].as_array();
+        let may_verify = operations.is_none_or(|all| all.iter().any(|one| one == "verify"));
+        match (self, key["use"].as_str()) {
+            (Self::Any, _) => true,
+            (_, Some("sig")) | (Self::NotOther, None) => may_verify,
+            _ => false,
         }
     }
 }
@@ -96,12 +135,20 @@ impl KeySet {
     /// # Errors
     /// If it is not a JSON object with an array `keys`.
     pub fn parse(json: &[u8]) -> Result<Self, SyntaxError> {
+        Self::parse_with(json, KeyUse::default())
+    }
+
+    /// Like [`KeySet::parse`], with the keys that `key_use` selects.
+    ///
+    /// # Errors
+    /// As [`KeySet::parse`].
+    pub fn parse_with(json: &[u8], key_use: KeyUse) -> Result<Self, SyntaxError> {
         let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
         let json: Value = serde_json::from_slice(json)
             .map_err(|error| SyntaxError(format!("the JWKS is not JSON: {error}")))?;
         let keys = json["keys"].as_array();
         let keys = keys.ok_or_else(|| SyntaxError("the JWKS has no array \"keys\"".to_owned()))?;
-        Ok(Self(keys.iter().filter_map(Key::parse).collect()))
+        Ok(Self(keys.iter().filter(|key| key_use.includes(key)).filter_map(Key::parse).collect()))
     }
 
     /// Returns whether no token can be valid.
@@ -118,7 +165,7 @@ impl KeySet {
     ) -> Result<(), Rejection> {
         let (name, id) = (header["alg"].as_str().unwrap_or_default(), header["kid"].as_str());
         let algorithm = Algorithm::from_name(name)
-            .ok_or(Rejection::Token("is not signed with RSA, ES256, ES384 or Ed25519"))?;
+            .ok_or(Rejection::Token("is not signed with RSA, ECDSA or Ed25519"))?;
         let keys = self.0.iter().filter(|key| {
             (id.is_none() || key.id.as_deref() == id)
                 && key.algorithm.as_deref().is_none_or(|only| only == name)

@@ -84,7 +84,7 @@ pub fn unverified_subject(token: &str, claim: &str) -> Option<String> {
     object(token.split('.').nth(1)?).ok()?[claim].as_str().map(str::to_owned)
 }
 
-fn verified_claims(token: &str, keys: &KeySet) -> Result<Value, Rejection> {
+pub(super) fn verified_claims(token: &str, keys: &KeySet) -> Result<Value, Rejection> {
     let (signed, signature) = token.rsplit_once('.').ok_or(NOT_A_JWT)?;
     let (header, claims) = signed.split_once('.').ok_or(NOT_A_JWT)?;
     let header = object(header)?;
@@ -101,6 +101,6 @@ fn object(part: &str) -> Result<Value, Rejection> {
     json.filter(Value::is_object).ok_or(NOT_A_JWT)
 }
 
-fn time_ms(seconds: &Value) -> Option<i64> {
+pub(super) fn time_ms(seconds: &Value) -> Option<i64> {
     seconds.as_f64().map(|seconds| (seconds * 1000.0) as i64)
 }

@@ -39,9 +39,23 @@ impl Message {
         if !scheme.eq_ignore_ascii_case("bearer") || values.next().is_some() {
             return Err(NO_TOKEN);
         }
+        Self::with_token(&authorization_id, token)
+    }
+
+    /// Wraps a token that arrived in another way. Unless `authorization_id` is empty, the token
+    /// must name that user.
+    ///
+    /// # Errors
+    /// If the token is too long.
+    pub fn with_token(authorization_id: &str, token: &str) -> Result<Self, Rejection> {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(Rejection::Token("is longer than 128 KiB"));
         }
-        Ok(Self { authorization_id, token: token.trim().to_owned() })
+        Ok(Self { authorization_id: authorization_id.to_owned(), token: token.trim().to_owned() })
+    }
+
+    /// The token, which must not reach a log or an error.
+    pub fn token(&self) -> &str {
+        &self.token
     }
 }

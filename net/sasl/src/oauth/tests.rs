@@ -84,3 +84,20 @@ fn each_defect_has_its_error() {
     let message = format!("n,a=admin,\x01auth=Bearer {}\x01\x01", token(1, "x", &json!(1)));
     assert_eq!(validate(message.as_bytes(), &jwks()), Err(Rejection::Impersonation));
 }
+
+#[test]
+fn es512_is_verified_and_the_declared_use_selects_keys() {
+    use p521::ecdsa::signature::Signer;
+    let key = p521::ecdsa::SigningKey::from_slice(&[1; 66]).unwrap();
+    let point = key.verifying_key().to_sec1_point(false);
+    let [x, y] = [1..67, 67..133].map(|range| URL_SAFE_NO_PAD.encode(&point.as_bytes()[range]));
+    let jwks = json!({"keys": [{"kty": "EC", "kid": "one", "crv": "P-521", "x": x, "y": y}]});
+    let (jwks, token) = (jwks.to_string(), token(1, "alg", &json!("ES512")));
+    let (signed, _) = token.rsplit_once('.').unwrap();
+    for (text, is_valid) in [(signed, true), ("other", false)] {
+        let signature: p521::ecdsa::Signature = key.sign(text.as_bytes());
+        let token = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature.to_bytes()));
+        assert_eq!(validate(&client_message(&token, &[]), &jwks).is_ok(), is_valid);
+    }
+    assert!(KeySet::parse_with(jwks.as_bytes(), KeyUse::Signature).unwrap().is_empty());
+}

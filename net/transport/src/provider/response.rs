@@ -11,6 +11,7 @@ type Parsed<T> = Result<Option<T>, &'static str>;
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Response {
     pub(super) status: u16,
+    pub(super) location: Option<String>,
     pub(super) body: Vec<u8>,
 }
 
@@ -26,7 +27,15 @@ impl Response {
             bytes = &bytes[length..];
             // Interim responses have no body, and another response follows.
             if let Some(status @ 200..) = head.code {
-                return Ok(body(head.headers, bytes, is_closed)?.map(|body| Self { status, body }));
+                let location = header(head.headers, "location").map(str::to_owned);
+                // A redirect's body is of no use, and may lack a length.
+                let is_redirect = location.is_some() && (300..400).contains(&status);
+                let body = if is_redirect {
+                    Some(Vec::new())
+                } else {
+                    body(head.headers, bytes, is_closed)?
+                };
+                return Ok(body.map(|body| Self { status, location, body }));
             }
         }
     }
@@ -37,19 +46,19 @@ impl Response {
         let is_code =
             |code: &str| code.len() < 40 && code.chars().all(|c| matches!(c, 'a'..='z' | '_'));
         match (self.status, json["error"].as_str()) {
-            (status @ 300..400, _) => format!("HTTP status {status}; configure the final URL"),
             (status, Some(code)) if is_code(code) => format!("HTTP status {status} ({code})"),
             (status, _) => format!("HTTP status {status}"),
         }
     }
 }
 
+fn header<'a>(headers: &[httparse::Header<'a>], name: &str) -> Option<&'a str> {
+    let found = headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
+    found.map(|header| str::from_utf8(header.value).unwrap_or_default().trim())
+}
+
 fn body(headers: &[httparse::Header<'_>], bytes: &[u8], is_closed: bool) -> Parsed<Vec<u8>> {
-    let header = |name: &str| {
-        let found = headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
-        found.map(|header| str::from_utf8(header.value).unwrap_or_default().trim())
-    };
-    match (header("transfer-encoding"), header("content-length")) {
+    match (header(headers, "transfer-encoding"), header(headers, "content-length")) {
         (Some(coding), _) if coding.eq_ignore_ascii_case("chunked") => join_chunks(bytes),
         (Some(_), _) => Err("the response has an unsupported Transfer-Encoding"),
         (None, Some(length)) => {
@@ -93,7 +102,7 @@ mod tests {
     #[test]
     fn a_response_is_complete_only_with_its_last_byte() {
         for bytes in VALID {
-            let whole = Response { status: 200, body: b"abc".to_vec() };
+            let whole = Response { status: 200, location: None, body: b"abc".to_vec() };
             assert_eq!(Response::parse(bytes, true), Ok(Some(whole)));
             assert!((0..bytes.len()).all(|end| Response::parse(&bytes[..end], false) == Ok(None)));
         }

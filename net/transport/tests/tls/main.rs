@@ -4,6 +4,7 @@
 mod certificates;
 mod java;
 mod pki;
+mod provider;
 mod stores;
 mod streams;
 mod world;

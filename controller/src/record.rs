@@ -58,6 +58,11 @@ impl RecordKind {
     pub const MIRROR_ACLS: Self = Self(57);
     /// By topic id: the offset at which the first copy of each mirrored partition is complete.
     pub const MIRROR_FIRST_COPIES: Self = Self(58);
+    /// The offsets and settings of a group that a mirror has written, by the mirror's name, a zero
+    /// byte and the group id.
+    pub const MIRROR_GROUPS: Self = Self(60);
+    /// The source's leader epoch of a recently mirrored batch, by topic id and big-endian index.
+    pub const MIRROR_EPOCHS: Self = Self(61);
     /// The settings that each group overrides, by group id.
     pub const GROUP_CONFIGS: Self = Self(28);
     /// The [`crate::BrokerMode`] (one byte) of brokers, by big-endian id.

@@ -655,6 +655,18 @@ impl Log {
         producers::inherit(self, offset, snapshot).await
     }
 
+    /// Like [`Log::inherit_producers`], for producers of which only an open transaction is known.
+    ///
+    /// # Errors
+    /// The disk's, `Offline`, or `Corrupt` for a negative producer id.
+    pub async fn inherit_transactions(
+        &self,
+        offset: Offset,
+        open: &[(ProducerId, OpenTransaction)],
+    ) -> Result<(), StorageError> {
+        producers::inherit_transactions(self, offset, open).await
+    }
+
     /// Moves the log's start to `offset`: reads before it are out of range, and segments wholly
     /// before it are removed. A log that starts there or later stays as it is. Returns the start,
     /// which is then durable.

@@ -128,6 +128,21 @@ impl ProducerState {
         state
     }
 
+    /// Returns the state of a log that knows only these transactions.
+    pub(crate) fn with_open(open: &[(ProducerId, OpenTransaction)]) -> Self {
+        let producers = open.iter().map(|(id, open)| {
+            let (epoch, transaction_start) = (open.producer_epoch, Some(open.first_offset));
+            (*id, Box::new(Producer { epoch, transaction_start, ..Producer::NEW }))
+        });
+        Self::of(producers.collect())
+    }
+
+    /// Returns the same producers without their open transactions.
+    pub(crate) fn without_transactions(mut self) -> Self {
+        self.producers.values_mut().for_each(|producer| producer.transaction_start = None);
+        Self::of(self.producers)
+    }
+
     /// Judges a batch from a client (`ProducerAppendInfo`). `guard` is that of a transaction that
     /// the coordinator has confirmed. Changes nothing.
     pub(crate) fn judge(&self, batch: &BatchView<'_>, guard: Option<VerificationGuard>) -> Verdict {

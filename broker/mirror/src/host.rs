@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 use crate::message::{Body, Envelope, Message, Reply};
+use crate::settled::Settled;
 
 /// A future that stays on its shard.
 pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
@@ -80,6 +81,31 @@ pub trait Host {
         _changes: Vec<AclChange>,
     ) -> LocalFuture<'_, Result<Outcome>> {
         self.submit_extension(extension)
+    }
+    /// The settings that a group overrides in `image`.
+    fn group_settings(&self, _image: &ClusterImage, _group: &str) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
+    /// Returns why a group cannot have this setting.
+    fn reject_group_setting(&self, _key: &str, _value: &str) -> Option<String> {
+        Some("this broker has no group settings".to_owned())
+    }
+    /// Returns the change that replaces a group's overrides, if they are still as in `image`.
+    fn set_group_settings(
+        &self,
+        _image: &ClusterImage,
+        _group: &str,
+        _overrides: &BTreeMap<String, String>,
+    ) -> Option<RecordChange> {
+        None
+    }
+    /// Returns how many records a share group has settled after its start offset.
+    fn settled_count<'a>(&'a self, _group: &'a str, _key: Key) -> LocalFuture<'a, Result<i64>> {
+        Box::pin(async { Ok(0) })
+    }
+    /// Settles records of a share group whose start offset was just set, unless it has moved since.
+    fn settle<'a>(&'a self, _group: &'a str, _key: Key, _: Settled) -> LocalFuture<'a, Result<()>> {
+        Box::pin(async { Err(Error::unavailable("this broker has no share groups")) })
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod batch;
 mod check;
+mod copied_groups;
 mod copy;
 mod error;
 mod host;
@@ -18,6 +19,7 @@ mod manage;
 mod message;
 mod selection;
 mod service;
+mod settled;
 mod source;
 mod stored;
 mod supervisor;
@@ -30,4 +32,5 @@ pub use host::{
 pub use lineage::{DescribeLineage, Lineage};
 pub use message::{Envelope, Reply};
 pub use service::Service;
-pub use stored::{Access, access, fork, is_mirror, rewind_offset};
+pub use settled::{DescribeSettled, Settled};
+pub use stored::{Access, access, fork, is_mirror, keeps_history, rewind_offset};

@@ -8,12 +8,16 @@ use ringlane_client::mirror::MirrorState;
 use ringlane_controller::{ClusterImage, RecordKind};
 use serde::{Deserialize, Serialize};
 
+use crate::copied_groups::{self, CopiedGroup, Overrides};
 use crate::stored::{self, Phase};
 
 /// The call.
 #[derive(Serialize, Deserialize)]
 pub struct DescribeLineage {
     pub(crate) cluster_id: String,
+    /// Asks for [`Lineage::groups`].
+    #[serde(default)]
+    pub(crate) with_groups: bool,
 }
 
 /// Its response.
@@ -23,6 +27,12 @@ pub struct Lineage {
     pub(crate) topics: BTreeMap<String, Descendant>,
     /// The keys of the ACLs that still follow the asking cluster.
     pub(crate) acls: BTreeSet<Vec<u8>>,
+    /// The group settings that still follow it, by group.
+    #[serde(default)]
+    pub(crate) settings: BTreeMap<String, Overrides>,
+    /// What was copied of each of its groups. Settings are listed once they no longer follow.
+    #[serde(default)]
+    pub(crate) groups: Vec<(String, CopiedGroup)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -60,6 +70,27 @@ impl DescribeLineage {
         let following: Vec<_> = stored::mirror_names(image).filter(is_following).collect();
         let owned = image.records(RecordKind::MIRROR_ACLS).map(|(key, _)| stored::acl_owner(key));
         let acls = owned.filter(|(owner, _)| following.contains(owner)).map(|it| it.1.to_vec());
-        Lineage { topics: topics.collect(), acls: acls.collect() }
+        let mut settings = BTreeMap::<String, Overrides>::new();
+        let groups = following.iter().flat_map(|name| copied_groups::all(image, name));
+        for (id, group) in groups.filter(|(_, group)| !group.settings.is_empty()) {
+            settings.entry(id).or_default().extend(group.settings);
+        }
+        let groups = if self.with_groups { self.groups(image) } else { Vec::new() };
+        Lineage { topics: topics.collect(), acls: acls.collect(), settings, groups }
+    }
+
+    fn groups(&self, image: &ClusterImage) -> Vec<(String, CopiedGroup)> {
+        let mut all = Vec::new();
+        for name in stored::mirror_names(image) {
+            let mirror = stored::mirror(image, name).ok();
+            let Some(mirror) = mirror.filter(|it| it.source_cluster_id == self.cluster_id) else {
+                continue;
+            };
+            for (id, mut group) in copied_groups::all(image, name) {
+                group.settings.retain(|_, _| mirror.state == MirrorState::Promoted);
+                all.push((id, group));
+            }
+        }
+        all
     }
 }

@@ -7,6 +7,7 @@ use ringlane_client::mirror::{Alter, Change, Create, MirrorState, Spec};
 use ringlane_controller::{ClusterImage, RecordChange, RecordKind, validate_topic_name};
 use ringlane_sasl::jaas;
 
+use crate::copied_groups;
 use crate::error::{Error, Result};
 use crate::host::{Host, store};
 use crate::selection::Selection;
@@ -19,6 +20,9 @@ const NAME_BYTES_MAX: usize = 64;
 /// Each mirror has its own connections and buffers on every shard.
 const MIRRORS_MAX: usize = 64;
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(20);
+/// These records are needed only while their partitions are copied.
+const FOR_COPYING: [RecordKind; 3] =
+    [RecordKind::MIRROR_STOPS, RecordKind::MIRROR_FIRST_COPIES, RecordKind::MIRROR_EPOCHS];
 
 fn invalid<T>(text: impl Into<String>) -> Result<T> {
     Err(Error::Invalid(text.into()))
@@ -168,6 +172,7 @@ fn apply(mirror: &mut Mirror, change: Change) -> Result<()> {
         Change::SkipGroups => spec.skips_groups = true,
         Change::AlwaysSkipTrimmed(skips) => spec.skips_trimmed = skips,
         Change::Tiering(tiering) => spec.tiering = tiering,
+        Change::DeleteHistory => spec.deletes_history = true,
         _ => return invalid("this release does not know that change"),
     }
     Ok(())
@@ -216,13 +221,9 @@ pub(crate) fn leftovers(image: &ClusterImage, is_busy: &dyn Fn(&str) -> bool) ->
             validate_topic_name(owner).is_err() && image.record(Kind::ACLS, key).is_none();
         is_stale.then(|| RecordChange::delete(Kind::MIRROR_ACLS, marker.into()))
     }));
-    for kind in [
-        Kind::MIRROR_TOPICS,
-        Kind::MIRROR_FORKS,
-        Kind::MIRROR_REWINDS,
-        Kind::MIRROR_STOPS,
-        Kind::MIRROR_FIRST_COPIES,
-    ] {
+    changes.extend(copied_groups::leftovers(image));
+    let of_topics = [Kind::MIRROR_TOPICS, Kind::MIRROR_FORKS, Kind::MIRROR_REWINDS];
+    for kind in of_topics.into_iter().chain(FOR_COPYING) {
         let keys = image.records(kind).map(|(key, _)| key);
         let unused = keys
             .filter(|key| key.first_chunk().is_some_and(|id| is_unused(image, kind, TopicId(*id))));
@@ -244,9 +245,7 @@ fn release_acls(image: &ClusterImage, name: &str, mirror: &Mirror) -> Vec<Record
 
 fn is_unused(image: &ClusterImage, kind: RecordKind, id: TopicId) -> bool {
     if image.topic_by_id(id).is_some() {
-        let is_for_copying =
-            [RecordKind::MIRROR_STOPS, RecordKind::MIRROR_FIRST_COPIES].contains(&kind);
-        return is_for_copying && !stored::is_mirror(image, id);
+        return FOR_COPYING.contains(&kind) && !stored::is_mirror(image, id);
     }
     // The link keeps its mirror from copying a topic again that was promoted and then deleted.
     let is_remembered = |link: Link| link.phase == Phase::Promoted && !link.mirror.is_empty();

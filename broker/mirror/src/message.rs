@@ -1,7 +1,9 @@
 //! What the brokers of one cluster send each other about mirrors.
 
 use ringlane_client::manage::Call;
-use ringlane_client::mirror::{Audit, MirrorStatus, Promote, Promotion, Status, Verify};
+use ringlane_client::mirror::{
+    Audit, GroupAudit, MirrorStatus, Promote, Promotion, Status, Verify, VerifyGroups,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
@@ -24,7 +26,7 @@ impl Envelope {
     /// A connection serves its requests in order, so kinds that wait need their own.
     pub fn lane(&self) -> usize {
         match self.message {
-            Message::Status(_) | Message::Promote(_) => 0,
+            Message::Status(_) | Message::Promote(_) | Message::VerifyGroups(_) => 0,
             Message::Verify(_) => 1,
             _ => 2,
         }
@@ -50,6 +52,10 @@ pub(crate) enum Message {
     Groups(Vec<(String, Vec<Commit>)>),
     /// To a group coordinator: lowers all offsets in a topic to these ends.
     Clamp(String, Vec<i64>),
+    /// Like `Groups`, with share groups and deletions, which earlier releases do not know.
+    GroupChanges(Vec<GroupChange>),
+    /// To the supervisor.
+    VerifyGroups(VerifyGroups),
 }
 
 /// The response to an [`Envelope`].
@@ -64,6 +70,7 @@ pub(crate) enum Body {
     /// In the order of the survey. `None` for a partition that the shard does not lead.
     Positions(Vec<Option<Position>>, Demand),
     Groups(Vec<Result<LocalGroup, String>>),
+    GroupAudit(Option<GroupAudit>),
     Done,
 }
 
@@ -102,7 +109,7 @@ pub(crate) struct Position {
 /// The bytes per second that a shard copies. `None` if the throttle holds it back.
 pub(crate) type Demand = Option<u64>;
 
-/// A committed offset.
+/// A committed offset, or the start offset of a share group.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct GroupOffset {
     pub(crate) topic: String,
@@ -110,6 +117,40 @@ pub(crate) struct GroupOffset {
     pub(crate) offset: i64,
     pub(crate) leader_epoch: i32,
     pub(crate) metadata: String,
+    /// How many later records the share group has settled.
+    #[serde(default)]
+    pub(crate) settled_count: i64,
+    /// Those records, as in [`crate::Settled`]. Offsets of this cluster lack them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) settled: Vec<(i64, i64)>,
+    /// The share group's lag at the source, if that reports it.
+    #[serde(skip)]
+    pub(crate) lag: Option<i64>,
+}
+
+impl GroupOffset {
+    /// Grows while the group consumes.
+    pub(crate) fn progress(&self) -> (i64, i64) {
+        (self.offset, self.settled_count)
+    }
+
+    /// Returns it without the offsets from `end` on.
+    pub(crate) fn clamped(&self, end: i64) -> Self {
+        let ranges = self.settled.iter().map(|range| (range.0.max(self.offset), range.1.min(end)));
+        let settled: Vec<_> = ranges.filter(|(first, end)| first < end).collect();
+        let settled_count = settled.iter().map(|(first, end)| end - first).sum();
+        Self { offset: self.offset.min(end), settled, settled_count, ..self.clone() }
+    }
+}
+
+/// What a coordinator does to one group. Without commits and deletions it only reads.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct GroupChange {
+    pub(crate) id: String,
+    pub(crate) is_share: bool,
+    pub(crate) commits: Vec<Commit>,
+    /// Each applies only while the group still has that offset.
+    pub(crate) deletions: Vec<GroupOffset>,
 }
 
 /// Applies only while the group still has the `expected` offset, so a late one changes nothing.

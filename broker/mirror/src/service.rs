@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_client::mirror::{
-    Alter, Audit, Check, Checked, Create, MirrorStatus, Omissions, Promote, Promotion, Status,
-    TopicStatus, Verify,
+    Alter, Audit, Check, Checked, Create, GroupAudit, MirrorStatus, Omissions, Promote, Promotion,
+    Status, TopicStatus, Verify, VerifyGroups,
 };
 use ringlane_client::race;
 use ringlane_controller::{BrokerId, RecordKind};
@@ -19,7 +19,7 @@ use crate::copy::Copier;
 use crate::error::{Error, Result};
 use crate::host::{Host, LocalFuture, ask, store};
 use crate::join::join_all;
-use crate::message::{Body, Envelope, Message, Reply, mismatch};
+use crate::message::{Body, Envelope, GroupChange, Message, Reply, mismatch};
 use crate::supervisor::Supervisor;
 use crate::verify::{Audits, omissions};
 use crate::{check, local_groups, manage, stored};
@@ -167,6 +167,14 @@ impl Service {
         })
     }
 
+    /// See [`VerifyGroups`].
+    pub fn verify_groups(&self, call: VerifyGroups) -> LocalFuture<'_, Result<Option<GroupAudit>>> {
+        Box::pin(async move {
+            let reply = self.ask_supervisor(Message::VerifyGroups(call)).await?;
+            if let Body::GroupAudit(audit) = reply { Ok(audit) } else { Err(mismatch()) }
+        })
+    }
+
     /// See [`Omissions`].
     pub fn omissions(&self, call: Omissions) -> LocalFuture<'_, Result<Vec<TopicStatus>>> {
         Box::pin(async move { omissions::find(&*self.host, &call.name).await })
@@ -202,6 +210,9 @@ impl Service {
                 self.supervisor(&call.name)?.promote(call).await.map(Body::Promotion)
             }
             Message::Verify(call) => self.audits.poll(host, call).await.map(Body::Audit),
+            Message::VerifyGroups(call) => {
+                self.supervisor(&call.name)?.verify_groups(call).await.map(Body::GroupAudit)
+            }
             Message::Survey(survey) => {
                 self.copier.borrow_mut().reconcile(&self.host);
                 Ok(self.copier.borrow().report(host, &survey))
@@ -209,7 +220,12 @@ impl Service {
             // A deposed supervisor has stale offsets.
             _ if stored::supervisor(&host.image()) != Some(sender) => Err(moved()),
             Message::Groups(groups) => {
-                local_groups::exchange(host, &groups).await.map(Body::Groups)
+                let change = |(id, commits)| GroupChange { id, commits, ..GroupChange::default() };
+                let changes: Vec<_> = groups.into_iter().map(change).collect();
+                local_groups::exchange(host, &changes).await.map(Body::Groups)
+            }
+            Message::GroupChanges(changes) => {
+                local_groups::exchange(host, &changes).await.map(Body::Groups)
             }
             Message::Clamp(topic, ends) => {
                 local_groups::clamp(host, &topic, &ends).await.map(|()| Body::Done)

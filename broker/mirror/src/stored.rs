@@ -35,6 +35,10 @@ pub(crate) struct Link {
     /// for compacted topics, and set by the promotion.
     #[serde(default)]
     pub(crate) caught_up_ms: i64,
+    /// The topic was adopted with records that its source has deleted, or would delete sooner. Its
+    /// own retention applies, and its log starts do not follow.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) keeps_history: bool,
 }
 
 impl Link {
@@ -182,6 +186,18 @@ pub(crate) fn set_stop(image: &ClusterImage, key: Key, to: Option<&Stop>) -> Rec
     replace(image, RecordKind::MIRROR_STOPS, &stop_key(key), to.map(encode))
 }
 
+/// Returns an offset that was mirrored, and the source's leader epoch of its batch.
+pub(crate) fn source_epoch(image: &ClusterImage, key: Key) -> Option<(Offset, i32)> {
+    let value = image.record(RecordKind::MIRROR_EPOCHS, &stop_key(key))?;
+    let (offset, epoch) = value.bytes.split_first_chunk()?;
+    Some((Offset(i64::from_be_bytes(*offset)), i32::from_be_bytes(*epoch.first_chunk()?)))
+}
+
+pub(crate) fn set_source_epoch(key: Key, offset: Offset, epoch: i32) -> RecordChange {
+    let bytes = [&offset.0.to_be_bytes()[..], &epoch.to_be_bytes()].concat();
+    RecordChange::put(RecordKind::MIRROR_EPOCHS, stop_key(key), RecordValue { version: 0, bytes })
+}
+
 fn numbers(image: &ClusterImage, kind: RecordKind, id: TopicId) -> &[[u8; 8]] {
     image.record(kind, &id.0).map_or(&[], |value| value.bytes.as_chunks().0)
 }
@@ -239,6 +255,22 @@ pub fn rewind_offset(image: &ClusterImage, key: Key, last_epoch: LeaderEpoch) ->
         rest = after;
     }
     lowest
+}
+
+/// Returns where the partitions ended at the topic's last adoption.
+pub(crate) fn adopted_ends(image: &ClusterImage, id: TopicId) -> Vec<i64> {
+    let (mut rest, mut last) = (numbers(image, RecordKind::MIRROR_REWINDS, id), &[][..]);
+    while let [_, count, after @ ..] = rest
+        && let Some(parts) = after.split_at_checked(u64::from_be_bytes(*count) as usize)
+    {
+        (last, rest) = parts;
+    }
+    last.iter().map(|end| i64::from_be_bytes(*end)).collect()
+}
+
+/// Returns whether a mirror topic applies its own retention instead of its source's log starts.
+pub fn keeps_history(image: &ClusterImage, topic: TopicId) -> bool {
+    link(image, topic).is_some_and(|link| link.phase == Phase::Copying && link.keeps_history)
 }
 
 /// Returns whether a topic is a mirror topic that is not promoted.

@@ -173,7 +173,7 @@ apis! {
     UnregisterController => admin::unregister_controller, [Alter Cluster] audited;
     Manage => manage,
         [Describe Cluster, Alter Cluster, ClusterAction Cluster, DescribeConfigs Cluster,
-         AlterConfigs Cluster, Describe Topic] audited;
+         AlterConfigs Cluster, Describe Topic, Describe Group] audited;
 }
 
 /// What a connection does with a request's outcome.

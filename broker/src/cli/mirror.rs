@@ -8,8 +8,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use ringlane_client::manage::{self, Call};
 use ringlane_client::mirror::{
-    Alter, Audit, Change, Check, Create, MirrorStatus, Omissions, Promote, Severity, Status,
-    TopicState, Verify,
+    Alter, Audit, Change, Check, Create, GroupAudit, MirrorStatus, Omissions, Promote, Severity,
+    Status, TopicState, Verify, VerifyGroups,
 };
 use ringlane_client::{Client, Error};
 use ringlane_reactor::Queue;
@@ -79,10 +79,12 @@ enum Action {
         #[arg(long)]
         partitions: bool,
     },
-    /// Read both clusters, and compare counts and checksums of the committed records.
+    /// Read both clusters, and compare the committed records, and the offsets and settings of
+    /// groups.
     ///
-    /// Fails with the first offset that differs. After a promotion, it also finds records that
-    /// producers still wrote to the source, even in new topics and partitions.
+    /// Fails with the first offset that differs, also if only one side serves it. After a
+    /// promotion, it also finds records that producers still wrote to the source, even in new
+    /// topics and partitions.
     Verify {
         #[command(flatten)]
         topics: Topics,
@@ -253,11 +255,40 @@ impl Mirror {
         let audits = results.into_iter().filter_map(|it| it.map_err(|why| problems.push(why)).ok());
         let audits: Vec<_> = audits.collect();
         problems.extend(audits.iter().filter_map(reports::difference));
-        let json =
-            json!({ "equal": problems.is_empty(), "problems": problems, "partitions": audits });
+        let groups = audit_groups(client, topics).await;
+        problems.extend(groups.differences);
+        groups.warnings.iter().for_each(|warning| tell(format!("ringlane: warning: {warning}")));
+        let json = json!({
+            "equal": problems.is_empty(),
+            "problems": problems,
+            "warnings": groups.warnings,
+            "partitions": audits,
+        });
         self.show(&json, reports::audits(&audits))?;
         if problems.is_empty() { Ok(()) } else { Err(Failure::Lines(problems)) }
     }
+}
+
+/// A failure counts as a difference, unless the cluster is too old to compare groups.
+async fn audit_groups(client: &Client, topics: &Topics) -> GroupAudit {
+    let (name, token) = (topics.name.clone(), client.reactor().random_u64());
+    let (verify, mut audit) =
+        (VerifyGroups { name, topics: topics.patterns(), token }, GroupAudit::default());
+    let error = loop {
+        match manage::call(client, &verify).await {
+            Ok(Some(audit)) => return audit,
+            Ok(None) => {}
+            Err(error) => break error,
+        }
+    };
+    let is_old = error.code() == Some(ErrorCode::UNSUPPORTED_VERSION);
+    let reason = match error {
+        Error::Refused(it) if it.message.is_some() => it.message.unwrap_or_default(),
+        error => error.to_string(),
+    };
+    let list = if is_old { &mut audit.warnings } else { &mut audit.differences };
+    list.push(format!("the groups are not verified: {reason}"));
+    audit
 }
 
 async fn audit((client, verify): (Client, Verify)) -> Result<Audit, String> {

@@ -39,8 +39,17 @@ pub(crate) fn open_transactions(partition: &Partition) -> Vec<OpenTransaction> {
 pub(super) fn admit(shard: &Shard, image: &ClusterImage, partition: &Partition) -> bool {
     let state = image.topic_by_id(partition.key.0).and_then(|it| it.partition(partition.key.1));
     let Some(state) = state else { return true };
+    set_access(shard, image, partition, state.leader == Some(shard.broker()));
+    let must_rewind = surplus_from(image, partition).is_some();
+    if must_rewind {
+        partition.suspend(state.leader_epoch);
+    }
+    !must_rewind
+}
+
+/// Decides who may append, as far as mirrors are concerned.
+pub(super) fn set_access(shard: &Shard, image: &ClusterImage, partition: &Partition, leads: bool) {
     // Followers get the markers from their leader.
-    let leads = state.leader == Some(shard.broker());
     let open = || if leads { open_transactions(partition) } else { Vec::new() };
     partition.access.set(ringlane_mirror::access(image, partition.key, open));
     if partition.is_mirror()
@@ -48,11 +57,12 @@ pub(super) fn admit(shard: &Shard, image: &ClusterImage, partition: &Partition) 
     {
         service.role_changed();
     }
-    let must_rewind = surplus_from(image, partition).is_some();
-    if must_rewind {
-        partition.suspend(state.leader_epoch);
-    }
-    !must_rewind
+}
+
+/// Returns whether retention leaves a partition alone, because its log start follows a source.
+pub(crate) fn follows_log_start(shard: &Shard, partition: &Partition) -> bool {
+    partition.is_mirror()
+        && !ringlane_mirror::keeps_history(&shard.image.current(), partition.key.0)
 }
 
 fn surplus_from(image: &ClusterImage, partition: &Partition) -> Option<Offset> {
@@ -73,7 +83,16 @@ pub(super) async fn rewind(shard: &Shard, partition: &Partition) {
 }
 
 async fn truncate(shard: &Shard, partition: &Partition, end: Offset) -> Result<(), String> {
-    let saved = replication::save_tail(shard, partition, end).await.map_err(|it| it.to_string())?;
+    // Earlier records may have been removed in favour of those that go. All is copied again then.
+    let log = &partition.log;
+    let is_intact = || end >= log.required_end().max(log.log_start().offset());
+    // The source may no longer have the oldest records, so they are saved as well.
+    let (was_intact, from) = (is_intact(), if is_intact() { end } else { Offset::ZERO });
+    let saved =
+        replication::save_tail(shard, partition, from).await.map_err(|it| it.to_string())?;
+    if was_intact && !is_intact() {
+        return Err("compaction has reached the records meanwhile".to_owned());
+    }
     warn!(
         topic = %partition.topic,
         partition = partition.key.1.0,
@@ -81,10 +100,7 @@ async fn truncate(shard: &Shard, partition: &Partition, end: Offset) -> Result<(
          and truncated; read the files with `ringlane log dump --records`",
         saved.display()
     );
-    let log = &partition.log;
-    // Earlier records may have been removed in favour of those that go. All is copied again then.
-    let is_intact = end >= log.required_end().max(log.log_start().offset());
     let reset = Alignment::Reset { start: Offset::ZERO, purged_end: Offset::ZERO };
-    let alignment = if is_intact { Alignment::Truncate(end) } else { reset };
+    let alignment = if was_intact { Alignment::Truncate(end) } else { reset };
     partition.align(alignment).await.map_err(|error| error.to_string())
 }

@@ -20,7 +20,7 @@ mod opening;
 pub(crate) mod preferred_leaders;
 pub(crate) mod producer_ids;
 mod recreating;
-mod remote_heads;
+pub(crate) mod remote_heads;
 mod roles;
 pub(crate) mod topic_creation;
 mod unfinished_resets;

@@ -1,19 +1,21 @@
 //! Gives partitions the heads of their remote data, and keeps new leaders consistent with them.
 //!
 //! Uploaded records are never overruled. A replica that is elected with a log that does not
-//! continue them restarts its log at their end before it leads.
+//! continue them restarts its log at their end before it leads. It inherits the transactions that
+//! are open there, and takes no writes until it has ended them as they once ended.
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_batch::{EndMarker, Offset, ProducerEpoch, ProducerId, TimestampMs};
+use ringlane_batch::{EndMarker, LeaderEpoch, Offset, TimestampMs, stamp};
 use ringlane_controller::{ClusterImage, RecordKind};
+use ringlane_mirror::{Access, OpenTransaction};
 use ringlane_reactor::Queue;
 use ringlane_remote::Head;
-use ringlane_storage::{Origin, TransactionVersion};
+use ringlane_storage::Origin;
 use tracing::warn;
 
-use super::mirroring::open_transactions;
+use super::mirroring::{self, open_transactions};
 use crate::partition::{Alignment, Partition, RemoteLog};
 use crate::replication;
 use crate::shard::Shard;
@@ -50,9 +52,20 @@ pub(super) fn must_restart(partition: &Partition, is_elected: bool) -> bool {
         let is_restored = head.is_restored && partition.log_end() == Offset::ZERO;
         (is_elected || is_restored)
             && !partition.leads()
-            && !head.is_continued_by(&partition.log)
+            && (!head.is_continued_by(&partition.log) || lacks_transactions(&head, partition))
             && partition.log.is_offline().is_none()
     })
+}
+
+/// Returns whether the log was emptied at the uploaded end, but has not inherited what is open
+/// there. A crash may come between the two.
+fn lacks_transactions(head: &Head, partition: &Partition) -> bool {
+    partition.log_end() == head.end
+        && partition.size_bytes() == 0
+        && head
+            .open_transactions()
+            .iter()
+            .any(|(id, _)| partition.log.transaction_of(*id).is_none())
 }
 
 /// Restarts the log of a replica without a role, unless a later image has given it one.
@@ -61,7 +74,7 @@ pub(super) async fn restart(shard: &Shard, partition: &Partition) {
     let head = partition.remote_head().filter(|_| is_idle && must_restart(partition, true));
     let Some(head) = head else { return };
     let (topic, index, start) = (&partition.topic, partition.key.1.0, head.end);
-    if !head.is_restored {
+    if !head.is_restored && !head.is_continued_by(&partition.log) {
         warn!(
             %topic, partition = index, log_end = partition.log_end().0,
             "the new leader lacks uploaded records: its log continues after them, at offset {start}"
@@ -70,7 +83,10 @@ pub(super) async fn restart(shard: &Shard, partition: &Partition) {
     let restarted = async {
         replication::save_truncated(shard, partition, start).await.map_err(|e| e.to_string())?;
         let reset = Alignment::Reset { start, purged_end: Offset::ZERO };
-        partition.align(reset).await.map_err(|error| error.to_string())
+        partition.align(reset).await.map_err(|error| error.to_string())?;
+        let open = head.open_transactions();
+        let inherit = partition.log.inherit_transactions(start, &open);
+        partition.as_truncation(inherit).await.map_err(|error| error.to_string())
     };
     let restarted = restarted.await;
     // No follower has confirmed the new log either.
@@ -85,49 +101,50 @@ pub(super) async fn restart(shard: &Shard, partition: &Partition) {
 
 /// Writes the markers of uploaded transactions again if an unclean election or a restart of the log
 /// has lost them. The coordinator will not, so they would hang or end like their producers' next
-/// ones.
-pub(super) fn end_uploaded_transactions(shard: &Shard, partition: &Rc<Partition>) {
-    let Some(head) = partition.remote_head().filter(|_| partition.leads()) else { return };
-    let markers = lost_markers(&head, partition);
-    // A mirror copies the markers again.
-    if markers.is_empty() || partition.is_mirror() {
-        return;
+/// ones. Producers must wait, because their records would join these transactions.
+pub(super) fn end_uploaded_transactions(shard: &Rc<Shard>, partition: &Rc<Partition>) {
+    if owes_markers(shard, partition) {
+        partition.access.set(Access::Changing);
+        let append = append_markers(shard.clone(), partition.clone(), partition.leader_epoch());
+        shard.reactor.spawn(Queue::Replication, append).detach();
     }
-    let (partition, now_ms) = (partition.clone(), shard.reactor.wall_clock_ms());
-    let append = async move {
-        for (id, producer_epoch, marker) in markers {
-            // The coordinator's marker and the producer's next transaction may have come first.
-            if !is_lost(&head, &partition, id) {
-                continue;
+}
+
+/// Returns whether a leader must write markers before it takes writes. A mirror copies them again,
+/// unless it is promoted first.
+pub(crate) fn owes_markers(shard: &Shard, partition: &Partition) -> bool {
+    partition.leads()
+        && next_lost_marker(partition).is_some()
+        && !ringlane_mirror::is_mirror(&shard.image.current(), partition.key.0)
+}
+
+/// Returns an open transaction that has ended among the uploads, and whether it was committed.
+fn next_lost_marker(partition: &Partition) -> Option<(OpenTransaction, bool)> {
+    let head = partition.remote_head()?;
+    let mut open = open_transactions(partition).into_iter();
+    open.find_map(|open| Some((open, head.outcome(open.producer_id, open.start)?)))
+}
+
+/// Calls may overlap: each marker names its offset, so only one of two is appended.
+async fn append_markers(shard: Rc<Shard>, partition: Rc<Partition>, epoch: LeaderEpoch) {
+    let has_ended = || partition.is_gone() || partition.is_stopping();
+    while partition.leads() && partition.leader_epoch() == epoch && !has_ended() {
+        let Some((open, committed)) = next_lost_marker(&partition) else {
+            return mirroring::set_access(&shard, &shard.image.current(), &partition, true);
+        };
+        let (now_ms, offset) = (shard.reactor.wall_clock_ms(), partition.log_end());
+        let marker = EndMarker { committed, coordinator_epoch: open.coordinator_epoch };
+        let mut batch = marker.encode(open.producer_id, open.producer_epoch, TimestampMs(now_ms));
+        stamp(&mut batch, offset, epoch);
+        if let Err(error) = partition.append(&mut batch, Origin::Replication, now_ms).await
+            && partition.log_end() == offset
+        {
+            if partition.log.is_offline().is_some() {
+                return;
             }
-            let mut batch = marker.encode(id, producer_epoch, TimestampMs(now_ms));
-            let origin = Origin::Coordinator(TransactionVersion::V1);
-            if let Err(error) = partition.append(&mut batch, origin, now_ms).await {
-                warn!(topic = %partition.topic, "cannot end the transaction of {id}: {error}");
-            }
+            let (topic, id) = (&partition.topic, open.producer_id);
+            warn!(%topic, "cannot end the transaction of {id}, and retries: {error}");
+            shard.reactor.sleep(RETRY).await;
         }
-    };
-    shard.reactor.spawn(Queue::Client, append).detach();
-}
-
-/// Every transaction that begins among the uploaded records has ended, and was committed unless the
-/// head lists it.
-fn lost_markers(head: &Head, partition: &Partition) -> Vec<(ProducerId, ProducerEpoch, EndMarker)> {
-    let open = open_transactions(partition).into_iter();
-    let open = open.map(|open| (open.producer_id, open.producer_epoch, open.coordinator_epoch));
-    let is_restarted = partition.log_end() < head.end.plus(head.aborting.len() as i64);
-    let unknown = head.aborting.iter().map(|id| (ProducerId(*id), ProducerEpoch(0), -1));
-    let unknown = unknown.filter(|(id, ..)| is_restarted && !partition.knows_producer(*id));
-    let lost = open.filter(|(id, ..)| is_lost(head, partition, *id)).chain(unknown);
-    let marker = |(id, epoch, coordinator_epoch): (ProducerId, _, _)| {
-        (id, epoch, EndMarker { committed: !head.aborting.contains(&id.0), coordinator_epoch })
-    };
-    lost.map(marker).collect()
-}
-
-fn is_lost(head: &Head, partition: &Partition, producer: ProducerId) -> bool {
-    match partition.log.transaction_of(producer) {
-        Some(open) => (head.start..head.end).contains(&open.first_offset),
-        None => !partition.knows_producer(producer),
     }
 }

@@ -115,7 +115,6 @@ pub(super) fn take_role(
     if partition.update(assignment) {
         replication::await_followers(shard, image, partition);
         abandon_copy(shard, partition);
-        remote_heads::end_uploaded_transactions(shard, partition);
         take_office(shard, image, partition);
     } else if has_skipped_epoch && partition.leads() && has_coordinator(partition) {
         // Another broker may have led in between. Its markers would fence those of a coordinator
@@ -123,6 +122,7 @@ pub(super) fn take_role(
         resign(shard, partition);
         take_office(shard, image, partition);
     }
+    remote_heads::end_uploaded_transactions(shard, partition);
 }
 
 fn has_coordinator(partition: &Partition) -> bool {

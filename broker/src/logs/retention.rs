@@ -78,7 +78,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
             // A mirror's log start follows its source.
             if partition.log.is_offline().is_some()
                 || partition.is_tiered()
-                || partition.is_mirror()
+                || cluster::mirroring::follows_log_start(&shard, &partition)
             {
                 continue;
             }

@@ -2,6 +2,7 @@
 
 mod acls;
 mod replica;
+pub(crate) mod settled;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -9,16 +10,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlane_client::manage::{self, Call};
-use ringlane_controller::{BrokerId, ClusterImage, Command, Extension, Outcome};
+use ringlane_controller::{BrokerId, ClusterImage, Command, Extension, Outcome, RecordChange};
 use ringlane_mirror::{
-    AclChange, Envelope, Error, Host, Key, LocalFuture, Replica, Reply, Service,
+    AclChange, Envelope, Error, Host, Key, LocalFuture, Replica, Reply, Service, Settled,
 };
 use ringlane_reactor::{Notified, Reactor, ShardId};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::ManageRequest;
 
-use crate::cluster::{self, ControllerUnavailable, topic_creation};
-use crate::config::TopicConfig;
+use crate::cluster::{self, ControllerUnavailable, remote_heads, topic_creation};
+use crate::config::{GroupSettings, TopicConfig};
 use crate::coordinator::{OFFSETS_TOPIC, partition_of};
 use crate::peers;
 use crate::security::Acl;
@@ -60,6 +61,10 @@ pub(crate) async fn deliver(shard: &Rc<Shard>, envelope: Envelope) -> Result<Rep
 
 fn no_controller(_: ControllerUnavailable) -> Error {
     Error::unavailable("no active controller responded; the change may still take effect")
+}
+
+fn share_error(code: ErrorCode) -> Error {
+    Error::unavailable(format!("this cluster's share coordinator: {}", code.name()))
 }
 
 impl ShardHost {
@@ -106,6 +111,8 @@ impl Host for ShardHost {
 
     fn read_only_replicas(&self) -> Vec<Rc<dyn Replica>> {
         let read_only = self.shard.partitions.all().into_iter().filter(|it| it.is_mirror());
+        // A promotion must not abort the transactions whose outcome the bucket knows.
+        let read_only = read_only.filter(|it| !remote_heads::owes_markers(&self.shard, it));
         read_only.filter_map(|partition| replica::of(&self.shard, partition)).collect()
     }
 
@@ -165,6 +172,33 @@ impl Host for ShardHost {
         TopicConfig::check_together(&settings, overrides)
             .and_then(|()| tiering::check_topic(&self.shard, &settings, existing, overrides))
             .err()
+    }
+
+    fn group_settings(&self, image: &ClusterImage, group: &str) -> BTreeMap<String, String> {
+        GroupSettings::overrides(image, group)
+    }
+
+    fn reject_group_setting(&self, key: &str, value: &str) -> Option<String> {
+        GroupSettings::check(&self.shard.settings(&self.image()), key, value).err()
+    }
+
+    fn set_group_settings(
+        &self,
+        image: &ClusterImage,
+        group: &str,
+        overrides: &BTreeMap<String, String>,
+    ) -> Option<RecordChange> {
+        Some(GroupSettings::change(image, group, overrides))
+    }
+
+    fn settled_count<'a>(&'a self, group: &'a str, key: Key) -> LocalFuture<'a, Result<i64>> {
+        Box::pin(async move { settled::count(&self.shard, group, key).await.map_err(share_error) })
+    }
+
+    fn settle<'a>(&'a self, group: &'a str, key: Key, it: Settled) -> LocalFuture<'a, Result<()>> {
+        Box::pin(
+            async move { settled::write(&self.shard, group, key, it).await.map_err(share_error) },
+        )
     }
 
     fn enforces_acls(&self) -> bool {

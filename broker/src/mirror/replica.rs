@@ -29,6 +29,19 @@ impl Led {
     fn check_epoch(&self) -> Result<()> {
         if self.is_leading() { Ok(()) } else { Err(Error::unavailable("the leader has changed")) }
     }
+
+    fn is_uploaded(&self, offset: Offset) -> bool {
+        self.partition.remote_head().is_some_and(|head| (head.start..head.end).contains(&offset))
+    }
+
+    async fn uploaded_batch(&self, offset: Offset) -> Result<Vec<u8>> {
+        let allowed = Allowed { bytes_max: 1, at_least_one: true, span_bytes_min: usize::MAX };
+        let read = self.partition.read(offset, offset.plus(1), allowed).await;
+        match read.map_err(Error::unavailable)?.batches {
+            Batches::Memory(batches) if !batches.is_empty() => Ok(batches.concat()),
+            _ => Err(Error::unavailable("the copy's last batch is being downloaded")),
+        }
+    }
 }
 
 impl Replica for Led {
@@ -124,7 +137,12 @@ impl Replica for Led {
 
     fn last_batch(&self) -> LocalFuture<'_, Result<Vec<u8>>> {
         Box::pin(async {
-            match self.partition.log.read_for_follower(self.partition.log_end().plus(-1), 1).await {
+            let last = self.partition.log_end().plus(-1);
+            match self.partition.log.read_for_follower(last, 1).await {
+                // The log has restarted after its uploads.
+                Err(ReadError::OffsetOutOfRange { .. }) if self.is_uploaded(last) => {
+                    self.uploaded_batch(last).await
+                }
                 Err(ReadError::OffsetOutOfRange { .. }) => Ok(Vec::new()),
                 read => Ok(read.map_err(Error::unavailable)?.batches.concat()),
             }

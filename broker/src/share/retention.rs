@@ -24,7 +24,9 @@ const READ_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Returns whether [`limit`] may hold back retention.
 pub(crate) fn may_wait(shard: &Shard, partition: &Partition) -> bool {
+    // The groups of a mirror topic follow its source, which writes their dead letters.
     partition.leads()
+        && partition.access.get() != ringlane_mirror::Access::Mirror
         && !dead_letter_groups(shard).is_empty()
         && features::has_dead_letters(&shard.image.current())
 }

@@ -7,6 +7,7 @@ use ringlane_remote::Head;
 use ringlane_storage::StorageError;
 
 use super::heads;
+use crate::cluster::mirroring::follows_log_start;
 use crate::config::TopicConfig;
 use crate::config::tiering::local_retention;
 use crate::logs::retention::RetentionPass;
@@ -56,7 +57,7 @@ pub(super) async fn evict(
     if limit(head.start).offset() > before {
         partition.delete_records_before(limit(head.start).offset()).await?;
     }
-    if config.remote_log_copy_disable && head.is_empty() && !partition.is_mirror() {
+    if config.remote_log_copy_disable && head.is_empty() && !follows_log_start(shard, partition) {
         RetentionPass::default().enforce(shard, partition).await?;
     } else {
         // A mirror compares its last batch with the source's, also while the store is down.

@@ -211,7 +211,8 @@ fn policy(shard: &Shard, topic: &Topic, config: &TopicConfig) -> Policy {
     policy.copies = !config.remote_log_copy_disable;
     policy.copy_lag = copy_lag(config);
     // A mirror's log start follows its source.
-    let is_mirror = ringlane_mirror::is_mirror(&shard.image.current(), topic.id);
+    let is_mirror = ringlane_mirror::is_mirror(&shard.image.current(), topic.id)
+        && !ringlane_mirror::keeps_history(&shard.image.current(), topic.id);
     policy.retention = if is_mirror { ringlane_storage::Retention::UNLIMITED } else { retention };
     policy.next_producer_id = shard.image.current().next_producer_id();
     policy.sweep_interval = Duration::from_millis(shard.config.remote_sweep_interval_ms as u64);

@@ -103,6 +103,7 @@ def prepare_kafka(bootstrap: str) -> None:
     rights = [("app", "ALL", kind, "*") for kind in ("TOPIC", "GROUP", "TRANSACTIONAL_ID")] + [
         ("mirror", "READ", "TOPIC", "*"), ("mirror", "DESCRIBE_CONFIGS", "TOPIC", "*"),
         ("mirror", "DESCRIBE", "GROUP", "*"), ("mirror", "DESCRIBE", "TRANSACTIONAL_ID", "*"),
+        ("mirror", "DESCRIBE_CONFIGS", "GROUP", "*"),
         ("mirror", "DESCRIBE", "BROKER", "kafka-cluster"),
         ("mirror", "DESCRIBE_CONFIGS", "BROKER", "kafka-cluster"),
     ]

@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::manage::{self, Call};
 
 pub use reports::{
-    Audit, Checked, Difference, Finding, MirrorState, MirrorStatus, PartitionStatus,
+    Audit, Checked, Difference, Finding, GroupAudit, MirrorState, MirrorStatus, PartitionStatus,
     PromotedPartition, Promotion, Severity, Tally, TopicState, TopicStatus, Window,
 };
 
@@ -62,6 +62,8 @@ pub struct Spec {
     pub throttle: u64,
     /// On the way back, records that the source never received may be saved and truncated.
     pub truncates: bool,
+    /// On the way back, the source's log starts and retention also apply to older records here.
+    pub deletes_history: bool,
     /// Regular expressions for groups to leave out.
     pub exclude_groups: Vec<String>,
     /// A partition that the source has trimmed past always continues at its log start.
@@ -132,6 +134,8 @@ pub enum Change {
     Exclude(Vec<String>),
     /// Sets [`Spec::truncates`].
     Truncate,
+    /// Sets [`Spec::deletes_history`].
+    DeleteHistory,
     /// Sets [`Spec::skips_acls`]. The ACLs that were copied stay.
     SkipAcls,
     /// Sets [`Spec::groups`], and clears [`Spec::skips_groups`]. Offsets that were copied stay.
@@ -186,6 +190,18 @@ pub struct Omissions {
     pub name: String,
 }
 
+/// Compares the offsets and settings of groups with the source's. Repeat it until it returns a
+/// [`GroupAudit`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct VerifyGroups {
+    /// The mirror.
+    pub name: String,
+    /// Regular expressions for the names of the copies whose groups count. Empty selects all.
+    pub topics: Vec<String>,
+    /// A random number that identifies this comparison.
+    pub token: u64,
+}
+
 macro_rules! calls {
     ($($call:ty: $name:literal => $response:ty;)*) => {
         $(impl Call for $call {
@@ -202,5 +218,6 @@ calls! {
     Status: "mirror.status" => Vec<MirrorStatus>;
     Promote: "mirror.promote" => Promotion;
     Verify: "mirror.verify" => Option<Audit>;
+    VerifyGroups: "mirror.verify_groups" => Option<GroupAudit>;
     Omissions: "mirror.omissions" => Vec<TopicStatus>;
 }

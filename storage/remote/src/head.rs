@@ -1,12 +1,12 @@
 //! What the cluster's metadata holds of a tiered partition. It is enough to start a broker, elect a
 //! leader and decide about retention without a request to the store.
 
-use ringlane_batch::{LeaderEpoch, Offset};
-use ringlane_storage::Log;
+use ringlane_batch::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use ringlane_storage::{Log, OpenTransaction};
 use serde::{Deserialize, Serialize};
 
 use crate::format::document::AsOffset;
-use crate::format::{Entry, Epoch, Manifest, ObjectId};
+use crate::format::{Entry, Epoch, Manifest, ObjectId, Unmarked};
 
 /// The committed remote state of a partition. The store has the records of `start..end`.
 #[derive(Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
@@ -31,6 +31,8 @@ pub struct Head {
     pub aborting: Vec<i64>,
     /// The topic was restored from the store, and has uploaded no record since.
     pub is_restored: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unmarked: Vec<Unmarked>,
     pub(crate) max_timestamp: i64,
     pub(crate) epochs: Vec<Epoch>,
     pub(crate) oldest: Option<Entry>,
@@ -51,6 +53,7 @@ impl Head {
             bytes: 0,
             segments: 0,
             aborting: Vec::new(),
+            unmarked: Vec::new(),
             is_restored: false,
             max_timestamp: -1,
             epochs: Vec::new(),
@@ -72,6 +75,7 @@ impl Head {
             bytes: manifest.bytes(),
             segments: entries.iter().map(|entry| entry.segments).sum(),
             aborting: manifest.aborting.clone(),
+            unmarked: manifest.unmarked.clone(),
             is_restored: false,
             max_timestamp: entries.iter().fold(-1, |max, entry| entry.max_timestamp.max(max)),
             epochs: manifest.epochs.clone(),
@@ -104,6 +108,7 @@ impl Head {
         if self.is_empty() {
             self.epochs.clear();
             self.aborting.clear();
+            self.unmarked.clear();
         }
         self
     }
@@ -111,6 +116,31 @@ impl Head {
     /// Returns the first offset that clients can read.
     pub fn log_start(&self, local_start: Offset) -> Offset {
         if self.is_empty() { self.start.max(local_start) } else { self.start }
+    }
+
+    /// Returns the transactions that are open at the uploaded end. All have ended after it.
+    pub fn open_transactions(&self) -> Vec<(ProducerId, OpenTransaction)> {
+        // Of these, an earlier release has recorded nothing but the producer.
+        let is_unlisted = |id: &&i64| self.unmarked.iter().all(|listed| listed.0 != **id);
+        let unlisted = self.aborting.iter().filter(is_unlisted);
+        let all = unlisted.map(|id| Unmarked(*id, 0, self.end.plus(-1)));
+        let open = all.chain(self.unmarked.iter().copied()).map(|Unmarked(id, epoch, first)| {
+            let open =
+                OpenTransaction { producer_epoch: ProducerEpoch(epoch), first_offset: first };
+            (ProducerId(id), open)
+        });
+        open.filter(|_| !self.is_empty()).collect()
+    }
+
+    /// Returns whether a transaction that began at `first` and is open at the uploaded end was
+    /// committed. `None` if the uploads do not prove that it has ended.
+    pub fn outcome(&self, producer: ProducerId, first: Offset) -> Option<bool> {
+        let is_aborted = self.aborting.contains(&producer.0);
+        // The uploader may not have known of a transaction whose records were all deleted.
+        let is_known = first >= self.start
+            || is_aborted
+            || self.unmarked.iter().any(|listed| listed.0 == producer.0);
+        (is_known && first < self.end && !self.is_empty()).then_some(!is_aborted)
     }
 
     /// Returns the leader epoch of a remote record, if it is known.

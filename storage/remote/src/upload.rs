@@ -11,7 +11,9 @@ use ringlane_reactor::{Queue, Task};
 use ringlane_storage::Log;
 
 use crate::error::Error;
-use crate::format::{Aborted, Directory, Entry, Manifest, ObjectId, SegmentBuilder};
+use crate::format::{
+    Aborted, Directory, Entry, Manifest, ObjectId, SegmentBuilder, SegmentTransactions,
+};
 use crate::limits::{Quota, Semaphore};
 use crate::store::Store;
 
@@ -37,6 +39,7 @@ const TURN: Duration = Duration::from_secs(2);
 struct Segment {
     entry: Entry,
     aborting: Vec<i64>,
+    transactions: SegmentTransactions,
     max_producer_id: i64,
 }
 
@@ -68,10 +71,11 @@ impl Uploader {
         let mut uploads = Vec::new();
         let started = self.start(log, offsets, directory, manifest.id, &mut uploads).await;
         for upload in uploads {
-            let Segment { entry, aborting, max_producer_id } = upload.await?;
+            let Segment { entry, aborting, transactions, max_producer_id } = upload.await?;
             assert!(entry.base >= manifest.end, "remote segments do not overlap");
             manifest.entries.push(entry);
-            (manifest.end, manifest.aborting) = (entry.end, aborting);
+            transactions.apply(manifest, entry.base, aborting);
+            manifest.end = entry.end;
             let next_producer_id = max_producer_id.saturating_add(1);
             manifest.next_producer_id = manifest.next_producer_id.max(next_producer_id);
         }
@@ -125,6 +129,7 @@ impl Uploader {
         let limit = self.segment_bytes.get();
         let capacity = limit.min(log.config().segment_bytes as usize) + INDEX_BYTES;
         let (mut builder, mut max_producer_id) = (SegmentBuilder::new(base, capacity), -1);
+        let mut transactions = SegmentTransactions::default();
         'full: while builder.end() < roll {
             let read = log.read_for_upload(builder.end(), READ_BYTES, offsets.end).await;
             let Some(read) = read.map_err(Error::log)?.batches.pop() else { break };
@@ -134,6 +139,7 @@ impl Uploader {
                     break 'full;
                 }
                 builder.push(&batch);
+                transactions.observe(&batch);
                 if batch.producer_id().0 < FOREIGN_PRODUCER_IDS {
                     max_producer_id = batch.producer_id().0.max(max_producer_id);
                 }
@@ -150,7 +156,7 @@ impl Uploader {
             .collect();
         let aborting = aborted.iter().filter(|one| one.2 >= end).map(|one| one.0).collect();
         let (entry, object) = builder.finish(id, aborted);
-        Ok(Some((Segment { entry, aborting, max_producer_id }, object)))
+        Ok(Some((Segment { entry, aborting, transactions, max_producer_id }, object)))
     }
 }
 

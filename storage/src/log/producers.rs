@@ -1,7 +1,7 @@
 //! Carries producer state to a replica that copies a log from its start. The batches that built
 //! the state may be only in a remote store, while retries and transactions still depend on them.
 
-use ringlane_batch::Offset;
+use ringlane_batch::{Offset, ProducerId};
 
 use super::Log;
 use super::truncate::checkpoint_when_there_is_room;
@@ -11,6 +11,7 @@ use crate::kafka_files::producer_snapshot;
 use crate::producer_state::ProducerState;
 use crate::recovery::aborted::{SegmentFile, follow};
 use crate::recovery::start::read_snapshot;
+use crate::types::OpenTransaction;
 
 /// See [`Log::producers_at`].
 pub(super) async fn snapshot_at(
@@ -38,11 +39,27 @@ pub(super) async fn snapshot_at(
             Err(reason) => tracing::warn!(log = %dir.display(), reason, "skipped a snapshot"),
         }
     }
-    // Damage is skipped: these records are deleted, and nothing would repair them.
-    let needed = offset..offset;
-    let followed = follow(disk, &dir, &segment, &needed, &mut producers, &mut Vec::new()).await;
-    followed.map_err(StorageError::io("read a segment in", &dir))?;
+    let replay = async |needed, producers: &mut ProducerState| {
+        let followed = follow(disk, &dir, &segment, &needed, producers, &mut Vec::new()).await;
+        followed.map_err(StorageError::io("read a segment in", &dir))
+    };
+    let mut at_base = producers.clone();
+    if replay(segment.base..offset, &mut producers).await?.is_some() {
+        // These records are deleted, and nothing would repair them. The damage may hide a marker,
+        // whose transaction would stay open for ever. One that is open begins at its next record.
+        replay(offset..offset, &mut at_base).await?;
+        producers = at_base.without_transactions();
+    }
     Ok(Some(producer_snapshot::encode(&producers)))
+}
+
+/// See [`Log::inherit_transactions`].
+pub(super) async fn inherit_transactions(
+    log: &Log,
+    offset: Offset,
+    open: &[(ProducerId, OpenTransaction)],
+) -> Result<(), StorageError> {
+    inherit(log, offset, &producer_snapshot::encode(&ProducerState::with_open(open))).await
 }
 
 /// See [`Log::inherit_producers`].

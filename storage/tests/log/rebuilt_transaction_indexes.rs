@@ -128,6 +128,25 @@ fn damage_in_deleted_records_does_not_prevent_a_rebuild() {
     });
 }
 
+#[test]
+fn a_copy_inherits_no_transaction_whose_deleted_marker_is_damaged() {
+    for (start, damaged, is_open) in [(1, None, true), (2, Some(1), false)] {
+        run(move |reactor| async move {
+            write_log(&reactor, 2).await;
+            if let Some(offset) = damaged {
+                damage_batch(&reactor, offset).await;
+            }
+            let (log, start) = (open(&reactor, config()).await, Offset(start));
+            let end = HighWatermark::at(log.log_end().offset());
+            log.delete_records_before(start, end).await.expect("a good disk");
+            let snapshot = log.producers_at(start).await.expect("a good disk").expect("its start");
+            log.reset_to(start).await.expect("a good disk");
+            log.inherit_producers(start, &snapshot).await.expect("a good disk");
+            assert_eq!(log.producers()[0].transaction_start.is_some(), is_open);
+        });
+    }
+}
+
 /// Earlier releases removed an index when its only marker was damaged.
 #[test]
 fn the_scrubber_rebuilds_an_index_that_the_checkpoint_no_longer_counts() {

@@ -57,7 +57,9 @@ pub(super) struct Cursor {
     pub(super) route: Cell<Option<(Uuid, Leader)>>,
     pub(super) is_checked: Cell<bool>,
     /// The source's epoch of the last batch, or -1.
-    last_epoch: Cell<i32>,
+    pub(super) last_epoch: Cell<i32>,
+    /// The source cannot send the last batch, so the next check goes by this epoch alone.
+    pub(super) check_epoch: Cell<Option<i32>>,
     /// Only from a checked leader, because it deletes records here.
     pub(super) source_start: Cell<i64>,
     pub(super) source_end: Cell<Option<i64>>,
@@ -82,6 +84,7 @@ impl Cursor {
             route: Cell::new(None),
             is_checked: Cell::new(false),
             last_epoch: Cell::new(-1),
+            check_epoch: Cell::new(None),
             source_start: Cell::new(0),
             source_end: Cell::new(None),
             awaited: Cell::new(Offset::ZERO),
@@ -152,6 +155,8 @@ impl Cursor {
         let target = Target { topic, id, index, leader };
         Some(if self.is_checked.get() || end == 0 {
             Read { target, offset: end, last_epoch: self.last_epoch.get(), bytes_max }
+        } else if let Some(last_epoch) = self.check_epoch.get() {
+            Read { target, offset: end, last_epoch, bytes_max }
         } else {
             Read { target, offset: end - 1, last_epoch: -1, bytes_max: CHECK_BYTES }
         })
@@ -171,6 +176,7 @@ impl Cursor {
     fn halt(&self, cause: Cause, reason: String) {
         self.back_off();
         self.error.take();
+        self.check_epoch.take();
         let is_new = self.cause() != Some(cause);
         if is_new {
             let (topic, partition) = (&self.link.source_name, self.replica.key().1.0);
@@ -226,13 +232,15 @@ impl Cursor {
     ) -> Result<Next> {
         if it.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
             self.is_checked.set(false);
+            self.check_epoch.take();
             return Ok(Next::Locate);
         }
         read.target.check(it.error_code)?;
+        let is_by_epoch = read.offset == self.end().0 && self.check_epoch.take().is_some();
         if let Some(end) = it.diverging {
             // Without a lower end, compaction has only removed the epoch from a new replica.
-            self.last_epoch.set(-1);
-            if end < read.offset {
+            // A stored epoch may be older than the last batch.
+            if self.last_epoch.replace(-1) == read.last_epoch && end < read.offset {
                 self.diverge(end)
             } else {
                 self.back_off()
@@ -242,6 +250,9 @@ impl Cursor {
         self.source_end.set(Some(it.high_watermark));
         if read.offset < self.end().0 {
             return self.check(it, is_idle).await;
+        }
+        if is_by_epoch {
+            self.last_epoch.set(read.last_epoch);
         }
         self.conclude(Likeness::Same);
         self.source_start.set(it.start);

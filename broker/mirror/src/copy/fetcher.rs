@@ -12,6 +12,7 @@ use ringlane_reactor::{Notify, Queue, Task};
 use tracing::debug;
 
 use super::cursor::Cursor;
+use super::epochs;
 use super::lane::{self, Shared};
 use crate::host::{Host, Key, Replica, store};
 use crate::join::join_all;
@@ -75,7 +76,10 @@ impl Fetcher {
     }
 
     pub(super) async fn run(self: Rc<Self>) {
-        race(self.route(), race(self.follow_starts(), self.store_stops())).await;
+        let (host, all) = (&*self.host, || self.all());
+        let unblock = epochs::unblock_checks(host, &self.shared.source, all);
+        let upkeep = race(self.follow_starts(), self.store_stops());
+        race(race(self.route(), upkeep), race(epochs::store_changes(host, all), unblock)).await;
     }
 
     fn all(&self) -> Vec<Rc<Cursor>> {
@@ -139,7 +143,8 @@ impl Fetcher {
             let trims = self.all().into_iter().filter_map(|cursor| {
                 let offsets = cursor.replica.offsets();
                 let start = Offset(cursor.source_start.get()).min(offsets.high_watermark);
-                (start > offsets.start).then(|| cursor.replica.trim(start))
+                let keeps = || stored::keeps_history(&self.host.image(), cursor.replica.key().0);
+                (start > offsets.start && !keeps()).then(|| cursor.replica.trim(start))
             });
             for error in join_all(trims).await.into_iter().filter_map(Result::err) {
                 debug!("a mirror cannot follow a log start, and retries: {error}");

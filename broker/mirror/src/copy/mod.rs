@@ -2,6 +2,7 @@
 //! writes after a promotion.
 
 mod cursor;
+mod epochs;
 mod fetcher;
 mod lane;
 mod streams;

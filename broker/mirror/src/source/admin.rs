@@ -121,9 +121,14 @@ pub(crate) async fn transactions(source: &Source, state: &str) -> Result<Option<
 /// Returns what the source has copied from the cluster `own_id`: nothing, unless it is Ringlane
 /// and the user may describe it.
 pub(crate) async fn lineage(source: &Source, own_id: &str) -> Result<Lineage> {
+    describe_lineage(source, DescribeLineage { cluster_id: own_id.to_owned(), with_groups: false })
+        .await
+}
+
+pub(crate) async fn describe_lineage(source: &Source, call: DescribeLineage) -> Result<Lineage> {
     const UNTOLD: [ErrorCode; 2] =
         [ErrorCode::UNSUPPORTED_VERSION, ErrorCode::CLUSTER_AUTHORIZATION_FAILED];
-    let body = manage::encode(&DescribeLineage { cluster_id: own_id.to_owned() })?;
+    let body = manage::encode(&call)?;
     let request = ManageRequest { name: DescribeLineage::NAME, body: &body };
     let answer = source.any().await?.call(&request).await;
     match answer.and_then(|answer| manage::decode::<DescribeLineage>(&answer)) {

@@ -6,20 +6,27 @@ use ringlane_wire::messages::{
     FindCoordinatorRequest, ListGroupsRequest, OffsetFetchRequest, OffsetFetchResponse,
 };
 
-use super::{Purpose, Source, call, version};
+use super::{Purpose, Source, call, share, version};
 use crate::error::Result;
 use crate::message::GroupOffset;
 
 /// The first version with `require_stable`, and the last for a single group.
 pub(crate) const OFFSET_FETCH_VERSION: i16 = 7;
-pub(crate) const LIST_GROUPS_VERSION: i16 = 4;
+/// The first version with the types of groups.
+pub(crate) const LIST_GROUPS_VERSION: i16 = 5;
 
 pub(crate) struct SourceGroup {
     pub(crate) id: String,
     pub(crate) coordinator: i32,
     pub(crate) has_members: bool,
-    /// It has no committed offsets.
+    /// It has start offsets instead of committed ones.
     pub(crate) is_share: bool,
+    /// Group settings have no effect on it.
+    pub(crate) is_classic: bool,
+}
+
+pub(crate) fn is_share(group: &ListedGroup<'_>) -> bool {
+    group.protocol_type == "share" || group.group_type.eq_ignore_ascii_case("share")
 }
 
 pub(crate) fn has_members(group: &ListedGroup<'_>) -> bool {
@@ -36,19 +43,26 @@ pub(crate) async fn list(source: &Source, node: i32) -> Result<Vec<SourceGroup>>
         id: group.group_id.to_owned(),
         coordinator: node,
         has_members: has_members(group),
-        is_share: group.protocol_type == "share",
+        is_share: is_share(group),
+        is_classic: group.group_type.is_empty() || group.group_type.eq_ignore_ascii_case("classic"),
     });
     Ok(groups.collect())
 }
 
 /// Finds a group that was listed before. For any other, the source might create its offsets topic.
-pub(crate) async fn find(source: &Source, id: &str) -> Result<SourceGroup> {
+pub(crate) async fn find(source: &Source, id: &str, is_share: bool) -> Result<SourceGroup> {
     let request = FindCoordinatorRequest { key: id, ..Default::default() };
     let answer = call(&source.any().await?, 3, &request).await?;
     let response = answer.decode::<FindCoordinatorRequest<'_>>()?;
     answer.check(response.error_code, id, None)?;
     let coordinator = response.node_id;
-    Ok(SourceGroup { id: id.to_owned(), coordinator, has_members: false, is_share: false })
+    Ok(SourceGroup {
+        id: id.to_owned(),
+        coordinator,
+        has_members: false,
+        is_share,
+        is_classic: true,
+    })
 }
 
 /// Returns a group's offsets, and with `stable` the topics in which a transaction is changing them.
@@ -57,6 +71,9 @@ pub(crate) async fn offsets(
     group: &SourceGroup,
     stable: bool,
 ) -> Result<(Vec<GroupOffset>, Vec<String>)> {
+    if group.is_share {
+        return Ok((share::offsets(source, group).await?, Vec::new()));
+    }
     let connection = source.node(Purpose::Control, group.coordinator).await?;
     let version = version::<OffsetFetchRequest<'_>>(&connection, OFFSET_FETCH_VERSION)?;
     let request = offset_fetch(&group.id, stable && version == OFFSET_FETCH_VERSION);
@@ -85,6 +102,7 @@ pub(crate) fn committed(response: &OffsetFetchResponse<'_>) -> Vec<GroupOffset> 
             offset: it.committed_offset,
             leader_epoch: it.committed_leader_epoch,
             metadata: it.metadata.unwrap_or_default().to_owned(),
+            ..GroupOffset::default()
         })
     });
     offsets.collect()

@@ -2,8 +2,10 @@
 //! those suffice, because sources are often older than what `ringlane_client::Client` supports.
 
 pub(crate) mod admin;
+pub(crate) mod group_settings;
 pub(crate) mod groups;
 pub(crate) mod records;
+pub(crate) mod share;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;

@@ -173,6 +173,8 @@ pub(crate) async fn read(
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Bound {
     Start,
+    /// Earlier records are only in a remote store (KIP-405).
+    LocalStart,
     LastStable,
     /// A new leader reports none that is lower than its predecessor's (KIP-207).
     HighWatermark,
@@ -211,7 +213,11 @@ async fn list_at_leader(source: &Source, targets: &[Target<'_>], at: Bound) -> R
         by_topic.entry(target.topic).or_default().push(ListOffsetsPartition {
             partition_index: target.index,
             current_leader_epoch: target.leader.epoch,
-            timestamp: if at == Bound::Start { -2 } else { -1 },
+            timestamp: match at {
+                Bound::Start => -2,
+                Bound::LocalStart => -4,
+                Bound::LastStable | Bound::HighWatermark => -1,
+            },
         });
     }
     let topics =
@@ -223,7 +229,8 @@ async fn list_at_leader(source: &Source, targets: &[Target<'_>], at: Bound) -> R
         ..Default::default()
     };
     let connection = source.node(Purpose::Control, targets[0].leader.node).await?;
-    let (answer, mut listed) = (call(&connection, 6, &request).await?, Listed::new());
+    let version = if at == Bound::LocalStart { 8 } else { 6 };
+    let (answer, mut listed) = (call(&connection, version, &request).await?, Listed::new());
     for topic in &answer.decode::<ListOffsetsRequest<'_>>()?.topics {
         let all =
             topic.partitions.iter().map(|it| (it.partition_index, (it.error_code, it.offset)));

@@ -1,46 +1,40 @@
-//! Copies committed offsets. None passes the end of the copy, and a group that has moved here
-//! keeps its own.
+//! Copies the offsets and settings of groups, and their deletion. No offset passes the end of the
+//! copy, and a group that has moved here keeps its own.
+
+mod audit;
+mod exchange;
+mod inheritance;
+mod known;
+mod reading;
+mod settings;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_batch::PartitionIndex;
-use ringlane_controller::{BrokerId, ClusterImage};
+use ringlane_controller::{ClusterImage, RecordChange, Transition};
 
 use super::round::{Positions, Round};
+use crate::copied_groups::{self, CopiedGroup};
 use crate::error::{Error, Result};
-use crate::host::{Key, ask};
+use crate::host::Key;
 use crate::join::join_all;
-use crate::message::{Body, Commit, GroupOffset, LocalGroup, Message, mismatch};
+use crate::message::{GroupChange, GroupOffset, LocalGroup};
 use crate::source::groups::{self, SourceGroup};
 use crate::stored::{self, Cause, Linked, Phase};
+use exchange::exchange;
+pub(super) use inheritance::inherit;
+use known::{Known, Wanted};
+use settings::Settings;
 
-/// With the escapes of JSON, a message stays below the limit of a call.
-const MESSAGE_BYTES: usize = 128 << 10;
-const COMMIT_BYTES: usize = 32;
-
-/// What the supervisor remembers of one group.
-#[derive(Default)]
-struct Known {
-    /// At the source, as last read.
-    offsets: Vec<GroupOffset>,
-    has_members: bool,
-    history: BTreeMap<Key, History>,
-}
-
-/// The last round's view of one partition.
-#[derive(Clone, Copy)]
-struct History {
-    wanted: i64,
-    /// The local offset was that, too.
-    is_written: bool,
-}
-
-/// An offset of the source, clamped and under its local name.
-type Wanted = (Key, GroupOffset);
+/// How many groups one metadata command changes.
+const GROUPS_AT_ONCE: usize = 200;
 
 #[derive(Default)]
-pub(super) struct Groups(RefCell<BTreeMap<String, Known>>);
+pub(super) struct Groups {
+    known: RefCell<BTreeMap<String, Known>>,
+    settings: Settings,
+}
 
 /// Returns the selected groups, and an error if some may be missing.
 pub(crate) async fn list(round: &Round) -> (Vec<SourceGroup>, Result<()>) {
@@ -53,239 +47,179 @@ pub(crate) async fn list(round: &Round) -> (Vec<SourceGroup>, Result<()>) {
 }
 
 impl Groups {
-    /// Reads the source's offsets, as many as it can. With `stable`, returns the topics in which
-    /// a transaction is changing some.
+    /// Reads the source's offsets and settings, as many as it can. With `stable`, returns the
+    /// topics in which a transaction is changing offsets.
     pub(super) async fn read(&self, round: &Round, stable: bool) -> Result<BTreeSet<String>> {
-        let (mut listed, mut result) = list(round).await;
-        listed.retain(|group| !group.is_share);
-        // No broker lists a group while its coordinator changes.
-        let is_listed = |id: &String| listed.binary_search_by(|group| group.id.cmp(id)).is_ok();
-        let missing: Vec<_> = self.0.borrow().keys().filter(|id| !is_listed(id)).cloned().collect();
-        for id in missing {
-            if result.is_ok() {
-                result = groups::find(&round.source, &id).await.map(|group| listed.push(group));
-            }
-        }
-        let read = listed.iter().map(|group| groups::offsets(&round.source, group, stable));
-        let (read, mut unstable) = (join_all(read).await, BTreeSet::new());
-        let mut known = self.0.borrow_mut();
-        for (group, read) in listed.into_iter().zip(read) {
-            match read {
-                Ok((offsets, topics)) if offsets.is_empty() && topics.is_empty() => {
-                    known.remove(&group.id);
-                }
-                Ok((offsets, topics)) => {
-                    let known = known.entry(group.id).or_default();
-                    (known.offsets, known.has_members) = (offsets, group.has_members);
-                    unstable.extend(topics);
-                }
-                Err(error) => result = Err(error),
-            }
-        }
-        result.map(|()| unstable)
+        let (listed, result) = list(round).await;
+        let settings = Box::pin(self.settings.read(round, &listed, stable));
+        let offsets = reading::read(round, &self.known, &listed, result, stable).await;
+        settings.await.and(offsets)
     }
 
-    /// Commits the offsets that were last read, as many as it can. Returns warnings for a
-    /// promotion.
+    /// Like [`Self::read`], and reuses nothing from earlier rounds.
+    pub(super) async fn read_afresh(&self, round: &Round) -> Result<()> {
+        self.known.borrow_mut().values_mut().for_each(Known::forget_lags);
+        self.settings.retry_now();
+        self.read(round, false).await.map(drop)
+    }
+
+    /// Applies what was last read, as much as it can. Returns warnings for a promotion.
     pub(super) async fn write(
         &self,
         round: &Round,
         topics: &[Linked],
         positions: &Positions,
     ) -> Result<Vec<String>> {
-        let wanted = self.wanted(&round.host.image(), topics, positions);
-        let asked = wanted.keys().map(|id| (id.clone(), Vec::new()));
-        let (local, read) = exchange(round, asked.collect()).await;
-        let (mut commits, mut warnings) = (Vec::new(), Vec::new());
+        let settings = self.settings.write(round).await;
+        let image = round.host.image();
+        let copied = Vec::from_iter(topics.iter().filter(|it| it.link.phase == Phase::Copying));
+        let wanted = self.wanted(round, &copied, |key| followed_end(&image, positions, key));
+        // First, so that no offset is committed whose deletion could be missed.
+        let recorded = record_offsets(round, &wanted).await;
+        let (local, read) = exchange(round, wanted.iter().map(|(id, it)| it.query(id))).await;
+        let (mut changes, mut warnings) = (BTreeMap::new(), Vec::new());
         for (id, local) in &local {
-            let mut known = self.0.borrow_mut();
-            let known = known.entry(id.clone()).or_default();
-            let due = known.due(&wanted[id], local);
-            if known.has_members {
-                warnings.push(format!("group {id} still has members at the source; stop them"));
-            }
-            if known.keeps_own(&wanted[id]) && (due.is_empty() || !local.has_members) {
-                warnings.push(format!(
-                    "group {id} keeps offsets that were committed here and differ from the source's"
-                ));
-            }
-            if !local.has_members {
-                commits.extend(split(due, commit_bytes).into_iter().map(|it| (id.clone(), it)));
-            } else if !due.is_empty() {
-                warnings.push(format!("group {id} has members here, and keeps its own offsets"));
-            }
+            let change = self.decide(id, &wanted[id], local, &mut warnings);
+            changes.extend(change.map(|change| (id.clone(), change)));
+            warnings.extend(wanted[id].redelivery_warning(id, positions));
         }
-        let (changed, written) = exchange(round, commits).await;
+        let parts = changes.values().flat_map(exchange::split);
+        let (changed, written) = exchange(round, parts).await;
         for id in changed.keys() {
-            self.0.borrow_mut().entry(id.clone()).or_default().note_written(&wanted[id]);
+            self.known.borrow_mut().entry(id.clone()).or_default().note_written(&wanted[id]);
         }
-        read.and(written).map(|()| warnings)
+        let done =
+            local.iter().filter(|(id, _)| changed.contains_key(*id) || !changes.contains_key(*id));
+        let done = done.map(|(id, local)| (id, &wanted[id], local, changes.get(id)));
+        let recorded = recorded.and(record_changes(round, done).await);
+        if let Some(id) = changed.keys().find(|id| wanted[*id].is_replaced) {
+            let text = format!("group {id} has another type at the source, and is being replaced");
+            return Err(Error::Unavailable(text));
+        }
+        warnings.extend(settings?);
+        read.and(written).and(recorded).map(|()| warnings)
     }
 
+    /// Returns what must change in one group, if anything may.
+    fn decide(
+        &self,
+        id: &str,
+        wanted: &Wanted,
+        local: &LocalGroup,
+        warnings: &mut Vec<String>,
+    ) -> Option<GroupChange> {
+        let mut known = self.known.borrow_mut();
+        let known = known.entry(id.to_owned()).or_default();
+        let (commits, deletions) = (known.commits(wanted, local), known.deletions(wanted, local));
+        if known.has_members {
+            warnings.push(format!("group {id} still has members at the source; stop them"));
+        }
+        if local.has_members && !commits.is_empty() {
+            warnings.push(format!("group {id} has members here, and keeps its own offsets"));
+        } else if known.keeps_own(wanted) {
+            warnings.push(format!(
+                "group {id} keeps offsets that were committed here and differ from the source's"
+            ));
+        }
+        let is_due = !(local.has_members || commits.is_empty() && deletions.is_empty());
+        is_due.then(|| GroupChange { commits, deletions, ..wanted.query(id) })
+    }
+
+    /// Translates what was last read. `end` bounds a partition's offsets, or leaves it out.
     fn wanted(
         &self,
-        image: &ClusterImage,
-        topics: &[Linked],
-        positions: &Positions,
-    ) -> BTreeMap<String, Vec<Wanted>> {
-        let copied = topics.iter().filter(|it| it.link.phase == Phase::Copying);
-        let topics: BTreeMap<_, _> = copied.map(|it| (&it.link.source_name, it)).collect();
+        round: &Round,
+        topics: &[&Linked],
+        end: impl Fn(Key) -> Option<i64>,
+    ) -> BTreeMap<String, Wanted> {
+        let by_name: BTreeMap<_, _> = topics.iter().map(|it| (&it.link.source_name, it)).collect();
         let translate = |theirs: &GroupOffset| {
-            let topic = &topics.get(&theirs.topic)?.topic;
+            let topic = &by_name.get(&theirs.topic)?.topic;
             let key = (topic.id, PartitionIndex(theirs.partition));
-            let position = positions.get(&key).filter(|position| !position.is_undecided)?;
-            // Otherwise the source's offsets may count other records than the copy has.
-            let stop = stored::stop(image, key);
-            if !stop.map_or(position.is_checked, |stop| stop.cause == Cause::Trimmed) {
-                return None;
-            }
-            let offset = theirs.offset.min(position.high_watermark);
-            let own = GroupOffset { topic: topic.name.clone(), offset, ..theirs.clone() };
-            Some((key, own))
+            Some((key, GroupOffset { topic: topic.name.clone(), ..theirs.clamped(end(key)?) }))
         };
-        let known = self.0.borrow();
+        let (image, known) = (round.host.image(), self.known.borrow());
         let all = known.iter().map(|(id, known)| {
-            (id.clone(), known.offsets.iter().filter_map(translate).collect::<Vec<_>>())
+            let deleted: Vec<_> = known.deleted.iter().filter_map(translate).collect();
+            let copied = copied_groups::get(&image, &round.name, id);
+            // The group here must be deleted before it can have the other type.
+            let is_replaced = !known.deleted.is_empty() && copied.is_share != known.is_share;
+            let offsets = known.offsets.iter().filter(|_| !is_replaced).filter_map(translate);
+            let (offsets, is_share) = (offsets.collect(), known.is_share != is_replaced);
+            (
+                id.clone(),
+                Wanted { is_share, is_replaced, offsets, deleted, inherited: copied.inherited },
+            )
         });
-        all.filter(|(_, wanted)| !wanted.is_empty()).collect()
+        all.filter(|(_, it)| !it.offsets.is_empty() || !it.deleted.is_empty()).collect()
     }
 }
 
-impl Known {
-    fn due(&mut self, wanted: &[Wanted], group: &LocalGroup) -> Vec<Commit> {
-        let local: BTreeMap<_, _> =
-            group.offsets.iter().map(|it| ((&it.topic, it.partition), it)).collect();
-        let mut due = Vec::new();
-        for (key, to) in wanted {
-            let local = local.get(&(&to.topic, to.partition)).copied();
-            let history = self.history.get(key).copied();
-            if local.is_none_or(|local| replaces(to, local, group, history)) {
-                due.push(Commit { to: to.clone(), expected: local.map(|local| local.offset) });
-                // The commit's result may never arrive.
-                self.history.remove(key);
-            } else {
-                let is_written = local.is_some_and(|local| local.offset == to.offset);
-                self.history.insert(*key, History { wanted: to.offset, is_written });
+/// Returns the end of a copy, unless the source's offsets may count other records than it has.
+fn followed_end(image: &ClusterImage, positions: &Positions, key: Key) -> Option<i64> {
+    let position = positions.get(&key).filter(|position| !position.is_undecided)?;
+    let stop = stored::stop(image, key);
+    let follows = stop.map_or(position.is_checked, |stop| stop.cause == Cause::Trimmed);
+    follows.then_some(position.high_watermark)
+}
+
+/// Records the partitions in which the source has offsets.
+async fn record_offsets(round: &Round, wanted: &BTreeMap<String, Wanted>) -> Result<()> {
+    let changes = wanted.iter().filter_map(|(id, wanted)| {
+        update(round, id, |copied| {
+            copied.is_share = wanted.is_share;
+            for (_, it) in &wanted.offsets {
+                copied.offsets.entry(it.topic.clone()).or_default().0.insert(it.partition);
             }
-        }
-        due
-    }
-
-    /// Returns whether [`Self::due`] has left an offset alone that differs from the source's.
-    fn keeps_own(&self, wanted: &[Wanted]) -> bool {
-        wanted.iter().any(|(key, _)| self.history.get(key).is_some_and(|it| !it.is_written))
-    }
-
-    fn note_written(&mut self, wanted: &[Wanted]) {
-        for (key, to) in wanted {
-            let history = History { wanted: to.offset, is_written: true };
-            self.history.entry(*key).or_insert(history);
-        }
-    }
-}
-
-/// The mirror's own offset follows the source in both directions. Anyone else's only moves
-/// forward, and only when the source's has moved.
-fn replaces(
-    to: &GroupOffset,
-    local: &GroupOffset,
-    group: &LocalGroup,
-    history: Option<History>,
-) -> bool {
-    let is_own = local.leader_epoch < 0
-        && history.map_or(!group.had_members, |it| it.is_written && it.wanted == local.offset);
-    if is_own {
-        return (to.offset, &to.metadata) != (local.offset, &local.metadata);
-    }
-    to.offset > local.offset && history.is_none_or(|history| history.wanted != to.offset)
-}
-
-fn commit_bytes(commit: &Commit) -> usize {
-    COMMIT_BYTES + commit.to.topic.len() + commit.to.metadata.len()
-}
-
-/// Divides `items` into parts that fit a message.
-fn split<T>(items: Vec<T>, bytes: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
-    let (mut parts, mut used) = (Vec::<Vec<T>>::new(), 0);
-    for item in items {
-        used += bytes(&item);
-        match parts.last_mut() {
-            Some(part) if used <= MESSAGE_BYTES => part.push(item),
-            _ => {
-                used = bytes(&item);
-                parts.push(vec![item]);
-            }
-        }
-    }
-    parts
-}
-
-type Commits = (String, Vec<Commit>);
-
-/// Sends commits to their coordinators. Returns the groups that had no error, and one error.
-async fn exchange(round: &Round, all: Vec<Commits>) -> (BTreeMap<String, LocalGroup>, Result<()>) {
-    let (mut by_broker, mut result) = (BTreeMap::<BrokerId, Vec<Commits>>::new(), Ok(()));
-    for commits in all {
-        let found = round.host.coordinator(&commits.0).await;
-        result = result.and(found.map(|broker| by_broker.entry(broker).or_default().push(commits)));
-    }
-    let bytes =
-        |(id, commits): &Commits| 512 + id.len() + commits.iter().map(commit_bytes).sum::<usize>();
-    let parts = by_broker.into_iter().flat_map(|(broker, all)| {
-        split(all, bytes).into_iter().map(move |part| send(round, broker, part))
+        })
     });
-    let (mut groups, mut failed) = (BTreeMap::new(), BTreeSet::new());
-    for (id, local) in join_all(parts).await.into_iter().flatten() {
-        failed.extend(local.is_err().then(|| id.clone()));
-        result = result.and(local.map(|local| _ = groups.insert(id, local)));
-    }
-    groups.retain(|id, _| !failed.contains(id));
-    (groups, result)
+    commit(round, changes.collect()).await
 }
 
-async fn send(
+/// Forgets the partitions that neither cluster has an offset in any more, and which ones were
+/// inherited. Each group comes with its state here before its change, if it had one.
+async fn record_changes<'a>(
     round: &Round,
-    to: BrokerId,
-    part: Vec<Commits>,
-) -> Vec<(String, Result<LocalGroup>)> {
-    let ids: Vec<_> = part.iter().map(|(id, _)| id.clone()).collect();
-    let error = match ask(&*round.host, (to, 0), Message::Groups(part)).await {
-        Ok(Body::Groups(groups)) => {
-            let groups = groups.into_iter().map(|group| group.map_err(Error::Unavailable));
-            return ids.into_iter().zip(groups).collect();
+    done: impl Iterator<Item = (&'a String, &'a Wanted, &'a LocalGroup, Option<&'a GroupChange>)>,
+) -> Result<()> {
+    let due = done.filter(|(_, it, ..)| !it.deleted.is_empty() || !it.inherited.is_empty());
+    let changes = due.filter_map(|(id, wanted, local, change)| {
+        let mut kept = known::by_partition(&local.offsets);
+        for it in change.into_iter().flat_map(|change| &change.deletions) {
+            kept.remove(&(&it.topic, it.partition));
         }
-        Ok(_) => mismatch(),
-        Err(error) => error,
-    };
-    ids.into_iter().map(|id| (id, Err(error.clone()))).collect()
+        update(round, id, |copied| {
+            for (_, it) in wanted.offsets.iter().chain(&wanted.deleted) {
+                copied.inherited.entry(it.topic.clone()).or_default().0.remove(&it.partition);
+            }
+            let deleted = wanted.deleted.iter().map(|(_, it)| it);
+            for it in deleted.filter(|it| !kept.contains_key(&(&it.topic, it.partition))) {
+                copied.offsets.entry(it.topic.clone()).or_default().0.remove(&it.partition);
+            }
+        })
+    });
+    commit(round, changes.collect()).await
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn moves(local: i64, to: i64, had_members: bool, written: Option<i64>) -> bool {
-        let at = |offset| GroupOffset { offset, leader_epoch: -1, ..GroupOffset::default() };
-        let group = LocalGroup { had_members, ..LocalGroup::default() };
-        let history = written.map(|wanted| History { wanted, is_written: true });
-        replaces(&at(to), &at(local), &group, history)
+/// Returns the change of a group's record, if `edit` makes one.
+fn update(
+    round: &Round,
+    id: &str,
+    edit: impl FnOnce(&mut CopiedGroup),
+) -> Option<Vec<RecordChange>> {
+    let image = round.host.image();
+    let mut copied = copied_groups::get(&image, &round.name, id);
+    edit(&mut copied);
+    for topics in [&mut copied.offsets, &mut copied.inherited] {
+        topics.retain(|topic, it| !it.0.is_empty() && image.topic(topic).is_some());
     }
+    Some(vec![copied_groups::set(&image, &round.name, id, &copied)?])
+}
 
-    #[test]
-    fn a_reset_at_the_source_follows_even_after_a_failover() {
-        assert!(moves(50, 10, false, Some(50)));
-        assert!(moves(50, 10, false, None));
+/// Commits the changes of each group together.
+async fn commit(round: &Round, by_group: Vec<Vec<RecordChange>>) -> Result<()> {
+    for chunk in by_group.chunks(GROUPS_AT_ONCE) {
+        round.commit(Transition { records: chunk.concat(), ..Transition::default() }).await?;
     }
-
-    #[test]
-    fn a_group_that_has_moved_here_is_never_rewound() {
-        assert!(!moves(80, 50, false, Some(50)));
-        assert!(!moves(80, 50, true, None));
-    }
-
-    #[test]
-    fn a_reset_here_lasts_until_the_source_moves() {
-        assert!(!moves(10, 50, false, Some(50)));
-        assert!(moves(10, 60, false, Some(50)));
-    }
+    Ok(())
 }

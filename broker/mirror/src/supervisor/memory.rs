@@ -7,7 +7,7 @@ use std::time::Duration;
 use ringlane_reactor::Instant;
 use tracing::warn;
 
-use super::groups::Groups;
+use super::groups::{self, Groups};
 use super::plan::{self, Action, Skip};
 use super::progress::Progress;
 use super::round::Round;
@@ -130,6 +130,7 @@ impl Memory {
                 }
             }
         }
+        groups::inherit(round, &plan).await?;
         topics::apply(round, &before, &mut plan).await?;
         let skipped = plan.into_iter().filter_map(|planned| match planned.action {
             Action::Skip(skip) => Some((planned.name, (planned.source_name, skip))),

@@ -3,7 +3,9 @@
 
 pub(crate) mod acls;
 mod first_copy;
+mod group_audits;
 pub(crate) mod groups;
+mod history;
 mod memory;
 pub(crate) mod plan;
 mod progress;
@@ -19,7 +21,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_client::mirror::{MirrorState, MirrorStatus, Promote, Promotion};
+use ringlane_client::mirror::{
+    GroupAudit, MirrorState, MirrorStatus, Promote, Promotion, VerifyGroups,
+};
 use ringlane_client::race;
 use ringlane_reactor::{Instant, Notify};
 
@@ -27,6 +31,7 @@ use crate::copy::throttle::fair_share;
 use crate::error::{Error, Result};
 use crate::host::Host;
 use crate::stored::{self, bare};
+use group_audits::GroupAudits;
 use memory::{Memory, Step};
 use promotion::Attempt;
 use round::{Round, survey};
@@ -63,6 +68,7 @@ pub(crate) struct Supervisor {
     round: RefCell<Rc<Round>>,
     memory: Memory,
     requests: RefCell<Vec<Rc<Request>>>,
+    audits: GroupAudits,
     share: Cell<Option<f64>>,
     /// The status of the last round, and whether the source responded.
     pub(crate) latest: RefCell<Option<(Rc<MirrorStatus>, bool)>>,
@@ -80,6 +86,7 @@ impl Supervisor {
             round: RefCell::new(Rc::new(round)),
             memory: Memory::default(),
             requests: RefCell::default(),
+            audits: GroupAudits::default(),
             share: Cell::new(None),
             latest: RefCell::default(),
             interrupt: Notify::new(),
@@ -126,7 +133,11 @@ impl Supervisor {
             let retry = reactor.now() + (reactor.now() - began).clamp(ATTEMPT_INTERVAL, INTERVAL);
             let rest = async {
                 let is_due = reactor.now() >= due || !Rc::ptr_eq(&last, &self.round());
-                if is_due && !waiting.iter().any(|request| request.call.force) {
+                let is_forced = waiting.iter().any(|request| request.call.force);
+                if !is_forced {
+                    Box::pin(self.audits.serve(&self.round(), &self.memory.groups)).await;
+                }
+                if is_due && !is_forced {
                     last = self.round();
                     let pause = Box::pin(self.follow(&last)).await;
                     due = reactor.now() + pause;
@@ -221,6 +232,10 @@ impl Supervisor {
             status.errors.push(format!("the source has not responded within {STATUS_TIMEOUT:?}"));
         }
         status
+    }
+
+    pub(crate) async fn verify_groups(&self, call: VerifyGroups) -> Result<Option<GroupAudit>> {
+        self.audits.poll(self.host.reactor(), call, &self.interrupt).await
     }
 
     pub(crate) async fn promote(&self, call: Promote) -> Result<Promotion> {

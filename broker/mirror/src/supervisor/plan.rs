@@ -8,6 +8,7 @@ use ringlane_batch::TopicId;
 use ringlane_client::mirror::MirrorState;
 use ringlane_controller::{ClusterImage, Command, NewTopic, Outcome, Topic};
 
+use super::history;
 use super::round::{Positions, Round};
 use super::settings::{Translated, translate};
 use crate::error::Result;
@@ -27,6 +28,8 @@ pub(crate) struct Planned {
     pub(crate) settings: Translated,
     /// When the source promoted its copy of this cluster's topic.
     pub(crate) promoted_ms: Option<i64>,
+    /// As [`Link::keeps_history`].
+    pub(crate) keeps_history: bool,
 }
 
 pub(crate) enum Action {
@@ -81,11 +84,20 @@ pub(crate) async fn plan(round: &Round) -> Result<(Vec<Planned>, Lineage)> {
         };
         let promoted_ms = lineage.topics.get(&source_name).and_then(|it| it.promoted_ms);
         let settings = Translated::default();
-        Some(Planned { name, source_name, source, action, settings, promoted_ms })
+        Some(Planned {
+            name,
+            source_name,
+            source,
+            action,
+            settings,
+            promoted_ms,
+            keeps_history: false,
+        })
     });
     let mut planned: Vec<_> = planned.collect();
     check_adoptions(round, &mut planned).await;
     read_settings(round, &mut planned).await?;
+    history::protect(round, &mut planned).await;
     let defaults = round.host.topic_defaults();
     planned.iter_mut().for_each(|it| super::tiering::fit(round, it, &defaults));
     check_creations(round, &mut planned).await;

@@ -183,7 +183,8 @@ impl Attempt<'_> {
         let (positions, mut written_at) = (self.positions(topics).await?, Instant::default());
         for (topic, key) in keys(topics) {
             let Some(observed) = self.observed(key) else { return wait("a topic was deleted") };
-            if let Some(reason) = shortfall(&positions[&key], &observed) {
+            let keeps_history = stored::keeps_history(&self.round.host.image(), key.0);
+            if let Some(reason) = shortfall(&positions[&key], &observed, keeps_history) {
                 return wait(format!("{topic}-{}: {reason}", key.1));
             }
             written_at = written_at.max(observed.since);
@@ -297,7 +298,7 @@ impl Attempt<'_> {
 }
 
 /// Returns in what a partition is not yet equal to its source.
-fn shortfall(position: &Position, source: &Observed) -> Option<String> {
+fn shortfall(position: &Position, source: &Observed, keeps_history: bool) -> Option<String> {
     let reason = match &position.error {
         Some(error) => error,
         None if !position.is_checked => "it is being compared with the source",
@@ -305,7 +306,9 @@ fn shortfall(position: &Position, source: &Observed) -> Option<String> {
         None if position.high_watermark < source.end => {
             return Some(format!("its lag is {}", source.end - position.high_watermark));
         }
-        None if position.start < source.start => "its log start is following the source's",
+        None if position.start < source.start && !keeps_history => {
+            "its log start is following the source's"
+        }
         None => return None,
     };
     Some(reason.to_owned())

@@ -55,6 +55,7 @@ impl Round {
                 Phase::Adopting => 0,
                 Phase::Copying | Phase::Promoted => self.host.reactor().wall_clock_ms(),
             },
+            keeps_history: false,
         }
     }
 

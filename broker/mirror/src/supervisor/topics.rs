@@ -73,7 +73,8 @@ async fn create(round: &Round, plan: &[Planned]) -> Result<()> {
 }
 
 fn link(round: &Round, planned: &Planned, phase: Phase) -> Link {
-    round.link(&planned.source_name, planned.source.id.0, phase)
+    let keeps_history = planned.keeps_history && phase == Phase::Copying;
+    Link { keeps_history, ..round.link(&planned.source_name, planned.source.id.0, phase) }
 }
 
 /// Returns the transition that changes the link of a topic, if it is still as in `image`.
@@ -89,7 +90,7 @@ async fn follow(round: &Round, planned: &Planned, topic: &Topic) -> Result<()> {
     let image = round.host.image();
     let current = stored::link(&image, topic.id).filter(|link| link.phase == Phase::Copying);
     let Some(current) = current else { return Ok(()) };
-    if current.mirror != round.name {
+    if current.mirror != round.name || current.keeps_history != planned.keeps_history {
         let caught_up_ms = current.caught_up_ms;
         let link = Link { caught_up_ms, ..link(round, planned, Phase::Copying) };
         round.commit(relink(&image, topic.id, Some(&link))).await?;

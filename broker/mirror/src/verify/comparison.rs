@@ -7,6 +7,7 @@ use std::time::Duration;
 use ringlane_batch::Offset;
 use ringlane_client::mirror::Audit;
 
+use super::bounds::{self, Bounds, Holds, Observation, Suspicion};
 use super::digests::{Digest, digests};
 use super::ledger::{Ledger, Pair};
 use crate::batch;
@@ -14,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::host::{Committed, Replica};
 use crate::source::records::{self, Bound, Target};
 use crate::source::{Source, SourceTopic, admin};
-use crate::stored::{Link, Stop};
+use crate::stored::{Link, Phase, Stop};
 
 const READ_BYTES: usize = 1 << 20;
 const BACKOFF: Duration = Duration::from_millis(100);
@@ -40,6 +41,7 @@ pub(super) struct Subject {
     /// Of the copy's cluster.
     pub(super) cluster_id: String,
     pub(super) link: Link,
+    pub(super) is_paused: bool,
     /// Where it was promoted. Later records of the copy are its own.
     pub(super) fork: Option<i64>,
     pub(super) stop: Option<Stop>,
@@ -69,7 +71,7 @@ impl Comparison {
 
     pub(super) async fn run(mut self) -> Result<Audit> {
         self.advance(true).await?;
-        let [theirs, own] = &self.sides;
+        let (first, [theirs, own]) = (self.observation(), &self.sides);
         let (start, source_end) = (theirs.start.max(own.start), theirs.high_watermark);
         // After a promotion, a record that only the source has is lost. Before, it is lag.
         let is_promoted = self.subject.fork.is_some();
@@ -94,9 +96,46 @@ impl Comparison {
             self.sides = Default::default();
             self.advance(true).await?;
         }
+        // After a promotion, each cluster deletes and appends by itself.
+        if self.subject.link.phase != Phase::Promoted && !self.ledger.has_difference() {
+            self.compare_reach(first).await?;
+        }
         let mut audit = self.ledger.finish();
         (audit.start, audit.end, audit.source_end) = (start.min(end), end, source_end);
         Ok(audit)
+    }
+
+    fn observation(&self) -> Observation {
+        let [source, copy] = self.sides.each_ref().map(|side| Bounds {
+            start: side.start,
+            last_stable: side.until,
+            high_watermark: side.high_watermark,
+        });
+        Observation { copy, source }
+    }
+
+    /// Looks for offsets that consumers can read on one side only, and not just for a moment.
+    async fn compare_reach(&mut self, first: Observation) -> Result<()> {
+        let Subject { is_paused, link, .. } = &self.subject;
+        let holds = Holds { is_paused: *is_paused, keeps_history: link.keeps_history };
+        let reactor = self.source.reactor.clone();
+        let (mut since, mut waited_for) = (reactor.now(), None);
+        while let Some(Suspicion { patience, difference }) =
+            bounds::suspect(first, self.observation(), holds)
+        {
+            if waited_for.replace(patience) != Some(patience) {
+                since = reactor.now();
+            }
+            if reactor.now() >= since + patience {
+                if let Some((offset, reason)) = difference {
+                    self.ledger.differ(offset, &reason);
+                }
+                break;
+            }
+            reactor.sleep(BACKOFF).await;
+            self.advance(true).await?;
+        }
+        Ok(())
     }
 
     /// Returns whether the source has become a mirror of the promoted topic.

@@ -39,6 +39,10 @@ impl Ledger {
         !self.unexplained.is_empty()
     }
 
+    pub(super) fn has_difference(&self) -> bool {
+        self.difference.is_some()
+    }
+
     /// Notes that earlier records with these keys may be compacted.
     pub(super) fn supersede(&mut self, pair: &Pair) {
         for key in pair.iter().flatten().filter_map(|record| record.key) {

@@ -1,5 +1,6 @@
 //! Runs the comparisons that operators ask one shard for. Each lasts as long as it is polled.
 
+mod bounds;
 mod comparison;
 mod digests;
 mod ledger;
@@ -90,6 +91,7 @@ impl Audits {
         let subject = Subject {
             cluster_id: image.cluster_id().to_owned(),
             link,
+            is_paused: mirror.state == MirrorState::Paused,
             fork: stored::fork(&image, key).filter(|_| !is_mirror),
             stop: stored::stop(&image, key).filter(|it| is_mirror && it.cause != Cause::Skipping),
         };

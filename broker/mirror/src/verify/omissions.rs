@@ -1,5 +1,5 @@
 //! Finds the source's records in topics and partitions that a promotion did not include. Before a
-//! promotion, new ones are only lag.
+//! promotion, new ones are only lag, unless the mirror is paused.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::host::Host;
 use crate::selection::Selection;
 use crate::source::records::{self, Target};
 use crate::source::{Source, admin};
-use crate::stored::{self, Mirror, Phase};
+use crate::stored::{self, Linked, Mirror, Phase};
 
 /// By the source's name: the local name, and how many partitions were promoted. `None` if the
 /// topic has been deleted here since.
@@ -19,10 +19,16 @@ type Promoted = BTreeMap<String, Option<(String, usize)>>;
 
 pub(crate) async fn find(host: &dyn Host, name: &str) -> Result<Vec<TopicStatus>> {
     let image = host.image();
-    let (mirror, promoted) = (stored::mirror(&image, name)?, promoted(&image, name));
+    let (mirror, mut promoted) = (stored::mirror(&image, name)?, promoted(&image, name));
+    if mirror.state == MirrorState::Paused {
+        let copies = stored::unpromoted(&image, name).into_iter().map(|Linked { topic, link }| {
+            (link.source_name, Some((topic.name.clone(), topic.partitions.len())))
+        });
+        promoted.extend(copies);
+    }
     match mirror.state {
         MirrorState::Deleted => Ok(Vec::new()),
-        MirrorState::Active | MirrorState::Paused if promoted.is_empty() => Ok(Vec::new()),
+        MirrorState::Active if promoted.is_empty() => Ok(Vec::new()),
         _ => search(host, &mirror, &promoted).await.map_err(|it| Error::Invalid(it.to_string())),
     }
 }
@@ -44,7 +50,9 @@ async fn search(host: &dyn Host, mirror: &Mirror, promoted: &Promoted) -> Result
     let source = Source::new(host.reactor(), &mirror.spec, Some(&mirror.source_cluster_id));
     let (selection, topics) = (Selection::new(&mirror.spec)?, source.metadata(None).await?);
     let lineage = admin::lineage(&source, host.image().cluster_id()).await?;
-    let (has_ended, mut omitted) = (mirror.state == MirrorState::Promoted, Vec::new());
+    let (has_ended, mut omitted) = (mirror.state != MirrorState::Active, Vec::new());
+    let is_paused = mirror.state == MirrorState::Paused;
+    let cause = if is_paused { "the paused mirror lacks" } else { "the promotion did not include" };
     for (source_name, topic) in &topics {
         let is_selected = !topic.is_internal && selection.has_topic(source_name);
         let (name, copied) = match promoted.get(source_name) {
@@ -63,8 +71,7 @@ async fn search(host: &dyn Host, mirror: &Mirror, promoted: &Promoted) -> Result
                 (status.name, status.source_name) = (name, source_name.clone());
                 status.state = TopicState::Skipped;
                 status.error = Some(format!(
-                    "the promotion did not include partition {}, which has offsets {start}..{end} \
-                     at the source",
+                    "{cause} partition {}, which has offsets {start}..{end} at the source",
                     target.index
                 ));
                 omitted.push(status);

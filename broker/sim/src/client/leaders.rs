@@ -57,6 +57,11 @@ impl Elections {
         self.0.borrow_mut().entry(term).or_default().insert(leader.broker);
     }
 
+    /// Forgets a topic that was created again, and so uses its epochs again.
+    pub(crate) fn forget(&self, topic: &str) {
+        self.0.borrow_mut().retain(|term, _| term.0 != topic);
+    }
+
     /// The leaders that were named for each epoch of each partition.
     pub fn named(&self) -> BTreeMap<Term, BTreeSet<i32>> {
         self.0.borrow().clone()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ringlane_batch::Record;
 use ringlane_client::manage::Call;
-use ringlane_client::mirror::{Audit, Promote, Promotion, Spec, Verify};
+use ringlane_client::mirror::{Audit, Promote, Promotion, Spec, Verify, VerifyGroups};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::ManageRequest;
 
@@ -118,6 +118,17 @@ pub(super) async fn verify(client: &mut Client, topic: &str) -> Audit {
     loop {
         if let Some(audit) = call(client, &verify).await.expect("mirror: both sides are readable") {
             return audit;
+        }
+    }
+}
+
+/// Returns in what the groups of a mirror differ from the source's.
+pub(super) async fn verify_groups(client: &mut Client, name: &str) -> Vec<String> {
+    let (name, token) = (name.to_owned(), client.reactor().random_u64());
+    let verify = VerifyGroups { name, topics: Vec::new(), token };
+    loop {
+        if let Some(audit) = call(client, &verify).await.expect("mirror: the groups are readable") {
+            return audit.differences;
         }
     }
 }

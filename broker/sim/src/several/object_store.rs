@@ -19,6 +19,7 @@ use ringlane_remote::{Cache, CacheConfig, Error, Store, StoreConfig, catalog};
 use super::Brokers;
 
 const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 3, 1)), 9000);
+const SECOND_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 3, 2)), 9000);
 const URL: &str = "s3://bucket/tier";
 /// Small, so that listings have several parts.
 const KEYS_MAX: usize = 20;
@@ -40,8 +41,17 @@ pub(super) struct ObjectStore {
 impl ObjectStore {
     /// Starts the server, and enables tiered storage from the brokers' next start on.
     pub(super) fn attach(self: &Rc<Self>, brokers: &mut Brokers) {
-        let (host, store) = (brokers.simulation.host("store", ADDRESS.ip(), 1), self.clone());
-        brokers.simulation.start(host, move |reactor| store.clone().serve(reactor));
+        self.attach_at(brokers, "store", ADDRESS);
+    }
+
+    /// Like [`Self::attach`], for a second cluster in the same simulation.
+    pub(super) fn attach_second(self: &Rc<Self>, brokers: &mut Brokers) {
+        self.attach_at(brokers, "second-store", SECOND_ADDRESS);
+    }
+
+    fn attach_at(self: &Rc<Self>, brokers: &mut Brokers, name: &str, address: SocketAddr) {
+        let (host, store) = (brokers.simulation.host(name, address.ip(), 1), self.clone());
+        brokers.simulation.start(host, move |reactor| store.clone().serve(reactor, address));
         for setting in [
             "remote.log.storage.system.enable=true",
             "remote.log.manager.task.interval.ms=1000",
@@ -49,15 +59,15 @@ impl ObjectStore {
             "ringlane.remote.access.key.id=id",
             "ringlane.remote.secret.access.key=key",
             &format!("ringlane.remote.url={URL}"),
-            &format!("ringlane.remote.endpoint=http://{ADDRESS}"),
+            &format!("ringlane.remote.endpoint=http://{address}"),
             &format!("ringlane.remote.request.timeout.ms={TIMEOUT_MS}"),
         ] {
             brokers.set(setting);
         }
     }
 
-    async fn serve(self: Rc<Self>, reactor: Reactor) -> std::io::Result<()> {
-        let (listener, _) = ringlane_http::listen(&reactor, ADDRESS).await?;
+    async fn serve(self: Rc<Self>, reactor: Reactor, address: SocketAddr) -> std::io::Result<()> {
+        let (listener, _) = ringlane_http::listen(&reactor, address).await?;
         let (mut config, own) = (ServerConfig::default(), reactor.clone());
         (config.connections_max, config.body_bytes_max) = (4096, 16 << 20);
         let handle = move |request| self.clone().handle(own.clone(), request);

@@ -3,6 +3,7 @@
 
 mod mirrored;
 mod nemesis;
+mod standby;
 #[cfg(test)]
 mod tests;
 mod tiered;
@@ -33,6 +34,7 @@ use crate::workload::{Habits, Plan, Work, move_logs};
 use crate::writing::Writing;
 use mirrored::Mirrored;
 use nemesis::Nemesis;
+use standby::Standby;
 
 /// The most faults that are injected in one run.
 const INJECTIONS_MAX: u64 = 8;
@@ -43,6 +45,7 @@ struct Run {
     nemesis: Nemesis,
     clients: Clients,
     mirrored: Option<Mirrored>,
+    standby: Option<Standby>,
     /// Whether every partition has enough replicas to lose one.
     can_miss_one: bool,
     is_balancing: bool,
@@ -98,6 +101,7 @@ pub fn run_with(seed: u64, count: i32, faults: &[Fault]) -> Outcome {
             run.nemesis.inject(*fault);
         }
         run.with_mirror(Mirrored::inject);
+        run.with_standby(Standby::inject);
         run.nemesis.pause();
         run.nemesis.relieve();
     }
@@ -256,6 +260,7 @@ impl Run {
         let mut brokers = draw_brokers(options, count, faults, &mut rng);
         let clients = Clients::start(&mut brokers, faults, can_miss_one, &mut rng);
         let mirrored = Mirrored::start(&mut brokers, &clients.work);
+        let standby = Standby::start(&mut brokers, &clients.work, faults);
         let mut nemesis = Nemesis::new(brokers, options, clients.work.oracle.clone(), rng);
         nemesis.boot_stopped();
         if faults.contains(&Fault::Balancing) {
@@ -267,6 +272,7 @@ impl Run {
             nemesis,
             clients,
             mirrored,
+            standby,
             can_miss_one,
             is_balancing: faults.contains(&Fault::Balancing),
         }
@@ -278,10 +284,18 @@ impl Run {
         }
     }
 
+    fn with_standby(&mut self, act: fn(&mut Standby, &mut Nemesis)) {
+        if let Some(standby) = &mut self.standby {
+            act(standby, &mut self.nemesis);
+        }
+    }
+
     fn verify(&mut self) {
         self.with_mirror(Mirrored::calm);
+        self.with_standby(Standby::calm);
         self.finish();
         self.with_mirror(Mirrored::promote);
+        self.with_standby(Standby::promote);
         if self.is_balancing {
             balancing::finish(&mut self.nemesis.brokers);
         }
@@ -344,6 +358,7 @@ impl Run {
 
     fn audit(&mut self) {
         self.with_mirror(|mirrored, brokers| mirrored.audit(brokers));
+        self.with_standby(Standby::audit);
         self.clients.schemas.locate(&self.nemesis.brokers);
         let clients = self.clients.clone();
         let audited = self.nemesis.brokers.client(|client| clients.audit(client));

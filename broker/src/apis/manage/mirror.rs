@@ -3,17 +3,20 @@
 
 use std::rc::Rc;
 
+use ringlane_batch::PartitionIndex;
 use ringlane_client::mirror::{
-    Alter, Audit, Check, Checked, Create, MirrorStatus, Omissions, Promote, Promotion, Status,
-    TopicStatus, Verify,
+    Alter, Audit, Check, Checked, Create, GroupAudit, MirrorStatus, Omissions, Promote, Promotion,
+    Status, TopicStatus, Verify, VerifyGroups,
 };
-use ringlane_mirror::{DescribeLineage, Envelope, Error, Lineage, Reply, Service};
+use ringlane_mirror::{
+    DescribeLineage, DescribeSettled, Envelope, Error, Lineage, Reply, Service, Settled,
+};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
 use super::Failure;
 use crate::apis::Request;
-use crate::security::Resource;
+use crate::security::{Operation, Resource};
 
 fn failure(error: Error) -> Failure {
     (error.code(), error.to_string())
@@ -55,6 +58,31 @@ pub(super) async fn status(request: &Request, call: Status) -> Result<Vec<Mirror
 
 pub(super) async fn verify(request: &Request, call: Verify) -> Result<Option<Audit>, Failure> {
     service(request)?.verify(call).await.map_err(failure)
+}
+
+pub(super) async fn verify_groups(
+    request: &Request,
+    call: VerifyGroups,
+) -> Result<Option<GroupAudit>, Failure> {
+    service(request)?.verify_groups(call).await.map_err(failure)
+}
+
+pub(super) async fn settled(
+    request: &Request,
+    call: DescribeSettled,
+) -> Result<Vec<Settled>, Failure> {
+    let failure = |code: ErrorCode| (code, code.message().to_owned());
+    request.require(Operation::Describe, Resource::group(&call.group)).map_err(failure)?;
+    request.require(Operation::Describe, Resource::topic(&call.topic)).map_err(failure)?;
+    let (image, mut all) = (request.shard.image.current(), Vec::new());
+    for index in call.partitions.iter().take(DescribeSettled::PARTITIONS_MAX) {
+        let index = PartitionIndex(*index);
+        let topic = image.topic(&call.topic).filter(|topic| topic.partition(index).is_some());
+        let key = (topic.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).map_err(failure)?.id, index);
+        let read = crate::mirror::settled::read(&request.shard, &call.group, key).await;
+        all.push(read.map_err(failure)?);
+    }
+    Ok(all)
 }
 
 pub(super) async fn omissions(

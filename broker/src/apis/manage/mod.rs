@@ -44,8 +44,10 @@ calls! {
     mirror::lineage, Describe;
     mirror::omissions, Alter;
     mirror::promote, Alter;
+    mirror::settled, Describe;
     mirror::status, Describe;
     mirror::verify, Alter;
+    mirror::verify_groups, Alter;
     share::due_rank, ClusterAction;
     share::isolate, ClusterAction;
     share::log_bounds, ClusterAction;

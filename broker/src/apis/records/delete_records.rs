@@ -107,6 +107,9 @@ async fn delete(shard: &Rc<Shard>, work: &Work, timeout: Duration) -> Deleted {
 
 /// Kafka's `Partition.deleteRecordsOnLeader`.
 async fn delete_on_leader(shard: &Rc<Shard>, partition: &Partition, work: &Work) -> Deleted {
+    if partition.access.get() == ringlane_mirror::Access::Changing {
+        return Err(ErrorCode::LEADER_NOT_AVAILABLE);
+    }
     if !partition.config().cleanup_policy.lets_clients_delete() || partition.is_mirror() {
         return Err(ErrorCode::POLICY_VIOLATION);
     }

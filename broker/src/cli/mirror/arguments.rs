@@ -51,6 +51,10 @@ pub(super) struct Definition {
     /// truncated/ of the log directories, and remove them from their topics.
     #[arg(long)]
     truncate: bool,
+    /// On the way back: let the source's retention and deletions also remove the older records
+    /// that the topics have here.
+    #[arg(long)]
+    delete_history: bool,
     /// Never stop at records that the source has deleted before they were copied. A first copy
     /// skips them anyway.
     #[arg(long)]
@@ -102,6 +106,9 @@ pub(super) struct Changes {
     truncate: bool,
     /// As in `create`.
     #[arg(long)]
+    delete_history: bool,
+    /// As in `create`.
+    #[arg(long)]
     skip_trimmed: bool,
     /// Stop again at records that the source has deleted before they were copied.
     #[arg(long, conflicts_with = "skip_trimmed")]
@@ -145,6 +152,7 @@ impl Definition {
         (spec.exclude_groups, spec.skips_trimmed) =
             (split(&self.exclude_groups), self.skip_trimmed);
         spec.tiering = self.tier.then(|| tiering(self.local_retention, self.local_retention_bytes));
+        spec.deletes_history = self.delete_history;
         Ok(spec)
     }
 }
@@ -168,6 +176,7 @@ impl Changes {
         }
         changes.extend(self.no_acls.then_some(Change::SkipAcls));
         changes.extend(self.truncate.then_some(Change::Truncate));
+        changes.extend(self.delete_history.then_some(Change::DeleteHistory));
         if let Some(path) = &self.source_config {
             changes.push(Change::Credentials(credentials(client, path).await?));
         }

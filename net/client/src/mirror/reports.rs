@@ -189,6 +189,16 @@ pub struct Audit {
     pub difference: Option<Difference>,
 }
 
+/// The comparison of a mirror's groups with the source's.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GroupAudit {
+    /// The first differences, a sentence each.
+    pub differences: Vec<String>,
+    /// What could not be compared.
+    pub warnings: Vec<String>,
+}
+
 /// The records of one time window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Window {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::document::{self, AsEpoch, AsOffset};
 use super::names::{Directory, ObjectId, PAGES, SEGMENTS};
+use super::transactions::Unmarked;
 
 /// How many entries a page holds.
 const PAGE_ENTRIES: usize = 64;
@@ -114,6 +115,10 @@ pub struct Manifest {
     pub epochs: Vec<Epoch>,
     /// The producers of aborted transactions whose markers come after `end`.
     pub aborting: Vec<i64>,
+    /// The transactions with records before `end` whose markers come after it, whatever their
+    /// outcome. Earlier releases did not list them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmarked: Vec<Unmarked>,
     /// All producer ids in the batches, and all that the cluster had assigned, are lower.
     pub next_producer_id: i64,
     /// In the order of their offsets. The first is always a segment.
@@ -124,8 +129,8 @@ impl Manifest {
     /// Returns a manifest without records.
     pub fn new(id: ObjectId, topic: TopicDescription) -> Self {
         let (start, end) = (Offset::ZERO, Offset::ZERO);
-        let (epochs, aborting, entries) = Default::default();
-        Self { id, topic, start, end, epochs, aborting, next_producer_id: 0, entries }
+        let (epochs, aborting, unmarked, entries) = Default::default();
+        Self { id, topic, start, end, epochs, aborting, unmarked, next_producer_id: 0, entries }
     }
 
     /// Returns the size of all record batches.
@@ -142,6 +147,7 @@ impl Manifest {
         if self.start == self.end {
             self.epochs.clear();
             self.aborting.clear();
+            self.unmarked.clear();
         }
     }
 

@@ -4,6 +4,7 @@ pub(crate) mod document;
 mod manifest;
 mod names;
 mod segment;
+mod transactions;
 
 pub use manifest::{Entry, Epoch, Manifest, TopicDescription};
 pub use names::{Directory, ObjectId};
@@ -13,3 +14,5 @@ pub(crate) use names::{
 };
 pub use segment::{Aborted, SegmentBuilder};
 pub(crate) use segment::{Block, SegmentIndex};
+pub(crate) use transactions::SegmentTransactions;
+pub use transactions::Unmarked;

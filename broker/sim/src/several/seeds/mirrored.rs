@@ -33,13 +33,15 @@ pub(super) struct Mirrored {
     promoted: Option<State>,
 }
 
+/// One seed in five has a mirror. Returns the source of its further choices.
+pub(super) fn draw(seed: u64) -> Option<Rng> {
+    let mut rng = Rng::new(seed ^ 0x6d69_7272_6f72_0000);
+    rng.one_in(5).then_some(rng)
+}
+
 impl Mirrored {
-    /// One seed in five has a mirror.
     pub(super) fn start(brokers: &mut Brokers, work: &Work) -> Option<Self> {
-        let mut rng = Rng::new(brokers.simulation.seed() ^ 0x6d69_7272_6f72_0000);
-        if !rng.one_in(5) {
-            return None;
-        }
+        let mut rng = draw(brokers.simulation.seed())?;
         let (count, is_source) = (if rng.one_in(2) { 3 } else { 1 }, !rng.one_in(3));
         tracing::info!(count, is_source, "adding a second cluster for a mirror");
         let mut site = Site::new(brokers, count, 1);

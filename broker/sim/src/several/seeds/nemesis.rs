@@ -113,7 +113,7 @@ impl Nemesis {
             Fault::Silence => return self.silence(node),
             Fault::VoterChange => return self.change_voter(node),
             Fault::Damage => return self.damage(node),
-            Fault::UncleanElection => return self.elect_uncleanly(),
+            Fault::UncleanElection => return self.elect_uncleanly(UNCLEAN_TOPIC),
             Fault::Restore => self.restore(node),
             Fault::ForeignDirectory => self.boot_on_foreign_directory(node),
             Fault::LostDisk => self.lose_disk(node),
@@ -155,14 +155,14 @@ impl Nemesis {
         }
     }
 
-    /// Lets two replicas of the topic with unclean elections lead in turns, each while the other is
-    /// down. Its consumers count the fault when they detect a truncation.
-    fn elect_uncleanly(&mut self) {
+    /// Lets two replicas of a topic with unclean elections lead in turns, each while the other is
+    /// down. The consumers of [`UNCLEAN_TOPIC`] count the fault when they detect a truncation.
+    pub(super) fn elect_uncleanly(&mut self, topic: &str) {
         let partitions = self.brokers.client(async |mut client| {
             let reactor = client.reactor().clone();
             reactor.timeout(METADATA_WAIT_MAX, client.partitions()).await.ok()?.ok()
         });
-        let found = partitions.into_iter().flatten().find(|one| one.topic == UNCLEAN_TOPIC);
+        let found = partitions.into_iter().flatten().find(|one| one.topic == topic);
         let Some(PartitionDescription { leader: Some(mut leader), replicas, .. }) = found else {
             return;
         };

@@ -4,9 +4,10 @@ use clap::ValueEnum;
 use ringlane_reactor::Rng;
 use ringlane_reactor::sim::Options;
 
-use super::Run;
+use super::{Run, standby, try_run};
 use crate::coverage::Coverage;
 use crate::faults::Fault;
+use crate::tests::run_seeds;
 
 #[test]
 fn every_two_kinds_of_faults_meet_in_some_seed() {
@@ -46,4 +47,12 @@ fn every_fault_and_every_reaction_of_clients_is_reached() {
         }
     }
     panic!("never reached: {unreached:?}");
+}
+
+/// `RINGLANE_SEEDS=n` runs all seeds with a standby below n.
+#[test]
+fn a_tiered_standby_equals_its_source_after_unclean_elections() {
+    let has_standby = |seed| standby::draw(seed).is_some();
+    let first = (0..1000).find(|seed| has_standby(*seed)).expect("one seed in ten has one");
+    run_seeds(first + 1, has_standby, |seed| try_run(seed, 3));
 }

@@ -14,7 +14,11 @@ use crate::workload::Work;
 const SALT: u64 = 0x7469_6572_6564;
 
 pub(super) fn is_on(brokers: &Brokers) -> bool {
-    Rng::new(brokers.simulation.seed() ^ SALT).one_in(4)
+    is_drawn(brokers.simulation.seed())
+}
+
+pub(super) fn is_drawn(seed: u64) -> bool {
+    Rng::new(seed ^ SALT).one_in(4)
 }
 
 /// Starts the store, and harms it until the clients stop.

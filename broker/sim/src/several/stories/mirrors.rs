@@ -5,9 +5,11 @@ mod check;
 mod compaction;
 mod first_copy;
 mod following;
+mod groups;
 mod promotion;
 mod schemas;
 mod stops;
+mod verification;
 mod way_back;
 
 use std::time::Duration;
@@ -128,6 +130,10 @@ impl Pair {
         let audit =
             self.copy.client(async |mut client| mirroring::verify(&mut client, TOPIC).await);
         audit.difference.map(|difference| difference.offset)
+    }
+
+    fn group_differences(&mut self) -> Vec<String> {
+        self.copy.client(async |mut client| mirroring::verify_groups(&mut client, NAME).await)
     }
 }
 

@@ -4,6 +4,7 @@ mod elections;
 mod lifecycle;
 mod mirrors;
 mod restore;
+mod standby;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -132,11 +133,19 @@ fn end(brokers: &mut Brokers, mut producer: TransactionalProducer, commits: bool
 
 /// Uploads an aborted record, but not its marker. Returns the open transaction that prevents that.
 fn upload_half_of_an_abort(brokers: &mut Brokers) -> TransactionalProducer {
-    let (aborted, uploaded_end) = (begin(brokers, "first", "aborted"), offset(brokers, -1));
+    upload_without_marker(brokers, "aborted", false)
+}
+
+fn upload_without_marker(
+    brokers: &mut Brokers,
+    value: &'static str,
+    commits: bool,
+) -> TransactionalProducer {
+    let (early, uploaded_end) = (begin(brokers, "first", value), offset(brokers, -1));
     rounds(brokers);
     assert!(offset(brokers, LATEST_TIERED) < uploaded_end - 1, "an open transaction is uploaded");
     let open = begin(brokers, "second", "late");
-    end(brokers, aborted, false);
+    end(brokers, early, commits);
     evict(brokers, uploaded_end);
     open
 }

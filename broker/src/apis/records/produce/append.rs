@@ -145,10 +145,12 @@ async fn check_schemas<'a>(
 
 #[cold]
 fn mirror_error(partition: &Partition) -> ProduceResult {
-    let is_changing = partition.access.get() == ringlane_mirror::Access::Changing;
-    let code =
-        if is_changing { ErrorCode::NOT_ENOUGH_REPLICAS } else { ErrorCode::POLICY_VIOLATION };
-    ProduceResult::error(code, Some(topics::READ_ONLY_MIRROR.to_owned()))
+    let (code, message) = if partition.access.get() == ringlane_mirror::Access::Changing {
+        (ErrorCode::NOT_ENOUGH_REPLICAS, "The partition takes no writes for a moment; retry.")
+    } else {
+        (ErrorCode::POLICY_VIOLATION, topics::READ_ONLY_MIRROR)
+    };
+    ProduceResult::error(code, Some(message.to_owned()))
 }
 
 fn append_error(partition: &Partition, error: &AppendError) -> ProduceResult {

@@ -52,3 +52,69 @@ fn records_that_were_never_copied_are_saved_and_truncated_on_request() {
     }
     assert_equal_replicas(brokers);
 }
+
+fn configure(brokers: &mut Brokers, key: &'static str, value: &'static str) {
+    brokers.client(async move |mut it| {
+        admin::configure(&mut it, TOPIC, &[(key, value)]).await.unwrap()
+    });
+}
+
+/// The former source is the copy, and has "a" to "c". The standby has also got "d".
+fn after_a_failover() -> Pair {
+    let mut pair = Pair::with(1, 1, |east| east.set("log.retention.check.interval.ms=500"));
+    pair.source(|east| (configure(east, "retention.ms", "-1"), write(east, "a b c")));
+    pair.mirror();
+    pair.promote(true);
+    write(&mut pair.copy, "d");
+    pair.reverse();
+    pair
+}
+
+#[test]
+fn records_that_only_the_former_source_has_survive_the_way_back() {
+    let mut pair = after_a_failover();
+    pair.source(|west| trim(west, 1));
+    pair.mirror();
+    pair.source(|west| trim(west, 2));
+    assert_eq!(pair.first_difference(), Some(0));
+    pair.promote(false);
+    assert_eq!(read(&mut pair.copy), "0:a 1:b 2:c 3:d");
+}
+
+#[test]
+fn a_shorter_retention_of_the_standby_does_not_reach_the_history() {
+    let mut pair = after_a_failover();
+    pair.source(|west| configure(west, "retention.ms", "1"));
+    pair.mirror();
+    pair.promote(false);
+    pair.copy.simulation.run_for(Duration::from_secs(3));
+    assert_eq!(read(&mut pair.copy), "0:a 1:b 2:c 3:d");
+}
+
+#[test]
+fn a_kept_history_expires_by_the_topics_own_retention() {
+    let mut pair = after_a_failover();
+    pair.source(|west| trim(west, 1));
+    pair.mirror();
+    pair.source(|west| configure(west, "retention.ms", "1"));
+    configure(&mut pair.copy, "retention.ms", "1");
+    pair.until(|pair| read(&mut pair.copy).is_empty());
+}
+
+#[test]
+fn another_cleanup_policy_waits_for_consent() {
+    let mut pair = after_a_failover();
+    pair.source(|west| configure(west, "cleanup.policy", "compact"));
+    pair.mirror_with(|_| {});
+    pair.reaches(TopicState::Skipped, "--delete-history");
+    pair.alter(Change::DeleteHistory);
+    pair.catch_up();
+}
+
+#[test]
+fn deletions_follow_if_the_adoption_has_found_no_difference() {
+    let mut pair = after_a_failover();
+    pair.mirror();
+    pair.source(|west| trim(west, 2));
+    pair.until(|pair| read(&mut pair.copy) == "2:c 3:d");
+}

@@ -13,14 +13,14 @@ fn producer_id(brokers: &mut Brokers) -> i64 {
     brokers.client_of(1, init).expect("an id").0
 }
 
-fn restore_call() -> Restore {
+pub(super) fn restore_call() -> Restore {
     let mut restore = Restore::default();
     restore.topic = TOPIC.to_owned();
     restore
 }
 
 /// Returns a new cluster that owns the store.
-fn successor(store: &Rc<ObjectStore>) -> Brokers {
+pub(super) fn successor(store: &Rc<ObjectStore>) -> Brokers {
     let mut new = start(2, 1, store, &[]);
     rounds(&mut new);
     call(&mut new, &TakeOver {}).expect("taken");

@@ -6,7 +6,7 @@ use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
     UninterpretedOption,
 };
-use prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kind, ReflectMessage, Value};
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind, ReflectMessage, Value};
 
 use super::literal::{self, quoted};
 use crate::error::{Result, invalid};
@@ -222,12 +222,7 @@ fn literal(kind: &Kind, value: &Value) -> String {
 }
 
 fn aggregate(message: &DynamicMessage) -> String {
-    // The text format calls a group by the name of its type.
-    let name = |field: &FieldDescriptor| match field.kind() {
-        Kind::Message(group) if field.is_group() => group.name().to_owned(),
-        _ => field.name().to_owned(),
-    };
-    let fields = message.fields().map(|(f, value)| (name(&f), f.kind(), value));
+    let fields = message.fields().map(|(f, value)| (f.name().to_owned(), f.kind(), value));
     let custom = message.extensions().map(|(e, v)| (format!("[{}]", e.full_name()), e.kind(), v));
     let spelled = |(name, kind, value)| format!("{name}: {}", literal(&kind, value));
     format!("{{ {} }}", fields.chain(custom).map(spelled).collect::<Vec<_>>().join(", "))

@@ -71,7 +71,7 @@ impl Restore {
             // A mistake in the arguments must not take the store from its owner.
             let (valid, failures) = self.pass(&client, &names, true, Until::FirstSuccess).await;
             if let Some(failures) = failures.filter(|_| valid.is_empty()) {
-                return Err(format!("{failures}\nThe store was not taken over.").into());
+                return Err(failures.and("The store was not taken over."));
             }
             manage::call(&client, &TakeOver {}).await?;
             tell("This cluster owns the remote store.");
@@ -79,7 +79,7 @@ impl Restore {
         let (topics, failures) = self.pass(&client, &names, self.dry_run, Until::Done).await;
         if topics.is_empty() {
             let none = "the remote store has no topics; check ringlane.remote.url";
-            return Err(failures.unwrap_or_else(|| none.to_owned()).into());
+            return Err(failures.unwrap_or_else(|| none.to_owned().into()));
         }
         for topic in &topics {
             for warning in &topic.warnings {
@@ -88,7 +88,7 @@ impl Restore {
         }
         let printed =
             if self.json { print_json(&json!(topics)) } else { print(self.table(&topics)) };
-        failures.map_or(printed, |failures| Err(failures.into()))
+        failures.map_or(printed, Err)
     }
 
     async fn names(&self, client: &Client) -> Result<Vec<String>, Failure> {
@@ -107,14 +107,14 @@ impl Restore {
         names: &[String],
         dry_run: bool,
         until: Until,
-    ) -> (Vec<Restored>, Option<String>) {
+    ) -> (Vec<Restored>, Option<Failure>) {
         let mut call = remote::Restore::default();
         (call.replication_factor, call.dry_run) = (self.replication_factor, dry_run);
         call.configs.extend(self.configs.clone());
         self.split(pass::run(client, &call, names, self.connect.timeout(), until).await)
     }
 
-    fn split(&self, results: Results) -> (Vec<Restored>, Option<String>) {
+    fn split(&self, results: Results) -> (Vec<Restored>, Option<Failure>) {
         let (mut topics, mut failed) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
         for (name, result) in results {
             let reason = match result {
@@ -132,7 +132,7 @@ impl Restore {
         let line = |(reason, names): (&String, &Vec<String>)| {
             format!("cannot restore {}: {reason}", names.join(", "))
         };
-        (topics, (!failed.is_empty()).then(|| Vec::from_iter(failed.iter().map(line)).join("\n")))
+        (topics, (!failed.is_empty()).then(|| Failure::Lines(failed.iter().map(line).collect())))
     }
 
     fn table(&self, topics: &[Restored]) -> String {

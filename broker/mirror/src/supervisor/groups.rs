@@ -25,6 +25,7 @@ use crate::stored::{self, Cause, Linked, Phase};
 use exchange::exchange;
 pub(super) use inheritance::inherit;
 use known::{Known, Wanted};
+use reading::Ends;
 use settings::Settings;
 
 /// How many groups one metadata command changes.
@@ -34,6 +35,8 @@ const GROUPS_AT_ONCE: usize = 200;
 pub(super) struct Groups {
     known: RefCell<BTreeMap<String, Known>>,
     settings: Settings,
+    /// The source's high watermarks, as last observed.
+    pub(super) ends: RefCell<Ends>,
 }
 
 /// Returns the selected groups, and an error if some may be missing.
@@ -50,9 +53,11 @@ impl Groups {
     /// Reads the source's offsets and settings, as many as it can. With `stable`, returns the
     /// topics in which a transaction is changing offsets.
     pub(super) async fn read(&self, round: &Round, stable: bool) -> Result<BTreeSet<String>> {
+        // Taken first: a lag of 0 covers only the records that were there before it was read.
+        let ends = self.ends.borrow().clone();
         let (listed, result) = list(round).await;
         let settings = Box::pin(self.settings.read(round, &listed, stable));
-        let offsets = reading::read(round, &self.known, &listed, result, stable).await;
+        let offsets = reading::read(round, &self.known, &listed, result, &ends, stable).await;
         settings.await.and(offsets)
     }
 

@@ -104,6 +104,7 @@ impl Memory {
         let (now, mut observed) = (round.host.reactor().now(), self.observed.borrow_mut());
         observed.entry(key).and_modify(|before| before.seen = None);
         let (start, end) = range?;
+        self.groups.ends.borrow_mut().insert(key, end);
         let since = observed.get(&key).filter(|it| it.end == end).map_or(now, |it| it.since);
         observed.insert(key, Observed { start, end, leader_epoch: epoch, since, seen: Some(now) });
         Ok(())
@@ -139,6 +140,7 @@ impl Memory {
         self.skipped.replace(Some(skipped.collect()));
         let image = round.host.image();
         self.observed.borrow_mut().retain(|key, _| image.topic_by_id(key.0).is_some());
+        self.groups.ends.borrow_mut().retain(|key, _| image.topic_by_id(key.0).is_some());
         Ok(())
     }
 }

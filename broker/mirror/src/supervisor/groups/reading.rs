@@ -3,9 +3,12 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlane_batch::PartitionIndex;
+
 use super::known::{Known, by_partition};
 use crate::copied_groups::{self, CopiedGroup};
 use crate::error::Result;
+use crate::host::Key;
 use crate::join::join_all;
 use crate::message::GroupOffset;
 use crate::source::groups::{self, SourceGroup};
@@ -14,6 +17,7 @@ use crate::stored::{self, Linked, Phase};
 use crate::supervisor::round::Round;
 
 type All = RefCell<BTreeMap<String, Known>>;
+pub(in crate::supervisor) type Ends = BTreeMap<Key, i64>;
 
 /// Updates `known`, and returns the topics with unstable offsets. `result` is that of the listing.
 pub(super) async fn read(
@@ -21,6 +25,7 @@ pub(super) async fn read(
     known: &All,
     listed: &[SourceGroup],
     mut result: Result<()>,
+    ends: &Ends,
     stable: bool,
 ) -> Result<BTreeSet<String>> {
     let image = round.host.image();
@@ -38,7 +43,8 @@ pub(super) async fn read(
         }
     }
     let all = listed.iter().chain(&found);
-    let read = join_all(all.clone().map(|group| offsets(round, known, group, &topics, stable)));
+    let read =
+        join_all(all.clone().map(|group| offsets(round, known, group, &topics, ends, stable)));
     let (read, mut unstable, mut deleted) = (read.await, BTreeSet::new(), BTreeMap::new());
     for (group, read) in all.zip(read) {
         let Ok((offsets, changing)) = read.map_err(|error| result = Err(error)) else { continue };
@@ -68,13 +74,19 @@ async fn offsets(
     known: &All,
     group: &SourceGroup,
     topics: &[Linked],
+    ends: &Ends,
     stable: bool,
 ) -> Result<(Vec<GroupOffset>, Vec<String>)> {
     let (mut offsets, unstable) = groups::offsets(&round.source, group, stable).await?;
     if group.is_share {
         let added = added_partitions(&offsets, topics);
-        let is_copied = |it: &GroupOffset| topics.iter().any(|of| of.link.source_name == it.topic);
-        offsets.retain(|it| it.offset > UNRESOLVED && is_copied(it));
+        offsets.retain_mut(|it| {
+            let found = topics.iter().find(|of| of.link.source_name == it.topic);
+            let Some(copy) = found.filter(|_| it.offset > UNRESOLVED) else { return false };
+            it.offset =
+                first_unsettled(it, ends.get(&(copy.topic.id, PartitionIndex(it.partition))));
+            true
+        });
         let earlier =
             known.borrow().get(&group.id).filter(|_| !stable).map(|it| it.offsets.clone());
         let mut changed = reuse_settled(&mut offsets, &earlier.unwrap_or_default());
@@ -82,6 +94,12 @@ async fn offsets(
         offsets.extend(added);
     }
     Ok((offsets, unstable))
+}
+
+/// Kafka stores a start offset only with the next acknowledgements, so even that of a drained group
+/// is before its last records. `end` was observed before the lag.
+fn first_unsettled(start: &GroupOffset, end: Option<&i64>) -> i64 {
+    end.filter(|_| start.lag == Some(0)).map_or(start.offset, |end| start.offset.max(*end))
 }
 
 /// A share group starts at 0 in partitions that were added since it subscribed. Here it would take
@@ -164,4 +182,22 @@ async fn confirm(
         known.borrow_mut().entry(id).or_default().deleted = offsets;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_share_group_without_lag_continues_at_the_end() {
+        let at = |lag, end| {
+            first_unsettled(&GroupOffset { offset: 3, lag, ..GroupOffset::default() }, end)
+        };
+        assert_eq!(at(Some(0), Some(&8)), 8);
+        for (lag, end) in
+            [(Some(1), Some(&8)), (None, Some(&8)), (Some(0), None), (Some(0), Some(&2))]
+        {
+            assert_eq!(at(lag, end), 3);
+        }
+    }
 }

@@ -167,10 +167,20 @@ impl Schema {
     /// Encodes a JSON value as the payload that follows the schema id. For Protobuf, that includes
     /// the indexes of `message`, which defaults to the schema's first.
     pub fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>> {
+        self.encode_json(json, message, false)
+    }
+
+    /// Like [`Self::encode`], for JSON from [`Self::decode`] or [`Self::decode_checked`]. There an
+    /// Avro decimal in quotes is always bytes, whereas people write its digits so.
+    pub fn encode_decoded(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>> {
+        self.encode_json(json, message, true)
+    }
+
+    fn encode_json(&self, json: &str, message: Option<&str>, is_decoded: bool) -> Result<Vec<u8>> {
         self.check_encodable(message)?;
         limits::check_payload_size(json.len())?;
         contained(|| match &self.compiled {
-            Compiled::Avro(avro) => avro.encode(json),
+            Compiled::Avro(avro) => avro.encode(json, is_decoded),
             Compiled::Protobuf(protobuf) => protobuf.encode(json, message),
             Compiled::Json(schema) => schema.encode(json),
         })

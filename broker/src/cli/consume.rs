@@ -106,7 +106,7 @@ pub(crate) struct Consume {
     )]
     decode: Option<Parts>,
     /// Which of Avro's logical types --decode prints as what they mean. The default is `all`, and
-    /// with --json `decimals`.
+    /// with --json `none`.
     #[arg(long, value_name = "WHICH", requires = "decode")]
     logical_types: Option<Logical>,
     /// Nothing on standard error but errors.
@@ -161,8 +161,8 @@ async fn consume(client: Client, args: Consume) -> Result<(), Failure> {
     let mut decoder = match args.decode {
         Some(parts) => {
             let client = args.registry.client(&reactor, &args.connect).await?;
-            // Scripts that read --json rely on timestamps being numbers.
-            let default = if args.json { Logical::Decimals } else { Logical::All };
+            // Scripts that read --json rely on Avro's own JSON encoding.
+            let default = if args.json { Logical::None } else { Logical::All };
             Some(Decoder::new(client, parts, args.logical_types.unwrap_or(default)))
         }
         None => None,

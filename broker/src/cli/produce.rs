@@ -141,13 +141,19 @@ struct Sink<'a> {
 impl Sink<'_> {
     async fn put(&self, key: Option<&[u8]>, value: &[u8]) -> Result<(), Failure> {
         let (value, headers) = (Some(value), &self.headers[..]);
-        self.put_record(&ProducerRecord { key, value, headers, timestamp: None }).await
+        self.put_record(&ProducerRecord { key, value, headers, timestamp: None }, [false; 2]).await
     }
 
-    async fn put_record(&self, record: &ProducerRecord<'_>) -> Result<(), Failure> {
+    async fn put_record(
+        &self,
+        record: &ProducerRecord<'_>,
+        is_decoded: [bool; 2],
+    ) -> Result<(), Failure> {
         let Encoders { key, value } = &self.encoders;
-        let key = encode(key.as_ref(), record.key).map_err(|why| self.unfit(&why))?;
-        let value = encode(value.as_ref(), record.value).map_err(|why| self.unfit(&why))?;
+        let key =
+            encode(key.as_ref(), record.key, is_decoded[0]).map_err(|why| self.unfit(&why))?;
+        let value =
+            encode(value.as_ref(), record.value, is_decoded[1]).map_err(|why| self.unfit(&why))?;
         self.send(&ProducerRecord { key: key.as_deref(), value: value.as_deref(), ..*record }).await
     }
 

@@ -122,7 +122,12 @@ fn logical_types_are_converted_and_a_forbidden_record_is_not_decoded() {
     let line = "{\"sum\":0.97,\"day\":\"1970-01-02\"}\n";
     setup.run("produce a --schema 1", line);
     assert_eq!(setup.run("consume a -e --decode", ""), line);
-    assert!(setup.run("consume a -e --decode --json", "").contains(r#"{"sum":0.97,"day":1}"#));
+    assert!(setup.run("consume a -e --decode --json", "").contains(r#"{"sum":"a","day":1}"#));
+    // The one byte of 0.49 is the character 1.
+    setup.run("produce c --schema 1", r#"{"sum":0.49,"day":0}"#);
+    setup.run("produce d --json --schema 1", &setup.run("consume c -e --decode --json", ""));
+    let copy = setup.run("consume d -e --decode --json --logical-types decimals", "");
+    assert!(copy.contains(r#"{"sum":0.49,"day":0}"#), "{copy}");
     let underlying = setup.run("consume a -e --decode --logical-types none", "");
     assert_eq!(underlying, "{\"sum\":\"a\",\"day\":1}\n");
 

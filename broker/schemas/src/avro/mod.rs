@@ -55,8 +55,8 @@ impl Avro {
         compatibility::check(&self.0, &writer.0)
     }
 
-    pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {
-        encode::encode(&self.0, &self.1, &Datum::parse(json)?, json.len())
+    pub(crate) fn encode(&self, json: &str, is_decoded: bool) -> Result<Vec<u8>> {
+        encode::encode(&self.0, &self.1, &Datum::parse(json)?, json.len(), is_decoded)
     }
 
     pub(crate) fn decode(

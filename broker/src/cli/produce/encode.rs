@@ -128,10 +128,12 @@ impl Encoders {
     }
 }
 
-/// What is null stays null, so that tombstones remain possible.
+/// What is null stays null, so that tombstones remain possible. `is_decoded` says that
+/// `consume --json` printed the JSON.
 pub(super) fn encode<'a>(
     encoder: Option<&Encoder>,
     json: Option<&'a [u8]>,
+    is_decoded: bool,
 ) -> Result<Option<Cow<'a, [u8]>>, String> {
     let (Some(Encoder { part, id, schema, message }), Some(json)) = (encoder, json) else {
         return Ok(json.map(Cow::Borrowed));
@@ -139,7 +141,10 @@ pub(super) fn encode<'a>(
     // Zero bytes are the sign of UTF-16 without a byte order mark.
     let json = str::from_utf8(json).ok().filter(|json| !json.contains('\0'));
     let json = json.ok_or_else(|| format!("the {part} is not JSON in UTF-8: save it as UTF-8"))?;
-    let payload = schema.encode(json, message.as_deref());
+    let payload = match is_decoded {
+        true => schema.encode_decoded(json, message.as_deref()),
+        false => schema.encode(json, message.as_deref()),
+    };
     let payload =
         payload.map_err(|error| format!("the {part} does not fit schema {id}: {error}"))?;
     Ok(Some(frame(*id, &payload).into()))

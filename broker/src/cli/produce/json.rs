@@ -18,6 +18,8 @@ pub(super) struct JsonRecord {
     pub(super) value: Option<Vec<u8>>,
     pub(super) headers: Vec<OwnedHeader>,
     pub(super) timestamp: Option<i64>,
+    /// Whether `consume` decoded the key, and the value.
+    pub(super) is_decoded: [bool; 2],
 }
 
 /// Names that may stand in a record. Where it was stored before says nothing of where it goes.
@@ -53,6 +55,7 @@ pub(super) fn parse(line: &[u8], has_schema: [bool; 2]) -> Result<JsonRecord, St
         value: value.ok_or("it has no value; null stands for a record without one")?,
         headers: headers(&object)?,
         timestamp,
+        is_decoded: ["key_schema_id", "value_schema_id"].map(|name| object.contains_key(name)),
     })
 }
 
@@ -121,6 +124,7 @@ mod tests {
             value: Some(vec![0xff, 0]),
             headers: vec![("a".into(), Some(b"1".to_vec())), ("b".into(), None)],
             timestamp: Some(5),
+            is_decoded: [false; 2],
         };
         assert_eq!(parse(line, [false; 2]), Ok(record));
         let value = |line: &[u8]| parse(line, [false; 2]).map(|record| record.value);

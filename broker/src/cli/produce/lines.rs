@@ -103,13 +103,14 @@ async fn put_json(sink: &Sink<'_>, record: &JsonRecord) -> Result<(), Failure> {
     let own = own.map(|(key, value)| Header { key: key.as_bytes(), value: value.as_deref() });
     let own = own.filter(|header| !sink.encoders.is_superseded(header));
     let headers: Vec<Header<'_>> = own.chain(sink.headers.iter().copied()).collect();
+    let is_decoded = record.is_decoded;
     let record = ProducerRecord {
         key: record.key.as_deref(),
         value: record.value.as_deref(),
         headers: &headers,
         timestamp: record.timestamp,
     };
-    sink.put_record(&record).await
+    sink.put_record(&record, is_decoded).await
 }
 
 /// What stands before and behind the first `separator`.

@@ -20,7 +20,8 @@ fn findings(pair: &mut Pair, severity: Severity, change: impl FnOnce(&mut Spec))
 fn a_group_with_long_metadata_is_named_and_can_be_left_out() {
     let mut pair = Pair::with(1, 1, |source| source.set("offset.metadata.max.bytes=16384"));
     pair.source(|source| {
-        (write(source, "a"), commit(source, 0));
+        write(source, "a");
+        commit(source, 0);
         source.client(async |mut client| {
             let metadata = "m".repeat(5000);
             let partitions = vec![OffsetCommitRequestPartition {

@@ -16,9 +16,10 @@ import sys
 import time
 
 import common
+import harness
 from tiered_setup import CURL, Cluster, Minio
 
-common.enter_venv()
+harness.enter_venv()
 from confluent_kafka import Producer
 
 ROUNDS = 3
@@ -67,11 +68,11 @@ def restart(cluster: Cluster) -> float:
 
 
 def memory_mib(cluster: Cluster) -> int:
-    return common.rss_kib(cluster.brokers[0].child.pid) >> 10
+    return harness.rss_kib(cluster.brokers[0].child.pid) >> 10
 
 
 def read(megabytes: int = 1000) -> None:
-    folder, count = common.scratch(), megabytes * 1_000_000 // RECORD_BYTES
+    folder, count = harness.scratch(), megabytes * 1_000_000 // RECORD_BYTES
     minio = Minio(folder)
     cluster = Cluster(folder / "cluster", 1, minio.settings() + sys.argv[3:])
     cluster.create("t", 1, "segment.bytes=134217728")
@@ -83,10 +84,10 @@ def read(megabytes: int = 1000) -> None:
         restart(cluster)
         urls, pid, began = minio.segments(), cluster.brokers[0].child.pid, time.monotonic()
         subprocess.run(download + urls, stdout=subprocess.DEVNULL, check=True)
-        middle, cpu = time.monotonic(), sum(common.cpu_seconds(pid))
+        middle, cpu = time.monotonic(), sum(harness.cpu_seconds(pid))
         fetch(cluster, 0, count)
         plain, ours = megabytes / (middle - began), megabytes / (time.monotonic() - middle)
-        cpu = (sum(common.cpu_seconds(pid)) - cpu) * 1000 / megabytes
+        cpu = (sum(harness.cpu_seconds(pid)) - cpu) * 1000 / megabytes
         print(f"download {plain:.0f} MB/s, consumer {ours:.0f} MB/s", end="; ")
         print(f"broker: {cpu:.2f} CPU-s/GB, {memory_mib(cluster)} MiB")
         ratios.append(ours / plain)
@@ -94,7 +95,7 @@ def read(megabytes: int = 1000) -> None:
 
 
 def start(segments: int = 100_000) -> None:
-    folder, written = common.scratch(), 0
+    folder, written = harness.scratch(), 0
     settings = [f"ringlane.remote.url=file://{folder}/store", *sys.argv[3:]]
     cluster = Cluster(folder / "cluster", 1, settings)
     cluster.create("t", 1, "segment.bytes=100")

@@ -15,9 +15,10 @@ from collections.abc import Callable
 from typing import Any
 
 import common
+import harness
 
 KEY_ID, SECRET = "testuser", os.urandom(12).hex()
-PORTS = itertools.count(int(os.environ.get("TIERED_PORT") or common.free_port(60)))
+PORTS = itertools.count(int(os.environ.get("TIERED_PORT") or harness.free_port(60)))
 # The developer's own AWS settings must not reach a broker.
 ENVIRONMENT = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET}
 CURL = ["curl", "-sf", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3"]
@@ -32,7 +33,7 @@ def wait(what: str, condition: Callable[[], object], seconds: float = 90) -> Non
 
 
 def ringlane(*arguments: object, **variables: str) -> subprocess.CompletedProcess[str]:
-    command, env = [str(common.binary()), *map(str, arguments)], ENVIRONMENT | variables
+    command, env = [str(harness.binary()), *map(str, arguments)], ENVIRONMENT | variables
     return subprocess.run(command, capture_output=True, text=True, env=env, check=False)
 
 
@@ -115,7 +116,7 @@ class Cluster:
                 "remote.log.storage.system.enable=true",
                 "remote.log.manager.task.interval.ms=300",
             ]
-            command = [str(common.binary()), "start", *(f"--set={one}" for one in own + settings)]
+            command = [str(harness.binary()), "start", *(f"--set={one}" for one in own + settings)]
             self.brokers.append(Process(command, ENVIRONMENT, folder / f"{node}.log"))
         for broker in self.brokers:
             broker.ready()

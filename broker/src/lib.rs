@@ -17,7 +17,6 @@ mod partition;
 mod pattern;
 mod peers;
 pub mod quota;
-mod race;
 mod registry;
 mod replication;
 pub mod security;

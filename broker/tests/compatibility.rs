@@ -1,9 +1,6 @@
 //! The tables of docs/reference say what the code says: the APIs with their versions, and the settings of
-//! brokers and topics. `RINGLANE_UPDATE=1 cargo test -p ringlane --test compatibility` writes them anew.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "reads and writes the document, outside any reactor"
-)]
+//! brokers and topics. To write them again:
+//! `RINGLANE_UPDATE=1 cargo test -p ringlane --test binary compatibility::`.
 
 use std::fmt::Write;
 use std::fs;

@@ -8,6 +8,7 @@ mod apply;
 mod balancing;
 mod command;
 mod controller;
+mod error;
 mod extension;
 mod features;
 mod growth;
@@ -17,6 +18,7 @@ mod leader_record;
 mod log_ends;
 mod member;
 mod metadata;
+mod options;
 mod outcome;
 mod placement;
 mod raft;
@@ -40,7 +42,8 @@ pub use command::{
     BrokerRegistration, Command, ConfigAlteration, ConfigChange, ConfigResource, CoreMove,
     IsrChange, ManualAssignment, NewPartitions, NewTopic, PartitionId, Reassignment,
 };
-pub use controller::{Controller, ControllerError, Notified, Options, QuorumState, Voter};
+pub use controller::{Controller, Notified};
+pub use error::ControllerError;
 pub use extension::Extension;
 pub use features::{Advertisement, MetadataLevel, NodeFeatures, UpgradeBlocker};
 pub use growth::Growth;
@@ -52,6 +55,7 @@ pub use log_ends::{
     LogEnd, LogReport, LogReports, StaleReplicas, awaits_log_ends, has_outdated_isr,
 };
 pub use member::Member;
+pub use options::{Options, QuorumState, Voter};
 pub use outcome::{CommandError, CreatedTopic, IsrState, Outcome};
 pub use raft::{
     FormerMember, Heartbeat, HeartbeatReply, MemberContact, Quorum, QuorumDescription,

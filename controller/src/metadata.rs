@@ -1,5 +1,5 @@
 //! How identities of other crates look inside rkyv archives. What the controller writes to disk is the archive of
-//! [`crate::Command`] and of the image's parts: any change of their shape is a new format version (`raft/frame.rs`).
+//! [`crate::Command`] and of the image's parts: any change of their shape is a new format version (`raft/store/frame.rs`).
 
 use ringlane_batch::{LeaderEpoch, PartitionIndex, TopicId};
 use rkyv::{Archive, Deserialize, Serialize};

@@ -21,10 +21,9 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use ringlane_batch::BatchView;
-use ringlane_reactor::{Notified, Notify, Reactor};
+use ringlane_reactor::{Notified, Notify, Reactor, Semaphore};
 
 use crate::error::StorageError;
-use crate::fifo_mutex::FifoMutex;
 use files::JournalFiles;
 use format::Payload;
 use group::OpenGroup;
@@ -76,7 +75,7 @@ struct JournalShared {
     shard: u16,
     state: RefCell<JournalState>,
     /// The tasks that wait for space, in order.
-    reservations: FifoMutex,
+    reservations: Semaphore,
     /// Rings when a wait may be over. A group was closed or completed, space was given back, or a
     /// file became free. Or the journal failed or was closed.
     changed: Notify,
@@ -175,7 +174,7 @@ impl Journal {
                 closed: false,
                 stats: JournalStats::default(),
             }),
-            reservations: FifoMutex::default(),
+            reservations: Semaphore::default(),
             changed: Notify::new(),
             checkpoint_wanted: Notify::new(),
             became_idle: Notify::new(),
@@ -193,7 +192,7 @@ impl Journal {
     /// The journal has failed or was closed, or the entry is larger than half of a file.
     pub async fn reserve(&self, payload_bytes: usize) -> Result<Reservation, JournalError> {
         let bytes = entry_bytes(payload_bytes);
-        let _guard = self.0.reservations.lock().await;
+        let _guard = self.0.reservations.acquire().await;
         loop {
             {
                 let mut state = self.0.state.borrow_mut();

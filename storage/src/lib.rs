@@ -14,7 +14,6 @@ mod config;
 mod counted;
 mod deprecated;
 mod error;
-mod fifo_mutex;
 pub mod inspect;
 pub mod journal;
 mod kafka_files;

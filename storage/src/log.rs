@@ -34,12 +34,11 @@ use ringlane_batch::{
     DurableEndOffset, HighWatermark, LastStableOffset, LeaderEpoch, LogEndOffset, LogStartOffset,
     Offset, ProducerEpoch, ProducerId, RecoveryPoint, Sequence, TimestampMs, TopicId,
 };
-use ringlane_reactor::{Disk, Notified, Notify, Reactor};
+use ringlane_reactor::{Disk, Notified, Notify, Reactor, Semaphore};
 
 use crate::checkpoint::log_part::checkpoint_log;
 use crate::config::LogConfig;
 use crate::error::{AppendError, ReadError, StorageError};
-use crate::fifo_mutex::FifoMutex;
 use crate::journal::GroupSlot;
 use crate::manager::LogManager;
 use crate::producer_state::ProducerEntry;
@@ -91,17 +90,17 @@ pub(crate) struct LogShared {
     /// When the log was opened or created.
     pub(crate) opened_ms: i64,
     /// Held while files are replaced or removed, outside of `append_mutex`.
-    pub(crate) files_mutex: FifoMutex,
+    pub(crate) files_mutex: Semaphore,
     /// Held while the log's end moves.
-    pub(crate) append_mutex: FifoMutex,
+    pub(crate) append_mutex: Semaphore,
     /// Held while the files differ from the log's memory.
-    pub(crate) shape_mutex: FifoMutex,
+    pub(crate) shape_mutex: Semaphore,
     /// Its files are on their way to another log directory, and have no names that it knows.
     is_changing_directory: Cell<bool>,
     /// Counts the repairs that have overwritten a file in place, which a copy must not miss.
     repairs: Cell<u32>,
     /// Held while a segment is scanned for damage that a read met.
-    damage_mutex: FifoMutex,
+    damage_mutex: Semaphore,
     /// The newest batches, while consumers keep up.
     batch_cache: RefCell<Option<Box<BatchCache>>>,
     /// Never borrowed across an await.

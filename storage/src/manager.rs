@@ -22,14 +22,13 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use ringlane_batch::Offset;
-use ringlane_reactor::{Disk, Notify, Queue, Reactor};
+use ringlane_reactor::{Disk, Notify, Permit, Queue, Reactor, Semaphore};
 
 use crate::checkpoint::rounds::Rounds;
 use crate::checkpoint::shard_file::{CheckpointRecord, ShardCheckpoint};
 use crate::checkpoint::unwritable::{self, Unwritable, forget_unwritable, needs_whole_journal};
 use crate::config::{LogManagerConfig, WriteOnceConfig};
 use crate::error::StorageError;
-use crate::fifo_mutex::FifoGuard;
 use crate::journal::{Extent, Journal, JournalStats, journal_directory};
 use crate::log::batch_cache::CacheBudget;
 use crate::log::read::span::SpansOut;
@@ -423,7 +422,7 @@ impl LogManager {
     }
 
     /// Waits until a log may open its files.
-    pub(crate) async fn lock_for_opening(&self) -> FifoGuard<'_> {
+    pub(crate) async fn lock_for_opening(&self) -> Permit<&Semaphore> {
         self.0.file_clock.lock().await
     }
 

@@ -94,6 +94,7 @@ impl Balancer {
         actions.extend(self.moves.start(image, settings, &mut state));
         actions.extend(self.finish(image, &mut state));
         self.elections.defer_repeated(&mut actions, now);
+        self.check_invariants(&state);
         if state.moves.len() < stored.moves.len() {
             (self.survey_at, self.backoff) = (now + REPLAN_BACKOFF, Duration::ZERO);
         }
@@ -259,6 +260,18 @@ impl Balancer {
             self.check(&model);
         }
         self.baseline = Some(if is_check { survey } else { baseline });
+        self.check_invariants(&state);
+    }
+
+    /// Does nothing in a release build.
+    fn check_invariants(&self, state: &State) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        assert!(self.dead.iter().all(|id| self.down_since.contains_key(id)), "the dead are down");
+        assert!(self.plan_count <= PLANS_MAX && self.backoff <= REPLAN_BACKOFF_MAX);
+        let started: BTreeSet<_> = state.moves.iter().map(|started| started.id()).collect();
+        assert_eq!(started.len(), state.moves.len(), "a partition has one move at a time");
     }
 
     /// Decides whether continuous balancing starts a rebalance.

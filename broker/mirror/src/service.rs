@@ -11,9 +11,8 @@ use ringlane_client::mirror::{
     Alter, Audit, Check, Checked, Create, GroupAudit, MirrorStatus, Omissions, Promote, Promotion,
     Status, TopicStatus, Verify, VerifyGroups,
 };
-use ringlane_client::race;
 use ringlane_controller::{BrokerId, RecordKind};
-use ringlane_reactor::{Notify, Queue, Task};
+use ringlane_reactor::{Notify, Queue, Task, race};
 
 use crate::copy::Copier;
 use crate::error::{Error, Result};

@@ -10,6 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use ringlane_http::http::{self, Method, header};
+use ringlane_reactor::LocalFuture;
 use ringlane_schemas::framing::SchemaId;
 use ringlane_schemas::{MAX_REFERENCES, Reference, Schema, SchemaError, SchemaType};
 use serde_json::Value;
@@ -165,21 +166,29 @@ impl Client {
     ///
     /// # Errors
     /// Unless the response has a status of success and a JSON body, or the status 204.
-    pub async fn call(&self, method: Method, path: &str, body: &Value) -> Result<Value, Error> {
-        let (first, count) = (self.current.get(), self.servers.len());
-        let mut result = self.servers[first].call(method.clone(), path, body).await;
-        for index in (1..count).map(|step| (first + step) % count) {
-            if !result.as_ref().is_err_and(Error::is_local) {
-                break;
+    #[inline(never)]
+    pub fn call<'a>(
+        &'a self,
+        method: Method,
+        path: &'a str,
+        body: &'a Value,
+    ) -> LocalFuture<'a, Result<Value, Error>> {
+        Box::pin(async move {
+            let (first, count) = (self.current.get(), self.servers.len());
+            let mut result = self.servers[first].call(method.clone(), path, body).await;
+            for index in (1..count).map(|step| (first + step) % count) {
+                if !result.as_ref().is_err_and(Error::is_local) {
+                    break;
+                }
+                self.current.set(index);
+                match self.servers[index].call(method.clone(), path, body).await {
+                    // An earlier server's response says more, such as that a write may have happened.
+                    Err(Error::Http { .. }) => {}
+                    other => result = other,
+                }
             }
-            self.current.set(index);
-            match self.servers[index].call(method.clone(), path, body).await {
-                // An earlier server's response says more, such as that a write may have happened.
-                Err(Error::Http { .. }) => {}
-                other => result = other,
-            }
-        }
-        result
+            result
+        })
     }
 
     /// Sends a GET request.

@@ -4,11 +4,10 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use ringlane_reactor::Reactor;
+use ringlane_reactor::{Reactor, Semaphore};
 use ringlane_schemas::{Policy, Reference, Schema, check_compatibility_with};
 
 use crate::error::{Error, Result, UNAVAILABLE};
-use crate::lock::Lock;
 use crate::model::{Content, Definition, Level, NormalForm};
 use crate::state::Dependencies;
 
@@ -22,12 +21,12 @@ pub(crate) type Standard = (Level, Policy);
 pub(crate) struct Compiler {
     reactor: Reactor,
     /// TLS handshakes and logins use the same threads, and must get their turn.
-    lock: Lock,
+    lock: Semaphore,
 }
 
 impl Compiler {
     pub(crate) fn new(reactor: &Reactor) -> Self {
-        Self { reactor: reactor.clone(), lock: Lock::default() }
+        Self { reactor: reactor.clone(), lock: Semaphore::default() }
     }
 
     /// Runs `job` off the shard. A parser that panics fails only its request.

@@ -13,7 +13,6 @@ mod decide;
 mod error;
 mod guid;
 mod locate;
-mod lock;
 pub mod log;
 mod model;
 mod records;

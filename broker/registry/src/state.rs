@@ -20,6 +20,9 @@ use settings::Settings;
 /// Further skipped records are only counted.
 const SKIPS_LOGGED_MAX: u64 = 20;
 
+/// How many entries of a map [`State::check_invariants`] reads.
+const CHECKED_MAX: usize = 8;
+
 /// The references of a schema and of all that it refers to, repeated ones too. A shard walks them.
 const REFERENCE_STEPS_MAX: usize = 20_000;
 
@@ -72,6 +75,23 @@ impl State {
                 self.skip(format_args!("at offset {offset}: {reason}"));
             }
         }
+        self.check_invariants();
+    }
+
+    /// Does nothing in a release build. It reads only the first entries, so that it stays cheap.
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        for (name, versions) in self.subjects.iter().take(CHECKED_MAX) {
+            assert!(!versions.is_empty(), "{name} has a version");
+            let ids = self.ids(subject::split(name).0);
+            for Version { id, content, .. } in versions.values().rev().take(CHECKED_MAX) {
+                let is_shared = ids.schema(*id).is_some_and(|it| Arc::ptr_eq(it, content));
+                assert!(is_shared, "id {id} has one schema, that of {name}");
+            }
+        }
+        self.ids.values().take(CHECKED_MAX).for_each(Ids::check_invariants);
     }
 
     fn skip(&mut self, what: std::fmt::Arguments<'_>) {

@@ -7,13 +7,12 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use futures_util::future::select;
-use ringlane_reactor::{Notify, Reactor};
+use ringlane_reactor::{LocalFuture, Notify, Reactor, Semaphore};
 use ringlane_schemas::framing::SchemaId;
 use tracing::{debug, info};
 
 use crate::decide::{Decision, gap};
 use crate::error::{Error, NOT_PERMITTED, Result, STORE_FAILED, TIMED_OUT};
-use crate::lock::Lock;
 use crate::log::{Append, Appended, BATCH_BYTES_MAX, Chunk, Log, Position, Read};
 use crate::records::{self, Change};
 use crate::state::State;
@@ -44,7 +43,7 @@ pub struct Store {
     /// The state has every record before it, and may have more.
     position: Cell<Position>,
     rounds: Rounds,
-    writer: Lock,
+    writer: Semaphore,
     write_count: Cell<u64>,
 }
 
@@ -88,37 +87,43 @@ impl Store {
             state: RefCell::default(),
             position: Cell::default(),
             rounds: Rounds::default(),
-            writer: Lock::default(),
+            writer: Semaphore::default(),
             write_count: Cell::default(),
         }
     }
 
     /// Follows the topic forever.
-    pub async fn run(&self) {
-        let rounds = &self.rounds;
-        loop {
-            let (round, confirms_leader) =
-                (rounds.begun.get() + 1, rounds.wanted.take() == Some(true));
-            rounds.begun.set(round);
-            let failure = Box::pin(self.catch_up(confirms_leader)).await.err();
-            let has_failed = failure.is_some();
-            match &failure {
-                Some(reason) => debug!("the schema registry cannot read _schemas: {reason}"),
-                None => rounds.succeeded[..=usize::from(confirms_leader)]
-                    .iter()
-                    .for_each(|it| it.set(round)),
-            }
-            rounds.failure.replace(failure);
-            rounds.ended.set(round);
-            rounds.finished.notify_all();
-            if has_failed {
-                self.reactor.sleep(FAILURE_BACKOFF).await;
-            }
-            if rounds.wanted.get().is_none() {
-                select(rounds.requested.notified(), Box::pin(self.reactor.sleep(POLL_INTERVAL)))
+    #[inline(never)]
+    pub fn run(&self) -> LocalFuture<'_, ()> {
+        Box::pin(async move {
+            let rounds = &self.rounds;
+            loop {
+                let (round, confirms_leader) =
+                    (rounds.begun.get() + 1, rounds.wanted.take() == Some(true));
+                rounds.begun.set(round);
+                let failure = Box::pin(self.catch_up(confirms_leader)).await.err();
+                let has_failed = failure.is_some();
+                match &failure {
+                    Some(reason) => debug!("the schema registry cannot read _schemas: {reason}"),
+                    None => rounds.succeeded[..=usize::from(confirms_leader)]
+                        .iter()
+                        .for_each(|it| it.set(round)),
+                }
+                rounds.failure.replace(failure);
+                rounds.ended.set(round);
+                rounds.finished.notify_all();
+                if has_failed {
+                    self.reactor.sleep(FAILURE_BACKOFF).await;
+                }
+                if rounds.wanted.get().is_none() {
+                    select(
+                        rounds.requested.notified(),
+                        Box::pin(self.reactor.sleep(POLL_INTERVAL)),
+                    )
                     .await;
+                }
             }
-        }
+        })
     }
 
     /// Reads up to the high watermark. A state that is loaded from the start stays aside until it

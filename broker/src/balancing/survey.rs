@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use ringlane_balancer::{Checkpoint, Disk, Measure, ReplicaReport, Report, Survey};
 use ringlane_controller::{BrokerId, ClusterImage};
+use ringlane_reactor::join_all;
 use tracing::warn;
 
 use crate::cluster::calls;
 use crate::partition::Partition;
-use crate::race::join_all;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// How long a broker waits for the logs of the requested image before it reports older ones.

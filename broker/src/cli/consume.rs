@@ -12,15 +12,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use ringlane_client::{Client, Either, Fetched, Isolation, Position, race};
+use ringlane_cli::connect::Connect;
+use ringlane_cli::failure::Failure;
+use ringlane_cli::position::{self, Place};
+use ringlane_cli::progress::Progress;
+use ringlane_cli::registry::RegistryUrl;
+use ringlane_cli::selection::Topics;
+use ringlane_cli::topic_name::TopicName;
+use ringlane_client::{Client, Fetched, Isolation, Position};
+use ringlane_reactor::{Either, race};
 
-use super::connect::Connect;
-use super::failure::Failure;
-use super::position::{self, Place};
-use super::progress::Progress;
-use super::registry::RegistryUrl;
-use super::selection::Topics;
-use super::topic_name::TopicName;
 use decode::{Decoded, Decoder, Logical, Parts};
 use format::Format;
 use source::Source;
@@ -173,8 +174,8 @@ async fn consume(client: Client, args: Consume) -> Result<(), Failure> {
     let mut outcome = Ok(());
     while outcome.is_ok() && args.max_messages.is_none_or(|max| progress.records() < max) {
         let next = match race(source.next(), reactor.terminated()).await {
-            Either::Left(next) => next,
-            Either::Right(()) => break,
+            Either::First(next) => next,
+            Either::Second(()) => break,
         };
         match next {
             Ok(Some(fetched)) => {

@@ -6,11 +6,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, value_parser};
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output::tell;
 use ringlane_reactor::host_files::{self, TemporaryDirectory};
 use ringlane_reactor::{reserve_address, termination_requested};
 
-use super::failure::Failure;
-use super::output::tell;
 use supervisor::{Node, Supervisor};
 
 const DEFAULT_PORT: u16 = 9092;

@@ -4,12 +4,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output::tell;
 use ringlane_reactor::Reactor;
 use ringlane_storage::StorageError;
 use ringlane_storage::inspect::{self, PartitionPath, Target};
-
-use super::failure::Failure;
-use super::output::tell;
 
 mod dump;
 mod index;
@@ -51,12 +50,6 @@ impl Log {
             Command::Recovery(recovery) => recovery.run(),
             Command::Index(index) => index.run(),
         }
-    }
-}
-
-impl From<StorageError> for Failure {
-    fn from(error: StorageError) -> Self {
-        Self::Failed(error.to_string())
     }
 }
 

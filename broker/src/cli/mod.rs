@@ -1,46 +1,18 @@
-//! The command line: what it accepts, and which file carries it out.
+//! The command line: what it accepts, and what carries it out. The commands that run a broker or
+//! handle records are here, and all others in the crate `ringlane-cli`.
 
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use ringlane_cli::escape;
 
-mod acl;
 mod allocator;
-mod broker;
-mod client_metrics;
-mod cluster;
-mod configs;
-mod connect;
 mod consume;
-mod delete;
 mod dev;
-mod escape;
-mod failure;
-mod generate;
-mod group;
-mod kafka_tool;
+mod linked;
 mod log;
-mod mirror;
-mod output;
-mod owner;
-mod position;
 mod produce;
-mod profile;
-mod progress;
-mod quota;
-mod registry;
-mod remote;
-mod rows;
-mod schema;
-mod security;
-mod selection;
 mod start;
-mod token;
-mod topic;
-mod topic_name;
-mod transaction;
-mod tune;
-mod user;
 
 /// An event log that any Kafka client uses unmodified: io_uring, one shard a core, durable by default.
 #[derive(Parser)]
@@ -54,29 +26,29 @@ struct Cli {
 enum Command {
     Start(start::Start),
     Dev(dev::Dev),
-    Topic(topic::Topic),
+    Topic(ringlane_cli::Topic),
     Produce(produce::Produce),
     Consume(consume::Consume),
-    Schema(schema::Schema),
-    Group(group::Group),
-    Transaction(transaction::Transaction),
-    Acl(acl::Acls),
-    User(user::User),
-    Token(token::Token),
-    Quota(quota::Quota),
-    ClientMetrics(client_metrics::ClientMetrics),
-    Broker(broker::Broker),
-    Cluster(cluster::Cluster),
-    Remote(remote::Remote),
-    Mirror(mirror::Mirror),
-    Security(security::Security),
+    Schema(ringlane_cli::Schema),
+    Group(ringlane_cli::Group),
+    Transaction(ringlane_cli::Transaction),
+    Acl(ringlane_cli::Acls),
+    User(ringlane_cli::User),
+    Token(ringlane_cli::Token),
+    Quota(ringlane_cli::Quota),
+    ClientMetrics(ringlane_cli::ClientMetrics),
+    Broker(ringlane_cli::Broker),
+    Cluster(ringlane_cli::Cluster),
+    Remote(ringlane_cli::Remote),
+    Mirror(ringlane_cli::Mirror),
+    Security(ringlane_cli::Security),
     Log(log::Log),
-    Tune(tune::Tune),
-    Profile(profile::Profile),
-    Completion(generate::Completion),
-    Man(generate::ManPages),
+    Tune(ringlane_cli::Tune),
+    Profile(ringlane_cli::Profile),
+    Completion(ringlane_cli::Completion),
+    Man(ringlane_cli::ManPages),
     #[command(hide = true)]
-    KafkaTool(kafka_tool::KafkaTool),
+    KafkaTool(ringlane_cli::KafkaTool),
 }
 
 /// A usage error quotes the arguments, so it is taken from a second parse of their escaped forms.
@@ -105,8 +77,8 @@ pub(crate) fn run() -> ExitCode {
         Command::Quota(quota) => quota.run(),
         Command::ClientMetrics(metrics) => metrics.run(),
         Command::Broker(broker) => broker.run(),
-        Command::Cluster(cluster) => cluster.run(),
-        Command::Remote(remote) => remote.run(),
+        Command::Cluster(cluster) => cluster.run(&linked::Library),
+        Command::Remote(remote) => remote.run(&linked::Library),
         Command::Mirror(mirror) => mirror.run(),
         Command::Security(security) => security.run(),
         Command::Log(log) => log.run(),

@@ -14,18 +14,16 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use ringlane_batch::{Codec, Header};
-use ringlane_client::{
-    Acks, Client, Either, Error, Ledger, Producer, ProducerConfig, ProducerRecord, race,
-};
-use ringlane_reactor::Reactor;
+use ringlane_cli::connect::Connect;
+use ringlane_cli::failure::Failure;
+use ringlane_cli::key_value;
+use ringlane_cli::output::tell;
+use ringlane_cli::progress::Progress;
+use ringlane_cli::topic_name::TopicName;
+use ringlane_client::{Acks, Client, Error, Ledger, Producer, ProducerConfig, ProducerRecord};
+use ringlane_reactor::{Either, Reactor, race};
 
-use super::connect::Connect;
 use super::consume::format::unescape;
-use super::failure::Failure;
-use super::output::tell;
-use super::progress::Progress;
-use super::topic::key_value;
-use super::topic_name::TopicName;
 use encode::{Encoders, SchemaArgs, encode};
 use line_numbers::LineNumbers;
 use lines::Form;
@@ -188,7 +186,7 @@ impl Sink<'_> {
             reactor.terminated().await;
             reactor.sleep(SIGNAL_GRACE).await;
         };
-        if let Either::Left(flushed) = race(self.producer.flush(), deadline).await {
+        if let Either::First(flushed) = race(self.producer.flush(), deadline).await {
             return flushed;
         }
         tell("ringlane: interrupted before all records were acknowledged");
@@ -279,8 +277,8 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
         }
     };
     let outcome = match race(source, reactor.terminated()).await {
-        Either::Left(outcome) => outcome,
-        Either::Right(()) => {
+        Either::First(outcome) => outcome,
+        Either::Second(()) => {
             sink.interrupted.set(true);
             Ok(())
         }

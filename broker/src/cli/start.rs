@@ -10,14 +10,13 @@ use ringlane::config::{BrokerConfig, Loaded, SECURITY_SETTINGS, Setting};
 use ringlane::descriptors::Descriptors;
 use ringlane::loggers::LogFilter;
 use ringlane::server::Broker;
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output;
 use ringlane_reactor::{
     Driver, Severity, ShardConfig, allowed_cpus, choose_driver, container_limits, open_files_max,
     read_to_string, run_shards, shards_fitting, termination_requested,
 };
 use tracing::{info, warn};
-
-use super::failure::Failure;
-use super::output;
 
 mod exposure;
 mod listening;
@@ -65,7 +64,7 @@ impl Start {
     fn serve(&self, log_filter: LogFilter) -> Result<(), String> {
         let mut config = self.load()?;
         // Not fatal: some platforms give a container another user id at each start.
-        if let Err(warning) = super::owner::keep(&config.metadata_directory()) {
+        if let Err(warning) = ringlane_cli::owner::keep(&config.metadata_directory()) {
             warn!("{warning}");
         }
         let cpus = shard_cpus(&config)?;

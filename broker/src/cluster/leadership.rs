@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ringlane_batch::LeaderEpoch;
 use ringlane_controller::BrokerId;
+use ringlane_reactor::join_all;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::OffsetForLeaderEpochRequest;
 use ringlane_wire::messages::offset_for_leader_epoch::{
@@ -15,7 +16,6 @@ use ringlane_wire::messages::offset_for_leader_epoch::{
 
 use crate::partition::Partition;
 use crate::peers;
-use crate::race::join_all;
 use crate::shard::Shard;
 
 /// How long another broker may take to answer.

@@ -12,8 +12,8 @@ use std::time::Duration;
 use ringlane_controller::{
     Broker, BrokerId, Command, ControllerError, Heartbeat, HeartbeatReply, Outcome,
 };
+use ringlane_reactor::race;
 
-use crate::race::race;
 use crate::shard::{Liveness, Shard};
 
 /// How often a process registers again, at most. Each copy of a registration can come late.

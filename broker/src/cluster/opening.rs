@@ -7,14 +7,13 @@ use std::rc::Rc;
 
 use ringlane_batch::{LeaderEpoch, PartitionIndex};
 use ringlane_controller::{BrokerId, MetadataLevel};
-use ringlane_reactor::Queue;
+use ringlane_reactor::{Queue, join_all};
 use ringlane_storage::{Log, LogManager, NewLog, RecoveryReport, StorageError, remove_unfinished};
 use tracing::{error, info, warn};
 
 use super::logs::{AT_ONCE_MAX, TopicPart};
 use super::roles::take_first_role;
 use crate::partition::{Partition, PartitionKey};
-use crate::race::join_all;
 use crate::shard::log_dirs::{ACCEPT_SEGMENT_LOSS, Place};
 use crate::shard::{Retry, Shard};
 

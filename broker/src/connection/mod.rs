@@ -20,7 +20,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Instant, Notify, Part, Queue, Stream as Socket};
+use ringlane_reactor::{Either, Instant, Notify, Part, Queue, Stream as Socket, race};
 use ringlane_transport::Stream;
 use ringlane_wire::frame::FrameAssembler;
 use tracing::{debug, info};
@@ -28,7 +28,6 @@ use tracing::{debug, info};
 use crate::apis::{self, Answer, Peer, Started};
 use crate::peers::{Link, is_preamble};
 use crate::quota::connection_limits::Refusal;
-use crate::race::{Either, race};
 use crate::shard::Shard;
 use crate::shard::memory::{Account, MemoryReservation};
 use crate::shard::metrics::Measured;

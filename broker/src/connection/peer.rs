@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::rc::Rc;
 
+use ringlane_reactor::race;
 use tracing::{debug, info, warn};
 
 use super::authentication::Authentication;
@@ -11,7 +12,6 @@ use crate::peers::{
     Link, Purpose, accept, answer_witness, authorize_node, call_back, node_revoked,
     serve_controller,
 };
-use crate::race::race;
 use crate::replication;
 use crate::security::Session;
 use crate::shard::Shard;

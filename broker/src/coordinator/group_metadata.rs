@@ -13,13 +13,16 @@ use crate::group::{Assignor, GroupType, Metadata, Settings, StreamsSettings, Top
 
 struct ImageView {
     image: Arc<ClusterImage>,
-    config: BrokerConfig,
+    config: Arc<BrokerConfig>,
     assignors: Vec<Assignor>,
     batch_bytes_max: usize,
 }
 
 /// Returns a view of `image`. `config` includes the image's dynamic settings.
-pub(crate) fn group_metadata(config: BrokerConfig, image: Arc<ClusterImage>) -> Arc<dyn Metadata> {
+pub(crate) fn group_metadata(
+    config: Arc<BrokerConfig>,
+    image: Arc<ClusterImage>,
+) -> Arc<dyn Metadata> {
     let names = config.group_consumer_assignors.0.iter();
     let assignors = names.filter_map(|name| Assignor::parse(name)).collect();
     let overrides = image.topic(OFFSETS_TOPIC).map(|topic| topic.configs.clone());

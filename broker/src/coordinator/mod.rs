@@ -18,7 +18,7 @@ use std::time::Duration;
 use ringlane_batch::{BatchView, LeaderEpoch, Offset, PartitionIndex};
 use ringlane_controller::ClusterImage;
 use ringlane_reactor::{
-    Instant, Notify, OneshotReceiver, OneshotSender, Queue, Reactor, Task, oneshot,
+    Backoff, Instant, Notify, OneshotReceiver, OneshotSender, Queue, Reactor, Task, oneshot, race,
 };
 use ringlane_wire::ErrorCode;
 use tracing::{error, info};
@@ -26,7 +26,6 @@ use tracing::{error, info};
 use crate::group::records::Record;
 use crate::group::{AppendError, Now, Producer, RequestToken, partition_for};
 use crate::partition::{Partition, PartitionKey};
-use crate::race::race;
 
 pub(crate) use group_metadata::{group_metadata, matching_topics};
 pub(crate) use groups::group_config;
@@ -333,7 +332,7 @@ impl<C: StateMachine> Coordinator<C> {
     /// Loads the partition's records. After a failure it waits, and tries again: a transaction may
     /// be left there that nobody but its coordinator ends.
     async fn load_at_last(&self) {
-        let (mut reported, mut pause) = (None, LOAD_AGAIN_MIN);
+        let (mut reported, mut backoff) = (None, Backoff::new(LOAD_AGAIN_MIN, LOAD_AGAIN_MAX));
         while let Err(problem) = self.load().await {
             self.absent.set(ErrorCode::NOT_COORDINATOR);
             if reported.as_ref() != Some(&problem) {
@@ -345,8 +344,7 @@ impl<C: StateMachine> Coordinator<C> {
                 );
             }
             reported = Some(problem);
-            self.reactor.sleep(pause).await;
-            pause = (pause * 2).min(LOAD_AGAIN_MAX);
+            self.reactor.sleep(backoff.next_delay()).await;
         }
     }
 

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_controller::{ClusterImage, Command, MetadataLevel, PartitionId};
-use ringlane_reactor::Queue;
+use ringlane_reactor::{Queue, join_all};
 use ringlane_storage::{
     ClaimedDirectory, Found, LogDirectory, LogKey, LogManager, LogManagerConfig, StorageError,
     journal::JournalConfig, partition_directory_name,
@@ -252,7 +252,7 @@ impl LogDirectories {
                 set_aside.map_err(|error| (open.index, error.to_string()))
             }));
         }
-        for recovered in crate::race::join_all(recovering).await {
+        for recovered in join_all(recovering).await {
             if let Err((index, reason)) = recovered {
                 go_offline(shard, index, &reason).await;
             }

@@ -21,10 +21,10 @@ use std::time::Duration;
 use ringlane_controller::{
     BrokerId, ClusterImage, Extension, Outcome, Partition, PartitionId, RecordKind,
 };
+use ringlane_reactor::{join_all, race};
 use ringlane_storage::LogManager;
 
 use crate::partition::PartitionKey;
-use crate::race::{join_all, race};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) use reporting::{recall_damage, report_at_startup};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use ringlane_batch::TopicId;
 use ringlane_controller::{ClusterImage, quorum_generation};
-use ringlane_reactor::{Disk, Queue};
+use ringlane_reactor::{Disk, Queue, join_all};
 use ringlane_storage::{
     Found, LogDirectory, LogKey, LogManager, PartitionDirectory, Recovered, Replayed, StorageError,
     partition_directory_name, replay, replay_salvaged, salvage, stray_directory_name,
@@ -18,7 +18,6 @@ use ringlane_storage::{
 use tracing::{error, warn};
 
 use super::misnamed::Misnamed;
-use crate::race::join_all;
 use crate::shard::Shard;
 use crate::shard::log_dirs::ACCEPT_SEGMENT_LOSS;
 

@@ -3,9 +3,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_reactor::race;
 use ringlane_storage::{Log, ScrubConfig, Scrubber};
 
-use crate::race::race;
 use crate::shard::Shard;
 
 /// Scrubs until the shard closes its doors, as the settings say.

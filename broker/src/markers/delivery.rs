@@ -9,12 +9,11 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{BrokerId, ClusterImage};
-use ringlane_reactor::Queue;
+use ringlane_reactor::{Backoff, Queue, race};
 use ringlane_storage::TransactionVersion;
 
 use super::{Channels, Marker, is_final, submit};
 use crate::coordinator::Coordinator;
-use crate::race::race;
 use crate::transaction::{self, Markers, MarkersId, Partitions, TransactionResult, Transactions};
 
 /// The backoff between attempts at the same leader, which doubles.
@@ -99,7 +98,7 @@ impl Delivery {
 
     async fn write(&self, route: Route, pending: &Rc<RefCell<Partitions>>) {
         let shard = &self.channels.shard;
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         loop {
             let finished = match route {
                 Route::Deleted => pending.borrow().clone(),
@@ -110,8 +109,7 @@ impl Delivery {
             if !self.report(&finished, pending) {
                 return;
             }
-            shard.reactor.sleep(backoff).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            shard.reactor.sleep(backoff.next_delay()).await;
         }
     }
 

@@ -337,7 +337,23 @@ impl Partition {
             self.changed.notify_all();
             self.tell_observers();
         }
+        self.check_invariants();
         led != leads
+    }
+
+    /// Does nothing in a release build.
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) || self.is_being_cut.get() || self.log.is_offline().is_some() {
+            return;
+        }
+        let (start, end) = (self.log.log_start().offset(), self.log.log_end().offset());
+        assert!(start <= end && self.log.acknowledgeable_end() <= end, "durable is appended");
+        assert!(self.high_watermark.get().offset() <= end, "visible is appended");
+        assert!(self.elected.get().0 <= self.leader_epoch.get(), "an election has its epoch");
+        match &*self.role.borrow() {
+            Role::Leader(replicas) => replicas.check_invariants(),
+            Role::Follower(_) => assert!(!self.is_gated(), "only a leader gates its appends"),
+        }
     }
 
     /// Returns whether its log went offline before all could be shown that the start recovered. An
@@ -403,6 +419,7 @@ impl Partition {
         self.visible_bytes.set(visible_bytes);
         self.appended.notify_all();
         self.tell_observers();
+        self.check_invariants();
         Ok(appended)
     }
 
@@ -559,6 +576,7 @@ impl AcknowledgeableListener for Partition {
         let before = self.high_watermark.get();
         let has_moved = self.high_watermark() > before;
         self.tell_waiting();
+        self.check_invariants();
         if has_moved || !self.leads() {
             self.tell_observers();
         }

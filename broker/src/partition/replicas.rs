@@ -73,7 +73,22 @@ impl Replicas {
         self.elr.clone_from(&state.elr);
         self.partition_epoch = state.partition_epoch;
         self.min_in_sync = min_in_sync;
+        self.check_invariants();
         has_changed
+    }
+
+    /// Does nothing in a release build.
+    pub(super) fn check_invariants(&self) {
+        debug_assert!(!self.followers.contains_key(&self.own), "a leader does not follow itself");
+        debug_assert!(self.isr.contains(&self.own), "the leader is in the ISR: {self:?}");
+        debug_assert!(
+            self.isr.iter().enumerate().all(|(index, broker)| {
+                (*broker == self.own || self.followers.contains_key(broker))
+                    && !self.isr[..index].contains(broker)
+                    && !self.elr.contains(broker)
+            }),
+            "a member of the ISR is a replica, is listed once, and is not in the ELR: {self:?}"
+        );
     }
 
     /// Returns whether there are no others.
@@ -261,6 +276,10 @@ impl Replicas {
         let isr: Vec<_> = std::iter::once(self.own).chain(wanted).filter_map(with_epoch).collect();
         self.asked_for.extend(isr.iter().map(|(broker, _)| *broker));
         self.is_asking = true;
+        debug_assert!(
+            isr.iter().all(|(it, _)| *it == self.own || self.others_in_sync().any(|b| b == *it)),
+            "the high watermark waits for every proposed member"
+        );
         Some(WantedIsr { partition_epoch: self.partition_epoch, isr })
     }
 

@@ -7,11 +7,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Notify, Queue, Reactor, Task};
+use ringlane_reactor::{Notify, Queue, Reactor, Task, race};
 use ringlane_transport::Stream;
 use ringlane_wire::FrameAssembler;
-
-use crate::race::race;
 
 /// The largest message: a snapshot of the cluster's state.
 const MESSAGE_BYTES_MAX: usize = 1 << 30;

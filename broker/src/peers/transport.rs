@@ -9,14 +9,13 @@ use std::time::Duration;
 
 use bytes::Buf;
 use ringlane_controller::{Answer, CallError, Endpoint, Lane, Transport};
-use ringlane_reactor::{OneshotSender, Queue, Reactor, oneshot};
+use ringlane_reactor::{Either, OneshotSender, Queue, Reactor, oneshot, race};
 use ringlane_transport::Dialer;
 
 use super::handshake::dial;
 use super::hello::{Hello, Purpose};
 use super::link::Link;
 use super::outbox::{MESSAGES_MAX, Outbox};
-use crate::race::{Either, race};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 type Key = (String, u16, Lane);

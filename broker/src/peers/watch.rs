@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::{BrokerId, Command, Endpoint};
-use ringlane_reactor::{Queue, Task};
+use ringlane_reactor::{Queue, Task, join_all};
 use tracing::{info, warn};
 
 use super::witness::{ask_if_refused, is_refusal};
@@ -135,5 +135,5 @@ async fn is_refused_elsewhere(shard: &Rc<Shard>, broker: BrokerId) -> bool {
         .filter_map(|other| endpoint(&image, &shard.config, other, None).cloned())
         .map(|at| Box::pin(ask_if_refused(shard, at, broker)))
         .collect();
-    crate::race::join_all(asked).await.contains(&true)
+    join_all(asked).await.contains(&true)
 }

@@ -7,12 +7,12 @@ use ringlane_batch::PartitionIndex;
 use ringlane_client::Error;
 use ringlane_client::manage::Call;
 use ringlane_controller::{BrokerId, Topic};
+use ringlane_reactor::{Either, race};
 use ringlane_registry::log::{Append, Appended, Chunk, Position, Promotion, Read, Reply};
 use ringlane_registry::{Log, TOPIC};
 
 use super::{leader, topic};
 use crate::cluster::{self, calls};
-use crate::race::{Either, race};
 use crate::shard::{InterBrokerClient, Shard};
 
 /// Keeps a failing command from filling the controller's log.

@@ -9,10 +9,9 @@ pub(crate) mod validation;
 
 use std::rc::Rc;
 
-use ringlane_reactor::Queue;
+use ringlane_reactor::{Queue, race};
 use ringlane_registry::Store;
 
-use crate::race::race;
 use crate::shard::Shard;
 
 pub(crate) use access::ShardAccess;

@@ -108,7 +108,7 @@ fn lacks_min_in_sync(topic: &Topic) -> bool {
 }
 
 fn min_in_sync(shard: &Shard) -> (&'static str, String) {
-    (MIN_IN_SYNC, shard.config.min_insync_replicas.max(2).to_string())
+    (MIN_IN_SYNC, shard.current_settings().min_insync_replicas.max(2).to_string())
 }
 
 /// Returns why the registry cannot write to the topic as it is.

@@ -13,14 +13,13 @@ use std::time::Duration;
 use ringlane_batch::LeaderEpoch;
 use ringlane_controller::CoreIndex;
 use ringlane_controller::{BrokerId, Partition as PartitionState};
-use ringlane_reactor::Queue;
+use ringlane_reactor::{Backoff, Either, Queue, race};
 use tracing::{debug, warn};
 
 use super::errors::Cause;
 use super::message::{FollowerFrame, Introduction, LeaderMessage};
 use crate::partition::{Partition, PartitionKey};
 use crate::peers::{Link, Purpose, connect, endpoint};
-use crate::race::{Either, race};
 use crate::shard::Shard;
 use crate::shard::replication::Header;
 use crate::shard::replication::followings::{Following, Source};
@@ -77,14 +76,16 @@ impl Follower {
     async fn run(self) {
         let (reactor, leader) = (&self.shard.reactor, self.source.0.0);
         self.shard.lifecycle.journal_gate.pass().await;
-        let (mut backoff, mut warn_at) = (RECONNECT_BACKOFF, reactor.now() + WARNING_INTERVAL);
+        let mut backoff = Backoff::new(RECONNECT_BACKOFF, RECONNECT_BACKOFF_MAX);
+        let mut warn_at = reactor.now() + WARNING_INTERVAL;
         while !self.following.is_empty() {
             let broker_epochs = self.broker_epochs();
             let ended = match self.connect().await {
                 Ok(link) => {
                     let ended = self.copy(&link, broker_epochs).await;
                     self.following.end_all();
-                    (backoff, warn_at) = (RECONNECT_BACKOFF, reactor.now() + WARNING_INTERVAL);
+                    backoff.reset();
+                    warn_at = reactor.now() + WARNING_INTERVAL;
                     ended
                 }
                 Err(error) => Err(error),
@@ -97,8 +98,7 @@ impl Follower {
             } else {
                 debug!(leader, "replication is interrupted: {error}");
             }
-            reactor.sleep(backoff).await;
-            backoff = (backoff * 2).min(RECONNECT_BACKOFF_MAX);
+            reactor.sleep(backoff.next_delay()).await;
         }
         self.shard.replication.followings.0.borrow_mut().remove(&self.source);
     }

@@ -4,10 +4,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::{Command, IsrChange, Outcome, PartitionId};
+use ringlane_reactor::race;
 
 use super::errors::Cause;
 use crate::partition::{JOIN_LAG_MAX, Partition, PartitionKey};
-use crate::race::race;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// The wait after a proposal that was not accepted.

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlane_batch::Offset;
 use ringlane_controller::{BrokerId, CoreIndex};
-use ringlane_reactor::ShardId;
+use ringlane_reactor::{ShardId, race};
 use ringlane_storage::ReadError;
 use tracing::warn;
 
@@ -16,7 +16,6 @@ use super::message::{Align, FollowerMessage, Introduction, LeaderFrame, Position
 use super::restarted_leader;
 use crate::partition::{Ack, Divergence, LogSummary, Observer, Partition, PartitionKey};
 use crate::peers::Link;
-use crate::race::race;
 use crate::shard::Shard;
 use crate::shard::replication::Header;
 use crate::shard::replication::feeds::{Feed, State, Subscription};

@@ -1,16 +1,14 @@
 //! Who a client is, what it may do, and the record of both.
 
-mod acl;
 pub(crate) mod audit;
 mod authorizer;
-mod principal;
-mod resource;
 pub(crate) mod sasl;
+mod session;
 
-pub use acl::{Acl, AclFilter, InvalidAcl, PatternFilter, WILDCARD};
 pub(crate) use audit::Audit;
 pub(crate) use authorizer::Authorizer;
-pub use authorizer::{AclIndex, Decision, Policy, Subject};
-pub use principal::Principal;
-pub(crate) use principal::Session;
-pub use resource::{Operation, Operations, PatternType, Permission, Resource, ResourceType};
+pub use ringlane_acl::{
+    Acl, AclFilter, AclIndex, Decision, InvalidAcl, Operation, Operations, PatternFilter,
+    PatternType, Permission, Policy, Principal, Resource, ResourceType, Subject, WILDCARD,
+};
+pub(crate) use session::Session;

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use ringlane_reactor::Queue;
+use ringlane_reactor::{Queue, join_all};
 use ringlane_storage::StorageError;
 use tracing::error;
 
 use crate::partition::Partition;
-use crate::race::join_all;
 use crate::shard::Shard;
 
 /// Closes every log on its shard. Answers of each directory whether all logs in it are in order.

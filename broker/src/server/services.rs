@@ -12,7 +12,7 @@ use std::time::Duration;
 use ringlane_client::ClientConfig;
 use ringlane_console::Console;
 use ringlane_http::ServerConfig;
-use ringlane_reactor::{Listener, Queue, Task};
+use ringlane_reactor::{Listener, Queue, Task, race};
 use ringlane_registry::Registry;
 use ringlane_service::{Cluster, Guard, Sessions};
 use tracing::{info, warn};
@@ -20,7 +20,6 @@ use tracing::{info, warn};
 use super::{ListenerAddresses, transport};
 use crate::config::http::{HttpListener, TLS_LISTENER};
 use crate::connection::limits::{self, Ticket};
-use crate::race::race;
 use crate::registry::{self, ShardAccess};
 use crate::shard::Shard;
 

@@ -1,8 +1,8 @@
 //! Signals for the stages of a shard's startup and shutdown.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
-use ringlane_reactor::Notify;
+use ringlane_reactor::{Notify, Task};
 
 #[derive(Default)]
 pub(crate) struct Lifecycle {
@@ -17,6 +17,9 @@ pub(crate) struct Lifecycle {
     pub(crate) closing: Notify,
     /// Notified when the shard is to exit.
     pub(crate) ending: Notify,
+    /// The handles of the rows of `server/tasks.rs`, by the step that cancels them.
+    pub(crate) tasks_until_handover: RefCell<Vec<Task<()>>>,
+    pub(crate) tasks_until_exit: RefCell<Vec<Task<()>>>,
 }
 
 /// Makes tasks wait until it is opened, once.

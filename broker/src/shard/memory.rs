@@ -8,9 +8,7 @@ use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Notify, Reactor};
-
-use crate::race::race;
+use ringlane_reactor::{Instant, Notify, Reactor, race};
 
 /// At the bound, a connection that waits for its client and has not moved for this long is in the
 /// way.

@@ -18,6 +18,7 @@ mod published;
 mod registry;
 pub(crate) mod replication;
 mod router;
+mod settings;
 pub(crate) mod share;
 pub(crate) mod tiering;
 mod transactions;
@@ -29,9 +30,8 @@ use std::sync::Arc;
 use ringlane_controller::{BrokerId, ClusterImage, Controller, Topic};
 use ringlane_reactor::{Mesh, Reactor, ShardId};
 use ringlane_storage::Cleaner;
-use tracing::warn;
 
-use crate::config::{BrokerConfig, TopicConfig, stored_names};
+use crate::config::{BrokerConfig, TopicConfig};
 use crate::coordinator::Coordinators;
 use crate::group::Groups;
 use crate::partition::Partition;
@@ -50,6 +50,7 @@ pub(crate) use partitions::Retry;
 use published::Published;
 use replication::ReplicationState;
 use router::Router;
+use settings::Settings;
 use share::ShareState;
 use tiering::TieringState;
 use transactions::TransactionsState;
@@ -77,8 +78,9 @@ pub(crate) const CONTROLLER_SHARD: ShardId = ShardId(0);
 /// Everything that one shard owns. A subsystem has one field.
 pub(crate) struct Shard {
     pub(crate) reactor: Reactor,
-    /// The settings that the broker was started with.
+    /// The settings that the broker was started with. Dynamic ones come from [`Self::settings`].
     pub(crate) config: Arc<BrokerConfig>,
+    settings: Settings,
     /// How many files and connections the process may have open.
     pub(crate) descriptors: Descriptors,
     /// The log levels of the process, if it logs.
@@ -143,6 +145,7 @@ impl Shard {
             transactions: TransactionsState::default(),
             transport: Transport::default(),
             metrics: Metrics::default(),
+            settings: Settings::new(config.clone()),
             config,
         })
     }
@@ -152,18 +155,14 @@ impl Shard {
         BrokerId(self.config.node_id)
     }
 
-    /// Returns the broker's settings under what was altered while it ran.
-    pub(crate) fn settings(&self, image: &ClusterImage) -> BrokerConfig {
-        let mut settings = (*self.config).clone();
-        for scope in [None, Some(self.broker())] {
-            let configs = image.broker_configs(scope).iter();
-            for (key, value) in configs.filter(|(key, _)| stored_names::is_setting(key)) {
-                if let Err(problem) = settings.set(key, value) {
-                    warn!(key, value, ?problem, "a stored broker setting is not understood");
-                }
-            }
-        }
-        settings
+    /// Returns the broker's settings with the dynamic overrides of `image`.
+    pub(crate) fn settings(&self, image: &ClusterImage) -> Arc<BrokerConfig> {
+        self.settings.of(image)
+    }
+
+    /// Returns the settings of the newest image.
+    pub(crate) fn current_settings(&self) -> Arc<BrokerConfig> {
+        self.settings.of(&self.image.current())
     }
 
     /// Returns whether the newest image has settings that `partition` has not taken yet. They wait

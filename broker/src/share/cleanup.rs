@@ -3,7 +3,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::race::race;
+use ringlane_reactor::race;
+
 use crate::shard::Shard;
 
 /// Lets one pass serve a burst of images, and new coordinators load.

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{Offset, TimestampMs, batches};
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Backoff, Instant, race};
 use ringlane_share::dead_letter::{DeadLetters, Envelope, GivenUp};
 use ringlane_share::partition::{DEAD_RANGES_MAX, SharePartition};
 use tracing::{error, info, warn};
@@ -16,7 +16,6 @@ use super::acquire::{self, DOWNLOAD_PAUSE, READ_BYTES_MAX};
 use super::destination::{DeadLetterError, Destination};
 use crate::cluster::features;
 use crate::partition::Partition;
-use crate::race::race;
 use crate::shard::Shard;
 use crate::shard::share::{ShareQueue, ShareSettings};
 
@@ -32,7 +31,7 @@ const DISCARD_AFTER: Duration = Duration::from_secs(30);
 pub(super) async fn run(shard: &Rc<Shard>, queue: &ShareQueue) {
     let (from, records_max) = (Offset::ZERO, i64::MAX);
     let mut writer = Writer { shard, queue, from, records_max, refused: None, failure: None };
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
     loop {
         let ranges = writer.next_ranges();
         if ranges.is_empty() {
@@ -41,10 +40,9 @@ pub(super) async fn run(shard: &Rc<Shard>, queue: &ShareQueue) {
             }
         } else if let Err(error) = Box::pin(writer.write(ranges)).await {
             writer.note_failure(&error);
-            race(shard.image.changed(), shard.reactor.sleep(backoff)).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            race(shard.image.changed(), shard.reactor.sleep(backoff.next_delay())).await;
         } else if writer.failure.is_none() {
-            backoff = BACKOFF_MIN;
+            backoff.reset();
         }
     }
 }

@@ -104,7 +104,7 @@ impl Destination {
         name: &str,
         source: PartitionIndex,
     ) -> Result<Self, DeadLetterError> {
-        let broker = shard.settings(&shard.image.current());
+        let broker = shard.current_settings();
         let prefix = &broker.errors_deadletterqueue_topic_name_prefix;
         if !name.starts_with(prefix) {
             return Err(DeadLetterError::Prefix(name.to_owned(), prefix.clone()));

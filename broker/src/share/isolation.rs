@@ -12,10 +12,9 @@ use std::time::Duration;
 
 use ringlane_batch::Offset;
 use ringlane_client::share::calls::{Involvement, Isolate};
-use ringlane_reactor::Queue;
+use ringlane_reactor::{Backoff, Queue, join_all, race};
 
 use crate::cluster::calls;
-use crate::race::{join_all, race};
 use crate::shard::Shard;
 use crate::shard::share::{Claim, ShareQueue, ShareSettings};
 
@@ -117,7 +116,8 @@ impl Claimant {
         let Self { shard, queue, call, .. } = self;
         // Locks that outlast this are being renewed, possibly for ever.
         let patience = ShareSettings::of(shard, &queue.key.group).policy.lock_duration;
-        let (deadline, mut pause) = (shard.reactor.now() + patience, PAUSE_MIN);
+        let deadline = shard.reactor.now() + patience;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         loop {
             let found = in_cluster(shard, call).await;
             if found.rival.is_some_and(|rival| rival < call.claim) || last_attempts_due(queue) == 0
@@ -128,8 +128,7 @@ impl Claimant {
                 return true;
             }
             self.set(Some(Claim::Waiting));
-            shard.reactor.sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            shard.reactor.sleep(backoff.next_delay()).await;
         }
     }
 

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use ringlane_batch::{Offset, PartitionIndex, TopicId};
 use ringlane_controller::{BrokerId, CoreIndex};
-use ringlane_reactor::ShardId;
+use ringlane_reactor::{Backoff, Either, ShardId, join_all, race};
 use ringlane_share::state::{Operation, Response, State, StateKey};
 use ringlane_wire::ErrorCode;
 
 use super::remote;
 use crate::cluster::topic_creation;
 use crate::coordinator::{SHARE_STATE_TOPIC, partition_of};
-use crate::race::{Either, join_all, race};
 use crate::shard::{Reply, Shard};
 
 /// How long [`call`] retries.
@@ -105,14 +104,13 @@ pub(crate) fn key(group_id: &str, topic: TopicId, index: i32) -> StateKey {
 /// Sends an operation, and retries while its coordinator is unavailable, for a limited time.
 pub(crate) async fn call(shard: &Rc<Shard>, key: &StateKey, operation: Operation) -> Response {
     let attempts = async {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         loop {
             match attempt(shard, key, &operation).await {
                 Err(error) if error.is_retriable() && error != ErrorCode::FENCED_LEADER_EPOCH => {}
                 response => return response,
             }
-            race(shard.image.changed(), shard.reactor.sleep(backoff)).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            race(shard.image.changed(), shard.reactor.sleep(backoff.next_delay())).await;
         }
     };
     let response = shard.reactor.timeout(CALL_TIMEOUT, Box::pin(attempts)).await;

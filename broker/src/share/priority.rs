@@ -9,11 +9,10 @@ use std::time::Duration;
 use ringlane_batch::PartitionIndex;
 use ringlane_client::share::calls::DueRank;
 use ringlane_controller::BrokerId;
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Instant, join_all};
 
 use super::task;
 use crate::cluster::calls;
-use crate::race::join_all;
 use crate::shard::Shard;
 use crate::shard::share::{ShareQueue, ShareSettings};
 

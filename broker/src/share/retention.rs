@@ -91,7 +91,7 @@ fn overdue_end(
     let held_bytes = log.bytes_from(log.segment_base(settled)).saturating_sub(log.bytes_from(end));
     let space = shard.reactor.disk().space(&log.directory());
     let lacks_space = space.is_ok_and(|space| space.free_bytes < held_bytes);
-    let hold_max_ms = shard.settings(&shard.image.current()).share_retention_hold_max_ms;
+    let hold_max_ms = shard.current_settings().share_retention_hold_max_ms;
     let bounds = (Duration::from_millis(hold_max_ms as u64), lacks_space);
     let mut holds = shard.share.holds.borrow_mut();
     let hold = holds.entry(partition.key).or_default();

@@ -9,14 +9,13 @@ use std::time::Duration;
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_client::share::calls::ResolveStart;
 use ringlane_controller::{BrokerId, Topic};
-use ringlane_reactor::ShardId;
+use ringlane_reactor::{ShardId, join_all};
 use ringlane_share::state::{Operation, State, UNRESOLVED};
 use ringlane_wire::ErrorCode;
 
 use super::{persister, task};
 use crate::cluster::calls;
 use crate::partition::PartitionKey;
-use crate::race::join_all;
 use crate::shard::Shard;
 
 /// How long a leader waits for its queues to load. They continue after that.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_batch::{Offset, TimestampMs};
-use ringlane_reactor::{Instant, Queue};
+use ringlane_reactor::{Instant, Queue, race};
 use ringlane_share::partition::SharePartition;
 use ringlane_share::state::{Operation, Response, State, UNRESOLVED};
 use ringlane_wire::ErrorCode;
@@ -15,7 +15,6 @@ use tracing::warn;
 use super::{dead_letters, persister, retention};
 use crate::config::OffsetReset;
 use crate::partition::Partition;
-use crate::race::race;
 use crate::shard::Shard;
 use crate::shard::share::{ShareQueue, ShareSettings};
 

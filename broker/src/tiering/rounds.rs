@@ -55,7 +55,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
 
 async fn follow_quotas(shard: Rc<Shard>, archiver: Rc<Archiver>) {
     while let Some(cache) = &shard.tiering.cache {
-        let (changed, settings) = (shard.image.changed(), shard.settings(&shard.image.current()));
+        let (changed, settings) = (shard.image.changed(), shard.current_settings());
         let share = |rate: i64| rate as u64 / u64::from(shard.reactor.shard_count());
         archiver.set_rate(share(settings.remote_copy_max_bytes_per_second));
         cache.set_rate(share(settings.remote_fetch_max_bytes_per_second));

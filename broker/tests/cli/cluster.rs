@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::broker::Broker;
-use crate::command::{json, run};
+use crate::support::broker::Broker;
+use crate::support::command::{json, run};
 
 #[test]
 fn a_broker_alone_is_a_cluster_that_is_well() {

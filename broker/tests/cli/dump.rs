@@ -7,8 +7,8 @@ use ringlane_batch::{
 };
 use serde_json::{Value, json};
 
-use crate::broker::Directory;
-use crate::logs::{log, objects};
+use super::logs::{log, objects};
+use crate::support::broker::Directory;
 
 /// A batch of two records in a transaction, whose sequences begin anew between them, and the marker that ends it, which
 /// compaction has seen.

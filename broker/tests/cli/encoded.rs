@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::broker::{Broker, Directory, wait_until};
-use crate::command::{Ended, command, end, run};
+use crate::support::broker::{Broker, Directory, wait_until};
+use crate::support::command::{Ended, command, end, run};
 
 const AVRO: &str = r#"{"type":"record","name":"Order","fields":[
     {"name":"id","type":"long"},{"name":"note","type":["null","string"],"default":null}]}"#;

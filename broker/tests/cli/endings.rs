@@ -4,8 +4,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use crate::broker::{Broker, wait_until};
-use crate::command::{command, end, run, run_with};
+use crate::support::broker::{Broker, wait_until};
+use crate::support::command::{command, end, run, run_with};
 
 #[test]
 fn without_a_broker_the_address_and_the_remedy_are_named() {

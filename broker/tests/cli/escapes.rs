@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use crate::broker::Broker;
-use crate::command::{command, end, json, run, run_with};
+use crate::support::broker::Broker;
+use crate::support::command::{command, end, json, run, run_with};
 
 const NAME: &str = "a\nforged\x1b[2J\u{9b}";
 const ESCAPED: &str = r"a\nforged\u001b[2J\u009b";

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::broker::{Broker, wait_until};
-use crate::command::{command, end, json, run, run_with};
+use crate::support::broker::{Broker, wait_until};
+use crate::support::command::{command, end, json, run, run_with};
 
 #[test]
 fn a_group_goes_on_where_it_was() {

@@ -6,8 +6,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use crate::broker::{Broker, Directory};
-use crate::command::{command, end, run, run_with};
+use crate::support::broker::{Broker, Directory};
+use crate::support::command::{command, end, run, run_with};
 
 #[test]
 fn a_pipe_and_a_file_without_length_are_read_to_their_end() {

@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::broker::{Broker, Directory, wait_until};
-use crate::command::{Ended, command, end, run, run_with};
+use crate::support::broker::{Broker, Directory, wait_until};
+use crate::support::command::{Ended, command, end, run, run_with};
 
 /// The data directory of a broker that was stopped after it took 1,200 records in 12 batches: `t-0` has four segments,
 /// `u-0` one.

@@ -6,8 +6,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use crate::broker::{Launch, set, wait_until};
-use crate::logs::stopped;
+use super::logs::stopped;
+use crate::support::broker::{Launch, set, wait_until};
 
 const OWNER: &str = "54321";
 const BINARY: &str = env!("CARGO_BIN_EXE_ringlane");
@@ -22,7 +22,7 @@ fn assert_owned(data: &Path) {
 #[test]
 fn root_writes_as_the_owner_and_another_user_is_refused() {
     if fs::metadata("/proc/self").expect("procfs").uid() != 0 {
-        return println!("needs root, to give files to another user");
+        return ringlane_reactor::skip_test("needs root, to give files to another user");
     }
     let (directory, data) = stopped();
     let chown = Command::new("chown").args(["-R", "54321:54321"]).arg(&data).status();

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::broker::{Broker, Directory};
-use crate::command::{command, end, run, run_with};
+use crate::support::broker::{Broker, Directory};
+use crate::support::command::{command, end, run, run_with};
 
 #[test]
 fn lines_with_keys_and_headers_come_back() {

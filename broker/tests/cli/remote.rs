@@ -5,8 +5,8 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::{fs, thread};
 
-use crate::broker::{Broker, Directory, wait_until};
-use crate::command::{command, end, run};
+use crate::support::broker::{Broker, Directory, wait_until};
+use crate::support::command::{command, end, run};
 
 const TIERED: [&str; 2] =
     ["remote.log.storage.system.enable=true", "remote.log.manager.task.interval.ms=100"];

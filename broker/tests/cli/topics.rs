@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::broker::Broker;
-use crate::command::{json, run, run_with};
+use crate::support::broker::Broker;
+use crate::support::command::{json, run, run_with};
 
 #[test]
 fn a_topic_is_created_described_altered_and_deleted() {

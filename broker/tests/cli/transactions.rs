@@ -7,8 +7,8 @@ use std::time::Duration;
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
-use crate::broker::{Broker, wait_until};
-use crate::command::{command, end, json, run};
+use crate::support::broker::{Broker, wait_until};
+use crate::support::command::{command, end, json, run};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -6,8 +6,8 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::broker::{Directory, Launch, set, wait_until};
-use crate::command::{Ended, end};
+use crate::support::broker::{Directory, Launch, set, wait_until};
+use crate::support::command::{Ended, end};
 
 /// A machine with four settings, one of which only a person can change, and two that are not as they should be.
 fn machine() -> Directory {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::logs::{cut, log, name, objects, segments, stopped};
+use super::logs::{cut, log, name, objects, segments, stopped};
 
 /// Puts a link in the file's place that leads to itself: nobody can open it, whoever they are.
 fn make_unreadable(path: &Path) {

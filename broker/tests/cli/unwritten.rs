@@ -6,8 +6,8 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde_json::json;
 
-use crate::broker::{Broker, Directory, wait_until};
-use crate::command::{command, end, json, run, run_with};
+use crate::support::broker::{Broker, Directory, wait_until};
+use crate::support::command::{command, end, json, run, run_with};
 
 /// `count` lines of seven bytes: 000000, 000001, ...
 fn lines(count: usize) -> String {

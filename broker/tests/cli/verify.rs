@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::logs::{contents, cut, log, name, objects, problems, segments, stopped};
+use super::logs::{contents, cut, log, name, objects, problems, segments, stopped};
 
 /// Puts bytes behind the end of the file.
 fn extend(path: &Path, bytes: &[u8]) {

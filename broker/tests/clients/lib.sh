@@ -52,7 +52,7 @@ start_cluster() {
   fi
   stop_brokers
   local port node voters=""
-  port=$(PYTHONPATH=$root/broker/benches python3 -B -c 'import common; print(common.free_port(6))')
+  port=$(PYTHONPATH=$root/broker/tests python3 -B -c 'import harness; print(harness.free_port(6))')
   port=${CLIENTS_PORT:-$port}
   for node in 1 2 3; do voters+=,$node@127.0.0.1:$((port + 2 + node)); done
   for node in 1 2 3; do

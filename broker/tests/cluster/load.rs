@@ -5,9 +5,9 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::BaseRecord;
 use rdkafka::{Offset, TopicPartitionList};
 
-use crate::broker::wait_until;
-use crate::clients::{Record, TIMEOUT, TestProducer, client, create, read};
-use crate::members::BROKERS;
+use super::members::BROKERS;
+use crate::support::broker::wait_until;
+use crate::support::clients::{Record, TIMEOUT, TestProducer, client, create, read};
 
 pub(crate) const PARTITIONS: usize = 6;
 

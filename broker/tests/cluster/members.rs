@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::broker::{Directory, Launch};
+use crate::support::broker::{Directory, Launch};
 
 /// How many there are. Each has two ports: one for clients, and behind those of all one for
 /// controllers.

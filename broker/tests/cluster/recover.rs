@@ -5,9 +5,9 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::broker::{Directory, Launch, wait_until};
-use crate::members::{BROKERS, launch};
-use crate::ports::free_ports;
+use super::members::{BROKERS, launch};
+use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::ports::free_ports;
 
 /// Runs the command on the first broker's directory, and returns its JSON or its error.
 fn recover(directory: &Directory, flags: &[&str]) -> Result<Value, String> {

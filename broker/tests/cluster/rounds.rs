@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 use rdkafka::admin::AdminClient;
 use rdkafka::client::DefaultClientContext;
 
-use crate::broker::{Directory, Launch, wait_until};
-use crate::clients::admin;
-use crate::load::{Load, PARTITIONS};
-use crate::members::{BROKERS, addresses, launch, signal};
-use crate::ports::free_ports;
-use crate::random::Random;
+use super::load::{Load, PARTITIONS};
+use super::members::{BROKERS, addresses, launch, signal};
+use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::clients::admin;
+use crate::support::ports::free_ports;
+use crate::support::random::Random;
 
 /// What happens to a broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use crate::broker::{Directory, Launch, wait_until};
-use crate::members::{BROKERS, launch, signal};
-use crate::ports::free_ports;
+use super::members::{BROKERS, launch, signal};
+use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::ports::free_ports;
 
 /// Returns the exit code and the output of `ringlane cluster status`.
 fn status(address: &str, flags: &[&str]) -> (Option<i32>, String) {

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use crate::broker::{Directory, Launch, wait_until};
-use crate::members::{BROKERS, launch, signal};
-use crate::ports::free_ports;
+use super::members::{BROKERS, launch, signal};
+use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::ports::free_ports;
 
 #[test]
 fn a_dead_voter_counts_after_its_broker_is_unregistered() {

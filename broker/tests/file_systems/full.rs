@@ -7,10 +7,10 @@ use std::thread;
 
 use rdkafka::producer::BaseRecord;
 
-use crate::clients::{TestProducer, create_topic, delete_topic};
-use crate::image::{Image, Kind};
-use crate::records::Records;
-use crate::{JOURNAL, Running, launch, start, start_with, wait_until};
+use super::image::{Image, Kind};
+use super::records::Records;
+use super::{JOURNAL, Running, launch, start, start_with, wait_until};
+use crate::support::clients::{TestProducer, create_topic, delete_topic};
 
 const FREE_BYTES: u64 = 6 << 20;
 

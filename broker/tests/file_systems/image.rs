@@ -1,11 +1,11 @@
 //! A file system of the test's own, in a file that is mounted.
 
 use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::broker::Directory;
+use crate::support::broker::Directory;
 
 /// XFS wants 300 MB at least. The file is sparse.
 const IMAGE_BYTES: u64 = 400 << 20;
@@ -54,8 +54,7 @@ impl Image {
             Ok(image) => Some(image),
             Err(reason) => {
                 let reason = reason.trim().replace('\n', " ");
-                // Not with a macro: those are silent in a test that passes.
-                let _ = writeln!(std::io::stderr(), "not tested on {}: {reason}", kind.name());
+                ringlane_reactor::skip_test(&format!("cannot mount {}: {reason}", kind.name()));
                 None
             }
         }

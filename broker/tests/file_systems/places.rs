@@ -1,13 +1,12 @@
 //! The places where people run a broker: containers with their file systems, their users, their limits, and kernels that refuse
 //! what is new. Each in namespaces of its own, which end with the broker.
 
-use std::io::Write;
 use std::process::Command;
 
 use ringlane_reactor::Driver;
 
-use crate::broker::{Directory, Launch, set, wait_until};
-use crate::records::Records;
+use super::records::Records;
+use crate::support::broker::{Directory, Launch, set, wait_until};
 
 /// Runs a command on a kernel that refuses the calls named before it.
 const REFUSING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/refusing");
@@ -27,8 +26,7 @@ impl Place {
         let namespaces = ["unshare", "--mount", "--pid", "--fork", "--kill-child"];
         let tried = Command::new(namespaces[0]).args(&namespaces[1..]).arg("true").output();
         if !tried.is_ok_and(|output| output.status.success()) {
-            // Not with a macro: those are silent in a test that passes.
-            let _ = writeln!(std::io::stderr(), "not tested: {} needs root", self.way);
+            ringlane_reactor::skip_test(&format!("{} needs root", self.way));
             return None;
         }
         let (root, volume) = (directory.path(""), directory.path("volume"));
@@ -86,8 +84,7 @@ fn a_kernel_whose_syncfs_reports_no_errors() {
 #[test]
 fn little_memory_to_lock() {
     if Driver::of_this_host() == Driver::Epoll {
-        let _ = writeln!(std::io::stderr(), "not tested: only io_uring locks memory");
-        return;
+        return ringlane_reactor::skip_test("only io_uring locks memory");
     }
     let way = "exec prlimit --memlock=65536:65536";
     Place { way, said: "only 64 KiB of memory may be locked" }.serves(&[]);

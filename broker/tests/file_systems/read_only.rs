@@ -1,9 +1,9 @@
 //! A file system that takes no more writes, as after an error of the device: the broker ends with a sentence, as it does with its
 //! only log directory, and mounted anew that holds all that was acknowledged.
 
-use crate::image::{Image, Kind};
-use crate::records::Records;
-use crate::{JOURNAL, Running, launch, start};
+use super::image::{Image, Kind};
+use super::records::Records;
+use super::{JOURNAL, Running, launch, start};
 
 fn keeps_what_was_acknowledged(kind: Kind) {
     let Some(image) = Image::mounted(kind) else { return };
@@ -13,7 +13,7 @@ fn keeps_what_was_acknowledged(kind: Kind) {
     let Running { launch: mut running, address } = broker;
     let ended = || running.status().is_some();
     if !records.produce_until_ended(&address, || image.break_down(), ended) {
-        return eprintln!("not tested: no way to break {kind:?} down");
+        return ringlane_reactor::skip_test(&format!("cannot shut {kind:?} down"));
     }
     let (status, log) = running.ended();
     assert!(!status.success() && !log.contains("panicked"), "{log}");

@@ -10,8 +10,8 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::BaseRecord;
 
-use crate::broker::wait_until;
-use crate::clients::{TIMEOUT, TestProducer, client, create_topic};
+use crate::support::broker::wait_until;
+use crate::support::clients::{TIMEOUT, TestProducer, client, create_topic};
 
 const TOPIC: &str = "durable";
 const PARTITIONS: i32 = 3;

@@ -7,8 +7,8 @@ use ringlane_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfi
 use ringlane_wire::messages::describe_configs::DescribeConfigsResource;
 use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 
-use crate::broker::Broker;
-use crate::raw::{Raw, ask};
+use crate::support::broker::Broker;
+use crate::support::raw::{Raw, ask};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

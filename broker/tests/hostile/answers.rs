@@ -10,8 +10,8 @@ use ringlane_wire::messages::offset_fetch::OffsetFetchRequestTopic;
 use ringlane_wire::messages::produce::{PartitionProduceData, TopicProduceData};
 use ringlane_wire::{ErrorCode, Records, Uuid, frame};
 
-use crate::broker::Broker;
-use crate::raw::{Raw, ask};
+use crate::support::broker::Broker;
+use crate::support::raw::{Raw, ask};
 
 #[test]
 fn a_client_is_named_as_kafka_demands() {
@@ -134,7 +134,7 @@ fn a_topic_deleted_under_a_produce_is_unknown() {
     let frames = produce(&builder.finish(&BatchFields::default())).repeat(FRAMES);
     let mut deleting = Raw::connect(&broker.address);
     for _ in 0..5 {
-        crate::topic_id(&broker.address);
+        super::topic_id(&broker.address);
         let mut producing = Raw::send(&broker.address, &frames);
         let request = m::DeleteTopicsRequest {
             topic_names: vec!["hostile"],

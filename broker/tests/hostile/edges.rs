@@ -11,8 +11,8 @@ use ringlane_wire::messages::metadata::MetadataRequestTopic;
 use ringlane_wire::messages::produce::{PartitionProduceData, TopicProduceData};
 use ringlane_wire::{ErrorCode, Uuid};
 
-use crate::broker::Broker;
-use crate::raw::{Raw, ask};
+use crate::support::broker::Broker;
+use crate::support::raw::{Raw, ask};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

@@ -13,9 +13,9 @@ use ringlane_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use ringlane_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use ringlane_wire::{ErrorCode, Records, frame};
 
-use crate::broker::{Broker, wait_until};
-use crate::raw::{Raw, ask};
-use crate::topic_id;
+use super::topic_id;
+use crate::support::broker::{Broker, wait_until};
+use crate::support::raw::{Raw, ask};
 
 const MIB: i32 = 1 << 20;
 const PARTITIONS: i32 = 4;

@@ -10,13 +10,13 @@ use ringlane_wire::messages::offset_commit::{
 use ringlane_wire::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use ringlane_wire::{ApiKey, ErrorCode, Uuid};
 
-use crate::broker::{Broker, wait_until};
-use crate::raw::{Raw, ask};
+use crate::support::broker::{Broker, wait_until};
+use crate::support::raw::{Raw, ask};
 
 /// A broker with the topic "hostile" and loaded groups.
 fn broker() -> (Broker, Raw) {
     let broker = Broker::start(&["offsets.topic.num.partitions=1"]);
-    crate::topic_id(&broker.address);
+    super::topic_id(&broker.address);
     let mut connection = Raw::connect(&broker.address);
     let request = m::FindCoordinatorRequest { key: "first", ..Default::default() };
     ask(&mut connection, 3, &request, |answer| assert_eq!(answer.error_code, ErrorCode::NONE));
@@ -149,7 +149,7 @@ fn a_group_named_twice_is_deleted_once() {
 #[test]
 fn offsets_of_unknown_topic_ids_are_refused() {
     let (broker, mut connection) = broker();
-    let known = Uuid(crate::topic_id(&broker.address));
+    let known = Uuid(super::topic_id(&broker.address));
     assert_eq!(commit(&mut connection, 10, "group", known), ErrorCode::NONE);
     assert_eq!(committed(&mut connection, 10, "group", known), (5, ErrorCode::NONE));
     let unknown = ErrorCode::UNKNOWN_TOPIC_ID;

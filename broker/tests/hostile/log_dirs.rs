@@ -13,9 +13,9 @@ use ringlane_wire::messages::alter_replica_log_dirs::{
 };
 use ringlane_wire::messages::describe_log_dirs::DescribableLogDirTopic;
 
-use crate::broker::Directory;
-use crate::raw::{Raw, ask};
-use crate::topic_partitions::{broker_with_topics, create_topics};
+use super::topic_partitions::{broker_with_topics, create_topics};
+use crate::support::broker::Directory;
+use crate::support::raw::{Raw, ask};
 
 type Partitions = BTreeSet<(String, i32)>;
 

@@ -10,9 +10,9 @@ use ringlane_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use ringlane_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use ringlane_wire::{Records, frame};
 
-use crate::broker::{Broker, wait_until};
-use crate::raw::{Raw, assert_serves};
-use crate::topic_id;
+use super::topic_id;
+use crate::support::broker::{Broker, wait_until};
+use crate::support::raw::{Raw, assert_serves};
 
 const MIB: usize = 1 << 20;
 
@@ -136,12 +136,12 @@ fn answers_that_nobody_reads_are_bounded_together() {
 fn a_client_that_leaves_with_a_full_queue_is_noticed() {
     let broker = Broker::start(&["max.connections=1", "ringlane.connection.requests.max=2"]);
     let mut leaving = Raw::connect(&broker.address);
-    leaving.write(&crate::frame(crate::API_VERSIONS, 0, 1, &[]).repeat(100_000));
+    leaving.write(&super::frame(super::API_VERSIONS, 0, 1, &[]).repeat(100_000));
     drop(leaving);
-    crate::broker::wait_until("there is room again", || {
+    crate::support::broker::wait_until("there is room again", || {
         let mut next = TcpStream::connect(&broker.address).expect("the broker accepts");
         next.set_read_timeout(Some(Duration::from_secs(5))).expect("a socket option");
-        next.write_all(&crate::frame(crate::API_VERSIONS, 0, 1, &[])).ok()?;
+        next.write_all(&super::frame(super::API_VERSIONS, 0, 1, &[])).ok()?;
         std::io::Read::read_exact(&mut next, &mut [0; 4]).ok()
     });
 }

@@ -8,7 +8,7 @@ use ringlane_wire::ApiKey;
 use ringlane_wire::field::{Field, Kind, WriteField};
 use ringlane_wire::messages as m;
 
-use crate::random::Random;
+use super::random::Random;
 
 const INT8: [i8; 8] = [0, 0, 1, 2, 4, -1, i8::MIN, i8::MAX];
 const INT16: [i16; 8] = [0, 1, 1, -1, -2, 2, i16::MIN, i16::MAX];

@@ -5,8 +5,8 @@ use ringlane_wire::messages::create_topics::CreatableTopic;
 use ringlane_wire::messages::describe_topic_partitions::{Cursor, TopicRequest};
 use ringlane_wire::{ErrorCode, Uuid};
 
-use crate::broker::Broker;
-use crate::raw::{Raw, ask};
+use crate::support::broker::Broker;
+use crate::support::raw::{Raw, ask};
 
 /// The broker's `node.id`.
 const BROKER: i32 = 1;

@@ -3,9 +3,9 @@
 use ringlane_wire::frame::decode_response;
 use ringlane_wire::messages::metadata::MetadataRequest;
 
-use crate::broker::Broker;
-use crate::raw::{METADATA, Raw, frame};
-use crate::topic_id;
+use super::topic_id;
+use crate::support::broker::Broker;
+use crate::support::raw::{METADATA, Raw, frame};
 
 /// As librdkafka 2.16 sends it: an array that is null by its first byte, which takes one byte where four were meant.
 #[test]

@@ -13,8 +13,8 @@ use ringlane_wire::messages::offset_commit::{
 };
 use ringlane_wire::messages::offset_fetch::OffsetFetchRequestTopic;
 
-use crate::broker::{Broker, wait_until};
-use crate::raw::{Raw, ask};
+use crate::support::broker::{Broker, wait_until};
+use crate::support::raw::{Raw, ask};
 
 const SEGMENT: &str = "__consumer_offsets-0/00000000000000000000.log";
 
@@ -62,7 +62,7 @@ fn good_and_bad_batch(records: &[u8]) -> (Vec<u8>, Vec<u8>) {
 #[test]
 fn groups_that_cannot_be_read_have_no_coordinator_until_they_can() {
     let broker = Broker::start(&["offsets.topic.num.partitions=1"]);
-    crate::topic_id(&broker.address);
+    super::topic_id(&broker.address);
     let mut connection = Raw::connect(&broker.address);
     let request = m::FindCoordinatorRequest { key: "group", ..Default::default() };
     ask(&mut connection, 3, &request, |answer| assert_eq!(answer.error_code, ErrorCode::NONE));

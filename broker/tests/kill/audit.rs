@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::{Message, Offset, TopicPartitionList};
 
-use crate::clients::{TIMEOUT, client};
-use crate::ledger::{Ledger, digest, place};
-use crate::load::STREAMS;
+use super::ledger::{Ledger, digest, place};
+use super::load::STREAMS;
+use crate::support::clients::{TIMEOUT, client};
 
 /// Where each partition ends.
 pub(crate) type Ends = BTreeMap<(String, i32), i64>;

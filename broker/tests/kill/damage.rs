@@ -8,8 +8,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::load::CACHED;
-use crate::random::Random;
+use super::load::CACHED;
+use crate::support::random::Random;
 
 /// How unsynced bytes end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -12,9 +12,9 @@ use rdkafka::message::DeliveryResult;
 use rdkafka::producer::{BaseRecord, Producer, ProducerContext, PurgeConfig, ThreadedProducer};
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
 
-use crate::clients::client;
-use crate::ledger::Ledger;
-use crate::random::Random;
+use super::ledger::Ledger;
+use crate::support::clients::client;
+use crate::support::random::Random;
 
 /// What is written to: name without the generation, partitions, settings of topic and producer, the largest value.
 pub(crate) struct Stream {

@@ -8,14 +8,14 @@ use std::time::Instant;
 
 use rdkafka::admin::AdminOptions;
 
-use crate::audit::{Ends, audit, fresh};
-use crate::broker::{Directory, Launch, set, wait_until};
-use crate::clients::{admin, block_on, create_topic};
-use crate::damage::{Mode, Told, damage, recovery};
-use crate::ledger::Ledger;
-use crate::load::{CACHED, Load, STREAMS};
-use crate::ports::free_ports;
-use crate::random::Random;
+use super::audit::{Ends, audit, fresh};
+use super::damage::{Mode, Told, damage, recovery};
+use super::ledger::Ledger;
+use super::load::{CACHED, Load, STREAMS};
+use crate::support::broker::{Directory, Launch, set, wait_until};
+use crate::support::clients::{admin, block_on, create_topic};
+use crate::support::ports::free_ports;
+use crate::support::random::Random;
 
 /// After so many rounds the topics are deleted, and new ones made: an audit reads all there is.
 const ROUNDS_OF_A_GENERATION: u64 = 8;

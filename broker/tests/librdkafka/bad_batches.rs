@@ -4,9 +4,9 @@
 use rdkafka::Offset;
 use rdkafka::consumer::Consumer;
 
-use crate::broker::Broker;
-use crate::clients::{TIMEOUT, create_topic, reader};
-use crate::raw::{PRODUCE, Raw, frame};
+use crate::support::broker::Broker;
+use crate::support::clients::{TIMEOUT, create_topic, reader};
+use crate::support::raw::{PRODUCE, Raw, frame};
 
 const NONE: i16 = 0;
 const CORRUPT_MESSAGE: i16 = 2;

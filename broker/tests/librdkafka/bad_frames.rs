@@ -1,8 +1,8 @@
 //! Bytes that are not requests end their own connection, cost no memory, are logged once with the peer, and disturb
 //! nobody else.
 
-use crate::broker::{Broker, wait_until};
-use crate::raw::{API_VERSIONS, METADATA, PRODUCE, Raw, assert_serves, frame};
+use crate::support::broker::{Broker, wait_until};
+use crate::support::raw::{API_VERSIONS, METADATA, PRODUCE, Raw, assert_serves, frame};
 
 /// The connection is closed, the log names the peer, and others are served.
 fn assert_closes(broker: &Broker, what: &str, bytes: &[u8]) {

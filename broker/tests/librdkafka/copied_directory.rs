@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use rdkafka::Offset;
 
-use crate::broker::{Broker, Directory};
-use crate::clients::{create_topic, produce, read, reader};
+use crate::support::broker::{Broker, Directory};
+use crate::support::clients::{create_topic, produce, read, reader};
 
 /// One sorts after `orders-0`, one before it.
 const COPIES: [&str; 2] = ["orders.bak-0", "backup-0"];

@@ -6,8 +6,8 @@ use rdkafka::Offset;
 use rdkafka::consumer::Consumer;
 use rdkafka::producer::BaseRecord;
 
-use crate::broker::{Broker, wait_until};
-use crate::clients::{TIMEOUT, TestProducer, create_topic, read, reader};
+use crate::support::broker::{Broker, wait_until};
+use crate::support::clients::{TIMEOUT, TestProducer, create_topic, read, reader};
 
 const ROUNDS: u64 = 3;
 /// Acknowledgements to wait for before each kill; more records are on their way by then.

@@ -12,8 +12,8 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::BaseRecord;
 use rdkafka::{Offset, TopicPartitionList};
 
-use crate::broker::{Broker, Directory, set, wait_until};
-use crate::clients::{Record, TestProducer, client, create_topic, produce, read};
+use crate::support::broker::{Broker, Directory, set, wait_until};
+use crate::support::clients::{Record, TestProducer, client, create_topic, produce, read};
 
 /// The fewest that two shards start with.
 const FILES_MAX: u32 = 256;

@@ -3,8 +3,8 @@
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::producer::BaseRecord;
 
-use crate::broker::{Broker, wait_until};
-use crate::clients::{TestProducer, client, create_topic, read};
+use crate::support::broker::{Broker, wait_until};
+use crate::support::clients::{TestProducer, client, create_topic, read};
 
 fn member(address: &str, group: &str, topic: &str) -> BaseConsumer {
     let config = [
@@ -39,7 +39,7 @@ fn produce_numbers(address: &str, topic: &str, numbers: std::ops::Range<u32>) {
     assert!(producer.finish().iter().all(Result::is_ok));
 }
 
-fn numbers(records: &[crate::clients::Record]) -> Vec<u32> {
+fn numbers(records: &[crate::support::clients::Record]) -> Vec<u32> {
     let text = |value: &Option<Vec<u8>>| String::from_utf8(value.clone().expect("a value"));
     let mut numbers: Vec<u32> = records
         .iter()

@@ -11,9 +11,9 @@ use rdkafka::producer::BaseRecord;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::DescribeLogDirsRequest;
 
-use crate::broker::{Broker, Directory, wait_until};
-use crate::clients::{TestProducer, create_topic};
-use crate::raw::{Raw, ask};
+use crate::support::broker::{Broker, Directory, wait_until};
+use crate::support::clients::{TestProducer, create_topic};
+use crate::support::raw::{Raw, ask};
 
 const PARTITIONS: i32 = 4;
 

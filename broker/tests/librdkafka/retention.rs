@@ -9,8 +9,8 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::BaseRecord;
 use rdkafka::{Offset, TopicPartitionList};
 
-use crate::broker::{Broker, wait_until};
-use crate::clients::{
+use crate::support::broker::{Broker, wait_until};
+use crate::support::clients::{
     TIMEOUT, TestProducer, admin, block_on, create_topic, one, produce, reader, values,
 };
 

@@ -7,8 +7,8 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::RDKafkaErrorCode;
 use rdkafka::producer::BaseRecord;
 
-use crate::broker::Broker;
-use crate::clients::{
+use crate::support::broker::Broker;
+use crate::support::clients::{
     TIMEOUT, TestProducer, admin, block_on, client, create, create_topic, delete_topic, headers,
     one, produce, read, reader, values,
 };

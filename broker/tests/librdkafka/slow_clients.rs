@@ -1,7 +1,7 @@
 //! Clients that are slow, idle, many, or never read: they get what they can take, and everybody else is served.
 
-use crate::broker::Broker;
-use crate::raw::{API_VERSIONS, METADATA, Raw, assert_serves, frame};
+use crate::support::broker::Broker;
+use crate::support::raw::{API_VERSIONS, METADATA, Raw, assert_serves, frame};
 
 #[test]
 fn a_request_in_single_bytes_is_answered_and_holds_nobody_up() {

@@ -3,8 +3,8 @@
 use std::fs;
 use std::net::TcpListener;
 
-use crate::broker::{Broker, Directory, Launch, set};
-use crate::raw::assert_serves;
+use crate::support::broker::{Broker, Directory, Launch, set};
+use crate::support::raw::assert_serves;
 
 /// The start must fail with exit code 1; the last line on stderr must hold all of these words.
 fn assert_refuses(directory: &Directory, arguments: &[String], words: &[&str]) {

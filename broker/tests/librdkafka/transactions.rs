@@ -8,8 +8,8 @@ use rdkafka::message::Message;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
-use crate::broker::{Broker, wait_until};
-use crate::clients::{TIMEOUT, create_topic};
+use crate::support::broker::{Broker, wait_until};
+use crate::support::clients::{TIMEOUT, create_topic};
 
 const TOPIC: &str = "payments";
 const PARTITIONS: i32 = 3;

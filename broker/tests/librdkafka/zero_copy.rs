@@ -2,8 +2,8 @@
 
 use rdkafka::Offset;
 
-use crate::broker::{Broker, wait_until};
-use crate::clients::{TestProducer, create_topic, produce, read, reader, values};
+use crate::support::broker::{Broker, wait_until};
+use crate::support::clients::{TestProducer, create_topic, produce, read, reader, values};
 use rdkafka::producer::BaseRecord;
 
 const RECORDS: usize = 500;

@@ -12,8 +12,8 @@ import threading
 from collections.abc import Iterator
 from typing import Any
 
-from cluster import NODES, RinglaneCluster, wait_until
-from common import StockKafka, binary, enter_venv, free_port
+from harness import NODES, RinglaneCluster, wait_until
+from harness import StockKafka, binary, enter_venv, free_port
 
 WORK = pathlib.Path(sys.argv[1])
 PORT = int(os.environ.get("CLIENTS_PORT") or free_port(50))

@@ -5,6 +5,7 @@ from functools import partial
 from pathlib import Path
 
 import chart
+import harness
 import image
 import packages
 import sandbox
@@ -15,6 +16,4 @@ PARTS = {"packages": packages.checks, "image": image.checks, "tools": tools.chec
 sandbox.set_up()
 for part in sys.argv[1:]:
     PARTS.get(part, partial(image.check_file, Path(part)))()
-failed = sandbox.RESULTS.count(False)
-print(f"{sandbox.RESULTS.count(True)} passed, {failed} failed")
-sys.exit(failed > 0)
+harness.finish()

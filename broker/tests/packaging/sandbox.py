@@ -13,10 +13,11 @@ import time
 import traceback
 from pathlib import Path
 
+import harness
+
 WORK = Path(os.environ["WORK"])
 PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
 GATEWAY = "10.77.0.1"
-RESULTS = []
 HOSTS = []
 NUMBERS = itertools.count(2)
 
@@ -43,16 +44,15 @@ def until(condition, seconds=90):
 
 
 def check(title, function, *arguments):
-    began = time.monotonic()
+    began, holds = time.monotonic(), True
     try:
         function(*arguments)
-        RESULTS.append(True)
     except (AssertionError, OSError, subprocess.TimeoutExpired):
-        RESULTS.append(False)
+        holds = False
         traceback.print_exc()
         for host in HOSTS:
             print(*(f"{host.name} | {line}" for line in host.log().splitlines()[-6:]), sep="\n")
-    print(f"  {'ok  ' if RESULTS[-1] else 'FAIL'}  {title} ({time.monotonic() - began:.1f} s)")
+    harness.check(f"{title} ({time.monotonic() - began:.1f} s)", holds)
 
 
 def write(path, text):

@@ -4,9 +4,9 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use crate::arguments;
-use crate::broker::{Directory, Launch, set, wait_until};
-use crate::raw::assert_serves;
+use super::arguments;
+use crate::support::broker::{Directory, Launch, set, wait_until};
+use crate::support::raw::assert_serves;
 
 #[test]
 fn a_link_to_a_disk_that_is_not_mounted_is_named() {

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::broker::{Directory, Launch, wait_until};
-use crate::{arguments, make_pipe, signal};
+use super::{arguments, make_pipe, signal};
+use crate::support::broker::{Directory, Launch, wait_until};
 
 /// Whether the process has a handler of its own for signal `number`: as process 1 of a container it would not get it else.
 fn handles(process_id: u32, number: u32) -> bool {

@@ -4,9 +4,9 @@ use std::net::TcpStream;
 
 use ringlane_wire::messages::metadata::MetadataRequest;
 
-use crate::arguments;
-use crate::broker::{Directory, Launch, set, wait_until};
-use crate::raw::{Raw, ask, assert_serves};
+use super::arguments;
+use crate::support::broker::{Directory, Launch, set, wait_until};
+use crate::support::raw::{Raw, ask, assert_serves};
 
 const VERSION: i16 = 9;
 

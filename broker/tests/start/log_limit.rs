@@ -3,8 +3,8 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use crate::arguments;
-use crate::broker::{Directory, Launch, wait_until};
+use super::arguments;
+use crate::support::broker::{Directory, Launch, wait_until};
 
 #[test]
 fn repeated_lines_are_suppressed_and_counted() {

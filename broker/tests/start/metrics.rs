@@ -3,9 +3,9 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use crate::arguments;
-use crate::broker::{Directory, Launch, set, wait_until};
-use crate::raw::assert_serves;
+use super::arguments;
+use crate::support::broker::{Directory, Launch, set, wait_until};
+use crate::support::raw::assert_serves;
 
 /// Where the log says that the page is.
 fn address(launch: &Launch) -> String {

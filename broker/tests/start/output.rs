@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::Read;
 use std::net::{Shutdown, TcpStream};
 
-use crate::broker::{Directory, Launch, wait_until};
-use crate::raw::{Raw, assert_serves};
-use crate::{arguments, make_pipe, signal};
+use super::{arguments, make_pipe, signal};
+use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::raw::{Raw, assert_serves};
 
 /// Sends what is no request, which is worth a line of the log, and waits until the broker has closed the connection.
 fn cause_a_line(address: &str) {

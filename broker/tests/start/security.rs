@@ -6,10 +6,10 @@ use std::process::{Command, Output};
 
 use ringlane_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
-use crate::arguments;
-use crate::broker::{Directory, Launch, set, wait_until};
-use crate::ports::free_ports;
-use crate::raw::{Raw, ask};
+use super::arguments;
+use crate::support::broker::{Directory, Launch, set, wait_until};
+use crate::support::ports::free_ports;
+use crate::support::raw::{Raw, ask};
 
 fn ringlane(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_ringlane")).args(arguments).output().expect("the binary")

@@ -6,7 +6,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::process::Command;
 
-use crate::broker::{Directory, Launch, set, wait_until};
+use crate::support::broker::{Directory, Launch, set, wait_until};
 
 const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/cluster-af9a175.tar.gz");
 

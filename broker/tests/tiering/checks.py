@@ -7,10 +7,10 @@ import threading
 import time
 import traceback
 
-import common
+import harness
 from tiered_setup import CURL, Cluster, Minio, ringlane, wait
 
-common.enter_venv()
+harness.enter_venv()
 from confluent_kafka import (
     Consumer,
     KafkaError,
@@ -30,7 +30,7 @@ Ledger = dict[tuple[int, int], bytes]
 
 class Story:
     def __init__(self) -> None:
-        self.folder = common.scratch()
+        self.folder = harness.scratch()
         self.minio = Minio(self.folder)
         settings = [*self.minio.settings(), *SMALL, "min.insync.replicas=2"]
         self.cluster = Cluster(self.folder / "old", 3, settings)
@@ -187,20 +187,19 @@ class Story:
         wait("the segments are gone", lambda: not self.minio.segments())
 
 
-def main() -> int:
-    story, names, passed = Story(), [name for name in vars(Story) if name.startswith("check_")], 0
+def main() -> None:
+    story = Story()
     try:
-        for name in names:
+        for name in [name for name in vars(Story) if name.startswith("check_")]:
+            title = name.removeprefix("check_").replace("_", " ")
             getattr(story, name)()
-            print(f"  ok    {name.removeprefix('check_').replace('_', ' ')}", flush=True)
-            passed += 1
+            harness.check(title, True)
     except Exception:  # noqa: BLE001
-        traceback.print_exc()
+        harness.check(title, False, traceback.format_exc())
         for broker in story.cluster.brokers:
             print(*broker.log.read_text().splitlines()[-15:], sep="\n")
-    print(f"{passed} passed, {len(names) - passed} failed")
-    return int(passed < len(names))
+    harness.finish()
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

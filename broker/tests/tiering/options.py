@@ -12,7 +12,7 @@ import socketserver
 import subprocess
 import threading
 
-import common
+import harness
 import tiered_setup
 from tiered_setup import CURL, Cluster, Minio, ringlane
 
@@ -52,7 +52,7 @@ class Tunnel(socketserver.StreamRequestHandler):
 
 class Options:
     def __init__(self) -> None:
-        self.folder = common.scratch()
+        self.folder = harness.scratch()
         certs = self.folder / ".minio/certs"
         certs.mkdir(parents=True)
         names = f"subjectAltName=DNS:{DOMAIN},DNS:history.{DOMAIN},IP:127.0.0.1"
@@ -81,7 +81,7 @@ class Options:
         """Writes and reads a topic. Returns the store's headers for one of its segments."""
         cluster = Cluster(self.folder / prefix, 1, self.settings(prefix, *own))
         cluster.create("t", 1)
-        produce = [common.binary(), "produce", "t", "--bootstrap", cluster.bootstrap]
+        produce = [harness.binary(), "produce", "t", "--bootstrap", cluster.bootstrap]
         subprocess.run(produce, input=RECORDS.encode(), check=True, capture_output=True)
         cluster.evict("t")
         assert cluster.must("consume", "t", "--until-end") == RECORDS

@@ -3,9 +3,9 @@
 use std::io::Write;
 use std::process::{Child, Stdio};
 
-use crate::broker::{Launch, wait_until};
-use crate::ports::free_ports;
-use crate::site::{AUTHORIZER, PLAIN, STORES, Site, wait_for_log};
+use super::site::{AUTHORIZER, PLAIN, STORES, Site, wait_for_log};
+use crate::support::broker::{Launch, wait_until};
+use crate::support::ports::free_ports;
 
 const LISTENERS: [&str; 4] = ["PLAINTEXT", "SASL_SSL", "OPEN", "CONTROLLER"];
 const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,OPEN:PLAINTEXT,CONTROLLER:SSL";

@@ -6,9 +6,9 @@ use std::net::TcpStream;
 use std::process::Stdio;
 use std::time::Duration;
 
-use crate::broker::{Launch, wait_until};
-use crate::ports::free_ports;
-use crate::site::{AUTHORIZER, PLAIN, STORES, Site, logged, wait_for_log};
+use super::site::{AUTHORIZER, PLAIN, STORES, Site, logged, wait_for_log};
+use crate::support::broker::{Launch, wait_until};
+use crate::support::ports::free_ports;
 
 const PROTOCOLS: [&str; 4] = ["SSL", "SASL_SSL", "SASL_PLAINTEXT", "PLAINTEXT"];
 
@@ -141,7 +141,7 @@ fn a_command_renews_its_session_on_the_same_connection() {
     let mut producer = producer.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     wait_until("it has logged in again twice", || {
         writeln!(producer.stdin.as_ref()?, "record").unwrap();
-        (crate::renewal::metric(&node, "sasl_reauthentications_total") >= 2).then_some(())
+        (super::renewal::metric(&node, "sasl_reauthentications_total") >= 2).then_some(())
     });
     assert!(producer.wait().unwrap().success());
 }

@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 
-use crate::broker::{Launch, wait_until};
-use crate::site::{AUTHORIZER, PLAIN, Site, wait_for_log};
+use super::site::{AUTHORIZER, PLAIN, Site, wait_for_log};
+use crate::support::broker::{Launch, wait_until};
 
 const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
 const PACKAGE: &str = "io.strimzi.kafka.oauth";

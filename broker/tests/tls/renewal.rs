@@ -3,8 +3,8 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use crate::broker::{Launch, wait_until};
-use crate::site::{AUTHORIZER, STORES, Site, logged, wait_for_log};
+use super::site::{AUTHORIZER, STORES, Site, logged, wait_for_log};
+use crate::support::broker::{Launch, wait_until};
 
 const EXPIRY: &str = "tls_certificate_expiry_timestamp_seconds{listener=\"SSL\"}";
 const FAILING: &str = "tls_reload_failing{listener=\"SSL\"}";

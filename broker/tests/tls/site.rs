@@ -3,8 +3,8 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use crate::broker::{Directory, Launch, wait_until};
-use crate::pki::Pki;
+use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::pki::Pki;
 
 pub(crate) const STORES: &str = "
 ssl.keystore.location=node.pem

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from cluster import wait_until
+from harness import wait_until
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 PLAIN, TRANSACTIONAL = "plain", "transactional"

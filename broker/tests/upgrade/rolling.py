@@ -8,8 +8,8 @@ import sys
 import traceback
 from collections.abc import Callable, Iterator
 
-from cluster import NODES, RinglaneCluster, is_running, wait_until
-from common import binary, enter_venv, scratch
+from harness import NODES, RinglaneCluster, is_running, wait_until
+from harness import binary, check, enter_venv, finish, scratch
 
 API_VERSIONS = 18
 FEATURE = b"ringlane.metadata.version"
@@ -113,7 +113,8 @@ def steps(cluster: Upgraded, old: pathlib.Path) -> Iterator[str]:
         cluster.roll(load.wait_for_progress)
         cluster.wait_for_level(LATEST_LEVEL)
         yield "upgrade; the metadata level rises by itself"
-        yield from old_binary_is_refused(cluster, old)
+        if old_level < LATEST_LEVEL:
+            yield from old_binary_is_refused(cluster, old)
         load.wait_for_progress()
         load.verify()
         yield "no record is lost, duplicated or reordered, and no aborted one is read"
@@ -122,18 +123,15 @@ def steps(cluster: Upgraded, old: pathlib.Path) -> Iterator[str]:
 
 def main() -> None:
     enter_venv()
-    cluster, passed = Upgraded(scratch()), 0
+    cluster = Upgraded(scratch())
     try:
         for title in steps(cluster, pathlib.Path(sys.argv[1])):
-            print(f"  ok    {title}", flush=True)
-            passed += 1
+            check(title, True)
     except Exception:  # noqa: BLE001 - any failure must end with the logs and the count
-        traceback.print_exc(file=sys.stdout)
+        check("the next step", False, traceback.format_exc())
         for node in NODES:
             print(f"broker {node}:", *cluster.log(node).splitlines()[-20:], sep="\n  | ")
-        print(f"{passed} passed, 1 failed", flush=True)
-        sys.exit(1)
-    print(f"{passed} passed, 0 failed")
+    finish()
 
 
 if __name__ == "__main__":

@@ -6,15 +6,19 @@ use openraft::raft::{
 };
 use openraft::storage::Snapshot;
 
-use super::frame::FrameError;
-use super::identity::node_of;
-use super::leaving;
-use super::message::{AppendReply, Envelope, Heartbeat, HeartbeatReply, Question, Reply};
+use super::describe;
+use super::election;
+use super::features;
+use super::membership::leaving;
+use super::membership::voters;
 use super::node::Node;
-use super::records::{Ballot, EntryRecord, LogIdRecord};
-use super::snapshot;
+use super::rpc::message::{AppendReply, Envelope, Heartbeat, HeartbeatReply, Question, Reply};
+use super::rpc::trailer;
+use super::store::frame::FrameError;
+use super::store::identity::node_of;
+use super::store::records::{Ballot, EntryRecord, LogIdRecord};
+use super::store::snapshot;
 use super::types::{Entry, LogId, TypeConfig, Vote};
-use super::{describe, election, features, trailer, voters};
 use crate::command::Command;
 use crate::extension::Proposal;
 use crate::outcome::{CommandError, Outcome};

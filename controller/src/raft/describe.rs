@@ -5,11 +5,12 @@ use std::time::Duration;
 use openraft::rt::WatchReceiver;
 use ringlane_reactor::Instant;
 
-use super::message::Greeting;
 use super::node::Node;
-use super::report::Report;
-use super::trailer::{MemberStatus, Status, Trailer};
-use crate::controller::{ControllerError, QuorumState};
+use super::rpc::message::Greeting;
+use super::rpc::report::Report;
+use super::rpc::trailer::{MemberStatus, Status, Trailer};
+use crate::error::ControllerError;
+use crate::options::QuorumState;
 
 /// The quorum with the progress of each member (KIP-836).
 #[derive(Clone, PartialEq, Eq, Debug)]

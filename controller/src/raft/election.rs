@@ -12,9 +12,9 @@ use openraft::raft::VoteRequest;
 use openraft::rt::WatchReceiver;
 
 use super::node::{LOOK_INTERVAL, Node, stopped};
-use super::records::{Ballot, LogIdRecord};
+use super::store::records::{Ballot, LogIdRecord};
 use super::types::Vote;
-use crate::controller::ControllerError;
+use crate::error::ControllerError;
 
 /// How long a candidate may take to win, beyond its round trips: it and its voters sync a file.
 const ELECTION_TIME: Duration = Duration::from_millis(200);

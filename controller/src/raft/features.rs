@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::frame;
-use super::message::{Joiner, Question, Reply};
 use super::node::Node;
-use crate::controller::ControllerError;
+use super::rpc::message::{Joiner, Question, Reply};
+use super::store::frame;
+use crate::error::ControllerError;
 use crate::extension::Extension;
 use crate::features::{Advertisement, MetadataLevel, NodeFeatures, UpgradeBlocker, check_upgrade};
 use crate::image::ClusterImage;

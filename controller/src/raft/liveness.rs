@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use openraft::errors::Fatal;
 use openraft::rt::WatchReceiver;
-use ringlane_reactor::Queue;
+use ringlane_reactor::{Backoff, Queue};
 
 use super::election;
-use super::identity::node_of;
 use super::node::{Inner, LOOK_INTERVAL, Node};
+use super::store::identity::node_of;
 use crate::command::Command;
 
 /// How much later each next voter tries to become the active controller.
@@ -90,14 +90,13 @@ async fn succeed(node: Node, ended: i32) {
     let rank = voters.iter().filter(|id| is_before(id)).count() as u32;
     node.0.reactor.sleep(ELECTION_STEP * rank).await;
     // The others may notice the exit later, and refuse their votes until then.
-    let mut pause = LOOK_INTERVAL;
+    let mut backoff = Backoff::new(LOOK_INTERVAL, ELECTION_STEP * 2);
     while is_missing() && node.is_running() {
         if let Err(error) = election::campaign(&node, false).await {
             tracing::warn!(%error, "the controller cannot ask for votes");
             return;
         }
-        node.0.reactor.sleep(pause).await;
-        pause = (pause * 2).min(ELECTION_STEP * 2);
+        node.0.reactor.sleep(backoff.next_delay()).await;
     }
 }
 

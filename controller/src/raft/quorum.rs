@@ -1,6 +1,6 @@
 //! Where the settings say that the controllers are.
 
-use super::routes::is_same;
+use super::rpc::routes::is_same;
 use crate::image::{BrokerId, Endpoint};
 use crate::member::Member;
 

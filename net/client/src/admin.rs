@@ -1,5 +1,6 @@
 //! Changes and describes what a cluster has: topics, partitions, settings, groups.
 
+mod acls;
 mod configs;
 mod groups;
 mod topics;
@@ -7,6 +8,7 @@ mod users;
 
 use crate::client::Client;
 
+pub use acls::{AclBinding, Acls};
 pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
 pub use groups::{GroupDescription, GroupListing, GroupMember, GroupOffset};
 pub use topics::{CreatedTopic, NewTopic};

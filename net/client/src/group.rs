@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Notify, Queue, Task};
+use ringlane_reactor::{Either, Instant, Notify, Queue, Task, race};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::leave_group::MemberIdentity;
 use ringlane_wire::messages::{HeartbeatRequest, LeaveGroupRequest};
@@ -22,7 +22,6 @@ use crate::client::Client;
 use crate::consumer::{Consumer, ConsumerConfig, Fetched};
 use crate::error::Error;
 use crate::offsets::Position;
-use crate::race::{Either, race};
 use committed::Offsets;
 use membership::Membership;
 
@@ -168,15 +167,15 @@ impl GroupConsumer {
             let gives_up = wait == patience;
             let interrupted = reactor.timeout(wait, bell);
             match race(self.consumer.poll(), interrupted).await {
-                Either::Left(fetched) => {
+                Either::First(fetched) => {
                     let fetched = fetched?;
                     let place = (fetched.topic.to_string(), fetched.partition);
                     self.untouched.remove(&place);
                     self.handed_out = Some((place, fetched.next_offset()));
                     return Ok(Some(fetched));
                 }
-                Either::Right(Err(_)) if gives_up => return Ok(None),
-                Either::Right(_) => {}
+                Either::Second(Err(_)) if gives_up => return Ok(None),
+                Either::Second(_) => {}
             }
         }
     }

@@ -56,8 +56,9 @@ mod trouble;
 mod versions;
 
 pub use admin::{
-    Admin, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, CreatedTopic, GroupDescription,
-    GroupListing, GroupMember, GroupOffset, NewTopic, ScramCredential, ScramUsers,
+    AclBinding, Acls, Admin, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, CreatedTopic,
+    GroupDescription, GroupListing, GroupMember, GroupOffset, NewTopic, ScramCredential,
+    ScramUsers,
 };
 pub use answer::Answer;
 pub use client::Client;

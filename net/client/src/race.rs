@@ -1,8 +1,4 @@
-//! Waiting for whichever of two things comes first.
-
-use std::future::Future;
-use std::pin::pin;
-use std::task::Poll;
+//! The reactor's `race`, under the names that this crate has released.
 
 /// What came first.
 #[derive(Debug, PartialEq, Eq)]
@@ -18,12 +14,8 @@ pub async fn race<A, B>(
     left: impl Future<Output = A>,
     right: impl Future<Output = B>,
 ) -> Either<A, B> {
-    let (mut left, mut right) = (pin!(left), pin!(right));
-    std::future::poll_fn(|cx| {
-        if let Poll::Ready(value) = left.as_mut().poll(cx) {
-            return Poll::Ready(Either::Left(value));
-        }
-        right.as_mut().poll(cx).map(Either::Right)
-    })
-    .await
+    match ringlane_reactor::race(left, right).await {
+        ringlane_reactor::Either::First(value) => Either::Left(value),
+        ringlane_reactor::Either::Second(value) => Either::Right(value),
+    }
 }

@@ -14,12 +14,12 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use ringlane_reactor::{Instant, Queue, Reactor, Task};
+use ringlane_transport::http1::{Io, read_body};
 use ringlane_transport::proxy::Proxy;
 use ringlane_transport::{Dialer, Properties, SecurityProtocol, TlsContext, tcp};
 
-use crate::io::Io;
 use crate::progress::{Meter, Watchdog};
-use crate::{Request, Response, body};
+use crate::{Request, Response};
 
 /// The longest time between two checks of an exchange's progress.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
@@ -222,7 +222,7 @@ impl Pool {
     ) -> Result<Response, Error> {
         let (head, mut incoming) = response.into_parts();
         let bytes_max = self.config.body_bytes_max;
-        let body = body::read(&mut incoming, bytes_max).await.map_err(Error::exchange)?;
+        let body = read_body(&mut incoming, bytes_max).await.map_err(Error::exchange)?;
         let body = body.ok_or(Error::BodyTooLarge(bytes_max))?;
         let mut idle = self.idle.borrow_mut();
         idle.push((self.reactor.now(), connection));
@@ -252,7 +252,7 @@ impl Pool {
         };
         let socket = socket.map_err(ringlane_transport::Error::from)?;
         let io = Io::new(dialer.secure(reactor, socket.clone(), host, timeout).await?);
-        let meter = Meter { socket, traffic: io.traffic.clone() };
+        let meter = Meter { socket, traffic: io.traffic() };
         let (sender, driver) = http1::handshake(io).await.map_err(Error::exchange)?;
         // hyper passes a connection's error on to the request that it affects.
         let task = self.reactor.spawn(self.config.queue, async move { drop(driver.await) });

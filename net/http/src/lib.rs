@@ -4,9 +4,7 @@
 //! run in the simulation. Bodies are held in memory whole. Everything that a peer decides has a
 //! limit: bytes, time and connections.
 
-mod body;
 mod client;
-mod io;
 mod progress;
 mod server;
 mod target;

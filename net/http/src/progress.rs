@@ -1,21 +1,13 @@
 //! Tells a slow exchange from a stalled one by the bytes that its connection moves.
 
-use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::{Instant, Stream as Socket};
+use ringlane_transport::http1::Traffic;
 
 /// Less than this within the timeout is no progress, so a trickle cannot hold a request forever.
 const PROGRESS_BYTES_MIN: u64 = 1 << 10;
-
-/// What has passed through a connection.
-#[derive(Default)]
-pub(crate) struct Traffic {
-    /// Bytes that were handed to the socket.
-    pub(crate) sent: Cell<u64>,
-    pub(crate) received: Cell<u64>,
-}
 
 /// Measures one connection.
 #[derive(Clone)]
@@ -28,7 +20,7 @@ impl Meter {
     pub(crate) fn sample(&self) -> Sample {
         // A send buffer holds megabytes, so a completed write says little about a slow link.
         let unacknowledged = self.socket.unacknowledged_bytes().unwrap_or(0) as u64;
-        let Traffic { sent, received } = &*self.traffic;
+        let Traffic { sent, received, .. } = &*self.traffic;
         Sample { sent: sent.get(), unacknowledged, received: received.get() }
     }
 }

@@ -16,11 +16,11 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use ringlane_reactor::{Instant, Listener, Queue, Reactor, Stream as Socket, Task};
+use ringlane_transport::http1::{Io, discard_body, read_body};
 use ringlane_transport::{Acceptor, Stream};
 use tracing::debug;
 
-use crate::io::Io;
-use crate::{Request, Response, TEXT, body, response};
+use crate::{Request, Response, TEXT, response};
 
 const BACKLOG: u32 = 128;
 
@@ -249,14 +249,14 @@ impl Server {
     async fn handle(&self, request: http::Request<Incoming>, phase: &Cell<Phase>) -> Response {
         let (head, mut incoming) = request.into_parts();
         let bytes_max = self.config.body_bytes_max;
-        match body::read(&mut incoming, bytes_max).await {
+        match read_body(&mut incoming, bytes_max).await {
             Ok(Some(body)) => {
                 phase.set(Phase::Handling);
                 (self.handler)(Request::from_parts(head, body)).await
             }
             Ok(None) => {
                 if !head.headers.contains_key(header::EXPECT) {
-                    body::discard(&mut incoming, DISCARD_BYTES_MAX).await;
+                    discard_body(&mut incoming, DISCARD_BYTES_MAX).await;
                 }
                 let text = format!("the request body exceeds {bytes_max} bytes\n");
                 response(StatusCode::PAYLOAD_TOO_LARGE, TEXT, text)

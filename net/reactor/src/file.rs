@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::buffer::DirectBuffer;
+use crate::combine::LocalFuture;
 use crate::host::Space;
 use crate::metadata::{DirEntry, Metadata, OpenOptions, Unread};
 use crate::part::FileRange;
@@ -37,68 +38,86 @@ impl Disk {
     ///
     /// # Errors
     /// As open(2).
-    pub async fn open(&self, path: &Path, options: OpenOptions) -> io::Result<File> {
-        Ok(File(match &self.0 {
-            Side::Uring(shard) => FileSide::Uring(uring::File::open(shard, path, options).await?),
-            Side::Epoll(shard) => FileSide::Epoll(epoll::File::open(shard, path, options).await?),
-            Side::Sim(shard) => FileSide::Sim(sim::File::open(shard, path, options).await?),
-        }))
+    #[inline(never)]
+    pub fn open<'a>(
+        &'a self,
+        path: &'a Path,
+        options: OpenOptions,
+    ) -> LocalFuture<'a, io::Result<File>> {
+        Box::pin(async move {
+            Ok(File(match &self.0 {
+                Side::Uring(shard) => {
+                    FileSide::Uring(uring::File::open(shard, path, options).await?)
+                }
+                Side::Epoll(shard) => {
+                    FileSide::Epoll(epoll::File::open(shard, path, options).await?)
+                }
+                Side::Sim(shard) => FileSide::Sim(sim::File::open(shard, path, options).await?),
+            }))
+        })
     }
 
     /// Creates a directory and the ones above it that are missing.
     ///
     /// # Errors
     /// As mkdir(2), except that an existing directory is fine.
-    pub async fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        either!(&self.0, Side, shard => shard.create_dir_all(path).await)
+    #[inline(never)]
+    pub fn create_dir_all<'a>(&'a self, path: &'a Path) -> LocalFuture<'a, io::Result<()>> {
+        Box::pin(async move { either!(&self.0, Side, shard => shard.create_dir_all(path).await) })
     }
 
     /// Renames a file or directory, replacing a file at `to`.
     ///
     /// # Errors
     /// As rename(2).
-    pub async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        either!(&self.0, Side, shard => shard.rename(from, to).await)
+    #[inline(never)]
+    pub fn rename<'a>(&'a self, from: &'a Path, to: &'a Path) -> LocalFuture<'a, io::Result<()>> {
+        Box::pin(async move { either!(&self.0, Side, shard => shard.rename(from, to).await) })
     }
 
     /// Removes a file.
     ///
     /// # Errors
     /// As unlink(2).
-    pub async fn remove_file(&self, path: &Path) -> io::Result<()> {
-        either!(&self.0, Side, shard => shard.remove_file(path).await)
+    #[inline(never)]
+    pub fn remove_file<'a>(&'a self, path: &'a Path) -> LocalFuture<'a, io::Result<()>> {
+        Box::pin(async move { either!(&self.0, Side, shard => shard.remove_file(path).await) })
     }
 
     /// Removes a directory and all in it.
     ///
     /// # Errors
     /// As rmdir(2) and unlink(2).
-    pub async fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        either!(&self.0, Side, shard => shard.remove_dir_all(path).await)
+    #[inline(never)]
+    pub fn remove_dir_all<'a>(&'a self, path: &'a Path) -> LocalFuture<'a, io::Result<()>> {
+        Box::pin(async move { either!(&self.0, Side, shard => shard.remove_dir_all(path).await) })
     }
 
     /// The names in a directory, in order.
     ///
     /// # Errors
     /// As readdir(3).
-    pub async fn list(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
-        either!(&self.0, Side, shard => shard.list(path).await)
+    #[inline(never)]
+    pub fn list<'a>(&'a self, path: &'a Path) -> LocalFuture<'a, io::Result<Vec<DirEntry>>> {
+        Box::pin(async move { either!(&self.0, Side, shard => shard.list(path).await) })
     }
 
     /// What is at `path`.
     ///
     /// # Errors
     /// As stat(2); `NotFound` when nothing is there.
-    pub async fn metadata(&self, path: &Path) -> io::Result<Metadata> {
-        either!(&self.0, Side, shard => shard.metadata(path).await)
+    #[inline(never)]
+    pub fn metadata<'a>(&'a self, path: &'a Path) -> LocalFuture<'a, io::Result<Metadata>> {
+        Box::pin(async move { either!(&self.0, Side, shard => shard.metadata(path).await) })
     }
 
     /// Makes the names in a directory durable.
     ///
     /// # Errors
     /// As fsync(2).
-    pub async fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        either!(&self.0, Side, shard => shard.sync_dir(path).await)
+    #[inline(never)]
+    pub fn sync_dir<'a>(&'a self, path: &'a Path) -> LocalFuture<'a, io::Result<()>> {
+        Box::pin(async move { either!(&self.0, Side, shard => shard.sync_dir(path).await) })
     }
 
     /// The space of the file system that `path` is on.
@@ -124,8 +143,9 @@ impl Disk {
     /// # Errors
     /// As syncfs(2): with EIO when any write-back of the file system has failed since this shard's last call for `path`, or
     /// since [`Disk::watch_file_system`].
-    pub async fn sync_file_system(&self, path: &Path) -> io::Result<()> {
-        either!(&self.0, Side, shard => shard.sync_file_system(path).await)
+    #[inline(never)]
+    pub fn sync_file_system<'a>(&'a self, path: &'a Path) -> LocalFuture<'a, io::Result<()>> {
+        Box::pin(async move { either!(&self.0, Side, shard => shard.sync_file_system(path).await) })
     }
 
     /// Takes the exclusive lock on `path` (made when missing) until the answer is dropped or the process ends, or says at
@@ -169,16 +189,23 @@ impl Disk {
     ///
     /// # Errors
     /// As open(2) and read(2); `FileTooLarge` above the bound.
-    pub async fn read(&self, path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
-        let file = self.open(path, OpenOptions::READ).await?;
-        let len = file.len()?;
-        if len > max_bytes {
-            return Err(io::ErrorKind::FileTooLarge.into());
-        }
-        if len == 0 {
-            return file.read_to_end(max_bytes).await;
-        }
-        file.read_at(vec![0; usize::try_from(len).unwrap_or(usize::MAX)], 0).await
+    #[inline(never)]
+    pub fn read<'a>(
+        &'a self,
+        path: &'a Path,
+        max_bytes: u64,
+    ) -> LocalFuture<'a, io::Result<Vec<u8>>> {
+        Box::pin(async move {
+            let file = self.open(path, OpenOptions::READ).await?;
+            let len = file.len()?;
+            if len > max_bytes {
+                return Err(io::ErrorKind::FileTooLarge.into());
+            }
+            if len == 0 {
+                return file.read_to_end(max_bytes).await;
+            }
+            file.read_at(vec![0; usize::try_from(len).unwrap_or(usize::MAX)], 0).await
+        })
     }
 
     /// Replaces a small file so that a crash leaves either the old or the new one: a temporary file beside it is written,
@@ -186,14 +213,21 @@ impl Disk {
     ///
     /// # Errors
     /// Of any of the steps.
-    pub async fn replace(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        let temporary = temporary(path);
-        let file = self.open(&temporary, OpenOptions::CREATE_EMPTY).await?;
-        file.write_at(content, 0)?;
-        file.sync_data().await?;
-        drop(file);
-        self.rename(&temporary, path).await?;
-        self.sync_dir(path.parent().unwrap_or(Path::new("."))).await
+    #[inline(never)]
+    pub fn replace<'a>(
+        &'a self,
+        path: &'a Path,
+        content: &'a [u8],
+    ) -> LocalFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            let temporary = temporary(path);
+            let file = self.open(&temporary, OpenOptions::CREATE_EMPTY).await?;
+            file.write_at(content, 0)?;
+            file.sync_data().await?;
+            drop(file);
+            self.rename(&temporary, path).await?;
+            self.sync_dir(path.parent().unwrap_or(Path::new("."))).await
+        })
     }
 
     /// [`Disk::replace`] that the next time needs no inode: the temporary file of that time is made at once, where the old file has

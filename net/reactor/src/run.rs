@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::io;
+use std::pin::Pin;
 
 use crate::config::{Driver, ShardConfig};
 use crate::linux::{allow_huge_pages_outside_heap, keep_freed_memory};
@@ -24,13 +25,46 @@ where
     M: Fn(Reactor) -> F + Send + Clone + 'static,
     F: Future<Output = io::Result<()>> + 'static,
 {
+    run_boxed(config, Box::new(main))
+}
+
+/// A shard's main without its type, so that the drivers are compiled once and not for each caller.
+trait Main: Send {
+    fn start(&self, reactor: Reactor) -> Pin<Box<dyn Future<Output = io::Result<()>>>>;
+
+    fn clone_boxed(&self) -> Box<dyn Main>;
+}
+
+impl<M, F> Main for M
+where
+    M: Fn(Reactor) -> F + Send + Clone + 'static,
+    F: Future<Output = io::Result<()>> + 'static,
+{
+    fn start(&self, reactor: Reactor) -> Pin<Box<dyn Future<Output = io::Result<()>>>> {
+        Box::pin(self(reactor))
+    }
+
+    fn clone_boxed(&self) -> Box<dyn Main> {
+        Box::new(self.clone())
+    }
+}
+
+impl Clone for Box<dyn Main> {
+    fn clone(&self) -> Self {
+        self.as_ref().clone_boxed()
+    }
+}
+
+fn run_boxed(config: &ShardConfig, main: Box<dyn Main>) -> io::Result<()> {
     keep_freed_memory();
     allow_huge_pages_outside_heap();
     match config.driver.unwrap_or_else(Driver::of_this_host) {
         Driver::IoUring => {
-            uring::run_shards(config, move |shard| main(Reactor(Side::Uring(shard))))
+            uring::run_shards(config, move |shard| main.start(Reactor(Side::Uring(shard))))
         }
-        Driver::Epoll => epoll::run_shards(config, move |shard| main(Reactor(Side::Epoll(shard)))),
+        Driver::Epoll => {
+            epoll::run_shards(config, move |shard| main.start(Reactor(Side::Epoll(shard))))
+        }
     }
 }
 

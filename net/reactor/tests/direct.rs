@@ -24,7 +24,7 @@ fn run<F: Future<Output = ()> + 'static>(name: &str, main: fn(Reactor, PathBuf) 
 fn run_on_ring<F: Future<Output = ()> + 'static>(name: &str, main: fn(Reactor, PathBuf) -> F) {
     match Driver::of_this_host() {
         Driver::IoUring => run_on(Driver::IoUring, name, main),
-        Driver::Epoll => println!("needs io_uring, which this host refuses"),
+        Driver::Epoll => ringlane_reactor::skip_test("needs io_uring, which this host refuses"),
     }
 }
 
@@ -83,7 +83,7 @@ fn the_memory_of_a_dropped_buffer_is_not_locked_any_more() {
         let buffers: Vec<_> = (0..60).map(|_| reactor.direct_buffer(1 << 20)).collect();
         let (pinned, registered) = (pinned_kib(), registered(&buffers));
         if pinned == 0 {
-            println!("this kernel does not count pinned memory: nothing is tested");
+            ringlane_reactor::skip_test("this kernel does not count pinned memory");
             return;
         }
         assert!(pinned >= registered as u64 * 1024, "{pinned} KiB for {registered} buffers");

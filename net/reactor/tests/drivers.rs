@@ -27,7 +27,7 @@ macro_rules! on_both {
             fn $test() {
                 match Driver::of_this_host() {
                     Driver::IoUring => super::$test(Driver::IoUring),
-                    Driver::Epoll => println!("needs io_uring, which this host refuses"),
+                    Driver::Epoll => ringlane_reactor::skip_test("needs io_uring, which this host refuses"),
                 }
             })+
         }

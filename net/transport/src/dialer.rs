@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_properties::{Properties, Secret};
-use ringlane_reactor::{Instant, Reactor, Stream as Socket};
+use ringlane_reactor::{Instant, LocalFuture, Reactor, Stream as Socket};
 use ringlane_sasl::scram::Hash;
 
 use crate::credentials::Credentials;
@@ -45,20 +45,24 @@ impl Dialer {
     ///
     /// # Errors
     /// [`Error::Settings`] names the setting at fault.
-    pub async fn load(
-        reactor: &Reactor,
+    #[inline(never)]
+    pub fn load<'a>(
+        reactor: &'a Reactor,
         protocol: SecurityProtocol,
-        properties: &Properties,
-    ) -> Result<Self, Error> {
-        let mut dialer = Self::default();
-        if protocol.has_tls() {
-            let source = TlsSource::read(reactor, properties).await?;
-            dialer = dialer.with_tls(TlsContext::build(reactor, source, TlsRole::Client).await?);
-        }
-        if protocol.has_sasl() {
-            dialer = dialer.with_sasl(reactor, properties).await?;
-        }
-        Ok(dialer)
+        properties: &'a Properties,
+    ) -> LocalFuture<'a, Result<Self, Error>> {
+        Box::pin(async move {
+            let mut dialer = Self::default();
+            if protocol.has_tls() {
+                let source = TlsSource::read(reactor, properties).await?;
+                dialer =
+                    dialer.with_tls(TlsContext::build(reactor, source, TlsRole::Client).await?);
+            }
+            if protocol.has_sasl() {
+                dialer = dialer.with_sasl(reactor, properties).await?;
+            }
+            Ok(dialer)
+        })
     }
 
     /// Adds TLS.
@@ -71,14 +75,17 @@ impl Dialer {
     ///
     /// # Errors
     /// [`Error::Settings`] names the setting at fault.
-    pub async fn with_sasl(
+    #[inline(never)]
+    pub fn with_sasl<'a>(
         self,
-        reactor: &Reactor,
-        properties: &Properties,
-    ) -> Result<Self, Error> {
-        let credentials = Box::pin(Credentials::load(reactor, properties)).await;
-        let credentials = credentials.map_err(|error| Error::Settings(error.to_string()))?;
-        Ok(Self { credentials: Some(Rc::new(credentials)), ..self })
+        reactor: &'a Reactor,
+        properties: &'a Properties,
+    ) -> LocalFuture<'a, Result<Self, Error>> {
+        Box::pin(async move {
+            let credentials = Box::pin(Credentials::load(reactor, properties)).await;
+            let credentials = credentials.map_err(|error| Error::Settings(error.to_string()))?;
+            Ok(Self { credentials: Some(Rc::new(credentials)), ..self })
+        })
     }
 
     /// Adds a login with SCRAM or, without a hash, with PLAIN.
@@ -148,48 +155,56 @@ impl Dialer {
     ///
     /// # Errors
     /// As getaddrinfo(3), connect(2) and [`Dialer::secure`].
-    pub async fn connect(
-        &self,
-        reactor: &Reactor,
-        host: &str,
+    #[inline(never)]
+    pub fn connect<'a>(
+        &'a self,
+        reactor: &'a Reactor,
+        host: &'a str,
         port: u16,
         timeout: Duration,
-    ) -> Result<Stream, Error> {
-        let socket = match self.route(host, port) {
-            Some(to) => {
-                crate::tcp::within(reactor, timeout, "connecting", reactor.connect(to)).await?
-            }
-            None => crate::tcp::connect(reactor, host, port, timeout, timeout).await?,
-        };
-        self.secure(reactor, socket, host, timeout).await
+    ) -> LocalFuture<'a, Result<Stream, Error>> {
+        Box::pin(async move {
+            let socket = match self.route(host, port) {
+                Some(to) => {
+                    crate::tcp::within(reactor, timeout, "connecting", reactor.connect(to)).await?
+                }
+                None => crate::tcp::connect(reactor, host, port, timeout, timeout).await?,
+            };
+            self.secure(reactor, socket, host, timeout).await
+        })
     }
 
     /// Performs the TLS handshake and the login on a new `socket` to `host`.
     ///
     /// # Errors
     /// [`Error::Tls`] and [`Error::Login`] are rejections. After [`Error::Io`] a retry may succeed.
-    pub async fn secure(
-        &self,
-        reactor: &Reactor,
+    #[inline(never)]
+    pub fn secure<'a>(
+        &'a self,
+        reactor: &'a Reactor,
         socket: Socket,
-        host: &str,
+        host: &'a str,
         timeout: Duration,
-    ) -> Result<Stream, Error> {
-        if !self.protocol().is_secured() {
-            return Ok(socket.into());
-        }
-        let deadline = reactor.now() + timeout;
-        let secure = Box::pin(async {
-            let context = self.tls.as_ref().map(|tls| tls.borrow().clone());
-            let mut stream = match context {
-                Some(context) => tls::connect(reactor, &context, socket, host, deadline).await?,
-                None => socket.into(),
-            };
-            let exchange = async |request| login::round_trip(&stream, request).await;
-            stream.reauthenticate_at = self.log_in(reactor, host, exchange).await?;
-            Ok(stream)
-        });
-        crate::tcp::within(reactor, timeout, "authentication", secure).await
+    ) -> LocalFuture<'a, Result<Stream, Error>> {
+        Box::pin(async move {
+            if !self.protocol().is_secured() {
+                return Ok(socket.into());
+            }
+            let deadline = reactor.now() + timeout;
+            let secure = Box::pin(async {
+                let context = self.tls.as_ref().map(|tls| tls.borrow().clone());
+                let mut stream = match context {
+                    Some(context) => {
+                        tls::connect(reactor, &context, socket, host, deadline).await?
+                    }
+                    None => socket.into(),
+                };
+                let exchange = async |request| login::round_trip(&stream, request).await;
+                stream.reauthenticate_at = self.log_in(reactor, host, exchange).await?;
+                Ok(stream)
+            });
+            crate::tcp::within(reactor, timeout, "authentication", secure).await
+        })
     }
 
     /// Logs in on an open connection to `host`, which renews its session (KIP-368). Returns when

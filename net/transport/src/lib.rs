@@ -14,6 +14,7 @@ mod credentials;
 mod diagnosis;
 mod dialer;
 mod error;
+pub mod http1;
 mod java_options;
 mod login;
 mod pkix;

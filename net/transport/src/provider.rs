@@ -1,7 +1,6 @@
 //! An endpoint of an OAuth identity provider: a `file:`, `http:` or `https:` URL from the settings.
 
 mod redirect;
-mod response;
 mod server;
 pub mod strimzi;
 
@@ -10,7 +9,7 @@ use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use ringlane_properties::{Properties, PropertyError, Secret};
-use ringlane_reactor::Reactor;
+use ringlane_reactor::{LocalFuture, Reactor};
 use ringlane_sasl::ClientError;
 use ringlane_sasl::jaas::Module;
 
@@ -56,38 +55,43 @@ impl ProviderEndpoint {
     ///
     /// # Errors
     /// If the URL is missing or invalid, or a key store cannot be used.
-    pub async fn load(
-        reactor: &Reactor,
-        properties: &Properties,
-        key: &str,
-        module: &Module,
-    ) -> Result<Self, PropertyError> {
-        let url = properties.get(key).unwrap_or_default();
-        if let Some(path) = url.strip_prefix("file:") {
-            let path = path.strip_prefix("//localhost").or(path.strip_prefix("//")).unwrap_or(path);
-            let path = percent_decode_str(path).decode_utf8_lossy().into_owned();
-            return Ok(Self { location: Location::File(path.into()), login: None });
-        }
-        let invalid = "expected an https:, http: or file: URL without a user name";
-        let url = redirect::parse(url).ok_or_else(|| properties.error(key, invalid))?;
-        let timeout = |key: &str| {
-            let ms = properties.number::<u32>(key).map(|ms| ms.filter(|ms| *ms > 0));
-            ms.map(|ms| Duration::from_millis(ms.unwrap_or(TIMEOUT_MS).into()))
-        };
-        let librdkafka =
-            properties.non_empty("https.ca.location").map(|path| ("ssl.truststore.location", path));
-        let options = module.options("").filter(|(key, _)| key.starts_with("ssl."));
-        let settings = Settings {
-            tls: librdkafka.into_iter().chain(options).collect(),
-            trust_option: "ssl.truststore.location",
-            connect_timeout: timeout("sasl.login.connect.timeout.ms")?,
-            read_timeout: timeout("sasl.login.read.timeout.ms")?,
-            sends_accept: true,
-            retries: 0,
-            retry_pause: Duration::ZERO,
-        };
-        let server = Server::load(reactor, properties, key, url, settings).await?;
-        Ok(Self { location: Location::Server(server.into()), login: None })
+    #[inline(never)]
+    pub fn load<'a>(
+        reactor: &'a Reactor,
+        properties: &'a Properties,
+        key: &'a str,
+        module: &'a Module,
+    ) -> LocalFuture<'a, Result<Self, PropertyError>> {
+        Box::pin(async move {
+            let url = properties.get(key).unwrap_or_default();
+            if let Some(path) = url.strip_prefix("file:") {
+                let path =
+                    path.strip_prefix("//localhost").or(path.strip_prefix("//")).unwrap_or(path);
+                let path = percent_decode_str(path).decode_utf8_lossy().into_owned();
+                return Ok(Self { location: Location::File(path.into()), login: None });
+            }
+            let invalid = "expected an https:, http: or file: URL without a user name";
+            let url = redirect::parse(url).ok_or_else(|| properties.error(key, invalid))?;
+            let timeout = |key: &str| {
+                let ms = properties.number::<u32>(key).map(|ms| ms.filter(|ms| *ms > 0));
+                ms.map(|ms| Duration::from_millis(ms.unwrap_or(TIMEOUT_MS).into()))
+            };
+            let librdkafka = properties
+                .non_empty("https.ca.location")
+                .map(|path| ("ssl.truststore.location", path));
+            let options = module.options("").filter(|(key, _)| key.starts_with("ssl."));
+            let settings = Settings {
+                tls: librdkafka.into_iter().chain(options).collect(),
+                trust_option: "ssl.truststore.location",
+                connect_timeout: timeout("sasl.login.connect.timeout.ms")?,
+                read_timeout: timeout("sasl.login.read.timeout.ms")?,
+                sends_accept: true,
+                retries: 0,
+                retry_pause: Duration::ZERO,
+            };
+            let server = Server::load(reactor, properties, key, url, settings).await?;
+            Ok(Self { location: Location::Server(server.into()), login: None })
+        })
     }
 
     /// Returns whether the URL names a local file.
@@ -103,22 +107,25 @@ impl ProviderEndpoint {
         self.send(reactor, Request::default()).await
     }
 
-    pub(crate) async fn send(
-        &self,
-        reactor: &Reactor,
+    #[inline(never)]
+    pub(crate) fn send<'a>(
+        &'a self,
+        reactor: &'a Reactor,
         mut request: Request,
-    ) -> Result<Vec<u8>, ClientError> {
-        match &self.login {
-            Some(Login::Header(value)) => request.authorization = Some(value.clone()),
-            Some(Login::Bearer(token)) => {
-                request.authorization = Some(bearer(token.read(reactor).await?.expose()));
+    ) -> LocalFuture<'a, Result<Vec<u8>, ClientError>> {
+        Box::pin(async move {
+            match &self.login {
+                Some(Login::Header(value)) => request.authorization = Some(value.clone()),
+                Some(Login::Bearer(token)) => {
+                    request.authorization = Some(bearer(token.read(reactor).await?.expose()));
+                }
+                None => {}
             }
-            None => {}
-        }
-        match &self.location {
-            Location::Server(server) => Box::pin(server.send(reactor, &request)).await,
-            Location::File(path) => read(reactor, path).await,
-        }
+            match &self.location {
+                Location::Server(server) => Box::pin(server.send(reactor, &request)).await,
+                Location::File(path) => read(reactor, path).await,
+            }
+        })
     }
 }
 

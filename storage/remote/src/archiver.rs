@@ -400,9 +400,11 @@ impl Turn<'_> {
     /// Stores the manifest after its new pages, and returns its head.
     async fn write(&self, mut manifest: Manifest) -> Result<Head, Error> {
         let store = self.cache.store();
+        manifest.check_invariants();
         while let Some((page, entries)) = manifest.fold(self.new_id(manifest.id.serial)) {
             store.put(&page.key(&self.directory), document::encode(&entries)).await?;
         }
+        manifest.check_invariants();
         // A restore may find the manifest although it is never committed.
         self.leader.confirm().await?;
         let (key, object) = (self.directory.manifest(manifest.id), document::encode(&manifest));

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_batch::{Offset, batches};
-use ringlane_reactor::{Queue, Task};
+use ringlane_reactor::{Queue, Semaphore, Task};
 use ringlane_storage::Log;
 
 use crate::error::Error;
 use crate::format::{
     Aborted, Directory, Entry, Manifest, ObjectId, SegmentBuilder, SegmentTransactions,
 };
-use crate::limits::{Quota, Semaphore};
+use crate::quota::Quota;
 use crate::store::Store;
 
 /// A local segment becomes remote segments of at most this size, unless one batch is larger.
@@ -30,7 +30,7 @@ const INDEX_BYTES: usize = 4 << 10;
 const READ_BYTES: usize = 512 << 10;
 /// No cluster assigns ids from here on. Mirrors give them to the batches that they copy.
 const FOREIGN_PRODUCER_IDS: i64 = 1 << 62;
-const UPLOADS_MAX: usize = 4;
+const UPLOADS_MAX: u32 = 4;
 /// Progress is committed after this many segments or this long, and other partitions get a turn.
 const TURN_SEGMENTS: usize = 256;
 const TURN: Duration = Duration::from_secs(2);
@@ -54,7 +54,7 @@ pub(crate) struct Uploader {
 
 impl Uploader {
     pub(crate) fn new(store: &Store) -> Self {
-        let buffers = Semaphore::new(UPLOADS_MAX);
+        let buffers = Semaphore::new(UPLOADS_MAX).into();
         let segment_bytes = Rc::new(Cell::new(SEGMENT_BYTES_FIRST));
         Self { store: store.clone(), buffers, segment_bytes, quota: Quota::unlimited() }
     }
@@ -93,7 +93,7 @@ impl Uploader {
         let reactor = self.store.reactor();
         let (deadline, has_failed) = (reactor.now() + TURN, Rc::new(Cell::new(false)));
         while !offsets.is_empty() && uploads.len() < TURN_SEGMENTS && !has_failed.get() {
-            let buffer = self.buffers.acquire().await;
+            let buffer = self.buffers.acquire_owned().await;
             if !uploads.is_empty() && reactor.now() >= deadline {
                 break;
             }

@@ -194,7 +194,7 @@ pub(crate) async fn plan_checkpoint(
         // The worker failed, or the log was cut or closed.
     }
     let now_ms = log.0.reactor.wall_clock_ms();
-    let shape = log.0.shape_mutex.lock().await;
+    let shape = log.0.shape_mutex.acquire().await;
     log.wait_for_writeback().await;
     log.flush_buffer()
         .map_err(|error| StorageError::io("write to a log in", &log.directory())(error))?;

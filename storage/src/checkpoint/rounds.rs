@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{OneshotSender, oneshot};
+use ringlane_reactor::{OneshotSender, Semaphore, oneshot};
 
 use super::log_part::{CheckpointPlan, finish_checkpoint, mark_clean, mark_dirty, plan_checkpoint};
 use super::shard_file::path;
@@ -18,7 +18,6 @@ use super::unwritable::{
 };
 use super::writeout::Writeout;
 use crate::error::{StorageError, is_not_begun};
-use crate::fifo_mutex::FifoMutex;
 use crate::journal::{Journal, Mark};
 use crate::log::Log;
 use crate::manager::departed::{has_departed, remove_departed, take_forgotten};
@@ -57,8 +56,8 @@ pub(crate) struct Rounds {
     /// The next round syncs though no log may have changed.
     probes: Cell<bool>,
     running: Cell<bool>,
-    sync_mutex: FifoMutex,
-    files_mutex: FifoMutex,
+    sync_mutex: Semaphore,
+    files_mutex: Semaphore,
     /// Appended since the last round began.
     bytes: Cell<u64>,
     /// Bytes appended since other tasks last ran.
@@ -324,7 +323,7 @@ impl LogManager {
     /// # Errors
     /// The disk's; all logs are then offline, for good. A shortage, where it could not begin.
     pub(crate) async fn sync_file_system(&self) -> Result<(), StorageError> {
-        let _guard = self.0.rounds.sync_mutex.lock().await;
+        let _guard = self.0.rounds.sync_mutex.acquire().await;
         let synced = self.sync().await;
         if let Some(reason) = &*self.0.failed.borrow() {
             return Err(StorageError::Offline(reason.clone()));
@@ -367,7 +366,7 @@ impl LogManager {
     /// Replaces the shard's file with the records in memory. Only one call runs at a time. The end
     /// of a stop may meet a round, and both write the same temporary file.
     pub(crate) async fn write_checkpoint_file(&self) -> Result<(), StorageError> {
-        let _guard = self.0.rounds.files_mutex.lock().await;
+        let _guard = self.0.rounds.files_mutex.acquire().await;
         let bytes = self.0.checkpoint.borrow().encode(self.0.shard);
         // Before the journal is open, the version describes the journal of the previous run.
         let announces =

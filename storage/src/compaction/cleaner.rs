@@ -274,7 +274,7 @@ impl Cleaner {
         };
         let (from, to) = (job.dirty.first, done.end?);
         // A truncation lowers the checkpoint under this lock, and must not miss this write.
-        let _files_guard = job.log.0.files_mutex.lock().await;
+        let _files_guard = job.log.0.files_mutex.acquire().await;
         if !advance_cleaned(&job.log, to, job.truncations) {
             return None;
         }

@@ -8,7 +8,7 @@ use std::io;
 use std::ops::Range;
 
 use ringlane_batch::Offset;
-use ringlane_reactor::{File, OpenOptions};
+use ringlane_reactor::{File, LocalFuture, OpenOptions};
 
 use super::Log;
 use super::direct::wait_for_direct_write;
@@ -340,53 +340,57 @@ fn known_damage(state: &LogState, base: Offset) -> Option<DamagedAt> {
 }
 
 /// Does [`rebuild`], or returns the damage that prevents it.
-async fn try_rebuild(
-    log: &Log,
+#[inline(never)]
+fn try_rebuild<'a>(
+    log: &'a Log,
     base: Offset,
-    fault: &io::Error,
-) -> Result<Option<DamagedAt>, StorageError> {
-    let _files_guard = log.0.files_mutex.lock().await;
-    if log.0.is_closed() {
-        // Another shard may own the directory by now.
-        return log.0.state.borrow().takes_entries().map(|()| None);
-    }
-    // Until the repair, each fetch would read the segment again.
-    if let Some(damaged) = known_damage(&log.0.state.borrow(), base) {
-        return Ok(Some(damaged));
-    }
-    // Only the active segment gets entries meanwhile.
-    let is_active = log.0.state.borrow().active().base == base;
-    let _append_guard = if is_active { Some(log.0.append_mutex.lock().await) } else { None };
-    let dir = log.directory();
-    tracing::warn!(log = %dir.display(), %base, %fault, "building a transaction index anew");
-    wait_for_direct_write(log).await;
-    log.flush_buffer().map_err(StorageError::io("write to a log in", &dir))?;
-    let (segments, snapshots) = {
-        let state = log.0.state.borrow();
-        let segments = state.segments.iter().take_while(|segment| segment.base <= base).enumerate();
-        let file = |(index, segment): (usize, &Segment)| SegmentFile {
-            base: segment.base,
-            len: segment.file_len(),
-            end: state.segments.get(index + 1).map(|next| next.base),
+    fault: &'a io::Error,
+) -> LocalFuture<'a, Result<Option<DamagedAt>, StorageError>> {
+    Box::pin(async move {
+        let _files_guard = log.0.files_mutex.acquire().await;
+        if log.0.is_closed() {
+            // Another shard may own the directory by now.
+            return log.0.state.borrow().takes_entries().map(|()| None);
+        }
+        // Until the repair, each fetch would read the segment again.
+        if let Some(damaged) = known_damage(&log.0.state.borrow(), base) {
+            return Ok(Some(damaged));
+        }
+        // Only the active segment gets entries meanwhile.
+        let is_active = log.0.state.borrow().active().base == base;
+        let _append_guard = if is_active { Some(log.0.append_mutex.acquire().await) } else { None };
+        let dir = log.directory();
+        tracing::warn!(log = %dir.display(), %base, %fault, "building a transaction index anew");
+        wait_for_direct_write(log).await;
+        log.flush_buffer().map_err(StorageError::io("write to a log in", &dir))?;
+        let (segments, snapshots) = {
+            let state = log.0.state.borrow();
+            let segments =
+                state.segments.iter().take_while(|segment| segment.base <= base).enumerate();
+            let file = |(index, segment): (usize, &Segment)| SegmentFile {
+                base: segment.base,
+                len: segment.file_len(),
+                end: state.segments.get(index + 1).map(|next| next.base),
+            };
+            (segments.map(file).collect::<Vec<_>>(), state.snapshots.clone())
         };
-        (segments.map(file).collect::<Vec<_>>(), state.snapshots.clone())
-    };
-    if segments.last().is_none_or(|last| last.base != base) {
-        // Retention or a truncation took it.
-        return Ok(None);
-    }
-    let (disk, needed) = (&log.0.disk, log.log_start().offset()..log.log_end().offset());
-    let found = match find_aborted(disk, &dir, &segments, &snapshots, needed).await? {
-        Ok(found) => found,
-        Err(damaged) => return Ok(Some(damaged)),
-    };
-    write_index(disk, &dir, base, &found).await?;
-    let mut state = log.0.state.borrow_mut();
-    log.0.repairs.set(log.0.repairs.get().wrapping_add(1));
-    if let Some(aborted) = &mut state.aborted {
-        let indexed = Indexed { count: found.len() as u32, trust: Trust::Ordered };
-        aborted.files.insert(base, indexed);
-        aborted.files.retain(|_, indexed| indexed.count > 0);
-    }
-    Ok(None)
+        if segments.last().is_none_or(|last| last.base != base) {
+            // Retention or a truncation took it.
+            return Ok(None);
+        }
+        let (disk, needed) = (&log.0.disk, log.log_start().offset()..log.log_end().offset());
+        let found = match find_aborted(disk, &dir, &segments, &snapshots, needed).await? {
+            Ok(found) => found,
+            Err(damaged) => return Ok(Some(damaged)),
+        };
+        write_index(disk, &dir, base, &found).await?;
+        let mut state = log.0.state.borrow_mut();
+        log.0.repairs.set(log.0.repairs.get().wrapping_add(1));
+        if let Some(aborted) = &mut state.aborted {
+            let indexed = Indexed { count: found.len() as u32, trust: Trust::Ordered };
+            aborted.files.insert(base, indexed);
+            aborted.files.retain(|_, indexed| indexed.count > 0);
+        }
+        Ok(None)
+    })
 }

@@ -117,7 +117,7 @@ impl Log {
         origin: Origin,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
-        let _guard = self.0.append_mutex.lock().await;
+        let _guard = self.0.append_mutex.acquire().await;
         let manager = self.0.manager();
         let failed = &manager.0.failed_batches;
         if !failed.is_empty() && failed.holds_back(self.key(), &parse(batch)?, epoch, now_ms) {

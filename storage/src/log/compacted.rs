@@ -82,7 +82,7 @@ pub(super) async fn abandon_copy(log: &Log, end: Offset) -> Result<(), StorageEr
 
 /// Changes the file before the memory, so that a call after a cancelled one writes it again.
 async fn change(log: &Log, next: impl FnOnce(Compacted) -> Compacted) -> Result<(), StorageError> {
-    let _files_guard = log.0.files_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
     log.0.state.borrow().takes_entries()?;
     let before = current(log);
     let after = next(before);

@@ -59,7 +59,7 @@ impl Handover {
             while log.0.state.borrow().cleaning.is_running {
                 log.0.reactor.sleep(CLEANER_POLL).await;
             }
-            (log.0.files_mutex.lock().await, log.0.append_mutex.lock().await)
+            (log.0.files_mutex.acquire().await, log.0.append_mutex.acquire().await)
         };
         let _guards = log.0.reactor.timeout(BUSY_MAX, idle).await.map_err(|_| busy())?;
         let (manager, key) = (log.0.manager(), log.key());

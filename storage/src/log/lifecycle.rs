@@ -6,14 +6,13 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use ringlane_batch::Offset;
-use ringlane_reactor::{Notify, OpenOptions, Queue};
+use ringlane_reactor::{Notify, OpenOptions, Queue, Semaphore};
 
 use super::state::{Loaded, LogState};
 use super::{Log, LogShared};
 use crate::checkpoint::log_part::{checkpoint_log, mark_dirty};
 use crate::config::LogConfig;
 use crate::error::StorageError;
-use crate::fifo_mutex::FifoMutex;
 use crate::kafka_files::names::deleted_directory_name;
 use crate::kafka_files::partition_metadata;
 use crate::log_directory::is_missing;
@@ -109,12 +108,12 @@ impl Log {
             durable_changed: Notify::new(),
             listener: RefCell::default(),
             journal_slot: Cell::default(),
-            files_mutex: FifoMutex::default(),
-            append_mutex: FifoMutex::default(),
-            shape_mutex: FifoMutex::default(),
+            files_mutex: Semaphore::default(),
+            append_mutex: Semaphore::default(),
+            shape_mutex: Semaphore::default(),
             is_changing_directory: Cell::default(),
             repairs: Cell::default(),
-            damage_mutex: FifoMutex::default(),
+            damage_mutex: Semaphore::default(),
             batch_cache: RefCell::default(),
             state: state.into(),
         }));
@@ -131,8 +130,8 @@ impl Log {
     /// # Errors
     /// The disk's, or `Offline`: the next start recovers the log.
     pub async fn close(&self) -> Result<Offset, StorageError> {
-        let _files_guard = self.0.files_mutex.lock().await;
-        let _append_guard = self.0.append_mutex.lock().await;
+        let _files_guard = self.0.files_mutex.acquire().await;
+        let _append_guard = self.0.append_mutex.acquire().await;
         // The last record must cover every entry of the log.
         self.0.state.borrow_mut().durability.is_paused = true;
         self.0.state.borrow_mut().checkpoint.close();
@@ -166,8 +165,8 @@ impl Log {
     /// # Errors
     /// The disk's.
     pub async fn delete(self) -> Result<(), StorageError> {
-        let _files_guard = self.0.files_mutex.lock().await;
-        let _append_guard = self.0.append_mutex.lock().await;
+        let _files_guard = self.0.files_mutex.acquire().await;
+        let _append_guard = self.0.append_mutex.acquire().await;
         self.change(LogState::close);
         self.0.notify_durable();
         forget_departing(&self).await;

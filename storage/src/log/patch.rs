@@ -73,7 +73,7 @@ impl Patch {
     pub async fn write(&mut self, records: &[u8]) -> Result<bool, StorageError> {
         let (log, position) = (self.log.clone(), self.position);
         let Some(len) = self.check(records) else { return Ok(false) };
-        let _files_guard = log.0.files_mutex.lock().await;
+        let _files_guard = log.0.files_mutex.acquire().await;
         let path = {
             let state = log.0.state.borrow();
             let Some(index) = self.segment(&state) else { return Ok(false) };

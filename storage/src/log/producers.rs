@@ -18,7 +18,7 @@ pub(super) async fn snapshot_at(
     log: &Log,
     offset: Offset,
 ) -> Result<Option<Vec<u8>>, StorageError> {
-    let _files_guard = log.0.files_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
     let segment = {
         let state = log.0.state.borrow();
         let first = &state.segments[0];
@@ -70,8 +70,8 @@ pub(super) async fn inherit(
 ) -> Result<(), StorageError> {
     let producers = producer_snapshot::decode(snapshot, log.0.reactor.wall_clock_ms());
     let producers = producers.map_err(|reason| StorageError::corrupt(&log.directory(), reason))?;
-    let _files_guard = log.0.files_mutex.lock().await;
-    let _append_guard = log.0.append_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
+    let _append_guard = log.0.append_mutex.acquire().await;
     if producers.producers.is_empty() || log.size_bytes() > 0 || log.log_end().offset() != offset {
         return Ok(());
     }

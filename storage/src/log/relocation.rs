@@ -222,7 +222,7 @@ impl Relocation {
         }
         disk.create_dir_all(&self.dir).await.map_err(StorageError::io("create", &self.dir))?;
         // A replacement of segments that has begun ends first.
-        drop(self.log.0.files_mutex.lock().await);
+        drop(self.log.0.files_mutex.acquire().await);
         let changes = changes(&self.log);
         let mut copied = Copied { pace: Some(pace), changes, segments: BTreeMap::new() };
         loop {
@@ -343,8 +343,8 @@ impl Relocation {
     /// Copies the last part while appends wait, and continues the log in its new directory.
     async fn switch(&self, copied: Copied<'_>) -> Result<(), Stop> {
         let log = &self.log;
-        let _files_guard = log.0.files_mutex.lock().await;
-        let _append_guard = log.0.append_mutex.lock().await;
+        let _files_guard = log.0.files_mutex.acquire().await;
+        let _append_guard = log.0.append_mutex.acquire().await;
         without_sync_entries(log, self.switch_locked(copied)).await
     }
 
@@ -354,7 +354,7 @@ impl Relocation {
         self.check(&copied)?;
         let last_entry = last_sequence(log);
         wait_until_journaled(log, last_entry).await?;
-        let _shape_guard = log.0.shape_mutex.lock().await;
+        let _shape_guard = log.0.shape_mutex.acquire().await;
         log.wait_for_writeback().await;
         let old = log.directory();
         log.flush_buffer().map_err(StorageError::io("write to a log in", &old))?;

@@ -139,7 +139,7 @@ pub(crate) async fn replace_segments(
     new: Replacement,
     truncations: u64,
 ) -> Result<bool, StorageError> {
-    let _files_guard = log.0.files_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
     // A follower may have subscribed while the segment was rewritten.
     if !still_has(log, old, truncations) || new.compacted.purged_end > purge_limit(log) {
         return Ok(false);

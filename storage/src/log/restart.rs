@@ -25,8 +25,8 @@ const RESETTING: i64 = 3 << 61;
 
 /// See [`Log::restart_at`].
 pub(crate) async fn restart_at(log: &Log, offset: Offset) -> Result<(), StorageError> {
-    let _files_guard = log.0.files_mutex.lock().await;
-    let _append_guard = log.0.append_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
+    let _append_guard = log.0.append_mutex.acquire().await;
     log.0.state.borrow().takes_entries()?;
     let end = log.log_end();
     assert!(offset > end.offset(), "a log that ends at {end} cannot restart at {offset}");
@@ -35,8 +35,8 @@ pub(crate) async fn restart_at(log: &Log, offset: Offset) -> Result<(), StorageE
 
 /// See [`Log::reset_to`].
 pub(crate) async fn reset_to(log: &Log, offset: Offset) -> Result<(), StorageError> {
-    let _files_guard = log.0.files_mutex.lock().await;
-    let _append_guard = log.0.append_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
+    let _append_guard = log.0.append_mutex.acquire().await;
     log.0.state.borrow().takes_entries()?;
     let end = log.log_end().offset();
     // Only the second way deletes the file that has the required end.

@@ -149,7 +149,7 @@ pub(super) async fn expired_end(
     bounds: Option<Retention>,
     limit: HighWatermark,
 ) -> Result<Offset, StorageError> {
-    let _files_guard = log.0.files_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
     let (count, _) = expired(log, bounds, limit).await?;
     let state = log.0.state.borrow();
     let end = count.checked_sub(1).map_or(state.segments[0].base, |last| state.segment_end(last));
@@ -162,7 +162,7 @@ pub(super) async fn roll_if_expired(
     bounds: Retention,
     limit: HighWatermark,
 ) -> Result<(), StorageError> {
-    let _files_guard = log.0.files_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
     let (count, looked_at) = expired(log, Some(bounds), limit).await?;
     if count == looked_at && log.is_offline().is_none() {
         roll_expired(log, Some(bounds), limit).await?;
@@ -176,7 +176,7 @@ pub(crate) async fn enforce_retention(
     bounds: Option<Retention>,
     high_watermark: HighWatermark,
 ) -> Result<usize, StorageError> {
-    let _files_guard = log.0.files_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
     if let Some(reason) = log.is_offline() {
         return Err(StorageError::Offline(reason));
     }
@@ -232,7 +232,7 @@ async fn roll_expired(
     bounds: Option<Retention>,
     high_watermark: HighWatermark,
 ) -> Result<bool, StorageError> {
-    let _append_guard = log.0.append_mutex.lock().await;
+    let _append_guard = log.0.append_mutex.acquire().await;
     let now_ms = log.0.reactor.wall_clock_ms();
     let facts = facts_of(&log.0.state.borrow(), log.0.opened_ms);
     if decide_for(log, &facts, bounds, high_watermark, now_ms) != Decision::Remove(facts.len()) {
@@ -323,7 +323,7 @@ pub(crate) async fn delete_records_before(
         offset <= high_watermark.offset(),
         "records before {offset} are to go, the high watermark is {high_watermark}"
     );
-    let _files_guard = log.0.files_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
     // An earlier truncation may have left less.
     let offset = offset.min(log.log_end().offset());
     move_start_in_turn(log, offset).await?;

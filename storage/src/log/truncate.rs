@@ -100,8 +100,8 @@ struct Cut {
 
 /// See [`Log::truncate_to`].
 pub(crate) async fn truncate_to(log: &Log, offset: Offset) -> Result<LogEndOffset, StorageError> {
-    let _files_guard = log.0.files_mutex.lock().await;
-    let _append_guard = log.0.append_mutex.lock().await;
+    let _files_guard = log.0.files_mutex.acquire().await;
+    let _append_guard = log.0.append_mutex.acquire().await;
     // Retention may have moved the start while this call waited for its turn.
     let offset = offset.max(log.log_start().offset());
     if let Some(reason) = log.is_offline() {
@@ -194,7 +194,7 @@ async fn cut_files(
     prefix: Option<PathBuf>,
 ) -> Result<LogEndOffset, StorageError> {
     let &Cut { base, position, end: new_end, .. } = cut;
-    let mut shape_guard = log.0.shape_mutex.lock().await;
+    let mut shape_guard = log.0.shape_mutex.acquire().await;
     let (dir, config, removed, snapshots, before) = {
         let mut state = log.0.state.borrow_mut();
         assert!(!state.buffering.has_writeback(), "nothing is written behind a cut");
@@ -249,7 +249,7 @@ async fn cut_files(
                 log.0.state.borrow_mut().truncation.is_stalled = true;
                 drop(shape_guard);
                 log.0.reactor.sleep(ROOM_INTERVAL).await;
-                shape_guard = log.0.shape_mutex.lock().await;
+                shape_guard = log.0.shape_mutex.acquire().await;
                 log.0.state.borrow_mut().truncation.is_stalled = false;
             }
             outcome => break outcome?,

@@ -6,10 +6,9 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 
-use ringlane_reactor::Reactor;
+use ringlane_reactor::{Permit, Reactor, Semaphore};
 
 use crate::checkpoint::log_part::{close_files_if_unused, watch_files};
-use crate::fifo_mutex::{FifoGuard, FifoMutex};
 use crate::log::{Log, LogShared};
 
 /// How many logs are looked at before other tasks run.
@@ -23,7 +22,7 @@ pub(crate) struct FileClock {
     max: usize,
     /// Each lane lets one log after the other open its files. A log only counts once they are open,
     /// so a request for many logs must not open all at once.
-    lanes: Vec<FifoMutex>,
+    lanes: Vec<Semaphore>,
     next_lane: Cell<usize>,
     logs: RefCell<VecDeque<Weak<LogShared>>>,
 }
@@ -31,7 +30,7 @@ pub(crate) struct FileClock {
 impl FileClock {
     pub(crate) fn new(max: usize) -> Self {
         assert!(max > 0, "a log that is appended to has open files");
-        let lanes = (0..(max / 4).clamp(1, OPENING_MAX)).map(|_| FifoMutex::default()).collect();
+        let lanes = (0..(max / 4).clamp(1, OPENING_MAX)).map(|_| Semaphore::default()).collect();
         Self { max, lanes, next_lane: Cell::new(0), logs: RefCell::default() }
     }
 
@@ -55,9 +54,9 @@ impl FileClock {
     }
 
     /// Waits until a log may open its files.
-    pub(crate) async fn lock(&self) -> FifoGuard<'_> {
+    pub(crate) async fn lock(&self) -> Permit<&Semaphore> {
         let lane = self.next_lane.replace((self.next_lane.get() + 1) % self.lanes.len());
-        self.lanes[lane].lock().await
+        self.lanes[lane].acquire().await
     }
 
     /// Passes the hand over every log once. Other tasks run in between.

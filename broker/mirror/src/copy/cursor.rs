@@ -103,6 +103,15 @@ impl Cursor {
         self.stop.borrow().as_ref().map(|stop| stop.cause)
     }
 
+    /// Does nothing in a release build.
+    fn check_invariants(&self) {
+        debug_assert!(!self.is_checked.get() || self.cause().is_none(), "a stop ends the copying");
+        debug_assert!(
+            !self.replica.is_leading() || self.awaited.get() <= self.end(),
+            "a leader waits only for records that it has"
+        );
+    }
+
     /// Takes the source's metadata. Returns whether the route has changed.
     pub(super) fn reroute(&self, topic: Option<&SourceTopic>) -> bool {
         let is_replaced = topic.is_some_and(|topic| topic.replaces(self.link.source_id));
@@ -120,6 +129,7 @@ impl Cursor {
             self.is_checked.set(false);
             self.retry_at.take();
         }
+        self.check_invariants();
         has_changed
     }
 
@@ -186,6 +196,7 @@ impl Cursor {
         if is_new || cause == Cause::Missing {
             self.stop.replace(Some(Stop { cause, reason }));
         }
+        self.check_invariants();
     }
 
     fn diverge(&self, offset: i64) {
@@ -218,6 +229,7 @@ impl Cursor {
                 self.is_checked.set(true);
             }
         }
+        self.check_invariants();
     }
 }
 
@@ -259,6 +271,7 @@ impl Cursor {
         self.append_all(it).await?;
         self.failures.set(0);
         self.error.take();
+        self.check_invariants();
         Ok(Next::Fetch)
     }
 

@@ -7,8 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::Offset;
-use ringlane_client::race;
-use ringlane_reactor::{Notify, Queue, Task};
+use ringlane_reactor::{Backoff, Notify, Queue, Task, race};
 use tracing::debug;
 
 use super::cursor::Cursor;
@@ -87,7 +86,9 @@ impl Fetcher {
     }
 
     async fn route(&self) {
-        let (reactor, shared, mut backoff) = (self.host.reactor(), &self.shared, BACKOFF);
+        let (reactor, shared) = (self.host.reactor(), &self.shared);
+        let mut backoff = Backoff::new(BACKOFF, BACKOFF_MAX);
+        let mut delay = backoff.next_delay();
         loop {
             shared.is_stale.set(false);
             let cursors = self.all();
@@ -100,14 +101,15 @@ impl Fetcher {
                     shared.is_stale.set(true);
                 }
             }
-            reactor.sleep(backoff).await;
+            reactor.sleep(delay).await;
             let is_failing =
                 |it: &Rc<Cursor>| it.error.borrow().is_some() || it.route.get().is_none();
             if cursors.iter().filter(|it| it.replica.is_leading()).any(is_failing) {
-                backoff = (backoff * 2).min(BACKOFF_MAX);
+                delay = backoff.next_delay();
                 shared.source.rotate();
             } else if !shared.is_stale.get() {
-                backoff = BACKOFF;
+                backoff.reset();
+                delay = backoff.next_delay();
                 _ = reactor.timeout(METADATA_INTERVAL, shared.became_stale.notified()).await;
             }
         }

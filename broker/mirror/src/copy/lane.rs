@@ -116,7 +116,10 @@ async fn fetch<'a>(
     let (cursors, reads): (Vec<_>, Vec<_>) = reads.unzip();
     let (results, pause) = records::fetch(&shared.source, &connection, &reads, options).await?;
     let size = |result: &Option<Fetched>| result.as_ref().map_or(0, |it| it.batches.len());
-    shared.throttle.borrow_mut().charge(results.iter().map(size).sum());
+    shared
+        .throttle
+        .borrow_mut()
+        .charge(results.iter().map(size).sum(), shared.source.reactor.now());
     let last = results.iter().rposition(|result| size(result) > 0);
     let mut lost = Vec::new();
     for ((cursor, read), result) in cursors.iter().zip(&reads).zip(results) {

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Instant, TokenBucket};
 
 use crate::message::Demand;
 
 /// The time over which demand is measured.
 const WINDOW: Duration = Duration::from_secs(1);
-/// What an idle shard may copy at once, and the size of a fetch, in seconds of its rate.
-const BURST: f64 = 0.2;
+/// What an idle shard may copy at once, and the size of a fetch, as a time at its rate.
+const BURST: Duration = Duration::from_millis(200);
 
 /// One shard's part of a mirror's throttle.
 #[derive(Default)]
@@ -18,9 +18,8 @@ pub(crate) struct Throttle {
     /// Bytes per second for the whole cluster. 0 means no limit.
     pub(super) total: u64,
     pub(super) share: f64,
-    /// Bytes copied ahead of the rate, as of `updated`.
-    debt: f64,
-    updated: Instant,
+    /// `None` without a limit.
+    bucket: Option<TokenBucket>,
     window_start: Instant,
     /// The bytes of the current window. `None` once the shard has had to pause in it.
     window_bytes: Option<u64>,
@@ -33,12 +32,12 @@ impl Throttle {
     }
 
     pub(super) fn fetch_bytes_max(&self) -> usize {
-        if self.total == 0 { usize::MAX } else { (self.rate() * BURST) as usize + 1 }
+        if self.total == 0 { usize::MAX } else { (self.rate() * BURST.as_secs_f64()) as usize + 1 }
     }
 
-    pub(super) fn charge(&mut self, bytes: usize) {
-        if self.total > 0 {
-            self.debt += bytes as f64;
+    pub(super) fn charge(&mut self, bytes: usize, now: Instant) {
+        if let Some(bucket) = &mut self.bucket {
+            bucket.take(bytes as u64, now);
             self.window_bytes = self.window_bytes.map(|before| before + bytes as u64);
         }
     }
@@ -46,22 +45,24 @@ impl Throttle {
     /// Returns how long to wait before asking again, or `None` if a fetch may begin.
     pub(super) fn pause(&mut self, now: Instant) -> Option<Duration> {
         if self.total == 0 {
-            self.debt = 0.0;
+            self.bucket = None;
             return None;
         }
-        let paid = self.rate() * now.saturating_since(self.updated).as_secs_f64();
-        (self.debt, self.updated) = ((self.debt - paid).max(-self.rate() * BURST), now);
+        let rate = self.rate();
+        let bucket = self.bucket.get_or_insert(TokenBucket::full(rate, BURST, now));
+        bucket.set_rate(rate, now);
+        let delay = bucket.delay(now);
         let elapsed = now.saturating_since(self.window_start);
         if elapsed >= WINDOW {
             let bytes = self.window_bytes.replace(0);
             self.demand = bytes.map(|bytes| (bytes as f64 / elapsed.as_secs_f64()) as u64);
             self.window_start = now;
         }
-        if self.debt <= 0.0 {
+        if delay.is_zero() {
             return None;
         }
         (self.window_bytes, self.demand) = (None, None);
-        Some(Duration::from_secs_f64((self.debt / self.rate()).clamp(0.001, BURST)))
+        Some(delay.clamp(Duration::from_millis(1), BURST))
     }
 }
 

@@ -2,21 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ringlane_client::Error as ClientError;
+use ringlane_acl::AclFilter;
 use ringlane_client::manage::{self, Call};
+use ringlane_client::{Acls, Error as ClientError};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::describe_configs::{DescribeConfigsResource, DescribeConfigsResult};
-use ringlane_wire::messages::{
-    DescribeAclsRequest, DescribeConfigsRequest, ListTransactionsRequest, ManageRequest,
-};
+use ringlane_wire::messages::{DescribeConfigsRequest, ListTransactionsRequest, ManageRequest};
 
 use super::{Purpose, Source, call};
 use crate::error::{Error, Result};
 use crate::host::Acl;
 use crate::lineage::{DescribeLineage, Lineage};
 
-/// In an ACL filter.
-const ANY: i8 = 1;
 const TOPIC_RESOURCE: i8 = 2;
 const TOPIC_CONFIG_SOURCE: i8 = 1;
 
@@ -68,35 +65,24 @@ fn settings_of(result: Option<&DescribeConfigsResult<'_>>) -> Result<Vec<Setting
 
 /// Returns all ACLs, or `None` if the source has no authorizer.
 pub(crate) async fn acls(source: &Source) -> Result<Option<Vec<Acl>>> {
-    let request = DescribeAclsRequest {
-        resource_type_filter: ANY,
-        resource_name_filter: None,
-        pattern_type_filter: ANY,
-        principal_filter: None,
-        host_filter: None,
-        operation: ANY,
-        permission_type: ANY,
-    };
-    let answer = match call(&source.any().await?, 3, &request).await {
+    let acls = match Acls::new(&source.any().await?).describe(&AclFilter::default()).await {
         Err(ClientError::Unsupported { .. }) => return Ok(None),
-        answer => answer?,
+        Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => return Ok(None),
+        Err(ClientError::Refused(mut refusal)) => {
+            let remedy = "allow the mirror's user Describe on the cluster, or use --no-acls";
+            refusal.message = Some(remedy.into());
+            return Err(ClientError::Refused(refusal).into());
+        }
+        acls => acls?,
     };
-    let response = answer.decode::<DescribeAclsRequest<'_>>()?;
-    if response.error_code == ErrorCode::SECURITY_DISABLED {
-        return Ok(None);
-    }
-    let remedy = "allow the mirror's user Describe on the cluster, or use --no-acls";
-    answer.check(response.error_code, "", Some(remedy))?;
-    let acls = response.resources.iter().flat_map(|resource| {
-        resource.acls.iter().map(|acl| Acl {
-            resource_type: resource.resource_type,
-            pattern: resource.pattern_type,
-            name: resource.resource_name.to_owned(),
-            principal: acl.principal.to_owned(),
-            host: acl.host.to_owned(),
-            operation: acl.operation,
-            permission: acl.permission_type,
-        })
+    let acls = acls.into_iter().map(|acl| Acl {
+        resource_type: acl.resource_type,
+        pattern: acl.pattern,
+        name: acl.resource_name,
+        principal: acl.principal,
+        host: acl.host,
+        operation: acl.operation,
+        permission: acl.permission,
     });
     Ok(Some(acls.collect()))
 }

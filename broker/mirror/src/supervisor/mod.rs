@@ -24,8 +24,7 @@ use std::time::Duration;
 use ringlane_client::mirror::{
     GroupAudit, MirrorState, MirrorStatus, Promote, Promotion, VerifyGroups,
 };
-use ringlane_client::race;
-use ringlane_reactor::{Instant, Notify};
+use ringlane_reactor::{Instant, Notify, race};
 
 use crate::copy::throttle::fair_share;
 use crate::error::{Error, Result};

@@ -13,8 +13,7 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_client::mirror::{Audit, MirrorState, Verify};
-use ringlane_client::race;
-use ringlane_reactor::{Instant, Notify, Queue, Reactor};
+use ringlane_reactor::{Instant, Notify, Queue, Reactor, race};
 
 use crate::error::{Error, Result};
 use crate::host::Host;

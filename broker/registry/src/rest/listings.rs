@@ -5,10 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::Reactor;
+use ringlane_reactor::{Reactor, Semaphore};
 
 use crate::error::{Error, Result, UNAVAILABLE};
-use crate::lock::Lock;
 
 /// No further listing is built while the unsent ones exceed this.
 const UNSENT_BYTES_MAX: usize = 32 << 20;
@@ -19,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) struct Listings {
     /// Atomic only because `Bytes` is `Send`.
     unsent_bytes: Arc<AtomicUsize>,
-    lock: Lock,
+    lock: Semaphore,
 }
 
 struct Counted(String, Arc<AtomicUsize>);

@@ -17,6 +17,7 @@ use std::time::Duration;
 use ringlane_client::manage;
 use ringlane_http::http::{HeaderValue, StatusCode, header};
 use ringlane_http::{Peer, Query, Request, Response, path_segments, response};
+use ringlane_reactor::LocalFuture;
 use ringlane_schemas::framing::SchemaId;
 use ringlane_service::{Guard, LoginError, Session, Sessions};
 use serde_json::json;
@@ -66,25 +67,30 @@ impl Registry {
     }
 
     /// Serves one request.
-    pub async fn handle(self: Rc<Self>, request: Request) -> Response {
-        let accepted = request.headers().get(header::ACCEPT).and_then(|it| it.to_str().ok());
-        let wants_json = accepted.is_some_and(|it| it.contains(JSON) && !it.contains(CONTENT_TYPE));
-        let media_type = if wants_json { JSON } else { CONTENT_TYPE };
-        let error = match Box::pin(self.serve(&request)).await {
-            Ok(Body(body)) => {
-                let status = if body.is_empty() { StatusCode::NO_CONTENT } else { StatusCode::OK };
-                return response(status, media_type, body);
+    #[inline(never)]
+    pub fn handle(self: Rc<Self>, request: Request) -> LocalFuture<'static, Response> {
+        Box::pin(async move {
+            let accepted = request.headers().get(header::ACCEPT).and_then(|it| it.to_str().ok());
+            let wants_json =
+                accepted.is_some_and(|it| it.contains(JSON) && !it.contains(CONTENT_TYPE));
+            let media_type = if wants_json { JSON } else { CONTENT_TYPE };
+            let error = match Box::pin(self.serve(&request)).await {
+                Ok(Body(body)) => {
+                    let status =
+                        if body.is_empty() { StatusCode::NO_CONTENT } else { StatusCode::OK };
+                    return response(status, media_type, body);
+                }
+                Err(error) => error,
+            };
+            let status = StatusCode::from_u16(error.status()).expect("codes begin with a status");
+            let body = json!({ "error_code": error.code, "message": error.message });
+            let mut response = response(status, media_type, body.to_string());
+            if status == StatusCode::UNAUTHORIZED {
+                let challenge = HeaderValue::from_static("Basic realm=\"Schema Registry\"");
+                response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
             }
-            Err(error) => error,
-        };
-        let status = StatusCode::from_u16(error.status()).expect("codes begin with a status");
-        let body = json!({ "error_code": error.code, "message": error.message });
-        let mut response = response(status, media_type, body.to_string());
-        if status == StatusCode::UNAUTHORIZED {
-            let challenge = HeaderValue::from_static("Basic realm=\"Schema Registry\"");
-            response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
-        }
-        response
+            response
+        })
     }
 
     /// Returns a schema to another HTTP service of this broker, with the permissions of its caller.

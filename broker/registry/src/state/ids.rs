@@ -49,6 +49,13 @@ impl Ids {
         self.max = self.max.max(*id);
     }
 
+    pub(super) fn check_invariants(&self) {
+        assert_eq!(self.by_digest.len(), self.schemas.len(), "each id is found by its digest");
+        assert!(self.uses.len() >= self.schemas.len(), "an id without a version is retired");
+        let highest = self.schemas.keys().next_back().max(self.retired.keys().next_back());
+        assert!(highest.is_none_or(|id| *id <= self.max), "no id is given out twice");
+    }
+
     /// Retires the id if this was its last use.
     pub(super) fn remove(&mut self, id: i32, subject: &str, number: i32) {
         self.uses.remove(&(id, subject.into(), number));

@@ -97,6 +97,7 @@ impl SharePartition {
             }
         }
         held.into_iter().for_each(|(span, kind)| self.apply(span, kind, now));
+        self.spans.check_invariants();
         Ok(())
     }
 
@@ -125,6 +126,7 @@ impl SharePartition {
         for span in held.cloned().collect::<Vec<_>>() {
             self.apply(span, AcknowledgeType::Release, now);
         }
+        self.spans.check_invariants();
     }
 
     fn apply(&mut self, mut span: Span, kind: AcknowledgeType, now: Instant) {

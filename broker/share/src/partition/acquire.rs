@@ -112,7 +112,9 @@ impl SharePartition {
         if !is_decoded {
             self.admit(offsets.clone(), &Status::Available);
         }
-        self.lock(offsets, by, is_isolated)
+        let has_locked = self.lock(offsets, by, is_isolated);
+        self.spans.check_invariants();
+        has_locked
     }
 
     /// Returns the first offset before `end` that [`Self::expire`] can give up now. It leaves room
@@ -151,6 +153,7 @@ impl SharePartition {
             }
             at = run.end;
         }
+        self.spans.check_invariants();
         count
     }
 
@@ -171,6 +174,7 @@ impl SharePartition {
                 }
             }
         }
+        self.spans.check_invariants();
     }
 
     fn locks_used(&self) -> i64 {

@@ -118,6 +118,7 @@ impl SharePartition {
             };
             this.spans.set(Span { offsets, status, delivery_count });
         }
+        this.spans.check_invariants();
         this
     }
 
@@ -138,6 +139,7 @@ impl SharePartition {
             };
             self.spans.set(Span { status, ..span });
         }
+        self.spans.check_invariants();
     }
 
     /// Continues under a later epoch of the same leader, which the coordinator has stored.
@@ -161,11 +163,13 @@ impl SharePartition {
                 self.retry(span, now);
             }
         }
+        self.spans.check_invariants();
     }
 
     /// Settles the records that the log no longer has, except locked and dead ones.
     pub fn trim(&mut self, log_start: Offset) {
         self.counts.deleted += self.skip(self.spans.start()..log_start);
+        self.spans.check_invariants();
     }
 
     /// Returns whether there is a change to store.
@@ -206,6 +210,7 @@ impl SharePartition {
         while let Some(span) = self.spans.first_in(&self.spans.dead, offsets.clone()) {
             self.settle(span.offsets);
         }
+        self.spans.check_invariants();
     }
 
     /// Returns whether deliveries wait until dead letters are written or discarded.
@@ -223,6 +228,7 @@ impl SharePartition {
             count += span.len();
             self.settle(span.offsets);
         }
+        self.spans.check_invariants();
         count
     }
 

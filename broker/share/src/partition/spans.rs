@@ -13,6 +13,9 @@ use crate::dead_letter::Reason;
 /// The end of the last span, which covers all offsets that are yet to be produced.
 pub(super) const UNBOUNDED: Offset = Offset(i64::MAX);
 
+/// How many spans [`Spans::check_invariants`] reads.
+const CHECKED_MAX: usize = 16;
+
 /// Who holds a lock.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Owner {
@@ -131,6 +134,30 @@ impl Spans {
             span.offsets.end = self.remove(span.offsets.end).offsets.end;
         }
         self.add(span);
+    }
+
+    /// Does nothing in a release build. It reads only the first spans, so that it stays cheap.
+    pub(super) fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let indexes = [&self.unread, &self.available, &self.waiting, &self.locked, &self.dead];
+        let indexed: usize = indexes.iter().map(|index| index.starts.len()).sum();
+        assert_eq!(indexed, self.by_start.len(), "a span is in one index");
+        let timed = self.waiting.starts.len() + self.locked.starts.len();
+        assert_eq!(self.deadlines.len(), timed, "each lock and each wait has a deadline");
+        let first = || self.by_start.values().take(CHECKED_MAX);
+        for (before, span) in first().zip(first().skip(1)) {
+            assert!(before.offsets.end <= span.offsets.start, "spans are disjoint");
+            assert!(!span.continues(before), "equal neighbours are joined");
+        }
+        if self.locked.starts.len() <= CHECKED_MAX {
+            let locked = self.all_of(&self.locked).inspect(|span| {
+                assert!(matches!(span.status, Status::Locked(..)), "the index is by status");
+                assert!(span.delivery_count > 0, "a locked record was delivered");
+            });
+            assert_eq!(locked.map(Span::len).sum::<i64>(), self.locked.records);
+        }
     }
 
     fn add(&mut self, span: Span) {

@@ -32,7 +32,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let mode = if message.validate_only { Mode::Validate } else { Mode::Carry };
     let mut fates: Vec<Option<Fate>> = Vec::with_capacity(message.topics.len());
     let mut wishes = Vec::new();
-    let settings = request.shard.settings(&request.shard.image.current());
+    let settings = request.shard.current_settings();
     let mut times_named = BTreeMap::new();
     for topic in &message.topics {
         *times_named.entry(topic.name).or_insert(0) += 1;
@@ -77,7 +77,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
 /// # Errors
 /// Why one of the topics cannot be created.
 pub(crate) async fn ensure(request: &Request, topics: &[CreatableTopic<'_>]) -> Result<(), String> {
-    let settings = request.shard.settings(&request.shard.image.current());
+    let settings = request.shard.current_settings();
     let explain = |name: &str, (code, text): (ErrorCode, String)| {
         format!("Creating {name} failed with {code:?}: {text}")
     };
@@ -212,7 +212,7 @@ async fn create(request: &Request, wishes: Vec<Wish>, mode: Mode) -> Vec<Fate> {
         return Vec::new();
     }
     let shard = &request.shard;
-    let settings = shard.settings(&shard.image.current());
+    let settings = shard.current_settings();
     let configs: Vec<_> = wishes
         .iter()
         .map(|wish| configs::topic_entries(&settings, &shard.config, &wish.configs))

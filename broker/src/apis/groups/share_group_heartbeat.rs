@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{OneshotReceiver, Queue, oneshot};
+use ringlane_reactor::{OneshotReceiver, Queue, oneshot, race};
 use ringlane_wire::Uuid;
 use ringlane_wire::messages::share_group_heartbeat::{
     Assignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, TopicPartitions,
@@ -16,7 +16,6 @@ use crate::apis::{Handled, Request, access, groups};
 use crate::cluster::features;
 use crate::group::share::{self, Heartbeat};
 use crate::group::{Error, Groups, HeartbeatResponse, Partitions};
-use crate::race::race;
 use crate::shard::Shard;
 
 /// How long a joining member waits for the state of its partitions. Without them it would be idle

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use ringlane_batch::TopicId;
+use ringlane_reactor::{Either, race};
 use ringlane_wire::ErrorCode;
 
 use crate::apis::groups;
 use crate::group::share::{self, StateChange};
 use crate::group::{Effects, Error, Groups, TopicPartitions};
-use crate::race::{Either, race};
 use crate::shard::Shard;
 use crate::share::{persister, start};
 

@@ -139,7 +139,7 @@ async fn search_tiers(
     works: Vec<Work>,
     timeout_ms: i32,
 ) -> Vec<PartitionResult<Option<TimestampedOffset>>> {
-    let default_ms = shard.settings(&shard.image.current()).remote_list_offsets_request_timeout_ms;
+    let default_ms = shard.current_settings().remote_list_offsets_request_timeout_ms;
     let timeout_ms = if timeout_ms > 0 { timeout_ms as u64 } else { default_ms as u64 };
     let reactor = shard.reactor.clone();
     let deadline = reactor.now() + Duration::from_millis(timeout_ms);

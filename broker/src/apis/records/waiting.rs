@@ -6,10 +6,9 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use ringlane_reactor::{Instant, ShardId, oneshot};
+use ringlane_reactor::{Either, Instant, ShardId, first_of, oneshot, race};
 
 use crate::partition::{Changed, Partition, ReadPoint};
-use crate::race::{Either, first_of, race};
 use crate::shard::Shard;
 
 /// How the partitions of one shard have grown since they were read.

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::LeaderEpoch;
+use ringlane_reactor::join_all;
 use ringlane_share::partition::Acknowledgements;
 use ringlane_share::sessions::SessionKey;
 use ringlane_wire::ErrorCode;
@@ -14,7 +15,6 @@ use super::session;
 use crate::apis::scatter::{Gather, PartitionResult, scatter};
 use crate::apis::{Request, topics};
 use crate::partition::PartitionKey;
-use crate::race::join_all;
 use crate::shard::Shard;
 use crate::share::task;
 

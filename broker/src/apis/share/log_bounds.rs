@@ -7,11 +7,11 @@ use std::time::Duration;
 use ringlane_batch::{LeaderEpoch, PartitionIndex};
 use ringlane_client::share::calls::{Bounds, LogBounds};
 use ringlane_controller::{BrokerId, Topic};
+use ringlane_reactor::join_all;
 
 use crate::apis::scatter::look_up;
 use crate::apis::topics;
 use crate::cluster::calls;
-use crate::race::join_all;
 use crate::shard::Shard;
 
 /// The lag of a leader that takes longer is reported as unknown.

@@ -7,13 +7,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use ringlane_batch::LeaderEpoch;
-use ringlane_reactor::{Instant, Notified, ShardId, oneshot};
+use ringlane_reactor::{Instant, Notified, ShardId, first_of, oneshot, race};
 
 use crate::apis::records::reading::error_code_of;
 use crate::apis::scatter::PartitionResult;
 use crate::apis::topics;
 use crate::partition::{Changed, PartitionKey};
-use crate::race::{first_of, race};
 use crate::shard::Shard;
 use crate::shard::share::{ShareQueue, ShareSettings};
 use crate::share::acquire::{self, Delivery, Demand};

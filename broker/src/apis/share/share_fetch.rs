@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_batch::{PartitionIndex, TopicId};
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Instant, race};
 use ringlane_share::partition::Owner;
 use ringlane_share::sessions::{FINAL_EPOCH, INITIAL_EPOCH, Session, SessionKey, SessionRequest};
 use ringlane_wire::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
@@ -19,7 +19,6 @@ use super::session;
 use crate::apis::{Answer, Handled, Request, Started};
 use crate::partition::PartitionKey;
 use crate::quota::QuotaKind;
-use crate::race::race;
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 use crate::shard::memory::MemoryReservation;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::BrokerId;
-use ringlane_reactor::{Queue, oneshot};
+use ringlane_reactor::{Backoff, Either, Queue, oneshot, race};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::AddPartitionsToTxnRequest;
 use ringlane_wire::messages::add_partitions_to_txn::{
@@ -18,7 +18,6 @@ use super::{add, verify};
 use crate::coordinator::{TRANSACTIONS_TOPIC, partition_of};
 use crate::group::{Producer, RequestToken};
 use crate::peers;
-use crate::race::{Either, race};
 use crate::shard::{Shard, WaitingJoin};
 use crate::transaction::{AddRequest, Partitions, TransactionVersion};
 
@@ -95,12 +94,11 @@ struct Request {
 /// Asks until no other change is under way.
 async fn ask_at_last(shard: &Rc<Shard>, id: &str, request: &Request) -> Result<(), ErrorCode> {
     let deadline = shard.reactor.now() + JOIN_FOR;
-    let mut pause = JOIN_AGAIN_MIN;
+    let mut backoff = Backoff::new(JOIN_AGAIN_MIN, JOIN_AGAIN_MAX);
     loop {
         match ask(shard, id, request).await {
             Err(ErrorCode::CONCURRENT_TRANSACTIONS) if shard.reactor.now() < deadline => {
-                shard.reactor.sleep(pause).await;
-                pause = (pause * 2).min(JOIN_AGAIN_MAX);
+                shard.reactor.sleep(backoff.next_delay()).await;
             }
             answer => return answer,
         }

@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::ValueEnum;
 use ringlane_batch::Record;
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output::tell;
 use ringlane_client::Fetched;
 use ringlane_registry::client::Client;
 use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
 use ringlane_schemas::{LogicalTypes, Schema};
-
-use crate::cli::failure::Failure;
-use crate::cli::output::tell;
 
 /// Beyond this, the schemas that the current records do not name are forgotten.
 const SCHEMAS_MAX: usize = 1000;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
 use ringlane_batch::Record;
+use ringlane_cli::failure::Failure;
 use ringlane_reactor::{Disk, OpenOptions, Reactor};
 
 use super::written::Written;
-use crate::cli::failure::Failure;
 
 pub(super) struct Files {
     disk: Disk,

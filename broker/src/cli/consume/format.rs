@@ -125,7 +125,7 @@ impl Format {
             let start = buffer.len();
             part.write(place, record, buffer);
             if !matches!(part, Part::Text(_)) {
-                crate::cli::escape::tail(buffer, start);
+                ringlane_cli::escape::tail(buffer, start);
             }
         }
     }

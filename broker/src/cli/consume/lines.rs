@@ -5,14 +5,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::Record;
-use ringlane_client::{Either, race};
-use ringlane_reactor::{File, Reactor};
+use ringlane_cli::escape;
+use ringlane_cli::failure::Failure;
+use ringlane_reactor::{Backoff, Either, File, Reactor, race};
 
 use super::decode::Decoded;
 use super::format::{Format, write_json};
 use super::written::Written;
-use crate::cli::escape;
-use crate::cli::failure::Failure;
 
 /// The longest pause between two looks at what the reader of a pipe has taken.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
@@ -70,10 +69,10 @@ impl Lines {
         while outcome.is_ok() && len < bytes.len() {
             let write = self.stdout.write_next(bytes.clone(), len);
             match race(write, self.reactor.terminated()).await {
-                Either::Left(Ok(0)) => outcome = Err(io::ErrorKind::WriteZero.into()),
-                Either::Left(Ok(written)) => len += written,
-                Either::Left(Err(error)) => outcome = Err(error),
-                Either::Right(()) => outcome = Err(io::ErrorKind::BrokenPipe.into()),
+                Either::First(Ok(0)) => outcome = Err(io::ErrorKind::WriteZero.into()),
+                Either::First(Ok(written)) => len += written,
+                Either::First(Err(error)) => outcome = Err(error),
+                Either::Second(()) => outcome = Err(io::ErrorKind::BrokenPipe.into()),
             }
         }
         if arrives && len > 0 {
@@ -93,18 +92,17 @@ impl Lines {
 
     /// Waits until the last `len` bytes are where they belong, and returns how many of them are.
     async fn arrived(&self, len: usize) -> io::Result<usize> {
-        let mut pause = Duration::from_millis(1);
+        let mut backoff = Backoff::new(Duration::from_millis(1), PAUSE_MAX);
         loop {
             let unread = self.stdout.unread()?;
             if unread.bytes == 0 {
                 break;
             }
             // The kernel tells a writer of room, but not that everything was taken.
-            let wait = race(self.reactor.sleep(pause), self.reactor.terminated());
-            if unread.is_abandoned || matches!(wait.await, Either::Right(())) {
+            let wait = race(self.reactor.sleep(backoff.next_delay()), self.reactor.terminated());
+            if unread.is_abandoned || matches!(wait.await, Either::Second(())) {
                 return Ok(len.saturating_sub(unread.bytes));
             }
-            pause = (pause * 2).min(PAUSE_MAX);
         }
         match self.stdout.sync_data().await {
             // A pipe or a terminal.

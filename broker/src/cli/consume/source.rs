@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_cli::failure::Failure;
+use ringlane_cli::position::Place;
 use ringlane_client::{
     Client, Consumer, ConsumerConfig, Error, Fetched, GroupConfig, GroupConsumer, OffsetReset,
     Position,
@@ -11,8 +13,6 @@ use ringlane_client::{
 use ringlane_reactor::Instant;
 
 use super::Consume;
-use crate::cli::failure::Failure;
-use crate::cli::position::Place;
 
 /// How often a member of a group looks whether it is at the end.
 const LOOK: Duration = Duration::from_millis(200);

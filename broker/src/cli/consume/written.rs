@@ -1,13 +1,13 @@
 //! Where records go, and how many of them arrived: a group commits no others.
 
 use ringlane_batch::Record;
+use ringlane_cli::failure::Failure;
 use ringlane_client::{Client, Fetched};
 
 use super::Consume;
 use super::decode::Decoded;
 use super::files::Files;
 use super::lines::{Lines, Style};
-use crate::cli::failure::Failure;
 
 /// What became of the records that were added since the last flush.
 pub(super) struct Written {

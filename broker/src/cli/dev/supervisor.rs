@@ -6,10 +6,9 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use ringlane::config::FROM_ENV;
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output::{print, tell};
 use ringlane_reactor::{ChildEvent, Children, termination_requested};
-
-use crate::cli::failure::Failure;
-use crate::cli::output::{print, tell};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RESTART_DELAY: Duration = Duration::from_secs(10);

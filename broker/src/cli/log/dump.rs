@@ -4,6 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use ringlane_batch::{BatchView, Offset};
+use ringlane_cli::connect::run_on_shard;
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output::print_while_read;
 use ringlane_reactor::{Disk, Reactor};
 use ringlane_storage::AbortedTransaction;
 use ringlane_storage::inspect::{
@@ -15,9 +18,6 @@ use serde_json::{Value, json};
 use super::marker::Marker;
 use super::progress::Progress;
 use super::{row, warn_if_in_use};
-use crate::cli::connect::run_on_shard;
-use crate::cli::failure::Failure;
-use crate::cli::output::print_while_read;
 
 /// No batch is decompressed to more: 256 MiB.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;

@@ -3,6 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use ringlane_cli::connect::run_on_shard;
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output::print_line;
 use ringlane_reactor::{FileLock, Reactor};
 use ringlane_storage::StorageError;
 use ringlane_storage::inspect::{
@@ -12,9 +15,6 @@ use ringlane_storage::inspect::{
 use super::progress::Progress;
 use super::verify::total_bytes;
 use super::{partitions, warn_if_in_use};
-use crate::cli::connect::run_on_shard;
-use crate::cli::failure::Failure;
-use crate::cli::output::print_line;
 
 /// Say which index files are missing or wrong; with --rebuild, build those anew from the batches.
 #[derive(Args, Clone)]
@@ -63,7 +63,7 @@ impl Tally {
 impl Index {
     pub(crate) fn run(self) -> Result<(), Failure> {
         if self.rebuild {
-            crate::cli::owner::keep(&self.dir)?;
+            ringlane_cli::owner::keep(&self.dir)?;
         }
         run_on_shard(move |reactor| self.clone().index(reactor))
     }

@@ -5,9 +5,8 @@ use std::io::{self, IsTerminal};
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_cli::output::{overwrite_line, tell};
 use ringlane_reactor::{Queue, Reactor, Task};
-
-use crate::cli::output::{overwrite_line, tell};
 
 /// Nothing is told before.
 const QUIET: Duration = Duration::from_secs(2);

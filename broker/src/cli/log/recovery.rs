@@ -3,6 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ringlane_cli::connect::run_on_shard;
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output::{Table, print, print_json, print_line};
 use ringlane_reactor::Reactor;
 use ringlane_storage::inspect::{LogRecovery, Target};
 use ringlane_storage::partition_directory_name;
@@ -11,9 +14,6 @@ use serde_json::{Value, json};
 use super::progress::Progress;
 use super::told::{Told, foretell, image};
 use super::{tell_unserved, warn_if_in_use};
-use crate::cli::connect::run_on_shard;
-use crate::cli::failure::Failure;
-use crate::cli::output::{Table, print, print_json, print_line};
 
 /// Say what a start would do with the logs of a data directory: what is synced, where each would end.
 ///

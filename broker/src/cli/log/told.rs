@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use ringlane::misnamed::{Claim, is_missing};
+use ringlane_cli::failure::Failure;
 use ringlane_controller::{ClusterImage, DIRECTORY_NAME, image_on_disk};
 use ringlane_reactor::Disk;
 use ringlane_storage::inspect::{LogRecovery, PartitionPath, log_recoveries};
 use ringlane_storage::{LogKey, StorageError};
-
-use crate::cli::failure::Failure;
 
 /// A log, and what its directory is to the cluster; `None` where nothing says what topics there are.
 pub(super) struct Told {

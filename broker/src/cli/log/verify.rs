@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use ringlane_cli::connect::run_on_shard;
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output::{Table, print, print_line, tell};
 use ringlane_reactor::Reactor;
 use ringlane_storage::inspect::{FileKind, LogReport, PartitionPath, Problem, Target, verify_log};
 use ringlane_storage::{StorageError, partition_directory_name};
@@ -12,9 +15,6 @@ use serde_json::{Value, json};
 use super::progress::Progress;
 use super::told::{Told, foretell, image};
 use super::{partitions, resolved, tell_unserved, warn_if_in_use};
-use crate::cli::connect::run_on_shard;
-use crate::cli::failure::Failure;
-use crate::cli::output::{Table, print, print_line, tell};
 
 /// Check the logs of a data directory, or of one partition: batches, segments, indexes, snapshots, epochs.
 ///

@@ -4,14 +4,13 @@ use std::borrow::Cow;
 
 use clap::Args;
 use ringlane_batch::Header;
+use ringlane_cli::connect::Connect;
+use ringlane_cli::failure::Failure;
+use ringlane_cli::registry::RegistryUrl;
 use ringlane_reactor::Reactor;
 use ringlane_registry::client::Client;
 use ringlane_schemas::Schema;
 use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, frame};
-
-use crate::cli::connect::Connect;
-use crate::cli::failure::Failure;
-use crate::cli::registry::RegistryUrl;
 
 #[derive(Args, Clone)]
 pub(super) struct SchemaArgs {

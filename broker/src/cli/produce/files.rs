@@ -3,12 +3,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output::tell;
 use ringlane_reactor::Reactor;
 use ringlane_schemas::encoding::decode_file;
 
 use super::Sink;
-use crate::cli::failure::Failure;
-use crate::cli::output::tell;
 
 /// No record can be longer than the length of a batch says.
 const FILE_BYTES_MAX: u64 = 1 << 30;

@@ -1,13 +1,13 @@
 //! Standard input as records, a line each.
 
 use ringlane_batch::Header;
+use ringlane_cli::failure::Failure;
 use ringlane_client::ProducerRecord;
 use ringlane_reactor::Reactor;
 use ringlane_schemas::encoding::Transcoder;
 
 use super::Sink;
 use super::json::{self, JsonRecord};
-use crate::cli::failure::Failure;
 
 /// How much is read at once.
 const CHUNK_BYTES: usize = 256 << 10;

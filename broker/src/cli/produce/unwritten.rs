@@ -3,11 +3,11 @@
 
 use std::ops::Range;
 
+use ringlane_cli::failure::Failure;
 use ringlane_client::{Error, FailedRecords, Refusal};
 use ringlane_wire::ErrorCode;
 
 use super::line_numbers::LineNumbers;
-use crate::cli::failure::Failure;
 
 /// How many lines or files are named one by one.
 const NAMED_MAX: usize = 5;

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal};
 use std::sync::Arc;
 
 use ringlane::loggers::LogFilter;
+use ringlane_cli::escape::OneLine;
 use ringlane_reactor::{LogEnd, LogOutput};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::field::RecordFields;
@@ -11,8 +12,6 @@ use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, fmt, reload};
-
-use crate::cli::escape::OneLine;
 
 /// `raft_inner` logs an error for each call that a shutdown interrupts. Its callers get that error.
 const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft::raft_inner=off,glommio=warn";

@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
+use ringlane_cli::output;
 use ringlane_reactor::{Queue, Reactor, notify_service_manager};
 use tracing::warn;
 
 use super::sources;
-use crate::cli::output;
 
 /// Testcontainers waits for one of these phrases of Kafka's log. They are printed, not logged, so
 /// that no log level hides them.

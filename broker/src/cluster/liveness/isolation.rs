@@ -9,10 +9,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::BrokerId;
+use ringlane_reactor::{Either, join_all, race};
 use tracing::{info, warn};
 
 use crate::peers::{Standing, ask_standing, endpoint};
-use crate::race::{Either, join_all, race};
 use crate::shard::Shard;
 
 /// The pause between two surveys of the other nodes.

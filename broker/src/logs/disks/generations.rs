@@ -135,7 +135,8 @@ async fn read_version(disk: &Disk, path: PathBuf) -> Result<u64, StorageError> {
 }
 
 /// Advances the generation now and whenever it is due. On the controller's shard.
-pub(crate) async fn run(shard: Rc<Shard>, directories: Directories) {
+pub(crate) async fn run(shard: Rc<Shard>) {
+    let directories = shard.logs.disks.identities.take();
     let (mut is_due, mut before) = (true, shard.image.current());
     loop {
         let (changed, image) = (shard.image.changed(), shard.image.current());

@@ -8,13 +8,13 @@ use ringlane_controller::{
     BrokerId, ClusterImage, CoreIndex, Extension, FaultReport, MetadataLevel, PartitionId,
     ReplicaFault,
 };
+use ringlane_reactor::race;
 use ringlane_storage::partition_directory_name;
 use tracing::{info, warn};
 
 use super::repair::needed_ranges;
 use super::{TICK, id_of, is_in_cluster, next_tick, state_of, submit};
 use crate::partition::PartitionKey;
-use crate::race::race;
 use crate::shard::{Health, Shard};
 
 /// A replica that stays healthy this long starts its backoffs from the beginning.

@@ -10,15 +10,14 @@ use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
+use ringlane_acl::{Acl, Operation, Resource};
 use ringlane_reactor::{Instant, Reactor};
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
 use tracing::info;
 
-use super::acl::Acl;
-use super::principal::Session;
-use super::resource::{Operation, Resource};
 use crate::config::BrokerConfig;
+use crate::security::Session;
 
 pub(crate) use file::AuditFile;
 pub(crate) use queue::Event;

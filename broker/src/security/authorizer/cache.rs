@@ -3,8 +3,7 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 
-use super::index::Subject;
-use crate::security::resource::{Operations, Resource, ResourceType};
+use ringlane_acl::{Operations, Resource, ResourceType, Subject};
 
 /// A decision has one slot, and replaces whatever is in it.
 const SLOTS: usize = 8192;

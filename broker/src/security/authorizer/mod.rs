@@ -2,24 +2,19 @@
 //! date, and all shards share it.
 
 mod cache;
-mod index;
-mod policy;
 #[cfg(test)]
 mod tests;
 
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use ringlane_acl::{Acl, AclIndex, Decision, Operation, Operations, Policy, Resource, Subject};
 use ringlane_controller::{ClusterImage, RecordKind, RecordTable};
 
-use super::acl::Acl;
-use super::principal::Session;
-use super::resource::{Operation, Operations, Resource};
 use crate::config::BrokerConfig;
+use crate::security::Session;
 
 use cache::Cache;
-pub use index::{AclIndex, Subject};
-pub use policy::{Decision, Policy};
 
 /// The ACLs at one point in time.
 #[derive(Clone, Default)]

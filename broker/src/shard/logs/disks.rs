@@ -2,10 +2,11 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlane_batch::Offset;
+use ringlane_batch::{Offset, TopicId};
 use ringlane_controller::{ClusterImage, LeaderTransfer, ReplicaFault};
 use ringlane_reactor::{Instant, Notify};
 
@@ -42,6 +43,8 @@ pub(crate) struct Disks {
     pub(crate) lacked_metadata: Cell<bool>,
     /// On the controller's shard, until the logs are placed: this node's stored metadata.
     pub(crate) image_at_startup: RefCell<Option<Arc<ClusterImage>>>,
+    /// On the controller's shard, for the task that writes generations: the online directories.
+    pub(crate) identities: RefCell<Vec<(TopicId, PathBuf)>>,
     /// The newest generation that an earlier process wrote to a log directory.
     pub(crate) generation_at_startup: Cell<u64>,
 }

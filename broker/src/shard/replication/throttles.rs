@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ringlane_controller::{BrokerId, ClusterImage, Partition};
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Instant, TokenBucket};
 
 use super::paces::Paces;
 use crate::config::BrokerConfig;
@@ -17,51 +17,31 @@ const FULL: Duration = Duration::from_secs(1);
 /// The longest pause: by then the rate may be another one, or the replica in sync.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Bucket {
-    bytes_per_second: u64,
-    /// When it is full, if nothing more is taken.
-    full_at: Instant,
-}
-
-impl Bucket {
-    /// Returns it after `bytes` were taken, whether it held them or not.
-    fn without(self, bytes: usize, now: Instant) -> Self {
-        let nanos = bytes as u128 * 1_000_000_000 / u128::from(self.bytes_per_second);
-        let refill = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
-        Self { full_at: self.full_at.max(now) + refill, ..self }
-    }
-
-    /// Returns how long to wait until nothing is owed; `None` when nothing is.
-    fn pause(self, now: Instant) -> Option<Duration> {
-        let owed = self.full_at - (now + FULL);
-        (!owed.is_zero()).then(|| owed.min(PAUSE_MAX))
-    }
-}
-
 /// One of the rates of a shard; at first there is no limit.
 #[derive(Default)]
-pub(crate) struct Throttle(Cell<Option<Bucket>>);
+pub(crate) struct Throttle(Cell<Option<TokenBucket>>);
 
 impl Throttle {
     /// Takes over the rate of a broker with that many shards. Each of them has an equal part.
     fn set_rate(&self, bytes_per_second: i64, shards: u16, now: Instant) {
         let share = (bytes_per_second as u64 / u64::from(shards)).max(1);
-        let share = (bytes_per_second < i64::MAX).then_some(share);
-        if share != self.0.get().map(|bucket| bucket.bytes_per_second) {
-            let full = |bytes_per_second| Bucket { bytes_per_second, full_at: now };
-            self.0.set(share.map(full));
+        let share = (bytes_per_second < i64::MAX).then_some(share as f64);
+        if share != self.0.get().map(|bucket| bucket.per_second()) {
+            self.0.set(share.map(|share| TokenBucket::full(share, FULL, now)));
         }
     }
 
     /// Counts bytes that were copied.
     pub(crate) fn take(&self, bytes: usize, now: Instant) {
-        self.0.set(self.0.get().map(|bucket| bucket.without(bytes, now)));
+        if let Some(mut bucket) = self.0.get() {
+            bucket.take(bytes as u64, now);
+            self.0.set(Some(bucket));
+        }
     }
 
     /// Returns how long to wait before more is copied; `None` when there is room.
     pub(crate) fn pause(&self, now: Instant) -> Option<Duration> {
-        self.0.get()?.pause(now)
+        Some(self.0.get()?.delay(now).min(PAUSE_MAX)).filter(|pause| !pause.is_zero())
     }
 }
 
@@ -113,33 +93,6 @@ mod tests {
     use super::*;
 
     const NOW: Instant = Instant::from_nanos(1);
-
-    #[test]
-    fn what_is_taken_beyond_the_rate_is_waited_for() {
-        let bucket = Bucket { bytes_per_second: 1000, full_at: NOW }.without(1000, NOW);
-        assert_eq!(bucket.pause(NOW), None, "a full bucket has the bytes of a second");
-        let bucket = bucket.without(50, NOW);
-        let pause = Duration::from_millis(50);
-        assert_eq!(bucket.pause(NOW), Some(pause));
-        assert_eq!(bucket.pause(NOW + pause), None);
-        assert_eq!(bucket.without(1 << 30, NOW).pause(NOW), Some(PAUSE_MAX), "the rate may change");
-    }
-
-    #[test]
-    fn the_average_is_the_rate_however_much_is_taken_at_once() {
-        let mut bucket = Bucket { bytes_per_second: 1000, full_at: NOW };
-        let (mut now, mut taken) = (NOW, 0);
-        while now < NOW + Duration::from_secs(10) {
-            match bucket.pause(now) {
-                Some(pause) => now = now + pause,
-                None => {
-                    bucket = bucket.without(300, now);
-                    taken += 300;
-                }
-            }
-        }
-        assert!((10_000..=11_300).contains(&taken), "{taken} bytes in 10 s");
-    }
 
     #[test]
     fn each_shard_has_its_part_until_the_rate_changes() {

@@ -4,13 +4,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlane_reactor::join_all;
 use ringlane_share::partition::SharePartition;
 use ringlane_share::state::State;
 use ringlane_wire::ErrorCode;
 
 use super::ShareQueue;
 use crate::partition::PartitionKey;
-use crate::race::join_all;
 use crate::shard::Shard;
 
 /// How long a move waits for acknowledgements that are being stored. The partition has no leader

@@ -3,10 +3,11 @@
 //! overtake it.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use ringlane_batch::ProducerId;
-use ringlane_reactor::{OneshotSender, oneshot};
+use ringlane_reactor::{Permit, Semaphore};
 
 use crate::partition::PartitionKey;
 
@@ -16,62 +17,47 @@ type Lane = (PartitionKey, ProducerId);
 /// One FIFO lock for each producer and partition.
 #[derive(Default)]
 pub(crate) struct AppendOrder {
-    /// The lanes in use, and those that wait in each.
-    lanes: RefCell<BTreeMap<Lane, VecDeque<OneshotSender<()>>>>,
+    /// The locks that a task holds or waits for.
+    lanes: RefCell<BTreeMap<Lane, Rc<Semaphore>>>,
 }
 
 /// The right to append. It passes on when this is dropped.
 pub(crate) struct Turn<'a> {
-    turns: &'a AppendOrder,
+    order: &'a AppendOrder,
     lane: Lane,
+    permit: Option<Permit<Rc<Semaphore>>>,
 }
 
 impl AppendOrder {
     /// Waits until all that came before in the lane have had their turn. Ready at the first poll if
     /// there is nobody.
     pub(crate) async fn take(&self, partition: PartitionKey, producer: ProducerId) -> Turn<'_> {
-        let lane = (partition, producer);
-        let before = {
-            let mut lanes = self.lanes.borrow_mut();
-            match lanes.get_mut(&lane) {
-                Some(waiting) => {
-                    let (sender, receiver) = oneshot();
-                    waiting.push_back(sender);
-                    Some(receiver)
-                }
-                None => {
-                    lanes.insert(lane, VecDeque::new());
-                    None
-                }
-            }
-        };
-        if let Some(before) = before {
-            before.await;
-        }
-        Turn { turns: self, lane }
+        let mut turn = Turn { order: self, lane: (partition, producer), permit: None };
+        let lock = self.lanes.borrow_mut().entry(turn.lane).or_default().clone();
+        turn.permit = Some(lock.acquire_owned().await);
+        turn
     }
 }
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        loop {
-            let next = {
-                let mut lanes = self.turns.lanes.borrow_mut();
-                let next = lanes.get_mut(&self.lane).and_then(VecDeque::pop_front);
-                if next.is_none() {
-                    lanes.remove(&self.lane);
-                }
-                next
-            };
-            match next {
-                Some(next) => {
-                    // One that has gone meanwhile takes no turn.
-                    if next.send(()).is_ok() {
-                        return;
-                    }
-                }
-                None => return,
-            }
+        self.permit = None;
+        let mut lanes = self.order.lanes.borrow_mut();
+        if lanes.get(&self.lane).is_some_and(|lock| lock.demand() == 0) {
+            lanes.remove(&self.lane);
         }
     }
+}
+
+#[test]
+fn a_waiter_that_is_cancelled_after_its_wake_up_frees_the_lane() {
+    use std::task::{Context, Waker};
+
+    let (order, cx) = (AppendOrder::default(), &mut Context::from_waker(Waker::noop()));
+    let partition = (ringlane_batch::TopicId([1; 16]), ringlane_batch::PartitionIndex(0));
+    let [mut first, mut second] = [(); 2].map(|()| Box::pin(order.take(partition, ProducerId(1))));
+    let held = first.as_mut().poll(cx);
+    assert!(held.is_ready() && second.as_mut().poll(cx).is_pending());
+    drop((held, second));
+    assert!(order.lanes.borrow().is_empty());
 }

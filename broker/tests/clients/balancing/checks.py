@@ -3,22 +3,13 @@ import json
 import os
 import signal
 import subprocess
-import sys
 
-from cluster import RinglaneCluster, wait_until
-from common import binary, scratch
+from harness import RinglaneCluster, wait_until
+from harness import binary, check, finish, scratch
 
 LIMIT_S = 60
 RECORDS = sorted(f"{number:0500}" for number in range(2000))
 cluster = RinglaneCluster(scratch(), int(os.environ.get("FIRST_PORT", "0")))
-results: list[bool] = []
-
-
-def check(name: str, holds: bool, details: str = "") -> None:
-    results.append(holds)
-    print(f"{'ok' if holds else 'FAILED'}  {name}", flush=True)
-    if not holds or os.environ.get("VERBOSE"):
-        print(details)
 
 
 def expect(arguments: str, text: str, code: int = 0) -> None:
@@ -94,8 +85,7 @@ def main() -> None:
         step()
     found = cluster.run("consume", "orders", "--until-end", "--format", "%v\\n").split()
     check("every record is there once", sorted(found) == RECORDS)
-    print(f"{results.count(True)} passed, {results.count(False)} failed")
-    sys.exit(not all(results))
+    finish()
 
 
 if __name__ == "__main__":

@@ -7,8 +7,8 @@ import json
 import signal
 import threading
 
-from cluster import NODES, RinglaneCluster, wait_until
-from common import scratch
+from harness import NODES, RinglaneCluster, wait_until
+from harness import scratch
 from rest import call
 
 LIMIT_S = 60

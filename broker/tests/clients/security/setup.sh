@@ -14,7 +14,7 @@ set_up() {
   RINGLANE=$ringlane
   cd "$work" || exit
   install_python
-  port=$(PYTHONPATH=$root/broker/benches python3 -B -c 'import common; print(common.free_port(13))')
+  port=$(PYTHONPATH=$root/broker/tests python3 -B -c 'import harness; print(harness.free_port(13))')
   plaintext=localhost:$port tls=localhost:$((port + 1)) expiring=localhost:$((port + 2))
   provider_http=http://localhost:$((port + 3))
   export PROVIDER=https://localhost:$((port + 4))

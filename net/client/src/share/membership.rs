@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Queue, Task};
+use ringlane_reactor::{Queue, Task, race};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::ShareGroupHeartbeatRequest;
 
@@ -12,7 +12,6 @@ use super::session;
 use super::state::{Node, Shared};
 use crate::answer::Answer;
 use crate::error::Error;
-use crate::race::race;
 
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;

@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn buffers_leave_half_of_a_limit_to_the_rings() {
         let Ok(uring) = IoUring::new(8) else {
-            return println!("needs io_uring, which this host refuses");
+            return crate::skip_test("needs io_uring, which this host refuses");
         };
         let mut table = FixedTable::register(&uring.submitter());
         table.budget_bytes = LOCKED_BYTES.load(Ordering::Relaxed) + (3 << 12);

@@ -74,7 +74,7 @@ pub(crate) fn on_this_machine<F: Future<Output = ()> + 'static>(
     test: fn(Setting) -> F,
 ) {
     if driver == Driver::IoUring && Driver::of_this_host() != driver {
-        return println!("needs io_uring, which this host refuses");
+        return ringlane_reactor::skip_test("needs io_uring, which this host refuses");
     }
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);

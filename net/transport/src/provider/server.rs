@@ -1,23 +1,26 @@
 //! Sends requests to an identity provider, directly or through a proxy, and follows its redirects.
 //! Each request has its own connection.
 
-use std::io;
 use std::time::Duration;
 
+use bytes::Bytes;
+use http::header::{HeaderValue, LOCATION};
 use ringlane_properties::{Properties, PropertyError};
 use ringlane_reactor::Reactor;
 use ringlane_sasl::ClientError;
+use serde_json::Value;
 use url::{Position, Url};
 
-use super::response::Response;
 use super::{BYTES_MAX, Request, redirect};
 use crate::error::Error;
 use crate::java_options::JavaOptions;
 use crate::proxy::Proxy;
 use crate::stores::TlsSource;
 use crate::stream::Stream;
-use crate::tcp;
 use crate::tls::{self, TlsContext, TlsRole};
+use crate::{http1, tcp};
+
+type Response = http::Response<Bytes>;
 
 const PROXY: &str = "ringlane.sasl.oauthbearer.proxy.url";
 
@@ -98,15 +101,17 @@ impl Server {
         for _ in 0..=REDIRECTS_MAX {
             let response = self.exchange(reactor, &url, &request).await;
             let response = response.map_err(|error| self.explain(&url, &error))?;
-            match (response.status, &response.location) {
-                (200..300, _) => return Ok(response.body),
+            let location = response.headers().get(LOCATION);
+            let location = location.map(|it| str::from_utf8(it.as_bytes()).unwrap_or_default());
+            match (response.status().as_u16(), location) {
+                (200..300, _) => return Ok(response.into_body().into()),
                 (status, Some(location)) if redirect::is_redirect(status) => {
                     let next = redirect::follow(&url, &request, status, location);
                     (url, request) = next.map_err(|problem| failure(&url, false, problem))?;
                 }
                 (status, _) => {
                     let is_transient = matches!(status, 408 | 429 | 500..);
-                    return Err(failure(&url, is_transient, &response.describe()));
+                    return Err(failure(&url, is_transient, &describe(&response)));
                 }
             }
         }
@@ -136,7 +141,7 @@ impl Server {
         let (port, has_tls) = (url.port_or_known_default().unwrap_or(80), url.scheme() == "https");
         let proxy = self.proxies[usize::from(has_tls)].as_ref();
         let proxy = proxy.filter(|proxy| proxy.applies_to(host, port));
-        let bytes = self.encode(url, request, proxy.filter(|_| !has_tls))?;
+        let request = self.encode(url, request, proxy.filter(|_| !has_tls))?;
         let context = match &self.tls {
             None if has_tls => Some(tls_context(reactor, &self.settings.tls).await?),
             context => context.clone(),
@@ -152,20 +157,25 @@ impl Server {
                 Some(context) => tls::connect(reactor, context, socket, host, deadline).await?,
                 None => socket.into(),
             };
-            stream.write_all(vec![bytes.into()]).await?;
-            Ok::<_, Error>(receive(&stream).await?)
+            Ok::<_, Error>(http1::exchange(stream, request, BYTES_MAX).await?)
         };
         tcp::within(reactor, read_timeout, "the HTTP request", exchange).await
     }
 
     /// `proxy` is one that reads the request, as opposed to a tunnel.
-    fn encode(&self, url: &Url, request: &Request, proxy: Option<&Proxy>) -> Result<String, Error> {
+    fn encode(
+        &self,
+        url: &Url,
+        request: &Request,
+        proxy: Option<&Proxy>,
+    ) -> Result<http::Request<Bytes>, Error> {
         let start = if proxy.is_some() { Position::BeforeScheme } else { Position::BeforePath };
         let form = request.form.as_ref().map(|form| form.expose());
         let (method, length) =
             (form.map_or("GET", |_| "POST"), form.map(|it| it.len().to_string()));
         let accept = "application/json, application/jwk-set+json";
-        let mut text = format!("{method} {} HTTP/1.1\r\n", &url[start..Position::AfterQuery]);
+        let mut head =
+            http::Request::builder().method(method).uri(&url[start..Position::AfterQuery]);
         for (name, value) in [
             ("Host", Some(url.authority())),
             ("User-Agent", Some("ringlane")),
@@ -176,13 +186,15 @@ impl Server {
             ("Content-Type", form.and(Some("application/x-www-form-urlencoded"))),
             ("Content-Length", length.as_deref()),
         ] {
+            let Some(value) = value else { continue };
             // A client's token may be in a header.
-            if value.is_some_and(|value| value.contains(char::is_control)) {
-                return Err(Error::Settings(format!("the {name} header has a control character")));
-            }
-            text.extend(value.into_iter().flat_map(|value| [name, ": ", value, "\r\n"]));
+            let value = Some(value).filter(|value| !value.contains(char::is_control));
+            let value = value.and_then(|value| HeaderValue::from_bytes(value.as_bytes()).ok());
+            let invalid = || Error::Settings(format!("the {name} header has a control character"));
+            head = head.header(name, value.ok_or_else(invalid)?);
         }
-        Ok(text + "\r\n" + form.unwrap_or_default())
+        let request = head.body(Bytes::copy_from_slice(form.unwrap_or_default().as_bytes()));
+        request.map_err(|error| Error::Settings(format!("the URL cannot be requested: {error}")))
     }
 }
 
@@ -191,18 +203,14 @@ fn failure(url: &Url, is_transient: bool, problem: &str) -> ClientError {
     if is_transient { ClientError::Unavailable(text) } else { ClientError::Rejected(text) }
 }
 
-async fn receive(stream: &Stream) -> io::Result<Response> {
-    let mut bytes = Vec::new();
-    loop {
-        let is_closed = stream.read_with(|chunk| bytes.extend_from_slice(chunk)).await? == 0;
-        let problem = match Response::parse(&bytes, is_closed) {
-            _ if bytes.len() > BYTES_MAX => "the HTTP response is larger than 1 MiB",
-            Ok(Some(response)) => return Ok(response),
-            Ok(None) if is_closed => "the connection closed before the HTTP response was complete",
-            Ok(None) => continue,
-            Err(problem) => problem,
-        };
-        return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
+/// Describes a failure. Of the body, which may echo a secret, only OAuth's error code is used.
+fn describe(response: &Response) -> String {
+    let json: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+    let is_code =
+        |code: &str| code.len() < 40 && code.chars().all(|c| matches!(c, 'a'..='z' | '_'));
+    match (response.status().as_u16(), json["error"].as_str()) {
+        (status, Some(code)) if is_code(code) => format!("HTTP status {status} ({code})"),
+        (status, _) => format!("HTTP status {status}"),
     }
 }
 

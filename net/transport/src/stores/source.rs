@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use ringlane_properties::Properties;
-use ringlane_reactor::Reactor;
+use ringlane_reactor::{LocalFuture, Reactor};
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 
@@ -55,18 +55,24 @@ impl TlsSource {
     ///
     /// # Errors
     /// A file is unreadable, or a store is given both as a file and inline.
-    pub async fn read(reactor: &Reactor, properties: &Properties) -> Result<Self, Error> {
-        let key_stores = read_stores(reactor, properties, KEY_SETTINGS).await?;
-        let mut trust_stores = read_stores(reactor, properties, TRUST_SETTINGS).await?;
-        let mut properties = properties.clone();
-        if trust_stores.is_empty() {
-            trust_stores.extend(read_java_trust_store(reactor, &mut properties).await?);
-        }
-        let uses_system_cas = trust_stores.is_empty();
-        if uses_system_cas {
-            trust_stores.extend(read_system_cas(reactor).await);
-        }
-        Ok(Self { properties, key_stores, trust_stores, uses_system_cas })
+    #[inline(never)]
+    pub fn read<'a>(
+        reactor: &'a Reactor,
+        properties: &'a Properties,
+    ) -> LocalFuture<'a, Result<Self, Error>> {
+        Box::pin(async move {
+            let key_stores = read_stores(reactor, properties, KEY_SETTINGS).await?;
+            let mut trust_stores = read_stores(reactor, properties, TRUST_SETTINGS).await?;
+            let mut properties = properties.clone();
+            if trust_stores.is_empty() {
+                trust_stores.extend(read_java_trust_store(reactor, &mut properties).await?);
+            }
+            let uses_system_cas = trust_stores.is_empty();
+            if uses_system_cas {
+                trust_stores.extend(read_system_cas(reactor).await);
+            }
+            Ok(Self { properties, key_stores, trust_stores, uses_system_cas })
+        })
     }
 
     /// Whether no trust store is set.

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use ringlane_reactor::{Instant, Reactor, Stream as Socket};
+use ringlane_reactor::{Instant, LocalFuture, Reactor, Stream as Socket};
 
 use super::context::TlsContext;
 use super::handshake::complete;
@@ -47,20 +47,25 @@ impl Acceptor {
     /// # Errors
     /// [`Error::Tls`] if either side rejects the other; [`Error::Io`] if the client leaves, or
     /// with `TimedOut` if it is too slow.
-    pub async fn accept(
-        &self,
-        reactor: &Reactor,
+    #[inline(never)]
+    pub fn accept<'a>(
+        &'a self,
+        reactor: &'a Reactor,
         socket: Socket,
-        deadline: &mut Instant,
-    ) -> Result<Accepted, Error> {
-        let connection = Box::new(self.context().server_connection(reactor.wall_clock_ms())?);
-        let (connection, early) =
-            complete(reactor, &socket, connection, &self.turns, deadline).await?;
-        let malformed = || Error::Tls("the peer's certificate is malformed".into());
-        let subject = match connection.peer_certificates() {
-            Some([leaf, ..]) => Some(CertificateSummary::of(leaf).ok_or_else(malformed)?.subject),
-            _ => None,
-        };
-        Ok(Accepted { stream: Stream::encrypted(socket, connection, early), subject })
+        deadline: &'a mut Instant,
+    ) -> LocalFuture<'a, Result<Accepted, Error>> {
+        Box::pin(async move {
+            let connection = Box::new(self.context().server_connection(reactor.wall_clock_ms())?);
+            let (connection, early) =
+                complete(reactor, &socket, connection, &self.turns, deadline).await?;
+            let malformed = || Error::Tls("the peer's certificate is malformed".into());
+            let subject = match connection.peer_certificates() {
+                Some([leaf, ..]) => {
+                    Some(CertificateSummary::of(leaf).ok_or_else(malformed)?.subject)
+                }
+                _ => None,
+            };
+            Ok(Accepted { stream: Stream::encrypted(socket, connection, early), subject })
+        })
     }
 }

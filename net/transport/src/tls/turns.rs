@@ -2,22 +2,25 @@
 //! delays neither other listeners nor this node's own connections. The oldest connection goes
 //! first: under overload some handshakes finish, instead of all timing out half done.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::Cell;
 
-use ringlane_reactor::Notify;
+use ringlane_reactor::{Permit, Semaphore};
 
 /// Enough to keep a worker busy while the shard does something else.
-const AT_ONCE: usize = 8;
+const AT_ONCE: u32 = 8;
 
-#[derive(Default)]
 pub(super) struct Turns {
     next_ticket: Cell<u64>,
-    queue: RefCell<BTreeMap<u64, Notify>>,
+    workers: Semaphore,
 }
 
-/// A place in the queue, given up on drop.
-pub(super) struct Turn<'a>(&'a Turns, u64);
+pub(super) type Turn<'a> = Permit<&'a Semaphore>;
+
+impl Default for Turns {
+    fn default() -> Self {
+        Self { next_ticket: Cell::new(0), workers: Semaphore::new(AT_ONCE) }
+    }
+}
 
 impl Turns {
     /// Returns a connection's rank for all steps of its handshake.
@@ -26,20 +29,7 @@ impl Turns {
     }
 
     pub(super) async fn wait(&self, ticket: u64) -> Turn<'_> {
-        let (turn, advanced) = (Turn(self, ticket), Notify::new());
-        self.queue.borrow_mut().insert(ticket, advanced.clone());
-        while self.queue.borrow().range(..ticket).nth(AT_ONCE - 1).is_some() {
-            advanced.notified().await;
-        }
-        turn
-    }
-}
-
-impl Drop for Turn<'_> {
-    fn drop(&mut self) {
-        self.0.queue.borrow_mut().remove(&self.1);
-        let next = self.0.queue.borrow().values().nth(AT_ONCE - 1).cloned();
-        next.inspect(Notify::notify_all);
+        self.workers.acquire_ranked(ticket).await
     }
 }
 

@@ -14,12 +14,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlane_batch::Offset;
-use ringlane_reactor::{Notify, Queue, Reactor};
+use ringlane_reactor::{Notify, Queue, Reactor, Semaphore};
 
 use crate::error::Error;
 use crate::format::{Block, Directory, Entry, Manifest, ObjectId, SegmentIndex, document};
-use crate::limits::{Quota, Semaphore};
 use crate::lru::Lru;
+use crate::quota::Quota;
 use crate::store::Store;
 use disk::{DiskCache, FILE_BYTES_MIN};
 use leases::{Lease, Leases};
@@ -28,8 +28,8 @@ const METADATA_BYTES_MAX: u64 = 8 << 20;
 const BLOCK_BYTES_MAX: u64 = 32 << 20;
 /// What an item's name and bookkeeping take.
 const OVERHEAD_BYTES: u64 = 512;
-const BLOCK_DOWNLOADS_MAX: usize = 12;
-const METADATA_DOWNLOADS_MAX: usize = 32;
+const BLOCK_DOWNLOADS_MAX: u32 = 12;
+const METADATA_DOWNLOADS_MAX: u32 = 32;
 /// Read-ahead leaves the other downloads to reads that wait.
 const READ_AHEAD_DOWNLOADS_MAX: usize = 10;
 
@@ -106,8 +106,8 @@ impl Cache {
             blocks: RefCell::new(Lru::new(BLOCK_BYTES_MAX)),
             disk: DiskCache::new(store.reactor(), config.directory, config.disk_bytes_max),
             downloads: RefCell::default(),
-            metadata_permits: Semaphore::new(METADATA_DOWNLOADS_MAX),
-            block_permits: Semaphore::new(BLOCK_DOWNLOADS_MAX),
+            metadata_permits: Semaphore::new(METADATA_DOWNLOADS_MAX).into(),
+            block_permits: Semaphore::new(BLOCK_DOWNLOADS_MAX).into(),
             quota: Quota::unlimited(),
             leases: RefCell::default(),
             released: Notify::new(),
@@ -236,7 +236,7 @@ impl Cache {
         }
         let (cache, name) = (self.clone(), key.clone());
         let download = async move {
-            let _permit = cache.metadata_permits.acquire().await;
+            let _permit = cache.metadata_permits.acquire_owned().await;
             let result = cache.store.get(&key, range).await.and_then(|bytes| {
                 decode(&key, &bytes).inspect(|item| cache.insert(&key, item.clone(), bytes.len()))
             });
@@ -289,7 +289,7 @@ impl Cache {
 
     async fn download_block(self: Rc<Self>, key: String, block: Block) {
         let name = block_name(&key, &block);
-        let _permit = self.block_permits.acquire().await;
+        let _permit = self.block_permits.acquire_owned().await;
         self.quota.take(self.reactor(), block.bytes.into()).await;
         let bytes = self.store.get(&key, Some(block.range())).await;
         match bytes.and_then(|bytes| block.check(&key, &bytes).map(|()| bytes)) {

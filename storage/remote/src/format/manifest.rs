@@ -126,6 +126,20 @@ pub struct Manifest {
 }
 
 impl Manifest {
+    /// Checks one that a leader is about to store. Does nothing in a release build.
+    pub(crate) fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        assert!(self.start <= self.end, "{self:?}");
+        let is_within = |entry: &Entry| entry.base < entry.end && entry.end <= self.end;
+        assert!(self.entries.iter().all(is_within), "a segment has offsets: {self:?}");
+        let are_ordered = self.entries.windows(2).all(|pair| pair[0].end <= pair[1].base);
+        assert!(are_ordered, "segments do not overlap: {self:?}");
+        let rise = self.epochs.windows(2).all(|it| it[0].0 < it[1].0 && it[0].1 <= it[1].1);
+        assert!(rise, "epochs rise with their offsets: {self:?}");
+    }
+
     /// Returns a manifest without records.
     pub fn new(id: ObjectId, topic: TopicDescription) -> Self {
         let (start, end) = (Offset::ZERO, Offset::ZERO);

@@ -13,13 +13,12 @@ use bytes::Bytes;
 use ringlane_http::Client;
 use ringlane_http::http::Request;
 use ringlane_http::http::request::Builder;
-use ringlane_reactor::{Instant, Reactor};
+use ringlane_reactor::{Instant, Reactor, Semaphore};
 use url::Url;
 
 use super::config::{StoreConfig, amazon_endpoint};
 use super::response::element;
 use crate::error::Error;
-use crate::limits::Semaphore;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// How often credentials without an expiry are read again.
@@ -83,7 +82,7 @@ impl Provider {
             latest: RefCell::default(),
             refreshed: Cell::new(reactor.now()),
             interval: Cell::new(Duration::ZERO),
-            refreshing: Semaphore::new(1),
+            refreshing: Semaphore::new(1).into(),
         }
     }
 
@@ -93,7 +92,7 @@ impl Provider {
         if let Some(valid) = self.unexpired().filter(|_| self.refreshing.demand() > 0) {
             return Ok(valid);
         }
-        let _turn = self.refreshing.acquire().await;
+        let _turn = self.refreshing.acquire_owned().await;
         let is_fresh = self.reactor.now() < self.refreshed.get() + self.interval.get();
         if let Some(latest) = self.latest.borrow().clone().filter(|_| is_fresh) {
             return latest;

@@ -10,16 +10,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Disk, Instant, OpenOptions, Queue, Reactor, oneshot};
+use ringlane_reactor::{Disk, Instant, OpenOptions, Queue, Reactor, Semaphore, oneshot};
 
 use super::response::Listing;
 use crate::error::{Error, optional};
-use crate::limits::Semaphore;
 
 /// The shard copies this much at a time for a worker. Each part counts as progress.
 const PART_BYTES: usize = 1 << 20;
 /// A mount that hangs keeps a thread for each call, and the shard's logs need the others.
-const CALLS_MAX: usize = 8;
+const CALLS_MAX: u32 = 8;
 
 pub(super) struct FileStore {
     reactor: Reactor,
@@ -40,7 +39,7 @@ pub(super) struct Call {
 
 impl FileStore {
     pub(super) fn new(reactor: &Reactor, root: PathBuf, timeout: Duration) -> Rc<Self> {
-        let (permits, progressed) = (Semaphore::new(CALLS_MAX), Cell::new(reactor.now()));
+        let (permits, progressed) = (Semaphore::new(CALLS_MAX).into(), Cell::new(reactor.now()));
         Rc::new(Self { reactor: reactor.clone(), root, timeout, permits, progressed })
     }
 
@@ -54,7 +53,7 @@ impl FileStore {
         let (disk, began) = (self.reactor.disk(), self.reactor.now());
         let call = Rc::new(Call { store: self.clone(), disk, progressed: Cell::new(None) });
         let mut result = pin!(async {
-            let (permit, (sender, result)) = (self.permits.acquire().await, oneshot());
+            let (permit, (sender, result)) = (self.permits.acquire_owned().await, oneshot());
             let (call, key) = (call.clone(), key.to_owned());
             call.progressed.set(Some(self.reactor.now()));
             let work = async move {

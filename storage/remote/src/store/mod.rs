@@ -14,7 +14,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Queue, Reactor};
+use ringlane_reactor::{LocalFuture, Queue, Reactor};
 
 use crate::error::{Error, optional};
 pub use checksum::Checksum;
@@ -90,14 +90,20 @@ impl Store {
     }
 
     /// Stores an object durably.
-    pub async fn put(&self, key: &str, body: Bytes) -> Result<(), Error> {
-        self.write(key, body, false).await
+    #[inline(never)]
+    pub fn put<'a>(&'a self, key: &'a str, body: Bytes) -> LocalFuture<'a, Result<(), Error>> {
+        Box::pin(async move { self.write(key, body, false).await })
     }
 
     /// Stores an object unless its key exists. Only a read tells which happened, because a retry
     /// may meet the object of its own first attempt.
-    pub async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<(), Error> {
-        self.write(key, body, true).await
+    #[inline(never)]
+    pub fn put_if_absent<'a>(
+        &'a self,
+        key: &'a str,
+        body: Bytes,
+    ) -> LocalFuture<'a, Result<(), Error>> {
+        Box::pin(async move { self.write(key, body, true).await })
     }
 
     async fn write(&self, key: &str, body: Bytes, if_absent: bool) -> Result<(), Error> {
@@ -114,29 +120,41 @@ impl Store {
     }
 
     /// Reads an object, or exactly the bytes of `range`.
-    pub async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, Error> {
-        let attempt = async || match &self.0.backend {
-            Backend::File(store) => {
-                let range = range.clone();
-                store.call(key, async move |call, key| call.get(key, range).await).await
+    #[inline(never)]
+    pub fn get<'a>(
+        &'a self,
+        key: &'a str,
+        range: Option<Range<u64>>,
+    ) -> LocalFuture<'a, Result<Bytes, Error>> {
+        Box::pin(async move {
+            let attempt = async || match &self.0.backend {
+                Backend::File(store) => {
+                    let range = range.clone();
+                    store.call(key, async move |call, key| call.get(key, range).await).await
+                }
+                Backend::S3(store) => store.get(key, range.clone()).await,
+            };
+            let bytes = self.retry(attempt).await?;
+            self.count(|metrics| metrics.downloaded_bytes += bytes.len() as u64);
+            if range.is_some_and(|range| range.start + bytes.len() as u64 != range.end) {
+                return Err(Error::corrupt(key, "it is shorter than its manifest says"));
             }
-            Backend::S3(store) => store.get(key, range.clone()).await,
-        };
-        let bytes = self.retry(attempt).await?;
-        self.count(|metrics| metrics.downloaded_bytes += bytes.len() as u64);
-        if range.is_some_and(|range| range.start + bytes.len() as u64 != range.end) {
-            return Err(Error::corrupt(key, "it is shorter than its manifest says"));
-        }
-        Ok(bytes)
+            Ok(bytes)
+        })
     }
 
     /// Deletes an object, if it exists.
-    pub async fn delete(&self, key: &str) -> Result<(), Error> {
-        let attempt = async || match &self.0.backend {
-            Backend::File(store) => store.call(key, async |call, key| call.delete(key).await).await,
-            Backend::S3(store) => store.delete(key).await,
-        };
-        optional(self.retry(attempt).await).map(drop)
+    #[inline(never)]
+    pub fn delete<'a>(&'a self, key: &'a str) -> LocalFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let attempt = async || match &self.0.backend {
+                Backend::File(store) => {
+                    store.call(key, async |call, key| call.delete(key).await).await
+                }
+                Backend::S3(store) => store.delete(key).await,
+            };
+            optional(self.retry(attempt).await).map(drop)
+        })
     }
 
     /// Deletes several objects at a time, and stops at the first error.
@@ -153,14 +171,21 @@ impl Store {
 
     /// Lists a part of `directory`, which ends in a slash. `token` is [`Listing::next`] of the
     /// previous part.
-    pub async fn list(&self, directory: &str, token: Option<&str>) -> Result<Listing, Error> {
-        let attempt = async || match &self.0.backend {
-            Backend::File(store) => {
-                store.call(directory, async |call, key| call.list(key).await).await
-            }
-            Backend::S3(store) => store.list(directory, token).await,
-        };
-        self.retry(attempt).await
+    #[inline(never)]
+    pub fn list<'a>(
+        &'a self,
+        directory: &'a str,
+        token: Option<&'a str>,
+    ) -> LocalFuture<'a, Result<Listing, Error>> {
+        Box::pin(async move {
+            let attempt = async || match &self.0.backend {
+                Backend::File(store) => {
+                    store.call(directory, async |call, key| call.list(key).await).await
+                }
+                Backend::S3(store) => store.list(directory, token).await,
+            };
+            self.retry(attempt).await
+        })
     }
 
     /// Lists all of a small directory.

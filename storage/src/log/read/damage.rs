@@ -3,6 +3,7 @@
 //! truncated one forgets them.
 
 use ringlane_batch::Offset;
+use ringlane_reactor::LocalFuture;
 
 use super::{files_of, known_files, open_files};
 use crate::kafka_files::names::FileKind;
@@ -56,21 +57,24 @@ pub(crate) fn damage_around(log: &Log, offset: Offset) -> Vec<DamagedRange> {
 
 /// Finds out how far the damage goes that a read met at `offset`. Concurrent readers wait for one
 /// scan of their segment.
-pub(crate) async fn look_for_damage(log: &Log, offset: Offset) -> std::io::Result<()> {
-    let _guard = log.0.damage_mutex.lock().await;
-    let base = {
-        let state = log.0.state.borrow();
-        if state.is_closed() || offset < state.segments[0].base {
-            return Ok(());
+#[inline(never)]
+pub(crate) fn look_for_damage(log: &Log, offset: Offset) -> LocalFuture<'_, std::io::Result<()>> {
+    Box::pin(async move {
+        let _guard = log.0.damage_mutex.acquire().await;
+        let base = {
+            let state = log.0.state.borrow();
+            if state.is_closed() || offset < state.segments[0].base {
+                return Ok(());
+            }
+            state.segments[state.segment_index(offset)].base
+        };
+        if damage_at(log, offset).is_none() {
+            let version = log.0.state.borrow().files_version();
+            let files = files_of(log, base).await?;
+            scan_for_damage(log, base, files, version, async |_| ()).await?;
         }
-        state.segments[state.segment_index(offset)].base
-    };
-    if damage_at(log, offset).is_none() {
-        let version = log.0.state.borrow().files_version();
-        let files = files_of(log, base).await?;
-        scan_for_damage(log, base, files, version, async |_| ()).await?;
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 /// Returns the complete segments below the recovery point. They are synced and never written again.

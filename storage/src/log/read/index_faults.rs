@@ -9,6 +9,7 @@
 use std::io;
 
 use ringlane_batch::Offset;
+use ringlane_reactor::LocalFuture;
 
 use super::damage::look_for_damage;
 use super::{files_of, with_source};
@@ -46,39 +47,50 @@ pub(crate) async fn is_of_segment(log: &Log, base: Offset, entry: &TimeEntry) ->
 /// Finds `offset` in the segment at `base` from the segment's start on, after an index entry led to
 /// no batch. If that works, the offset index is wrong, and not used again. Returns `None` if it
 /// fails, as the segment itself is damaged.
-pub(crate) async fn find_without_index(
+#[inline(never)]
+pub(crate) fn find_without_index(
     log: &Log,
     base: Offset,
     offset: Offset,
-) -> Option<Option<Located>> {
-    let walk = async |source: &Source| {
-        let from_start = Source { offset_entries: 0, start: None, ..source.clone() };
-        locate(&from_start, offset).await
-    };
-    let (found, _) = with_source(log, offset, walk).await.ok()??;
-    let what = "an entry points at a byte of the log where no batch begins";
-    distrust_indexes(log, base, FileKind::OffsetIndex, what).await.then_some(found)
+) -> LocalFuture<'_, Option<Option<Located>>> {
+    Box::pin(async move {
+        let walk = async |source: &Source| {
+            let from_start = Source { offset_entries: 0, start: None, ..source.clone() };
+            locate(&from_start, offset).await
+        };
+        let (found, _) = with_source(log, offset, walk).await.ok()??;
+        let what = "an entry points at a byte of the log where no batch begins";
+        distrust_indexes(log, base, FileKind::OffsetIndex, what).await.then_some(found)
+    })
 }
 
 /// Marks an index file of the segment at `base` as wrong, for the reason `what`. Returns whether
 /// that is new: earlier results may be wrong, too.
-pub(crate) async fn distrust_indexes(log: &Log, base: Offset, kind: FileKind, what: &str) -> bool {
-    let guard = log.0.damage_mutex.lock().await;
-    let version = log.0.state.borrow().files_version();
-    let Some((path, len, is_active)) = trusted_index(log, base, kind) else { return false };
-    tracing::warn!(
-        index = %path.display(), what,
-        "an index is wrong: it is not used until the broker is started again, and `ringlane log index --rebuild` mends it while that is stopped"
-    );
-    let rebuilt = if is_active { None } else { rebuild_indexes(log, base, len).await.ok() };
-    let (rebuilt, damaged_at) = rebuilt.unzip();
-    replace_indexes(&mut log.0.state.borrow_mut(), base, version, rebuilt);
-    drop(guard);
-    if let Some(offset) = damaged_at.flatten() {
-        // The log reports a failure of this scan itself.
-        let _ = look_for_damage(log, offset).await;
-    }
-    true
+#[inline(never)]
+pub(crate) fn distrust_indexes<'a>(
+    log: &'a Log,
+    base: Offset,
+    kind: FileKind,
+    what: &'a str,
+) -> LocalFuture<'a, bool> {
+    Box::pin(async move {
+        let guard = log.0.damage_mutex.acquire().await;
+        let version = log.0.state.borrow().files_version();
+        let Some((path, len, is_active)) = trusted_index(log, base, kind) else { return false };
+        tracing::warn!(
+            index = %path.display(), what,
+            "an index is wrong: it is not used until the broker is started again, and `ringlane log index --rebuild` mends it while that is stopped"
+        );
+        let rebuilt = if is_active { None } else { rebuild_indexes(log, base, len).await.ok() };
+        let (rebuilt, damaged_at) = rebuilt.unzip();
+        replace_indexes(&mut log.0.state.borrow_mut(), base, version, rebuilt);
+        drop(guard);
+        if let Some(offset) = damaged_at.flatten() {
+            // The log reports a failure of this scan itself.
+            let _ = look_for_damage(log, offset).await;
+        }
+        true
+    })
 }
 
 fn replace_indexes(

@@ -5,6 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use ringlane_batch::{BatchView, LeaderEpoch, Offset, TimestampMs};
+use ringlane_reactor::LocalFuture;
 
 use super::index_faults::{distrust_indexes, find_without_index, is_of_segment};
 use super::with_source;
@@ -143,50 +144,54 @@ async fn readable_max_timestamp(log: &Log, base: Offset) -> Result<Option<TimeEn
 
 /// Returns the largest timestamp of the segment at `base`. For a complete one it is the last time
 /// index entry.
-pub(crate) async fn segment_max_timestamp(
+#[inline(never)]
+pub(crate) fn segment_max_timestamp(
     log: &Log,
     base: Offset,
-) -> Result<Option<TimeEntry>, ReadError> {
-    let (known, entries, is_unverified) = {
-        let state = log.0.state.borrow();
+) -> LocalFuture<'_, Result<Option<TimeEntry>, ReadError>> {
+    Box::pin(async move {
+        let (known, entries, is_unverified) = {
+            let state = log.0.state.borrow();
+            let index = state.segments.binary_search_by_key(&base, |segment| segment.base);
+            let Ok(index) = index else { return Ok(None) };
+            let segment = &state.segments[index];
+            (segment.max_timestamp, segment.time_entries(), segment.is_max_timestamp_unverified)
+        };
+        if known.is_none() && entries == 0 && is_unverified {
+            // An empty index is right only if no batch has a timestamp.
+            return verify(log, base, TimeEntry { timestamp: TimestampMs::NONE, offset: base })
+                .await;
+        }
+        if known.is_some() || entries == 0 {
+            return Ok(known);
+        }
+        let found = with_source(log, base, async |source| {
+            timestamps_below(&source.files.time_index, base, entries, Offset(i64::MAX)).await
+        });
+        let Some(((count, max), _)) = found.await? else { return Ok(None) };
+        let is_right = match &max {
+            Some(max) => {
+                count == entries
+                    && is_of_segment(log, base, max).await
+                    && !has_newer_batch(log, base, log.segment_end(base), max.timestamp).await
+            }
+            None => false,
+        };
+        if !is_right {
+            let what = "its last entry does not fit the batches";
+            distrust_indexes(log, base, FileKind::TimeIndex, what).await;
+        }
+        let mut state = log.0.state.borrow_mut();
         let index = state.segments.binary_search_by_key(&base, |segment| segment.base);
         let Ok(index) = index else { return Ok(None) };
-        let segment = &state.segments[index];
-        (segment.max_timestamp, segment.time_entries(), segment.is_max_timestamp_unverified)
-    };
-    if known.is_none() && entries == 0 && is_unverified {
-        // An empty index is right only if no batch has a timestamp.
-        return verify(log, base, TimeEntry { timestamp: TimestampMs::NONE, offset: base }).await;
-    }
-    if known.is_some() || entries == 0 {
-        return Ok(known);
-    }
-    let found = with_source(log, base, async |source| {
-        timestamps_below(&source.files.time_index, base, entries, Offset(i64::MAX)).await
-    });
-    let Some(((count, max), _)) = found.await? else { return Ok(None) };
-    let is_right = match &max {
-        Some(max) => {
-            count == entries
-                && is_of_segment(log, base, max).await
-                && !has_newer_batch(log, base, log.segment_end(base), max.timestamp).await
+        let segment = &mut state.segments[index];
+        if is_right {
+            // After an index fault the timestamp comes from the batches themselves, which is better.
+            segment.is_max_timestamp_unverified |= segment.max_timestamp.is_none();
+            segment.max_timestamp = segment.max_timestamp.or(max);
         }
-        None => false,
-    };
-    if !is_right {
-        let what = "its last entry does not fit the batches";
-        distrust_indexes(log, base, FileKind::TimeIndex, what).await;
-    }
-    let mut state = log.0.state.borrow_mut();
-    let index = state.segments.binary_search_by_key(&base, |segment| segment.base);
-    let Ok(index) = index else { return Ok(None) };
-    let segment = &mut state.segments[index];
-    if is_right {
-        // After an index fault the timestamp comes from the batches themselves, which is better.
-        segment.is_max_timestamp_unverified |= segment.max_timestamp.is_none();
-        segment.max_timestamp = segment.max_timestamp.or(max);
-    }
-    Ok(segment.max_timestamp)
+        Ok(segment.max_timestamp)
+    })
 }
 
 /// Like [`segment_max_timestamp`], for a decision to delete the segment. A lookup only compares the
@@ -214,52 +219,63 @@ async fn verify(log: &Log, base: Offset, max: TimeEntry) -> Result<Option<TimeEn
 
 /// Returns whether the segment at `base` has a batch that is newer than `timestamp`, from the last
 /// offset index entry before `from` on.
-async fn has_newer_batch(log: &Log, base: Offset, from: Offset, timestamp: TimestampMs) -> bool {
-    let search = async |source: &Source| {
-        // A damaged header says nothing about the time index.
-        let Ok(mut headers) = headers_near(source, from).await else { return Ok(false) };
-        let mut count = 0_u64;
-        while let Ok(Some(batch)) = headers.next().await {
-            if batch.max_timestamp > timestamp {
-                return Ok(true);
+#[inline(never)]
+fn has_newer_batch(
+    log: &Log,
+    base: Offset,
+    from: Offset,
+    timestamp: TimestampMs,
+) -> LocalFuture<'_, bool> {
+    Box::pin(async move {
+        let search = async |source: &Source| {
+            // A damaged header says nothing about the time index.
+            let Ok(mut headers) = headers_near(source, from).await else { return Ok(false) };
+            let mut count = 0_u64;
+            while let Ok(Some(batch)) = headers.next().await {
+                if batch.max_timestamp > timestamp {
+                    return Ok(true);
+                }
+                count += 1;
+                if count.is_multiple_of(HEADERS_PER_TURN) {
+                    log.0.reactor.yield_now().await;
+                }
             }
-            count += 1;
-            if count.is_multiple_of(HEADERS_PER_TURN) {
-                log.0.reactor.yield_now().await;
-            }
-        }
-        Ok(false)
-    };
-    matches!(with_source(log, base, search).await, Ok(Some((true, _))))
+            Ok(false)
+        };
+        matches!(with_source(log, base, search).await, Ok(Some((true, _))))
+    })
 }
 
 /// Returns the first record of the segment at `base` that is as new as `timestamp`.
-async fn first_in_segment(
+#[inline(never)]
+fn first_in_segment(
     log: &Log,
     base: Offset,
     timestamp: TimestampMs,
-) -> Result<Option<TimestampedOffset>, ReadError> {
-    let Some(from) = time_index_floor(log, base, timestamp).await? else { return Ok(None) };
-    let start = log.log_start().offset();
-    let from = from.max(start);
-    let found = with_source(log, from, async |source| {
-        let mut next = first_as_new_as(source, timestamp, from).await?;
-        while let Some(batch) = next {
-            let bytes = batch_bytes(source, &batch).await?;
-            if let Some(found) = first_record(&bytes, timestamp, start)? {
-                return Ok(Some(found));
+) -> LocalFuture<'_, Result<Option<TimestampedOffset>, ReadError>> {
+    Box::pin(async move {
+        let Some(from) = time_index_floor(log, base, timestamp).await? else { return Ok(None) };
+        let start = log.log_start().offset();
+        let from = from.max(start);
+        let found = with_source(log, from, async |source| {
+            let mut next = first_as_new_as(source, timestamp, from).await?;
+            while let Some(batch) = next {
+                let bytes = batch_bytes(source, &batch).await?;
+                if let Some(found) = first_record(&bytes, timestamp, start)? {
+                    return Ok(Some(found));
+                }
+                // The header promised such a record. It lies before the log's start, or the batch is
+                // damaged.
+                next = locate(source, batch.last.plus(1)).await?;
             }
-            // The header promised such a record. It lies before the log's start, or the batch is
-            // damaged.
-            next = locate(source, batch.last.plus(1)).await?;
+            Ok(None)
+        });
+        match found.await {
+            // The index was wrong, and the caller looks once more.
+            Err(_) if find_without_index(log, base, from).await.is_some() => Ok(None),
+            found => Ok(found?.and_then(|(found, _)| found)),
         }
-        Ok(None)
-    });
-    match found.await {
-        // The index was wrong, and the caller looks once more.
-        Err(_) if find_without_index(log, base, from).await.is_some() => Ok(None),
-        found => Ok(found?.and_then(|(found, _)| found)),
-    }
+    })
 }
 
 /// Returns an offset in the segment at `base` before which all records are older than `timestamp`.

@@ -179,7 +179,7 @@ impl Fetch {
 }
 
 fn remote_deadline(shard: &Shard) -> Instant {
-    let wait_ms = shard.settings(&shard.image.current()).remote_fetch_max_wait_ms;
+    let wait_ms = shard.current_settings().remote_fetch_max_wait_ms;
     shard.reactor.now() + Duration::from_millis(wait_ms as u64)
 }
 

@@ -5,10 +5,11 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+use ringlane_reactor::join_all;
+
 use super::acknowledgement::acknowledge;
 use super::append::{AppendOptions, AppendedBatch, PartitionAppend, append};
 use super::result::ProduceResult;
-use crate::race::join_all;
 use crate::shard::Shard;
 
 type AppendResult = Result<AppendedBatch, ProduceResult>;

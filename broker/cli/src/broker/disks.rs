@@ -1,0 +1,157 @@
+//! `ringlane broker disks` and `ringlane broker move-log`.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use clap::{Args, ValueEnum};
+use ringlane_client::log_dirs::{self, LogDir};
+use ringlane_client::route::{self, Target};
+use ringlane_client::{Client, NodeId};
+use ringlane_wire::messages::AlterReplicaLogDirsRequest;
+use ringlane_wire::messages::alter_replica_log_dirs::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic,
+};
+use serde_json::{Value, json};
+
+use crate::failure::Failure;
+use crate::output::{list, print};
+use crate::rows::Rows;
+use crate::selection;
+
+/// Show the disk use of live brokers. SIZE counts segments, not journals.
+#[derive(Args, Clone)]
+pub(super) struct Disks {
+    /// What a row stands for.
+    #[arg(long, value_name = "UNIT", default_value = "directory")]
+    by: Unit,
+    /// Only this broker.
+    #[arg(long, value_name = "ID")]
+    broker: Option<NodeId>,
+    /// Count only this topic. May be given more than once.
+    #[arg(long = "topic", value_name = "TOPIC")]
+    topics: Vec<String>,
+    #[command(flatten)]
+    rows: Rows,
+}
+
+#[derive(ValueEnum, Clone, Copy)]
+enum Unit {
+    /// A log directory, with the space of its file system.
+    Directory,
+    /// A topic with all its replicas, the largest first.
+    Topic,
+    /// One replica of a partition.
+    Partition,
+}
+
+impl Disks {
+    pub(super) async fn run(self, client: &Client) -> Result<(), Failure> {
+        for topic in &self.topics {
+            client.topic(topic).await?;
+        }
+        let mut all = Vec::new();
+        for broker in selection::brokers(client, self.broker).await? {
+            all.extend(log_dirs::describe(client, broker).await?);
+        }
+        for directory in &mut all {
+            directory.logs.retain(|log| self.topics.is_empty() || self.topics.contains(&log.topic));
+        }
+        match self.by {
+            Unit::Directory => self.rows.print(
+                "broker directory online replicas size_bytes free_bytes total_bytes",
+                all.iter().map(directory_row),
+            ),
+            Unit::Topic => self.rows.print("topic replicas size_bytes", topic_rows(&all)),
+            Unit::Partition => self.rows.print(
+                "broker directory topic partition size_bytes offset_lag future",
+                all.iter().flat_map(partition_rows),
+            ),
+        }
+    }
+}
+
+fn directory_row(directory: &LogDir) -> Value {
+    let size_bytes: u64 = directory.logs.iter().map(|log| log.bytes).sum();
+    json!({
+        "broker": directory.broker, "directory": directory.path, "online": directory.online,
+        "cordoned": directory.cordoned, "replicas": directory.logs.len(), "size_bytes": size_bytes,
+        "free_bytes": directory.free_bytes, "total_bytes": directory.total_bytes,
+    })
+}
+
+fn topic_rows(directories: &[LogDir]) -> Vec<Value> {
+    let mut sums = BTreeMap::<&str, (usize, u64)>::new();
+    for log in directories.iter().flat_map(|directory| &directory.logs) {
+        let (replicas, bytes) = sums.entry(&log.topic).or_default();
+        *replicas += usize::from(!log.future);
+        *bytes += log.bytes;
+    }
+    let rows = sums.iter().map(|(topic, (replicas, bytes))| {
+        json!({ "topic": topic, "replicas": replicas, "size_bytes": bytes })
+    });
+    let mut rows: Vec<Value> = rows.collect();
+    rows.sort_by_key(|row| Reverse(row["size_bytes"].as_u64()));
+    rows
+}
+
+fn partition_rows(directory: &LogDir) -> impl Iterator<Item = Value> {
+    directory.logs.iter().map(|log| {
+        json!({
+            "broker": directory.broker, "directory": directory.path, "topic": log.topic,
+            "partition": log.partition, "size_bytes": log.bytes, "offset_lag": log.offset_lag,
+            "future": log.future,
+        })
+    })
+}
+
+/// Move replicas to another log directory of their broker. They stay available.
+///
+/// `ringlane broker disks --by partition` shows a copy as FUTURE until its move is complete.
+#[derive(Args, Clone)]
+pub(super) struct MoveLog {
+    /// The topic.
+    topic: String,
+    /// Only these partitions, instead of all that the broker has.
+    #[arg(long = "partition", short, value_name = "PARTITION", value_delimiter = ',')]
+    partitions: Vec<i32>,
+    /// The broker.
+    #[arg(long, value_name = "ID")]
+    broker: NodeId,
+    /// The directory, as `ringlane broker disks` shows it.
+    #[arg(long, value_name = "DIRECTORY")]
+    to: String,
+}
+
+impl MoveLog {
+    pub(super) async fn run(self, client: &Client) -> Result<(), Failure> {
+        let (name, path) = (self.topic.as_str(), self.to.trim_end_matches('/'));
+        let partitions = self.replicas(client).await?;
+        let moving = format!("moving partitions {} of {name} to {path}\n", list(&partitions));
+        let topics = vec![AlterReplicaLogDirTopic { name, partitions }];
+        let request =
+            AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path, topics }] };
+        let frame = route::call_once(client, Target::Broker(self.broker), &request).await?;
+        let response = frame.decode::<AlterReplicaLogDirsRequest<'_>>()?;
+        for result in response.results.iter().flat_map(|topic| &topic.partitions) {
+            let subject = format!("{name}-{} in {path}", result.partition_index);
+            frame.check(result.error_code, &subject, None)?;
+        }
+        print(moving)
+    }
+
+    async fn replicas(&self, client: &Client) -> Result<Vec<i32>, Failure> {
+        let Self { topic, broker, .. } = self;
+        selection::brokers(client, Some(*broker)).await?;
+        let wanted = selection::partitions(client, topic, &self.partitions).await?;
+        let directories = log_dirs::describe(client, *broker).await?;
+        let logs = directories.iter().flat_map(|directory| &directory.logs);
+        let own: Vec<i32> = logs.filter(|it| it.topic == *topic).map(|it| it.partition).collect();
+        let (present, absent): (Vec<i32>, Vec<i32>) =
+            wanted.into_iter().partition(|index| own.contains(index));
+        if present.is_empty() || !(self.partitions.is_empty() || absent.is_empty()) {
+            let absent = list(&absent);
+            return Err(format!("broker {broker} lacks partitions {absent} of {topic}").into());
+        }
+        Ok(present)
+    }
+}

@@ -1,0 +1,128 @@
+//! `ringlane broker config` and `ringlane broker loggers`.
+
+use clap::Args;
+use ringlane_client::{Client, NodeId};
+use serde_json::Value;
+
+use crate::configs::Resource;
+use crate::failure::Failure;
+use crate::output::print_line;
+use crate::rows::Rows;
+use crate::selection;
+use crate::topic::key_value;
+
+/// Show broker settings, or change them without a restart.
+///
+/// Changes are stored in the cluster's metadata. A value for one broker overrides the value for
+/// the cluster, which overrides the value given at startup. SOURCE says which one applies.
+#[derive(Args, Clone)]
+pub(super) struct Config {
+    /// Show only these settings.
+    #[arg(value_name = "KEY", conflicts_with_all = ["set", "unset"])]
+    keys: Vec<String>,
+    /// Also show the settings that have their default value.
+    #[arg(long, conflicts_with_all = ["set", "unset"])]
+    defaults: bool,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+/// Show log levels, or change them until the broker restarts.
+///
+/// KEY is a logger or `root`. VALUE is ERROR, WARN, INFO, DEBUG or TRACE.
+#[derive(Args, Clone)]
+pub(super) struct Loggers {
+    #[command(flatten)]
+    scope: Scope,
+}
+
+#[derive(Args, Clone)]
+struct Scope {
+    /// Only this broker, instead of all.
+    #[arg(long, value_name = "ID")]
+    broker: Option<NodeId>,
+    /// Set a value. May be given more than once.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value, conflicts_with = "json")]
+    set: Vec<(String, String)>,
+    /// Remove a value that --set gave. May be given more than once.
+    #[arg(long, value_name = "KEY", conflicts_with = "json")]
+    unset: Vec<String>,
+    #[command(flatten)]
+    rows: Rows,
+}
+
+impl Scope {
+    fn has_changes(&self) -> bool {
+        !self.set.is_empty() || !self.unset.is_empty()
+    }
+}
+
+async fn describe(
+    client: &Client,
+    brokers: &[NodeId],
+    resource: fn(NodeId) -> Resource,
+) -> Result<Vec<Value>, Failure> {
+    let mut rows = Vec::new();
+    for &broker in brokers {
+        for mut row in resource(broker).describe(client).await? {
+            row["broker"] = broker.into();
+            rows.push(row);
+        }
+    }
+    Ok(rows)
+}
+
+impl Config {
+    pub(super) async fn run(self, client: &Client) -> Result<(), Failure> {
+        let Self { keys, defaults, scope } = self;
+        let brokers = selection::brokers(client, scope.broker).await?;
+        let asked = if scope.has_changes() { &brokers[..1] } else { &brokers[..] };
+        let mut rows = describe(client, asked, |id| Resource::broker(Some(id))).await?;
+        // Brokers store unknown keys without an error, so a typo would go unnoticed.
+        for key in keys.iter().chain(scope.set.iter().map(|(key, _)| key)) {
+            check_known(key, &rows)?;
+        }
+        if scope.has_changes() {
+            Resource::broker(scope.broker).alter(client, &scope.set, &scope.unset).await?;
+            let which = scope.broker.map_or("all brokers".into(), |id| format!("broker {id}"));
+            return print_line(format!("altered {which}"));
+        }
+        if keys.is_empty() {
+            rows.retain(|row| defaults || row["source"] != "default");
+        } else {
+            rows.retain(|row| keys.iter().any(|key| row["name"] == *key));
+        }
+        scope.rows.print("broker name source value", rows)
+    }
+}
+
+fn check_known(key: &str, settings: &[Value]) -> Result<(), Failure> {
+    // Kafka describes listener overrides and throttles only once they are set.
+    if key.starts_with("listener.name.") || key.ends_with(".replication.throttled.rate") {
+        return Ok(());
+    }
+    let names = settings.iter().filter_map(|row| row["name"].as_str());
+    match names.min_by_key(|name| strsim::levenshtein(name, key)) {
+        Some(nearest) if nearest != key => {
+            Err(format!("there is no broker setting {key}; the nearest is {nearest}").into())
+        }
+        _ => Ok(()),
+    }
+}
+
+impl Loggers {
+    pub(super) async fn run(self, client: &Client) -> Result<(), Failure> {
+        let mut scope = self.scope;
+        let brokers = selection::brokers(client, scope.broker).await?;
+        if !scope.has_changes() {
+            let rows = describe(client, &brokers, Resource::loggers).await?;
+            return scope.rows.print("broker name value", rows);
+        }
+        scope.set.iter_mut().for_each(|(_, level)| level.make_ascii_uppercase());
+        for id in brokers {
+            Resource::loggers(id).alter(client, &scope.set, &scope.unset).await?;
+            print_line(format!("altered the loggers of broker {id}"))?;
+        }
+        Ok(())
+    }
+}

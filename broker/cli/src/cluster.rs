@@ -1,0 +1,105 @@
+//! `ringlane cluster`: whether a cluster is well, and if not, what is wrong with it.
+
+pub(super) mod balance;
+mod elect;
+mod features;
+pub(super) mod quorum;
+mod recover;
+mod state;
+mod survey;
+mod voters;
+
+use clap::{Args, Subcommand};
+use ringlane_client::Client;
+
+use crate::connect::Connect;
+use crate::escape;
+use crate::failure::Failure;
+use crate::linked::BrokerLibrary;
+use crate::output::{print, print_json};
+
+/// Look at the brokers of a cluster, or recover its controller quorum.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  ringlane cluster status
+  ringlane cluster status --bootstrap-server kafka1:9092,kafka2:9092
+  ringlane cluster status --json | jq '.partitions.without_leader'")]
+pub struct Cluster {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    Status(Status),
+    #[command(flatten)]
+    Balance(balance::Command),
+    Recover(recover::Recover),
+    Elect(elect::Elect),
+    Voters(voters::Voters),
+    Features(features::Features),
+}
+
+/// Show brokers, controllers, what is moved, and the partitions that need attention.
+///
+/// A cluster is well when every broker and voter is live, one controller is active, and the last line says that all replicas are in
+/// sync. A broker that was stopped is fenced until it is back. Its replicas are then out of sync for a moment.
+/// The exit code is 1 if no controller is active.
+#[derive(Args, Clone)]
+#[command(after_help = "What partitions need:
+  no leader                  start the brokers that have it: nobody can use it until then
+  below min.insync.replicas  start the missing brokers: writes with acks=all are refused
+  out of sync                wait for those brokers to catch up, or start them
+
+Examples:
+  ringlane cluster status
+  ringlane cluster status --all                     every partition that needs attention
+  ringlane cluster status --json | jq '.brokers[] | select(.fenced)'")]
+struct Status {
+    /// Show every partition that needs attention, not just the first.
+    #[arg(long)]
+    all: bool,
+    /// Exit with 1 unless every broker and every voter is live, and every replica is in sync.
+    #[arg(long)]
+    check: bool,
+    /// As JSON, with every partition that needs attention.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+impl Cluster {
+    /// Runs the command.
+    pub fn run(self, broker: &'static dyn BrokerLibrary) -> Result<(), Failure> {
+        match self.command {
+            Command::Elect(args) => args.run(),
+            Command::Voters(args) => args.run(),
+            Command::Features(args) => args.run(),
+            Command::Balance(command) => command.run(),
+            Command::Recover(args) => args.run(broker),
+            Command::Status(args) => args.connect.clone().run(move |c| status(c, args.clone())),
+        }
+    }
+}
+
+async fn status(client: Client, args: Status) -> Result<(), Failure> {
+    let state = survey::survey(&client).await?;
+    let remote = survey::remote_problems(&client, &state).await;
+    let printed = if args.json {
+        let mut json = state.json();
+        if !remote.is_empty() {
+            json["tiered_storage_problems"] = remote.into();
+        }
+        print_json(&json)
+    } else {
+        let remote =
+            remote.iter().map(|problem| format!("Tiered storage, {}\n", escape::line(problem)));
+        print(remote.chain([state.text(args.all)]).collect::<String>())
+    };
+    let faults = state.faults();
+    if state.lacks_controller() || args.check && !faults.is_empty() {
+        return Err(format!("the cluster is not healthy: {}", faults.join(", ")).into());
+    }
+    printed
+}

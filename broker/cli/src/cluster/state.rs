@@ -1,0 +1,408 @@
+//! What `ringlane cluster status` found, in words and as JSON.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ringlane_client::cluster::{
+    ClusterDescription, ControllerDescription, QuorumDescription, Reassignment,
+};
+use ringlane_client::{NodeId, PartitionInfo};
+use serde_json::{Value, json};
+
+use super::quorum::{Voter, VoterState};
+use crate::escape;
+use crate::output::{Table, list};
+
+/// So many partitions are shown unless all are wanted.
+const SHOWN: usize = 20;
+
+/// A cluster at one moment.
+pub(super) struct State {
+    pub(super) cluster: ClusterDescription,
+    pub(super) partitions: BTreeMap<(String, i32), PartitionInfo>,
+    /// `min.insync.replicas` of the topics that have fewer replicas in sync than replicas.
+    pub(super) min_in_sync: BTreeMap<String, usize>,
+    pub(super) quorum: Option<QuorumDescription>,
+    pub(super) voters: Vec<Voter>,
+    pub(super) moving: Vec<Reassignment>,
+    /// Brokers that count as live, but did not respond to this command.
+    pub(super) unreachable: BTreeSet<NodeId>,
+}
+
+/// What a partition lacks, the worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Problem {
+    NoLeader,
+    BelowMinIsr,
+    OutOfSync,
+}
+
+impl Problem {
+    fn words(self) -> &'static str {
+        match self {
+            Self::NoLeader => "no leader",
+            Self::BelowMinIsr => "below min.insync.replicas",
+            Self::OutOfSync => "out of sync",
+        }
+    }
+}
+
+/// A partition that needs attention.
+struct Case<'a> {
+    problem: Problem,
+    topic: &'a str,
+    partition: i32,
+    info: &'a PartitionInfo,
+}
+
+impl Case<'_> {
+    fn missing(&self) -> Vec<NodeId> {
+        let is_missing = |replica: &&NodeId| !self.info.isr.contains(replica);
+        self.info.replicas.iter().filter(is_missing).copied().collect()
+    }
+
+    fn json(&self) -> Value {
+        let PartitionInfo { leader, replicas, isr, .. } = self.info;
+        json!({
+            "topic": self.topic, "partition": self.partition, "leader": leader,
+            "replicas": replicas, "isr": isr, "out_of_sync": self.missing(),
+        })
+    }
+}
+
+/// What a broker does for partitions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+struct Load {
+    leaders: usize,
+    replicas: usize,
+    out_of_sync: usize,
+}
+
+impl State {
+    /// Returns whether no controller is active. Nobody fences brokers or shrinks ISRs then.
+    pub(super) fn lacks_controller(&self) -> bool {
+        self.quorum.as_ref().is_some_and(|quorum| quorum.active.is_none())
+    }
+
+    /// Returns whether a voter could not be judged, as during an election.
+    pub(super) fn has_unknown_voter(&self) -> bool {
+        self.voters.iter().any(|voter| voter.state == VoterState::Unknown)
+    }
+
+    /// Returns what keeps the cluster from being healthy, the worst first.
+    pub(super) fn faults(&self) -> Vec<String> {
+        let controller = self.lacks_controller().then(|| "no controller is active".to_owned());
+        let brokers = self.loads().into_keys().filter_map(|id| {
+            let [.., state] = self.words(id);
+            (state != "live").then(|| format!("broker {id} is {state}"))
+        });
+        let voters =
+            self.voters.iter().filter(|_| !self.lacks_controller()).filter_map(Voter::fault);
+        let cases = self.cases().len();
+        let partitions = (cases > 0).then(|| format!("{} degraded", count(cases, "partition")));
+        controller.into_iter().chain(brokers).chain(voters).chain(partitions).collect()
+    }
+
+    /// `replaced` is the number of replicas that a move replaces, which do not raise the minimum.
+    fn problem(&self, topic: &str, info: &PartitionInfo, replaced: usize) -> Option<Problem> {
+        let (replicas, in_sync) = (info.replicas.len(), info.isr.len());
+        let least = self.min_in_sync.get(topic).copied().unwrap_or(1);
+        let least = least.min(replicas.saturating_sub(replaced));
+        if info.leader.is_none() {
+            Some(Problem::NoLeader)
+        } else if in_sync < least {
+            Some(Problem::BelowMinIsr)
+        } else {
+            (in_sync < replicas).then_some(Problem::OutOfSync)
+        }
+    }
+
+    /// Returns the partitions that need attention, the worst first.
+    fn cases(&self) -> Vec<Case<'_>> {
+        let moving: BTreeMap<_, _> =
+            self.moving.iter().map(|it| ((&it.topic, it.partition), it)).collect();
+        let found = self.partitions.iter().filter_map(|((topic, partition), info)| {
+            let moving = moving.get(&(topic, *partition));
+            let replaced = moving.map_or(0, |it| it.adding.len().min(it.removing.len()));
+            let problem = self.problem(topic, info, replaced)?;
+            Some(Case { problem, topic, partition: *partition, info })
+        });
+        let mut cases: Vec<_> = found.collect();
+        cases.sort_by_key(|case| case.problem);
+        cases
+    }
+
+    /// Returns what each broker does, also those that have replicas and are not registered.
+    fn loads(&self) -> BTreeMap<NodeId, Load> {
+        let registered = self.cluster.brokers.iter().map(|broker| (broker.id, Load::default()));
+        let mut loads: BTreeMap<NodeId, Load> = registered.collect();
+        for info in self.partitions.values() {
+            for replica in &info.replicas {
+                let load = loads.entry(*replica).or_default();
+                load.replicas += 1;
+                load.leaders += usize::from(info.leader == Some(*replica));
+                load.out_of_sync += usize::from(!info.isr.contains(replica));
+            }
+        }
+        loads
+    }
+
+    /// Returns address, rack and state of a broker.
+    fn words(&self, id: NodeId) -> [&str; 3] {
+        match self.cluster.brokers.iter().find(|broker| broker.id == id) {
+            Some(broker) => {
+                let state = if broker.is_fenced {
+                    "fenced"
+                } else if self.unreachable.contains(&id) {
+                    "unreachable"
+                } else {
+                    "live"
+                };
+                [&broker.address, broker.rack.as_deref().unwrap_or("-"), state]
+            }
+            None => ["-", "-", "missing"],
+        }
+    }
+
+    /// Returns the tables for people; `all` shows every partition that needs attention.
+    pub(super) fn text(&self, all: bool) -> String {
+        let count = count(self.partitions.len(), "partition");
+        let id = escape::line(&self.cluster.id);
+        let mut text = format!("cluster {id}, {count}\n\n{}", self.brokers());
+        if let Some(quorum) = &self.quorum {
+            text.push_str(&format!("\n{}", controllers(quorum, &self.voters)));
+        }
+        if !self.moving.is_empty() {
+            text.push_str(&format!("\n{}", moving(&self.moving)));
+        }
+        let cases = self.cases();
+        if !cases.is_empty() || !self.lacks_controller() {
+            text.push_str(&format!("\n{}", attention(&cases, all)));
+        }
+        if self.lacks_controller() {
+            text.push_str("\nthe state of the replicas is unknown: the tables may be outdated\n");
+        }
+        text
+    }
+
+    fn brokers(&self) -> String {
+        let head = ["BROKER", "ADDRESS", "RACK", "STATE", "LEADS", "REPLICAS", "OUT OF SYNC"];
+        let mut table = Table::new(&head);
+        for (id, load) in self.loads() {
+            let words = self.words(id).map(str::to_owned);
+            let counts = [load.leaders, load.replicas, load.out_of_sync].map(|n| n.to_string());
+            table.row([vec![id.to_string()], words.to_vec(), counts.to_vec()].concat());
+        }
+        table.text()
+    }
+
+    /// Returns the same for programs.
+    pub(super) fn json(&self) -> Value {
+        let brokers = self.loads().into_iter().map(|(id, load)| {
+            let broker = self.cluster.brokers.iter().find(|broker| broker.id == id);
+            json!({
+                "id": id, "address": broker.map(|broker| &*broker.address),
+                "rack": broker.and_then(|broker| broker.rack.as_deref()),
+                "fenced": broker.is_none_or(|broker| broker.is_fenced),
+                "leaders": load.leaders, "replicas": load.replicas,
+                "out_of_sync": load.out_of_sync,
+            })
+        });
+        let cases = self.cases();
+        let with = |problem: Problem| -> Vec<Value> {
+            cases.iter().filter(|case| case.problem == problem).map(Case::json).collect()
+        };
+        let moving = self.moving.iter().map(|moving| {
+            json!({
+                "topic": moving.topic, "partition": moving.partition,
+                "replicas": moving.replicas, "adding": moving.adding, "removing": moving.removing,
+            })
+        });
+        json!({
+            "cluster": self.cluster.id,
+            "healthy": self.faults().is_empty(),
+            "unreachable": self.unreachable,
+            "brokers": brokers.collect::<Vec<_>>(),
+            "quorum": self.quorum.as_ref().map(|quorum| quorum_json(quorum, &self.voters)),
+            "partitions": {
+                "count": self.partitions.len(),
+                "without_leader": with(Problem::NoLeader),
+                "below_min_isr": with(Problem::BelowMinIsr),
+                "out_of_sync": with(Problem::OutOfSync),
+            },
+            "moving": moving.collect::<Vec<_>>(),
+        })
+    }
+}
+
+fn count(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Returns the worst state of the voters with this id.
+fn voter_state(voters: &[Voter], id: NodeId) -> &'static str {
+    let states = voters.iter().filter(|voter| voter.id == id).map(|voter| voter.state);
+    states.max_by_key(|state| *state != VoterState::Live).unwrap_or(VoterState::Unknown).word()
+}
+
+fn quorum_json(quorum: &QuorumDescription, states: &[Voter]) -> Value {
+    let observer = |it: &ControllerDescription| json!({ "id": it.id, "log_end": it.log_end });
+    let voter = |it: &ControllerDescription| json!({ "id": it.id, "log_end": it.log_end, "state": voter_state(states, it.id) });
+    json!({
+        "active": quorum.active, "epoch": quorum.epoch,
+        "voters": quorum.voters.iter().map(voter).collect::<Vec<_>>(),
+        "observers": quorum.observers.iter().map(observer).collect::<Vec<_>>(),
+    })
+}
+
+fn controllers(quorum: &QuorumDescription, states: &[Voter]) -> String {
+    let mut table = Table::new(&["CONTROLLER", "ROLE", "LOG END", "STATE"]);
+    let voters = quorum.voters.iter().map(|it| (it, "voter", voter_state(states, it.id)));
+    let observers = quorum.observers.iter().map(|it| (it, "observer", "-"));
+    for (controller, role, state) in voters.chain(observers) {
+        let role = if quorum.active == Some(controller.id) { "active" } else { role };
+        let log_end = controller.log_end.map_or("-".into(), |end| end.to_string());
+        table.row(vec![controller.id.to_string(), role.to_owned(), log_end, state.to_owned()]);
+    }
+    let mut text = table.text();
+    if quorum.active.is_none() {
+        text.push_str("no controller is active: start more of the voters\n");
+    }
+    text
+}
+
+fn moving(all: &[Reassignment]) -> String {
+    let mut table = Table::new(&["MOVING", "REPLICAS", "GETS IT", "GIVES IT UP"]);
+    for moving in all {
+        let name = format!("{}-{}", moving.topic, moving.partition);
+        let brokers = [&moving.replicas, &moving.adding, &moving.removing].map(|ids| or_none(ids));
+        table.row([vec![name], brokers.to_vec()].concat());
+    }
+    table.text()
+}
+
+fn or_none(ids: &[NodeId]) -> String {
+    if ids.is_empty() { "-".into() } else { list(ids) }
+}
+
+fn attention(cases: &[Case], all: bool) -> String {
+    if cases.is_empty() {
+        return "all replicas are in sync\n".into();
+    }
+    let shown = if all { cases.len() } else { cases.len().min(SHOWN) };
+    let mut table = Table::new(&["PARTITION", "NEEDS ATTENTION", "LEADER", "REPLICAS", "IN SYNC"]);
+    for case in &cases[..shown] {
+        table.row(vec![
+            format!("{}-{}", case.topic, case.partition),
+            case.problem.words().to_owned(),
+            case.info.leader.map_or("none".into(), |leader| leader.to_string()),
+            or_none(&case.info.replicas),
+            or_none(&case.info.isr),
+        ]);
+    }
+    let mut text = table.text();
+    if shown < cases.len() {
+        text.push_str(&format!("and {} more: --all shows them\n", cases.len() - shown));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use ringlane_client::cluster::BrokerDescription;
+
+    use super::*;
+
+    fn partition(leader: Option<NodeId>, isr: &[NodeId]) -> PartitionInfo {
+        PartitionInfo { leader, replicas: vec![1, 2, 3], isr: isr.to_vec(), ..Default::default() }
+    }
+
+    fn state(partitions: Vec<PartitionInfo>) -> State {
+        let broker = |id: NodeId| BrokerDescription {
+            id,
+            address: format!("kafka{id}:9092").into(),
+            rack: None,
+            is_fenced: id == 2,
+        };
+        let named = (0..).map(|index| ("t".to_owned(), index)).zip(partitions);
+        State {
+            cluster: ClusterDescription { id: "c".into(), brokers: vec![broker(1), broker(2)] },
+            partitions: named.collect(),
+            min_in_sync: BTreeMap::from([("t".to_owned(), 2)]),
+            quorum: None,
+            voters: Vec::new(),
+            moving: Vec::new(),
+            unreachable: BTreeSet::new(),
+        }
+    }
+
+    #[test]
+    fn the_worst_comes_first_and_what_is_well_is_left_out() {
+        let state = state(vec![
+            partition(Some(1), &[1, 2, 3]),
+            partition(Some(1), &[1, 3]),
+            partition(Some(1), &[1]),
+            partition(None, &[2]),
+        ]);
+        let text = state.text(false);
+        let found = text.split("IN SYNC\n").nth(1).expect("a table");
+        assert_eq!(
+            found.lines().map(|line| line.split("  ").next().expect("a name")).collect::<Vec<_>>(),
+            ["t-3", "t-2", "t-1"]
+        );
+        assert!(
+            text.contains("t-2        below min.insync.replicas  1       1,2,3     1\n"),
+            "{text}"
+        );
+        let json = state.json();
+        assert_eq!(json["partitions"]["without_leader"][0]["out_of_sync"], json!([1, 3]));
+        assert_eq!(json["partitions"]["out_of_sync"][0]["partition"], 1);
+    }
+
+    #[test]
+    fn brokers_are_shown_with_what_they_do_and_missing_ones_too() {
+        let text = state(vec![partition(Some(1), &[1, 2])]).text(false);
+        for line in [
+            "1       kafka1:9092  -     live     1      1         0",
+            "2       kafka2:9092  -     fenced   0      1         0",
+            "3       -            -     missing  0      1         1",
+        ] {
+            assert!(text.contains(line), "{text}");
+        }
+    }
+
+    #[test]
+    fn without_a_controller_no_replica_is_called_in_sync() {
+        let mut state = state(vec![partition(Some(1), &[1, 2, 3])]);
+        let (voters, observers) = Default::default();
+        state.quorum = Some(QuorumDescription { active: None, epoch: 1, voters, observers });
+        state.unreachable.insert(1);
+        let text = state.text(false);
+        assert!(!text.contains("in sync") && !text.contains(" live "), "{text}");
+        assert_eq!(state.faults()[..2], ["no controller is active", "broker 1 is unreachable"]);
+        assert_eq!(state.json()["healthy"], false);
+    }
+
+    #[test]
+    fn a_voter_that_is_no_broker_counts() {
+        let mut state = state(Vec::new());
+        state.cluster.brokers.pop();
+        let voters = [1, 9].map(|id| ControllerDescription { id, log_end: Some(5) }).to_vec();
+        state.quorum =
+            Some(QuorumDescription { active: Some(1), epoch: 1, voters, observers: Vec::new() });
+        state.voters = vec![
+            Voter { id: 1, state: VoterState::Live },
+            Voter { id: 9, state: VoterState::Down },
+        ];
+        assert_eq!(state.faults(), ["voter 9 is down"]);
+        assert!(state.text(false).contains("9           voter   5        down\n"));
+        assert_eq!(state.json()["quorum"]["voters"][1]["state"], "down");
+    }
+
+    #[test]
+    fn a_well_cluster_says_so_and_a_long_list_is_cut() {
+        assert!(state(vec![partition(Some(1), &[1, 2, 3])]).text(false).ends_with("in sync\n"));
+        let many = state(vec![partition(None, &[]); SHOWN + 5]);
+        assert!(many.text(false).ends_with("\nand 5 more: --all shows them\n"));
+        assert_eq!(many.text(true).matches("no leader").count(), SHOWN + 5);
+    }
+}

@@ -1,0 +1,212 @@
+//! What every client command has: which cluster it talks to, and the shard that it runs on.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use clap::Args;
+use ringlane_client::{Client, ClientConfig, Dialer, Properties};
+use ringlane_reactor::{Queue, Reactor, ShardConfig, run_shards};
+
+use crate::failure::Failure;
+use crate::output::tell;
+use crate::profile::{self, BOOTSTRAP_KEY};
+
+const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
+
+/// How long something has to stand in the way to be told. A broker that starts anew takes less.
+const TROUBLE_MIN: Duration = Duration::from_secs(4);
+
+/// Which cluster to talk to.
+#[derive(Args, Clone)]
+pub struct Connect {
+    /// A broker of the cluster; more than one separated by commas. The default is the address of
+    /// --profile or --command-config, $RINGLANE_BOOTSTRAP, the current profile, or 127.0.0.1:9092.
+    // The alias is what Kafka's tools call it.
+    #[arg(
+        long,
+        visible_alias = "bootstrap-server",
+        value_name = "HOST:PORT",
+        global = true,
+        help_heading = "Connection",
+        value_delimiter = ','
+    )]
+    bootstrap: Vec<String>,
+    /// How long the cluster may take before the command gives up, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(global = true, help_heading = "Connection")]
+    timeout: u64,
+    /// Use the address and the credentials of this profile: see `ringlane profile`.
+    #[arg(long, value_name = "NAME", global = true, help_heading = "Connection")]
+    profile: Option<String>,
+    #[command(flatten)]
+    security: CommandConfig,
+    /// Chosen once, because --command-config may be a pipe.
+    #[arg(skip)]
+    chosen: OnceLock<Result<Destination, String>>,
+}
+
+/// A cluster's addresses, and the properties to connect with.
+#[derive(Clone)]
+struct Destination {
+    bootstrap: Vec<String>,
+    properties: Properties,
+}
+
+/// How to connect to a secured listener.
+#[derive(Args, Clone)]
+pub struct CommandConfig {
+    /// Kafka client properties for a secured listener: security.protocol, ssl.* and sasl.*.
+    #[arg(long, value_name = "FILE", global = true, help_heading = "Connection")]
+    command_config: Option<PathBuf>,
+}
+
+impl CommandConfig {
+    fn read(&self) -> Result<Properties, String> {
+        let read = self.command_config.as_deref().map(Properties::read).transpose();
+        Ok(read.map_err(|error| format!("--command-config: {error}"))?.unwrap_or_default())
+    }
+
+    /// Loads the file's stores and credentials. Without a file, connections are plaintext.
+    pub async fn dialer(&self, reactor: &Reactor) -> Result<Dialer, String> {
+        Dialer::for_client(reactor, &self.read()?).await.map_err(|error| error.to_string())
+    }
+}
+
+impl Destination {
+    async fn connect(
+        &self,
+        reactor: &Reactor,
+        mut config: ClientConfig,
+    ) -> Result<Client, Failure> {
+        let properties = &self.properties;
+        if let Some(id) = properties.non_empty("client.id") {
+            config.client_id = id.to_owned();
+        }
+        let dialer = Dialer::for_client(reactor, properties).await;
+        Ok(Client::connect_with(reactor, config, dialer.map_err(|error| error.to_string())?)
+            .await?)
+    }
+}
+
+fn read_profile(name: &str) -> Result<Properties, String> {
+    Properties::read(&profile::existing(name)?).map_err(|error| error.to_string())
+}
+
+impl Connect {
+    fn destination(&self) -> Result<Destination, String> {
+        self.chosen.get_or_init(|| self.choose()).clone()
+    }
+
+    /// Arguments override the environment, and the current profile counts only if nothing else
+    /// names a cluster. So credentials go to another cluster than theirs only with --bootstrap.
+    fn choose(&self) -> Result<Destination, String> {
+        let servers = |of: &Properties| of.non_empty(BOOTSTRAP_KEY).map(String::from);
+        let file = self.security.read()?;
+        let mut profile = self.profile.as_deref().map(read_profile).transpose()?;
+        let mut addresses = (!self.bootstrap.is_empty())
+            .then(|| self.bootstrap.join(","))
+            .or_else(|| profile.as_ref().and_then(servers))
+            .or_else(|| servers(&file))
+            .or_else(|| profile::variable("RINGLANE_BOOTSTRAP"));
+        if addresses.is_none() && profile.is_none() {
+            profile = profile::current()?.as_deref().map(read_profile).transpose()?;
+            addresses = profile.as_ref().and_then(servers);
+        }
+        let addresses = addresses.as_deref().unwrap_or(DEFAULT_BOOTSTRAP).split(',');
+        Ok(Destination {
+            bootstrap: addresses.map(|address| address.trim().to_owned()).collect(),
+            properties: profile.filter(|_| self.security.command_config.is_none()).unwrap_or(file),
+        })
+    }
+
+    /// The properties of --command-config or the profile.
+    pub fn properties(&self) -> Result<Properties, String> {
+        Ok(self.destination()?.properties)
+    }
+
+    /// The settings of a client for this command.
+    pub fn config(&self) -> ClientConfig {
+        let timeout = Duration::from_secs(self.timeout);
+        // `run` reports why there is no destination.
+        let defaults =
+            ClientConfig::new(self.destination().map(|it| it.bootstrap).unwrap_or_default());
+        ClientConfig {
+            connect_timeout: defaults.connect_timeout.min(timeout),
+            request_timeout: defaults.request_timeout.min(timeout),
+            retry_timeout: timeout,
+            ..defaults
+        }
+    }
+
+    /// How long the cluster may take.
+    pub fn timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout)
+    }
+
+    /// Runs `command` with a client of the cluster, on a shard of its own.
+    pub fn run<F>(
+        &self,
+        command: impl Fn(Client) -> F + Send + Clone + 'static,
+    ) -> Result<(), Failure>
+    where
+        F: Future<Output = Result<(), Failure>> + 'static,
+    {
+        self.run_with(|_| {}, command)
+    }
+
+    /// [`Self::run`] with other settings of the client.
+    pub fn run_with<F>(
+        &self,
+        change: impl FnOnce(&mut ClientConfig),
+        command: impl Fn(Client) -> F + Send + Clone + 'static,
+    ) -> Result<(), Failure>
+    where
+        F: Future<Output = Result<(), Failure>> + 'static,
+    {
+        let mut config = self.config();
+        change(&mut config);
+        let cluster = self.destination()?;
+        run_on_shard(move |reactor| {
+            let (config, command, cluster) = (config.clone(), command.clone(), cluster.clone());
+            async move {
+                let client = cluster.connect(&reactor, config).await?;
+                let _telling = reactor.spawn(Queue::Background, tell_of_trouble(client.clone()));
+                command(client).await
+            }
+        })
+    }
+}
+
+/// Runs `command` on a shard of its own.
+pub fn run_on_shard<F>(
+    command: impl Fn(Reactor) -> F + Send + Clone + 'static,
+) -> Result<(), Failure>
+where
+    F: Future<Output = Result<(), Failure>> + 'static,
+{
+    let main = move |reactor: Reactor| {
+        let running = command(reactor);
+        async move { running.await.map_err(io::Error::other) }
+    };
+    run_shards(&ShardConfig::single(), main).map_err(|error| match error.downcast::<Failure>() {
+        Ok(failure) => failure,
+        Err(error) => Failure::Failed(format!("the command cannot run: {error}")),
+    })
+}
+
+/// Says what a command waits for while it is tried again, each reason once.
+async fn tell_of_trouble(client: Client) {
+    let mut told = String::new();
+    loop {
+        let before = client.trouble();
+        client.reactor().sleep(TROUBLE_MIN).await;
+        let trouble = client.trouble().filter(|_| before.is_some()).map(Failure::from);
+        let trouble = trouble.map(|trouble| trouble.to_string()).filter(|text| *text != told);
+        if let Some(trouble) = trouble {
+            tell(format!("ringlane: still trying: {trouble}"));
+            told = trouble;
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! Deletes what is named, one after the other, as rm does: also behind one that is refused.
+
+use ringlane_client::Error;
+
+use crate::failure::Failure;
+use crate::output::{print_line, tell};
+
+/// Calls `delete` for each name and prints which are gone. Fails at the end if one is not.
+pub(crate) async fn delete_each(
+    names: &[String],
+    delete: impl AsyncFn(&str) -> Result<(), Error>,
+) -> Result<(), Failure> {
+    let mut failure: Option<Failure> = None;
+    for name in names {
+        match delete(name).await {
+            Ok(()) => {
+                if let Err(unwritten) = print_line(format!("deleted {name}")) {
+                    failure = Some(unwritten);
+                }
+            }
+            Err(error) => {
+                let is_about_name = error.code().is_some() || matches!(error, Error::Invalid(_));
+                if let Some(earlier) = failure.replace(error.into()) {
+                    tell(format!("ringlane: {earlier}"));
+                }
+                if !is_about_name {
+                    break;
+                }
+            }
+        }
+    }
+    failure.map_or(Ok(()), Err)
+}

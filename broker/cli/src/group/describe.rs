@@ -1,0 +1,113 @@
+//! `ringlane group describe`: a group's state, lag and members.
+
+use clap::Args;
+use ringlane_client::Client;
+use ringlane_client::groups::{self, Group, GroupType, Progress};
+use serde_json::json;
+
+use crate::connect::Connect;
+use crate::failure::Failure;
+use crate::output::{Table, list, print, print_json, print_line};
+
+/// Show a group: its state, and for each partition its offset, its lag and who reads it.
+#[derive(Args, Clone)]
+pub(super) struct Describe {
+    /// The group's id.
+    group: String,
+    /// Show each member with its partitions or tasks instead.
+    #[arg(long)]
+    members: bool,
+    /// As JSON, with partitions and members.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    pub(super) connect: Connect,
+}
+
+pub(super) async fn existing(client: &Client, id: &str) -> Result<Group, Failure> {
+    let missing =
+        || format!("the group {id} does not exist; `ringlane group list` shows the groups");
+    Ok(groups::describe(client, id).await?.ok_or_else(missing)?)
+}
+
+pub(super) async fn run(client: Client, args: Describe) -> Result<(), Failure> {
+    let group = existing(&client, &args.group).await?;
+    if args.json {
+        return print_json(&as_json(&group, &groups::progress(&client, &group).await?));
+    }
+    let table = if args.members {
+        members(&group)
+    } else {
+        partitions(&group, &groups::progress(&client, &group).await?)
+    };
+    let count = match group.members.len() {
+        1 => "1 member".to_owned(),
+        count => format!("{count} members"),
+    };
+    let kind = group.epoch.map(|epoch| format!(", {} group at epoch {epoch}", group.kind));
+    let kind = kind.unwrap_or_default();
+    print_line(format!("{}, {}, {count}{kind}", group.id, group.state))?;
+    print(format!("\n{}", table.text()))
+}
+
+fn or_dash(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).filter(|text| !text.is_empty()).unwrap_or("-".into())
+}
+
+fn reader(group: &Group, row: &Progress) -> Option<String> {
+    match &row.members[..] {
+        [] => None,
+        [id] => {
+            group.members.iter().find(|it| it.id == *id).map(|it| format!("{id} ({})", it.host))
+        }
+        several => Some(format!("{} members", several.len())),
+    }
+}
+
+fn partitions(group: &Group, rows: &[Progress]) -> Table {
+    let offset = if group.kind == GroupType::Share { "START" } else { "COMMITTED" };
+    let mut table = Table::new(&["TOPIC", "PARTITION", offset, "END", "LAG", "MEMBER"]);
+    for row in rows {
+        let mut cells = vec![row.topic.clone(), row.partition.to_string()];
+        cells.extend([row.committed, row.end, row.lag].map(or_dash));
+        cells.push(or_dash(reader(group, row)));
+        table.row(cells);
+    }
+    table
+}
+
+fn members(group: &Group) -> Table {
+    let has_tasks = group.kind == GroupType::Streams;
+    let work: &[&str] = if has_tasks { &["PROCESS", "ACTIVE", "STANDBY"] } else { &["PARTITIONS"] };
+    let mut table = Table::new(&[&["MEMBER", "INSTANCE", "HOST", "EPOCH"][..], work].concat());
+    for member in &group.members {
+        let instance = or_dash(member.instance_id.as_ref());
+        let mut cells =
+            vec![member.id.clone(), instance, member.host.clone(), or_dash(member.epoch)];
+        if has_tasks {
+            cells.push(or_dash(member.process_id.as_ref()));
+            let tasks = [&member.active_tasks, &member.standby_tasks];
+            cells.extend(tasks.map(|tasks| or_dash(Some(tasks.join(",")))));
+        } else {
+            let topics =
+                member.assigned.iter().map(|(topic, all)| format!("{topic}:{}", list(all)));
+            cells.push(or_dash(Some(Vec::from_iter(topics).join(" "))));
+        }
+        table.row(cells);
+    }
+    table
+}
+
+fn as_json(group: &Group, rows: &[Progress]) -> serde_json::Value {
+    let row = |row: &Progress| {
+        json!({
+            "topic": row.topic, "partition": row.partition, "committed": row.committed,
+            "end": row.end, "lag": row.lag, "member": reader(group, row),
+        })
+    };
+    json!({
+        "group": group.id, "type": group.kind, "state": group.state, "epoch": group.epoch,
+        "assignor": group.assignor, "members": group.members,
+        "partitions": rows.iter().map(row).collect::<Vec<_>>(),
+    })
+}

@@ -1,0 +1,119 @@
+//! `ringlane group reset`: a group goes on from another place.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Args;
+use ringlane_client::groups::{self, GroupType};
+use ringlane_client::{Client, GroupOffset};
+use serde_json::json;
+
+use crate::connect::Connect;
+use crate::failure::Failure;
+use crate::output::{Table, print, print_json, print_line};
+use crate::position::{self, Place};
+
+/// Move a group that has no members: it goes on from another place.
+#[derive(Args, Clone)]
+pub(super) struct Reset {
+    /// The group's id.
+    group: String,
+    /// Where it goes on: `earliest`, `latest`, an offset, `-5` for the last five of each partition, a
+    /// time (RFC 3339), or `@` and ms since 1970. What a partition does not have is its nearest end.
+    #[arg(long, value_name = "POSITION", value_parser = position::parse, allow_hyphen_values = true)]
+    to: Place,
+    /// The topic; all that the group has committed in if not said. May be given more than once.
+    #[arg(long = "topic", value_name = "TOPIC")]
+    topics: Vec<String>,
+    /// Only this partition. May be given more than once.
+    #[arg(long = "partition", short, value_name = "PARTITION", requires = "topics")]
+    partitions: Vec<i32>,
+    /// Create a share group if the group does not exist yet.
+    #[arg(long)]
+    share: bool,
+    /// Show what would change, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// As JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    pub(super) connect: Connect,
+}
+
+pub(super) async fn reset(client: Client, args: Reset) -> Result<(), Failure> {
+    let group = &args.group;
+    let (kind, members) = match groups::describe(&client, group).await? {
+        Some(described) => (described.kind, described.members.len()),
+        None if args.share => (GroupType::Share, 0),
+        None => (GroupType::Classic, 0),
+    };
+    if args.share && kind != GroupType::Share {
+        return Err(Failure::Usage(format!("{group} is a {kind} group; leave --share out")));
+    }
+    if members > 0 {
+        return Err(Failure::Failed(format!(
+            "the group {group} has members ({members}) and would not notice: end them first; `ringlane group describe {group}` shows them"
+        )));
+    }
+    let committed = groups::offsets(&client, group, kind).await?;
+    let committed = committed.into_iter().map(|at| ((at.topic, at.partition), at.offset));
+    let committed: BTreeMap<(String, i32), i64> = committed.collect();
+    let mut topics: BTreeSet<String> = args.topics.iter().cloned().collect();
+    if topics.is_empty() {
+        topics.extend(committed.keys().map(|(topic, _)| topic.clone()));
+    }
+    if topics.is_empty() {
+        return Err(Failure::Usage(format!(
+            "the group {group} has committed nothing: name a topic with --topic"
+        )));
+    }
+    let mut moved = Vec::new();
+    for topic in &topics {
+        moved.extend(places(&client, &args, topic).await?);
+    }
+    if !args.dry_run {
+        groups::set_offsets(&client, group, kind, &moved).await?;
+    }
+    show(&args, &committed, &moved)
+}
+
+/// Where the group goes on in a topic.
+async fn places(client: &Client, args: &Reset, topic: &str) -> Result<Vec<GroupOffset>, Failure> {
+    let all = 0..client.topic(topic).await?.partitions.len() as i32;
+    let partitions: Vec<i32> =
+        if args.partitions.is_empty() { all.collect() } else { args.partitions.clone() };
+    let wanted = args.to.find(client, topic, &partitions).await?;
+    Ok(groups::clamp_to_log(client, topic, &wanted).await?)
+}
+
+fn show(
+    args: &Reset,
+    committed: &BTreeMap<(String, i32), i64>,
+    moved: &[GroupOffset],
+) -> Result<(), Failure> {
+    let was = |at: &GroupOffset| committed.get(&(at.topic.clone(), at.partition)).copied();
+    if args.json {
+        let place = |at: &GroupOffset| {
+            json!({
+                "topic": at.topic, "partition": at.partition, "committed": at.offset, "before": was(at),
+            })
+        };
+        return print_json(&moved.iter().map(place).collect());
+    }
+    let mut table = Table::new(&["TOPIC", "PARTITION", "BEFORE", "COMMITTED"]);
+    for at in moved {
+        table.row(vec![
+            at.topic.clone(),
+            at.partition.to_string(),
+            was(at).map_or("-".into(), |offset| offset.to_string()),
+            at.offset.to_string(),
+        ]);
+    }
+    let group = &args.group;
+    let what = match args.dry_run {
+        true => format!("nothing is changed; {group} would go on at COMMITTED"),
+        false => format!("moved {group}: it goes on at COMMITTED"),
+    };
+    print_line(what)?;
+    print(format!("\n{}", table.text()))
+}

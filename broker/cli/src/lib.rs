@@ -1,0 +1,70 @@
+//! The administrative commands of the `ringlane` binary, and what all commands share. No record
+//! passes through them, so they are compiled without optimisation, beside the broker.
+//!
+//! Only the binary uses this crate. It has no stable API.
+
+mod acl;
+mod broker;
+mod client_metrics;
+mod cluster;
+mod configs;
+#[doc(hidden)]
+pub mod connect;
+mod delete;
+#[doc(hidden)]
+pub mod escape;
+#[doc(hidden)]
+pub mod failure;
+mod generate;
+mod group;
+mod kafka_tool;
+mod linked;
+mod mirror;
+#[doc(hidden)]
+pub mod output;
+#[doc(hidden)]
+pub mod owner;
+#[doc(hidden)]
+pub mod position;
+mod profile;
+#[doc(hidden)]
+pub mod progress;
+mod quota;
+#[doc(hidden)]
+pub mod registry;
+mod remote;
+mod rows;
+mod schema;
+mod security;
+#[doc(hidden)]
+pub mod selection;
+mod token;
+mod topic;
+#[doc(hidden)]
+pub mod topic_name;
+mod transaction;
+mod tune;
+mod user;
+
+pub use acl::Acls;
+pub use broker::Broker;
+pub use client_metrics::ClientMetrics;
+pub use cluster::Cluster;
+pub use generate::Completion;
+pub use generate::ManPages;
+pub use group::Group;
+pub use kafka_tool::KafkaTool;
+pub use linked::{BrokerLibrary, Rejection};
+pub use mirror::Mirror;
+pub use profile::Profile;
+pub use quota::Quota;
+pub use remote::Remote;
+pub use schema::Schema;
+pub use security::Security;
+pub use token::Token;
+pub use topic::Topic;
+#[doc(hidden)]
+pub use topic::key_value;
+pub use transaction::Transaction;
+pub use tune::Tune;
+pub use user::User;

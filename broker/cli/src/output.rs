@@ -1,0 +1,113 @@
+//! What commands print: tables for people, JSON for programs.
+//!
+//! Clients and other clusters choose much of this text, so every function here escapes control
+//! characters. Commands write to standard output and standard error in no other way, which
+//! `broker/tidy` checks. Only the records of `consume` bypass this file.
+
+use std::io::{self, IsTerminal, Write};
+
+use crate::escape;
+use crate::failure::Failure;
+
+/// Clears the line of a terminal and goes to its start.
+const START_OF_LINE: &str = "\r\x1b[K";
+
+/// Prints one line. A line break in `text`, as from a name, is escaped.
+pub fn print_line(text: impl AsRef<str>) -> Result<(), Failure> {
+    print(escape::line(text.as_ref()) + "\n")
+}
+
+/// Prints to standard output, if somebody reads it: what a command does, and its exit code, do not
+/// depend on that. Line breaks stay, so names belong in a [`Table`] or in [`escape::line`].
+pub fn print(text: impl AsRef<[u8]>) -> Result<(), Failure> {
+    match print_while_read(text) {
+        Err(Failure::Unread) => Ok(()),
+        printed => printed,
+    }
+}
+
+/// Prints to standard output; `Unread` once nobody reads it, for commands that only print.
+pub fn print_while_read(text: impl AsRef<[u8]>) -> Result<(), Failure> {
+    let (mut stdout, text) = (io::stdout().lock(), escape::text(text.as_ref()));
+    let written = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
+    written.map_err(|error| Failure::output(&error))
+}
+
+/// Writes one line to standard error. A failure to write it is ignored.
+pub fn tell(text: impl AsRef<str>) {
+    // On a terminal a line may stand there that says how far the command is.
+    let start = if io::stderr().is_terminal() { START_OF_LINE } else { "" };
+    let _ = writeln!(io::stderr(), "{start}{}", escape::line(text.as_ref()));
+}
+
+/// Replaces the unfinished line on standard error, if that is a terminal.
+pub fn overwrite_line(text: &str) {
+    if io::stderr().is_terminal() {
+        let _ = write!(io::stderr(), "{START_OF_LINE}{}", escape::line(text));
+    }
+}
+
+/// Writes a question to standard error, and leaves the line open for the reply.
+pub fn prompt(text: &str) {
+    let _ = write!(io::stderr(), "{}", escape::line(text));
+}
+
+/// Prints a JSON value, in lines that a person can read too.
+pub fn print_json(value: &serde_json::Value) -> Result<(), Failure> {
+    print(format!("{value:#}\n"))
+}
+
+/// Rows under a head, in columns as wide as their widest cell.
+pub struct Table {
+    rows: Vec<Vec<String>>,
+}
+
+impl Table {
+    pub fn new(head: &[&str]) -> Self {
+        Self { rows: vec![head.iter().map(|cell| (*cell).to_owned()).collect()] }
+    }
+
+    pub fn row(&mut self, cells: Vec<String>) {
+        assert_eq!(cells.len(), self.rows[0].len(), "a row has a cell for each column");
+        self.rows.push(cells.iter().map(|cell| escape::line(cell)).collect());
+    }
+
+    pub fn text(&self) -> String {
+        let width = |column: usize| self.rows.iter().map(|row| row[column].chars().count()).max();
+        let widths: Vec<usize> = (0..self.rows[0].len()).filter_map(width).collect();
+        let mut text = String::new();
+        for row in &self.rows {
+            let mut line = String::new();
+            for (cell, width) in row.iter().zip(&widths) {
+                line.push_str(&format!("{cell:width$}  "));
+            }
+            text.push_str(line.trim_end());
+            text.push('\n');
+        }
+        text
+    }
+}
+
+/// Numbers with commas between them.
+pub fn list(numbers: &[i32]) -> String {
+    numbers.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_are_as_wide_as_their_widest_cell() {
+        let mut table = Table::new(&["NAME", "N"]);
+        table.row(vec!["a-long-name".into(), "1".into()]);
+        assert_eq!(table.text(), "NAME         N\na-long-name  1\n");
+    }
+
+    #[test]
+    fn a_cell_cannot_forge_a_row() {
+        let mut table = Table::new(&["NAME", "N"]);
+        table.row(vec!["a\nb\x07".into(), "1".into()]);
+        assert_eq!(table.text(), "NAME        N\na\\nb\\u0007  1\n");
+    }
+}

@@ -1,0 +1,193 @@
+//! `ringlane profile`: named client properties in the user's configuration directory.
+
+use std::io;
+use std::path::{self, Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use ringlane_properties::Property;
+use ringlane_reactor::{host_files, read_small, read_to_string};
+use serde_json::json;
+
+use crate::failure::Failure;
+use crate::output::print_line;
+use crate::rows::Rows;
+
+pub(crate) const BOOTSTRAP_KEY: &str = "bootstrap.servers";
+const SUFFIX: &str = ".properties";
+/// The file that names the current profile.
+const CURRENT: &str = "current";
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// Save the address and the credentials of a cluster under a name.
+///
+/// A profile is a file of Kafka client properties in ~/.config/ringlane/profiles, or below
+/// $XDG_CONFIG_HOME. Select one with --profile, with $RINGLANE_PROFILE, or with `use`.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  ringlane profile create prod --bootstrap kafka1:9092 --command-config admin.properties
+  ringlane topic list --profile prod
+  ringlane profile use prod")]
+pub struct Profile {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    Create(Create),
+    /// List the profiles.
+    List(Rows),
+    /// Choose the profile for commands that name no cluster.
+    Use {
+        /// The profile's name.
+        #[arg(required_unless_present = "none")]
+        name: Option<String>,
+        /// Use no profile.
+        #[arg(long, conflicts_with = "name")]
+        none: bool,
+    },
+    /// Delete a profile.
+    Delete {
+        /// The profile's name.
+        name: String,
+    },
+}
+
+/// Create a profile, in a file that only you can read.
+#[derive(Args)]
+struct Create {
+    /// The profile's name: letters, digits, '.', '_' and '-'.
+    name: String,
+    /// Comma-separated brokers. The default is bootstrap.servers of --command-config.
+    #[arg(long, visible_alias = "bootstrap-server", value_name = "HOST:PORT")]
+    bootstrap: Option<String>,
+    /// Kafka client properties to copy into the profile.
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<PathBuf>,
+}
+
+impl Profile {
+    /// Runs the command.
+    pub fn run(self) -> Result<(), Failure> {
+        match self.command {
+            Command::Create(args) => create(&args),
+            Command::List(rows) => list(rows),
+            Command::Use { name, .. } => {
+                name.as_deref().map(existing).transpose()?;
+                write(&directory()?.join(CURRENT), name.as_deref().unwrap_or_default())?;
+                print_line(format!("using {}", name.as_deref().unwrap_or("no profile")))
+            }
+            Command::Delete { name } => {
+                let path = existing(&name)?;
+                host_files::remove(&path).map_err(|error| cannot("remove", &path, &error))?;
+                if stored_choice()?.as_ref() == Some(&name) {
+                    write(&directory()?.join(CURRENT), "")?;
+                }
+                print_line(format!("deleted {name}"))
+            }
+        }
+    }
+}
+
+/// Returns an environment variable, unless it is empty.
+pub(crate) fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.trim().is_empty())
+}
+
+fn directory() -> Result<PathBuf, String> {
+    let base = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")? + "/.config"));
+    Ok(Path::new(&base.ok_or("profiles need $HOME or $XDG_CONFIG_HOME")?).join("ringlane/profiles"))
+}
+
+fn file(name: &str) -> Result<PathBuf, String> {
+    if name.is_empty() || !name.chars().all(|it| it.is_alphanumeric() || "._-".contains(it)) {
+        return Err(format!("{name:?} is no profile name: use letters, digits, '.', '_' and '-'"));
+    }
+    Ok(directory()?.join(format!("{name}{SUFFIX}")))
+}
+
+fn names() -> Result<Vec<String>, String> {
+    let directory = directory()?;
+    let files = host_files::list(&directory).map_err(|error| cannot("read", &directory, &error))?;
+    Ok(files.iter().filter_map(|file| file.strip_suffix(SUFFIX)).map(String::from).collect())
+}
+
+/// Returns the file of a profile that exists.
+pub(crate) fn existing(name: &str) -> Result<PathBuf, String> {
+    if !names()?.iter().any(|known| known == name) {
+        return Err(format!("there is no profile {name}; see `ringlane profile list`"));
+    }
+    file(name)
+}
+
+/// Returns the name of the profile for commands that name no cluster.
+pub(crate) fn current() -> Result<Option<String>, String> {
+    variable("RINGLANE_PROFILE").map_or_else(stored_choice, |name| Ok(Some(name)))
+}
+
+fn stored_choice() -> Result<Option<String>, String> {
+    use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
+    let Ok(path) = directory().map(|directory| directory.join(CURRENT)) else { return Ok(None) };
+    match read_to_string(&path) {
+        Ok(name) => Ok(Some(name.trim().to_owned()).filter(|name| !name.is_empty())),
+        // Service accounts often have no home directory, or inherit that of another user.
+        Err(error) if [NotFound, NotADirectory, PermissionDenied].contains(&error.kind()) => {
+            Ok(None)
+        }
+        Err(error) => Err(cannot("read", &path, &error)),
+    }
+}
+
+fn cannot(verb: &str, path: &Path, error: &io::Error) -> String {
+    format!("cannot {verb} {}: {error}", path.display())
+}
+
+fn write(path: &Path, text: &str) -> Result<(), String> {
+    host_files::replace(path, text.as_bytes(), 0o600).map_err(|error| cannot("write", path, &error))
+}
+
+/// Reads a file and leaves its references to secrets unresolved.
+fn read(path: &Path) -> Result<Vec<Property>, String> {
+    let content = read_small(path, FILE_BYTES_MAX).map_err(|error| cannot("read", path, &error))?;
+    Property::parse_all(&path.display().to_string(), &content).map_err(|error| error.to_string())
+}
+
+fn create(args: &Create) -> Result<(), Failure> {
+    let (name, path) = (&args.name, file(&args.name)?);
+    if names()?.contains(name) {
+        return Err(format!("the profile exists; delete it, or edit {}", path.display()).into());
+    }
+    let mut properties = args.command_config.as_deref().map(read).transpose()?.unwrap_or_default();
+    if let Some(bootstrap) = &args.bootstrap {
+        properties.retain(|property| property.key != BOOTSTRAP_KEY);
+        properties.insert(0, Property::new("", BOOTSTRAP_KEY, bootstrap));
+    }
+    if !properties.iter().any(|it| it.key == BOOTSTRAP_KEY && !it.value.is_empty()) {
+        return Err(Failure::Usage("give the cluster's address with --bootstrap".into()));
+    }
+    write(&path, &properties.iter().map(line).collect::<String>())?;
+    print_line(format!("created {name}; `ringlane profile use {name}` makes it the default"))
+}
+
+/// Formats a property. Paths become absolute, because a profile is used in any directory.
+fn line(Property { key, value, .. }: &Property) -> String {
+    let is_path = key.ends_with(".location") && !value.starts_with("${");
+    let absolute = path::absolute(value).ok().filter(|_| is_path);
+    let value = absolute.map_or_else(|| value.clone(), |path| path.display().to_string());
+    format!("{key}={}\n", value.replace('\\', "\\\\").replace('\n', "\\n").replace('\r', "\\r"))
+}
+
+fn list(rows: Rows) -> Result<(), Failure> {
+    let (current, mut all) = (current()?, Vec::new());
+    for name in names()? {
+        let path = file(&name)?;
+        let properties = read(&path)?;
+        let value = |key: &str| properties.iter().rfind(|it| it.key == key).map(|it| &*it.value);
+        all.push(json!({
+            "name": name, "current": current.as_ref() == Some(&name),
+            "bootstrap": value(BOOTSTRAP_KEY), "file": path.display().to_string(),
+            "protocol": value("security.protocol").unwrap_or("PLAINTEXT"),
+        }));
+    }
+    rows.print("name current bootstrap protocol file", all)
+}

@@ -1,0 +1,177 @@
+//! `ringlane quota`: the quotas of users, client ids and addresses (KIP-546).
+
+use clap::{Args, Subcommand};
+use ringlane_client::Client;
+use ringlane_client::route::{self, Target};
+use ringlane_wire::messages::alter_client_quotas::{EntityData, EntryData, OpData};
+use ringlane_wire::messages::describe_client_quotas::{self, ComponentData};
+use ringlane_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
+use serde_json::{Value, json};
+
+use crate::connect::Connect;
+use crate::failure::Failure;
+use crate::output::print;
+use crate::rows::Rows;
+use crate::topic::key_value;
+
+const MATCH_EXACT: i8 = 0;
+const MATCH_DEFAULT: i8 = 1;
+const SUBJECT: &str = "the quotas";
+
+/// Limit users, client ids and addresses.
+#[derive(Args)]
+#[command(after_help = "Quotas, each per broker:
+  producer_byte_rate, consumer_byte_rate   bytes per second
+  request_percentage                       request time, in percent of one core
+  controller_mutation_rate                 partitions created or deleted per second
+  connection_creation_rate                 connections per second, for addresses only
+
+Examples:
+  ringlane quota set --client-id etl producer_byte_rate=10000000
+  ringlane quota set --default-ip connection_creation_rate=50
+  ringlane quota list
+  ringlane quota unset --client-id etl producer_byte_rate")]
+pub struct Quota {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+#[derive(Subcommand, Clone)]
+enum Command {
+    /// List all quotas, or those of a user, client id or address.
+    List {
+        #[command(flatten)]
+        entity: Entity,
+        #[command(flatten)]
+        rows: Rows,
+    },
+    /// Set quotas for a user, a client id, both together, or an address.
+    Set {
+        /// Such as producer_byte_rate=10000000. `ringlane quota --help` lists the quotas.
+        #[arg(required = true, value_name = "QUOTA=NUMBER", value_parser = quota_value)]
+        values: Vec<(String, f64)>,
+        #[command(flatten)]
+        entity: Entity,
+    },
+    /// Remove quotas.
+    Unset {
+        /// Such as producer_byte_rate.
+        #[arg(required = true, value_name = "QUOTA")]
+        keys: Vec<String>,
+        #[command(flatten)]
+        entity: Entity,
+    },
+}
+
+#[derive(Args, Clone)]
+struct Entity {
+    /// This user, without `User:`.
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// Each user without a quota of its own.
+    #[arg(long, conflicts_with = "user")]
+    default_user: bool,
+    /// Clients with this client.id.
+    #[arg(long, value_name = "ID")]
+    client_id: Option<String>,
+    /// Each client id without a quota of its own.
+    #[arg(long, conflicts_with = "client_id")]
+    default_client_id: bool,
+    /// This IP address.
+    #[arg(long, value_name = "ADDRESS")]
+    ip: Option<String>,
+    /// Each address without a quota of its own.
+    #[arg(long, conflicts_with = "ip")]
+    default_ip: bool,
+}
+
+impl Entity {
+    fn parts(&self) -> Vec<EntityData<'_>> {
+        let all = [
+            ("user", self.user.as_deref(), self.default_user),
+            ("client-id", self.client_id.as_deref(), self.default_client_id),
+            ("ip", self.ip.as_deref(), self.default_ip),
+        ];
+        let given = all.into_iter().filter(|(_, name, is_default)| name.is_some() || *is_default);
+        given.map(|(entity_type, entity_name, _)| EntityData { entity_type, entity_name }).collect()
+    }
+}
+
+fn quota_value(text: &str) -> Result<(String, f64), String> {
+    let (key, value) = key_value(text)?;
+    let number = value.parse().ok().filter(|number: &f64| number.is_finite() && *number > 0.0);
+    Ok((key, number.ok_or("expected a number above 0, without a unit")?))
+}
+
+impl Quota {
+    /// Runs the command.
+    pub fn run(self) -> Result<(), Failure> {
+        self.connect.run(move |client| run(client, self.command.clone()))
+    }
+}
+
+async fn run(client: Client, command: Command) -> Result<(), Failure> {
+    match command {
+        Command::List { entity, rows } => {
+            rows.print("user client_id ip quota value", list(&client, &entity).await?)
+        }
+        Command::Set { values, entity } => {
+            let ops =
+                values.iter().map(|(key, value)| OpData { key, value: *value, remove: false });
+            alter(&client, &entity, ops.collect()).await
+        }
+        Command::Unset { keys, entity } => {
+            let ops = keys.iter().map(|key| OpData { key, value: 0.0, remove: true });
+            alter(&client, &entity, ops.collect()).await
+        }
+    }
+}
+
+async fn list(client: &Client, entity: &Entity) -> Result<Vec<Value>, Failure> {
+    let components = entity.parts().into_iter().map(|part| ComponentData {
+        entity_type: part.entity_type,
+        match_type: if part.entity_name.is_some() { MATCH_EXACT } else { MATCH_DEFAULT },
+        r#match: part.entity_name,
+    });
+    let request = DescribeClientQuotasRequest { components: components.collect(), strict: false };
+    let described = route::call(client, Target::Any, &request, |frame| {
+        let response = frame.decode::<DescribeClientQuotasRequest<'_>>()?;
+        frame.check(response.error_code, SUBJECT, response.error_message)?;
+        Ok(response.entries.iter().flatten().flat_map(entry_rows).collect())
+    });
+    Ok(described.await?)
+}
+
+fn entry_rows(entry: &describe_client_quotas::EntryData<'_>) -> Vec<Value> {
+    let name = |entity_type: &str| {
+        let part = entry.entity.iter().find(|part| part.entity_type == entity_type);
+        part.map(|part| part.entity_name.unwrap_or("<default>"))
+    };
+    let rows = entry.values.iter().map(|quota| {
+        let whole = quota.value as i64;
+        let value = if whole as f64 == quota.value { json!(whole) } else { json!(quota.value) };
+        json!({
+            "user": name("user"), "client_id": name("client-id"), "ip": name("ip"),
+            "quota": quota.key, "value": value,
+        })
+    });
+    rows.collect()
+}
+
+async fn alter(client: &Client, entity: &Entity, ops: Vec<OpData<'_>>) -> Result<(), Failure> {
+    let entity = entity.parts();
+    if entity.is_empty() {
+        let problem = "say whose quota it is, with --user, --client-id, --ip or a --default option";
+        return Err(Failure::Usage(problem.into()));
+    }
+    let entries = vec![EntryData { entity, ops }];
+    let request = AlterClientQuotasRequest { entries, validate_only: false };
+    let altered = route::call(client, Target::Any, &request, |frame| {
+        let results = frame.decode::<AlterClientQuotasRequest<'_>>()?.entries;
+        results.iter().try_for_each(|it| frame.check(it.error_code, SUBJECT, it.error_message))
+    });
+    altered.await?;
+    print("altered the quotas\n")
+}

@@ -1,0 +1,109 @@
+//! Which schema registry a command talks to.
+
+use clap::Args;
+use ringlane_client::Properties;
+use ringlane_http::ClientConfig;
+use ringlane_reactor::Reactor;
+use ringlane_registry::client::{Client, Error};
+use ringlane_registry::subject;
+use ringlane_transport::{TlsContext, TlsRole, TlsSource};
+
+use crate::connect::Connect;
+use crate::failure::Failure;
+use crate::profile;
+
+const DEFAULT_URL: &str = "http://127.0.0.1:8081";
+
+// Flattened beside `Connect`, whose properties it reads.
+#[derive(Args, Clone)]
+pub struct RegistryUrl {
+    /// The schema registry, or several of its servers with commas between them. The default is
+    /// $RINGLANE_REGISTRY, schema.registry.url of --command-config or the profile, or
+    /// http://127.0.0.1:8081. Those properties may also have basic.auth.user.info=USER:PASSWORD or
+    /// bearer.auth.token, and ssl.truststore.*.
+    #[arg(long, value_name = "URL", global = true, help_heading = "Connection")]
+    registry: Option<String>,
+    /// The registry's context, such as .prod, for ids and for subjects that name none.
+    #[arg(long, value_name = "NAME", global = true, help_heading = "Connection")]
+    #[arg(value_parser = subject::context)]
+    context: Option<String>,
+}
+
+impl RegistryUrl {
+    /// Returns a client, which connects when it is used.
+    pub async fn client(&self, reactor: &Reactor, connect: &Connect) -> Result<Client, Failure> {
+        let properties = connect.properties()?;
+        let own = properties.non_empty("schema.registry.url").map(urls);
+        let given = self.registry.clone().or_else(|| profile::variable("RINGLANE_REGISTRY"));
+        let chosen = given.as_deref().map(urls).or(own.clone());
+        let chosen = chosen.unwrap_or_else(|| urls(DEFAULT_URL));
+        let properties = properties.with_overrides("schema.registry.");
+        let mut config = ClientConfig::default();
+        config.request_timeout = connect.timeout();
+        if chosen.iter().any(|url| url.starts_with("https://")) {
+            config.tls = Some(tls(reactor, &properties).await?);
+        }
+        let http = ringlane_http::Client::new(reactor, config);
+        let password = properties.non_empty("basic.auth.user.info");
+        let server = |url: &String| {
+            let client = Client::new(http.clone(), url);
+            match (password, properties.non_empty("bearer.auth.token")) {
+                // The credentials of one registry are never sent to another.
+                _ if own.as_ref().is_some_and(|own| !own.contains(url)) => client,
+                (Some(user_info), _) => client.with_password(user_info),
+                (None, Some(token)) => client.with_token(token),
+                (None, None) => client,
+            }
+        };
+        let client = chosen.iter().map(server).reduce(Client::with_fallback);
+        let client = client.ok_or_else(|| Failure::Usage("the registry's URL is empty".into()))?;
+        Ok(match &self.context {
+            Some(context) => client.with_context(context),
+            None => client,
+        })
+    }
+}
+
+/// Splits a list of URLs. A comma in the password of `http://USER:PASSWORD@HOST` separates nothing.
+fn urls(list: &str) -> Vec<String> {
+    let (mut urls, mut rest) = (Vec::new(), list);
+    while !rest.is_empty() {
+        let start = rest.find("://").map_or(0, |at| at + 3);
+        let user_info = rest[start..].split('/').next().and_then(|it| it.rfind('@'));
+        let is_own = start > 0 && !rest[..start].contains(',');
+        let host = user_info.filter(|_| is_own).map_or(0, |at| start + at);
+        let end = rest[host..].find(',').map_or(rest.len(), |at| host + at);
+        urls.push(rest[..end].trim().trim_end_matches('/').to_owned());
+        rest = rest.get(end + 1..).unwrap_or_default();
+    }
+    urls.retain(|url| !url.is_empty());
+    urls
+}
+
+async fn tls(reactor: &Reactor, properties: &Properties) -> Result<TlsContext, String> {
+    let source = TlsSource::read(reactor, properties).await.map_err(|it| it.to_string())?;
+    TlsContext::build(reactor, source, TlsRole::Client).await.map_err(|it| it.to_string())
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let advice = match &error {
+            Error::Http { source: ringlane_http::Error::Connect(_), .. } => {
+                "; start the broker with ringlane.registry.listener, or name a registry with \
+                 --registry"
+            }
+            Error::Api { code: 401 | 40100..=40199, .. } => {
+                "; set basic.auth.user.info=USER:PASSWORD in --command-config or the profile"
+            }
+            _ => "",
+        };
+        Self::Failed(format!("{error}{advice}"))
+    }
+}
+
+#[test]
+fn a_list_of_urls_is_split_outside_of_passwords() {
+    assert_eq!(urls("http://a:1/, https://b:2 ,"), ["http://a:1", "https://b:2"]);
+    assert_eq!(urls("a:1,http://u:p@b:2"), ["a:1", "http://u:p@b:2"]);
+    assert_eq!(urls("http://a,http://u:p,q@b/x,c"), ["http://a", "http://u:p,q@b/x", "c"]);
+}

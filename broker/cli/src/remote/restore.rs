@@ -1,0 +1,154 @@
+//! `ringlane remote restore`: creates the topics of a store in a new cluster.
+
+mod pass;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Args;
+use ringlane_client::remote::{self, ListTopics, Restored, TakeOver};
+use ringlane_client::{Client, ClientConfig, manage};
+use serde_json::json;
+
+use crate::connect::Connect;
+use crate::failure::Failure;
+use crate::output::{Table, print, print_json, tell};
+use crate::progress::in_units;
+use pass::{Results, Until};
+
+const HINT: &str = "`ringlane remote restore --dry-run` lists those that it has";
+
+/// Restore topics from the remote store into a new cluster, with their offsets.
+///
+/// Start the new cluster with the ringlane.remote.url of the lost one, and run this before clients
+/// connect. No record is copied. Records that were not uploaded, consumer groups, users and ACLs
+/// are not restored.
+///
+/// A topic that is refused, or makes no progress for --timeout, does not stop the others. The exit
+/// code is then 1, and the command can be repeated.
+#[derive(Args, Clone)]
+#[command(after_help = "Examples:
+  ringlane remote restore --dry-run                   what the store has
+  ringlane remote restore --take-over                 every topic
+  ringlane remote restore orders --take-over --config retention.ms=-1")]
+pub(super) struct Restore {
+    /// The topics [default: all].
+    topics: Vec<String>,
+    /// Confirm that the cluster that wrote the store is gone. This cluster becomes its owner.
+    #[arg(long)]
+    take_over: bool,
+    /// Replicas of each partition [default: as before, but at most one for each broker].
+    #[arg(long, value_parser = clap::value_parser!(i16).range(1..))]
+    replication_factor: Option<i16>,
+    /// Replace a topic setting. Retention applies at once, so raise it here to keep old records.
+    #[arg(long = "config", value_name = "KEY=VALUE", value_parser = setting)]
+    configs: Vec<(String, String)>,
+    /// Show what would be restored, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// As JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+fn setting(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
+    Ok((key.trim().to_owned(), value.trim().to_owned()))
+}
+
+impl Restore {
+    pub(super) fn run(self) -> Result<(), Failure> {
+        let timeout = self.connect.timeout();
+        // A request waits for the store, so repeating it would only start that wait again.
+        let patient = move |config: &mut ClientConfig| config.request_timeout = timeout;
+        self.connect.clone().run_with(patient, move |client| self.clone().restore(client))
+    }
+
+    async fn restore(self, client: Client) -> Result<(), Failure> {
+        let names = self.names(&client).await?;
+        if self.take_over && !self.dry_run {
+            // A mistake in the arguments must not take the store from its owner.
+            let (valid, failures) = self.pass(&client, &names, true, Until::FirstSuccess).await;
+            if let Some(failures) = failures.filter(|_| valid.is_empty()) {
+                return Err(failures.and("The store was not taken over."));
+            }
+            manage::call(&client, &TakeOver {}).await?;
+            tell("This cluster owns the remote store.");
+        }
+        let (topics, failures) = self.pass(&client, &names, self.dry_run, Until::Done).await;
+        if topics.is_empty() {
+            let none = "the remote store has no topics; check ringlane.remote.url";
+            return Err(failures.unwrap_or_else(|| none.to_owned().into()));
+        }
+        for topic in &topics {
+            for warning in &topic.warnings {
+                tell(format!("Warning: {}: {warning}", topic.topic));
+            }
+        }
+        let printed =
+            if self.json { print_json(&json!(topics)) } else { print(self.table(&topics)) };
+        failures.map_or(printed, Err)
+    }
+
+    async fn names(&self, client: &Client) -> Result<Vec<String>, Failure> {
+        let stored = BTreeSet::from_iter(manage::call(client, &ListTopics {}).await?);
+        if let Some(name) = self.topics.iter().find(|name| !stored.contains(*name)) {
+            return Err(format!("the remote store has no topic {name}; {HINT}").into());
+        }
+        let is_wanted = |name: &String| self.topics.is_empty() || self.topics.contains(name);
+        Ok(stored.into_iter().filter(is_wanted).collect())
+    }
+
+    /// Returns the topics that succeeded, and a line for each reason why others did not.
+    async fn pass(
+        &self,
+        client: &Client,
+        names: &[String],
+        dry_run: bool,
+        until: Until,
+    ) -> (Vec<Restored>, Option<Failure>) {
+        let mut call = remote::Restore::default();
+        (call.replication_factor, call.dry_run) = (self.replication_factor, dry_run);
+        call.configs.extend(self.configs.clone());
+        self.split(pass::run(client, &call, names, self.connect.timeout(), until).await)
+    }
+
+    fn split(&self, results: Results) -> (Vec<Restored>, Option<Failure>) {
+        let (mut topics, mut failed) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+        for (name, result) in results {
+            let reason = match result {
+                Ok(None) if !self.topics.is_empty() => {
+                    format!("the remote store has no topic {name}; {HINT}")
+                }
+                Ok(topic) => {
+                    topics.extend(topic);
+                    continue;
+                }
+                Err(reason) => reason,
+            };
+            failed.entry(reason).or_default().push(name);
+        }
+        let line = |(reason, names): (&String, &Vec<String>)| {
+            format!("cannot restore {}: {reason}", names.join(", "))
+        };
+        (topics, (!failed.is_empty()).then(|| Failure::Lines(failed.iter().map(line).collect())))
+    }
+
+    fn table(&self, topics: &[Restored]) -> String {
+        let mut table =
+            Table::new(&["TOPIC", "PARTITIONS", "REPLICAS", "OFFSETS", "SIZE", "RESULT"]);
+        let done = if self.dry_run { "would be restored" } else { "restored" };
+        for topic in topics {
+            table.row(vec![
+                topic.topic.clone(),
+                topic.offsets.len().to_string(),
+                topic.replication_factor.to_string(),
+                topic.offsets.iter().map(|(start, end)| end - start).sum::<i64>().to_string(),
+                in_units(topic.bytes),
+                if topic.existed { "already here" } else { done }.to_owned(),
+            ]);
+        }
+        table.text()
+    }
+}

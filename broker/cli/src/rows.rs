@@ -1,0 +1,78 @@
+//! Prints one list of JSON objects either as it is or as a table, so that the two cannot differ.
+
+use chrono::{DateTime, SecondsFormat};
+use clap::Args;
+use serde_json::Value;
+
+use crate::failure::Failure;
+use crate::output::{Table, print, print_json};
+
+// The choice between a table and JSON.
+#[derive(Args, Clone, Copy)]
+pub(crate) struct Rows {
+    /// As JSON.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+impl Rows {
+    /// The table has the fields that `columns` names, separated by spaces. It formats those that
+    /// end in `bytes` as sizes, and those that end in `_time_ms` as times.
+    pub(crate) fn print(
+        self,
+        columns: &str,
+        rows: impl IntoIterator<Item = Value>,
+    ) -> Result<(), Failure> {
+        let rows: Vec<Value> = rows.into_iter().collect();
+        if self.json { print_json(&rows.into()) } else { print(table(columns, &rows)) }
+    }
+}
+
+fn table(columns: &str, rows: &[Value]) -> String {
+    let head = |field: &str| {
+        let name = field.trim_end_matches("_bytes").replace("_time_ms", "_time");
+        name.replace('_', "-").to_uppercase()
+    };
+    let heads: Vec<String> = columns.split(' ').map(head).collect();
+    let mut table = Table::new(&heads.iter().map(String::as_str).collect::<Vec<_>>());
+    for row in rows {
+        table.row(columns.split(' ').map(|field| cell(field, &row[field])).collect());
+    }
+    table.text()
+}
+
+fn cell(field: &str, value: &Value) -> String {
+    match (value, value.as_i64()) {
+        (_, Some(bytes)) if field.ends_with("bytes") => size(bytes),
+        (_, Some(ms)) if field.ends_with("_time_ms") => time(ms),
+        (Value::Null, _) => "-".to_owned(),
+        (Value::Bool(flag), _) => if *flag { "yes" } else { "no" }.to_owned(),
+        (Value::String(text), _) => text.clone(),
+        (Value::Array(items), _) => {
+            items.iter().map(|item| cell(field, item)).collect::<Vec<_>>().join(",")
+        }
+        _ => value.to_string(),
+    }
+}
+
+fn size(bytes: i64) -> String {
+    let power = (bytes.max(1).ilog2() / 10).min(4) as usize;
+    let (unit, decimals) = (["B", "KiB", "MiB", "GiB", "TiB"][power], power.min(1));
+    format!("{:.decimals$} {unit}", bytes as f64 / (1u64 << (10 * power)) as f64)
+}
+
+/// Formats milliseconds since 1970 in RFC 3339.
+pub(crate) fn time(ms: i64) -> String {
+    let time = DateTime::from_timestamp_millis(ms).filter(|_| ms >= 0);
+    time.map_or("-".to_owned(), |time| time.to_rfc3339_opts(SecondsFormat::Secs, true))
+}
+
+#[test]
+fn a_table_formats_sizes_and_times_and_escapes_control_characters() {
+    let row = serde_json::json!({ "id": "a\x1b", "free_bytes": 1536, "end_time_ms": 1000 });
+    assert_eq!(
+        table("id free_bytes end_time_ms other", &[row]),
+        "ID       FREE     END-TIME              OTHER\n\
+         a\\u001b  1.5 KiB  1970-01-01T00:00:01Z  -\n"
+    );
+}

@@ -1,0 +1,69 @@
+//! A schema file and its references, as the body of a request.
+
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use ringlane_schemas::SchemaType;
+use ringlane_schemas::encoding::decode_file;
+use serde_json::{Value, json};
+
+use crate::failure::Failure;
+
+/// Well above the largest schema in UTF-16, so that the registry names its own limit.
+const FILE_BYTES_MAX: u64 = 64 << 20;
+
+#[derive(Args, Clone)]
+pub(super) struct Source {
+    /// The subject, such as orders-value.
+    pub(super) subject: String,
+    /// The schema's file, or - for standard input.
+    file: PathBuf,
+    /// AVRO, PROTOBUF or JSON. The default follows from the file's name: .avsc, .proto or .json.
+    #[arg(long = "type", value_name = "TYPE")]
+    schema_type: Option<SchemaType>,
+    /// Another schema that this one uses, under the name of the Avro type, the Protobuf import or
+    /// the $ref. Without a version, the latest. May be given more than once.
+    #[arg(long = "reference", value_name = "NAME=SUBJECT[:VERSION]", value_parser = reference)]
+    references: Vec<Value>,
+    /// Use the schema's normalized spelling.
+    #[arg(long)]
+    normalize: bool,
+}
+
+fn reference(text: &str) -> Result<Value, String> {
+    let (name, target) =
+        text.split_once('=').ok_or("write NAME=SUBJECT or NAME=SUBJECT:VERSION")?;
+    let numbered = target.rsplit_once(':').and_then(|it| Some((it.0, it.1.parse::<i32>().ok()?)));
+    let (subject, version) = numbered.unwrap_or((target, -1));
+    Ok(json!({ "name": name, "subject": subject, "version": version }))
+}
+
+impl Source {
+    pub(super) fn query(&self) -> String {
+        format!("?normalize={}", self.normalize)
+    }
+
+    pub(super) fn read(&self) -> Result<Value, Failure> {
+        let extension = self.file.extension().map(|it| it.to_string_lossy().to_lowercase());
+        let by_name = match extension.as_deref() {
+            Some("avsc") => Some(SchemaType::Avro),
+            Some("proto") => Some(SchemaType::Protobuf),
+            Some("json") => Some(SchemaType::Json),
+            _ => None,
+        };
+        let unknown = || Failure::Usage("add --type AVRO, PROTOBUF or JSON".to_owned());
+        let schema_type = self.schema_type.or(by_name).ok_or_else(unknown)?;
+        let bytes = if self.file == Path::new("-") {
+            let mut bytes = Vec::new();
+            io::stdin().read_to_end(&mut bytes).map(|_| bytes)
+        } else {
+            ringlane_reactor::read_small(&self.file, FILE_BYTES_MAX)
+        };
+        let unreadable = |why: String| format!("cannot read {}: {why}", self.file.display());
+        let bytes = bytes.map_err(|error| unreadable(error.to_string()))?;
+        let text = decode_file(&bytes).map_err(|error| unreadable(error.to_string()))?;
+        let references = &self.references;
+        Ok(json!({ "schemaType": schema_type.as_str(), "schema": text, "references": references }))
+    }
+}

@@ -1,0 +1,370 @@
+//! `ringlane topic`: topics are created, listed, described, altered and deleted.
+
+mod delete_records;
+mod placement;
+mod replicas;
+
+use clap::{ArgGroup, Args, Subcommand};
+use ringlane_client::{
+    Admin, Client, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, Error, NewTopic,
+    Position, TopicInfo,
+};
+use ringlane_wire::ErrorCode;
+use serde_json::json;
+
+use crate::connect::Connect;
+use crate::delete::delete_each;
+use crate::failure::Failure;
+use crate::output::{Table, list, print, print_json, print_line};
+use crate::selection::{Topics, whole_names};
+
+/// Create, list, describe, alter and delete topics.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  ringlane topic create orders --partitions 12
+  ringlane topic create audit --config max.message.bytes=10485760
+  ringlane topic list
+  ringlane topic describe orders --json
+  ringlane topic alter orders --partitions 24 --set max.message.bytes=10485760
+  ringlane topic alter orders --unset max.message.bytes
+  ringlane topic alter orders audit --replication-factor 3
+  ringlane topic delete-records orders --before 2026-05-01T00:00:00Z
+  ringlane topic delete --regex 'test-.*' --dry-run
+  ringlane topic delete orders audit")]
+pub struct Topic {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    Create(Create),
+    List(List),
+    Describe(Describe),
+    Alter(Alter),
+    Reassign(replicas::Reassign),
+    DeleteRecords(delete_records::DeleteRecords),
+    Delete(Delete),
+}
+
+/// Create topics.
+#[derive(Args, Clone)]
+struct Create {
+    /// The names: letters, digits, '.', '_' and '-'.
+    #[arg(required = true, value_name = "TOPIC")]
+    names: Vec<String>,
+    /// Leave a topic that exists as it is, instead of failing.
+    #[arg(long)]
+    if_not_exists: bool,
+    /// How many partitions it has; the broker's num.partitions if not said.
+    #[arg(long, short, value_name = "COUNT")]
+    partitions: Option<i32>,
+    /// How many brokers hold each partition; the broker's default.replication.factor if not said.
+    #[arg(long, short, value_name = "COUNT")]
+    replication_factor: Option<i16>,
+    /// A setting of its own. May be given more than once.
+    #[arg(long = "config", short, value_name = "KEY=VALUE", value_parser = key_value)]
+    configs: Vec<(String, String)>,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+/// List the topics.
+#[derive(Args, Clone)]
+struct List {
+    /// Only topics whose whole name matches one of these regular expressions.
+    #[arg(value_name = "PATTERN")]
+    patterns: Vec<String>,
+    /// Also the broker's own, as __consumer_offsets.
+    #[arg(long)]
+    internal: bool,
+    /// As JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+/// Show topics: their partitions with leader, replicas and offsets, and their settings.
+#[derive(Args, Clone)]
+struct Describe {
+    #[command(flatten)]
+    topics: Topics,
+    /// Also the settings that have their default value.
+    #[arg(long)]
+    defaults: bool,
+    /// As JSON, with all settings. Several topics or --regex give an array.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+/// Change the partition count, the replication factor or the settings of topics.
+#[derive(Args, Clone)]
+#[command(group(ArgGroup::new("change").required(true).multiple(true).args(["partitions", "replication_factor", "set", "unset"])))]
+struct Alter {
+    #[command(flatten)]
+    topics: Topics,
+    /// How many partitions it is to have, more than now. Records with a key may then go to other partitions than before.
+    #[arg(long, short, value_name = "COUNT")]
+    partitions: Option<i32>,
+    /// How many brokers are to hold each partition. New replicas are copied in the background.
+    #[arg(long, short, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    replication_factor: Option<u16>,
+    /// Give a setting a value. May be given more than once.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
+    set: Vec<(String, String)>,
+    /// Give a setting back its default. May be given more than once.
+    #[arg(long, alias = "delete-config", value_name = "KEY")]
+    unset: Vec<String>,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+/// Delete topics with all their records.
+#[derive(Args, Clone)]
+struct Delete {
+    #[command(flatten)]
+    topics: Topics,
+    /// Show the topics, and delete nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Also the broker's own, as __consumer_offsets, which has the positions of all groups.
+    #[arg(long)]
+    internal: bool,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+/// `key=value`, cut at the first `=`.
+pub fn key_value(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
+        _ => Err("expected KEY=VALUE".into()),
+    }
+}
+
+impl Topic {
+    /// Runs the command.
+    pub fn run(self) -> Result<(), Failure> {
+        match self.command {
+            Command::Create(args) => {
+                args.connect.clone().run(move |client| create(client, args.clone()))
+            }
+            Command::List(args) => args.connect.clone().run(move |c| list_all(c, args.clone())),
+            Command::Describe(args) => {
+                args.connect.clone().run(move |client| describe(client, args.clone()))
+            }
+            Command::Alter(args) => args.connect.clone().run(move |c| alter(c, args.clone())),
+            Command::Reassign(args) => {
+                args.connect.clone().run(move |c| replicas::reassign(c, args.clone()))
+            }
+            Command::DeleteRecords(args) => {
+                args.connect.clone().run(move |c| delete_records::run(c, args.clone()))
+            }
+            Command::Delete(args) => args.connect.clone().run(move |c| delete(c, args.clone())),
+        }
+    }
+}
+
+async fn create(client: Client, args: Create) -> Result<(), Failure> {
+    for name in &args.names {
+        create_one(&client, name, &args).await?;
+    }
+    Ok(())
+}
+
+async fn create_one(client: &Client, name: &str, args: &Create) -> Result<(), Failure> {
+    let topic = NewTopic {
+        name: name.to_owned(),
+        partition_count: args.partitions,
+        replication_factor: args.replication_factor,
+        configs: args.configs.clone(),
+    };
+    let created = match Admin::new(client).create_topic(&topic).await {
+        Err(error)
+            if args.if_not_exists && error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) =>
+        {
+            return print_line(format!("{name} exists"));
+        }
+        created => created?,
+    };
+    let count = created.partition_count;
+    let partitions = if count == 1 { "partition" } else { "partitions" };
+    print_line(format!("created {} with {count} {partitions}, id {}", topic.name, created.id))
+}
+
+async fn list_all(client: Client, args: List) -> Result<(), Failure> {
+    let topics = client.all_topics().await?;
+    let topics = topics.iter().filter(|topic| args.internal || !topic.is_internal);
+    let patterns = whole_names(&args.patterns)?;
+    let topics = topics.filter(|topic| patterns.is_empty() || patterns.is_match(&topic.name));
+    let replicas = |topic: &TopicInfo| topic.partitions.first().map_or(0, |p| p.replicas.len());
+    if args.json {
+        let topic = |topic: &std::rc::Rc<TopicInfo>| {
+            json!({
+                "name": &*topic.name,
+                "id": topic.id.to_string(),
+                "partitions": topic.partitions.len(),
+                "replication_factor": replicas(topic),
+                "internal": topic.is_internal,
+            })
+        };
+        return print_json(&topics.map(topic).collect());
+    }
+    let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICAS"]);
+    for topic in topics {
+        let counts = [topic.partitions.len().to_string(), replicas(topic).to_string()];
+        table.row([vec![topic.name.to_string()], counts.to_vec()].concat());
+    }
+    print(table.text())
+}
+
+async fn describe(client: Client, args: Describe) -> Result<(), Failure> {
+    let mut objects = Vec::new();
+    for (index, name) in args.topics.resolve(&client).await?.iter().enumerate() {
+        if index > 0 && !args.json {
+            print("\n")?;
+        }
+        objects.extend(describe_one(&client, name, &args).await?);
+    }
+    if args.json && (args.topics.regex || args.topics.names.len() > 1) {
+        return print_json(&objects.into());
+    }
+    objects.iter().try_for_each(print_json)
+}
+
+/// Prints a topic's tables or, with `--json`, returns its object.
+async fn describe_one(
+    client: &Client,
+    name: &str,
+    args: &Describe,
+) -> Result<Option<serde_json::Value>, Failure> {
+    let topic = client.topic(name).await?;
+    let led = topic.partitions.iter().enumerate().filter(|(_, info)| info.leader.is_some());
+    let led: Vec<i32> = led.map(|(index, _)| index as i32).collect();
+    let wanted = |position| led.iter().map(move |&index| (index, position)).collect::<Vec<_>>();
+    let starts = client.list_offsets(name, &wanted(Position::Earliest)).await?;
+    let ends = client.list_offsets(name, &wanted(Position::Latest)).await?;
+    let offset = |list: &[ringlane_client::OffsetAt], index: usize| {
+        list.iter().find(|at| at.partition == index as i32).map(|at| at.offset)
+    };
+    let resource = ConfigResource::Topic(name.to_owned());
+    let configs = Admin::new(client).describe_configs(&resource).await?;
+    let partitions = topic.partitions.iter().enumerate();
+    if args.json {
+        let partitions = partitions.map(|(index, info)| {
+            json!({
+                "partition": index, "leader": info.leader, "leader_epoch": info.leader_epoch,
+                "replicas": info.replicas, "isr": info.isr,
+                "start_offset": offset(&starts, index), "end_offset": offset(&ends, index),
+            })
+        });
+        return Ok(Some(json!({
+            "name": &*topic.name, "id": topic.id.to_string(), "internal": topic.is_internal,
+            "partitions": partitions.collect::<Vec<_>>(),
+            "configs": configs.iter().map(config_json).collect::<Vec<_>>(),
+        })));
+    }
+    let mut table = Table::new(&["PARTITION", "LEADER", "REPLICAS", "ISR", "START", "END"]);
+    let or_none = |number: Option<i64>| number.map_or("none".into(), |n: i64| n.to_string());
+    for (index, info) in partitions {
+        table.row(vec![
+            index.to_string(),
+            or_none(info.leader.map(i64::from)),
+            list(&info.replicas),
+            list(&info.isr),
+            or_none(offset(&starts, index)),
+            or_none(offset(&ends, index)),
+        ]);
+    }
+    print(format!("{}, id {}\n\n{}", topic.name, topic.id, table.text()))?;
+    print_configs(&configs, args.defaults).map(|()| None)
+}
+
+fn source(entry: &ConfigEntry) -> &'static str {
+    match entry.source {
+        ConfigSource::Topic => "topic",
+        ConfigSource::DynamicBroker | ConfigSource::StaticBroker => "broker",
+        ConfigSource::Default => "default",
+        ConfigSource::Other(_) => "other",
+    }
+}
+
+fn config_json(entry: &ConfigEntry) -> serde_json::Value {
+    json!({ "name": entry.name, "value": entry.value, "source": source(entry) })
+}
+
+fn print_configs(configs: &[ConfigEntry], defaults: bool) -> Result<(), Failure> {
+    let mut table = Table::new(&["SETTING", "VALUE", "SET BY"]);
+    let mut shown =
+        configs.iter().filter(|e| defaults || e.source != ConfigSource::Default).peekable();
+    if shown.peek().is_none() {
+        return print("\nall settings have their defaults (--defaults shows them)\n");
+    }
+    for entry in shown {
+        let value = entry.value.clone().unwrap_or_default();
+        table.row(vec![entry.name.clone(), value, source(entry).to_owned()]);
+    }
+    print(format!("\n{}", table.text()))
+}
+
+async fn alter(client: Client, args: Alter) -> Result<(), Failure> {
+    let names = args.topics.resolve(&client).await?;
+    // A misspelt name fails before any topic is changed.
+    for name in &names {
+        client.topic(name).await?;
+    }
+    if args.partitions.is_some() || !args.set.is_empty() || !args.unset.is_empty() {
+        for name in &names {
+            alter_one(&client, name, args.clone()).await?;
+        }
+    }
+    match args.replication_factor {
+        Some(factor) => replicas::set_factor(&client, &names, factor.into()).await,
+        None => Ok(()),
+    }
+}
+
+async fn alter_one(client: &Client, name: &str, args: Alter) -> Result<(), Failure> {
+    let admin = Admin::new(client);
+    let set = args.set.into_iter().map(|(key, value)| ConfigChange::Set(key, value));
+    let changes: Vec<_> = set.chain(args.unset.into_iter().map(ConfigChange::Delete)).collect();
+    if !changes.is_empty() {
+        admin.alter_configs(&ConfigResource::Topic(name.to_owned()), &changes).await?;
+    }
+    if let Some(count) = args.partitions {
+        let done = if changes.is_empty() { "" } else { "its settings are changed" };
+        let altered = admin.create_partitions(name, count).await;
+        altered.map_err(|error| Failure::from(error).and(done))?;
+    }
+    print_line(format!("altered {name}"))
+}
+
+async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
+    let admin = Admin::new(&client);
+    let names = args.topics.resolve(&client).await?;
+    let check = async |name: &str| {
+        client.refresh(&[name]).await?;
+        let is_internal = client.known_topic(name).is_some_and(|topic| topic.is_internal);
+        if is_internal && !args.internal {
+            return Err(Error::Invalid(format!(
+                "{name} is the cluster's own: without it groups or transactions forget where they are; add --internal to delete it all the same"
+            )));
+        }
+        Ok(())
+    };
+    if args.dry_run {
+        for name in &names {
+            check(name).await?;
+            print_line(format!("would delete {name}"))?;
+        }
+        return Ok(());
+    }
+    let delete = async |name: &str| {
+        check(name).await?;
+        admin.delete_topic(name).await
+    };
+    delete_each(&names, delete).await
+}

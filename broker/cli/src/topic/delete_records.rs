@@ -1,0 +1,111 @@
+//! `ringlane topic delete-records`: advances log start offsets (KIP-107).
+
+use clap::Args;
+use ringlane_client::route::{self, Target};
+use ringlane_client::{Client, Error, Position};
+use ringlane_wire::messages::DeleteRecordsRequest;
+use ringlane_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
+use serde_json::json;
+
+use crate::connect::Connect;
+use crate::failure::Failure;
+use crate::output::tell;
+use crate::position::{self, Place};
+use crate::rows::Rows;
+use crate::selection::{self, Topics};
+
+const REPLICAS_TIMEOUT_MS: i32 = 20_000;
+
+/// Delete the oldest records of topics, up to an offset or a time.
+#[derive(Args, Clone)]
+#[command(after_help = "Examples:
+  ringlane topic delete-records orders --before 2026-05-01T00:00:00Z --dry-run
+  ringlane topic delete-records orders --partition 3 --before 1200
+  ringlane topic delete-records orders --before latest")]
+pub(super) struct DeleteRecords {
+    #[command(flatten)]
+    topics: Topics,
+    /// The first record to retain: an offset, a time (RFC 3339), `@` and ms since 1970, `-5` for
+    /// the last five offsets of each partition, or `latest` to retain nothing.
+    #[arg(long, value_name = "POSITION", value_parser = position::parse)]
+    #[arg(allow_hyphen_values = true)]
+    before: Place,
+    /// Only these partitions.
+    #[arg(long = "partition", short, value_name = "PARTITION", value_delimiter = ',')]
+    partitions: Vec<i32>,
+    /// Show the new start offsets, and delete nothing.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    rows: Rows,
+    #[command(flatten)]
+    pub(super) connect: Connect,
+}
+
+struct Trim {
+    topic: String,
+    partition: i32,
+    old_start: i64,
+    new_start: i64,
+}
+
+pub(super) async fn run(client: Client, args: DeleteRecords) -> Result<(), Failure> {
+    // All offsets are checked before the first record is deleted.
+    let mut trims = Vec::new();
+    for topic in args.topics.resolve(&client).await? {
+        trims.extend(plan(&client, &topic, &args).await?);
+    }
+    let (mut rows, mut outcome) = (Vec::new(), Ok(()));
+    for trim in &trims {
+        if !args.dry_run && trim.new_start > trim.old_start {
+            outcome = delete(&client, trim).await;
+        }
+        if outcome.is_err() {
+            break;
+        }
+        rows.push(json!({
+            "topic": trim.topic, "partition": trim.partition,
+            "old_start": trim.old_start, "new_start": trim.new_start,
+        }));
+    }
+    args.rows.print("topic partition old_start new_start", rows)?;
+    if args.dry_run {
+        tell("dry run: nothing was deleted");
+    }
+    Ok(outcome?)
+}
+
+async fn plan(client: &Client, topic: &str, args: &DeleteRecords) -> Result<Vec<Trim>, Failure> {
+    let partitions = selection::partitions(client, topic, &args.partitions).await?;
+    let starts = Place::At(Position::Earliest).find(client, topic, &partitions).await?;
+    let earlier_ends = Place::At(Position::Latest).find(client, topic, &partitions).await?;
+    let wanted = args.before.find(client, topic, &partitions).await?;
+    let mut trims = Vec::new();
+    for ((start, wanted), end) in starts.iter().zip(wanted).zip(earlier_ends) {
+        let (partition, old_start, end) = (start.partition, start.offset, end.offset);
+        if wanted.offset > end && matches!(args.before, Place::At(Position::Offset(_))) {
+            return Err(Failure::Failed(format!(
+                "{topic}-{partition} ends at offset {end}, so nothing was deleted; \
+                 lower --before, or choose partitions with --partition"
+            )));
+        }
+        // A record that arrived during the search for a time is never deleted.
+        let new_start = wanted.offset.min(end).max(old_start);
+        trims.push(Trim { topic: topic.to_owned(), partition, old_start, new_start });
+    }
+    Ok(trims)
+}
+
+async fn delete(client: &Client, trim: &Trim) -> Result<(), Error> {
+    let (name, partition_index) = (trim.topic.as_str(), trim.partition);
+    let partitions = vec![DeleteRecordsPartition { partition_index, offset: trim.new_start }];
+    let topics = vec![DeleteRecordsTopic { name, partitions }];
+    let request = DeleteRecordsRequest { topics, timeout_ms: REPLICAS_TIMEOUT_MS };
+    let subject = format!("{name}-{partition_index}");
+    let deleted = route::call(client, Target::Leader(name, partition_index), &request, |frame| {
+        let response = frame.decode::<DeleteRecordsRequest<'_>>()?;
+        let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
+        results.try_for_each(|result| frame.check(result.error_code, &subject, None))
+    });
+    deleted.await
+}

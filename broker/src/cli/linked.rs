@@ -1,0 +1,34 @@
+//! Gives the commands of `ringlane-cli` what they need of the broker's library.
+
+use ringlane::{config, server};
+use ringlane_cli::{BrokerLibrary, Rejection};
+use ringlane_client::Dialer;
+use ringlane_controller::{Endpoint, Transport};
+use ringlane_reactor::Reactor;
+use ringlane_remote::StoreConfig;
+
+pub(super) struct Library;
+
+impl BrokerLibrary for Library {
+    fn controller_transport(&self, reactor: &Reactor, dialer: Dialer) -> Box<dyn Transport> {
+        Box::new(server::secured_controller_transport(reactor, dialer))
+    }
+
+    fn controller_rejection<'a>(
+        &self,
+        reactor: &'a Reactor,
+        dialer: Dialer,
+        endpoint: &'a Endpoint,
+    ) -> Rejection<'a> {
+        Box::pin(server::controller_rejection(reactor, dialer, endpoint))
+    }
+
+    fn store_config(
+        &self,
+        file: Option<(&str, &[u8])>,
+        overrides: &[String],
+    ) -> Result<Option<StoreConfig>, String> {
+        let loaded = config::load(file, overrides).map_err(|error| error.to_string())?;
+        Ok(config::store_config(&loaded.config))
+    }
+}

@@ -1,0 +1,95 @@
+//! The addresses of a broker's listeners, and when its shards accept connections on them.
+
+use std::future::ready;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlane_controller::{CoreEndpoint, CoreIndex, Endpoint};
+use ringlane_reactor::{AddressReservation, Queue, race};
+
+use super::tasks::{self, Stage};
+use crate::connection::listener;
+use crate::shard::Shard;
+use crate::start_error::{StartError, failed};
+
+/// A listener of a broker: its addresses, and what its clients are told.
+pub struct ListenerAddresses {
+    /// Its name, by which brokers tell clients the addresses that they can reach.
+    pub name: String,
+    /// The address of all shards together.
+    pub shared: AddressReservation,
+    /// With `ringlane.core.endpoints`, one more for each shard, in order.
+    pub cores: Vec<AddressReservation>,
+    /// The host that clients are told.
+    pub advertised_host: String,
+    /// The port that clients are told for the shared address.
+    pub advertised_port: u16,
+}
+
+impl ListenerAddresses {
+    pub(super) fn endpoint(&self, port: u16) -> Endpoint {
+        Endpoint { listener: self.name.clone(), host: self.advertised_host.clone(), port }
+    }
+
+    pub(super) fn core_endpoints(&self) -> impl Iterator<Item = CoreEndpoint> {
+        let cores = (0..).map(CoreIndex).zip(&self.cores);
+        cores.map(|(core, address)| CoreEndpoint {
+            core,
+            endpoint: self.endpoint(address.address().port()),
+        })
+    }
+}
+
+/// Makes every shard accept connections. Clients wait for [`begin_serving`].
+pub(super) async fn start_listeners(
+    shard: &Rc<Shard>,
+    listeners: &Arc<[ListenerAddresses]>,
+) -> Result<(), StartError> {
+    let listeners = listeners.clone();
+    let start = move |shard: &Rc<Shard>| {
+        ready(start_here(shard, &listeners).map_err(|error| error.to_string()))
+    };
+    shard.router.call_all(shard, start).await.into_iter().try_for_each(|it| it.map_err(failed))
+}
+
+fn start_here(shard: &Rc<Shard>, listeners: &[ListenerAddresses]) -> io::Result<()> {
+    for at in listeners {
+        let name: Rc<str> = at.name.as_str().into();
+        let own = at.cores.get(usize::from(shard.reactor.shard().0));
+        for address in std::iter::once(&at.shared).chain(own) {
+            listen(shard, address, name.clone())?;
+        }
+    }
+    tasks::start_here(shard, Stage::Listening);
+    Ok(())
+}
+
+/// Accepts connections to the listener `name` until [`stop_listeners`].
+fn listen(shard: &Rc<Shard>, address: &AddressReservation, name: Rc<str>) -> io::Result<()> {
+    let backlog = shard.config.socket_listen_backlog_size as u32;
+    let listener = shard.reactor.listen(address, backlog)?;
+    let own = shard.clone();
+    let accept = async move {
+        race(listener::accept(own.clone(), listener, name), own.lifecycle.closing.notified()).await;
+    };
+    tasks::keep_until_exit(shard, shard.reactor.spawn(Queue::Client, accept));
+    Ok(())
+}
+
+/// Lets every shard process the requests of clients.
+pub(super) async fn begin_serving(shard: &Rc<Shard>) {
+    let open = |shard: &Rc<Shard>| {
+        shard.lifecycle.serving_gate.open();
+        ready(())
+    };
+    shard.router.call_all(shard, open).await;
+}
+
+pub(super) async fn stop_listeners(shard: &Rc<Shard>) {
+    let close = |shard: &Rc<Shard>| {
+        shard.lifecycle.closing.notify_all();
+        ready(())
+    };
+    shard.router.call_all(shard, close).await;
+}

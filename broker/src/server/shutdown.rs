@@ -1,0 +1,82 @@
+//! The steps of a shutdown, on the controller's shard: hand leadership over, close the listeners,
+//! close the logs.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use ringlane_reactor::{Either, race};
+use tracing::info;
+
+use super::closing::close_logs;
+use super::listeners::stop_listeners;
+use super::probes::Probes;
+use super::startup::Started;
+use super::tasks::{self, Stop};
+use crate::cluster::liveness::{self, waiting};
+use crate::logs::disks::generations;
+use crate::logs::high_watermarks;
+use crate::shard::Shard;
+use crate::start_error::{StartError, failed};
+
+/// Ready when the broker is to end: it was asked to, or has no log directory to go on with.
+pub(super) async fn requested(shard: &Rc<Shard>) -> Result<(), StartError> {
+    let failing = async {
+        loop {
+            let has_failed = shard.lifecycle.failed.notified();
+            let failed = shard.logs.dirs.borrow().fatal();
+            if let Some(reason) = failed.or_else(|| shard.cluster.liveness.fatal()) {
+                return reason;
+            }
+            has_failed.await;
+        }
+    };
+    match race(failing, shard.reactor.terminated()).await {
+        Either::First(reason) => Err(failed(format!("the broker ends: {reason}"))),
+        Either::Second(()) => Ok(()),
+    }
+}
+
+/// Stops the broker. After a fault, `ended` is its error, and leadership is not handed over.
+pub(super) async fn run(
+    shard: &Rc<Shard>,
+    started: Started,
+    probes: &Probes,
+    ended: Result<(), StartError>,
+) -> Result<(), StartError> {
+    info!("stopping");
+    probes.is_stopping.set(true);
+    if ended.is_ok() {
+        if let Some(directories) = &started.directories {
+            generations::advance_at_shutdown(shard, &directories.identities()).await;
+        }
+        liveness::hand_over(shard).await;
+    }
+    probes.is_closed.set(true);
+    stop_listeners(shard).await;
+    tasks::stop(shard, Stop::AfterHandover);
+    let Some(directories) = started.directories else {
+        started.controller.stop().await;
+        return ended;
+    };
+    high_watermarks::write(shard, BTreeMap::new()).await;
+    let in_order = waiting::on_disks(shard, "to close the logs", close_logs(shard)).await;
+    report_counters(shard).await;
+    started.controller.stop().await;
+    ended.and(directories.close(shard, &in_order).await)
+}
+
+/// What the broker counted while it ran, in one log line.
+async fn report_counters(shard: &Rc<Shard>) {
+    let values = |shard: &Rc<Shard>| {
+        let stalls = shard.reactor.stalls();
+        let stalls = [("stalls", stalls.turns), ("stalled_us", stalls.time.as_micros() as u64)];
+        std::future::ready(shard.metrics.values().into_iter().chain(stalls).collect::<Vec<_>>())
+    };
+    let mut total = BTreeMap::<&str, u64>::new();
+    for (name, value) in shard.router.call_all(shard, values).await.into_iter().flatten() {
+        *total.entry(name).or_default() += value;
+    }
+    let counted: Vec<String> =
+        total.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    info!("since the start: {}", counted.join(" "));
+}

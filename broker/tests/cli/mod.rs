@@ -1,0 +1,19 @@
+//! The command line against the real broker: what goes in comes out, ends have their exit codes, and errors say what to do.
+
+mod cluster;
+mod dump;
+mod encoded;
+mod endings;
+mod escapes;
+mod groups;
+mod input;
+mod logs;
+mod owner;
+mod records;
+mod remote;
+mod topics;
+mod transactions;
+mod tune;
+mod unreadable;
+mod unwritten;
+mod verify;

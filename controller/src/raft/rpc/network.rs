@@ -1,0 +1,409 @@
+//! The Raft network: openraft's calls as messages to other controllers.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::rc::Rc;
+use std::time::Duration;
+
+use openraft::OptionalSend;
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::type_config::alias::{SnapshotOf, VoteOf};
+use ringlane_reactor::{Instant, Reactor};
+
+use super::lineage::Lineage;
+use super::message::{AppendReply, Envelope, Question, Reply};
+use super::report::Report;
+use super::routes::Routes;
+use super::trailer::{self, Sender, Trailer};
+use crate::image::Endpoint;
+use crate::member::Member;
+use crate::raft::quorum::Quorum;
+use crate::raft::store::records::{Ballot, EntryRecord, LogIdRecord};
+use crate::raft::types::{LogId, TypeConfig};
+use crate::transport::{CallError, Lane, Transport};
+
+/// How long openraft waits before it tries a controller again that cannot be reached.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long a greeting or a pre-vote may take, including a new connection.
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a follower may take to persist entries. openraft would allow one heartbeat interval.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The other controllers. Clones share it.
+#[derive(Clone)]
+pub(in crate::raft) struct Network(Rc<Shared>);
+
+struct Shared {
+    reactor: Reactor,
+    transport: Rc<dyn Transport>,
+    lineage: Rc<Lineage>,
+    id: u64,
+    endpoint: Option<Endpoint>,
+    has_majority: OnceCell<Box<dyn Fn() -> bool>>,
+    routes: RefCell<Routes>,
+    contacts: RefCell<BTreeMap<u64, Contact>>,
+}
+
+/// When a follower last responded to this node as its leader, and last had all committed entries.
+#[derive(Clone, Copy, Default)]
+pub(in crate::raft) struct Contact {
+    pub(in crate::raft) responded: Option<Instant>,
+    pub(in crate::raft) caught_up: Option<Instant>,
+}
+
+/// The way to one of them.
+pub(in crate::raft) struct Peer {
+    network: Network,
+    id: u64,
+    member: Member,
+    lane: Lane,
+}
+
+impl Network {
+    pub(in crate::raft) fn new(
+        reactor: &Reactor,
+        transport: Rc<dyn Transport>,
+        lineage: Rc<Lineage>,
+        id: u64,
+        endpoint: Option<Endpoint>,
+    ) -> Self {
+        Self(Rc::new(Shared {
+            reactor: reactor.clone(),
+            transport,
+            lineage,
+            id,
+            endpoint,
+            has_majority: OnceCell::new(),
+            routes: RefCell::default(),
+            contacts: RefCell::default(),
+        }))
+    }
+
+    /// Sets the source of [`Sender::has_majority`]. Raft is created after its network.
+    pub(in crate::raft) fn report_majority(&self, has_majority: impl Fn() -> bool + 'static) {
+        self.0.has_majority.get_or_init(|| Box::new(has_majority));
+    }
+
+    pub(in crate::raft) fn configure(&self, quorum: &Quorum) {
+        let Quorum::Voters(voters) = quorum else { return };
+        for (node, endpoint) in voters {
+            self.0.routes.borrow_mut().configure(node.0, endpoint.clone());
+        }
+    }
+
+    /// This node, as its messages describe it.
+    pub(in crate::raft) fn sender(&self) -> Sender {
+        Sender {
+            id: self.0.id,
+            endpoint: self.0.endpoint.clone(),
+            cluster_id: self.0.lineage.cluster_id(),
+            generation: self.0.lineage.generation(),
+            has_majority: self.0.has_majority.get().is_some_and(|has_majority| has_majority()),
+        }
+    }
+
+    /// Checks the sender of a message, and notes its address.
+    pub(in crate::raft) fn accept(&self, sender: Option<&Sender>) -> Result<(), String> {
+        self.0.lineage.check(sender)?;
+        if let Some(Sender { id, endpoint: Some(endpoint), .. }) = sender {
+            self.0.routes.borrow_mut().note_advertised(*id, endpoint);
+        }
+        Ok(())
+    }
+
+    pub(in crate::raft) fn contact(&self, id: u64) -> Contact {
+        self.0.contacts.borrow().get(&id).copied().unwrap_or_default()
+    }
+
+    pub(in crate::raft) fn retain_contacts(&self, is_member: impl Fn(u64) -> bool) {
+        self.0.contacts.borrow_mut().retain(|id, _| is_member(*id));
+    }
+
+    fn note_contact(&self, id: u64, has_caught_up: bool) {
+        let (mut contacts, now) = (self.0.contacts.borrow_mut(), self.0.reactor.now());
+        let contact = contacts.entry(id).or_default();
+        contact.responded = Some(now);
+        contact.caught_up = has_caught_up.then_some(now).or(contact.caught_up);
+    }
+
+    /// Sends a request to the controller `to`.
+    pub(in crate::raft) async fn ask(
+        &self,
+        to: u64,
+        member: &Member,
+        lane: Lane,
+        question: Question,
+        timeout: Duration,
+    ) -> Result<Reply, CallError> {
+        Ok(self.call(to, member, lane, question, timeout).await?.0)
+    }
+
+    /// Greets the controller `to`, which must be of this cluster and generation.
+    pub(in crate::raft) async fn greet(
+        &self,
+        to: u64,
+        member: &Member,
+    ) -> Result<Report, CallError> {
+        report(self.call(to, member, Lane::Control, Question::Greet, CONTROL_TIMEOUT).await?)
+    }
+
+    /// Greets whichever node listens at `endpoint`.
+    pub(in crate::raft) async fn greet_at(&self, endpoint: &Endpoint) -> Result<Report, CallError> {
+        let envelope = Envelope { to: None, question: Question::Greet };
+        let response = self.exchange(endpoint, Lane::Control, envelope, CONTROL_TIMEOUT).await?;
+        let is_accepted = self.accept(response.1.sender.as_ref()).is_ok();
+        let report = report(response)?;
+        if is_accepted {
+            self.0.routes.borrow_mut().note_response(report.greeting.id, endpoint);
+        }
+        Ok(report)
+    }
+
+    /// Asks for a pre-vote.
+    pub(in crate::raft) async fn would_vote(
+        &self,
+        to: u64,
+        member: &Member,
+        candidate: Ballot,
+        last: Option<LogIdRecord>,
+    ) -> bool {
+        let question = Question::Vote { candidate, last, is_transfer: false, is_trial: true };
+        let response = self.call(to, member, Lane::Control, question, CONTROL_TIMEOUT).await;
+        let Ok((Reply::Voted { is_granted, last: theirs, .. }, trailer)) = response else {
+            return false;
+        };
+        // An older release ignores the lease of an exited leader only in the real vote.
+        is_granted || (trailer.sender.is_none() && theirs.map(LogId::from) <= last.map(LogId::from))
+    }
+
+    async fn call(
+        &self,
+        to: u64,
+        member: &Member,
+        lane: Lane,
+        question: Question,
+        timeout: Duration,
+    ) -> Result<(Reply, Trailer), CallError> {
+        let chosen = self.0.routes.borrow_mut().choose(to, member, self.0.reactor.now());
+        let Some(endpoint) = chosen else {
+            return Err(CallError::Unreachable(format!("{member} has no known address")));
+        };
+        let response = self.exchange(&endpoint, lane, Envelope { to: Some(to), question }, timeout);
+        let response = response.await.and_then(|(reply, trailer)| {
+            self.accept(trailer.sender.as_ref()).map_err(CallError::Unreachable)?;
+            if reply == Reply::WrongController {
+                return Err(CallError::Unreachable(format!("another node listens at {endpoint}")));
+            }
+            Ok((reply, trailer))
+        });
+        match &response {
+            Ok(_) => self.0.routes.borrow_mut().note_response(to, &endpoint),
+            Err(CallError::Unreachable(_)) => {
+                self.0.routes.borrow_mut().note_failure(to, &endpoint)
+            }
+            Err(CallError::Unanswered(_)) => {}
+        }
+        response
+    }
+
+    async fn exchange(
+        &self,
+        endpoint: &Endpoint,
+        lane: Lane,
+        envelope: Envelope,
+        timeout: Duration,
+    ) -> Result<(Reply, Trailer), CallError> {
+        if self.0.lineage.is_excluded() {
+            return Err(CallError::Unreachable("this node has left the quorum".to_owned()));
+        }
+        let request = trailer::append(envelope.encode(), &self.sender(), None);
+        let response = self.0.transport.call(endpoint, lane, request, timeout).await?;
+        match Reply::decode(&response) {
+            Ok(reply) => Ok((reply, trailer::read(&response))),
+            Err(error) => Err(CallError::Unanswered(format!("invalid response: {error:?}"))),
+        }
+    }
+}
+
+fn report((reply, trailer): (Reply, Trailer)) -> Result<Report, CallError> {
+    match reply {
+        Reply::Greeting(greeting) => Ok(Report::new(greeting, trailer)),
+        other => Err(CallError::Unanswered(format!("unexpected response: {other:?}"))),
+    }
+}
+
+impl RaftNetworkFactory<TypeConfig> for Network {
+    type Network = Peer;
+
+    async fn new_client(&mut self, id: u64, member: &Member) -> Peer {
+        Peer { network: self.clone(), id, member: member.clone(), lane: Lane::Log }
+    }
+
+    async fn new_heartbeat_client(&mut self, id: u64, member: &Member) -> Peer {
+        Peer { lane: Lane::Control, ..self.new_client(id, member).await }
+    }
+
+    async fn new_snapshot_client(&mut self, id: u64, member: &Member) -> Peer {
+        Peer { lane: Lane::Snapshot, ..self.new_client(id, member).await }
+    }
+}
+
+fn failed(error: CallError) -> RPCError<TypeConfig> {
+    match error {
+        CallError::Unreachable(why) => Unreachable::from_string(why).into(),
+        CallError::Unanswered(why) => NetworkError::from_string(why).into(),
+    }
+}
+
+fn unexpected(reply: Reply) -> RPCError<TypeConfig> {
+    let why = match reply {
+        Reply::Failed(why) => why,
+        other => format!("an answer to something else: {other:?}"),
+    };
+    Unreachable::from_string(why).into()
+}
+
+impl Peer {
+    /// A higher vote for this node itself is from a term that a restored copy has forgotten.
+    /// openraft would lead in it again and reuse its log ids, so force an election instead.
+    fn vote_to_adopt(&self, higher: Ballot) -> VoteOf<TypeConfig> {
+        if higher.node == self.network.0.id {
+            return Ballot { term: higher.term + 1, node: self.id, committed: false }.into();
+        }
+        higher.into()
+    }
+
+    async fn ask(
+        &self,
+        question: Question,
+        option: &RPCOption,
+    ) -> Result<Reply, RPCError<TypeConfig>> {
+        let (lane, timeout) = match (&question, self.lane) {
+            (Question::Append { .. }, Lane::Log) => (Lane::Log, APPEND_TIMEOUT),
+            (Question::Vote { .. }, _) => (Lane::Control, option.hard_ttl()),
+            (_, lane) => (lane, option.hard_ttl()),
+        };
+        self.network.ask(self.id, &self.member, lane, question, timeout).await.map_err(failed)
+    }
+
+    async fn ask_for_vote(
+        &self,
+        request: VoteRequest<TypeConfig>,
+        option: &RPCOption,
+        is_trial: bool,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let question = Question::Vote {
+            candidate: (&request.vote).into(),
+            last: request.last_log_id.as_ref().map(LogIdRecord::from),
+            is_transfer: request.leadership_transfer,
+            is_trial,
+        };
+        match self.ask(question, option).await? {
+            Reply::Voted { ballot, last, is_granted } => {
+                let vote: VoteOf<TypeConfig> = ballot.into();
+                let last = last.map(Into::into);
+                Ok(VoteResponse::new(vote, last, is_granted))
+            }
+            other => Err(unexpected(other)),
+        }
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for Peer {
+    type SnapshotData = Vec<u8>;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let question = Question::Append {
+            leader: (&request.vote).into(),
+            previous: request.prev_log_id.as_ref().map(LogIdRecord::from),
+            entries: request.entries.iter().map(EntryRecord::from).collect(),
+            committed: request.leader_commit.as_ref().map(LogIdRecord::from),
+        };
+        let reply = self.ask(question, &option).await?;
+        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        let has_all =
+            reply == Reply::Appended(AppendReply::Success) && last >= request.leader_commit;
+        self.network.note_contact(self.id, has_all);
+        match reply {
+            Reply::Appended(reply) => Ok(match reply {
+                AppendReply::Success => AppendEntriesResponse::Success,
+                AppendReply::Partial(end) => {
+                    AppendEntriesResponse::PartialSuccess(end.map(Into::into))
+                }
+                AppendReply::Conflict => AppendEntriesResponse::Conflict,
+                AppendReply::HigherVote(ballot) => {
+                    AppendEntriesResponse::HigherVote(self.vote_to_adopt(ballot))
+                }
+            }),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.ask_for_vote(request, &option, false).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.ask_for_vote(request, &option, true).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: VoteOf<TypeConfig>,
+        snapshot: SnapshotOf<TypeConfig, Vec<u8>>,
+        _cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let question = Question::Snapshot { leader: (&vote).into(), bytes: snapshot.snapshot };
+        match self.ask(question, &option).await {
+            Ok(Reply::Installed(ballot)) => {
+                let is_higher = ballot.term > vote.leader_id.term;
+                let vote = if is_higher { self.vote_to_adopt(ballot) } else { ballot.into() };
+                Ok(SnapshotResponse::new(vote))
+            }
+            Ok(other) => Err(Unreachable::from_string(format!("{other:?}")).into()),
+            Err(error) => Err(Unreachable::from_string(error).into()),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let question = Question::TakeOver {
+            leader: request.from_leader().into(),
+            to: *request.to_node_id(),
+            last: request.last_log_id().map(LogIdRecord::from),
+        };
+        match self.ask(question, &option).await? {
+            Reply::TakingOver(Ok(())) => Ok(Ok(())),
+            Reply::TakingOver(Err(why)) => Err(Unreachable::from_string(why).into()),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    fn backoff(&self) -> Option<Backoff> {
+        Some(Backoff::new(std::iter::repeat(RETRY_PAUSE)))
+    }
+}

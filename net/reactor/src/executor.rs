@@ -27,6 +27,7 @@ impl<T: 'static> Task<T> {
     pub(crate) fn start(
         side: &Side,
         queue: Queue,
+        name: &'static str,
         future: impl Future<Output = T> + 'static,
     ) -> Self {
         let (sender, result) = oneshot_local();
@@ -34,8 +35,8 @@ impl<T: 'static> Task<T> {
             let _ = sender.send(future.await);
         };
         let handle = match side {
-            Side::Uring(shard) => Handle::Uring(shard.spawn(queue, Box::pin(body))),
-            Side::Epoll(shard) => Handle::Epoll(shard.spawn(queue, Box::pin(body))),
+            Side::Uring(shard) => Handle::Uring(shard.spawn(queue, name, Box::pin(body))),
+            Side::Epoll(shard) => Handle::Epoll(shard.spawn(queue, name, Box::pin(body))),
             Side::Sim(shard) => Handle::Sim(shard.spawn(queue, Box::pin(body))),
         };
         Self { handle, result }

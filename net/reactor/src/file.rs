@@ -13,10 +13,15 @@ use std::sync::Arc;
 use crate::buffer::DirectBuffer;
 use crate::combine::LocalFuture;
 use crate::host::Space;
+use crate::linux::{OpenFile, has_other_descriptors, shrink};
 use crate::metadata::{DirEntry, Metadata, OpenOptions, Unread};
 use crate::part::FileRange;
 use crate::side::Side;
+use crate::workers::{FILES, FILES_THREADS_MAX};
 use crate::{epoll, sim, uring};
+
+/// [`Disk::replace`] leaves larger writes to a worker.
+const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// The file systems that a shard sees.
 #[derive(Clone)]
@@ -222,7 +227,10 @@ impl Disk {
         Box::pin(async move {
             let temporary = temporary(path);
             let file = self.open(&temporary, OpenOptions::CREATE_EMPTY).await?;
-            file.write_at(content, 0)?;
+            match content.len() {
+                ..=INLINE_BYTES_MAX => file.write_at(content, 0)?,
+                _ => file.write_behind(Arc::new(content.to_vec()), 0).await?,
+            }
             file.sync_data().await?;
             drop(file);
             self.rename(&temporary, path).await?;
@@ -401,6 +409,37 @@ impl File {
     #[expect(clippy::len_without_is_empty, reason = "a length that may fail has no is_empty")]
     pub fn len(&self) -> io::Result<u64> {
         either!(&self.0, FileSide, file => file.len())
+    }
+
+    /// For a file without a name: see [`crate::Device::remove_file`].
+    pub(crate) fn has_other_descriptors(&self) -> io::Result<bool> {
+        match &self.0 {
+            FileSide::Uring(file) => has_other_descriptors(file),
+            FileSide::Epoll(file) => has_other_descriptors(file),
+            FileSide::Sim(file) => file.has_other_descriptors(),
+        }
+    }
+
+    /// Truncates a file without a name on a worker, and waits until its blocks are free.
+    pub(crate) async fn shrink(&self, len: u64) -> io::Result<()> {
+        let file = match &self.0 {
+            FileSide::Uring(file) => OpenFile::clone(file),
+            FileSide::Epoll(file) => OpenFile::clone(file),
+            FileSide::Sim(file) => return file.shrink(len).await,
+        };
+        FILES.run(FILES_THREADS_MAX, move || shrink(&file, len)).await?
+    }
+
+    /// Closes the file on a worker: the last close of a file without a name frees its blocks.
+    pub(crate) async fn close_beside(self) {
+        let file = match &self.0 {
+            FileSide::Uring(file) => OpenFile::clone(file),
+            FileSide::Epoll(file) => OpenFile::clone(file),
+            FileSide::Sim(_) => return,
+        };
+        drop(self);
+        // Without a thread, the file is closed here.
+        let _ = FILES.run(FILES_THREADS_MAX, move || drop(file)).await;
     }
 
     /// From now on [`Self::write_direct`] and [`Self::read_direct`] bypass the page cache, if the answer is true.

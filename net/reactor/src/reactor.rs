@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use crate::buffer::DirectBuffer;
 use crate::clock::Instant;
+use crate::durations::Durations;
 use crate::executor::Task;
 use crate::file::Disk;
 use crate::listener::{AddressReservation, Listener};
 use crate::shard::{Queue, ShardId};
 use crate::side::Side;
-use crate::stalls::Stalls;
+use crate::stalls::{StallDetector, Stalls};
 use crate::stream::Stream;
 use crate::timer::{Elapsed, Sleep};
 use crate::workers::{BLOCKING, BLOCKING_THREADS_MAX, COMPUTE, Pool};
@@ -56,7 +57,17 @@ impl Reactor {
         queue: Queue,
         future: impl Future<Output = T> + 'static,
     ) -> Task<T> {
-        Task::start(&self.0, queue, future)
+        self.spawn_named(queue, std::any::type_name_of_val(&future), future)
+    }
+
+    /// Like [`Reactor::spawn`], with the name under which the stall detector logs the task.
+    pub fn spawn_named<T: 'static>(
+        &self,
+        queue: Queue,
+        name: &'static str,
+        future: impl Future<Output = T> + 'static,
+    ) -> Task<T> {
+        Task::start(&self.0, queue, name, future)
     }
 
     /// Does `work` with each of `items`, in a task each, with `at_once` of them at a time; the results in their order.
@@ -190,10 +201,26 @@ impl Reactor {
 
     /// What the shard's stall detector has counted since the start; nothing in the simulation, whose tasks take no time.
     pub fn stalls(&self) -> Stalls {
+        Stalls::of(&self.stall_durations())
+    }
+
+    /// The durations of the turns that [`Reactor::stalls`] counts.
+    pub fn stall_durations(&self) -> Durations {
+        self.stall_detector().map(StallDetector::durations).unwrap_or_default()
+    }
+
+    /// From now on, each turn of this shard that takes 10 ms or more is logged with its task.
+    pub fn log_stalls(&self) {
+        if let Some(detector) = self.stall_detector() {
+            detector.logs.set(true);
+        }
+    }
+
+    fn stall_detector(&self) -> Option<&StallDetector> {
         match &self.0 {
-            Side::Uring(shard) => shard.stalls(),
-            Side::Epoll(shard) => shard.stalls(),
-            Side::Sim(_) => Stalls::default(),
+            Side::Uring(shard) => Some(shard.stalls()),
+            Side::Epoll(shard) => Some(shard.stalls()),
+            Side::Sim(_) => None,
         }
     }
 

@@ -19,6 +19,11 @@ pub(crate) static BLOCKING: Pool = Pool::new("blocking", 0);
 
 pub(crate) const BLOCKING_THREADS_MAX: usize = 16;
 
+/// For file operations that the ring lacks. A hung disk must not occupy all of its threads.
+pub(crate) static FILES: Pool = Pool::new("files", 0);
+
+pub(crate) const FILES_THREADS_MAX: usize = 256;
+
 pub(crate) struct Pool {
     name: &'static str,
     niceness: libc::c_int,

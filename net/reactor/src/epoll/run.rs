@@ -65,7 +65,7 @@ where
             result.set(Some(main.await));
             of.stop();
         };
-        shard.spawn(Queue::Client, Box::pin(main)).detach();
+        shard.spawn(Queue::Client, "main", Box::pin(main)).detach();
         shard.stopped().await;
     });
     // Waits for the threads, then drops the tasks that are left: nothing that a thread uses goes before it.

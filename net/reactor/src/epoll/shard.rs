@@ -1,7 +1,7 @@
 //! One shard: what its tasks share, reached from everything that runs on it.
 
 use std::any::Any;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::rc::Rc;
@@ -15,7 +15,8 @@ use super::shares::Shares;
 use super::spin::Spin;
 use super::threads::Threads;
 use crate::linux::{FileSystems, is_ready, monotonic, seed, wall_clock_ms, watch_termination};
-use crate::{Instant, Rng, ShardConfig, ShardId, Stalls};
+use crate::stalls::StallDetector;
+use crate::{Instant, Rng, ShardConfig, ShardId};
 
 /// The shard that the current thread runs.
 pub(crate) struct Shard {
@@ -26,7 +27,7 @@ pub(crate) struct Shard {
     pub(super) panic: RefCell<Option<Box<dyn Any + Send>>>,
     pub(super) shares: Shares,
     pub(super) spin: Spin,
-    pub(super) stalls: Cell<Stalls>,
+    pub(super) stalls: StallDetector,
     pub(super) buffers: Buffers,
     pub(super) threads: Threads,
     pub(super) file_systems: FileSystems,
@@ -62,7 +63,7 @@ impl Shard {
             panic: RefCell::default(),
             shares: Shares::default(),
             spin: Spin::new(config.spin),
-            stalls: Cell::default(),
+            stalls: StallDetector::default(),
             buffers: Buffers::new(config),
             threads: Threads::default(),
             file_systems: FileSystems::default(),
@@ -86,8 +87,8 @@ impl Shard {
         wall_clock_ms()
     }
 
-    pub(crate) fn stalls(&self) -> Stalls {
-        self.stalls.get()
+    pub(crate) fn stalls(&self) -> &StallDetector {
+        &self.stalls
     }
 
     pub(crate) fn random_u64(&self) -> u64 {

@@ -16,8 +16,13 @@ use crate::Queue;
 pub(super) type Body = Pin<Box<dyn Future<Output = ()>>>;
 
 impl Shard {
-    pub(crate) fn spawn(self: &Rc<Self>, queue: Queue, body: Body) -> TaskHandle {
-        let shell = Shell { shard: self.clone(), turn: Turn::of(queue), body: Some(body) };
+    pub(crate) fn spawn(
+        self: &Rc<Self>,
+        queue: Queue,
+        name: &'static str,
+        body: Body,
+    ) -> TaskHandle {
+        let shell = Shell { shard: self.clone(), name, turn: Turn::of(queue), body: Some(body) };
         TaskHandle(Some(spawn_local(shell)))
     }
 }
@@ -25,6 +30,7 @@ impl Shard {
 /// The future that tokio sees.
 struct Shell {
     shard: Rc<Shard>,
+    name: &'static str,
     turn: Turn,
     /// None after its end.
     body: Option<Body>,
@@ -48,7 +54,8 @@ impl Future for Shell {
             is_over
         }));
         let took = this.shard.now() - began;
-        this.shard.stalls.set(this.shard.stalls.get().and(took));
+        this.shard.stalls.polled(this.name, took);
+        this.shard.stalls.turn_ended(this.shard.id(), took);
         this.shard.shares.count(&this.turn, took);
         this.shard.spin.note_work();
         match polled {

@@ -161,7 +161,7 @@ impl OpenFile {
         Ok(Unread { bytes: bytes as usize, is_abandoned })
     }
 
-    fn stat(&self) -> io::Result<libc::stat> {
+    pub(super) fn stat(&self) -> io::Result<libc::stat> {
         // SAFETY: a stat of zeros is a value of that type, to be overwritten.
         let mut stat: libc::stat = unsafe { zeroed() };
         // SAFETY: the pointer is to a local.

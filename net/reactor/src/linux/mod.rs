@@ -12,6 +12,7 @@ mod process;
 mod residency;
 mod signal;
 pub(crate) mod socket;
+mod unlinked;
 mod waiting;
 
 pub(crate) use file::{
@@ -28,3 +29,4 @@ pub(crate) use residency::is_resident;
 pub use signal::termination_requested;
 pub(crate) use signal::watch_termination;
 pub(crate) use socket::ReservedSocket;
+pub(crate) use unlinked::{has_other_descriptors, shrink, truncation_step};

@@ -29,6 +29,7 @@ impl Shard {
         let Some(sync) = started else { return pending().await };
         let (latency, _) = self.world().with_host(self.host(), |host| host.disk.latency());
         self.pause(latency).await;
+        self.responds_at(path).await;
         self.disk(Op::Sync, [6, 0, 0], |disk| disk.end_sync_file_system(&sync))
     }
 }
@@ -84,6 +85,7 @@ impl File {
         let file = self.clone();
         let completes = async move {
             file.0.shard.pause(latency).await;
+            file.0.shard.responds(inode).await;
             file.0.shard.alive().await;
             let abandoned = sender.is_closed();
             let result = file.disk(Op::Direct, [number, u64::from(abandoned)], |disk| {
@@ -111,6 +113,7 @@ impl File {
     pub(crate) async fn allocate(&self, len: u64) -> io::Result<()> {
         self.may_write()?;
         let (shard, inode) = (&self.0.shard, self.0.inode);
+        shard.responds(inode).await;
         shard.device(Op::SetLen, [inode, len, 2], |disk| disk.allocate(inode, len)).await
     }
 

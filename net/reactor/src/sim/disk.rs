@@ -25,6 +25,7 @@
 //!   flipped bit once; an operation takes a thousand times as long; the disk is full at a capacity (ENOSPC, nothing done);
 //!   whatever is opened is refused (EMFILE), what is open stays so; no sync of the file system begins (EAGAIN).
 //! - The device of a directory may fail as a whole (`Simulation::fail_directory`): everything there is EIO until it is mended.
+//! - The device of a directory may hang (`Simulation::hang_directory`): see `disk/device.rs`.
 //! - A file or directory may be sealed (`Simulation::seal`): EPERM for whatever would change it.
 //! - Reads that may not wait are refused now and then, as a cold cache would.
 
@@ -131,6 +132,9 @@ pub(super) struct Disk {
     tree: Tree,
     faults: DiskFaults,
     failed: device::Failed,
+    hung: BTreeSet<InodeId>,
+    /// Files that are being freed in steps. Sockets keep the pages that they refer to.
+    shrunk: BTreeSet<InodeId>,
     rng: Rng,
     /// Operations that wrote or synced.
     operations: u64,
@@ -166,6 +170,8 @@ impl Disk {
             tree: Tree::new(),
             faults,
             failed: device::Failed::default(),
+            hung: BTreeSet::new(),
+            shrunk: BTreeSet::new(),
             rng,
             operations: 0,
             cut: None,
@@ -237,6 +243,7 @@ impl Disk {
         self.cut = None;
         self.locks.clear();
         self.open.clear();
+        self.shrunk.clear();
         self.unreported_errors.clear();
         self.tree.collect(std::iter::empty());
     }

@@ -5,6 +5,7 @@ use std::future::pending;
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -13,6 +14,9 @@ use super::shard::Shard;
 use super::trace::Kind;
 use crate::metadata::{DirEntry, Metadata, OpenOptions};
 use crate::part::{FileRange, SharedFile};
+
+/// How often an operation checks whether its hung device has resumed.
+const HANG_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The kinds of operations in the trace.
 #[derive(Clone, Copy)]
@@ -57,19 +61,40 @@ impl Shard {
         result
     }
 
+    async fn wait_while(self: &Rc<Self>, is_hung: impl Fn(&mut Disk) -> bool) {
+        while self.world().with_host(self.host(), |host| is_hung(&mut host.disk)) {
+            self.pause(HANG_INTERVAL).await;
+            self.alive().await;
+        }
+    }
+
+    /// Waits while the device of a file hangs.
+    pub(super) async fn responds(self: &Rc<Self>, inode: InodeId) {
+        self.wait_while(|disk| disk.is_hung(inode)).await;
+    }
+
+    /// Waits while the device of `path` hangs.
+    pub(super) async fn responds_at(self: &Rc<Self>, path: &Path) {
+        self.wait_while(|disk| disk.hangs_at(path)).await;
+    }
+
     pub(crate) async fn create_dir_all(self: &Rc<Self>, path: &Path) -> io::Result<()> {
+        self.responds_at(path).await;
         self.device(Op::Names, [1, 0, 0], |disk| disk.create_directories(path)).await
     }
 
     pub(crate) async fn rename(self: &Rc<Self>, from: &Path, to: &Path) -> io::Result<()> {
+        self.responds_at(from).await;
         self.device(Op::Names, [2, 0, 0], |disk| disk.rename(from, to)).await
     }
 
     pub(crate) async fn remove_file(self: &Rc<Self>, path: &Path) -> io::Result<()> {
+        self.responds_at(path).await;
         self.device(Op::Names, [3, 0, 0], |disk| disk.remove_file(path)).await
     }
 
     pub(crate) async fn remove_dir_all(self: &Rc<Self>, path: &Path) -> io::Result<()> {
+        self.responds_at(path).await;
         self.device(Op::Names, [4, 0, 0], |disk| disk.remove_all(path)).await
     }
 
@@ -88,6 +113,7 @@ impl Shard {
         let Some((directory, snapshot)) = started else { return pending().await };
         let (latency, _) = self.world().with_host(self.host(), |host| host.disk.latency());
         self.pause(latency).await;
+        self.responds(directory).await;
         self.disk(Op::Sync, [2, directory, snapshot], |disk| {
             disk.end_sync_names(directory, snapshot)
         })
@@ -129,6 +155,9 @@ impl File {
         shard.alive().await;
         let (latency, _) = shard.world().with_host(shard.host(), |host| host.disk.latency());
         shard.pause(latency).await;
+        if options.create || options.create_new || options.truncate {
+            shard.responds_at(path).await;
+        }
         // The time passes before, so that an open that is cancelled has opened nothing.
         let values = [u64::from(writable), 0, 0];
         let inode = shard.disk(Op::Open, values, |disk| disk.open(path, options))?;
@@ -201,6 +230,7 @@ impl File {
         let Some(sync) = started else { return pending().await };
         let (latency, _) = shard.world().with_host(shard.host(), |host| host.disk.latency());
         shard.pause(latency).await;
+        shard.responds(self.0.inode).await;
         self.disk(Op::Sync, [4, 0], |disk| disk.end_sync(&sync))
     }
 
@@ -211,8 +241,19 @@ impl File {
 
     pub(crate) async fn reserve(&self, len: u64) -> io::Result<()> {
         self.may_write()?;
+        self.0.shard.responds(self.0.inode).await;
         let values = [self.0.inode, len, 1];
         self.0.shard.device(Op::SetLen, values, |disk| disk.reserve(self.0.inode, len)).await
+    }
+
+    pub(crate) fn has_other_descriptors(&self) -> io::Result<bool> {
+        Ok(self.disk(Op::Lock, [0, 2], |disk| disk.has_other_descriptors(self.0.inode)))
+    }
+
+    pub(crate) async fn shrink(&self, len: u64) -> io::Result<()> {
+        let (shard, inode) = (&self.0.shard, self.0.inode);
+        shard.device(Op::SetLen, [inode, len, 3], |disk| disk.shrink(inode, len)).await?;
+        self.sync_data().await
     }
 
     pub(crate) fn len(&self) -> io::Result<u64> {

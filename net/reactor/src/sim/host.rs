@@ -1,13 +1,17 @@
 //! A simulated machine: an address, a wall clock, a disk that outlives crashes, and at most one process with its shards.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::Waker;
 
 use super::disk::Disk;
 use super::shard::Shard;
 use super::time::WallClock;
+use crate::scheduler::Scheduler;
 
 /// Names a host of a simulation, dense from 0 in order of creation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -42,6 +46,8 @@ pub(super) struct Process {
     pub(super) ended: u16,
     pub(super) stopping: bool,
     pub(super) waiting_for_stop: Vec<Waker>,
+    /// Each directory counts as a device of its own.
+    pub(super) schedulers: BTreeMap<PathBuf, Arc<Scheduler>>,
 }
 
 /// Where Linux's `ip_local_port_range` starts.

@@ -4,8 +4,10 @@ use std::cell::RefCell;
 use std::future::{Future, pending, poll_fn};
 use std::io;
 use std::net::IpAddr;
+use std::path::Path;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -13,6 +15,7 @@ use super::host::HostId;
 use super::task::TaskHandle;
 use super::time::Sleep;
 use super::world::World;
+use crate::scheduler::Scheduler;
 use crate::{Instant, Queue, Rng, ShardId};
 
 /// One shard of one run of a host's process.
@@ -116,6 +119,13 @@ impl Shard {
         let found = self.world.network.borrow().names.get(name);
         self.pause(found.delay).await;
         found.ip.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the name has no address"))
+    }
+
+    pub(crate) fn scheduler(&self, directory: &Path) -> Arc<Scheduler> {
+        self.world.with_host(self.host, |host| match host.process_of(self) {
+            Some(process) => process.schedulers.entry(directory.to_owned()).or_default().clone(),
+            None => Arc::default(),
+        })
     }
 
     pub(crate) async fn terminated(&self) {

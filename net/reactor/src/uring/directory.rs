@@ -14,6 +14,7 @@ use super::Shard;
 use super::file::{open, sync};
 use crate::linux::{broken_link, c_path, directory, read_names};
 use crate::metadata::{DirEntry, Metadata};
+use crate::workers::{FILES, FILES_THREADS_MAX};
 
 const HERE: Fd = Fd(libc::AT_FDCWD);
 
@@ -104,7 +105,9 @@ impl Shard {
 
     pub(crate) async fn list(self: &Rc<Self>, path: &Path) -> io::Result<Vec<DirEntry>> {
         // readdir(3) has no operation in the ring.
-        read_names(path)
+        let owned = path.to_owned();
+        let listed = FILES.run(FILES_THREADS_MAX, move || read_names(&owned)).await;
+        listed.unwrap_or_else(|_no_thread| read_names(path))
     }
 
     pub(crate) async fn metadata(self: &Rc<Self>, path: &Path) -> io::Result<Metadata> {

@@ -33,7 +33,7 @@ impl Future for Driver {
         state.driver.borrow_mut().get_or_insert_with(|| cx.waker().clone());
         state.driver_scheduled.set(false);
         if let Some(began) = state.turn_began.take() {
-            state.stalls.set(state.stalls.get().and(shard.now() - began));
+            state.stalls.turn_ended(shard.id(), shard.now() - began);
         }
         loop {
             shard.take_foreign_wakes();
@@ -57,6 +57,7 @@ impl Future for Driver {
         state.budget.set((2 * ready + 16).min(TASKS_PER_TURN));
         let now = shard.now();
         state.turn_began.set(Some(now));
+        state.poll_began.set(now);
         state.turn_ends.set(now + TURN_MAX);
         Poll::Pending
     }
@@ -77,9 +78,12 @@ impl Shard {
         }
     }
 
-    /// Whether the driver should run before further tasks.
-    pub(super) fn turn_is_over(&self) -> bool {
-        self.loop_state.budget.get() == 0 || self.now() >= self.loop_state.turn_ends.get()
+    /// A poll of the task `name` has ended. Returns whether the driver should run before further
+    /// tasks.
+    pub(super) fn task_ends(&self, name: &'static str) -> bool {
+        let (state, now) = (&self.loop_state, self.now());
+        state.stalls.polled(name, now - state.poll_began.replace(now));
+        state.budget.get() == 0 || now >= state.turn_ends.get()
     }
 
     fn take_foreign_wakes(&self) {

@@ -27,6 +27,10 @@ use crate::linux::cpu_set;
 const NOBODY: u64 = u64::MAX;
 const BELL: u64 = u64::MAX - 1;
 
+/// The kernel's default is four workers for each CPU. The syncs of one hung disk would occupy them
+/// all, and stop the shard's other disks.
+const FILE_WORKERS_MAX: u32 = 256;
+
 /// One completion: `user_data`, result, flags.
 type Completion = (u64, i32, u32);
 
@@ -83,6 +87,8 @@ impl Ring {
             .setup_cqsize(config.ring_entries * 4)
             .build(config.ring_entries)?;
         keep_workers_on(&uring.submitter(), &config.worker_cpus);
+        // Everything works with fewer, until a disk hangs.
+        let _ = uring.submitter().register_iowq_max_workers(&mut [FILE_WORKERS_MAX, 0]);
         let buffers = Buffers::register(&uring.submitter(), config)?;
         let fixed = RefCell::new(FixedTable::register(&uring.submitter()));
         let (uring, slots) = (RefCell::new(uring), RefCell::new(Slab::new()));

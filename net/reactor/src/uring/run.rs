@@ -85,7 +85,7 @@ fn start_main(
         ended.set(Some(main.await));
         of.loop_state.main_ended.set(true);
     };
-    shard.spawn(Queue::Client, Box::pin(main)).detach();
+    shard.spawn(Queue::Client, "main", Box::pin(main)).detach();
     result
 }
 

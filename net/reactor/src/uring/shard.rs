@@ -16,7 +16,8 @@ use super::sleep::Timers;
 use super::task::TaskCell;
 use super::waker::Inbox;
 use crate::linux::{FileSystems, monotonic, seed, wall_clock_ms, watch_termination};
-use crate::{Instant, Queue, Rng, ShardConfig, ShardId, Stalls};
+use crate::stalls::StallDetector;
+use crate::{Instant, Queue, Rng, ShardConfig, ShardId};
 
 /// The shard that the current thread runs.
 pub(crate) struct Shard {
@@ -43,7 +44,9 @@ pub(super) struct LoopState {
     pub(super) budget: Cell<usize>,
     /// When the turn that runs began.
     pub(super) turn_began: Cell<Option<Instant>>,
-    pub(super) stalls: Cell<Stalls>,
+    pub(super) stalls: StallDetector,
+    /// When the last poll of this turn ended, or the turn began.
+    pub(super) poll_began: Cell<Instant>,
     /// When the turn is over in any case.
     pub(super) turn_ends: Cell<Instant>,
     pub(super) driver: RefCell<Option<Waker>>,
@@ -154,8 +157,8 @@ impl Shard {
         wall_clock_ms()
     }
 
-    pub(crate) fn stalls(&self) -> Stalls {
-        self.loop_state.stalls.get()
+    pub(crate) fn stalls(&self) -> &StallDetector {
+        &self.loop_state.stalls
     }
 
     pub(crate) fn random_u64(&self) -> u64 {

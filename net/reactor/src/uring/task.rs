@@ -48,7 +48,12 @@ impl TaskCell {
 }
 
 impl Shard {
-    pub(crate) fn spawn(self: &Rc<Self>, queue: Queue, body: Body) -> TaskHandle {
+    pub(crate) fn spawn(
+        self: &Rc<Self>,
+        queue: Queue,
+        name: &'static str,
+        body: Body,
+    ) -> TaskHandle {
         let key = self.tasks.borrow_mut().insert_with(|key| {
             let state = Arc::new(TaskWaker::new(self.inbox.clone(), key));
             let waker = Waker::from(state.clone());
@@ -58,7 +63,7 @@ impl Shard {
         });
         let cell = self.tasks.borrow().get(key).expect("just inserted").clone();
         self.loop_state.ready.set(self.loop_state.ready.get() + 1);
-        let shell = Shell { shard: self.clone(), cell: cell.clone() };
+        let shell = Shell { shard: self.clone(), name, cell: cell.clone() };
         let spawned = glommio::spawn_local_into(shell, self.queues.handle(queue));
         drop(spawned.expect("the shard's queues live as long as it").detach());
         TaskHandle(Some(cell))
@@ -79,6 +84,7 @@ impl Shard {
 /// The future that glommio sees.
 struct Shell {
     shard: Rc<Shard>,
+    name: &'static str,
     cell: Rc<TaskCell>,
 }
 
@@ -96,7 +102,7 @@ impl Shell {
     }
 
     fn end_turn_if_over(&self) {
-        if self.shard.turn_is_over() {
+        if self.shard.task_ends(self.name) {
             yield_queue();
         }
     }

@@ -2,6 +2,7 @@
 //! Code that keeps to what is tested here cannot tell them apart.
 
 mod cancellation;
+mod deletion;
 mod direct;
 mod directories;
 mod files;

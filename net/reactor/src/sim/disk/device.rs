@@ -1,6 +1,9 @@
 //! The device of one directory fails: whatever touches the directory, or what is below it, fails with EIO until it is mended.
 //! What was cached and not synced is then as after a failed write-back: written or not. Or a file or directory may not be changed
 //! (`chattr +i`): that is EPERM, and concerns nothing else.
+//!
+//! Or the device hangs: changes and syncs neither end nor fail until it resumes. Reads and inline
+//! writes go on, as the page cache serves them.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -31,6 +34,25 @@ impl Disk {
 
     pub(in crate::sim) fn mend(&mut self) {
         self.failed = Failed::default();
+    }
+
+    pub(in crate::sim) fn hang_below(&mut self, path: &Path) -> io::Result<()> {
+        let directory = self.tree.find(path)?;
+        self.hung.extend(self.tree.below(directory));
+        Ok(())
+    }
+
+    pub(in crate::sim) fn resume(&mut self) {
+        self.hung.clear();
+    }
+
+    pub(in crate::sim) fn is_hung(&self, inode: InodeId) -> bool {
+        self.hung.contains(&inode)
+    }
+
+    pub(in crate::sim) fn hangs_at(&mut self, path: &Path) -> bool {
+        !self.hung.is_empty()
+            && path.ancestors().any(|path| self.tree.find(path).is_ok_and(|id| self.is_hung(id)))
     }
 
     /// Whether a file may be changed.

@@ -136,6 +136,9 @@ impl Disk {
         offset: u64,
         len: usize,
     ) -> io::Result<Vec<u8>> {
+        if self.shrunk.contains(&id) {
+            return Err(io::ErrorKind::NotFound.into());
+        }
         let mut bytes = vec![0; len];
         let count = self.tree.file(id)?.cached().read(offset, &mut bytes);
         bytes.truncate(count);
@@ -162,6 +165,16 @@ impl Disk {
             Ok(())
         };
         self.operate(|_, _| {}, set)
+    }
+
+    pub(in crate::sim) fn has_other_descriptors(&self, id: InodeId) -> bool {
+        self.open.get(&id).is_some_and(|count| *count > 1)
+    }
+
+    pub(in crate::sim) fn shrink(&mut self, id: InodeId, len: u64) -> io::Result<()> {
+        assert!(!self.has_other_descriptors(id), "a file that has readers is truncated");
+        self.shrunk.insert(id);
+        self.set_len(id, len)
     }
 
     pub(in crate::sim) fn reserve(&mut self, id: InodeId, len: u64) -> io::Result<()> {

@@ -82,6 +82,20 @@ impl Simulation {
         self.world.with_host(host, |host| host.disk.fail_below(directory.as_ref()))
     }
 
+    /// The device of `directory` stops responding: changes and syncs in there neither end nor fail,
+    /// until [`Simulation::resume_directories`].
+    ///
+    /// # Errors
+    /// `NotFound`.
+    pub fn hang_directory(&self, host: HostId, directory: impl AsRef<Path>) -> io::Result<()> {
+        self.world.with_host(host, |host| host.disk.hang_below(directory.as_ref()))
+    }
+
+    /// The hung devices of `host` complete what they were asked to do.
+    pub fn resume_directories(&self, host: HostId) {
+        self.world.with_host(host, |host| host.disk.resume());
+    }
+
     /// The file or directory `path` of `host` may not be changed from now on (`chattr +i`): EPERM, until
     /// [`Simulation::mend_directories`].
     ///

@@ -1,0 +1,203 @@
+//! A shard's handle of a device's I/O scheduler (`scheduler.rs`). It also tracks the operations
+//! that the shard waits for, by which a hung device is recognised.
+
+mod deletion;
+
+use std::cell::{Cell, RefCell};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::clock::Instant;
+use crate::durations::Durations;
+use crate::reactor::Reactor;
+use crate::scheduler::{SMALL_COMMIT_BYTES, Scheduler};
+use crate::semaphore::Semaphore;
+use crate::side::Side;
+use crate::sync::Notify;
+
+/// On a fast device, one in so many commits is reported to the shared scheduler.
+const SAMPLED_ONE_IN: u32 = 16;
+/// After this time without a completion, an inline write would probably block, too.
+const STUCK: Duration = Duration::from_millis(100);
+
+/// The device of one directory, as one shard uses it. Clones are the same handle. All handles of a
+/// file system share one scheduler.
+#[derive(Clone)]
+pub struct Device(Rc<Handle>);
+
+struct Handle {
+    reactor: Reactor,
+    directory: PathBuf,
+    scheduler: Arc<Scheduler>,
+    stats: RefCell<DeviceStats>,
+    commits: Cell<u32>,
+    /// Indexed by [`Lane`], each with the time of its last progress.
+    lanes: [Cell<(Progress, Instant)>; 2],
+    began_operation: Notify,
+    /// Held while a file is freed.
+    deleting: Semaphore,
+}
+
+/// A kind of operation. Writes to the page cache go on for a while when flushes do not.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Lane {
+    /// Syncs and direct writes.
+    Flush,
+    /// Writes to the page cache, by a worker.
+    Write,
+}
+
+/// The operations of one [`Lane`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Progress {
+    /// Operations that are running.
+    pub in_flight: u32,
+    /// Operations that have ended, with or without an error.
+    pub completed: u64,
+}
+
+/// What one [`Device`] handle has measured.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct DeviceStats {
+    /// The durations of commits.
+    pub commits: Durations,
+    /// Commits that waited for their window.
+    pub paced_commits: u64,
+    /// How long background I/O waited for the budget, in total.
+    pub background_wait: Duration,
+}
+
+/// A tracked operation. It ends when this is dropped.
+#[must_use = "dropping it ends the operation"]
+pub struct Operation<'a> {
+    device: &'a Device,
+    lane: Lane,
+    began: Instant,
+    /// For a commit: its size, and whether the scheduler knows of it.
+    commit: Option<(usize, bool)>,
+}
+
+impl Device {
+    /// Returns a new handle for the device of `directory`, which need not exist yet.
+    pub fn new(reactor: &Reactor, directory: &Path) -> Self {
+        let scheduler = match &reactor.0 {
+            Side::Uring(_) | Side::Epoll(_) => Scheduler::of_path(directory),
+            Side::Sim(shard) => shard.scheduler(directory),
+        };
+        Self(Rc::new(Handle {
+            reactor: reactor.clone(),
+            directory: directory.to_owned(),
+            scheduler,
+            stats: RefCell::default(),
+            commits: Cell::default(),
+            lanes: Default::default(),
+            began_operation: Notify::new(),
+            deleting: Semaphore::default(),
+        }))
+    }
+
+    /// Returns how long a commit of `bytes` should wait for more entries. `has_queued` says whether
+    /// its entries arrived during the shard's previous commit. Ask once for each commit.
+    pub fn commit_delay(&self, bytes: usize, has_queued: bool) -> Duration {
+        if bytes > SMALL_COMMIT_BYTES || self.0.scheduler.is_fast() {
+            return Duration::ZERO;
+        }
+        let now = self.0.reactor.now();
+        let delay = self.0.scheduler.lock().pacing.admit(now, has_queued) - now;
+        self.0.stats.borrow_mut().paced_commits += u64::from(!delay.is_zero());
+        delay
+    }
+
+    /// Tracks a durable write of `bytes` for which clients wait.
+    pub fn begin_commit(&self, bytes: usize) -> Operation<'_> {
+        let number = self.0.commits.replace(self.0.commits.get().wrapping_add(1));
+        let is_reported = !self.0.scheduler.is_fast() || number.is_multiple_of(SAMPLED_ONE_IN);
+        let mut operation = self.begin(Lane::Flush);
+        if is_reported {
+            self.0.scheduler.lock().pacing.commit_began(operation.began);
+        }
+        operation.commit = Some((bytes, is_reported));
+        operation
+    }
+
+    /// Tracks an operation that a working device completes promptly.
+    pub fn begin(&self, lane: Lane) -> Operation<'_> {
+        let (cell, began) = (&self.0.lanes[lane as usize], self.0.reactor.now());
+        let (mut progress, since) = cell.get();
+        progress.in_flight += 1;
+        cell.set((progress, if progress.in_flight == 1 { began } else { since }));
+        self.0.began_operation.notify_all();
+        Operation { device: self, lane, began, commit: None }
+    }
+
+    /// Returns the state of a lane.
+    pub fn progress(&self, lane: Lane) -> Progress {
+        self.0.lanes[lane as usize].get().0
+    }
+
+    /// Waits until the next tracked operation begins.
+    pub async fn next_operation(&self) {
+        self.0.began_operation.notified().await;
+    }
+
+    /// Returns whether some lane has had no completion for unusually long.
+    pub fn is_stuck(&self, now: Instant) -> bool {
+        let mut lanes = self.0.lanes.iter().map(Cell::get);
+        lanes.any(|(progress, since)| progress.in_flight > 0 && now - since >= STUCK)
+    }
+
+    /// Reports appended bytes, with which background work has to keep up.
+    pub fn appended(&self, bytes: u64) {
+        self.0.scheduler.lock().budget.appended(self.0.reactor.now(), bytes);
+    }
+
+    /// Waits until the budget allows a background write of `bytes`.
+    pub async fn admit_write(&self, bytes: u64) {
+        let start = self.0.scheduler.lock().budget.admit_write(self.0.reactor.now(), bytes);
+        self.wait_until(start).await;
+    }
+
+    /// Waits until the budget allows a read of `bytes` that the page cache does not have.
+    pub async fn admit_read(&self, bytes: u64) {
+        let start = self.0.scheduler.lock().budget.admit_read(self.0.reactor.now(), bytes);
+        self.wait_until(start).await;
+    }
+
+    /// Returns the budget of background writes beside commits, in bytes a second.
+    pub fn background_rate(&self) -> u64 {
+        self.0.scheduler.lock().budget.rate()
+    }
+
+    /// Returns what this handle has measured.
+    pub fn stats(&self) -> DeviceStats {
+        *self.0.stats.borrow()
+    }
+
+    async fn wait_until(&self, start: Instant) {
+        let wait = start - self.0.reactor.now();
+        if !wait.is_zero() {
+            self.0.stats.borrow_mut().background_wait += wait;
+            self.0.reactor.sleep_until(start).await;
+        }
+    }
+}
+
+impl Drop for Operation<'_> {
+    fn drop(&mut self) {
+        let handle = &self.device.0;
+        let (cell, now) = (&handle.lanes[self.lane as usize], handle.reactor.now());
+        let Progress { in_flight, completed } = cell.get().0;
+        cell.set((Progress { in_flight: in_flight - 1, completed: completed + 1 }, now));
+        if let Some((bytes, is_reported)) = self.commit {
+            handle.stats.borrow_mut().commits.add(now - self.began);
+            if is_reported {
+                handle.scheduler.commit_ended(now, bytes, now - self.began);
+            }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The I/O scheduler of one device, which all shards of the process share. Commits come first:
+//! `pacing` spaces them, and `budget` gives all other I/O the rate that does not delay them. Both
+//! are plain functions over state and `now`. [`crate::Device`] does the waiting.
+
+mod budget;
+mod pacing;
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use crate::clock::Instant;
+use budget::Budget;
+use pacing::Pacing;
+
+/// The latency of a larger commit depends on its size, so it says little about the device.
+pub(crate) const SMALL_COMMIT_BYTES: usize = 64 << 10;
+
+#[derive(Default)]
+pub(crate) struct Scheduler {
+    /// The device needs no pacing. Shards then report only a sample of their commits, so that they
+    /// do not contend for the lock.
+    is_fast: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+pub(crate) struct State {
+    pub(crate) pacing: Pacing,
+    pub(crate) budget: Budget,
+}
+
+impl Scheduler {
+    /// Returns the scheduler of the file system that holds `path`, or will hold it.
+    pub(crate) fn of_path(path: &Path) -> Arc<Self> {
+        static ALL: Mutex<BTreeMap<u64, Weak<Scheduler>>> = Mutex::new(BTreeMap::new());
+        let mut candidates = path.ancestors().chain([Path::new(".")]);
+        let Some(found) = candidates.find_map(|path| path.metadata().ok()) else {
+            return Arc::default();
+        };
+        let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = all.entry(found.dev()).or_default();
+        let scheduler = known.upgrade().unwrap_or_default();
+        *known = Arc::downgrade(&scheduler);
+        scheduler
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn is_fast(&self) -> bool {
+        self.is_fast.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn commit_ended(&self, now: Instant, bytes: usize, took: Duration) {
+        let mut state = self.lock();
+        let sample = (bytes <= SMALL_COMMIT_BYTES).then_some(took);
+        state.pacing.commit_ended(sample);
+        let service = state.pacing.service();
+        state.budget.commit_ended(now, sample, service);
+        if self.is_fast() != state.pacing.is_fast() {
+            self.is_fast.store(state.pacing.is_fast(), Ordering::Relaxed);
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! The rate of a device's background I/O. It halves while that I/O delays commits, and grows while
+//! it does not. It never falls below twice the rate of appends, so the work keeps up.
+
+use std::time::Duration;
+
+use crate::clock::Instant;
+
+const MIB: u64 = 1 << 20;
+/// In bytes a second.
+const RATE_MIN: u64 = 32 * MIB;
+const RATE_AT_START: u64 = 128 * MIB;
+const RATE_MAX: u64 = 16 << 30;
+/// How often the rate is adjusted.
+const INTERVAL: Duration = Duration::from_millis(100);
+/// After this time without a commit or an append, nothing can be delayed, and nothing waits.
+const IDLE: Duration = Duration::from_secs(1);
+/// No read or write waits longer, however many others do.
+const WAIT_MAX: Duration = Duration::from_millis(250);
+/// The rate halves if more than one in so many commits of an interval were slow.
+const SLOW_ONE_IN: u32 = 20;
+/// Reading or freeing a byte costs this fraction of writing it.
+const CHEAP_FRACTION: u64 = 4;
+/// A deletion pauses this many times as long as its last step took.
+const DELETION_PAUSES: u32 = 3;
+
+pub(crate) struct Budget {
+    rate: u64,
+    append_rate: u64,
+    active_until: Instant,
+    /// When the I/O that was admitted so far is paid for.
+    paid_at: Instant,
+    next_deletion: Instant,
+    /// How long the last step of a deletion took.
+    deletion_step: Duration,
+    interval: Interval,
+}
+
+#[derive(Default)]
+struct Interval {
+    began: Instant,
+    commits: u32,
+    slow_commits: u32,
+    appended_bytes: u64,
+    has_background: bool,
+}
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self {
+            rate: RATE_AT_START,
+            append_rate: 0,
+            active_until: Instant::default(),
+            paid_at: Instant::default(),
+            next_deletion: Instant::default(),
+            deletion_step: Duration::ZERO,
+            interval: Interval::default(),
+        }
+    }
+}
+
+fn time_for(bytes: u64, rate: u64) -> Duration {
+    Duration::from_nanos(bytes.saturating_mul(1_000_000_000) / rate.max(1))
+}
+
+impl Budget {
+    /// In bytes a second.
+    pub(crate) fn rate(&self) -> u64 {
+        self.rate.max(2 * self.append_rate)
+    }
+
+    /// `sample` is the time of a small commit, and `service` that on the undisturbed device.
+    pub(crate) fn commit_ended(
+        &mut self,
+        now: Instant,
+        sample: Option<Duration>,
+        service: Duration,
+    ) {
+        self.note_activity(now);
+        if let Some(took) = sample {
+            let limit = (4 * service).max(service + Duration::from_micros(500));
+            self.interval.commits += 1;
+            self.interval.slow_commits += u32::from(took > limit);
+        }
+    }
+
+    pub(crate) fn appended(&mut self, now: Instant, bytes: u64) {
+        self.note_activity(now);
+        self.interval.appended_bytes += bytes;
+    }
+
+    /// Returns when `bytes` may be written.
+    pub(crate) fn admit_write(&mut self, now: Instant, bytes: u64) -> Instant {
+        if now >= self.active_until {
+            return now;
+        }
+        self.interval.has_background = true;
+        let start = self.paid_at.clamp(now, now + WAIT_MAX);
+        self.paid_at = start + time_for(bytes, self.rate());
+        start
+    }
+
+    /// Returns when `bytes` may be read.
+    pub(crate) fn admit_read(&mut self, now: Instant, bytes: u64) -> Instant {
+        self.admit_write(now, bytes / CHEAP_FRACTION)
+    }
+
+    /// Returns when the blocks of `bytes` may be freed. The cost of that is the file system's
+    /// commit and the device's discard, so the gap also follows the measured time of a step.
+    pub(crate) fn admit_deletion(&mut self, now: Instant, bytes: u64) -> Instant {
+        if now >= self.active_until {
+            return now;
+        }
+        self.interval.has_background = true;
+        let keeping_up = time_for(bytes, 2 * self.append_rate);
+        let gap = (self.deletion_step * (DELETION_PAUSES + 1)).min(keeping_up).min(WAIT_MAX);
+        let start = self.next_deletion.max(now);
+        self.next_deletion = start + gap.max(time_for(bytes / CHEAP_FRACTION, self.rate()));
+        start
+    }
+
+    pub(crate) fn deletion_step_ended(&mut self, took: Duration) {
+        self.deletion_step = took;
+    }
+
+    fn note_activity(&mut self, now: Instant) {
+        self.active_until = now + IDLE;
+        let length = now - self.interval.began;
+        if length < INTERVAL {
+            return;
+        }
+        let ended = std::mem::take(&mut self.interval);
+        self.interval.began = now;
+        let append_rate = (ended.appended_bytes as f64 / length.as_secs_f64()) as u64;
+        self.append_rate = (self.append_rate + append_rate) / 2;
+        if ended.has_background {
+            let is_disturbing = ended.slow_commits * SLOW_ONE_IN > ended.commits;
+            let rate = if is_disturbing { self.rate / 2 } else { self.rate + self.rate / 8 };
+            self.rate = rate.clamp(RATE_MIN, RATE_MAX);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// Runs three seconds of background writes beside commits that take `took`.
+    fn after(took: Duration, appended_each_ms: u64) -> (Budget, Instant) {
+        let (mut budget, mut now) = (Budget::default(), Instant::default());
+        for _ in 0..3000 {
+            now = now + MS;
+            budget.commit_ended(now, Some(took), MS / 4);
+            budget.appended(now, appended_each_ms);
+            budget.admit_write(now, 1);
+        }
+        (budget, now + MS)
+    }
+
+    #[test]
+    fn the_rate_follows_the_latency_of_commits_and_keeps_up_with_appends() {
+        assert!(after(MS / 4, 0).0.rate() > 16 * RATE_AT_START);
+        assert_eq!(after(5 * MS, 0).0.rate(), RATE_MIN);
+        assert_eq!(after(5 * MS, MIB).0.rate().div_ceil(MIB), 2000);
+    }
+
+    #[test]
+    fn nothing_starves_and_nothing_waits_on_an_idle_device() {
+        let (mut budget, now) = after(5 * MS, 0);
+        assert_eq!(budget.admit_write(now, RATE_MIN / 8), now);
+        assert_eq!(budget.admit_write(now, 100 * RATE_MIN), now + 125 * MS);
+        assert_eq!(budget.admit_read(now, 1), now + WAIT_MAX);
+        assert_eq!(budget.admit_write(now + IDLE, 1), now + IDLE);
+    }
+
+    #[test]
+    fn slow_deletions_pause_unless_appends_would_outrun_them() {
+        for (appended_each_ms, gap_ms) in [(0, 80), (MIB / 10, 20)] {
+            let (mut budget, now) = after(MS / 4, appended_each_ms);
+            budget.deletion_step_ended(20 * MS);
+            let [first, second] = [(); 2].map(|()| budget.admit_deletion(now, 4 * MIB));
+            assert_eq!((first, (second - first).as_millis()), (now, gap_ms));
+        }
+    }
+}

@@ -249,3 +249,18 @@ impl Default for CleanerConfig {
         }
     }
 }
+
+/// How the logs of a shard use their device. The default switches all of it off.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct IoConfig {
+    /// Small groups of the journal keep the device at most half busy.
+    pub paces_commits: bool,
+    /// Workers do the writes that might block the shard. An append to a log that is not durable
+    /// may then return before [`crate::Log::acknowledgeable_end`] covers it.
+    pub avoids_blocking: bool,
+    /// The journal starts with one file, and gets the others when it needs them.
+    pub grows_journal: bool,
+    /// Appends fail when less than this is free, or a fortieth of the file system if that is less.
+    pub reserve_bytes: u64,
+}

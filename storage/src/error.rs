@@ -309,6 +309,10 @@ impl StorageError {
         matches!(self, Self::Io { source, .. } if is_of_one_file(source))
     }
 
+    pub(crate) fn is_full(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if is_storage_full(source))
+    }
+
     /// Returns whether space, a descriptor or a thread was missing. The action can be repeated once
     /// there is one.
     pub fn is_shortage(&self) -> bool {

@@ -11,6 +11,7 @@ mod config;
 mod files;
 mod format;
 mod group;
+mod growth;
 mod late_writes;
 mod names;
 mod scan;
@@ -21,8 +22,9 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use ringlane_batch::BatchView;
-use ringlane_reactor::{Notified, Notify, Reactor, Semaphore};
+use ringlane_reactor::{Device, Notified, Notify, Reactor, Semaphore};
 
+use crate::config::IoConfig;
 use crate::error::StorageError;
 use files::JournalFiles;
 use format::Payload;
@@ -37,6 +39,7 @@ pub use format::{
     entry_bytes, parse_group,
 };
 pub use group::GroupSlot;
+pub(crate) use growth::grow;
 pub(crate) use late_writes::{wait_for_late_writes, wait_for_lock};
 pub use names::{ShardJournal, journals, remove_journal};
 pub(crate) use names::{journal_directory, journal_files};
@@ -71,6 +74,8 @@ pub struct Journal(Rc<JournalShared>);
 
 struct JournalShared {
     reactor: Reactor,
+    device: Device,
+    paces_commits: bool,
     dir: PathBuf,
     shard: u16,
     state: RefCell<JournalState>,
@@ -80,6 +85,8 @@ struct JournalShared {
     /// file became free. Or the journal failed or was closed.
     changed: Notify,
     checkpoint_wanted: Notify,
+    /// Rings when the journal should get another file.
+    file_wanted: Notify,
     /// Rings when the open group is empty and no write is in flight.
     became_idle: Notify,
 }
@@ -97,6 +104,7 @@ struct JournalState {
     filling: bool,
     /// The open group waits for a file.
     waiting_for_file: bool,
+    last_group_bytes: usize,
     trimmed_to: u64,
     failed: Option<String>,
     closed: bool,
@@ -152,13 +160,30 @@ impl Journal {
         journal_id: u64,
         next_sequence: u64,
     ) -> Result<Self, StorageError> {
+        let device = (Device::new(reactor, dir), IoConfig::default());
+        Self::open_on(reactor, dir, (journal_id, shard), config, next_sequence, device).await
+    }
+
+    /// Like [`Journal::open`], on a given device. If the journal is to grow, the caller runs
+    /// [`grow`].
+    pub(crate) async fn open_on(
+        reactor: &Reactor,
+        dir: &Path,
+        (journal_id, shard): (u64, u16),
+        config: JournalConfig,
+        next_sequence: u64,
+        (device, io): (Device, IoConfig),
+    ) -> Result<Self, StorageError> {
         config.check();
         assert!(next_sequence > 0, "groups are numbered from 1 at least");
-        let files = JournalFiles::open(&reactor.disk(), dir, (journal_id, shard), &config).await?;
+        let (disk, identity) = (reactor.disk(), (journal_id, shard));
+        let files = JournalFiles::open(&disk, dir, identity, &config, io.grows_journal).await?;
         let open =
             OpenGroup::new(reactor, config.group_bytes(), (journal_id, shard), next_sequence);
         let journal = Self(Rc::new(JournalShared {
             reactor: reactor.clone(),
+            device,
+            paces_commits: io.paces_commits,
             dir: dir.to_path_buf(),
             shard,
             state: RefCell::new(JournalState {
@@ -169,6 +194,7 @@ impl Journal {
                 acknowledged: next_sequence - 1,
                 filling: false,
                 waiting_for_file: false,
+                last_group_bytes: 0,
                 trimmed_to: next_sequence,
                 failed: None,
                 closed: false,
@@ -177,6 +203,7 @@ impl Journal {
             reservations: Semaphore::default(),
             changed: Notify::new(),
             checkpoint_wanted: Notify::new(),
+            file_wanted: Notify::new(),
             became_idle: Notify::new(),
         }));
         journal.fill_with_zeros();
@@ -291,6 +318,7 @@ impl Journal {
             state.trimmed_to = state.trimmed_to.max(mark.0);
             let trimmed_to = state.trimmed_to;
             state.files.trim(trimmed_to);
+            state.files.allow_growth();
         }
         self.0.changed.notify_all();
     }
@@ -352,6 +380,7 @@ impl Journal {
             self.0.changed.notified().await;
         }
         self.0.state.borrow_mut().files.close_files();
+        self.0.file_wanted.notify_all();
     }
 
     /// Returns the extent of the journal's files, for the next checkpoint to record.
@@ -377,6 +406,6 @@ impl JournalState {
     }
 
     fn is_busy(&self) -> bool {
-        self.committing || self.files.is_filling_with_zeros()
+        self.committing || self.files.is_filling_with_zeros() || self.files.is_growing()
     }
 }

@@ -31,8 +31,8 @@ mod write_buffer;
 pub use checkpoint::rounds::RoundStats;
 pub use compaction::{Cleanable, Cleaned, Cleaner};
 pub use config::{
-    CleanerConfig, CompactionConfig, LogConfig, LogManagerConfig, SegmentWriter, WriteBufferConfig,
-    WriteOnceConfig,
+    CleanerConfig, CompactionConfig, IoConfig, LogConfig, LogManagerConfig, SegmentWriter,
+    WriteBufferConfig, WriteOnceConfig,
 };
 #[allow(deprecated, reason = "keeps released names")]
 pub use deprecated::{Acknowledgeable, HeldConfig, KeptLog, LOGS_PREFETCHED, keep, replay_kept};
@@ -50,6 +50,7 @@ pub use log::{
 pub use log_directory::{ClaimedDirectory, Found, LogDirectory, PartitionDirectory};
 pub use manager::LogManager;
 pub use manager::faults::LogFaults;
+pub use manager::reserve::{release_reserve_if_full, reserve_bytes};
 pub use manager::write_once::WriteOnceStats;
 pub use producer_state::ProducerEntry;
 pub use producer_state::verification::{Verification, VerificationGuard};

@@ -5,6 +5,7 @@ pub(crate) mod aborted;
 pub(crate) mod aborted_check;
 mod append;
 pub(crate) mod batch_cache;
+mod buffering;
 pub(crate) mod cleaning;
 pub(crate) mod compacted;
 mod direct;
@@ -97,6 +98,8 @@ pub(crate) struct LogShared {
     pub(crate) shape_mutex: Semaphore,
     /// Its files are on their way to another log directory, and have no names that it knows.
     is_changing_directory: Cell<bool>,
+    /// Appends fail, because the device does not respond.
+    is_interrupted: Cell<bool>,
     /// Counts the repairs that have overwritten a file in place, which a copy must not miss.
     repairs: Cell<u32>,
     /// Held while a segment is scanned for damage that a read met.
@@ -356,6 +359,37 @@ impl Log {
     /// The disk's; the log is offline then, unless the device is just full.
     pub async fn checkpoint(&self) -> Result<(), StorageError> {
         checkpoint_log(self).await
+    }
+
+    /// Appends one validated batch, and stamps it in place. It must be whole, of version 2, with
+    /// the right CRC and countable records. `epoch` is that of the leader fetched from for
+    /// [`Origin::Replication`], and else the leader's own. Ready at its first poll, unless a
+    /// segment rolls, the disk is behind, an earlier append waits, or the time slice is used up.
+    ///
+    /// # Errors
+    /// See [`AppendError`]. The log is then unchanged.
+    pub async fn append(
+        &self,
+        batch: &mut [u8],
+        epoch: LeaderEpoch,
+        origin: Origin,
+        now_ms: i64,
+    ) -> Result<Appended, AppendError> {
+        append::append(self, batch, epoch, origin, now_ms).await
+    }
+
+    /// While set, appends fail with [`AppendError::Offline`] instead of waiting for the device,
+    /// also those that wait already. The log stays online.
+    pub fn set_interrupted(&self, is_interrupted: bool) {
+        if self.0.is_interrupted.replace(is_interrupted) != is_interrupted {
+            self.0.manager().0.interrupted.notify_all();
+            self.0.notify_durable();
+        }
+    }
+
+    /// Returns what [`Log::set_interrupted`] has set.
+    pub fn is_interrupted(&self) -> bool {
+        self.0.is_interrupted.get()
     }
 
     /// Appends a batch as [`Log::append`] does, and caches it for consumers that keep up.
@@ -754,6 +788,6 @@ mod tests {
     #[test]
     fn a_log_is_small() {
         let bytes = size_of::<LogShared>() + size_of::<Segment>();
-        assert!(bytes <= 1152, "a log of one segment takes {bytes} bytes");
+        assert!(bytes <= 1184, "a log of one segment takes {bytes} bytes");
     }
 }

@@ -7,29 +7,31 @@
 //! replayed. When all shards have come that far, [`LogManager::open_journal`] recycles the
 //! journals. Durable appends wait until then.
 
+pub(crate) mod congestion;
 pub(crate) mod departed;
 mod failed_batches;
 pub(crate) mod faults;
 pub(crate) mod file_clock;
 pub(crate) mod removals;
+pub(crate) mod reserve;
 pub(crate) mod write_buffers;
 pub(crate) mod write_once;
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use ringlane_batch::Offset;
-use ringlane_reactor::{Disk, Notify, Permit, Queue, Reactor, Semaphore};
+use ringlane_reactor::{Device, Disk, Instant, Notify, Permit, Queue, Reactor, Semaphore};
 
 use crate::checkpoint::rounds::Rounds;
 use crate::checkpoint::shard_file::{CheckpointRecord, ShardCheckpoint};
 use crate::checkpoint::unwritable::{self, Unwritable, forget_unwritable, needs_whole_journal};
-use crate::config::{LogManagerConfig, WriteOnceConfig};
+use crate::config::{IoConfig, LogManagerConfig, WriteOnceConfig};
 use crate::error::StorageError;
-use crate::journal::{Extent, Journal, JournalStats, journal_directory};
+use crate::journal::{Extent, Journal, JournalStats, grow, journal_directory};
 use crate::log::batch_cache::CacheBudget;
 use crate::log::read::span::SpansOut;
 use crate::log::relocation::AbandonedCopy;
@@ -42,6 +44,7 @@ use failed_batches::FailedBatches;
 use faults::{Faults, LogFaults};
 use file_clock::FileClock;
 use removals::Removals;
+use reserve::{Allowance, claim_space, restore_reserve};
 use write_buffers::WriteBuffers;
 use write_once::{WriteOnce, WriteOnceStats};
 
@@ -55,7 +58,14 @@ pub struct LogManager(pub(crate) Rc<ManagerShared>);
 pub(crate) struct ManagerShared {
     pub(crate) reactor: Reactor,
     pub(crate) disk: Disk,
+    pub(crate) device: Device,
     pub(crate) config: LogManagerConfig,
+    io: Cell<IoConfig>,
+    allowance: Allowance,
+    /// Until then, workers do all writes that can be left to them.
+    congested_until: Cell<Instant>,
+    /// Rings when the appends of a log are interrupted.
+    pub(crate) interrupted: Notify,
     pub(crate) recovered: Arc<Recovered>,
     pub(crate) sync: GroupSync,
     pub(crate) directory: PathBuf,
@@ -123,6 +133,11 @@ impl LogManager {
         Self(Rc::new(ManagerShared {
             reactor: reactor.clone(),
             disk: reactor.disk(),
+            device: Device::new(reactor, directory),
+            io: Cell::default(),
+            allowance: Allowance::default(),
+            congested_until: Cell::default(),
+            interrupted: Notify::new(),
             sync: GroupSync::new(reactor, config.concurrent_syncs_max),
             file_clock: FileClock::new(config.open_logs_max),
             spans_out: SpansOut::new(config.open_logs_max),
@@ -148,6 +163,25 @@ impl LogManager {
             failed: RefCell::default(),
             has_failed: Notify::new(),
         }))
+    }
+
+    /// Sets how the logs use their device. Call it before [`LogManager::open_journal`].
+    pub fn set_io_config(&self, io: IoConfig) {
+        self.0.io.set(io);
+    }
+
+    pub(crate) fn io(&self) -> IoConfig {
+        self.0.io.get()
+    }
+
+    /// Returns this shard's handle of the directory's device.
+    pub fn device(&self) -> &Device {
+        &self.0.device
+    }
+
+    /// Returns whether durable appends wait for a checkpoint to free a file of the journal.
+    pub fn is_journal_full(&self) -> bool {
+        self.0.journal.get().is_some_and(Journal::waits_for_file)
     }
 
     pub(crate) fn spans_out(&self) -> &SpansOut {
@@ -212,8 +246,8 @@ impl LogManager {
         self.write_checkpoint_file().await?;
         let directory = journal_directory(&self.0.directory);
         let (reactor, config) = (&self.0.reactor, self.0.config.journal);
-        let opened =
-            Journal::open(reactor, &directory, self.0.shard, config, journal_id, next_group);
+        let (identity, device) = ((journal_id, self.0.shard), (self.0.device.clone(), self.io()));
+        let opened = Journal::open_on(reactor, &directory, identity, config, next_group, device);
         let journal = opened.await?;
         {
             let mut checkpoint = self.0.checkpoint.borrow_mut();
@@ -222,6 +256,10 @@ impl LogManager {
         }
         // Before the first group: without this record, a start would not miss lost files.
         self.write_checkpoint_file().await?;
+        restore_reserve(self, true).await;
+        if self.io().grows_journal {
+            self.spawn_background(grow_journal(Rc::downgrade(&self.0), journal.clone()));
+        }
         assert!(self.0.journal.set(journal).is_ok(), "a journal is opened once");
         self.0.journal_opened.notify_all();
         self.start_rounds();
@@ -439,4 +477,16 @@ impl LogManager {
     pub(crate) fn spawn_background(&self, task: impl Future<Output = ()> + 'static) {
         self.0.reactor.spawn(Queue::Background, task).detach();
     }
+}
+
+async fn grow_journal(manager: Weak<ManagerShared>, journal: Journal) {
+    let manager = || manager.upgrade().map(LogManager);
+    // The records that fill the file need as much space again in their segments.
+    let has_space = |bytes| manager().is_some_and(|manager| claim_space(&manager, 2 * bytes));
+    let record = async || {
+        let Some(manager) = manager() else { return false };
+        manager.0.checkpoint.borrow_mut().extent.files = journal.extent().files;
+        manager.write_checkpoint_file().await.is_ok()
+    };
+    grow(&journal, has_space, record).await;
 }

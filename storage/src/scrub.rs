@@ -85,8 +85,8 @@ impl Scrubber {
     }
 
     async fn scrub_one(&self, log: &Log, base: Offset) -> std::io::Result<ScrubReport> {
-        let scrubbed = scrub_segment(log, base, async |bytes| self.pay(bytes).await).await?;
-        match scrub_index(log, base, async |bytes| self.pay(bytes).await).await {
+        let scrubbed = scrub_segment(log, base, async |bytes| self.pay(log, bytes).await).await?;
+        match scrub_index(log, base, async |bytes| self.pay(log, bytes).await).await {
             Err(ReadError::Disk(reason)) => return Err(std::io::Error::other(reason)),
             // The log has reported damaged batches itself.
             _checked_or_gone => {}
@@ -95,12 +95,13 @@ impl Scrubber {
     }
 
     /// Waits until `bytes` more may have been read.
-    async fn pay(&self, bytes: u64) {
+    async fn pay(&self, log: &Log, bytes: u64) {
         let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.config.bytes_per_second);
         let cost = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
         // Budget that was not used while idle is lost.
         let free_at = self.free_at.get().max(self.reactor.now()) + cost;
         self.free_at.set(free_at);
         self.reactor.sleep_until(free_at).await;
+        log.0.manager().device().admit_read(bytes).await;
     }
 }

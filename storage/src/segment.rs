@@ -257,6 +257,7 @@ impl Segment {
             len: self.len,
             write_buffer: self.write_buffer.clone(),
             direct_queue: self.direct_queue.clone(),
+            history: None,
             is_complete: false,
             buffered_from: self.file_len(),
             floor: 0,

@@ -9,7 +9,6 @@ use ringlane_reactor::OpenOptions;
 
 use super::shard_file::CheckpointRecord;
 use super::unwritable::is_unwritable;
-use super::writeout::LEAST_BYTES;
 use crate::error::{StorageError, is_of_one_file, is_shortage, is_storage_full};
 use crate::journal::Mark;
 use crate::kafka_files::names::FileKind;
@@ -155,12 +154,13 @@ pub(crate) fn mark_clean(log: &Log) {
     log.0.state.borrow_mut().checkpoint.is_dirty = false;
 }
 
-/// Starts the writeout of what was appended to the active segment of a durable log, if it is large
-/// enough. Returns how many bytes that is.
-pub(crate) fn start_writeout(log: &Log) -> u64 {
+/// Starts the writeout of what was appended to the active segment, if that has `least_bytes`.
+/// Returns how many bytes it has.
+pub(crate) fn start_writeout(log: &Log, least_bytes: u64) -> u64 {
     let mut state = log.0.state.borrow_mut();
-    match state.config.durable {
-        true => state.active_mut().start_writeout(LEAST_BYTES),
+    // Without the writeout, the sync of a round makes inline writes wait.
+    match state.config.durable || log.0.manager().io().avoids_blocking {
+        true => state.active_mut().start_writeout(least_bytes),
         false => 0,
     }
 }

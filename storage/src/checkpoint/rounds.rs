@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{OneshotSender, Semaphore, oneshot};
+use ringlane_reactor::{Lane, OneshotSender, Semaphore, oneshot};
 
 use super::log_part::{CheckpointPlan, finish_checkpoint, mark_clean, mark_dirty, plan_checkpoint};
 use super::shard_file::path;
@@ -16,11 +16,12 @@ use super::unwritable::{
     is_unwritable, needs_whole_journal, salvage_unwritable, take_unwritable_offline,
     wait_for_entries_to_salvage,
 };
-use super::writeout::Writeout;
+use super::writeout::{Writeout, write_out_paced};
 use crate::error::{StorageError, is_not_begun};
 use crate::journal::{Journal, Mark};
 use crate::log::Log;
 use crate::manager::departed::{has_departed, remove_departed, take_forgotten};
+use crate::manager::reserve::{release_reserve, restore_reserve};
 use crate::manager::write_buffers::WorkSlice;
 use crate::manager::{LogManager, ManagerShared};
 
@@ -28,6 +29,8 @@ use crate::manager::{LogManager, ManagerShared};
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to wait after a failed round, if the journal waits for one.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The scheduler hears of appends in steps of this size.
+const REPORTED_BYTES: u64 = 256 << 10;
 /// How many bytes may be appended before other tasks run.
 const STRETCH_BYTES: u64 = 64 << 10;
 
@@ -60,6 +63,8 @@ pub(crate) struct Rounds {
     files_mutex: Semaphore,
     /// Appended since the last round began.
     bytes: Cell<u64>,
+    /// Appended since the last report to the scheduler.
+    unreported_bytes: Cell<u64>,
     /// Bytes appended since other tasks last ran.
     stretch: Cell<u64>,
 }
@@ -96,12 +101,16 @@ impl LogManager {
         self.0.rounds.dirty.borrow_mut().retain(|dirty| !Rc::ptr_eq(&dirty.0, &log.0));
     }
 
-    /// Counts appended bytes, and starts a round when there are enough. `is_durable` says whether
-    /// they are those of a durable log.
-    pub(crate) fn appended(&self, bytes: usize, is_durable: bool) {
+    /// Counts appended bytes, and starts a round when there are enough. `is_cached` says whether
+    /// they go through the page cache.
+    pub(crate) fn appended(&self, bytes: usize, is_cached: bool) {
         let rounds = &self.0.rounds;
         rounds.bytes.set(rounds.bytes.get() + bytes as u64);
-        if is_durable {
+        rounds.unreported_bytes.set(rounds.unreported_bytes.get() + bytes as u64);
+        if rounds.unreported_bytes.get() >= REPORTED_BYTES {
+            self.0.device.appended(rounds.unreported_bytes.take());
+        }
+        if is_cached {
             rounds.writeout.appended(bytes as u64, &rounds.dirty.borrow());
         }
         if rounds.bytes.get() >= self.0.config.checkpoint_interval_bytes {
@@ -156,7 +165,12 @@ impl LogManager {
                     return LogManager(inner).take_offline(&reason);
                 }
                 if rung || reactor.now() >= next_round {
-                    let done = LogManager(inner).checkpoint().await;
+                    let manager = LogManager(inner);
+                    let done = manager.checkpoint().await;
+                    if done.is_ok() {
+                        restore_reserve(&manager, false).await;
+                    }
+                    drop(manager);
                     next_round = reactor.now() + interval;
                     if done.is_err() {
                         // No event tells that a full device has space again.
@@ -172,7 +186,12 @@ impl LogManager {
         while self.0.rounds.wanted.replace(false) {
             let waiting = self.0.rounds.waiting.take();
             self.count_round(true);
-            let outcome = self.round().await;
+            // This wakes whoever watches for a hung device. A sync may rightly take long.
+            drop(self.0.device.begin(Lane::Write));
+            let mut outcome = self.round().await;
+            if outcome.as_ref().is_err_and(StorageError::is_full) && release_reserve(self).await {
+                outcome = self.round().await;
+            }
             self.count_round(false);
             if let Err(error) = &outcome
                 && self.0.failed.borrow().is_none()
@@ -214,6 +233,7 @@ impl LogManager {
             Ok(plans) => plans,
             Err(error) => return Err(self.undo_round(dirty, error)),
         };
+        write_out_paced(self, &dirty).await;
         let needed = plans.iter().filter_map(|(_, plan)| plan.needs_groups_from).min();
         let mark = mark.map(|mark| needed.map_or(mark, |needed| needed.min(mark)));
         // The next round keeps the needed part.

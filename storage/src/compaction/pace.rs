@@ -1,5 +1,5 @@
-//! Limits how fast cleaning goes. It keeps to the configured bytes a second. It also works in short
-//! pieces, so a produce on the same shard does not notice.
+//! Limits how fast cleaning goes. It keeps to the configured rate and to the device's budget. It
+//! works in short pieces, so a produce on the same shard does not notice.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -51,6 +51,9 @@ impl Pace {
         let delay = || self.bucket.borrow().delay(self.reactor.now());
         while !delay().is_zero() && !is_leaving(log) {
             self.reactor.sleep(delay().min(PATIENCE)).await;
+        }
+        if bytes > 0 && !is_leaving(log) {
+            log.0.manager().0.device.admit_write(bytes).await;
         }
     }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use ringlane_batch::{BatchError, BatchView, Decompressor, Offset};
 use ringlane_reactor::{Disk, OpenOptions};
@@ -206,6 +207,7 @@ impl Round<'_> {
         }
         let source = Source {
             direct_queue: DirectQueue::default(),
+            history: None,
             is_complete: true,
             files: files.clone(),
             base: segment.base,
@@ -331,7 +333,7 @@ impl Round<'_> {
 
     async fn write_out(&self, output: &mut Output) -> io::Result<()> {
         self.pace.spend(&self.job.log, output.waiting.len() as u64).await;
-        output.write()?;
+        output.write().await?;
         if output.unsynced_bytes >= SYNC_INTERVAL_BYTES {
             output.unsynced_bytes = 0;
             output.segment.files.as_ref().expect("it is being written").log.sync_data().await?;
@@ -388,10 +390,17 @@ impl Output {
         Ok(())
     }
 
-    fn write(&mut self) -> io::Result<()> {
+    async fn write(&mut self) -> io::Result<()> {
         let files = self.segment.files.as_ref().expect("it is being written");
-        files.log.write_at(&self.waiting, self.segment.len - self.waiting.len() as u64)?;
-        self.unsynced_bytes += self.waiting.len() as u64;
+        let bytes = Arc::new(std::mem::take(&mut self.waiting));
+        let (len, at) = (bytes.len() as u64, self.segment.len - bytes.len() as u64);
+        files.log.write_behind(bytes.clone(), at).await?;
+        if len > 0 {
+            // The budget paces the device only if the pages do not pile up until the next sync.
+            files.log.start_write_back(at, len);
+        }
+        self.unsynced_bytes += len;
+        self.waiting = Arc::into_inner(bytes).unwrap_or_default();
         self.waiting.clear();
         self.segment.flush_indexes_if_long()
     }

@@ -6,6 +6,7 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
 use std::task::Poll;
+use std::time::Duration;
 
 use ringlane_reactor::{DirectFile, Queue};
 
@@ -44,6 +45,11 @@ impl Journal {
         // so that the device does not wait for them.
         let mut waiting = Vec::new();
         loop {
+            let delay = self.pacing_delay(!waiting.is_empty());
+            if !delay.is_zero() {
+                tell(&std::mem::take(&mut waiting));
+                self.0.reactor.sleep(delay).await;
+            }
             match self.next_step() {
                 Step::Rest => {
                     tell(&waiting);
@@ -59,11 +65,27 @@ impl Journal {
         }
     }
 
+    /// Returns how long the open group waits for more entries. `has_queued`: they arrived during
+    /// the last write.
+    fn pacing_delay(&self, has_queued: bool) -> Duration {
+        let state = self.0.state.borrow();
+        if !self.0.paces_commits || state.open.is_empty() || state.waiting_for_file {
+            return Duration::ZERO;
+        }
+        // A small group between large ones is the rest of a load that needs the device's time.
+        self.0
+            .device
+            .commit_delay(state.open.padded_bytes().max(state.last_group_bytes), has_queued)
+    }
+
     fn next_step(&self) -> Step {
         let (step, ring) = {
             let mut state = self.0.state.borrow_mut();
             let full_before = state.files.full_count();
             let step = state.next_step(&self.0.reactor);
+            if state.files.wants_file() {
+                self.0.file_wanted.notify_all();
+            }
             let has_filled_one = state.files.full_count() > full_before;
             (step, has_filled_one && state.files.want_trimming())
         };
@@ -85,6 +107,7 @@ impl Journal {
         let Write { group, bytes, place, file } = write;
         let ClosedGroup { buffer, builder, members } = group;
         let at = u64::from(place.block) * BLOCK_BYTES as u64;
+        let commit = self.0.device.begin_commit(bytes);
         let mut writing = pin!(file.write_durable(buffer, bytes, at));
         let begun = poll_fn(|cx| Poll::Ready(writing.as_mut().poll(cx))).await;
         tell(&before);
@@ -92,6 +115,7 @@ impl Journal {
             Poll::Ready(outcome) => outcome,
             Poll::Pending => writing.await,
         };
+        drop(commit);
         if let Err(error) = written {
             self.fail(members, place, &error);
             return Vec::new();
@@ -99,6 +123,7 @@ impl Journal {
         let mut state = self.0.state.borrow_mut();
         state.acknowledge(builder.sequence());
         state.open.recycle(buffer);
+        state.last_group_bytes = bytes;
         state.stats.groups += 1;
         state.stats.entries += u64::from(builder.entries());
         state.stats.bytes += bytes as u64;

@@ -29,7 +29,7 @@ enum Status {
     },
 }
 
-struct JournalFile {
+pub(super) struct JournalFile {
     number: u32,
     file: DirectFile,
     status: Status,
@@ -57,21 +57,41 @@ pub(super) struct JournalFiles {
     trimmed_to: u64,
     /// The file that was filled last.
     newest: Option<u32>,
+    /// The current file is also the newest, because there was no other.
+    overwrites_newest: bool,
+    /// How many files there may be.
+    files_max: usize,
+    /// How many files exist. The last may not be in use yet.
+    created: u32,
+    growth: Growth,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Growth {
+    Possible,
+    Running,
+    /// It is tried again after the next trim.
+    Failed,
 }
 
 impl JournalFiles {
-    /// Opens the files, making those that are missing and removing those that are too many.
+    /// Opens the files, and removes those that are too many. Creates the missing ones, or only the
+    /// first if the journal `grows`.
     pub(super) async fn open(
         disk: &Disk,
         dir: &Path,
         (journal_id, shard): (u64, u16),
         config: &JournalConfig,
+        grows: bool,
     ) -> Result<Self, StorageError> {
         disk.create_dir_all(dir).await.map_err(StorageError::io("create", dir))?;
         let mut files = Vec::new();
         for number in 0..config.files {
             let path = file_path(dir, shard, number);
             remove_foreign(disk, &path, journal_id, (shard, number)).await?;
+            if grows && number > 0 && disk.metadata(&path).await.is_err() {
+                break;
+            }
             match open_file(disk, dir, (shard, number), config.file_bytes).await {
                 Ok(file) => files.push(file),
                 Err(StorageError::Io { source, path, .. })
@@ -105,7 +125,57 @@ impl JournalFiles {
         }
         let group_bytes_max = config.half_file_bytes();
         let file_bytes = config.file_bytes;
-        Ok(Self { files, file_bytes, group_bytes_max, trimmed_to: 0, newest: None })
+        Ok(Self {
+            files_max: if grows { config.files as usize } else { files.len() },
+            created: u32::try_from(files.len()).expect("files are few"),
+            files,
+            file_bytes,
+            group_bytes_max,
+            trimmed_to: 0,
+            newest: None,
+            overwrites_newest: false,
+            growth: Growth::Possible,
+        })
+    }
+
+    /// Returns whether no file is free, and the current one is a quarter full.
+    pub(super) fn wants_file(&self) -> bool {
+        let has_time = |file: &JournalFile| match file.status {
+            Status::Free => true,
+            Status::Current { end, .. } => end < self.file_bytes / 4,
+            Status::Full { .. } => false,
+        };
+        (1..self.files_max).contains(&self.files.len())
+            && self.growth == Growth::Possible
+            && !self.files.iter().any(has_time)
+    }
+
+    /// Returns the number and the length of the file to create, if one is wanted.
+    pub(super) fn begin_growth(&mut self) -> Option<(u32, u64)> {
+        self.wants_file().then(|| {
+            self.growth = Growth::Running;
+            (u32::try_from(self.files.len()).expect("files are few"), self.file_bytes)
+        })
+    }
+
+    /// Includes a durably created file in the extent.
+    pub(super) fn note_created(&mut self, number: u32) {
+        self.created = number + 1;
+    }
+
+    pub(super) fn end_growth(&mut self, file: Option<JournalFile>) {
+        self.growth = if file.is_some() { Growth::Possible } else { Growth::Failed };
+        self.files.extend(file);
+    }
+
+    pub(super) fn allow_growth(&mut self) {
+        if self.growth == Growth::Failed {
+            self.growth = Growth::Possible;
+        }
+    }
+
+    pub(super) fn is_growing(&self) -> bool {
+        self.growth == Growth::Running
     }
 
     /// Closes the files.
@@ -124,10 +194,10 @@ impl JournalFiles {
 
     /// Returns the extent, with `last_group` as the last acknowledged group.
     pub(super) fn extent(&self, last_group: u64) -> Extent {
-        let files = u32::try_from(self.files.len()).expect("files are few");
         // A write that is torn may take the place of all groups of the only file.
-        let last_group = if files < 2 { 0 } else { last_group };
-        Extent { files, file_bytes: self.file_bytes, last_group }
+        let last_group =
+            if self.files.len() < 2 || self.overwrites_newest { 0 } else { last_group };
+        Extent { files: self.created, file_bytes: self.file_bytes, last_group }
     }
 
     /// Returns the files that are full and not trimmed.
@@ -141,7 +211,8 @@ impl JournalFiles {
     /// often than it must.
     pub(super) fn want_trimming(&self) -> bool {
         // A full disk may leave a journal of one file.
-        self.full_count() >= (self.files.len() / 2).max(1)
+        let files = if self.growth == Growth::Failed { self.files.len() } else { self.files_max };
+        self.full_count() >= (files / 2).max(1)
     }
 
     /// Places the group `sequence` of `bytes` behind the group before it, or at the start of a free
@@ -171,6 +242,7 @@ impl JournalFiles {
             return Placement::None;
         };
         assert!(is_only || Some(file.number) != newest, "older files are free before the newest");
+        self.overwrites_newest = Some(file.number) == newest;
         file.place(0, bytes, sequence)
     }
 
@@ -258,6 +330,18 @@ impl JournalFile {
         let block = u32::try_from(at / BLOCK_BYTES as u64).expect("a file has fewer blocks");
         Placement::At(Place { file: self.number, block }, self.file.clone())
     }
+}
+
+/// Adds a file to a running journal, durably.
+pub(super) async fn create_file(
+    disk: &Disk,
+    dir: &Path,
+    file: (u16, u32),
+    file_bytes: u64,
+) -> Result<JournalFile, StorageError> {
+    let file = open_file(disk, dir, file, file_bytes).await?;
+    disk.sync_dir(dir).await.map_err(StorageError::io("sync", dir))?;
+    Ok(file)
 }
 
 /// A file of the right length, its blocks reserved.

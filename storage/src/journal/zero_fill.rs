@@ -3,7 +3,7 @@
 
 use std::io;
 
-use ringlane_reactor::{DirectBuffer, Queue};
+use ringlane_reactor::{DirectBuffer, Lane, Queue};
 
 use super::format::BLOCK_BYTES;
 use super::{Journal, JournalState};
@@ -24,6 +24,8 @@ impl Journal {
         let run = async move {
             let mut buffer = this.0.reactor.direct_buffer(PIECE_BYTES);
             loop {
+                // No range is claimed during the wait, so groups do not wait for the budget.
+                this.0.device.admit_write(PIECE_BYTES as u64).await;
                 let Some(index) = this.0.state.borrow().wants_zeros() else { break };
                 let written;
                 (written, buffer) = this.fill_piece(index, buffer).await;
@@ -48,6 +50,7 @@ impl Journal {
         let (file, zeros) = self.0.state.borrow_mut().files.begin_zeros(index, PIECE_BYTES as u64);
         let bytes = usize::try_from(zeros.end - zeros.start).expect("a piece is short");
         assert!(bytes.is_multiple_of(BLOCK_BYTES), "a file has whole blocks");
+        let _operation = self.0.device.begin(Lane::Flush);
         let (mut written, buffer) = file.write(buffer, bytes, zeros.start).await;
         if written.is_ok() && zeros.end == self.0.state.borrow().files.file_bytes() {
             written = file.sync_data().await;

@@ -8,10 +8,11 @@ use ringlane_batch::{
     BatchView, EndMarker, LeaderEpoch, Offset, TimestampMs, TimestampType, stamp,
     stamp_log_append_time,
 };
-use ringlane_reactor::OpenOptions;
+use ringlane_reactor::{Either, OpenOptions, race};
 
 use super::Log;
 use super::aborted::{note_entry, open_index, write_entry};
+use super::buffering::add_to_segment;
 use super::direct::wait_for_direct_write;
 use super::route::{Route, prepare_route};
 use super::state::LogState;
@@ -23,16 +24,13 @@ use crate::journal::{
 };
 use crate::kafka_files::names::FileKind;
 use crate::kafka_files::producer_snapshot;
+use crate::manager::congestion::wrote_inline;
+use crate::manager::reserve::claim_space;
 use crate::manager::write_once::count_bypass;
 use crate::producer_state::Verdict;
 use crate::producer_state::verification::VerificationGuard;
-use crate::segment::{Files, RollLimits, Segment, Writeback};
+use crate::segment::{Files, RollLimits, Segment};
 use crate::types::{AbortedTransaction, Appended, TransactionVersion};
-
-/// Larger batches are written at once. They gain nothing from the buffer.
-const BATCH_BYTES_MAX: usize = 16 << 10;
-/// Limit for one log, whatever the others buffer. A write keeps the shard from everything else.
-const BUFFERED_BYTES_MAX: u64 = 512 << 10;
 
 /// The source of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,43 +55,6 @@ impl Origin {
     }
 }
 
-/// What a log knows of its write buffer, besides the bytes that the active segment has in it.
-#[derive(Default)]
-pub(crate) struct Buffering {
-    /// The log is among those that wait for their buffer to be flushed.
-    is_queued_for_flush: bool,
-    /// A kernel worker writes the buffer, or the direct writer its queue.
-    has_writeback: bool,
-    /// How many more bytes avoid the direct writer, because a reader lagged.
-    cached_bytes: u32,
-}
-
-impl Buffering {
-    pub(crate) fn has_writeback(&self) -> bool {
-        self.has_writeback
-    }
-
-    pub(super) fn set_writeback(&mut self, is_running: bool) {
-        assert_ne!(self.has_writeback, is_running, "a log has one background write at a time");
-        self.has_writeback = is_running;
-    }
-
-    pub(super) fn prefers_cache(&self) -> bool {
-        self.cached_bytes > 0
-    }
-
-    pub(super) fn prefer_cache_for(&mut self, bytes: u64) {
-        self.cached_bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-    }
-
-    /// Returns whether the next batch, of `len` bytes, should avoid the direct writer.
-    pub(super) fn spend_cached_bytes(&mut self, len: u64) -> bool {
-        let prefers_cache = self.prefers_cache();
-        self.prefer_cache_for(u64::from(self.cached_bytes).saturating_sub(len));
-        prefers_cache
-    }
-}
-
 /// The result of admitting a batch.
 struct Admitted {
     /// It must go to a new segment.
@@ -102,252 +63,292 @@ struct Admitted {
     aborts: Option<AbortedTransaction>,
 }
 
-impl Log {
-    /// Appends one validated batch, and stamps it in place. It must be whole, of version 2, with
-    /// the right CRC and countable records. `epoch` is that of the leader fetched from for
-    /// [`Origin::Replication`], and else the leader's own. Ready at its first poll, unless a
-    /// segment rolls, the disk is behind, an earlier append waits, or the time slice is used up.
-    ///
-    /// # Errors
-    /// See [`AppendError`]. The log is then unchanged.
-    pub async fn append(
-        &self,
-        batch: &mut [u8],
-        epoch: LeaderEpoch,
-        origin: Origin,
-        now_ms: i64,
-    ) -> Result<Appended, AppendError> {
-        let _guard = self.0.append_mutex.acquire().await;
-        let manager = self.0.manager();
-        let failed = &manager.0.failed_batches;
-        if !failed.is_empty() && failed.holds_back(self.key(), &parse(batch)?, epoch, now_ms) {
-            return Err(AppendError::StorageFull);
-        }
-        let appended = self.append_locked(batch, epoch, origin, now_ms).await;
-        // A roll that fails with an I/O error leaves the log online, like a full disk.
-        let has_failed =
-            matches!(appended, Err(AppendError::StorageFull | AppendError::Offline(_)));
-        if has_failed && self.is_offline().is_none() {
-            manager.0.faults.report_full(self.key());
-            if origin.is_leader() {
-                failed.insert(self.key(), &parse(batch)?, epoch, now_ms);
-            }
-        }
-        appended
+/// See [`Log::append`].
+pub(super) async fn append(
+    log: &Log,
+    batch: &mut [u8],
+    epoch: LeaderEpoch,
+    origin: Origin,
+    now_ms: i64,
+) -> Result<Appended, AppendError> {
+    let guard = unless_interrupted(log, log.0.append_mutex.acquire()).await;
+    let manager = log.0.manager();
+    let failed = &manager.0.failed_batches;
+    if !failed.is_empty() && failed.holds_back(log.key(), &parse(batch)?, epoch, now_ms) {
+        return Err(guard.err().unwrap_or(AppendError::StorageFull));
     }
-
-    async fn append_locked(
-        &self,
-        batch: &mut [u8],
-        epoch: LeaderEpoch,
-        origin: Origin,
-        now_ms: i64,
-    ) -> Result<Appended, AppendError> {
-        if self.0.manager().charge_time_slice(batch.len() as u64) {
-            // Later appends to this log wait behind this one.
-            self.0.reactor.yield_now().await;
+    let appended = match &guard {
+        Ok(_) => append_locked(log, batch, epoch, origin, now_ms).await,
+        Err(interrupted) => Err(interrupted.clone()),
+    };
+    // A roll that fails with an I/O error leaves the log online, like a full disk.
+    let has_failed = matches!(appended, Err(AppendError::StorageFull | AppendError::Offline(_)));
+    if has_failed && log.is_offline().is_none() {
+        if !log.is_interrupted() {
+            manager.0.faults.report_full(log.key());
         }
-        let admitted = self.0.state.borrow().admit(batch, epoch, origin, now_ms)?;
-        if admitted.must_roll {
-            // Rare steps are boxed, because every append copies this future.
-            Box::pin(self.roll(now_ms)).await?;
-        }
-        let aborted = match admitted.aborts {
-            None => None,
-            Some(entry) => match Box::pin(open_index(self)).await {
-                Ok(file) => Some((entry, file)),
-                Err(error) => return Err(self.offline_if_it_says_so(error)),
-            },
-        };
-        let (route, reservation) = self.prepare(batch.len()).await?;
-        // From here on nothing waits. The segment, the journal and the log's memory change
-        // together.
-        let (bypasses, is_cached) = (route.bypasses_journal(), matches!(route, Route::Cached));
-        let written = self.change(|state| -> Result<_, AppendError> {
-            if epoch < state.fence {
-                let (found, current) = (epoch, state.fence);
-                return Err(AppendError::FencedLeaderEpoch { found, current });
-            }
-            if let Some((entry, file)) = &aborted {
-                write_entry(state, file, entry)?;
-            }
-            let written = state.write(batch, epoch, origin, now_ms, route)?;
-            if let Some((entry, _)) = aborted {
-                note_entry(state, entry);
-            }
-            Ok(written)
-        });
-        let (appended, head) = match written {
-            Ok(written) => written,
-            Err(error) => return Err(self.offline_if_it_says_so(error)),
-        };
-        match (reservation, head) {
-            (Some((journal, reservation)), Some(head)) => {
-                let listener: Rc<dyn DurabilityListener> = self.0.clone();
-                let batch = parse(batch)?;
-                if let Err(error) = journal.add_batch(reservation, &head, &batch, &listener) {
-                    self.0.go_offline_with_directory(&error.to_string());
-                    return Err(AppendError::Offline(error.to_string()));
-                }
-            }
-            _ => {
-                register_if_wanted(self);
-                arm_flush_timer(self);
-            }
-        }
-        mark_dirty(self);
-        self.0.manager().appended(batch.len(), head.is_some() || is_cached);
-        if bypasses {
-            count_bypass(&self.0.manager(), batch.len());
-        }
-        Ok(appended)
-    }
-
-    /// Waits for all that a batch of `len` bytes needs: its route, journal space and open files.
-    async fn prepare(
-        &self,
-        len: usize,
-    ) -> Result<(Route, Option<(Journal, Reservation)>), AppendError> {
-        let route = prepare_route(self, len).await.map_err(|error| self.failed_flush(&error))?;
-        if route.bypasses_journal() {
-            self.open_active().await?;
-            return Ok((route, None));
-        }
-        let mut reservation = self.reserve(len).await?;
-        // Open files last: they may be closed while we wait for journal space.
-        self.open_active().await?;
-        while reservation.is_none() && self.0.state.borrow().config.durable {
-            // Switched on while the files were opened.
-            reservation = self.reserve(len).await?;
-            self.open_active().await?;
-        }
-        let can_buffer = self.0.state.borrow().can_buffer(len);
-        if can_buffer && self.0.manager().spend_buffer_allowance(len as u64) {
-            self.lend_spare_memory();
-            return Ok((Route::Buffered, reservation));
-        }
-        Ok((route, reservation))
-    }
-
-    fn failed_flush(&self, error: &io::Error) -> AppendError {
-        let error = self.0.state.borrow().failed_write(error);
-        self.offline_if_it_says_so(error)
-    }
-
-    /// Takes the log offline if `error` is [`AppendError::Offline`]. Returns `error`.
-    fn offline_if_it_says_so(&self, error: AppendError) -> AppendError {
-        if let AppendError::Offline(reason) = &error {
-            self.go_offline(reason);
-        }
-        error
-    }
-
-    /// Opens the active segment if it was closed while idle.
-    async fn open_active(&self) -> Result<(), AppendError> {
-        self.0.state.borrow_mut().open_files.touch();
-        let is_open = self.0.state.borrow().active().files.is_some();
-        if is_open { Ok(()) } else { Box::pin(self.reopen_active()).await }
-    }
-
-    async fn reopen_active(&self) -> Result<(), AppendError> {
-        let (dir, base) = (self.directory(), self.0.state.borrow().active().base);
-        let manager = self.0.manager();
-        let _guard = manager.lock_for_opening().await;
-        // With these options the ring opens existing files at once. Creating a file needs a worker.
-        let opened = match Files::open(&self.0.disk, &dir, base, OpenOptions::WRITE).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Files::open(&self.0.disk, &dir, base, OpenOptions::CREATE).await
-            }
-            opened => opened,
-        };
-        match opened {
-            Ok(files) => self.0.state.borrow_mut().active_mut().files = Some(files),
-            Err(error) if is_shortage(&error) => return Err(AppendError::StorageFull),
-            Err(error) => {
-                let reason = format!("cannot open the active segment: {error}");
-                self.go_offline(&reason);
-                return Err(AppendError::Offline(reason));
-            }
-        }
-        manager.opened_files(self);
-        Ok(())
-    }
-
-    /// Reserves space in the journal for a batch of a durable log.
-    async fn reserve(&self, len: usize) -> Result<Option<(Journal, Reservation)>, AppendError> {
-        if !self.0.state.borrow().config.durable {
-            return Ok(None);
-        }
-        let manager = self.0.manager();
-        let journal = manager.journal().await.map_err(AppendError::Offline)?;
-        match journal.reserve(len).await {
-            Ok(reservation) => Ok(Some((journal.clone(), reservation))),
-            Err(JournalError::TooLarge { bytes, max }) => {
-                Err(AppendError::LargerThanSegment { len: bytes, segment_bytes: max as u64 })
-            }
-            Err(error) => {
-                self.0.go_offline_with_directory(&error.to_string());
-                Err(AppendError::Offline(error.to_string()))
-            }
+        if origin.is_leader() {
+            failed.insert(log.key(), &parse(batch)?, epoch, now_ms);
         }
     }
+    appended
+}
 
-    /// Completes the active segment and opens the next at the log's end.
-    pub(crate) async fn roll(&self, now_ms: i64) -> Result<(), AppendError> {
-        wait_for_direct_write(self).await;
-        self.flush_buffer().map_err(|error| self.failed_flush(&error))?;
-        let (dir, base) = {
-            let mut state = self.0.state.borrow_mut();
-            // From here on a name may be on disk, and no append may pass it.
-            state.is_rolling = true;
-            (state.dir.clone(), state.offsets().end.offset())
-        };
-        let opened = Files::open(&self.0.disk, &dir, base, OpenOptions::CREATE_EMPTY).await;
-        let files = match opened {
-            Ok(files) => files,
-            Err(error) => return Err(self.undo_roll(base, &error).await),
-        };
-        let rolled = self.0.state.borrow_mut().install(base, files, now_ms);
-        self.0.state.borrow_mut().active_mut().roll_jitter_seed = self.0.reactor.random_u64();
-        if let Err(error) = rolled {
-            let reason = format!("cannot write the indexes of a complete segment: {error}");
-            self.go_offline(&reason);
+/// `wait` must leave no I/O behind when it is dropped. An open that truncates would.
+async fn unless_interrupted<T>(log: &Log, wait: impl Future<Output = T>) -> Result<T, AppendError> {
+    let interrupted = async {
+        while !log.is_interrupted() {
+            log.0.manager().0.interrupted.notified().await;
+        }
+    };
+    if !log.is_interrupted()
+        && let Either::First(value) = race(wait, interrupted).await
+    {
+        return Ok(value);
+    }
+    Err(AppendError::Offline("its disk does not respond".into()))
+}
+
+async fn append_locked(
+    log: &Log,
+    batch: &mut [u8],
+    epoch: LeaderEpoch,
+    origin: Origin,
+    now_ms: i64,
+) -> Result<Appended, AppendError> {
+    if log.0.manager().charge_time_slice(batch.len() as u64) {
+        // Later appends to this log wait behind this one.
+        log.0.reactor.yield_now().await;
+    }
+    let admitted = log.0.state.borrow().admit(batch, epoch, origin, now_ms)?;
+    // A marker that cannot be written would block consumers and retention.
+    let is_marker = matches!(origin, Origin::Coordinator(_));
+    if !is_marker && !claim_space(&log.0.manager(), batch.len() as u64) {
+        return Err(AppendError::StorageFull);
+    }
+    if admitted.must_roll {
+        Box::pin(unless_interrupted(log, finish_writes(log))).await?;
+        // Rare steps are boxed, because every append copies this future.
+        Box::pin(roll(log, now_ms)).await?;
+    }
+    let aborted = match admitted.aborts {
+        None => None,
+        Some(entry) => match Box::pin(open_index(log)).await {
+            Ok(file) => Some((entry, file)),
+            Err(error) => return Err(offline_if_it_says_so(log, error)),
+        },
+    };
+    let (route, reservation) = prepare(log, batch.len()).await?;
+    // From here on nothing waits. The segment, the journal and the log's memory change
+    // together.
+    let (bypasses, is_cached) = (route.bypasses_journal(), !matches!(route, Route::Direct(_)));
+    let manager = log.0.manager();
+    let is_inline = matches!(route, Route::Plain | Route::Cached);
+    let began = (is_inline && manager.io().avoids_blocking).then(|| log.0.reactor.now());
+    let written = log.change(|state| -> Result<_, AppendError> {
+        if epoch < state.fence {
+            let (found, current) = (epoch, state.fence);
+            return Err(AppendError::FencedLeaderEpoch { found, current });
+        }
+        if let Some((entry, file)) = &aborted {
+            write_entry(state, file, entry)?;
+        }
+        let written = state.write(batch, epoch, origin, now_ms, route)?;
+        if let Some((entry, _)) = aborted {
+            note_entry(state, entry);
+        }
+        Ok(written)
+    });
+    if let Some(began) = began {
+        wrote_inline(&manager, began);
+    }
+    let (appended, head) = match written {
+        Ok(written) => written,
+        Err(error) => return Err(offline_if_it_says_so(log, error)),
+    };
+    match (reservation, head) {
+        (Some((journal, reservation)), Some(head)) => {
+            let listener: Rc<dyn DurabilityListener> = log.0.clone();
+            let batch = parse(batch)?;
+            if let Err(error) = journal.add_batch(reservation, &head, &batch, &listener) {
+                log.0.go_offline_with_directory(&error.to_string());
+                return Err(AppendError::Offline(error.to_string()));
+            }
+        }
+        _ => {
+            if log.awaits_writeback() {
+                manager.start_writeback_now(log);
+            }
+            register_if_wanted(log);
+            arm_flush_timer(log);
+        }
+    }
+    mark_dirty(log);
+    manager.appended(batch.len(), is_cached);
+    if bypasses {
+        count_bypass(&manager, batch.len());
+    }
+    Ok(appended)
+}
+
+/// Waits for all that a batch of `len` bytes needs: its route, journal space and open files.
+async fn prepare(
+    log: &Log,
+    len: usize,
+) -> Result<(Route, Option<(Journal, Reservation)>), AppendError> {
+    let route = unless_interrupted(log, prepare_route(log, len)).await?;
+    let route = route.map_err(|error| failed_flush(log, &error))?;
+    if route.bypasses_journal() {
+        open_active(log).await?;
+        return Ok((route, None));
+    }
+    let manager = log.0.manager();
+    if manager.lacks_buffer_space(log, len as u64) && log.wants_buffer(len) {
+        Box::pin(unless_interrupted(log, manager.wait_for_buffer_space(log, len as u64))).await?;
+    }
+    let mut reservation = reserve(log, len).await?;
+    // Open files last: they may be closed while we wait for journal space.
+    open_active(log).await?;
+    while reservation.is_none() && log.0.state.borrow().config.durable {
+        // Switched on while the files were opened.
+        reservation = reserve(log, len).await?;
+        open_active(log).await?;
+    }
+    if log.wants_buffer(len) && manager.spend_buffer_allowance(len as u64) {
+        log.lend_spare_memory();
+        return Ok((Route::Buffered, reservation));
+    }
+    if log.awaits_writeback() {
+        // The listener must hear of the earlier batches before the log has this one.
+        log.flush_buffer().map_err(|error| failed_flush(log, &error))?;
+    }
+    Ok((route, reservation))
+}
+
+/// Lets workers write what a roll would otherwise write inline.
+async fn finish_writes(log: &Log) {
+    wait_for_direct_write(log).await;
+    log.0.manager().wait_for_buffer_space(log, u64::MAX).await;
+}
+
+fn failed_flush(log: &Log, error: &io::Error) -> AppendError {
+    let error = log.0.state.borrow().failed_write(error);
+    offline_if_it_says_so(log, error)
+}
+
+/// Takes the log offline if `error` is [`AppendError::Offline`]. Returns `error`.
+fn offline_if_it_says_so(log: &Log, error: AppendError) -> AppendError {
+    if let AppendError::Offline(reason) = &error {
+        log.go_offline(reason);
+    }
+    error
+}
+
+/// Opens the active segment if it was closed while idle.
+async fn open_active(log: &Log) -> Result<(), AppendError> {
+    log.0.state.borrow_mut().open_files.touch();
+    let is_open = log.0.state.borrow().active().files.is_some();
+    if is_open { Ok(()) } else { Box::pin(reopen_active(log)).await }
+}
+
+async fn reopen_active(log: &Log) -> Result<(), AppendError> {
+    let (dir, base) = (log.directory(), log.0.state.borrow().active().base);
+    let manager = log.0.manager();
+    let _guard = manager.lock_for_opening().await;
+    // With these options the ring opens existing files at once. Creating a file needs a worker.
+    let opened = match Files::open(&log.0.disk, &dir, base, OpenOptions::WRITE).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            Files::open(&log.0.disk, &dir, base, OpenOptions::CREATE).await
+        }
+        opened => opened,
+    };
+    match opened {
+        Ok(files) => log.0.state.borrow_mut().active_mut().files = Some(files),
+        Err(error) if is_shortage(&error) => return Err(AppendError::StorageFull),
+        Err(error) => {
+            let reason = format!("cannot open the active segment: {error}");
+            log.go_offline(&reason);
             return Err(AppendError::Offline(reason));
         }
-        self.0.manager().opened_files(self);
-        Ok(())
     }
+    manager.opened_files(log);
+    Ok(())
+}
 
-    /// Removes the names of a segment that could not be opened, as the device was full or out of
-    /// descriptors.
-    async fn undo_roll(&self, base: Offset, error: &io::Error) -> AppendError {
-        if let Err(reason) = self.remove_unused_segment(base).await {
-            return AppendError::Offline(reason);
+/// Reserves space in the journal for a batch of a durable log.
+async fn reserve(log: &Log, len: usize) -> Result<Option<(Journal, Reservation)>, AppendError> {
+    if !log.0.state.borrow().config.durable {
+        return Ok(None);
+    }
+    let manager = log.0.manager();
+    let journal = manager.journal().await.map_err(AppendError::Offline)?;
+    match unless_interrupted(log, journal.reserve(len)).await? {
+        Ok(reservation) => Ok(Some((journal.clone(), reservation))),
+        Err(JournalError::TooLarge { bytes, max }) => {
+            Err(AppendError::LargerThanSegment { len: bytes, segment_bytes: max as u64 })
         }
-        self.0.state.borrow_mut().is_rolling = false;
-        match is_shortage(error) {
-            true => AppendError::StorageFull,
-            false => AppendError::Offline(format!("cannot open a new segment: {error}")),
+        Err(error) => {
+            log.0.go_offline_with_directory(&error.to_string());
+            Err(AppendError::Offline(error.to_string()))
         }
     }
+}
 
-    /// Removes the names of a segment that was never used. If they stay, the log goes offline: the
-    /// segment before would seem to end there.
-    pub(super) async fn remove_unused_segment(&self, base: Offset) -> Result<(), String> {
-        let dir = self.directory();
-        for kind in [FileKind::Segment, FileKind::OffsetIndex, FileKind::TimeIndex] {
-            let removed = self.0.disk.remove_file(&kind.path(&dir, base)).await;
-            match removed {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    let reason = format!("cannot remove a segment that was never used: {error}");
-                    self.go_offline(&reason);
-                    return Err(reason);
-                }
-                _ => {}
+/// Completes the active segment and opens the next at the log's end.
+pub(crate) async fn roll(log: &Log, now_ms: i64) -> Result<(), AppendError> {
+    wait_for_direct_write(log).await;
+    log.flush_buffer().map_err(|error| failed_flush(log, &error))?;
+    let (dir, base) = {
+        let mut state = log.0.state.borrow_mut();
+        // From here on a name may be on disk, and no append may pass it.
+        state.is_rolling = true;
+        (state.dir.clone(), state.offsets().end.offset())
+    };
+    let opened = Files::open(&log.0.disk, &dir, base, OpenOptions::CREATE_EMPTY).await;
+    let files = match opened {
+        Ok(files) => files,
+        Err(error) => return Err(undo_roll(log, base, &error).await),
+    };
+    let rolled = log.0.state.borrow_mut().install(base, files, now_ms);
+    log.0.state.borrow_mut().active_mut().roll_jitter_seed = log.0.reactor.random_u64();
+    if let Err(error) = rolled {
+        let reason = format!("cannot write the indexes of a complete segment: {error}");
+        log.go_offline(&reason);
+        return Err(AppendError::Offline(reason));
+    }
+    log.0.manager().opened_files(log);
+    Ok(())
+}
+
+/// Removes the names of a segment that could not be opened, as the device was full or out of
+/// descriptors.
+async fn undo_roll(log: &Log, base: Offset, error: &io::Error) -> AppendError {
+    if let Err(reason) = remove_unused_segment(log, base).await {
+        return AppendError::Offline(reason);
+    }
+    log.0.state.borrow_mut().is_rolling = false;
+    match is_shortage(error) {
+        true => AppendError::StorageFull,
+        false => AppendError::Offline(format!("cannot open a new segment: {error}")),
+    }
+}
+
+/// Removes the names of a segment that was never used. If they stay, the log goes offline: the
+/// segment before would seem to end there.
+pub(super) async fn remove_unused_segment(log: &Log, base: Offset) -> Result<(), String> {
+    let dir = log.directory();
+    for kind in [FileKind::Segment, FileKind::OffsetIndex, FileKind::TimeIndex] {
+        let removed = log.0.disk.remove_file(&kind.path(&dir, base)).await;
+        match removed {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                let reason = format!("cannot remove a segment that was never used: {error}");
+                log.go_offline(&reason);
+                return Err(reason);
             }
+            _ => {}
         }
-        Ok(())
     }
+    Ok(())
 }
 
 impl LogState {
@@ -500,7 +501,7 @@ impl LogState {
         let view = parse(batch)?;
         let (segment_base, position) = (self.active().base, self.active().len);
         let bypasses = route.bypasses_journal();
-        if let Err(error) = self.add(&view, route) {
+        if let Err(error) = add_to_segment(self, &view, route) {
             return Err(self.failed_write(&error));
         }
         self.note_appended(&view, now_ms);
@@ -591,130 +592,4 @@ fn parse(batch: &[u8]) -> Result<BatchView<'_>, AppendError> {
         return Err(AppendError::Malformed("these bytes are not exactly one batch".to_string()));
     }
     Ok(view)
-}
-
-impl LogState {
-    /// Returns whether the next batch, of `bytes`, may be buffered. The journal must prove it and
-    /// everything before it.
-    pub(crate) fn can_buffer(&self, bytes: usize) -> bool {
-        let is_proven = self.durability.is_proven_from(self.offsets().durable.offset());
-        self.config.durable && is_proven && bytes <= BATCH_BYTES_MAX
-    }
-
-    /// Adds a stamped batch to the active segment: to the buffer, or to the file.
-    fn add(&mut self, batch: &BatchView<'_>, route: Route) -> io::Result<()> {
-        let interval = self.config.index_interval_bytes;
-        let segment = self.active_mut();
-        match route {
-            Route::Plain | Route::Cached => return segment.append(batch, interval),
-            Route::Direct(counted) => return segment.append_queued(batch, interval, counted),
-            Route::Buffered => {}
-        }
-        if segment.buffered_bytes() + batch.len() as u64 > BUFFERED_BYTES_MAX {
-            segment.flush_buffer()?;
-        }
-        segment.append_buffered(batch, interval);
-        Ok(())
-    }
-}
-
-impl Log {
-    /// Changes the state in a way that may change the buffer, and counts the difference.
-    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut LogState) -> T) -> T {
-        let mut state = self.0.state.borrow_mut();
-        let before = state.active().buffered_bytes();
-        let changed = change(&mut state);
-        let after = state.active().buffered_bytes();
-        let spare = state.active_mut().take_spare_memory();
-        drop(state);
-        self.0.manager().keep_spare_memory(spare);
-        if before != after {
-            self.0.manager().buffered_bytes_changed(self, before, after);
-        }
-        changed
-    }
-
-    /// Gives the active segment memory for its next buffer, if there is any to spare.
-    pub(crate) fn lend_spare_memory(&self) {
-        let needs_memory = self.0.state.borrow().active().needs_memory();
-        if needs_memory && let Some(spare) = self.0.manager().take_spare_memory() {
-            self.0.state.borrow_mut().active_mut().lend_memory(spare);
-        }
-    }
-
-    /// Notes whether the log is queued for a flush. Returns whether it was.
-    pub(crate) fn set_queued_for_flush(&self, waits: bool) -> bool {
-        std::mem::replace(&mut self.0.state.borrow_mut().buffering.is_queued_for_flush, waits)
-    }
-
-    /// Returns how many bytes are buffered.
-    pub(crate) fn buffered_bytes(&self) -> u64 {
-        self.0.state.borrow().active().buffered_bytes()
-    }
-
-    /// Returns whether a kernel worker writes to the log.
-    pub(crate) fn has_writeback(&self) -> bool {
-        self.0.state.borrow().buffering.has_writeback
-    }
-
-    /// Returns the bytes that a kernel worker is to write, for [`Log::writeback_done`]. `None` when
-    /// the buffer is empty or a worker writes already. Space is reserved in steps of at most
-    /// `step_max`.
-    pub(crate) fn start_writeback(&self, step_max: u64) -> Option<Writeback> {
-        let mut state = self.0.state.borrow_mut();
-        if state.buffering.has_writeback || state.active().buffered_bytes() == 0 {
-            return None;
-        }
-        let writeback = state.active_mut().start_writeback(step_max)?;
-        state.buffering.has_writeback = true;
-        Some(writeback)
-    }
-
-    /// Ends a writeback. If it failed, its bytes stay in the buffer: see
-    /// [`Log::flush_or_go_offline`].
-    pub(crate) fn writeback_done(&self, written: &io::Result<()>) {
-        self.change(|state| {
-            state.buffering.has_writeback = false;
-            match written {
-                Ok(()) => state.active_mut().writeback_done(),
-                Err(_) => state.active_mut().writeback_failed(),
-            }
-        });
-        self.offline_unless_written(written);
-    }
-
-    /// Waits until no worker writes to the log's files. After that only the log's own calls change
-    /// them.
-    pub(crate) async fn wait_for_writeback(&self) {
-        loop {
-            let ended = self.0.manager().writeback_ended();
-            if !self.0.state.borrow().buffering.has_writeback {
-                return;
-            }
-            ended.await;
-        }
-    }
-
-    /// Writes the buffer to the file.
-    pub(crate) fn flush_buffer(&self) -> io::Result<()> {
-        self.change(|state| state.active_mut().flush_buffer())
-    }
-
-    /// Writes the buffer where nobody waits for it. On a full device it stays in the buffer. The
-    /// next append and the next round try again. If a round fails, it leaves the journal as it is.
-    pub(crate) fn flush_or_go_offline(&self) {
-        // The direct queue is left to the sync that is due.
-        if self.buffered_bytes() > 0 {
-            self.offline_unless_written(&self.flush_buffer());
-        }
-    }
-
-    fn offline_unless_written(&self, written: &io::Result<()>) {
-        match written {
-            Err(error) if !is_storage_full(error) => {
-                self.go_offline(&format!("cannot write to the log: {error}"));
-            }
-            _ => {}
-        }
-    }
 }

@@ -8,7 +8,7 @@ use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 
-use ringlane_reactor::{DirectFile, OpenOptions, Queue};
+use ringlane_reactor::{DirectFile, Lane, OpenOptions, Queue};
 
 use super::Log;
 use crate::error::is_storage_full;
@@ -57,6 +57,8 @@ async fn execute(log: &Log, write: Rc<DirectWrite>) -> io::Result<()> {
     let blocks = start.next_multiple_of(BLOCK_BYTES)..end - end % BLOCK_BYTES;
     let file = if blocks.is_empty() { None } else { open(log).await };
     let Some(file) = file else { return write_cached(&write, start..end) };
+    let manager = log.0.manager();
+    let allocation = manager.0.device.begin(Lane::Write);
     if let Some(len) = write.reserve_to {
         match write.file.reserve(len).await {
             // There may still be space for the batches themselves.
@@ -66,6 +68,7 @@ async fn execute(log: &Log, write: Rc<DirectWrite>) -> io::Result<()> {
     }
     // File systems run writes that extend a file one at a time.
     file.allocate(end).await?;
+    drop(allocation);
     match write_blocks(log, file, write.clone(), blocks.clone()).await {
         // The device has larger blocks.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
@@ -101,7 +104,9 @@ async fn write_blocks(
         let shared = &manager.0.write_once;
         let (mut buffer, len) = (shared.take_buffer().await, step.min((end - at) as usize));
         write.batches.copy_to((at - write.position) as usize, &mut buffer[..len]);
+        let operation = manager.0.device.begin(Lane::Flush);
         let (written, buffer) = file.write(buffer, len, at).await;
+        drop(operation);
         shared.return_buffer(buffer);
         written.map(|()| shared.count(|stats| stats.direct_bytes += len as u64))
     };

@@ -12,13 +12,14 @@ use super::state::{Loaded, LogState};
 use super::{Log, LogShared};
 use crate::checkpoint::log_part::{checkpoint_log, mark_dirty};
 use crate::config::LogConfig;
-use crate::error::StorageError;
+use crate::error::{StorageError, is_storage_full};
 use crate::kafka_files::names::deleted_directory_name;
 use crate::kafka_files::partition_metadata;
 use crate::log_directory::is_missing;
 use crate::manager::LogManager;
 use crate::manager::departed::{forget_departing, last_entries};
 use crate::manager::removals::{remove_later, remove_salvaged};
+use crate::manager::reserve::release_reserve;
 use crate::recovery::load::{RecoveryReport, load};
 use crate::recovery::recovered::Basis;
 use crate::segment::Files;
@@ -112,6 +113,7 @@ impl Log {
             append_mutex: Semaphore::default(),
             shape_mutex: Semaphore::default(),
             is_changing_directory: Cell::default(),
+            is_interrupted: Cell::default(),
             repairs: Cell::default(),
             damage_mutex: Semaphore::default(),
             batch_cache: RefCell::default(),
@@ -221,7 +223,13 @@ pub(super) async fn give_up_name(
     let name = dir.file_name().and_then(|name| name.to_str()).unwrap_or("deleted-0");
     let deleted = dir.with_file_name(deleted_directory_name(name, random() << 64 | random()));
     let disk = &manager.0.disk;
-    disk.rename(dir, &deleted).await.map_err(StorageError::io("rename", dir))?;
+    let mut renamed = disk.rename(dir, &deleted).await;
+    if renamed.as_ref().is_err_and(is_storage_full) {
+        // Another shard may be the one that releases the reserve.
+        release_reserve(manager).await;
+        renamed = disk.rename(dir, &deleted).await;
+    }
+    renamed.map_err(StorageError::io("rename", dir))?;
     let parent = dir.parent().unwrap_or(Path::new("."));
     disk.sync_dir(parent).await.map_err(StorageError::io("sync", parent))?;
     Ok(deleted)

@@ -251,12 +251,20 @@ pub(crate) async fn with_source<T>(
     }
 }
 
+/// Followers and consumers that keep up read this close to the end of a log, and never wait.
+const TAIL_BYTES: u64 = 64 << 20;
+
 fn source_of(log: &Log, base: Offset, files: Files, offset: Offset) -> Option<Source> {
     let state = log.0.state.borrow();
     let index = state.segments.binary_search_by_key(&base, |segment| segment.base).ok()?;
     let end = state.segment_end(index);
     let is_complete = index + 1 < state.segments.len();
-    Some(Source { end, is_complete, ..state.segments[index].source(files, offset) })
+    let mut lengths = state.segments[index..].iter().map(|segment| segment.len);
+    let enough = state.segments[index].len + TAIL_BYTES;
+    let to_end = lengths.try_fold(0, |sum, len| Some(sum + len).filter(|sum| *sum < enough));
+    let history_end = to_end.unwrap_or(enough).saturating_sub(TAIL_BYTES);
+    let history = (history_end > 0).then(|| (log.0.manager().device().clone(), history_end));
+    Some(Source { end, is_complete, history, ..state.segments[index].source(files, offset) })
 }
 
 /// Returns the files of the segment at `base`, where they are open.

@@ -330,6 +330,8 @@ impl Relocation {
     /// Waits as the pace asks after `bytes` more were copied.
     async fn wait_for_pace(&self, copied: &Copied<'_>, mut bytes: u64) -> Result<(), Stop> {
         let Some(pace) = copied.pace else { return Ok(()) };
+        self.log.0.manager().device().admit_read(bytes).await;
+        self.target.device().admit_write(bytes).await;
         while let pause = pace(bytes)
             && !pause.is_zero()
         {

@@ -237,6 +237,8 @@ async fn move_names(
 ) -> Result<(), StorageError> {
     let disk = &log.0.disk;
     let base = old[0].base;
+    let device = log.0.manager().device().clone();
+    let replaced = device.hold(&FileKind::Segment.path(dir, base)).await;
     let mut deleted = Vec::new();
     for segment in &old[1..] {
         for kind in SEGMENT_KINDS {
@@ -254,8 +256,11 @@ async fn move_names(
     let renamed = swap::rename_all(disk, dir, base, (SWAP, ""), sync).await;
     renamed.map_err(StorageError::io("rename a swapped segment in", dir))?;
     finish_names(&mut log.0.state.borrow_mut(), base);
+    replaced.into_iter().for_each(|file| device.free_later(file));
     for path in deleted {
+        let held = device.hold(&path).await;
         disk.remove_file(&path).await.map_err(StorageError::io("remove", &path))?;
+        held.into_iter().for_each(|file| device.free_later(file));
     }
     Ok(())
 }

@@ -6,6 +6,7 @@
 use ringlane_batch::Offset;
 use ringlane_reactor::OpenOptions;
 
+use super::append::remove_unused_segment;
 use super::cleaning::lower_checkpoint;
 use super::durability::{DESCRIPTORS_INTERVAL, wait_until_journaled};
 use super::replace::sync_names;
@@ -109,7 +110,7 @@ async fn prepare(log: &Log, offset: Offset) -> Result<(), StorageError> {
     log.flush_buffer().map_err(StorageError::io("write to a log in", &dir))?;
     let created = Files::open(&log.0.disk, &dir, offset, OpenOptions::CREATE_EMPTY).await;
     if let Err(error) = created {
-        log.remove_unused_segment(offset).await.map_err(StorageError::Offline)?;
+        remove_unused_segment(log, offset).await.map_err(StorageError::Offline)?;
         return Err(StorageError::io("create a segment in", &dir)(error));
     }
     Ok(())

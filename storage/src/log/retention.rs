@@ -10,12 +10,13 @@ use ringlane_batch::{HighWatermark, LogStartOffset, Offset};
 use ringlane_reactor::Queue;
 
 use super::Log;
+use super::append::roll;
 use super::durability::wait_until_journaled;
 use super::read::lookup::verified_max_timestamp;
 use super::state::LogState;
 use crate::checkpoint::log_part::{checkpoint_log, mark_dirty};
 use crate::config::LogConfig;
-use crate::error::{AppendError, ReadError, StorageError};
+use crate::error::{AppendError, ReadError, StorageError, is_storage_full};
 use crate::journal::{DurabilityListener, EntryHead, EntryKind};
 use crate::kafka_files::names::{FileKind, deleted_file};
 
@@ -238,7 +239,7 @@ async fn roll_expired(
     if decide_for(log, &facts, bounds, high_watermark, now_ms) != Decision::Remove(facts.len()) {
         return Ok(false);
     }
-    match log.roll(now_ms).await {
+    match roll(log, now_ms).await {
         Ok(()) => Ok(true),
         Err(AppendError::StorageFull) => Ok(false),
         Err(error) => Err(StorageError::Offline(error.to_string())),
@@ -387,6 +388,11 @@ async fn set_segments_aside(log: &Log, dir: &Path, bases: &[Offset]) {
             let deleted = deleted_file(&path);
             match log.0.disk.rename(&path, &deleted).await {
                 Ok(()) => waiting.push(deleted),
+                // A new name may need a block, and the space is needed now.
+                Err(error) if is_storage_full(&error) => {
+                    let removed = log.0.disk.remove_file(&path).await;
+                    removed.unwrap_or_else(|error| warn_unless_missing("remove", &path, &error));
+                }
                 Err(error) => warn_unless_missing("rename", &path, &error),
             }
         }
@@ -409,7 +415,9 @@ fn remove_later(log: &Log, files: Vec<PathBuf>) {
             let Some(log) = weak.upgrade().filter(|log| !log.state.borrow().is_closed()) else {
                 return;
             };
-            let removed = log.disk.remove_file(path).await;
+            let device = log.manager().device().clone();
+            drop(log);
+            let removed = device.remove_file(path).await;
             removed.unwrap_or_else(|error| warn_unless_missing("remove", path, &error));
         }
     };

@@ -20,7 +20,7 @@ const CACHED_AFTER_LAG: u64 = 4;
 pub(super) enum Route {
     /// To the page cache and, if the log is durable, to the journal.
     Plain,
-    /// To the journal and the write buffer.
+    /// To the write buffer and, if the log is durable, to the journal.
     Buffered,
     /// To the page cache, and a sync follows.
     Cached,
@@ -78,7 +78,10 @@ fn choose_writer(log: &Log, manager: &LogManager, len: u64) -> Route {
     let wants_direct = match shared.config.writer {
         SegmentWriter::Cached => false,
         SegmentWriter::Direct => true,
-        SegmentWriter::Adaptive => !log.0.state.borrow_mut().buffering.spend_cached_bytes(len),
+        SegmentWriter::Adaptive => {
+            let prefers_cache = log.0.state.borrow_mut().buffering.spend_cached_bytes(len);
+            !prefers_cache || manager.0.device.is_stuck(log.0.reactor.now())
+        }
     };
     let queued_max = shared.config.direct_memory_bytes / 2;
     let fits = shared.queued_bytes.get() + len <= queued_max;

@@ -10,7 +10,7 @@ use ringlane_batch::{
 };
 
 use super::aborted::AbortedTransactions;
-use super::append::Buffering;
+use super::buffering::Buffering;
 use super::cleaning::Cleaning;
 use super::compacted::Compacted;
 use super::durability::Durability;
@@ -172,6 +172,9 @@ impl LogState {
     /// Returns the end of what may be acknowledged. Of a durable log that is the durable end. Of
     /// another it is the log end, except when `flush.messages` has come due.
     pub(crate) fn acknowledgeable_end(&self) -> Offset {
+        if let Some(written) = self.buffering.written_end().filter(|_| !self.config.durable) {
+            return self.durability.acknowledgeable_end(written).max(self.offsets.durable.offset());
+        }
         if self.config.durable || !self.active().is_written() {
             return self.offsets.durable.offset();
         }

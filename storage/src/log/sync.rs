@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{LeaderEpoch, LogEndOffset, Offset};
-use ringlane_reactor::{Queue, Reactor, Task};
+use ringlane_reactor::{Lane, Queue, Reactor, Task};
 
 use super::Log;
 use super::direct::{wait_for_direct_write, write_queued};
@@ -235,10 +235,13 @@ fn sync_failed(log: &Log, manager: &LogManager, sync: &Sync, error: &io::Error) 
 }
 
 async fn execute(log: &Log, sync: &Sync) -> io::Result<()> {
+    let manager = log.0.manager();
     if let Some(directory) = &sync.directory {
+        let _operation = manager.0.device.begin(Lane::Flush);
         log.0.disk.sync_dir(directory).await?;
     }
     for base in &sync.bases {
+        let _operation = manager.0.device.begin(Lane::Flush);
         if let Err(error) = sync_segment(log, *base).await {
             let segments = &log.0.state.borrow().segments;
             if segments.binary_search_by_key(base, |segment| segment.base).is_ok() {

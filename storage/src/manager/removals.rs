@@ -47,7 +47,7 @@ async fn remove_all(manager: &LogManager) {
     loop {
         let next = removals.waiting.borrow_mut().pop_front();
         let Some(dir) = next else { return removals.running.set(false) };
-        if let Err(error) = manager.0.disk.remove_dir_all(&dir).await {
+        if let Err(error) = manager.0.device.remove_dir_all(&dir).await {
             let dir = dir.display();
             tracing::warn!("the files of a deleted log stay until the next start: {dir}: {error}");
         }

@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{Notified, Notify, Queue};
+use ringlane_reactor::{Lane, Notified, Notify, Queue};
 
 use super::LogManager;
 use crate::checkpoint::log_part::{BegunCheckpoint, begin_checkpoint};
@@ -26,6 +26,8 @@ const BYTES_PER_TURN: u64 = 256 << 10;
 /// How long the journal must be idle before buffers are flushed. An idle moment between two groups
 /// of a busy journal does not count.
 const REST: Duration = Duration::from_millis(2);
+/// How often a write for which an acknowledgement waits is repeated on a full disk.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// How many logs of a round are handed to kernel workers ahead of the current one.
 const CHECKPOINTS_AHEAD_MAX: usize = 4;
 /// The part of the free space that may be buffered until the next look at it. Every shard may take
@@ -42,6 +44,8 @@ pub(crate) struct WriteBuffers {
     bytes: Cell<u64>,
     /// What of that kernel workers are writing.
     writeback_bytes: Cell<u64>,
+    /// How many of their writes have failed.
+    failures: Cell<u64>,
     /// Rings when they have written something.
     writeback_ended: Notify,
     /// The logs with a filled buffer, the oldest buffer first, each once.
@@ -215,7 +219,10 @@ impl LogManager {
             self.rest_of(journal).await;
             while journal.is_idle() && !self.0.write_buffers.logs.borrow().is_empty() {
                 let before = self.0.write_buffers.bytes.get();
-                self.flush_oldest(false);
+                let ended = self.writeback_ended();
+                if !self.flush_oldest(false) {
+                    ended.await;
+                }
                 if slice.charge(before.saturating_sub(self.0.write_buffers.bytes.get())) {
                     self.0.reactor.yield_now().await;
                 }
@@ -239,16 +246,55 @@ impl LogManager {
         }
     }
 
-    /// Flushes the oldest buffer, or has a worker write it. Returns whether there was one.
+    /// Flushes the oldest buffer, or has a worker write it. Returns false if there is none, or if
+    /// it has to wait for a worker.
     fn flush_oldest(&self, behind: bool) -> bool {
+        let avoids_blocking = self.avoids_inline_flush();
+        if avoids_blocking && self.are_workers_busy() {
+            return false;
+        }
         let oldest = self.0.write_buffers.logs.borrow_mut().pop_front();
         if let Some(log) = oldest.as_ref().and_then(Weak::upgrade).map(Log) {
             log.set_queued_for_flush(false);
-            if !(behind && self.start_writeback(&log)) {
+            if avoids_blocking {
+                // If a worker is writing to the log, the rest is queued when it has ended.
+                self.start_writeback(&log);
+            } else if !(behind && self.start_writeback(&log)) {
                 log.flush_or_go_offline();
             }
         }
         oldest.is_some()
+    }
+
+    fn avoids_inline_flush(&self) -> bool {
+        self.io().avoids_blocking && self.0.write_buffers.config.writeback_bytes_max > 0
+    }
+
+    fn are_workers_busy(&self) -> bool {
+        let write_buffers = &self.0.write_buffers;
+        write_buffers.writeback_bytes.get() >= write_buffers.config.writeback_bytes_max
+    }
+
+    /// Returns whether workers have to write before `log` buffers `len` more bytes.
+    pub(crate) fn lacks_buffer_space(&self, log: &Log, len: u64) -> bool {
+        let WriteBuffers { bytes, config, .. } = &self.0.write_buffers;
+        let is_shard_full = bytes.get() > config.bytes_max + config.writeback_bytes_max;
+        self.avoids_inline_flush() && (is_shard_full || log.is_buffer_full(len))
+    }
+
+    /// Slows appends down to the speed of the workers. It gives up when a write fails, and leaves
+    /// the error to the append.
+    pub(crate) async fn wait_for_buffer_space(&self, log: &Log, len: u64) {
+        let write_buffers = &self.0.write_buffers;
+        let failures = write_buffers.failures.get();
+        while self.lacks_buffer_space(log, len) && write_buffers.failures.get() == failures {
+            let ended = self.writeback_ended();
+            self.start_writeback_now(log);
+            if write_buffers.writeback_bytes.get() == 0 {
+                return;
+            }
+            ended.await;
+        }
     }
 
     /// Starts the checkpoint of up to four more logs while workers are free, and adds them to
@@ -277,24 +323,52 @@ impl LogManager {
     /// Has a kernel worker write the buffer of `log`. Returns false if workers are busy, or one
     /// already writes to the log.
     fn start_writeback(&self, log: &Log) -> bool {
+        !self.are_workers_busy() && self.start_writeback_now(log)
+    }
+
+    /// Like [`Self::start_writeback`], however busy the workers are.
+    pub(crate) fn start_writeback_now(&self, log: &Log) -> bool {
         let writeback_bytes = &self.0.write_buffers.writeback_bytes;
-        if writeback_bytes.get() >= self.0.write_buffers.config.writeback_bytes_max {
-            return false;
-        }
         let Some(part) = log.start_writeback(self.0.write_buffers.step_max.get()) else {
             return false;
         };
-        let len = part.len();
+        let (len, end) = (part.len(), log.log_end().offset());
         writeback_bytes.set(writeback_bytes.get() + len);
         let (this, log) = (self.clone(), log.clone());
         let write = async move {
+            let operation = this.0.device.begin(Lane::Write);
             let written = part.write().await;
-            let writeback_bytes = &this.0.write_buffers.writeback_bytes;
+            drop(operation);
+            let WriteBuffers { writeback_bytes, failures, .. } = &this.0.write_buffers;
             writeback_bytes.set(writeback_bytes.get() - len);
-            log.writeback_done(&written);
+            failures.set(failures.get() + u64::from(written.is_err()));
+            log.writeback_done(&written, end);
             this.0.write_buffers.writeback_ended.notify_all();
+            if this.avoids_inline_flush() {
+                this.continue_writeback(&log, written.is_ok()).await;
+            }
         };
         self.0.reactor.spawn(Queue::Journal, write).detach();
         true
+    }
+
+    /// Takes care of what is still buffered after a writeback.
+    async fn continue_writeback(&self, log: &Log, has_succeeded: bool) {
+        if has_succeeded {
+            if log.awaits_writeback() {
+                self.start_writeback_now(log);
+            }
+            let buffered = log.buffered_bytes();
+            return self.buffered_bytes_changed(log, buffered, buffered);
+        }
+        // There may be space for the batches, though not for the worker's reservation.
+        while log.is_offline().is_none() && !log.has_writeback() {
+            log.flush_or_go_offline();
+            if !log.awaits_writeback() {
+                return;
+            }
+            self.0.faults.report_full(log.key());
+            self.0.reactor.sleep(RETRY_INTERVAL).await;
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use ringlane_batch::{BatchHeader, BatchView, LeaderEpoch, Offset, TimestampMs, peek_len};
-use ringlane_reactor::File;
+use ringlane_reactor::{Device, File};
 
 use super::cold_reads::drop_behind;
 use super::walk::{BatchHeaders, ReadHeaders};
@@ -136,6 +136,8 @@ impl Begin {
 #[derive(Clone)]
 pub(crate) struct Source {
     pub(crate) files: Files,
+    /// Reads from the disk before this position draw on the device's budget.
+    pub(crate) history: Option<(Device, u64)>,
     pub(crate) base: Offset,
     /// No offset of the segment reaches this.
     pub(crate) end: Offset,
@@ -187,13 +189,28 @@ impl Source {
         drop_behind(&self.files.log, at..at + len as u64, self.buffered_from, self.is_complete);
     }
 
+    async fn read_file(&self, at: u64, len: usize) -> io::Result<Vec<u8>> {
+        let (file, mut buffer) = (&self.files.log, vec![0; len]);
+        if let Some(read) = file.read_resident(&mut buffer, at)? {
+            buffer.truncate(read);
+            return Ok(buffer);
+        }
+        if let Some((device, end)) = &self.history
+            && at < *end
+            && len as u64 > SLACK_BYTES
+        {
+            device.admit_read(len as u64).await;
+        }
+        file.read_at(buffer, at).await
+    }
+
     /// `len` bytes from `at`, fewer only at the end.
     async fn read(&self, at: u64, len: usize) -> io::Result<Vec<u8>> {
         let in_file =
             usize::try_from(self.buffered_from.saturating_sub(at)).unwrap_or(usize::MAX).min(len);
         let mut bytes = match in_file {
             0 => Vec::with_capacity(len),
-            _ => read_fully(&self.files.log, at, in_file).await?,
+            _ => self.read_file(at, in_file).await?,
         };
         self.note_read(at, in_file);
         if bytes.len() == in_file {

@@ -22,6 +22,7 @@ mod restart;
 mod retention;
 mod returning;
 mod rounds;
+mod scheduling;
 mod scrub;
 mod spans;
 mod stop;

@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ringlane_reactor::{Disk, OpenOptions, Reactor};
+use ringlane_reactor::{Device, Disk, OpenOptions, Reactor};
 
 use crate::lru::Lru;
 
@@ -17,6 +17,7 @@ const FREE_BYTES_MIN: u64 = 1 << 30;
 
 pub(super) struct DiskCache {
     disk: Disk,
+    device: Device,
     /// Holds one directory for each shard.
     root: PathBuf,
     directory: PathBuf,
@@ -33,7 +34,8 @@ impl DiskCache {
         let directory = root.join(format!("shard.{}", reactor.shard().0));
         let files = RefCell::new(Lru::new(bytes_max));
         let (next_file, is_failing) = Default::default();
-        Self { disk: reactor.disk(), root, directory, bytes_max, files, next_file, is_failing }
+        let (disk, device) = (reactor.disk(), Device::new(reactor, &root));
+        Self { disk, device, root, directory, bytes_max, files, next_file, is_failing }
     }
 
     /// Returns how much it can be expected to hold.
@@ -120,11 +122,12 @@ impl DiskCache {
             }
             opened => opened?,
         };
+        self.device.admit_write(block.len() as u64).await;
         file.write_behind(block, 0).await
     }
 
     async fn remove(&self, file: u64) {
-        _ = self.disk.remove_file(&self.path(file)).await;
+        _ = self.device.remove_file(&self.path(file)).await;
     }
 
     fn path(&self, file: u64) -> PathBuf {

@@ -186,7 +186,8 @@ pub(crate) fn segment_max_timestamp(
         let Ok(index) = index else { return Ok(None) };
         let segment = &mut state.segments[index];
         if is_right {
-            // After an index fault the timestamp comes from the batches themselves, which is better.
+            // After an index fault the timestamp comes from the batches themselves, which is
+            // better.
             segment.is_max_timestamp_unverified |= segment.max_timestamp.is_none();
             segment.max_timestamp = segment.max_timestamp.or(max);
         }
@@ -264,8 +265,8 @@ fn first_in_segment(
                 if let Some(found) = first_record(&bytes, timestamp, start)? {
                     return Ok(Some(found));
                 }
-                // The header promised such a record. It lies before the log's start, or the batch is
-                // damaged.
+                // The header promised such a record. It lies before the log's start, or the batch
+                // is damaged.
                 next = locate(source, batch.last.plus(1)).await?;
             }
             Ok(None)

@@ -1,0 +1,50 @@
+//! Adds the files of a journal when its groups are about to need them, so that a shard with little
+//! traffic takes little space.
+
+use super::Journal;
+use super::files::create_file;
+
+/// Creates files on demand until the journal has ended. `has_space` says whether a file of so
+/// many bytes may be added. `record` persists [`Journal::extent`] and says whether it did:
+/// without that record, a startup would not notice that the file was lost.
+pub(crate) async fn grow(
+    journal: &Journal,
+    has_space: impl Fn(u64) -> bool,
+    record: impl AsyncFn() -> bool,
+) {
+    let shared = &journal.0;
+    loop {
+        let wanted = shared.file_wanted.notified();
+        let next = {
+            let mut state = shared.state.borrow_mut();
+            if state.failed.is_some() || state.closed && !state.committing {
+                return;
+            }
+            state.files.begin_growth()
+        };
+        let Some((number, bytes)) = next else {
+            wanted.await;
+            continue;
+        };
+        let mut file = None;
+        if has_space(bytes) {
+            let disk = shared.reactor.disk();
+            let created = create_file(&disk, &shared.dir, (shared.shard, number), bytes).await;
+            file = created
+                .inspect_err(|error| tracing::warn!("the journal stays smaller: {error}"))
+                .ok();
+        }
+        if file.is_some() {
+            shared.state.borrow_mut().files.note_created(number);
+            if !record().await {
+                file = None;
+            }
+        }
+        shared.state.borrow_mut().files.end_growth(file);
+        journal.fill_with_zeros();
+        shared.changed.notify_all();
+        if journal.is_checkpoint_wanted() {
+            shared.checkpoint_wanted.notify_all();
+        }
+    }
+}

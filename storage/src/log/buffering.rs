@@ -1,0 +1,227 @@
+//! A log's part in buffered writes: which batches are buffered, and how the buffer reaches the
+//! file. `manager/write_buffers.rs` bounds the buffers of all logs.
+
+use std::io;
+
+use ringlane_batch::{BatchView, Offset};
+
+use super::Log;
+use super::route::Route;
+use super::state::LogState;
+use crate::error::is_storage_full;
+use crate::manager::congestion::prefers_worker;
+use crate::segment::Writeback;
+
+/// Larger batches gain nothing from the buffer, unless a write would block.
+const BATCH_BYTES_MAX: usize = 16 << 10;
+/// Limit for one log, whatever the others buffer. A write keeps the shard from everything else.
+const BUFFERED_BYTES_MAX: u64 = 512 << 10;
+
+/// What a log knows of its write buffer, besides the bytes that the active segment has in it.
+#[derive(Default)]
+pub(crate) struct Buffering {
+    /// The log is among those that wait for their buffer to be flushed.
+    is_queued_for_flush: bool,
+    /// A kernel worker writes the buffer, or the direct writer its queue.
+    has_writeback: bool,
+    /// How many more bytes avoid the direct writer, because a reader lagged.
+    cached_bytes: u32,
+    /// While batches that no journal has are buffered: the end of what the file has.
+    written_end: Option<Offset>,
+}
+
+impl Buffering {
+    pub(super) fn written_end(&self) -> Option<Offset> {
+        self.written_end
+    }
+
+    pub(crate) fn has_writeback(&self) -> bool {
+        self.has_writeback
+    }
+
+    pub(super) fn set_writeback(&mut self, is_running: bool) {
+        assert_ne!(self.has_writeback, is_running, "a log has one background write at a time");
+        self.has_writeback = is_running;
+    }
+
+    pub(super) fn prefers_cache(&self) -> bool {
+        self.cached_bytes > 0
+    }
+
+    pub(super) fn prefer_cache_for(&mut self, bytes: u64) {
+        self.cached_bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+    }
+
+    /// Returns whether the next batch, of `len` bytes, should avoid the direct writer.
+    pub(super) fn spend_cached_bytes(&mut self, len: u64) -> bool {
+        let prefers_cache = self.prefers_cache();
+        self.prefer_cache_for(u64::from(self.cached_bytes).saturating_sub(len));
+        prefers_cache
+    }
+}
+
+/// Returns whether the next batch may be buffered. If the log is durable, the journal must prove
+/// it and everything before it.
+fn can_buffer(state: &LogState) -> bool {
+    match state.config.durable {
+        true => state.durability.is_proven_from(state.offsets().durable.offset()),
+        false => state.buffering.written_end.is_some() || state.active().is_written(),
+    }
+}
+
+/// Adds a stamped batch to the active segment: to the buffer, or to the file.
+pub(super) fn add_to_segment(
+    state: &mut LogState,
+    batch: &BatchView<'_>,
+    route: Route,
+) -> io::Result<()> {
+    let interval = state.config.index_interval_bytes;
+    let segment = state.active_mut();
+    match route {
+        Route::Plain | Route::Cached => return segment.append(batch, interval),
+        Route::Direct(counted) => return segment.append_queued(batch, interval, counted),
+        Route::Buffered => {}
+    }
+    if segment.buffered_bytes() + batch.len() as u64 > BUFFERED_BYTES_MAX {
+        segment.flush_buffer()?;
+    }
+    segment.append_buffered(batch, interval);
+    if !state.config.durable {
+        state.buffering.written_end.get_or_insert(batch.base_offset());
+    }
+    Ok(())
+}
+
+impl Log {
+    /// Returns whether a batch of `len` bytes should be buffered.
+    pub(super) fn wants_buffer(&self, len: usize) -> bool {
+        let state = self.0.state.borrow();
+        can_buffer(&state)
+            && (state.config.durable && len <= BATCH_BYTES_MAX
+                || state.buffering.written_end.is_some()
+                || prefers_worker(&self.0.manager(), len))
+    }
+
+    /// Returns whether the buffer has to be written before it takes `len` more bytes.
+    pub(crate) fn is_buffer_full(&self, len: u64) -> bool {
+        let buffered = self.buffered_bytes();
+        buffered > 0 && buffered.saturating_add(len) > BUFFERED_BYTES_MAX
+    }
+
+    /// Returns whether an acknowledgement waits for the buffer to be written.
+    pub(crate) fn awaits_writeback(&self) -> bool {
+        let state = self.0.state.borrow();
+        state.buffering.written_end.is_some() && state.offline_reason().is_none()
+    }
+
+    /// Changes the state in a way that may change the buffer, and counts the difference.
+    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut LogState) -> T) -> T {
+        let mut state = self.0.state.borrow_mut();
+        let before = state.active().buffered_bytes();
+        let changed = change(&mut state);
+        let after = state.active().buffered_bytes();
+        let spare = state.active_mut().take_spare_memory();
+        // Closing discards the buffer.
+        let is_written =
+            after == 0 && !state.is_closed() && state.buffering.written_end.take().is_some();
+        drop(state);
+        self.0.manager().keep_spare_memory(spare);
+        if before != after {
+            self.0.manager().buffered_bytes_changed(self, before, after);
+        }
+        if is_written {
+            self.0.notify_durable();
+        }
+        changed
+    }
+
+    /// Gives the active segment memory for its next buffer, if there is any to spare.
+    pub(crate) fn lend_spare_memory(&self) {
+        let needs_memory = self.0.state.borrow().active().needs_memory();
+        if needs_memory && let Some(spare) = self.0.manager().take_spare_memory() {
+            self.0.state.borrow_mut().active_mut().lend_memory(spare);
+        }
+    }
+
+    /// Notes whether the log is queued for a flush. Returns whether it was.
+    pub(crate) fn set_queued_for_flush(&self, waits: bool) -> bool {
+        std::mem::replace(&mut self.0.state.borrow_mut().buffering.is_queued_for_flush, waits)
+    }
+
+    /// Returns how many bytes are buffered.
+    pub(crate) fn buffered_bytes(&self) -> u64 {
+        self.0.state.borrow().active().buffered_bytes()
+    }
+
+    /// Returns whether a kernel worker writes to the log.
+    pub(crate) fn has_writeback(&self) -> bool {
+        self.0.state.borrow().buffering.has_writeback
+    }
+
+    /// Returns the bytes that a kernel worker is to write, for [`Log::writeback_done`]. `None` when
+    /// the buffer is empty or a worker writes already. Space is reserved in steps of at most
+    /// `step_max`.
+    pub(crate) fn start_writeback(&self, step_max: u64) -> Option<Writeback> {
+        let mut state = self.0.state.borrow_mut();
+        if state.buffering.has_writeback || state.active().buffered_bytes() == 0 {
+            return None;
+        }
+        let writeback = state.active_mut().start_writeback(step_max)?;
+        state.buffering.has_writeback = true;
+        Some(writeback)
+    }
+
+    /// Ends a writeback that began when the log ended at `end`. If it failed, its bytes stay in
+    /// the buffer: see [`Log::flush_or_go_offline`].
+    pub(crate) fn writeback_done(&self, written: &io::Result<()>, end: Offset) {
+        self.change(|state| {
+            state.buffering.has_writeback = false;
+            match written {
+                Ok(()) => state.active_mut().writeback_done(),
+                Err(_) => state.active_mut().writeback_failed(),
+            }
+        });
+        self.offline_unless_written(written);
+        if written.is_ok() && self.awaits_writeback() {
+            let mut state = self.0.state.borrow_mut();
+            state.buffering.written_end = state.buffering.written_end.max(Some(end));
+            drop(state);
+            self.0.notify_durable();
+        }
+    }
+
+    /// Waits until no worker writes to the log's files. After that only the log's own calls change
+    /// them.
+    pub(crate) async fn wait_for_writeback(&self) {
+        loop {
+            let ended = self.0.manager().writeback_ended();
+            if !self.0.state.borrow().buffering.has_writeback {
+                return;
+            }
+            ended.await;
+        }
+    }
+
+    /// Writes the buffer to the file.
+    pub(crate) fn flush_buffer(&self) -> io::Result<()> {
+        self.change(|state| state.active_mut().flush_buffer())
+    }
+
+    /// Writes the buffer where nobody waits for it. On a full device it stays in the buffer. The
+    /// next append and the next round try again. If a round fails, it leaves the journal as it is.
+    pub(crate) fn flush_or_go_offline(&self) {
+        // The direct queue is left to the sync that is due.
+        if self.buffered_bytes() > 0 {
+            self.offline_unless_written(&self.flush_buffer());
+        }
+    }
+
+    fn offline_unless_written(&self, written: &io::Result<()>) {
+        match written {
+            Err(error) if !is_storage_full(error) => {
+                self.go_offline(&format!("cannot write to the log: {error}"));
+            }
+            _ => {}
+        }
+    }
+}

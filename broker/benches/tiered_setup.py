@@ -14,7 +14,6 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-import common
 import harness
 
 KEY_ID, SECRET = "testuser", os.urandom(12).hex()
@@ -66,7 +65,7 @@ class Minio(Process):
         self, folder: pathlib.Path, scheme: str = "http", variables: dict[str, str] | None = None
     ) -> None:
         """For https, `folder` must have the key and the certificate in `.minio/certs`."""
-        prefix = common.VENV.parent / "minio"
+        prefix = harness.VENV.parent / "minio"
         binary = os.environ.get("MINIO", f"{prefix}/bin/minio")
         if not os.path.exists(binary):
             install = ["create", "-qy", "-p", str(prefix), "-c", "conda-forge", "minio-server"]

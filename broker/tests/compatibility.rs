@@ -53,7 +53,8 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Replication", "min.insync. replica. unclean. auto.leader. leader. follower."),
     (
         "Disks and durability",
-        "log.dirs metadata. log.flush. ringlane.durable ringlane.journal. ringlane.scrub.",
+        "log.dirs metadata. log.flush. ringlane.disk. ringlane.durable ringlane.journal. \
+         ringlane.scrub.",
     ),
     (
         "Segments and retention",

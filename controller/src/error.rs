@@ -56,17 +56,20 @@ impl fmt::Display for ControllerError {
             ),
             Self::Corrupt { path, message } => write!(
                 f,
-                "{} is corrupt ({message}); restore the directory from a copy, or move it away to start an empty cluster",
+                "{} is corrupt ({message}); restore the directory from a copy, \
+                 or move it away to start an empty cluster",
                 path.display()
             ),
             Self::NewerVersion { path, version } => write!(
                 f,
-                "{} was written by a newer version of Ringlane (format {version}); start that version instead",
+                "{} was written by a newer version of Ringlane (format {version}); \
+                 start that version instead",
                 path.display()
             ),
             Self::WrongBroker { path, found, expected } => write!(
                 f,
-                "{} belongs to broker {found}, not {expected}; set node.id={found} or use another directory",
+                "{} belongs to broker {found}, not {expected}; \
+                 set node.id={found} or use another directory",
                 path.display()
             ),
             Self::Refused(why) => f.write_str(why),

@@ -193,7 +193,7 @@ fn obstacle(
 fn trouble(image: &ClusterImage, id: PartitionId, replica: Replica) -> Option<String> {
     let why = if image.is_live(replica.broker) {
         match ReplicaFault::of(image, id, replica)? {
-            ReplicaFault::Full => "has a full disk; free space",
+            ReplicaFault::Full => "has a full or hung disk; free space or check the device",
             ReplicaFault::Damaged => "cannot read all of the log; see its log",
             _ => "has the log offline; see its log",
         }

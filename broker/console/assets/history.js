@@ -8,7 +8,8 @@ export const HISTORY_MS = 300_000;
 export const GAP_MS = 10_000;
 
 /**
- * @typedef {{id: number, cores: Core[], latencies: Record<string, number[]>}} Load
+ * @typedef {Record<string, number[]>} Histograms
+ * @typedef {{id: number, cores: Core[], latencies: Histograms, stages: Histograms}} Load
  *   What a broker did between two samples. The counters of its cores are per second.
  * @typedef {{time: number, loads: Load[]}} Point
  */
@@ -35,11 +36,17 @@ function between(id, old, now) {
     }
     return rates;
   });
-  const latencies = Object.entries(now.latencies).map(([api, counts]) => [
-    api,
-    counts.map((count, bucket) => Math.max(0, count - (old.latencies[api]?.[bucket] ?? 0))),
+  const latencies = added(old.latencies, now.latencies);
+  return [{ id, cores, latencies, stages: added(old.stages, now.stages) }];
+}
+
+/** @type {(old: Histograms, now: Histograms) => Histograms} */
+function added(old, now) {
+  const entries = Object.entries(now).map(([name, counts]) => [
+    name,
+    counts.map((count, bucket) => Math.max(0, count - (old[name]?.[bucket] ?? 0))),
   ]);
-  return [{ id, cores, latencies: Object.fromEntries(latencies) }];
+  return Object.fromEntries(entries);
 }
 
 /**

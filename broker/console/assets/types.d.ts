@@ -81,6 +81,7 @@ interface Sample {
   cores: Core[];
   bounds_us: number[];
   latencies: Record<string, number[]>;
+  stages: Record<string, number[]>;
 }
 
 interface Core {

@@ -102,6 +102,8 @@ pub struct Sample {
     pub bounds_us: Vec<u64>,
     /// For each API, the number of requests in each bucket.
     pub latencies: BTreeMap<String, Vec<u64>>,
+    /// The same for each stage of a produce, for `commit DIRECTORY`, and for `stall`.
+    pub stages: BTreeMap<String, Vec<u64>>,
 }
 
 /// The counters of a shard.

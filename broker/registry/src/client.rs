@@ -182,7 +182,8 @@ impl Client {
                 }
                 self.current.set(index);
                 match self.servers[index].call(method.clone(), path, body).await {
-                    // An earlier server's response says more, such as that a write may have happened.
+                    // An earlier server's response says more, such as that a write may have
+                    // happened.
                     Err(Error::Http { .. }) => {}
                     other => result = other,
                 }

@@ -46,6 +46,8 @@ pub(crate) const SETTINGS: &[&str] = &[
     "log.retention.ms=-1",
     "ringlane.journal.file.bytes=65536",
     "ringlane.journal.files=2",
+    // Stories reach the errors of a disk that is really full.
+    "ringlane.disk.reserve.bytes=0",
     "offsets.topic.num.partitions=3",
     "transaction.state.log.num.partitions=3",
     // Clocks jump.

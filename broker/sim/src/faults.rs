@@ -69,6 +69,8 @@ pub enum Fault {
     Unmount,
     /// The replicas of one topic run in turns, and each is elected without the other's records.
     UncleanElection,
+    /// A disk stops responding: its writes and syncs neither end nor fail.
+    HungDisk,
 }
 
 /// The name on the command line.

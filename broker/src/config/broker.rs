@@ -252,6 +252,17 @@ settings! {
     fixed journal_files: i32 = 4, "ringlane.journal.files", within(2, 1024),
         "Number of journal files per shard and log directory. When all are full, produces wait for \
          a checkpoint.";
+    fixed journal_auto_size: bool = true, "ringlane.journal.auto.size", any,
+        "Creates journal files when they are needed, and limits them to an eighth of the volume. \
+         Defaults to false if the size or the number of files is set.";
+    fixed journal_pacing: bool = true, "ringlane.journal.pacing.enable", any,
+        "Spaces small concurrent commits so that they keep a disk at most half busy.";
+    fixed disk_timeout_ms: i32 = 2000, "ringlane.disk.timeout.ms", within(0, i32::MAX),
+        "A disk that completes no write for this time hangs: other replicas take over its \
+         partitions. 0 turns the check off.";
+    fixed disk_reserve_bytes: i64 = 32 << 20, "ringlane.disk.reserve.bytes", within(0, i64::MAX),
+        "Space that records leave free for deleting and starting, at most a fortieth of the \
+         volume. The file .reserve holds as much again.";
     fixed journal_bypass_bytes: i32 = 256 * 1024, "ringlane.journal.bypass.bytes",
         within(-1, i32::MAX),
         "A partition with this many bytes waiting for the disk writes them once, to its segment, \

@@ -98,6 +98,11 @@ fn build(all: Vec<Property>, source_warnings: Vec<String>) -> Result<Loaded, Con
             }
         }
     }
+    let is_given = |name| given.contains_key(name);
+    if !is_given("ringlane.journal.auto.size") {
+        config.journal_auto_size =
+            !is_given("ringlane.journal.file.bytes") && !is_given("ringlane.journal.files");
+    }
     let fault = |name: &str, problem: &str| fault(&given, name, problem);
     warnings.extend(source_warnings);
     warnings.extend(apply_security(&mut config, security, &given, joined)?);

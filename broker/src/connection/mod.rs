@@ -30,7 +30,7 @@ use crate::peers::{Link, is_preamble};
 use crate::quota::connection_limits::Refusal;
 use crate::shard::Shard;
 use crate::shard::memory::{Account, MemoryReservation};
-use crate::shard::metrics::Measured;
+use crate::shard::metrics::{Measured, ProduceStage};
 use admission::{LOGIN_TIMEOUT, LoginLimits};
 use authentication::{Authentication, Step};
 use limits::{IDENTIFY_TIMEOUT, Ticket};
@@ -69,6 +69,8 @@ struct Connection {
     answers: RefCell<VecDeque<Pending>>,
     pushed: Notify,
     popped: Notify,
+    /// When the first produce response of the next send was ready.
+    produced_at: Cell<Option<Instant>>,
     refused: RefCell<Option<String>>,
     /// Until the SASL login is complete.
     login_limits: Cell<Option<LoginLimits>>,
@@ -118,6 +120,7 @@ async fn serve(
         answers: RefCell::default(),
         pushed: Notify::new(),
         popped: Notify::new(),
+        produced_at: Cell::default(),
         refused: RefCell::default(),
     });
     // Dropped with this function, and with it whatever the client still waits for.
@@ -316,6 +319,10 @@ async fn write_answers(connection: Rc<Connection>) {
         let next = next_answers(&connection, &mut parts).await;
         // Responses before a close are still sent: the last one may say why.
         let sent = send(&connection, parts).await;
+        if let Some(began) = connection.produced_at.take() {
+            let shard = &connection.shard;
+            shard.metrics.end_stage(ProduceStage::Send, began, shard.reactor.now());
+        }
         if let Err(reason) = next {
             connection.refused.replace(Some(reason));
             return;
@@ -370,7 +377,11 @@ fn take(
     parts: &mut Vec<Part>,
 ) -> Result<(), String> {
     let shard = &connection.shard;
-    shard.metrics.end(&pending.measured, shard.reactor.now());
+    let now = shard.reactor.now();
+    shard.metrics.end(&pending.measured, now);
+    if pending.measured.is_produce() && matches!(answer, Answer::Send(_)) {
+        connection.produced_at.set(connection.produced_at.get().or(Some(now)));
+    }
     drop(pending);
     connection.popped.notify_all();
     match answer {

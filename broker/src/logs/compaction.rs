@@ -11,6 +11,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
     let cleanable = || {
         let all = shard.partitions.all().into_iter();
         let all = all.filter(|partition| !shard.has_pending_settings(partition));
+        let all = all.filter(|partition| !shard.logs.disks.hangs.affects(&partition.log));
         let all = all.inspect(|partition| partition.update_purge_limit());
         all.map(|partition| Cleanable {
             last_stable: partition.last_stable_offset().offset(),

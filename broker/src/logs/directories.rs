@@ -11,18 +11,18 @@ use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_controller::{ClusterImage, Command, MetadataLevel, PartitionId};
 use ringlane_reactor::{Queue, join_all};
 use ringlane_storage::{
-    ClaimedDirectory, Found, LogDirectory, LogKey, LogManager, LogManagerConfig, StorageError,
-    journal::JournalConfig, partition_directory_name,
+    ClaimedDirectory, Found, IoConfig, LogDirectory, LogKey, LogManager, LogManagerConfig,
+    StorageError, journal::JournalConfig, partition_directory_name,
 };
 use tracing::{error, warn};
 
 use super::disks::generations::{self, Generations};
 use super::disks::inventory::{self, Withdrawal};
 use super::disks::{missing, state_of};
-use super::duplicates;
 use super::misnamed::{is_missing, logs_in, take_misnamed};
 use super::misplaced::moved;
 use super::recovery::{FoundDirectory, OpenDirectory, everywhere};
+use super::{duplicates, journal_size};
 use crate::config::write_once_config;
 use crate::shard::log_dirs::LogDirs;
 use crate::shard::{CONTROLLER_SHARD, Shard};
@@ -412,9 +412,11 @@ impl LogDirectories {
     pub(crate) async fn tell(&self, shard: &Rc<Shard>) {
         let open: Vec<_> = self.open.iter().map(OpenDirectory::for_shards).collect();
         let generation = self.open.iter().map(|open| open.generation).max().unwrap_or(0);
+        let image = shard.controller().image();
+        let largest_batch = journal_size::largest_batch(&shard.settings(&image), &image);
         let tell = move |shard: &Rc<Shard>| {
             shard.logs.disks.generation_at_startup.set(generation);
-            shard.partitions.live_in(take_up(shard, &open));
+            shard.partitions.live_in(take_up(shard, &open, largest_batch));
             std::future::ready(())
         };
         shard.router.call_all(shard, tell).await;
@@ -523,19 +525,40 @@ fn has_partition(found: &Found, name: &(String, PartitionIndex)) -> bool {
 }
 
 /// Begins to use a shard's part of every directory, and to watch it.
-fn take_up(shard: &Rc<Shard>, open: &[FoundDirectory]) -> BTreeMap<usize, LogManager> {
+fn take_up(
+    shard: &Rc<Shard>,
+    open: &[FoundDirectory],
+    largest_batch: u64,
+) -> BTreeMap<usize, LogManager> {
     let config = manager_config(shard, open.len());
     let write_once = write_once_config(&shard.config);
     let logs = open.iter().map(|open| {
-        let (recovered, config) = (open.recovered.clone(), config.clone());
+        let (recovered, mut config) = (open.recovered.clone(), config.clone());
+        if shard.config.journal_auto_size
+            && let Ok(space) = shard.reactor.disk().space(&open.path)
+        {
+            let shards = shard.reactor.shard_count();
+            config.journal =
+                journal_size::fit(config.journal, space.total_bytes, shards, largest_batch);
+        }
         let logs =
             LogManager::with_write_once(&shard.reactor, &open.path, recovered, config, write_once);
+        logs.set_io_config(io_config(shard));
         logs.keep_records(&open.refused);
         let watch = watch(shard.clone(), open.index, logs.clone());
         shard.reactor.spawn(Queue::Background, watch).detach();
         (open.index, logs)
     });
     logs.collect()
+}
+
+fn io_config(shard: &Shard) -> IoConfig {
+    let mut io = IoConfig::default();
+    io.avoids_blocking = true;
+    io.paces_commits = shard.config.journal_pacing;
+    io.grows_journal = shard.config.journal_auto_size;
+    io.reserve_bytes = shard.config.disk_reserve_bytes.unsigned_abs();
+    io
 }
 
 fn manager_config(shard: &Shard, directories: usize) -> LogManagerConfig {

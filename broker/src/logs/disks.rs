@@ -2,17 +2,19 @@
 //!
 //! At startup, `inventory` withdraws replicas whose logs are missing or older than the cluster
 //! remembers (`generations`), and `missing` keeps the place of logs on an absent disk. Afterwards
-//! storage reports faults, `probes` tests whether they last,
-//! `reporting` has the controller move leadership, and `repair` restores the records from a `peer`.
-//! On a healthy shard all of these tasks wait.
+//! storage reports faults, `probes` tests whether they last, `hung` notices a disk without errors
+//! or responses, `reporting` has the controller move leadership, and `repair` restores the records
+//! from a `peer`. On a healthy shard all of these tasks wait.
 
 pub(crate) mod generations;
+mod hung;
 pub(crate) mod inventory;
 pub(crate) mod missing;
 mod peer;
 mod probes;
 mod repair;
 mod reporting;
+mod watchdog;
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -40,9 +42,11 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         Box::pin(probes::run(&shard)),
         Box::pin(reporting::run(&shard)),
         Box::pin(repair::run(&shard)),
+        Box::pin(hung::apply(&shard)),
     ];
     for (_, logs) in shard.partitions.directories() {
         tasks.push(Box::pin(collect_faults(&shard, logs)));
+        tasks.push(Box::pin(hung::watch(&shard, logs)));
     }
     race(shard.lifecycle.closing.notified(), join_all(tasks)).await;
 }

@@ -11,6 +11,7 @@ pub(crate) mod disks;
 mod duplicates;
 pub(crate) mod full_disk;
 pub(crate) mod high_watermarks;
+mod journal_size;
 pub(crate) mod metadata_dir;
 pub mod misnamed;
 mod misplaced;

@@ -1,9 +1,11 @@
 //! The task of each shard that removes old segments of its partitions, again and again (`LogManager.cleanupLogs`).
 
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::HighWatermark;
+use ringlane_reactor::join_all;
 use ringlane_storage::StorageError;
 
 use super::disks::is_in_cluster;
@@ -69,6 +71,13 @@ async fn catch_up(shard: &Rc<Shard>) -> bool {
 
 /// Looks after the shard's partitions for as long as the shard lives: every `log.retention.check.interval.ms`.
 pub(crate) async fn run(shard: Rc<Shard>) {
+    // A disk that hangs must not keep the others from freeing space.
+    let directories = shard.partitions.directories();
+    join_all(directories.map(|(_, logs)| Box::pin(run_in(&shard, logs.directory()))).collect())
+        .await;
+}
+
+async fn run_in(shard: &Rc<Shard>, directory: &Path) {
     let interval = Duration::from_millis(shard.config.log_retention_check_interval_ms as u64);
     loop {
         shard.reactor.sleep(interval).await;
@@ -76,13 +85,14 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         for partition in shard.partitions.all() {
             // A tiered log loses a segment only after its upload, in `tiering`.
             // A mirror's log start follows its source.
-            if partition.log.is_offline().is_some()
+            if partition.log.directory().parent() != Some(directory)
+                || partition.log.is_offline().is_some()
                 || partition.is_tiered()
-                || cluster::mirroring::follows_log_start(&shard, &partition)
+                || cluster::mirroring::follows_log_start(shard, &partition)
             {
                 continue;
             }
-            match pass.enforce(&shard, &partition).await {
+            match pass.enforce(shard, &partition).await {
                 Ok(0) => {}
                 Ok(count) => {
                     partition.log_start_moved();

@@ -467,8 +467,21 @@ impl Partition {
         if !leads_still {
             return Some(Err(Unacknowledged::NotLeader));
         }
+        if self.is_interrupted() {
+            return Some(Err(Unacknowledged::LogOffline));
+        }
         let is_refused = acks == Acks::All && !self.has_enough_in_sync();
         is_refused.then_some(Err(Unacknowledged::NotEnoughReplicas))
+    }
+
+    /// Returns whether a coordinator keeps its state in the partition.
+    pub(crate) fn is_internal(&self) -> bool {
+        matches!(&*self.topic, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
+    }
+
+    /// Returns whether producers must not wait, because the disk hangs.
+    fn is_interrupted(&self) -> bool {
+        self.log.is_interrupted() && !self.is_internal()
     }
 
     fn acknowledged_end(&self, acks: Acks) -> Offset {
@@ -561,7 +574,10 @@ impl Partition {
 
     /// Wakes the requests whose wait has ended.
     fn tell_waiting(&self) {
-        let is_over = self.is_gone() || self.log.is_offline().is_some() || !self.leads();
+        let is_over = self.is_gone()
+            || self.log.is_offline().is_some()
+            || !self.leads()
+            || self.is_interrupted();
         for acks in [Acks::Leader, Acks::All] {
             let is_over = is_over || acks == Acks::All && !self.has_enough_in_sync();
             let end = if is_over { Offset(i64::MAX) } else { self.acknowledged_end(acks) };

@@ -17,8 +17,8 @@ use super::{share_metrics, tls_metrics, transaction_metrics};
 use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
 use crate::group::{Effects, GroupSummary};
-use crate::shard::Shard;
 use crate::shard::metrics::Requests;
+use crate::shard::{Health, Shard};
 
 /// Other tasks run after so many rows.
 const ROWS_AT_ONCE: usize = 500;
@@ -59,7 +59,7 @@ struct Figures {
     cpu_seconds: f64,
     audit_drops: u64,
     offline_logs: usize,
-    faults: Vec<ReplicaFault>,
+    faults: Vec<&'static str>,
     directories: Vec<(PathBuf, JournalStats, RoundStats, WriteOnceStats)>,
     partitions: Vec<PartitionFigures>,
     groups: Vec<GroupFigures>,
@@ -127,14 +127,7 @@ fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
         cpu_seconds: shard.reactor.cpu_time().as_secs_f64(),
         audit_drops: shard.audit.dropped_count(),
         offline_logs,
-        faults: shard
-            .logs
-            .disks
-            .watched
-            .borrow()
-            .values()
-            .filter_map(|health| health.fault)
-            .collect(),
+        faults: faults(shard),
         directories: directories.into_iter().flatten().map(directory).collect(),
         partitions: partitions.all().into_iter().map(partition).collect(),
         groups: groups(shard),
@@ -174,6 +167,7 @@ async fn page(shard: Rc<Shard>) -> String {
     add_faults(&mut page, &all);
     page.add(Family::OfflineLogs, &[], all.iter().map(|shard| shard.offline_logs).sum::<usize>());
     add_directories(&mut page, &shard, &all);
+    super::latency_metrics::add(&mut page, &shard).await;
     add_group_counts(&mut page, &all);
     tls_metrics::add(&mut page, &shard);
     super::remote_metrics::add(&mut page, &shard).await;
@@ -260,11 +254,28 @@ fn add_cluster(page: &mut Page, shard: &Shard) {
     page.add(Family::BalancerBlocked, &[], balancer.blocked);
 }
 
+/// Returns the label of each faulty replica.
+fn faults(shard: &Shard) -> Vec<&'static str> {
+    let disks = &shard.logs.disks;
+    let is_hung = |key| {
+        let partition = shard.partitions.find(key);
+        partition.is_some_and(|it| disks.hangs.affects(&it.log))
+    };
+    let label = |(key, health): (_, Health)| {
+        Some(match health.fault? {
+            ReplicaFault::Damaged => "damaged",
+            ReplicaFault::Full if is_hung(key) => "hung",
+            ReplicaFault::Full => "full",
+            _ => "offline",
+        })
+    };
+    disks.select(|_| true).into_iter().filter_map(label).collect()
+}
+
 fn add_faults(page: &mut Page, all: &[Figures]) {
-    use ReplicaFault::{Damaged, Full, Offline};
-    for (fault, label) in [(Damaged, "damaged"), (Full, "full"), (Offline, "offline")] {
+    for label in ["damaged", "full", "hung", "offline"] {
         let faults = all.iter().flat_map(|shard| &shard.faults);
-        page.add(Family::FaultyReplicas, &[label], faults.filter(|f| **f == fault).count());
+        page.add(Family::FaultyReplicas, &[label], faults.filter(|it| **it == label).count());
     }
 }
 

@@ -25,6 +25,7 @@ use crate::start_error::failed;
 mod audit_log;
 mod closing;
 mod deprecated;
+mod latency_metrics;
 mod listeners;
 mod metrics;
 mod metrics_endpoint;

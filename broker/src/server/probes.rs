@@ -34,7 +34,7 @@ impl Probes {
 
     pub(super) fn healthy(&self, shard: &Shard) -> Result<(), String> {
         self.serving(shard)?;
-        health::problem(shard).map_or(Ok(()), |problem| Err(problem.to_owned()))
+        health::problem(shard).map_or(Ok(()), Err)
     }
 
     /// Succeeds once a rolling restart may go on to the next node.

@@ -14,7 +14,7 @@ use ringlane_controller::{
     ControllerError, Member, Options, Outcome, PartitionId, Quorum,
 };
 use ringlane_reactor::Reactor;
-use ringlane_storage::LogDirectory;
+use ringlane_storage::{LogDirectory, release_reserve_if_full};
 use tracing::warn;
 
 use super::listeners::{ListenerAddresses, begin_serving, start_listeners};
@@ -106,6 +106,10 @@ async fn join(
     let (quorum, metadata) = (config.quorum(), config.metadata_directory());
     if quorum == Quorum::Alone {
         refuse_a_new_place(shard, &config.log_directories(), &metadata).await?;
+    }
+    let (disk, reserve) = (shard.reactor.disk(), config.disk_reserve_bytes.unsigned_abs());
+    for directory in config.log_directories() {
+        release_reserve_if_full(&disk, &directory, reserve).await;
     }
     let claimed = LogDirectory::claim(&shard.reactor, &metadata, config.node_id).await;
     let known = claimed.as_ref().ok().and_then(|claimed| claimed.cluster_id());
@@ -279,7 +283,9 @@ fn tell_missing_brokers(shard: &Shard, controller: &Controller) {
     let replicas = shard.config.default_replication_factor;
     if usize::try_from(replicas).is_ok_and(|replicas| replicas > brokers) {
         warn!(
-            "default.replication.factor is {replicas}, and the cluster has {brokers} broker(s): a topic whose creator names no replication factor cannot be created; set it to {brokers} at most"
+            "default.replication.factor is {replicas}, and the cluster has {brokers} broker(s): a \
+             topic whose creator names no replication factor cannot be created; \
+             set it to {brokers} at most"
         );
     }
 }

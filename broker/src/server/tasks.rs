@@ -10,7 +10,8 @@ use tracing::debug;
 use crate::apis::local::call_locally;
 use crate::cluster::{self, credentials, features, liveness, preferred_leaders};
 use crate::connection::{limits, listener};
-use crate::logs::disks::{self, generations, missing};
+use crate::logs::disks::missing::end_report_when_in_sync;
+use crate::logs::disks::{self, generations};
 use crate::logs::{compaction, full_disk, high_watermarks, relocation, retention, scrub};
 use crate::markers::effects;
 use crate::shard::{CONTROLLER_SHARD, Shard};
@@ -87,7 +88,7 @@ tasks! {
     "mirrors"             Every  Replication Serving   AtExit        run_mirrors;
     "ISR changes"         Every  Replication Serving   AtExit        replication::keep_in_sync;
     "generations"         Shard0 Controller  Serving   AfterHandover generations::run;
-    "missing logs"        Shard0 Controller  Serving   AfterHandover missing::end_report_when_in_sync;
+    "missing logs"        Shard0 Controller  Serving   AfterHandover end_report_when_in_sync;
     "heartbeats"          Shard0 Controller  Serving   AfterHandover liveness::beat;
     "balancer"            Shard0 Background  Serving   AfterHandover balancing::run;
     "failure detection"   Shard0 Controller  Serving   AfterHandover peers::watch;
@@ -110,9 +111,12 @@ fn run_mirrors(shard: Rc<Shard>) -> impl Future<Output = ()> {
 pub(super) fn start_here(shard: &Rc<Shard>, stage: Stage) {
     let is_here =
         |row: &Row| row.runs_on == RunsOn::Every || shard.reactor.shard() == CONTROLLER_SHARD;
+    if stage == Stage::Serving {
+        shard.reactor.log_stalls();
+    }
     for row in TASKS.iter().filter(|row| row.starts == stage && is_here(row)) {
         debug!(task = row.name, "starting");
-        let task = shard.reactor.spawn(row.queue, (row.run)(shard.clone()));
+        let task = shard.reactor.spawn_named(row.queue, row.name, (row.run)(shard.clone()));
         handles(shard, row.stops).borrow_mut().push(task);
     }
 }

@@ -3,9 +3,8 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Duration;
 
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Durations, Instant};
 use ringlane_wire::{ApiKey, ErrorCode};
 
 /// A count that only rises.
@@ -39,6 +38,7 @@ macro_rules! counters {
             $(#[doc = $meaning] pub(crate) $name: Counter,)+
             /// Requests by API.
             requests_by_api: RequestsByApi,
+            stages: RefCell<[Durations; ProduceStage::ALL.len()]>,
             connections: Rc<Cell<u64>>,
         }
 
@@ -121,6 +121,16 @@ impl Metrics {
         }
     }
 
+    /// Notes a stage of a produce, and returns its end.
+    pub(crate) fn end_stage(&self, stage: ProduceStage, began: Instant, now: Instant) -> Instant {
+        self.stages.borrow_mut()[stage as usize].add(now - began);
+        now
+    }
+
+    pub(crate) fn stage(&self, stage: ProduceStage) -> Durations {
+        self.stages.borrow()[stage as usize]
+    }
+
     /// Counts the error codes in the answer to a request of `api`.
     pub(crate) fn count_errors(&self, api: ApiKey, errors: &[ErrorCode]) {
         if errors.is_empty() {
@@ -171,26 +181,33 @@ pub(crate) struct Measured {
     began: Instant,
 }
 
-/// The upper bounds of the buckets of a histogram, in microseconds. One more has what is longer.
-pub(crate) const BUCKETS_US: [u64; 15] = [
-    100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
-    1_000_000, 2_500_000, 10_000_000,
-];
-
-/// How long things took.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Durations {
-    /// How many fell in each bucket of [`BUCKETS_US`], and behind the last.
-    pub(crate) buckets: [u64; BUCKETS_US.len() + 1],
-    /// All together.
-    pub(crate) total: Duration,
+impl Measured {
+    pub(crate) fn is_produce(&self) -> bool {
+        self.api == Some(ApiKey::Produce)
+    }
 }
 
-impl Durations {
-    fn add(&mut self, duration: Duration) {
-        let us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
-        self.buckets[BUCKETS_US.partition_point(|bound| *bound < us)] += 1;
-        self.total += duration;
+/// A step of a produce.
+#[derive(Clone, Copy)]
+pub(crate) enum ProduceStage {
+    /// From decoding the request until the partition's shard begins with a batch.
+    Queue,
+    /// Validation, and the wait for space in the journal and the buffers.
+    Append,
+    /// Until the leader may acknowledge the batch.
+    Disk,
+    /// From then until the ISR has it.
+    Replication,
+    /// Until the socket has taken the response.
+    Send,
+}
+
+impl ProduceStage {
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Queue, Self::Append, Self::Disk, Self::Replication, Self::Send];
+
+    pub(crate) fn name(self) -> &'static str {
+        ["queue", "append", "disk", "replication", "send"][self as usize]
     }
 }
 
@@ -206,10 +223,7 @@ pub(crate) struct Requests {
 impl Requests {
     /// Adds those of another shard.
     pub(crate) fn add(&mut self, other: &Self) {
-        for (sum, more) in self.durations.buckets.iter_mut().zip(other.durations.buckets) {
-            *sum += more;
-        }
-        self.durations.total += other.durations.total;
+        self.durations.merge(&other.durations);
         for (error, count) in &other.errors {
             *self.errors.entry(*error).or_default() += count;
         }
@@ -218,6 +232,8 @@ impl Requests {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn measure(metrics: &Metrics, api: ApiKey, us: u64) {

@@ -2,6 +2,7 @@
 //! it through an `Rc`; other shards reach it through the router only. Tasks import this folder,
 //! which names none of them.
 
+mod append_order;
 mod clients;
 mod cluster;
 pub mod descriptors;
@@ -56,6 +57,7 @@ use tiering::TieringState;
 use transactions::TransactionsState;
 use transport::Transport;
 
+pub(crate) use append_order::Turn;
 pub(crate) use clients::connections::{ConnectionPermit, NODE_CLIENT_ID};
 pub(crate) use clients::fetch_sessions::{AskedPartition, FoundPartition, SessionUse};
 pub(crate) use clients::quotas::home_of;
@@ -65,10 +67,10 @@ pub(crate) use cluster::liveness::Liveness;
 pub(crate) use limits::cleaner_config;
 pub(crate) use logs::disks::Health;
 pub(crate) use logs::handovers::Departing;
+pub(crate) use logs::hangs::DiskState;
 pub(crate) use logs::high_watermarks::HighWatermarks;
 pub(crate) use logs::relocations::Move;
 pub(crate) use router::{Job, MAILBOX_JOBS_MAX, Reply, detach, run_jobs};
-pub(crate) use transactions::append_order::Turn;
 pub(crate) use transactions::joins::WaitingJoin;
 pub(crate) use transport::{CallbackRoute, TlsStatus};
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlane_batch::{PartitionIndex, TopicId};
+use ringlane_reactor::Device;
 use ringlane_storage::LogManager;
 
 use super::log_dirs::Place;
@@ -61,7 +62,13 @@ impl Partitions {
         logs.iter().map(|(index, logs)| (*index, logs))
     }
 
-    /// Returns the same of one directory, if it was online at the start.
+    /// Returns the path and the device of each directory. None before startup has opened them.
+    pub(crate) fn devices(&self) -> impl Iterator<Item = (&std::path::Path, &Device)> {
+        let all = self.logs.get().into_iter().flat_map(BTreeMap::values);
+        all.map(|logs| (logs.directory(), logs.device()))
+    }
+
+    /// Returns the logs of one directory, if it was online at the start.
     pub(crate) fn directory(&self, index: usize) -> Option<&LogManager> {
         self.logs.get()?.get(&index)
     }

@@ -10,7 +10,7 @@ use ringlane_registry::Store;
 use ringlane_registry::log::Contenders;
 use ringlane_schemas::framing::SchemaId;
 
-use super::transactions::append_order::AppendOrder;
+use super::append_order::AppendOrder;
 
 #[derive(Default)]
 pub(crate) struct RegistryState {

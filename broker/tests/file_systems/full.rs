@@ -16,7 +16,8 @@ const FREE_BYTES: u64 = 6 << 20;
 
 fn goes_on_when_there_is_space_again(kind: Kind) {
     let Some(image) = Image::mounted(kind) else { return };
-    let mut broker = start(&image);
+    // With a reserve, no write would find the file system really full.
+    let mut broker = start_with(&image, &["ringlane.disk.reserve.bytes=0"]);
     let mut records = Records::new(&broker.address);
     records.produce(&broker.address, 100);
 

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::wait_until;
 use crate::support::broker::Directory;
 
 /// XFS wants 300 MB at least. The file is sparse.
@@ -84,7 +85,8 @@ impl Image {
     /// Unmounts it, and mounts it again: `rw` or `ro`.
     pub(crate) fn mount_again(&self, mode: &str) {
         run(Command::new("umount").arg(self.mount_point())).expect("nothing runs on it");
-        self.try_mount(mode).expect("it was mounted before");
+        // Another test's mount namespace may still have a copy of the mount.
+        wait_until("it can be mounted again", || self.try_mount(mode).ok());
     }
 
     /// Has the kernel find an error in the file system, after which it takes no writes until it is mounted again. Answers

@@ -1,5 +1,20 @@
 """What all scripts that test or measure real brokers share. `broker/benches/harness` links to it."""
-from .brokers import ROOT, STOCK_KAFKA, TICK_S, Broker, Ringlane, StockKafka, binary, cpu_seconds, enter_venv, free_port, rss_kib, scratch, tool
+from .brokers import (
+    ROOT,
+    STOCK_KAFKA,
+    TICK_S,
+    VENV,
+    Broker,
+    Ringlane,
+    StockKafka,
+    binary,
+    cpu_seconds,
+    enter_venv,
+    free_port,
+    rss_kib,
+    scratch,
+    tool,
+)
 from .checks import check, finish, wait_until
 from .cluster import METADATA, NODES, Cluster, KafkaCluster, RinglaneCluster, age_s, is_running
 
@@ -9,6 +24,7 @@ __all__ = [
     "ROOT",
     "STOCK_KAFKA",
     "TICK_S",
+    "VENV",
     "Broker",
     "Cluster",
     "KafkaCluster",

@@ -12,8 +12,7 @@ import threading
 from collections.abc import Iterator
 from typing import Any
 
-from harness import NODES, RinglaneCluster, wait_until
-from harness import StockKafka, binary, enter_venv, free_port
+from harness import NODES, RinglaneCluster, StockKafka, binary, enter_venv, free_port, wait_until
 
 WORK = pathlib.Path(sys.argv[1])
 PORT = int(os.environ.get("CLIENTS_PORT") or free_port(50))

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from harness import wait_until
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from harness import wait_until
 
 PLAIN, TRANSACTIONAL = "plain", "transactional"
 PARTITIONS = 6

@@ -8,8 +8,7 @@ import sys
 import traceback
 from collections.abc import Callable, Iterator
 
-from harness import NODES, RinglaneCluster, is_running, wait_until
-from harness import binary, check, enter_venv, finish, scratch
+from harness import NODES, RinglaneCluster, binary, check, enter_venv, finish, is_running, scratch, wait_until
 
 API_VERSIONS = 18
 FEATURE = b"ringlane.metadata.version"

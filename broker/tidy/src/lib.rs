@@ -1,5 +1,6 @@
-//! The house rules that a machine can check, over every file of the work tree. One file a rule; each holds the rule as
-//! a function over text, a test that it finds what it must, and the test that runs it over the tree.
+//! The house rules that a machine can check, over every file of the work tree. One file a rule;
+//! each holds the rule as a function over text, a test that it finds what it must, and the test
+//! that runs it over the tree.
 #![cfg(test)]
 #![expect(clippy::disallowed_methods, reason = "reads the work tree itself, outside any reactor")]
 

@@ -1,7 +1,7 @@
-// One broker: the load of each core, and its settings.
+// One broker: the load of each core, where the time of a produce goes, and its settings.
 
 import { get } from "../api.js";
-import { UNKNOWN, byteRate, bytes, count, rate } from "../format.js";
+import { UNKNOWN, byteRate, bytes, count, duration, rate } from "../format.js";
 import { record, samplePauseMs } from "../history.js";
 import { LoadCharts } from "../ui/charts.js";
 import { h, update } from "../ui/dom.js";
@@ -24,10 +24,45 @@ const COLUMNS = [
   numeric("Out", (core) => core.sent_bytes, byteRate),
 ];
 
+/** @typedef {import("../history.js").Point} Point */
+/** @typedef {{name: string, count: number, percentiles: string[]}} Stage */
+
+const STAGES = ["queue", "append", "disk", "replication", "send"];
+const RANKS = [50, 99, 100];
+const RECENT_MS = 60_000;
+
+/** @type {Column<Stage>[]} */
+const STAGE_COLUMNS = [
+  { title: "Stage", cell: (stage) => stage.name },
+  numeric("In the last minute", (stage) => stage.count),
+  { title: "p50", cell: (stage) => stage.percentiles[0] },
+  { title: "p99", cell: (stage) => stage.percentiles[1] },
+  { title: "Longest", cell: (stage) => stage.percentiles[2] },
+];
+
+/** @type {(points: Point[], sample: Sample) => Stage[]} */
+function stages(points, sample) {
+  const loads = points.filter((it) => it.time > Date.now() - RECENT_MS).flatMap((it) => it.loads);
+  const bounds = sample.bounds_us.map((us) => duration(us / 1000));
+  const labels = [...bounds.map((bound) => `≤ ${bound}`), `> ${bounds.at(-1)}`];
+  return [...new Set([...STAGES, ...Object.keys(sample.stages)])].map((name) => {
+    let all = 0;
+    const upTo = labels.map((_, bucket) => {
+      for (const load of loads) all += load.stages[name]?.[bucket] ?? 0;
+      return all;
+    });
+    const percentiles = RANKS.map((rank) =>
+      all > 0 ? labels[upTo.findIndex((count) => count >= (all * rank) / 100)] : UNKNOWN,
+    );
+    return { name, count: all, percentiles };
+  });
+}
+
 /** @type {(view: View, id: number) => Child} */
 function loadPanel(view, id) {
   const [summary, charts] = [h("div.stack"), new LoadCharts()];
   const table = new Table("cores", COLUMNS, { empty: "No measurement yet." });
+  const times = new Table("stages", STAGE_COLUMNS, { empty: "No measurement yet." });
   const load = async () => {
     const overview = await get("overview");
     const broker = overview.health.brokers.find((broker) => broker.id === id);
@@ -48,11 +83,13 @@ function loadPanel(view, id) {
     const points = record(overview, id);
     const cores = points.at(-1)?.loads[0]?.cores ?? [];
     charts.show(overview, points);
+    times.show(sample ? stages(points, sample) : []);
     table.show(
       cores.map((core, index) => ({ ...core, index, leaders: broker.core_leaders[index] })),
     );
   };
-  return view.poll(samplePauseMs, load, summary, charts.element, card("Cores", table.element));
+  const cards = [card("Cores", table.element), card("Time of a produce", times.element)];
+  return view.poll(samplePauseMs, load, summary, charts.element, ...cards);
 }
 
 /** @param {View} view */

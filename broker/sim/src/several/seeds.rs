@@ -147,6 +147,12 @@ fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -
     if options.seed.is_multiple_of(3) {
         brokers.set("max.connections.per.ip=500");
     }
+    if options.seed % 4 < 2 {
+        brokers.set("ringlane.disk.reserve.bytes=16384");
+    }
+    if options.seed % 5 < 2 {
+        brokers.set("ringlane.journal.auto.size=true");
+    }
     if let Some(security) = Security::of_seed(options.seed) {
         security.apply(&mut brokers);
         secured::draw_audit_log(&mut brokers);

@@ -8,13 +8,13 @@ use ringlane_console::monitor::{
     Broker, Core, DescribeHealth, DescribeUsage, Fault, Health, Sample, TakeSample,
 };
 use ringlane_controller::{ClusterImage, Partition, Topic};
-use ringlane_reactor::Instant;
+use ringlane_reactor::{BUCKETS_US, Durations, Instant};
 use ringlane_wire::ErrorCode;
 
 use crate::apis::Request;
 use crate::cluster::{liveness, nodes};
 use crate::security::{Operation, Resource};
-use crate::shard::metrics::BUCKETS_US;
+use crate::shard::metrics::ProduceStage;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 type Failure = (ErrorCode, String);
@@ -102,24 +102,40 @@ pub(super) async fn sample(request: &Request, _: TakeSample) -> Result<Sample, F
     let shard = &request.shard;
     let of_broker = |shard: &Rc<Shard>| ready(sample_broker(shard));
     let mut sample = shard.router.call(shard, CONTROLLER_SHARD, of_broker).await;
-    let of_shard = |shard: &Rc<Shard>| ready((sample_core(shard), shard.metrics.by_api()));
-    for (core, by_api) in shard.router.call_all(shard, of_shard).await {
+    let of_shard =
+        |shard: &Rc<Shard>| ready((sample_core(shard), shard.metrics.by_api(), stages(shard)));
+    for (core, by_api, stages) in shard.router.call_all(shard, of_shard).await {
         sample.cores.push(core);
         for (api, requests) in by_api {
-            let buckets = requests.durations.buckets;
-            let sums = sample.latencies.entry(api.name().to_owned()).or_default();
-            sums.resize(buckets.len(), 0);
-            sums.iter_mut().zip(buckets).for_each(|(sum, count)| *sum += count);
+            add(&mut sample.latencies, api.name().to_owned(), &requests.durations);
+        }
+        for (name, durations) in stages {
+            add(&mut sample.stages, name, &durations);
         }
     }
     Ok(sample)
+}
+
+fn add(histograms: &mut BTreeMap<String, Vec<u64>>, name: String, durations: &Durations) {
+    let sums = histograms.entry(name).or_default();
+    sums.resize(durations.buckets.len(), 0);
+    sums.iter_mut().zip(durations.buckets).for_each(|(sum, count)| *sum += count);
+}
+
+fn stages(shard: &Shard) -> Vec<(String, Durations)> {
+    let produce = ProduceStage::ALL.map(|it| (it.name().to_owned(), shard.metrics.stage(it)));
+    let devices = shard.partitions.devices();
+    let commits =
+        devices.map(|(path, it)| (format!("commit {}", path.display()), it.stats().commits));
+    let stalls = ("stall".to_owned(), shard.reactor.stall_durations());
+    produce.into_iter().chain(commits).chain([stalls]).collect()
 }
 
 fn sample_broker(shard: &Shard) -> Sample {
     let mut sample = Sample::default();
     sample.time_us = (shard.reactor.now() - Instant::default()).as_micros() as u64;
     sample.version = env!("CARGO_PKG_VERSION").to_owned();
-    sample.problem = liveness::health::problem(shard).map(str::to_owned);
+    sample.problem = liveness::health::problem(shard);
     sample.bounds_us = BUCKETS_US.to_vec();
     let directories = shard.logs.dirs.borrow();
     let spaces =

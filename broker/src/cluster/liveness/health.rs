@@ -3,7 +3,14 @@
 use crate::shard::Shard;
 
 /// Returns why this node is not healthy. Runs on the controller's shard.
-pub(crate) fn problem(shard: &Shard) -> Option<&'static str> {
+pub(crate) fn problem(shard: &Shard) -> Option<String> {
+    match shard.logs.disks.hangs.first() {
+        Some(path) => Some(format!("the disk of the log directory {} hangs", path.display())),
+        None => other_problem(shard).map(str::to_owned),
+    }
+}
+
+fn other_problem(shard: &Shard) -> Option<&'static str> {
     let controller = shard.controller();
     if shard.cluster.isolation.is_isolated() {
         Some("this broker is cut off from the cluster")

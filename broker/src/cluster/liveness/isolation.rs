@@ -13,7 +13,7 @@ use ringlane_reactor::{Either, join_all, race};
 use tracing::{info, warn};
 
 use crate::peers::{Standing, ask_standing, endpoint};
-use crate::shard::Shard;
+use crate::shard::{DiskState, Shard};
 
 /// The pause between two surveys of the other nodes.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,6 +40,28 @@ impl Survey {
 
 /// Watches this broker's session, on the controller's shard.
 pub(crate) async fn watch(shard: &Rc<Shard>) {
+    loop {
+        race(watch_session(shard), wait_for_hang(shard, true)).await;
+        // Others take over its partitions, and it cannot store the metadata that says so.
+        let image = shard.controller().image();
+        let others = image.brokers().map(|broker| broker.id).filter(|id| *id != shard.broker());
+        publish(shard, others.collect()).await;
+        wait_for_hang(shard, false).await;
+        publish(shard, BTreeSet::new()).await;
+    }
+}
+
+/// Waits until all disks hang, including the one with the metadata, or until that has ended.
+async fn wait_for_hang(shard: &Shard, is_hung: bool) {
+    let hangs = &shard.logs.disks.hangs;
+    let mut directories = shard.config.log_directories();
+    directories.push(shard.config.metadata_directory());
+    while directories.iter().all(|path| hangs.state(path) >= DiskState::Hung) != is_hung {
+        hangs.changed().await;
+    }
+}
+
+async fn watch_session(shard: &Rc<Shard>) {
     let timeout = Duration::from_millis(shard.config.broker_session_timeout_ms.max(1) as u64);
     loop {
         if !super::has_others(shard) {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use ringlane_batch::Offset;
 use ringlane_reactor::OpenOptions;
-use ringlane_storage::{Log, ReadError};
+use ringlane_storage::{Log, ReadError, reserve_bytes};
 
 use super::next_tick;
 use crate::shard::Shard;
@@ -56,7 +56,8 @@ async fn test_reads(shard: &Shard) {
 pub(crate) async fn is_writable(shard: &Shard, directory: &Path) -> bool {
     let disk = shard.reactor.disk();
     let Ok(space) = disk.space(directory) else { return false };
-    if space.free_bytes < HEADROOM_BYTES.min(space.total_bytes / 20) {
+    let reserve = reserve_bytes(shard.config.disk_reserve_bytes.unsigned_abs(), space);
+    if space.free_bytes < HEADROOM_BYTES.min(space.total_bytes / 20).max(2 * reserve) {
         return false;
     }
     let path = directory.join(format!(".probe-{}", shard.reactor.shard().0));

@@ -54,6 +54,11 @@ struct Repair<'a> {
 
 impl Repair<'_> {
     async fn attempt(&self) -> Option<()> {
+        let partition = self.shard.partitions.find(self.key);
+        if partition.is_some_and(|it| self.shard.logs.disks.hangs.affects(&it.log)) {
+            // Its I/O would hold up the repairs on other disks.
+            return None;
+        }
         if self.health.fault == Some(ReplicaFault::Full) {
             return self.follow_log_start().await;
         }

@@ -137,7 +137,8 @@ fn assess(shard: &Shard, key: PartitionKey, health: &Health) -> Option<ReplicaFa
     };
     if partition.log.is_offline().is_some() {
         Some(ReplicaFault::Offline)
-    } else if health.writes.is_confirmed() {
+    } else if health.writes.is_confirmed() || shard.logs.disks.hangs.affects(&partition.log) {
+        // Older controllers know no fault for a hung disk, and this one has the right effect.
         Some(ReplicaFault::Full)
     } else if health.needs_scan
         || health.reads.is_confirmed()

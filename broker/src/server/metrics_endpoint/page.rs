@@ -3,7 +3,9 @@
 
 use std::fmt::{Display, Write};
 
-use crate::shard::metrics::{BUCKETS_US, Durations, Metrics};
+use ringlane_reactor::{BUCKETS_US, Durations};
+
+use crate::shard::metrics::Metrics;
 
 /// The page is no longer. Rows for single partitions, groups and clients come last and are left out
 /// first.
@@ -61,12 +63,15 @@ macro_rules! families {
 
 families! {
     RequestDuration: Histogram, "request_duration_seconds", ["api"], "Time from the last byte of a request to its answer. Fetches wait for records, joins for members.";
+    ProduceStage: Histogram, "produce_stage_seconds", ["stage"],
+        "Time of a batch in each stage: queue, append, disk, replication. For send, of a response.";
     RequestErrors: Counter, "request_errors_total", ["api", "error"], "Error codes in answers.";
     Connections: Gauge, "connections", [], "Connections of clients.";
     AuditDrops: Counter, "audit_events_dropped_total", [],
         "Audit events that were lost because their queue was full.";
     Stalls: Counter, "stalls_total", [], "Turns of a core that kept its other tasks waiting for 1 ms or more.";
     StalledSeconds: Counter, "stalled_seconds_total", [], "What these turns took.";
+    StallDuration: Histogram, "stall_duration_seconds", [], "The same turns by duration.";
     ShardCpu: Counter, "shard_cpu_seconds_total", ["shard"], "CPU time of a shard's thread.";
     Brokers: Gauge, "brokers", ["state"], "Registered brokers: live or fenced.";
     ActiveController: Gauge, "active_controller", [], "1 on the active controller, else 0.";
@@ -83,8 +88,10 @@ families! {
         "Replicas that cannot leave a dead or decommissioning broker, up to 1,000.";
     OfflineLogs: Gauge, "logs_offline", [], "Logs of this broker that cannot be used. Its log says why.";
     FaultyReplicas: Gauge, "replicas_faulty", ["fault"],
-        "Replicas here that are damaged, full or offline, in a cluster of several brokers.";
+        "Replicas here that are damaged, full, hung or offline, in a cluster of several brokers.";
     DirectoryOnline: Gauge, "log_directory_online", ["directory"], "1 for a log directory that works, else 0.";
+    DirectoryHung: Gauge, "log_directory_hung", ["directory"],
+        "1 from when its disk has hung for ringlane.disk.timeout.ms until it has recovered, else 0.";
     DirectoryBytes: Gauge, "log_directory_bytes", ["directory"], "Bytes of the logs in a log directory.";
     VolumeBytes: Gauge, "volume_bytes", ["directory"], "Size of the file system of a log directory.";
     VolumeFreeBytes: Gauge, "volume_free_bytes", ["directory"], "What is free of it.";
@@ -92,6 +99,14 @@ families! {
     JournalEntries: Counter, "journal_entries_total", ["directory"], "Batches in them.";
     JournalBytes: Counter, "journal_bytes_total", ["directory"], "Bytes of these writes.";
     JournalWaits: Counter, "journal_full_total", ["directory"], "How often produces waited for a checkpoint because a journal was full.";
+    CommitDuration: Histogram, "commit_duration_seconds", ["directory"],
+        "Time that the device took for a durable write to a journal.";
+    PacedCommits: Counter, "commits_paced_total", ["directory"],
+        "Commits that waited for more batches, to keep the device at most half busy.";
+    BackgroundRate: Gauge, "background_budget_bytes_per_second", ["directory"],
+        "What background work may write while there are commits. It may read four times as much.";
+    BackgroundWait: Counter, "background_wait_seconds_total", ["directory"],
+        "How long background work, deletions and cold reads waited for that budget.";
     BypassedBytes: Counter, "journal_bypassed_bytes_total", ["directory"],
         "Bytes of durable batches that were written only to their segments.";
     DirectBytes: Counter, "segment_direct_bytes_total", ["directory"],

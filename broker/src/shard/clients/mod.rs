@@ -11,6 +11,7 @@ use std::rc::Rc;
 use ringlane_batch::Decompressor;
 use ringlane_reactor::Reactor;
 
+use super::append_order::AppendOrder;
 use super::limits::held_bytes_share;
 use super::memory::Ledger;
 use crate::client_metrics::Instances;
@@ -31,6 +32,8 @@ pub(crate) struct ClientsState {
     pub(crate) refused_producers: refused_producers::RefusedProducers,
     /// For validating compressed batches. Creating one for each batch is expensive.
     pub(crate) decompressor: RefCell<Decompressor>,
+    /// Keeps batches behind one that a compute thread validates or recompresses.
+    pub(crate) compute_order: AppendOrder,
 }
 
 impl ClientsState {
@@ -45,6 +48,7 @@ impl ClientsState {
             quotas: ClientQuotas::new(config),
             metrics: RefCell::default(),
             decompressor: RefCell::default(),
+            compute_order: AppendOrder::default(),
             refused_producers: Default::default(),
         }
     }

@@ -10,6 +10,7 @@ use ringlane_batch::{Offset, TopicId};
 use ringlane_controller::{ClusterImage, LeaderTransfer, ReplicaFault};
 use ringlane_reactor::{Instant, Notify};
 
+use super::hangs::Hangs;
 use crate::partition::PartitionKey;
 
 /// An error that is gone after this time moves no leader.
@@ -24,6 +25,7 @@ const DOUBLINGS_MAX: u32 = 5;
 /// The state of `crate::logs::disks` on one shard.
 #[derive(Default)]
 pub(crate) struct Disks {
+    pub(crate) hangs: Hangs,
     /// Replicas that have a fault or had one recently.
     pub(crate) watched: RefCell<BTreeMap<PartitionKey, Health>>,
     /// The log ends of replicas that were in the ISR or ELR at startup, and have not rejoined the

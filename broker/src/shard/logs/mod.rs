@@ -2,6 +2,7 @@
 
 pub(super) mod disks;
 pub(super) mod handovers;
+pub(super) mod hangs;
 pub(super) mod high_watermarks;
 pub(super) mod relocations;
 

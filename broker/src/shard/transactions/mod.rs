@@ -1,6 +1,5 @@
 //! A shard's state for transactions, as their coordinator and as a partition leader.
 
-pub(super) mod append_order;
 pub(super) mod joins;
 
 use crate::coordinator::Coordinators;
@@ -12,5 +11,5 @@ pub(crate) struct TransactionsState {
     pub(crate) coordinators: Coordinators<Transactions>,
     /// Partitions that wait to be added to a transaction.
     pub(crate) joins: joins::Joins,
-    pub(crate) append_order: append_order::AppendOrder,
+    pub(crate) append_order: super::append_order::AppendOrder,
 }

@@ -4,8 +4,7 @@ import os
 import signal
 import subprocess
 
-from harness import RinglaneCluster, wait_until
-from harness import binary, check, finish, scratch
+from harness import RinglaneCluster, binary, check, finish, scratch, wait_until
 
 LIMIT_S = 60
 RECORDS = sorted(f"{number:0500}" for number in range(2000))

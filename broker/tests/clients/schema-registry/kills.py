@@ -7,8 +7,7 @@ import json
 import signal
 import threading
 
-from harness import NODES, RinglaneCluster, wait_until
-from harness import scratch
+from harness import NODES, RinglaneCluster, scratch, wait_until
 from rest import call
 
 LIMIT_S = 60

@@ -10,6 +10,7 @@
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use ringlane_reactor::{Disk, File, OpenOptions};
 
@@ -99,14 +100,15 @@ impl LogFile {
     }
 
     async fn try_append(&self, group: &LogGroup) -> io::Result<()> {
-        let frame = frame::encode_as(group.format_version(), Kind::Log, group);
+        let frame = Arc::new(frame::encode_as(group.format_version(), Kind::Log, group));
         let file = self.file.borrow().clone();
         assert_eq!(self.end.get() % frame::HEADER_LEN as u64, 0, "frames are aligned");
         let (end, write) = (self.end.get(), file.clone());
         let attempt = async || {
             // What a write that found no space left behind is cut off again.
             let cut = |error| write.set_len(end).and(Err(error));
-            write.write_at(&frame, end).or_else(cut)
+            // An inline write to a hung disk would stop the shard, and its broker's heartbeats.
+            write.write_behind(frame.clone(), end).await.or_else(cut)
         };
         self.space.retry(&self.path, attempt).await?;
         file.sync_data().await?;

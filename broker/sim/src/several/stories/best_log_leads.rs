@@ -40,6 +40,8 @@ fn an_automatic_unclean_election_picks_the_longest_log() {
 fn an_operators_unclean_election_picks_the_longest_log() {
     for seed in SEEDS {
         let mut brokers = lose_the_last_in_sync(seed, false);
+        // Broker 1 must know that the partition has no leader.
+        brokers.simulation.run_for(std::time::Duration::from_secs(1));
         brokers.client_of(1, |mut client| async move {
             let request = ElectLeadersRequest {
                 election_type: 1,

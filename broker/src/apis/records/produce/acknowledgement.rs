@@ -6,6 +6,7 @@ use super::append::{AppendOptions, AppendedBatch};
 use super::result::ProduceResult;
 use crate::partition::{Acks, Unacknowledged};
 use crate::shard::Shard;
+use crate::shard::metrics::ProduceStage;
 
 /// Returns the result for the producer, once it is certain.
 pub(super) async fn acknowledge(
@@ -36,14 +37,15 @@ async fn wait(
     if options.acks == 0 {
         return Ok(());
     }
-    if !batch.partition.has_others() {
-        return acknowledged(Acks::All).await.map_err(error_code_of);
-    }
-    acknowledged(Acks::Leader).await.map_err(error_code_of)?;
-    if options.acks == 1 {
+    let has_others = batch.partition.has_others();
+    acknowledged(if has_others { Acks::Leader } else { Acks::All }).await.map_err(error_code_of)?;
+    let durable_at =
+        shard.metrics.end_stage(ProduceStage::Disk, batch.appended_at, shard.reactor.now());
+    if !has_others || options.acks == 1 {
         return Ok(());
     }
     let replicated = shard.reactor.timeout(options.timeout, acknowledged(Acks::All)).await;
+    shard.metrics.end_stage(ProduceStage::Replication, durable_at, shard.reactor.now());
     replicated.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?.map_err(error_code_of)
 }
 

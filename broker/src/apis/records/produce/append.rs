@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use ringlane_batch::{
-    BatchError, BatchView, Compression, Decompressor, LeaderEpoch, Limits, TimestampMs, recompress,
-    validate_with,
-};
+use ringlane_batch::{BatchView, LeaderEpoch, Limits, TimestampMs};
+use ringlane_reactor::Instant;
 use ringlane_storage::{AppendError, Appended, Origin, TransactionVersion, Verification};
 use ringlane_wire::ErrorCode;
 
+use super::codecs;
 use super::result::ProduceResult;
 use crate::apis::transactions::join_transaction::{Joining, join};
 use crate::apis::{errors, topics};
 use crate::group::Producer;
 use crate::partition::{Partition, PartitionKey};
 use crate::registry::validation;
+use crate::shard::metrics::ProduceStage;
 use crate::shard::{RefusedBatch, Shard, Turn};
 
 /// `acks=all`. The other values are 0 and 1.
@@ -35,6 +35,7 @@ pub(super) struct PartitionAppend {
 /// How the request asked for its records to be treated.
 #[derive(Clone)]
 pub(super) struct AppendOptions {
+    pub(super) decoded_at: Instant,
     pub(super) acks: i16,
     /// Whose transaction the records belong to.
     pub(super) transactional_id: Option<Arc<str>>,
@@ -51,6 +52,7 @@ pub(super) struct AppendedBatch {
     pub(super) partition: Rc<Partition>,
     pub(super) epoch: LeaderEpoch,
     pub(super) appended: Appended,
+    pub(super) appended_at: Instant,
 }
 
 /// Appends the batch. Batches enter a log in the order in which these futures are first polled.
@@ -77,6 +79,8 @@ async fn try_append(
     work: &mut PartitionAppend,
     options: &AppendOptions,
 ) -> Result<AppendedBatch, ProduceResult> {
+    let began =
+        shard.metrics.end_stage(ProduceStage::Queue, options.decoded_at, shard.reactor.now());
     let partition = topics::led(shard, work.key, LeaderEpoch::NONE.0)?;
     if partition.is_mirror() {
         return Err(mirror_error(&partition));
@@ -94,8 +98,10 @@ async fn try_append(
         allows_zstd: options.allows_zstd,
         ..Limits::new(config.max_message_bytes as usize)
     };
-    let batch =
-        validate_with(&work.records, &limits, &mut shard.clients.decompressor.borrow_mut())?;
+    let wanted = config.compression();
+    let codec = wanted.map(|wanted| wanted.codec);
+    let validated = codecs::validated(shard, work.key, &work.records, &limits, codec).await?;
+    let batch = BatchView::parse(&work.records).map_err(|_| ErrorCode::CORRUPT_MESSAGE)?;
     let _schema_turn = if config.key_schema_validation || config.value_schema_validation {
         Some(Box::pin(check_schemas(shard, &partition, &batch, &limits)).await?)
     } else {
@@ -108,10 +114,11 @@ async fn try_append(
     };
     check_order(shard, &partition, work, &batch)?;
     // Levels do not matter where the codec is the topic's.
-    let wanted = config.compression().filter(|wanted| batch.codec() != Ok(wanted.codec));
-    batch.correction().apply(&mut work.records);
+    let wanted = wanted.filter(|wanted| batch.codec() != Ok(wanted.codec));
+    validated.correction.apply(&mut work.records);
     if let Some(wanted) = wanted {
-        work.records = compressed(&work.records, wanted, &limits)?;
+        work.records =
+            Box::pin(codecs::recompressed(shard, &work.records, wanted, &limits)).await?;
     }
     let now_ms = shard.reactor.wall_clock_ms();
     let epoch = partition.leader_epoch();
@@ -122,7 +129,8 @@ async fn try_append(
         Err(error) => return Err(append_error(&partition, &error)),
     };
     shard.metrics.batches_appended.increment();
-    Ok(AppendedBatch { partition, epoch, appended })
+    let appended_at = shard.metrics.end_stage(ProduceStage::Append, began, shard.reactor.now());
+    Ok(AppendedBatch { partition, epoch, appended, appended_at })
 }
 
 /// The check may wait for the registry. The producer's later batches wait behind this one.
@@ -242,29 +250,4 @@ async fn join_transaction<'a>(
         )),
         Err(error_code) => Err(error_code.into()),
     }
-}
-
-/// Returns the batch with its records compressed as the topic wants them (`LogValidator`).
-fn compressed(
-    batch: &[u8],
-    wanted: Compression,
-    limits: &Limits,
-) -> Result<BytesMut, ProduceResult> {
-    let invalid = |error: BatchError| {
-        ProduceResult::error(ErrorCode::INVALID_RECORD, Some(error.to_string()))
-    };
-    let view = BatchView::parse(batch).map_err(invalid)?;
-    let decompressed_max = limits.decompressed_bytes_max;
-    let bytes = recompress(&view, wanted, &mut Decompressor::new(), decompressed_max);
-    let bytes = bytes.map_err(invalid)?;
-    if bytes.len() > limits.max_message_bytes {
-        let text = format!(
-            "The record batch is {} bytes after compression.type, \
-             the maximum configured value is {}.",
-            bytes.len(),
-            limits.max_message_bytes
-        );
-        return Err(ProduceResult::error(ErrorCode::MESSAGE_TOO_LARGE, Some(text)));
-    }
-    Ok(bytes.into())
 }

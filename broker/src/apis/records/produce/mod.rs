@@ -6,6 +6,7 @@
 
 mod acknowledgement;
 mod append;
+mod codecs;
 mod progress;
 mod response;
 mod result;
@@ -42,6 +43,7 @@ enum Submitted {
 pub(crate) async fn handle(mut request: Request) -> Handled {
     let message: ProduceRequest = request.decode()?;
     let options = AppendOptions {
+        decoded_at: request.shard.reactor.now(),
         acks: message.acks,
         transactional_id: message.transactional_id.map(Arc::from),
         joins_transactions: request.version >= JOINS_TRANSACTIONS_FROM,

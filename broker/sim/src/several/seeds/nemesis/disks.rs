@@ -200,7 +200,20 @@ impl Nemesis {
         }
     }
 
+    /// Hangs one of the broker's disks, usually for longer than its timeout.
+    pub(super) fn hang_disk(&mut self, node: i32) {
+        let member = self.brokers.member(node);
+        let is_second = member.has_second && self.rng.one_in(2);
+        let directory = if is_second { member.second() } else { member.data.clone() };
+        tracing::info!(node, directory, "the disk hangs");
+        // A broker that has never started has no second directory.
+        _ = self.brokers.simulation.hang_directory(member.host, directory);
+        let seconds = 1 << self.rng.below(5);
+        self.brokers.simulation.run_for(Duration::from_secs(seconds) * 3 / 4);
+    }
+
     pub(super) fn repair_disk(&mut self, node: i32) {
+        self.brokers.simulation.resume_directories(self.brokers.member(node).host);
         if self.failing.remove(&node) {
             tracing::info!(node, now = ?self.brokers.simulation.now(), "the disk works again");
             let host = self.brokers.member(node).host;

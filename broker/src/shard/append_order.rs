@@ -1,6 +1,6 @@
-//! Lets the batches of one producer pass to one partition after the other, in the order in which they
-//! came. The first of a transaction waits for the transaction coordinator, and no later one may
-//! overtake it.
+//! Lets the batches of one producer pass to one partition after the other, in the order in which
+//! they came. The first of a transaction waits for the transaction coordinator, and no later one
+//! may overtake it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -29,6 +29,11 @@ pub(crate) struct Turn<'a> {
 }
 
 impl AppendOrder {
+    /// Returns whether a batch of the lane has its turn.
+    pub(crate) fn is_taken(&self, partition: PartitionKey, producer: ProducerId) -> bool {
+        self.lanes.borrow().contains_key(&(partition, producer))
+    }
+
     /// Waits until all that came before in the lane have had their turn. Ready at the first poll if
     /// there is nobody.
     pub(crate) async fn take(&self, partition: PartitionKey, producer: ProducerId) -> Turn<'_> {

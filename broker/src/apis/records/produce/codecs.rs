@@ -1,0 +1,137 @@
+//! Validates and recompresses batches. What might keep the shard busy for long runs on a compute
+//! thread. The producer's later batches wait behind it.
+
+use bytes::{Bytes, BytesMut};
+use ringlane_batch::{
+    BatchError, BatchView, Codec, Compression, Correction, Decompressor, Limits, ProducerId,
+    recompress, validate, validate_with,
+};
+use ringlane_wire::ErrorCode;
+
+use super::result::ProduceResult;
+use crate::partition::PartitionKey;
+use crate::shard::{Shard, Turn};
+
+/// Up to this size, a batch is recompressed inline with a fast codec.
+const RECOMPRESSED_INLINE_MAX: usize = 16 << 10;
+/// Compressed batches are expected to grow at least this much.
+const EXPANSION_MIN: usize = 2;
+
+/// A batch that has passed validation.
+pub(super) struct Validated<'a> {
+    pub(super) correction: Correction,
+    /// Held until the batch is appended.
+    pub(super) _turn: Option<Turn<'a>>,
+}
+
+/// Returns how many bytes the codec decompresses in a few milliseconds.
+fn decompressed_inline_max(codec: Codec) -> usize {
+    match codec {
+        Codec::None => usize::MAX,
+        Codec::Gzip => 1 << 20,
+        _ => 4 << 20,
+    }
+}
+
+fn recompresses_inline(from: Codec, len: usize, to: Codec) -> bool {
+    from == Codec::None
+        && len <= RECOMPRESSED_INLINE_MAX
+        && matches!(to, Codec::Lz4 | Codec::Snappy)
+}
+
+/// Validates `records`, which will be stored with the codec `wanted`, if there is one. Ready at the
+/// first poll for an ordinary batch.
+pub(super) async fn validated<'a>(
+    shard: &'a Shard,
+    key: PartitionKey,
+    records: &[u8],
+    limits: &Limits,
+    wanted: Option<Codec>,
+) -> Result<Validated<'a>, ProduceResult> {
+    let view = BatchView::parse(records).ok();
+    let codec = view.and_then(|view| view.codec().ok()).unwrap_or(Codec::None);
+    let producer = view.map_or(ProducerId::NONE, |view| view.producer_id());
+    let inline = validate_inline(shard, records, limits, codec);
+    let is_recompressed_beside =
+        wanted.is_some_and(|to| to != codec && !recompresses_inline(codec, records.len(), to));
+    let order = &shard.clients.compute_order;
+    let mut turn = None;
+    if inline.is_none() || is_recompressed_beside || order.is_taken(key, producer) {
+        turn = Some(Box::pin(order.take(key, producer)).await);
+    }
+    let correction = match inline {
+        Some(result) => result?,
+        None => {
+            let (records, limits) = (Bytes::copy_from_slice(records), limits.clone());
+            let work = move || Ok(validate(&records, &limits)?.correction());
+            Box::pin(compute(shard, work)).await?
+        }
+    };
+    Ok(Validated { correction, _turn: turn })
+}
+
+/// `None` if the batch may be too large for that. Only decompressing it can tell.
+fn validate_inline(
+    shard: &Shard,
+    records: &[u8],
+    limits: &Limits,
+    codec: Codec,
+) -> Option<Result<Correction, ProduceResult>> {
+    let inline_max = decompressed_inline_max(codec);
+    if records.len() > inline_max / EXPANSION_MIN && records.len() <= limits.max_message_bytes {
+        return None;
+    }
+    let decompressed_bytes_max = limits.decompressed_bytes_max.min(inline_max);
+    let limits = Limits { decompressed_bytes_max, ..limits.clone() };
+    match validate_with(records, &limits, &mut shard.clients.decompressor.borrow_mut()) {
+        Ok(batch) => Some(Ok(batch.correction())),
+        Err(_) if codec != Codec::None && records.len() <= limits.max_message_bytes => None,
+        Err(rejected) => Some(Err(rejected.into())),
+    }
+}
+
+/// Returns the batch with its records compressed as the topic wants them (`LogValidator`).
+pub(super) async fn recompressed(
+    shard: &Shard,
+    batch: &[u8],
+    wanted: Compression,
+    limits: &Limits,
+) -> Result<BytesMut, ProduceResult> {
+    let codec = BatchView::parse(batch).and_then(|view| view.codec()).map_err(invalid)?;
+    if recompresses_inline(codec, batch.len(), wanted.codec) {
+        return compress(batch, wanted, limits);
+    }
+    let (batch, limits) = (Bytes::copy_from_slice(batch), limits.clone());
+    compute(shard, move || compress(&batch, wanted, &limits)).await
+}
+
+async fn compute<T: Send + 'static>(
+    shard: &Shard,
+    work: impl FnOnce() -> Result<T, ProduceResult> + Send + 'static,
+) -> Result<T, ProduceResult> {
+    shard.reactor.compute(work).await.map_err(|error| {
+        let message = format!("The broker cannot start a thread for the batch: {error}.");
+        ProduceResult::error(ErrorCode::NOT_ENOUGH_REPLICAS, Some(message))
+    })?
+}
+
+fn invalid(error: BatchError) -> ProduceResult {
+    ProduceResult::error(ErrorCode::INVALID_RECORD, Some(error.to_string()))
+}
+
+fn compress(batch: &[u8], wanted: Compression, limits: &Limits) -> Result<BytesMut, ProduceResult> {
+    let view = BatchView::parse(batch).map_err(invalid)?;
+    let decompressed_max = limits.decompressed_bytes_max;
+    let bytes = recompress(&view, wanted, &mut Decompressor::new(), decompressed_max);
+    let bytes = bytes.map_err(invalid)?;
+    if bytes.len() > limits.max_message_bytes {
+        let text = format!(
+            "The record batch is {} bytes after compression.type, \
+             the maximum configured value is {}.",
+            bytes.len(),
+            limits.max_message_bytes
+        );
+        return Err(ProduceResult::error(ErrorCode::MESSAGE_TOO_LARGE, Some(text)));
+    }
+    Ok(bytes.into())
+}

@@ -1,0 +1,55 @@
+//! The metrics that say where the time of a produce went: its stages, commits by directory, and
+//! the stalls of shards.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::rc::Rc;
+
+use ringlane_reactor::Durations;
+
+use super::metrics_endpoint::{Family, Page};
+use crate::shard::metrics::ProduceStage;
+use crate::shard::{DiskState, Shard};
+
+#[derive(Default)]
+struct Directory {
+    commits: Durations,
+    paced_commits: u64,
+    wait_seconds: f64,
+    rate: u64,
+}
+
+pub(super) async fn add(page: &mut Page, shard: &Rc<Shard>) {
+    let of_shard = |shard: &Rc<Shard>| {
+        let stages = ProduceStage::ALL.map(|stage| shard.metrics.stage(stage));
+        let devices = shard.partitions.devices();
+        let devices = devices.map(|(path, it)| (path.to_owned(), it.stats(), it.background_rate()));
+        ready((stages, shard.reactor.stall_durations(), devices.collect::<Vec<_>>()))
+    };
+    let mut stages = ProduceStage::ALL.map(|_| Durations::default());
+    let (mut stalls, mut directories) = (Durations::default(), BTreeMap::<_, Directory>::new());
+    for (own_stages, own_stalls, devices) in shard.router.call_all(shard, of_shard).await {
+        stages.iter_mut().zip(&own_stages).for_each(|(sum, own)| sum.merge(own));
+        stalls.merge(&own_stalls);
+        for (path, stats, rate) in devices {
+            let directory = directories.entry(path).or_default();
+            directory.commits.merge(&stats.commits);
+            directory.paced_commits += stats.paced_commits;
+            directory.wait_seconds += stats.background_wait.as_secs_f64();
+            directory.rate = rate;
+        }
+    }
+    for (stage, durations) in ProduceStage::ALL.iter().zip(&stages) {
+        page.add_durations(Family::ProduceStage, &[stage.name()], durations);
+    }
+    page.add_durations(Family::StallDuration, &[], &stalls);
+    for (path, directory) in &directories {
+        let name = path.display().to_string();
+        let is_hung = shard.logs.disks.hangs.state(path) != DiskState::Healthy;
+        page.add(Family::DirectoryHung, &[&name], u8::from(is_hung));
+        page.add_durations(Family::CommitDuration, &[&name], &directory.commits);
+        page.add(Family::PacedCommits, &[&name], directory.paced_commits);
+        page.add(Family::BackgroundRate, &[&name], directory.rate);
+        page.add(Family::BackgroundWait, &[&name], directory.wait_seconds);
+    }
+}

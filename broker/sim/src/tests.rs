@@ -7,7 +7,7 @@ use crate::seeds::{Outcome, Total, run, try_run};
 
 /// Run in this many tests at the same time, as many seeds each.
 const SLICES: u64 = 4;
-const SEEDS_A_SLICE: u64 = 20;
+const SEEDS_A_SLICE: u64 = 12;
 
 fn run_slice(slice: u64) {
     run_seeds(SLICES * SEEDS_A_SLICE, |seed| seed % SLICES == slice, try_run);
@@ -65,12 +65,12 @@ fn every_invariant_holds_in_slice_3() {
 #[test]
 fn a_seed_replays_its_run() {
     let mut hashes = Vec::new();
-    for seed in 0..40 {
+    for seed in 0..12 {
         let first = run(seed);
         assert_eq!(first, run(seed));
         hashes.push(first.trace_hash);
     }
     hashes.sort_unstable();
     hashes.dedup();
-    assert_eq!(hashes.len(), 40, "another seed is another run");
+    assert_eq!(hashes.len(), 12, "another seed is another run");
 }

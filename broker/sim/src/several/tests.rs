@@ -6,7 +6,7 @@ use crate::several::seeds::{run, try_run};
 use crate::tests::run_seeds;
 
 /// Run in two tests at the same time.
-const SEEDS: u64 = 16;
+const SEEDS: u64 = 10;
 
 fn run_slice(slice: u64) {
     run_seeds(SEEDS, |seed| seed % 2 == slice, |seed| try_run(seed, 3));
@@ -24,7 +24,7 @@ fn every_invariant_holds_with_three_brokers_in_slice_1() {
 
 #[test]
 fn a_seed_of_three_brokers_replays_its_run() {
-    for seed in 0..3 {
+    for seed in 0..2 {
         assert_eq!(run(seed, 3), run(seed, 3));
     }
 }

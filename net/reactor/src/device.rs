@@ -36,6 +36,7 @@ struct Handle {
     /// Indexed by [`Lane`], each with the time of its last progress.
     lanes: [Cell<(Progress, Instant)>; 2],
     began_operation: Notify,
+    is_hung: Cell<bool>,
     /// Held while a file is freed.
     deleting: Semaphore,
 }
@@ -97,6 +98,7 @@ impl Device {
             commits: Cell::default(),
             lanes: Default::default(),
             began_operation: Notify::new(),
+            is_hung: Cell::new(false),
             deleting: Semaphore::default(),
         }))
     }
@@ -145,10 +147,24 @@ impl Device {
         self.0.began_operation.notified().await;
     }
 
-    /// Returns whether some lane has had no completion for unusually long.
+    /// Says whether the device hangs, which another shard may have noticed.
+    pub fn set_hung(&self, is_hung: bool) {
+        self.0.is_hung.set(is_hung);
+    }
+
+    /// Waits while the device is known to hang. A write to the page cache of a frozen file system
+    /// would block the whole shard.
+    pub async fn wait_while_hung(&self) {
+        while self.0.is_hung.get() {
+            self.0.reactor.sleep(STUCK).await;
+        }
+    }
+
+    /// Returns whether the device hangs, or some lane has had no completion for unusually long.
     pub fn is_stuck(&self, now: Instant) -> bool {
         let mut lanes = self.0.lanes.iter().map(Cell::get);
-        lanes.any(|(progress, since)| progress.in_flight > 0 && now - since >= STUCK)
+        self.0.is_hung.get()
+            || lanes.any(|(progress, since)| progress.in_flight > 0 && now - since >= STUCK)
     }
 
     /// Reports appended bytes, with which background work has to keep up.

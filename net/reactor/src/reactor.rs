@@ -15,7 +15,7 @@ use crate::listener::{AddressReservation, Listener};
 use crate::shard::{Queue, ShardId};
 use crate::side::Side;
 use crate::stalls::{StallDetector, Stalls};
-use crate::stream::Stream;
+use crate::stream::{DetachedStream, Stream};
 use crate::timer::{Elapsed, Sleep};
 use crate::workers::{BLOCKING, BLOCKING_THREADS_MAX, COMPUTE, Pool};
 
@@ -282,6 +282,14 @@ impl Reactor {
     /// As connect(2).
     pub async fn connect(&self, address: SocketAddr) -> io::Result<Stream> {
         Stream::connect(&self.0, address).await
+    }
+
+    /// Continues a connection that a shard of this process has detached.
+    ///
+    /// # Errors
+    /// As getsockname(2) and epoll_ctl(2). The connection is closed then.
+    pub fn attach(&self, stream: DetachedStream) -> io::Result<Stream> {
+        Stream::attach(&self.0, stream)
     }
 
     /// Ready once the process is asked to end (SIGTERM or SIGINT; in the simulation, a clean stop of the host).

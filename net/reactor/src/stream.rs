@@ -6,6 +6,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::ops::Deref;
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,6 +26,19 @@ pub(crate) enum StreamSide {
     Sim(sim::Stream),
 }
 
+/// A connection on its way to another shard; see [`Stream::detach`].
+#[must_use = "no shard serves the connection until it is attached"]
+pub struct DetachedStream {
+    socket: Socket,
+    peer: SocketAddr,
+    unread: Vec<u8>,
+}
+
+enum Socket {
+    Kernel(OwnedFd),
+    Sim(sim::DetachedEnd),
+}
+
 impl Stream {
     pub(crate) async fn connect(side: &Side, address: SocketAddr) -> io::Result<Self> {
         Ok(Self(match side {
@@ -32,6 +46,40 @@ impl Stream {
             Side::Epoll(shard) => StreamSide::Epoll(epoll::Stream::connect(shard, address).await?),
             Side::Sim(shard) => StreamSide::Sim(sim::Stream::connect(shard, address).await?),
         }))
+    }
+
+    pub(crate) fn attach(side: &Side, detached: DetachedStream) -> io::Result<Self> {
+        let DetachedStream { socket, peer, unread } = detached;
+        Ok(Self(match (side, socket) {
+            (Side::Uring(shard), Socket::Kernel(fd)) => {
+                StreamSide::Uring(uring::Stream::attach(shard, fd, peer, unread)?)
+            }
+            (Side::Epoll(shard), Socket::Kernel(fd)) => {
+                StreamSide::Epoll(epoll::Stream::attach(shard, fd, peer)?)
+            }
+            (Side::Sim(shard), Socket::Sim(end)) => {
+                StreamSide::Sim(sim::Stream::attach(shard, end))
+            }
+            _ => unreachable!("all shards of a process have the same driver"),
+        }))
+    }
+
+    /// Takes the connection from this shard, for [`crate::Reactor::attach`] on another one. Bytes
+    /// that were received and not read go with it. No task may be reading or writing. Afterwards,
+    /// reads and writes of all clones fail, and neither a shutdown nor a drop affects the peer.
+    ///
+    /// # Errors
+    /// As dup(2) and recv(2).
+    pub async fn detach(&self) -> io::Result<DetachedStream> {
+        let (socket, unread) = match &self.0 {
+            StreamSide::Uring(stream) => {
+                let (fd, unread) = stream.detach().await?;
+                (Socket::Kernel(fd), unread)
+            }
+            StreamSide::Epoll(stream) => (Socket::Kernel(stream.detach()?), Vec::new()),
+            StreamSide::Sim(stream) => (Socket::Sim(stream.detach()), Vec::new()),
+        };
+        Ok(DetachedStream { socket, peer: self.peer(), unread })
     }
 
     /// The other end's address.

@@ -36,5 +36,5 @@ pub use protocol::SecurityProtocol;
 pub use provider::{ProviderEndpoint, strimzi};
 pub use ringlane_properties::Properties;
 pub use stores::TlsSource;
-pub use stream::{Chunk, Stream};
+pub use stream::{Chunk, DetachedStream, Stream};
 pub use tls::{Accepted, Acceptor, TlsContext, TlsRole};

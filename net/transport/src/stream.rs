@@ -36,10 +36,34 @@ pub struct Stream {
 }
 
 struct Session {
-    connection: RefCell<Box<Connection>>,
+    /// `None` once the stream is detached.
+    connection: RefCell<Option<Box<Connection>>>,
     /// Received together with the end of the handshake, and not yet decrypted.
     early: Cell<Vec<u8>>,
     is_writing: Cell<bool>,
+}
+
+/// A connection on its way to another shard; see [`Stream::detach`].
+#[must_use = "no shard serves the connection until it is attached"]
+pub struct DetachedStream {
+    socket: ringlane_reactor::DetachedStream,
+    tls: Option<(Box<Connection>, Vec<u8>)>,
+    reauthenticate_at: Option<Instant>,
+}
+
+impl DetachedStream {
+    /// Continues the connection on the shard of `reactor`.
+    ///
+    /// # Errors
+    /// As [`Reactor::attach`].
+    pub fn attach(self, reactor: &Reactor) -> io::Result<Stream> {
+        let socket = reactor.attach(self.socket)?;
+        let stream = match self.tls {
+            Some((connection, early)) => Stream::encrypted(socket, connection, early),
+            None => socket.into(),
+        };
+        Ok(Stream { reauthenticate_at: self.reauthenticate_at, ..stream })
+    }
 }
 
 impl From<Socket> for Stream {
@@ -50,9 +74,22 @@ impl From<Socket> for Stream {
 
 impl Stream {
     pub(crate) fn encrypted(socket: Socket, connection: Box<Connection>, early: Vec<u8>) -> Self {
-        let (connection, early) = (RefCell::new(connection), Cell::new(early));
+        let (connection, early) = (RefCell::new(Some(connection)), Cell::new(early));
         let session = Session { connection, early, is_writing: Cell::new(false) };
         Self { tls: Some(Rc::new(session)), ..socket.into() }
+    }
+
+    /// Like [`Socket::detach`]. The TLS session goes with the connection.
+    ///
+    /// # Errors
+    /// As [`Socket::detach`].
+    pub async fn detach(&self) -> io::Result<DetachedStream> {
+        let socket = self.socket.detach().await?;
+        let take = |tls: &Rc<Session>| {
+            tls.connection.take().map(|it| (it, tls.early.take())).ok_or_else(detached)
+        };
+        let tls = self.tls.as_ref().map(take).transpose()?;
+        Ok(DetachedStream { socket, tls, reauthenticate_at: self.reauthenticate_at })
     }
 
     /// The other end's address.
@@ -175,8 +212,10 @@ impl Stream {
     pub async fn close(&self, reactor: &Reactor) {
         if let Some(tls) = self.tls.as_ref().filter(|tls| !tls.is_writing.replace(true)) {
             let mut alert = Vec::new();
-            tls.connection.borrow_mut().send_close_notify();
-            take_records(&mut tls.connection.borrow_mut(), &mut alert);
+            if let Some(connection) = tls.connection.borrow_mut().as_mut() {
+                connection.send_close_notify();
+                take_records(connection, &mut alert);
+            }
             // The peer may be gone already.
             let _ = reactor.timeout(CLOSE_TIMEOUT, self.socket.write_all(vec![alert.into()])).await;
         }
@@ -197,6 +236,7 @@ impl Session {
         sink: &mut dyn FnMut(&[u8]),
     ) -> io::Result<Option<usize>> {
         let mut connection = self.connection.borrow_mut();
+        let connection = connection.as_mut().ok_or_else(detached)?;
         let mut total = 0;
         loop {
             let mut reader = connection.reader();
@@ -223,9 +263,10 @@ impl Session {
     /// Takes `len` bytes off `slices`, and returns their records. Small slices share a record.
     fn encrypt(&self, slices: &mut &mut [IoSlice<'_>], mut len: usize) -> io::Result<Vec<u8>> {
         let mut connection = self.connection.borrow_mut();
+        let connection = connection.as_mut().ok_or_else(detached)?;
         let overhead = len.div_ceil(RECORD_BYTES) * RECORD_OVERHEAD_BYTES;
         let mut records = Vec::with_capacity(len + overhead);
-        take_records(&mut connection, &mut records);
+        take_records(connection, &mut records);
         while len > 0 {
             // One record at a time, so that rustls reuses one buffer that is in the L1 cache.
             let limit = len.min(RECORD_BYTES);
@@ -242,11 +283,15 @@ impl Session {
                 return Err(io::ErrorKind::WriteZero.into());
             }
             IoSlice::advance_slices(slices, taken);
-            take_records(&mut connection, &mut records);
+            take_records(connection, &mut records);
             len -= taken;
         }
         Ok(records)
     }
+}
+
+fn detached() -> io::Error {
+    io::ErrorKind::ConnectionAborted.into()
 }
 
 /// Moves what rustls wants to send to the end of `records`.

@@ -116,7 +116,8 @@ impl Device {
         false
     }
 
-    fn is_filling(&self) -> bool {
+    /// Returns whether the file system is so full that deletions must not wait.
+    pub fn is_filling(&self) -> bool {
         let space = self.0.reactor.disk().space(&self.0.directory);
         space.is_ok_and(|space| space.free_bytes < space.total_bytes / FILLING_ONE_IN)
     }

@@ -39,6 +39,7 @@ struct Connected {
     peer: SocketAddr,
     local: SocketAddr,
     is_shut_down: Cell<bool>,
+    is_detached: Cell<bool>,
 }
 
 impl Stream {
@@ -50,7 +51,19 @@ impl Stream {
     ) -> io::Result<Self> {
         let local = socket::local(socket.get_ref())?;
         let (shard, is_shut_down) = (shard.clone(), Cell::new(false));
-        Ok(Self(Rc::new(Connected { shard, socket, peer, local, is_shut_down })))
+        let is_detached = Cell::new(false);
+        Ok(Self(Rc::new(Connected { shard, socket, peer, local, is_shut_down, is_detached })))
+    }
+
+    pub(crate) fn attach(shard: &Rc<Shard>, socket: OwnedFd, peer: SocketAddr) -> io::Result<Self> {
+        Self::new(shard, watch(socket)?, peer)
+    }
+
+    pub(crate) fn detach(&self) -> io::Result<OwnedFd> {
+        let socket = self.0.socket.get_ref().try_clone()?;
+        self.0.is_shut_down.set(true);
+        self.0.is_detached.set(true);
+        Ok(socket)
     }
 
     pub(crate) async fn connect(shard: &Rc<Shard>, address: SocketAddr) -> io::Result<Self> {
@@ -125,6 +138,9 @@ impl Stream {
 
     /// `more` says whether something follows at once: the kernel may wait for it.
     async fn write_bytes(&self, parts: Vec<Bytes>, more: bool) -> io::Result<()> {
+        if self.0.is_detached.get() {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
         let mut parts = parts;
         parts.retain(|part| !part.is_empty());
         parts.reverse();
@@ -190,7 +206,9 @@ impl Stream {
 
     pub(crate) fn shutdown(&self) {
         self.0.is_shut_down.set(true);
-        // Whoever reads is woken by the end that the kernel then reports.
-        socket::shut_down(self.0.socket.get_ref());
+        if !self.0.is_detached.get() {
+            // Whoever reads is woken by the end that the kernel then reports.
+            socket::shut_down(self.0.socket.get_ref());
+        }
     }
 }

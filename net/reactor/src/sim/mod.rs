@@ -28,6 +28,6 @@ pub use time::ClockFaults;
 pub(crate) use file::{File, FileLock};
 pub(crate) use listener::Listener;
 pub(crate) use shard::Shard;
-pub(crate) use stream::Stream;
+pub(crate) use stream::{DetachedEnd, Stream};
 pub(crate) use task::TaskHandle;
 pub(crate) use time::Sleep;

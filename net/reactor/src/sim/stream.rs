@@ -1,5 +1,6 @@
 //! A simulated connection from one side; its bytes travel as `network.rs` says.
 
+use std::cell::Cell;
 use std::future::{pending, poll_fn};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -22,6 +23,14 @@ struct OpenStream {
     end: EndId,
     local: SocketAddr,
     peer: SocketAddr,
+    is_detached: Cell<bool>,
+}
+
+/// An end that no shard has. If none attaches it, it closes with its process.
+pub(crate) struct DetachedEnd {
+    end: EndId,
+    local: SocketAddr,
+    peer: SocketAddr,
 }
 
 impl Drop for OpenStream {
@@ -32,7 +41,7 @@ impl Drop for OpenStream {
 
 impl OpenStream {
     fn close(&self, dropped: bool) {
-        if self.shard.is_alive() {
+        if self.shard.is_alive() && !self.is_detached.get() {
             let world = self.shard.world();
             let mut network = world.network.borrow_mut();
             network.close_orderly(self.end, dropped, &mut world.timeline.borrow_mut());
@@ -51,7 +60,21 @@ fn host_at(shard: &Shard, ip: IpAddr) -> Option<HostId> {
 impl Stream {
     pub(super) fn new(shard: &Rc<Shard>, end: EndId) -> Self {
         let (local, peer) = shard.world().network.borrow().addresses(end);
-        Self(Rc::new(OpenStream { shard: shard.clone(), end, local, peer }))
+        Self::attach(shard, DetachedEnd { end, local, peer })
+    }
+
+    pub(crate) fn attach(shard: &Rc<Shard>, DetachedEnd { end, local, peer }: DetachedEnd) -> Self {
+        let is_detached = Cell::new(false);
+        Self(Rc::new(OpenStream { shard: shard.clone(), end, local, peer, is_detached }))
+    }
+
+    pub(crate) fn detach(&self) -> DetachedEnd {
+        self.0.is_detached.set(true);
+        DetachedEnd { end: self.0.end, local: self.0.local, peer: self.0.peer }
+    }
+
+    fn check_attached(&self) -> io::Result<()> {
+        if self.0.is_detached.get() { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }
 
     pub(crate) async fn connect(shard: &Rc<Shard>, address: SocketAddr) -> io::Result<Self> {
@@ -89,12 +112,14 @@ impl Stream {
     }
 
     pub(crate) async fn read(&self) -> io::Result<Vec<u8>> {
+        self.check_attached()?;
         let OpenStream { shard, end, .. } = &*self.0;
         shard.alive().await;
         poll_fn(|cx| shard.world().network.borrow_mut().poll_read(*end, cx)).await
     }
 
     pub(crate) async fn write_all(&self, parts: Vec<Bytes>) -> io::Result<()> {
+        self.check_attached()?;
         let OpenStream { shard, end, .. } = &*self.0;
         for mut part in parts {
             shard.alive().await;

@@ -65,7 +65,16 @@ struct State {
     cancelling: bool,
     /// Found no buffer, and is started again when one is back.
     starved: bool,
+    /// The socket goes to another shard, so no receive may start here.
+    is_detached: bool,
     reader: Option<Waker>,
+}
+
+impl State {
+    /// Whether a reader would wait, with no receive under way.
+    fn needs_receive(&self) -> bool {
+        self.armed.is_none() && self.end.is_none() && self.unread.is_empty() && !self.is_detached
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -93,7 +102,8 @@ impl Receiving {
         }
         // Receive on with half the bound drained, but not before someone asked for bytes at all.
         let drained = state.unread_bytes <= shard.config.unread_bytes_max / 2;
-        if state.end.is_none() && state.armed.is_none() && drained && !state.starved {
+        let may_arm = !state.starved && !state.is_detached;
+        if state.end.is_none() && state.armed.is_none() && drained && may_arm {
             self.arm(shard, &mut state);
         }
         match (chunk, state.end) {
@@ -126,6 +136,40 @@ impl Receiving {
         };
         drop(unread);
         reader.into_iter().for_each(Waker::wake);
+    }
+
+    /// Ends the receive, and returns what nobody has read. Until its last completion, the kernel
+    /// may still take bytes from the socket.
+    pub(super) async fn detach(&self, shard: &Shard) -> io::Result<Vec<u8>> {
+        poll_fn(|cx| {
+            let mut state = self.state.borrow_mut();
+            state.is_detached = true;
+            if state.armed.is_some() {
+                self.disarm(shard, &mut state);
+                state.reader = Some(cx.waker().clone());
+                return Poll::Pending;
+            }
+            // The next shard's receive reports the end of the stream again, but not an error.
+            let end = state.end.replace(End::Failed(libc::ECONNABORTED));
+            let mut unread = Vec::with_capacity(std::mem::take(&mut state.unread_bytes));
+            state.unread.drain(..).for_each(|chunk| unread.extend_from_slice(&chunk));
+            Poll::Ready(match end {
+                Some(End::Failed(code)) => Err(io::Error::from_raw_os_error(code)),
+                Some(End::Closed) | None => Ok(unread),
+            })
+        })
+        .await
+    }
+
+    pub(super) fn is_detached(&self) -> bool {
+        self.state.borrow().is_detached
+    }
+
+    /// Queues the bytes that another shard has received, before the first read.
+    pub(super) fn put_back(&self, unread: Vec<u8>) {
+        if !unread.is_empty() {
+            Self::push(&mut self.state.borrow_mut(), Chunk(Bytes::Copied(unread)), false);
+        }
     }
 
     /// Stops receiving: the stream is gone.
@@ -185,7 +229,7 @@ impl Multishot for Receiving {
         if full && state.end.is_none() {
             self.disarm(shard, &mut state);
         }
-        if state.armed.is_none() && state.end.is_none() && state.unread.is_empty() {
+        if state.needs_receive() {
             // Whoever waits must not wait for a receive that has ended.
             match result {
                 _ if result == -libc::ENOBUFS => {
@@ -214,7 +258,7 @@ impl Ring {
         for receiving in starved.iter().filter_map(Weak::upgrade) {
             let mut state = receiving.state.borrow_mut();
             state.starved = false;
-            if state.armed.is_none() && state.end.is_none() && state.unread.is_empty() {
+            if state.needs_receive() {
                 receiving.arm(shard, &mut state);
             }
         }

@@ -44,6 +44,22 @@ impl Stream {
         Ok(Self(Rc::new(connected)))
     }
 
+    pub(crate) fn attach(
+        shard: &Rc<Shard>,
+        fd: OwnedFd,
+        peer: SocketAddr,
+        unread: Vec<u8>,
+    ) -> io::Result<Self> {
+        let stream = Self::new(shard, fd, peer)?;
+        stream.0.receiving.put_back(unread);
+        Ok(stream)
+    }
+
+    pub(crate) async fn detach(&self) -> io::Result<(OwnedFd, Vec<u8>)> {
+        let fd = self.0.fd.try_clone()?;
+        Ok((fd, self.0.receiving.detach(&self.0.shard).await?))
+    }
+
     pub(crate) async fn connect(shard: &Rc<Shard>, address: SocketAddr) -> io::Result<Self> {
         let fd = Rc::new(socket::outgoing_socket(address)?);
         let target = Box::new(Address::from(address));
@@ -122,6 +138,9 @@ impl Stream {
 
     /// `more` says whether something follows at once: the kernel may wait for it.
     async fn write_bytes(&self, parts: Vec<Bytes>, more: bool) -> io::Result<()> {
+        if self.0.receiving.is_detached() {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
         let mut parts = parts;
         parts.retain(|part| !part.is_empty());
         parts.reverse();
@@ -156,8 +175,10 @@ impl Stream {
     }
 
     pub(crate) fn shutdown(&self) {
-        socket::shut_down(&self.0.fd);
-        self.0.receiving.abort(&self.0.shard);
+        if !self.0.receiving.is_detached() {
+            socket::shut_down(&self.0.fd);
+            self.0.receiving.abort(&self.0.shard);
+        }
     }
 }
 

@@ -20,6 +20,8 @@ contract!(on 1:
     the_ends_name_each_other,
     nobody_listening_refuses,
     an_idle_stream_does_not_stop_the_others,
+    a_stream_that_is_detached_while_bytes_arrive_loses_none,
+    the_old_handle_of_a_detached_stream_cannot_touch_it,
 );
 
 /// The two ends of a connection: connected, accepted.
@@ -193,4 +195,42 @@ async fn an_idle_stream_does_not_stop_the_others(setting: Setting) {
     for (_, server) in &streams[1..] {
         assert!(read_exactly(server, 30_000).await == numbers(30_000));
     }
+}
+
+async fn a_stream_that_is_detached_while_bytes_arrive_loses_none(setting: Setting) {
+    let (client, mut server) = pair(&setting).await;
+    let sent = numbers(600_000);
+    let parts: Vec<_> = sent.chunks(3000).map(Bytes::copy_from_slice).collect();
+    let _writer = setting.reactor.spawn(Queue::Client, async move {
+        for part in parts {
+            client.write_all(vec![part]).await.expect("writes");
+        }
+    });
+    let mut received = Vec::new();
+    loop {
+        let chunk = server.read().await.expect("reads").to_vec();
+        if chunk.is_empty() {
+            break;
+        }
+        received.extend(chunk);
+        setting.reactor.yield_now().await;
+        let detached = server.detach().await.expect("detaches");
+        server = setting.reactor.attach(detached).expect("attaches");
+    }
+    assert!(received == sent, "{} of {} bytes", received.len(), sent.len());
+}
+
+async fn the_old_handle_of_a_detached_stream_cannot_touch_it(setting: Setting) {
+    let (client, old) = pair(&setting).await;
+    let new = setting.reactor.attach(old.detach().await.expect("detaches")).expect("attaches");
+    client.write_all(vec![numbers(5)]).await.expect("writes");
+    assert_eq!(old.read().await.err().map(|it| it.kind()), Some(ErrorKind::ConnectionAborted));
+    assert!(old.write_all(vec![numbers(1)]).await.is_err());
+    old.shutdown();
+    drop(old);
+    assert_eq!(read_exactly(&new, 5).await, numbers(5));
+    new.write_all(vec![numbers(7)]).await.expect("writes");
+    assert_eq!(read_exactly(&client, 7).await, numbers(7));
+    drop(new);
+    assert!(client.read().await.expect("reads the end").is_empty());
 }

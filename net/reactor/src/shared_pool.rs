@@ -1,0 +1,66 @@
+//! An amount, such as memory, from which all shards of a broker borrow.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// Lends without waiting, so a shard that is stuck with its [`Loan`] blocks no other. Clones are
+/// the same pool. Every loan writes a shared cache line: it is not for the path of a record.
+#[derive(Clone, Default, Debug)]
+pub struct SharedPool(Arc<Counts>);
+
+#[derive(Default, Debug)]
+struct Counts {
+    lent: AtomicU64,
+    loans: AtomicU64,
+}
+
+/// A part of a [`SharedPool`], which returns to it when this is dropped.
+#[must_use = "dropping it returns the amount"]
+#[derive(Debug)]
+pub struct Loan {
+    pool: SharedPool,
+    amount: u64,
+}
+
+impl SharedPool {
+    /// Borrows `wanted`, or what is left of `capacity`. The caller names the capacity, because it
+    /// is a setting that may change while loans are out.
+    pub fn borrow(&self, wanted: u64, capacity: u64) -> Loan {
+        let part = |lent: u64| wanted.min(capacity.saturating_sub(lent));
+        let (Ok(before) | Err(before)) =
+            self.0.lent.fetch_update(Relaxed, Relaxed, |lent| Some(lent + part(lent)));
+        self.0.loans.fetch_add(1, Relaxed);
+        Loan { pool: self.clone(), amount: part(before) }
+    }
+
+    /// Returns how many loans are out, and at least 1. Borrowers that divide a rate by it keep to
+    /// that rate together, and one alone has all of it.
+    pub fn sharers(&self) -> u64 {
+        self.0.loans.load(Relaxed).max(1)
+    }
+}
+
+impl Loan {
+    /// Returns how much was lent.
+    pub fn amount(&self) -> u64 {
+        self.amount
+    }
+}
+
+impl Drop for Loan {
+    fn drop(&mut self) {
+        self.pool.0.lent.fetch_sub(self.amount, Relaxed);
+        self.pool.0.loans.fetch_sub(1, Relaxed);
+    }
+}
+
+#[test]
+fn loans_never_exceed_the_capacity_that_they_were_given() {
+    let pool = SharedPool::default();
+    let (first, second, third) = (pool.borrow(70, 100), pool.borrow(70, 100), pool.borrow(1, 50));
+    assert_eq!([first.amount(), second.amount(), third.amount(), pool.sharers()], [70, 30, 0, 3]);
+    drop((first, third));
+    assert_eq!(pool.borrow(u64::MAX, 100).amount(), 70);
+    assert_eq!(pool.sharers(), 1);
+}

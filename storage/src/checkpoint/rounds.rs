@@ -157,7 +157,10 @@ impl LogManager {
                     None => true,
                 };
                 let Some(inner) = weak.upgrade() else { return };
-                inner.file_clock.close_idle(&reactor).await;
+                // Closing a log's files writes its indexes inline.
+                if !inner.device.is_stuck(reactor.now()) {
+                    inner.file_clock.close_idle(&reactor).await;
+                }
                 if !rung {
                     inner.write_once.shrink_if_idle();
                 }
@@ -184,6 +187,7 @@ impl LogManager {
 
     async fn run_rounds(&self) {
         while self.0.rounds.wanted.replace(false) {
+            self.0.device.wait_while_hung().await;
             let waiting = self.0.rounds.waiting.take();
             self.count_round(true);
             // This wakes whoever watches for a hung device. A sync may rightly take long.

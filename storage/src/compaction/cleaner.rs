@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ringlane_batch::{Decompressor, Offset, TimestampMs};
-use ringlane_reactor::{Instant, Notify, OpenOptions, Reactor};
+use ringlane_reactor::{Instant, Loan, Notify, OpenOptions, Reactor, SharedPool};
 
+use super::offset_map::OffsetMap;
 use super::pace::Pace;
 use super::plan;
 use super::rewrite::{Failure, Job, Round};
@@ -35,6 +36,13 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long after asking for a round the cleaner looks at the segments that it has sealed.
 const ROUND_WAIT: Duration = Duration::from_secs(2);
+
+/// How long a round is postponed while other shards have the memory for its keys. With a small map
+/// it would rewrite its log many times.
+const POSTPONEMENT_MAX: Duration = Duration::from_secs(60);
+
+/// The wait between two looks during a postponement.
+const POSTPONEMENT_STEP: Duration = Duration::from_secs(1);
 
 /// A log to clean, if it is compacted at all.
 #[derive(Clone, Debug)]
@@ -72,20 +80,30 @@ pub struct Cleaner {
     pace: Pace,
     /// When it last had a round of checkpoints begin.
     round_wanted_at: Cell<Option<Instant>>,
+    pool: SharedPool,
+    /// How many cleaners use `pool`.
+    cleaners: u64,
+    postponed_since: Cell<Option<Instant>>,
 }
 
 impl Cleaner {
     /// Returns the cleaner of `reactor`'s shard.
     pub fn new(reactor: &Reactor, config: CleanerConfig) -> Self {
-        let pace = Pace::new(reactor, config.io_max_bytes_per_second);
-        let config_changed = Notify::new();
-        let round_wanted_at = Cell::new(None);
+        Self { cleaners: 1, ..Self::sharing(reactor, config, SharedPool::default()) }
+    }
+
+    /// Like [`Cleaner::new`], where the memory for keys and the rate in `config` are those of all
+    /// shards together. Each shard's cleaner must get the same `pool`.
+    pub fn sharing(reactor: &Reactor, config: CleanerConfig, pool: SharedPool) -> Self {
         Self {
             reactor: reactor.clone(),
+            pace: Pace::new(reactor, config.io_max_bytes_per_second).shared_by(pool.clone()),
             config: config.into(),
-            config_changed,
-            pace,
-            round_wanted_at,
+            config_changed: Notify::new(),
+            round_wanted_at: Cell::new(None),
+            pool,
+            cleaners: reactor.shard_count().into(),
+            postponed_since: Cell::new(None),
         }
     }
 
@@ -114,6 +132,10 @@ impl Cleaner {
     fn backoff(&self) -> Duration {
         let (now, backoff) =
             (self.reactor.now(), Duration::from_millis(self.config.borrow().backoff_ms));
+        let backoff = match self.postponed_since.get() {
+            Some(_) => backoff.min(POSTPONEMENT_STEP),
+            None => backoff,
+        };
         let sealed_at = self.round_wanted_at.get().map(|at| at + ROUND_WAIT).filter(|at| *at > now);
         sealed_at.map_or(backoff, |at| backoff.min(at - now)).max(BACKOFF_MIN)
     }
@@ -127,15 +149,33 @@ impl Cleaner {
             due.extend(self.assess(cleanable).await);
         }
         due.sort_by(|a, b| b.dirty.dirtiness(&a.dirty));
+        let postponed_since = self.postponed_since.take().unwrap_or_else(|| self.reactor.now());
         for job in due.iter().filter(|job| is_cleanable(&job.log)) {
+            let (map_bytes, _loan, is_short) = self.borrow_map(job);
+            if is_short && self.reactor.now() < postponed_since + POSTPONEMENT_MAX {
+                self.postponed_since.set(Some(postponed_since));
+                continue;
+            }
             set_cleaner_running(&job.log, true);
-            let cleaned = self.clean(job).await;
+            let cleaned = self.clean(job, map_bytes).await;
             set_cleaner_running(&job.log, false);
             if cleaned.is_some() {
                 return cleaned;
             }
         }
         None
+    }
+
+    /// Returns the memory for the keys of `job`, and whether waiting would give much more. A
+    /// quarter of the buffer is divided among the cleaners, so that each can always make progress.
+    fn borrow_map(&self, job: &Job) -> (u64, Loan, bool) {
+        let config = *self.config.borrow();
+        let wanted = OffsetMap::bytes_for(job.dirty.keys_max(), config.load_factor);
+        let own = config.dedupe_buffer_bytes / 4 / self.cleaners;
+        let capacity = config.dedupe_buffer_bytes - own * self.cleaners;
+        let loan = self.pool.borrow(wanted.saturating_sub(own), capacity);
+        let bytes = own + loan.amount();
+        (bytes, loan, bytes < wanted.min(own + capacity) / 2)
     }
 
     /// Returns the cleaning job for a log, if it is due.
@@ -244,11 +284,11 @@ impl Cleaner {
         }
     }
 
-    async fn clean(&self, job: &Job) -> Option<Cleaned> {
+    async fn clean(&self, job: &Job, map_bytes: u64) -> Option<Cleaned> {
         let (disk, dir) = (self.reactor.disk(), job.log.directory());
         let mut round = Round {
             job,
-            settings: *self.config.borrow(),
+            settings: CleanerConfig { dedupe_buffer_bytes: map_bytes, ..*self.config.borrow() },
             pace: &self.pace,
             disk: &disk,
             dir: dir.clone(),

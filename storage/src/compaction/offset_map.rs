@@ -27,6 +27,10 @@ pub(crate) struct OffsetMap {
     latest: Option<Offset>,
 }
 
+fn bounded(load_factor: f64) -> f64 {
+    load_factor.clamp(0.01, 0.99)
+}
+
 impl OffsetMap {
     /// Returns a map within `memory_bytes`, filled to at most `load_factor`. It need not hold more
     /// than `keys_wanted` keys.
@@ -36,13 +40,18 @@ impl OffsetMap {
         keys_wanted: u64,
         hash_key: (u64, u64),
     ) -> Self {
-        let load_factor = load_factor.clamp(0.01, 0.99);
-        let wanted = (keys_wanted as f64 / load_factor) as u64 + 2;
+        let wanted = Self::bytes_for(keys_wanted, load_factor) / ENTRY_BYTES;
+        let load_factor = bounded(load_factor);
         // With two entries, one holds a key, and the free one ends a search. With fewer the cleaner
         // would make no progress.
         let count = (memory_bytes / ENTRY_BYTES).min(wanted).max(2) as usize;
         let keys_max = ((count as f64 * load_factor) as usize).clamp(1, count - 1);
         Self { entries: vec![[0; 3]; count], keys_max, len: 0, hash_key, latest: None }
+    }
+
+    /// Returns the memory in which `keys` fit.
+    pub(crate) fn bytes_for(keys: u64, load_factor: f64) -> u64 {
+        ((keys as f64 / bounded(load_factor)) as u64).saturating_add(2).saturating_mul(ENTRY_BYTES)
     }
 
     /// Notes that the last record of `key` so far is at `offset`. Returns whether there was space.

@@ -4,7 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use ringlane_reactor::{Reactor, TokenBucket};
+use ringlane_reactor::{Reactor, SharedPool, TokenBucket};
 
 use crate::log::Log;
 use crate::log::replace::is_leaving;
@@ -24,6 +24,8 @@ pub(crate) struct Pace {
     bytes_per_second: Cell<f64>,
     /// Bytes since others ran.
     slice_bytes: Cell<u64>,
+    /// The rate is divided among its borrowers.
+    pool: SharedPool,
 }
 
 impl Pace {
@@ -34,7 +36,13 @@ impl Pace {
             bucket: bucket.into(),
             bytes_per_second: Cell::new(bytes_per_second),
             slice_bytes: Cell::new(0),
+            pool: SharedPool::default(),
         }
+    }
+
+    /// Shares the rate with the other borrowers of `pool`.
+    pub(crate) fn shared_by(self, pool: SharedPool) -> Self {
+        Self { pool, ..self }
     }
 
     /// Changes the rate (`log.cleaner.io.max.bytes.per.second`), for tasks that wait now, too.
@@ -47,7 +55,7 @@ impl Pace {
 
     /// Waits until `bytes` more of `log` may be read or written, or until it leaves this shard.
     pub(crate) async fn spend(&self, log: &Log, bytes: u64) {
-        self.bucket.borrow_mut().take(bytes, self.reactor.now());
+        self.bucket.borrow_mut().take(bytes * self.pool.sharers(), self.reactor.now());
         let delay = || self.bucket.borrow().delay(self.reactor.now());
         while !delay().is_zero() && !is_leaving(log) {
             self.reactor.sleep(delay().min(PATIENCE)).await;

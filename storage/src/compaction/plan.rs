@@ -48,6 +48,11 @@ pub(crate) fn dirty(segments: &[SegmentView], first: Offset) -> Dirty {
 }
 
 impl Dirty {
+    /// Returns how many keys the dirty part can have.
+    pub(crate) fn keys_max(&self) -> u64 {
+        self.first_uncleanable.distance_from(self.first).max(1) as u64
+    }
+
     /// Returns how much of the log is dirty, in 0..=1.
     pub(crate) fn ratio(&self) -> f64 {
         match self.clean_bytes + self.cleanable_bytes {

@@ -132,8 +132,7 @@ impl Round<'_> {
 
     /// Returns the keys of the dirty part, up to where the map is full.
     async fn build_map(&mut self) -> Result<OffsetMap, Failure> {
-        let Dirty { first, first_uncleanable, .. } = self.job.dirty;
-        let keys_wanted = first_uncleanable.distance_from(first).max(1) as u64;
+        let (first, keys_wanted) = (self.job.dirty.first, self.job.dirty.keys_max());
         let mut map = OffsetMap::new(
             self.settings.dedupe_buffer_bytes,
             self.settings.load_factor,

@@ -305,6 +305,9 @@ fn decide_for(
 /// No file waits longer than ten years for its removal. Larger times do not fit the clock.
 const DELETE_DELAY_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
+/// How soon a filling disk ends `file.delete.delay.ms`. Readers keep their open files.
+const FILLING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// What a log no longer has, and its directory still does.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Removed {
@@ -406,9 +409,15 @@ fn remove_later(log: &Log, files: Vec<PathBuf>) {
     let reactor = log.0.reactor.clone();
     let delay_ms = u64::try_from(log.config().file_delete_delay_ms).unwrap_or(0);
     let delay = Duration::from_millis(delay_ms).min(DELETE_DELAY_MAX);
-    let weak = Rc::downgrade(&log.0);
+    let (weak, device) = (Rc::downgrade(&log.0), log.0.manager().device().clone());
     let remove = async move {
-        reactor.sleep(delay).await;
+        let end = reactor.now() + delay;
+        loop {
+            reactor.sleep_until(end.min(reactor.now() + FILLING_CHECK_INTERVAL)).await;
+            if reactor.now() >= end || device.is_filling() {
+                break;
+            }
+        }
         for path in &files {
             // The log was closed or deleted in the meantime, and its directory is not ours any
             // more.

@@ -5,12 +5,10 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
-use ringlane_reactor::{Disk, Instant, OpenOptions, Space};
+use ringlane_reactor::{Disk, Instant, OpenOptions, RESERVE_FILE, Space};
 
 use super::LogManager;
 
-/// It has blocks but no length, so backups do not copy it.
-const FILE_NAME: &str = ".reserve";
 /// The reserve is at most one such part of the file system.
 const ONE_IN: u64 = 40;
 /// Each shard may append one such part of the usable space before it checks again.
@@ -33,23 +31,8 @@ pub fn reserve_bytes(configured: u64, space: Space) -> u64 {
 /// writes anything.
 pub async fn release_reserve_if_full(disk: &Disk, directory: &Path, configured: u64) {
     if disk.space(directory).is_ok_and(|it| it.free_bytes < reserve_bytes(configured, it) / 2) {
-        release(disk, directory).await;
+        disk.release_reserve(directory).await;
     }
-}
-
-/// Returns whether there was a reserve file.
-async fn release(disk: &Disk, directory: &Path) -> bool {
-    let path = directory.join(FILE_NAME);
-    // XFS frees the blocks of a removed file later, and those of a truncated one at once.
-    let truncate = OpenOptions { truncate: true, ..OpenOptions::WRITE };
-    if disk.open(&path, truncate).await.is_err() {
-        return false;
-    }
-    _ = disk.remove_file(&path).await;
-    // ext4 and btrfs reuse freed blocks only after a commit.
-    _ = disk.sync_dir(directory).await;
-    tracing::warn!("{} is full: its reserve is released", directory.display());
-    true
 }
 
 /// Returns whether `bytes` more leave the reserve free, and counts them if so.
@@ -78,7 +61,7 @@ pub(crate) fn claim_space(manager: &LogManager, bytes: u64) -> bool {
 /// Frees the reserve file after an operation that frees space has found none. Returns whether
 /// that operation should be repeated.
 pub(crate) async fn release_reserve(manager: &LogManager) -> bool {
-    manager.io().reserve_bytes > 0 && release(&manager.0.disk, &manager.0.directory).await
+    manager.io().reserve_bytes > 0 && manager.0.disk.release_reserve(&manager.0.directory).await
 }
 
 /// Creates the reserve file if it is missing and there is space. `is_startup`: an existing one
@@ -89,12 +72,13 @@ pub(crate) async fn restore_reserve(manager: &LogManager, is_startup: bool) {
         return;
     }
     let Ok(space) = disk.space(&manager.0.directory) else { return };
-    let (bytes, path) = (reserve_bytes(configured, space), manager.0.directory.join(FILE_NAME));
+    let (bytes, path) = (reserve_bytes(configured, space), manager.0.directory.join(RESERVE_FILE));
     let is_there = !is_startup && disk.metadata(&path).await.is_ok();
     if is_there || space.free_bytes < RESERVES_FREE_MIN * bytes {
         return;
     }
     let Ok(file) = disk.open(&path, OpenOptions::CREATE_EMPTY).await else { return };
+    // It gets blocks but no length, so backups do not copy it.
     if file.reserve(bytes).await.is_err() {
         // The next round tries again.
         _ = disk.remove_file(&path).await;

@@ -24,8 +24,10 @@ impl MetadataLevel {
     pub const V4: Self = Self(4);
     /// Holds automatic unclean elections to stricter conditions.
     pub const V5: Self = Self(5);
+    /// Spreads each topic's leaders over the cores, and gives a partition's replicas equal cores.
+    pub const V6: Self = Self(6);
     /// The highest level that this release supports.
-    pub const LATEST: Self = Self::V5;
+    pub const LATEST: Self = Self::V6;
 }
 
 impl fmt::Display for MetadataLevel {

@@ -1,12 +1,16 @@
 //! Placement: which brokers hold a partition's replicas, and which core of a broker owns a replica. Pure functions of the
 //! image, so every controller comes to the same answer.
 
+mod leaders;
+
 use std::collections::BTreeMap;
 
 use ringlane_batch::TopicId;
 
 use crate::balancing::BrokerMode;
 use crate::image::{BrokerId, ClusterImage, CoreIndex, Replica};
+
+pub(crate) use leaders::{LeaderCounts, place_by_leader};
 
 /// How many replicas each core of each broker owns.
 pub(crate) struct CoreLoads(BTreeMap<BrokerId, Vec<u32>>);

@@ -10,18 +10,22 @@ use crate::command::NewPartitions;
 use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition, Topic};
 use crate::outcome::CommandError;
-use crate::placement::{self, CoreLoads};
+use crate::placement::{self, CoreLoads, LeaderCounts, place_by_leader};
 
 /// Turns brokers into partitions: cores are chosen as it goes, so that all partitions of a command spread evenly.
 pub(super) struct Placer {
     loads: CoreLoads,
+    /// From metadata level 6 on.
+    leaders: Option<LeaderCounts>,
     /// How many more partitions this command may create.
     room: usize,
 }
 
 impl Placer {
     pub(super) fn new(image: &ClusterImage) -> Self {
-        Self { loads: CoreLoads::of(image), room: PARTITIONS_PER_COMMAND_MAX }
+        let leaders = (image.metadata_level() >= MetadataLevel::V6)
+            .then(|| LeaderCounts::of(image.topics().flat_map(|topic| &topic.partitions)));
+        Self { loads: CoreLoads::of(image), leaders, room: PARTITIONS_PER_COMMAND_MAX }
     }
 
     /// Refuses a command that grows out of bounds, before anything is allocated for it.
@@ -29,27 +33,39 @@ impl Placer {
         if count > self.room { Err(too_many()) } else { Ok(()) }
     }
 
-    /// Partitions `first..` on the brokers of `assignments`, led by the first of them that is alive. `chosen` tells whose
-    /// choice the brokers were, which decides the error.
+    /// The partitions that follow `present`, on the brokers of `assignments`, led by the first of
+    /// them that is alive. `chosen` tells whose choice the brokers were, which decides the error.
     pub(super) fn partitions(
         &mut self,
         image: &ClusterImage,
-        first: usize,
+        present: &[Partition],
         assignments: Vec<Vec<BrokerId>>,
         chosen: bool,
     ) -> Result<Vec<Partition>, CommandError> {
         self.check_room(assignments.len())?;
         for (at, brokers) in assignments.iter().enumerate() {
             if !brokers.iter().any(|&broker| image.is_eligible(broker)) {
-                return Err(all_fenced(first + at, brokers.len(), chosen));
+                return Err(all_fenced(present.len() + at, brokers.len(), chosen));
             }
         }
         self.room -= assignments.len();
-        Ok(assignments.into_iter().map(|brokers| self.partition(image, &brokers)).collect())
+        let mut of_topic = LeaderCounts::of(present);
+        Ok(assignments
+            .iter()
+            .map(|brokers| self.partition(image, &mut of_topic, brokers))
+            .collect())
     }
 
-    fn partition(&mut self, image: &ClusterImage, brokers: &[BrokerId]) -> Partition {
-        let replicas = brokers.iter().map(|&broker| self.loads.place(broker)).collect();
+    fn partition(
+        &mut self,
+        image: &ClusterImage,
+        of_topic: &mut LeaderCounts,
+        brokers: &[BrokerId],
+    ) -> Partition {
+        let replicas = match &mut self.leaders {
+            Some(all) => place_by_leader(&mut self.loads, all, of_topic, brokers),
+            None => brokers.iter().map(|&broker| self.loads.place(broker)).collect(),
+        };
         let isr: Vec<BrokerId> =
             brokers.iter().copied().filter(|&broker| image.is_eligible(broker)).collect();
         assert!(!isr.is_empty(), "a partition starts with a leader");
@@ -151,7 +167,8 @@ fn create(
         None => placement::choose_brokers(image, topic.id, present, additional, replicas)
             .map_err(CommandError::InvalidReplicationFactor)?,
     };
-    let added = placer.partitions(image, present, assignments, new.assignments.is_none())?;
+    let added =
+        placer.partitions(image, &topic.partitions, assignments, new.assignments.is_none())?;
     assert_eq!(added.len(), additional, "as many partitions as asked for");
     let topic = image.topic_mut(topic.id).expect("the topic was found before");
     topic.partitions.extend(added);

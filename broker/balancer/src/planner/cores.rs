@@ -1,10 +1,10 @@
-//! Evens out the cores of each broker, by write rate and number of replicas.
+//! Evens out the cores of each broker, by write rate and by the numbers of replicas and leaders.
 
 use std::cmp::Reverse;
 
 use ringlane_controller::{CoreIndex, PartitionId, Replica};
 
-use super::scale::{Scale, Weight, descend};
+use super::scale::{FLOORS, Scale, Weight, descend};
 use crate::model::Model;
 
 /// A leader also validates batches, and serves followers and consumers.
@@ -31,9 +31,11 @@ pub(super) fn plan(model: &Model, tolerance: f64) -> Vec<PlannedCoreMove> {
         for &(from, is_movable) in &item.places {
             let node = model.index_of(from.broker);
             if item.replicas.contains(&node) && model.is_available(node) {
-                let cost = if item.replicas[0] == node { LEADER_COST } else { 1.0 };
+                // Bytes on disk cost a core nothing, so that dimension counts leaders.
+                let (leaders, cost) =
+                    if item.replicas[0] == node { (FLOORS[1], LEADER_COST) } else { (0.0, 1.0) };
                 let planned = PlannedCoreMove { id: item.id, from, to: from.core, rate: item.rate };
-                let weight = [1.0, 0.0, cost * item.rate as f64];
+                let weight = [1.0, leaders, cost * item.rate as f64];
                 by_node[node].push(Owned { planned, weight, is_movable });
             }
         }

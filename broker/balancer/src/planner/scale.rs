@@ -7,7 +7,7 @@
 pub(super) type Weight = [f64; 3];
 
 /// The lowest means. Differences far below these are not worth a move.
-const FLOORS: Weight = [1.0, 64.0 * 1024.0 * 1024.0, 64.0 * 1024.0];
+pub(super) const FLOORS: Weight = [1.0, 64.0 * 1024.0 * 1024.0, 64.0 * 1024.0];
 
 pub(super) struct Scale {
     means: Weight,

@@ -184,3 +184,13 @@ fn two_replicas_that_leave_together_stay_in_two_racks() {
     model.nodes[4].disk.used_bytes = 900 * GIB;
     assert_eq!(plan(&model, Goals::default()).after.items[0].replicas, [4, 2]);
 }
+
+#[test]
+fn idle_leaders_are_spread_over_cores_whose_replicas_are_even() {
+    let mut model = cluster("aa");
+    (0..24).for_each(|at| add(&mut model, &[at % 2, (at + 1) % 2], 0, 0));
+    let items = carried_out(plan(&model, ALL)).items;
+    let on_first_core = |item: &&Item| item.places[0].0.core == CoreIndex(0);
+    let led_by_first = items.iter().filter(|item| item.replicas[0] == 0);
+    assert_eq!(led_by_first.filter(on_first_core).count(), 6);
+}

@@ -4,6 +4,7 @@ mod electable;
 mod level3;
 mod level4;
 mod level5;
+mod level6;
 mod recovered;
 mod settings;
 

@@ -43,15 +43,27 @@ impl Space {
         self.retry(path, async || disk.replace(path, bytes).await).await
     }
 
+    /// The command that waits may be the deletion that makes room. The controller's directory,
+    /// which has the file `path`, is in a log directory unless `metadata.log.dir` is set.
+    async fn release_reserve(&self, path: &Path) -> bool {
+        let Some(log_directory) = path.ancestors().nth(2) else { return false };
+        self.is_patient.get() && self.disk().release_reserve(log_directory).await
+    }
+
     /// Repeats `attempt`, which leaves nothing behind when it fails, while a shortage lasts.
     pub(in crate::raft) async fn retry<T>(
         &self,
         path: &Path,
         attempt: impl AsyncFn() -> io::Result<T>,
     ) -> io::Result<T> {
-        let mut is_said = false;
+        let (mut is_said, mut has_released) = (false, false);
         loop {
             match attempt().await {
+                Err(error)
+                    if is_full(&error) && !has_released && self.release_reserve(path).await =>
+                {
+                    has_released = true;
+                }
                 Err(error) if is_shortage(&error) && self.is_patient.get() => {
                     if !std::mem::replace(&mut is_said, true) {
                         let path = path.display();

@@ -221,7 +221,11 @@ pub(crate) fn run_turns(simulation: &mut Simulation, rng: &mut Rng) {
 }
 
 pub(crate) fn draw_shards(rng: &mut Rng) -> u16 {
-    1 + rng.below(4) as u16
+    // Each shard has journals of its own, so that many of them make a seed slow.
+    match rng.below(32) as usize {
+        rare @ ..4 => [6, 8, 12, 16][rare],
+        usual => 1 + usual as u16 % 4,
+    }
 }
 
 impl Run {

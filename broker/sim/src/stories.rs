@@ -13,6 +13,7 @@ mod disk_lies;
 mod few_descriptors;
 mod foreign_directories;
 mod groups_are_loaded;
+mod many_shards;
 mod moved_after_a_crash;
 mod moved_between_directories;
 mod offline_log_is_kept;

@@ -7,6 +7,7 @@
 
 mod access;
 mod admin;
+mod affinity;
 mod coordinators;
 mod discovery;
 mod error_versions;
@@ -42,7 +43,7 @@ use crate::security::{Operation, ResourceType, Session};
 use crate::shard::Shard;
 use crate::shard::memory::MemoryReservation;
 
-pub(crate) use peer::Peer;
+pub(crate) use peer::{DetachedPeer, Peer};
 use throttle::Throttle;
 
 type LocalFuture<T> = Pin<Box<dyn Future<Output = T>>>;

@@ -6,7 +6,10 @@ use std::rc::Rc;
 
 use ringlane_reactor::{Instant, OneshotSender, Task};
 
-use crate::security::Session;
+use super::affinity::Affinity;
+use super::records::fetch::Subscriptions;
+use crate::security::{Principal, Session};
+use crate::shard::{DetachedSession, Shard};
 
 /// The client at the other end of a connection.
 pub(crate) struct Peer {
@@ -27,7 +30,44 @@ pub(crate) struct Peer {
     /// Its id among the owners of share sessions, and a sender whose drop ends them.
     pub(super) share_sessions: OnceCell<(u64, OneshotSender<()>)>,
     /// Closes the connection of a producer that stalls after AddOffsetsToTxn.
-    pub(super) stall_timer: Cell<Option<Task<()>>>,
+    pub(super) stall_timer: RefCell<Option<Task<()>>>,
+    pub(crate) affinity: Affinity,
+    /// The session of its last fetch, or 0.
+    pub(super) fetch_session: Cell<i32>,
+    /// What its last fetch has learned about idle partitions.
+    pub(super) subscriptions: Cell<Option<Box<Subscriptions>>>,
+}
+
+/// A [`Peer`] on its way to another shard.
+pub(crate) struct DetachedPeer {
+    address: SocketAddr,
+    listener: String,
+    principal: Principal,
+    mechanism: Option<&'static str>,
+    is_token: bool,
+    paused_until: Option<Instant>,
+    over_quota_until: Instant,
+    has_stale_metadata: bool,
+    software: Software,
+    fetch_session: Option<DetachedSession>,
+}
+
+impl DetachedPeer {
+    /// Continues the client on `shard`.
+    pub(crate) fn attach(self, shard: &Shard) -> Peer {
+        let Self { address, principal, mechanism, is_token, .. } = self;
+        let listener: Rc<str> = self.listener.into();
+        let peer = Peer::new(address, listener.clone());
+        peer.set_session(Session { principal, address, listener, mechanism, is_token });
+        peer.paused_until.set(self.paused_until);
+        peer.over_quota_until.set(self.over_quota_until);
+        peer.has_stale_metadata.set(self.has_stale_metadata);
+        peer.software.replace(self.software);
+        if let Some(session) = self.fetch_session {
+            shard.clients.fetch_sessions.borrow_mut().attach(session, shard.reactor.now());
+        }
+        peer
+    }
 }
 
 /// The name and version of a client library.
@@ -50,7 +90,34 @@ impl Peer {
             has_only_controller_apis: OnceCell::new(),
             software: RefCell::default(),
             share_sessions: OnceCell::new(),
-            stall_timer: Cell::default(),
+            stall_timer: RefCell::default(),
+            affinity: Affinity::default(),
+            fetch_session: Cell::default(),
+            subscriptions: Cell::default(),
+        }
+    }
+
+    /// Returns whether a task or a share session ties the connection to its shard.
+    pub(crate) fn is_pinned(&self) -> bool {
+        self.stall_timer.borrow().is_some() || self.share_sessions.get().is_some()
+    }
+
+    /// Takes the client and its fetch session from `shard`. No request may be in flight.
+    pub(crate) fn detach(&self, shard: &Shard) -> DetachedPeer {
+        let Session { principal, address, listener, mechanism, is_token } =
+            (*self.session()).clone();
+        let mut sessions = shard.clients.fetch_sessions.borrow_mut();
+        DetachedPeer {
+            address,
+            listener: listener.to_string(),
+            principal,
+            mechanism,
+            is_token,
+            paused_until: self.paused_until.get(),
+            over_quota_until: self.over_quota_until.get(),
+            has_stale_metadata: self.has_stale_metadata.get(),
+            software: self.software.take(),
+            fetch_session: sessions.detach(self.fetch_session.get()),
         }
     }
 

@@ -35,17 +35,18 @@ pub(super) const READ_ONLY_MIRROR: &str =
 pub(super) const BY_ID_FROM: i16 = 13;
 
 /// The topic that a Produce or a Fetch of `version` names.
-pub(super) fn named(
-    image: &ClusterImage,
+pub(super) fn named<'a>(
+    image: &'a ClusterImage,
     version: i16,
     name: &str,
     id: Uuid,
-) -> Result<Arc<Topic>, ErrorCode> {
-    match version {
-        ..BY_ID_FROM => find(image, name, Uuid::ZERO),
+) -> Result<&'a Topic, ErrorCode> {
+    let found = match version {
+        ..BY_ID_FROM => image.topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
         // Also of the zero id, which no topic has.
-        _ => image.topic_by_id(TopicId(id.0)).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_ID),
-    }
+        _ => image.topic_by_id(TopicId(id.0)).ok_or(ErrorCode::UNKNOWN_TOPIC_ID),
+    };
+    found.map(Arc::as_ref)
 }
 
 /// Requires `operation` on a result of [`named`]. A name is checked even if no topic has it, so
@@ -54,7 +55,7 @@ pub(super) fn authorize(
     request: &Request,
     operation: Operation,
     name: &str,
-    found: &Result<Arc<Topic>, ErrorCode>,
+    found: Result<&Topic, ErrorCode>,
 ) -> Result<(), ErrorCode> {
     match found {
         Ok(topic) => request.require(operation, Resource::topic(&topic.name)),

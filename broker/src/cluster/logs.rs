@@ -31,7 +31,7 @@ pub(super) async fn settle(shard: &Rc<Shard>, image: &Arc<ClusterImage>, places:
     shard.replication.throttles.set_rates(&settings, image, shards, now);
     let settings_changed = settings != shard.settings(&before);
     if settings_changed {
-        shard.logs.cleaner.set_config(cleaner_config(&settings, shards));
+        shard.logs.cleaner.set_config(cleaner_config(&settings));
     }
     let has_removed = remove_gone(shard, &before, image).await;
     let mut missing = Vec::new();

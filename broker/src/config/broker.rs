@@ -227,13 +227,12 @@ settings! {
         "Run log compaction. If false, compacted topics such as __consumer_offsets grow without \
          limit.";
     dynamic log_cleaner_dedupe_buffer_size: i64 = 128 * MIB as i64, "log.cleaner.dedupe.buffer.size", within(1 << 20, i64::MAX),
-        "Memory for compaction's key maps, divided among the shards. A key takes 24 bytes. It is \
-         allocated only during compaction.";
+        "Memory for compaction's key maps. A key takes 24 bytes. A shard borrows up to three \
+         quarters of it for a round; the rest is divided among the shards.";
     dynamic log_cleaner_io_buffer_load_factor: f64 = 0.9, "log.cleaner.io.buffer.load.factor", any,
         "Maximum fill ratio of compaction's key map. Values are clamped to between 0.01 and 0.99.";
     dynamic log_cleaner_io_buffer_size: i32 = 512 * 1024, "log.cleaner.io.buffer.size", within(0, i32::MAX),
-        "Size of compaction's I/O buffers, divided among the shards. Each shard gets at least 1 \
-         KiB.";
+        "Size of the I/O buffers of each shard that compacts, at least 1 KiB.";
     dynamic log_cleaner_io_max_bytes_per_second: f64 = f64::MAX, "log.cleaner.io.max.bytes.per.second", above_zero,
         "Limit on the average bytes per second that compaction reads and writes, over all shards.";
     dynamic log_cleaner_backoff_ms: i64 = 15_000, "log.cleaner.backoff.ms", within(0, i64::MAX),
@@ -388,7 +387,9 @@ settings! {
          copy. Only the scrubber and clients then verify their checksums (librdkafka only with \
          check.crcs). -1 disables zero copy.";
     fixed max_incremental_fetch_session_cache_slots: i32 = 1000, "max.incremental.fetch.session.cache.slots", within(0, i32::MAX),
-        "Maximum number of incremental fetch sessions on this broker (KIP-227).";
+        "Maximum number of incremental fetch sessions on each shard (KIP-227).";
+    fixed connection_migration: bool = true, "ringlane.connection.migration.enable", any,
+        "Moves a client connection to the shard whose partitions get most of its traffic.";
     fixed fetch_max_bytes: i32 = 55 * MIB, "fetch.max.bytes", within(1024, i32::MAX),
         "Maximum bytes of records in one fetch response. A larger first batch is still returned.";
     fixed group_min_session_timeout_ms: i32 = 6_000, "group.min.session.timeout.ms", within(1, i32::MAX),

@@ -62,6 +62,13 @@ pub(super) struct Authentication {
     provisional: Option<Box<Provisional>>,
 }
 
+/// A complete login, on its way to another shard.
+#[derive(Clone, Copy)]
+pub(super) struct DetachedLogin {
+    has_bare_tokens: bool,
+    session_end: Option<Instant>,
+}
+
 impl Authentication {
     pub(super) fn new(shard: &Rc<Shard>, listener: &Rc<str>, peer: &Rc<Peer>) -> Self {
         Self {
@@ -75,6 +82,20 @@ impl Authentication {
             session_end: None,
             provisional: None,
         }
+    }
+
+    /// Returns `None` while a login or its confirmation is under way.
+    pub(super) fn detach(&self) -> Option<DetachedLogin> {
+        let Self { has_bare_tokens, session_end, .. } = *self;
+        (self.is_authenticated && self.exchange.is_none() && self.provisional.is_none())
+            .then_some(DetachedLogin { has_bare_tokens, session_end })
+    }
+
+    /// Continues a login of another shard.
+    pub(super) fn attach(shard: &Rc<Shard>, peer: &Rc<Peer>, login: DetachedLogin) -> Self {
+        let DetachedLogin { has_bare_tokens, session_end } = login;
+        let new = Self::new(shard, &peer.session().listener, peer);
+        Self { is_authenticated: true, has_bare_tokens, session_end, ..new }
     }
 
     /// Returns whether the first login has succeeded.

@@ -7,6 +7,7 @@ mod admission;
 mod authentication;
 pub(crate) mod limits;
 pub(crate) mod listener;
+mod migration;
 mod node_addresses;
 mod peer;
 
@@ -14,13 +15,14 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::{pending, poll_fn};
 use std::io;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Either, Instant, Notify, Part, Queue, Stream as Socket, race};
+use ringlane_reactor::{Either, Instant, Notify, Part, Queue, ShardId, Stream as Socket, race};
 use ringlane_transport::Stream;
 use ringlane_wire::frame::FrameAssembler;
 use tracing::{debug, info};
@@ -34,6 +36,7 @@ use crate::shard::metrics::{Measured, ProduceStage};
 use admission::{LOGIN_TIMEOUT, LoginLimits};
 use authentication::{Authentication, Step};
 use limits::{IDENTIFY_TIMEOUT, Ticket};
+use migration::{Inbound, Migration};
 
 /// One send takes answers that are ready until it has this much.
 const SEND_BYTES: usize = 256 * 1024;
@@ -54,6 +57,8 @@ enum End {
     Closed(&'static str),
     /// The peer is a broker, and this was its first frame.
     Peer(Bytes, Box<Link>, Option<Box<Authentication>>),
+    /// It is idle, and continues on that shard.
+    Migrates(ShardId, Box<Inbound>),
 }
 
 /// What the two tasks of a connection share.
@@ -74,7 +79,21 @@ struct Connection {
     refused: RefCell<Option<String>>,
     /// Until the SASL login is complete.
     login_limits: Cell<Option<LoginLimits>>,
-    ticket: Ticket,
+    /// `None` once it has moved from the shard that accepted it.
+    ticket: Option<Rc<Ticket>>,
+    /// Whether the writer has an answer that it has not sent yet.
+    is_answering: Cell<bool>,
+    /// Unanswered requests other than produces. They may wait for the client's next request.
+    others_in_flight: Cell<usize>,
+}
+
+impl Connection {
+    fn push(&self, pending: Pending) {
+        let is_other = usize::from(!pending.measured.is_produce());
+        self.others_in_flight.set(self.others_in_flight.get() + is_other);
+        self.answers.borrow_mut().push_back(pending);
+        self.pushed.notify_all();
+    }
 }
 
 /// An answer that is on its way, and the bytes of its request, which are held until then, or longer by work that goes on
@@ -94,19 +113,42 @@ async fn run(shard: Rc<Shard>, socket: Socket, listener: Rc<str>, ticket: Ticket
         Some(limits) => Box::pin(admission::accept_tls(&shard, socket, &client, limits)).await,
         None => Some(socket.into()),
     };
-    if let Some(stream) = stream {
-        serve(shard, stream, client, limits.filter(|_| protocol.has_sasl()), ticket).await;
+    let Some(stream) = stream else { return };
+    let (limits, ticket) = (limits.filter(|_| protocol.has_sasl()), Rc::new(ticket));
+    let inbound = Inbound {
+        assembler: FrameAssembler::new(shard.config.socket_request_max_bytes as usize),
+        frames: VecDeque::new(),
+        bytes: 0,
+        sasl: limits.map(|_| Box::new(Authentication::new(&shard, &listener, &client))),
+        moves: 0,
+    };
+    let mut next =
+        serve(shard.clone(), stream, client, limits, Some(ticket.clone()), inbound).await;
+    while let Some(migration) = next {
+        let to = migration.to;
+        let resume = move |shard: &Rc<Shard>| resume(shard.clone(), *migration);
+        next = Box::pin(shard.router.call(&shard, to, resume)).await;
     }
 }
 
+async fn resume(shard: Rc<Shard>, migration: Migration) -> Option<Box<Migration>> {
+    let (stream, client, inbound) = migration.unpack(&shard).ok()?;
+    serve(shard, stream, client, None, None, inbound).await
+}
+
+/// Serves a connection until it ends, or is to move to another shard.
 async fn serve(
     shard: Rc<Shard>,
     stream: Stream,
     client: Rc<Peer>,
     limits: Option<LoginLimits>,
-    ticket: Ticket,
-) {
+    ticket: Option<Rc<Ticket>>,
+    inbound: Inbound,
+) -> Option<Box<Migration>> {
     let (peer, listener) = (stream.peer(), client.session().listener.clone());
+    if shard.config.connection_migration && shard.reactor.shard_count() > 1 {
+        client.affinity.start(shard.reactor.now(), inbound.moves);
+    }
     let counted = shard.metrics.connect();
     let account = shard.clients.memory.open(shard.reactor.now());
     let connection = Rc::new(Connection {
@@ -117,6 +159,8 @@ async fn serve(
         peer: client,
         login_limits: Cell::new(limits),
         ticket,
+        is_answering: Cell::new(false),
+        others_in_flight: Cell::new(0),
         answers: RefCell::default(),
         pushed: Notify::new(),
         popped: Notify::new(),
@@ -129,7 +173,7 @@ async fn serve(
     let _timer = limits.map(|limits| {
         shard.reactor.spawn(Queue::Client, time_out_login(connection.clone(), limits))
     });
-    let end = match race(read_requests(&connection), told_to_close).await {
+    let end = match race(read_requests(&connection, inbound), told_to_close).await {
         Either::First(end) => end,
         Either::Second(Either::First(reason)) => End::Closed(reason),
         // Without it nothing is answered any more, and the reader may be waiting for that.
@@ -142,12 +186,28 @@ async fn serve(
             drop(counted);
             let session = connection.peer.session();
             // Boxed, because a client's connection needs a fifth of its memory.
-            let serving = peer::serve(shard, session, sasl, &preamble, *link, &connection.ticket);
-            return Box::pin(serving).await;
+            let ticket = connection.ticket.clone().expect("a first frame precedes any move");
+            // Its descriptor would stay open after the link has moved to another shard.
+            drop(connection);
+            Box::pin(peer::serve(shard, session, sasl, &preamble, *link, &ticket)).await;
+            return None;
+        }
+        End::Migrates(to, inbound) => {
+            let Connection { stream, peer, .. } = &*connection;
+            match Box::pin(Migration::pack(&shard, to, stream, peer, *inbound)).await {
+                Ok(migration) => return Some(Box::new(migration)),
+                Err(_) => End::Gone,
+            }
         }
         end => end,
     };
     connection.stream.close(&shard.reactor).await;
+    report_end(&connection, peer, end);
+    None
+}
+
+fn report_end(connection: &Connection, peer: SocketAddr, end: End) {
+    let shard = &connection.shard;
     let refused = connection.refused.take();
     match (end, refused) {
         (End::Refused(reason), _) | (_, Some(reason)) => {
@@ -161,7 +221,7 @@ async fn serve(
             shard.metrics.connections_closed.increment();
             info!(%peer, "connection closed: {reason}");
         }
-        (End::Gone | End::Peer(..), None) => debug!(%peer, "connection ended"),
+        (End::Gone | End::Peer(..) | End::Migrates(..), None) => debug!(%peer, "connection ended"),
     }
 }
 
@@ -179,39 +239,28 @@ async fn time_out_login(connection: Rc<Connection>, limits: LoginLimits) {
     }
 }
 
-async fn read_requests(connection: &Rc<Connection>) -> End {
+async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
     let (shard, stream) = (&connection.shard, &connection.stream);
     let bytes_max = shard.config.socket_request_max_bytes as usize;
-    let mut assembler = FrameAssembler::new(bytes_max);
-    let mut frames: VecDeque<Bytes> = VecDeque::new();
-    let mut received = connection.account.take(0);
-    let mut sasl = (connection.login_limits.get())
-        .map(|_| Box::new(Authentication::new(shard, &connection.listener, &connection.peer)));
-    let (mut is_first, mut is_identified) = (true, false);
+    let Inbound { mut assembler, mut frames, bytes, mut sasl, moves } = inbound;
+    let mut received = connection.account.take(bytes);
+    let (mut is_first, mut unidentified) = (moves == 0, connection.ticket.as_deref());
     let identify_by = shard.reactor.now() + IDENTIFY_TIMEOUT;
     loop {
-        connection.account.wait_to_read(&shard.reactor).await;
-        let limits = connection.login_limits.get();
-        assembler.set_max_bytes(limits.map_or(bytes_max, |limits| limits.frame_bytes));
-        let read = stream.read_frames(&mut assembler, |frame| frames.push_back(frame));
-        let read = match await_identity(connection, read, identify_by).await {
-            Ok(read) => read,
-            Err(refusal) => return End::Refused(refusal.to_string()),
-        };
-        let Ok((len @ 1.., framed)) = read else { return End::Gone };
-        connection.account.progressed(shard.reactor.now());
-        shard.metrics.bytes_received.add(len as u64);
-        received.grow(len);
-        if let Err(error) = framed {
-            return End::Refused(error.to_string());
-        }
         connection.account.set_receiving(!assembler.is_at_boundary());
         while let Some(frame) = frames.pop_front() {
+            if let Some(to) = connection.peer.affinity.destination()
+                && Box::pin(drain_for_migration(connection, sasl.as_deref())).await
+            {
+                frames.push_front(frame);
+                let inbound = Inbound { assembler, frames, bytes: received.bytes(), sasl, moves };
+                return End::Migrates(to, Box::new(inbound));
+            }
             // The four bytes of its length came with it.
             drop(received.split(4));
             let request = received.split(frame.len());
-            if !std::mem::replace(&mut is_identified, true)
-                && let Err(refusal) = Box::pin(connection.ticket.identify(Some(&frame))).await
+            if let Some(ticket) = unidentified.take()
+                && let Err(refusal) = Box::pin(ticket.identify(Some(&frame))).await
             {
                 return End::Refused(refusal.to_string());
             }
@@ -231,7 +280,34 @@ async fn read_requests(connection: &Rc<Connection>) -> End {
                 return End::Refused(reason);
             }
         }
+        connection.account.wait_to_read(&shard.reactor).await;
+        let limits = connection.login_limits.get();
+        assembler.set_max_bytes(limits.map_or(bytes_max, |limits| limits.frame_bytes));
+        let read = stream.read_frames(&mut assembler, |frame| frames.push_back(frame));
+        let read = match await_identity(connection, read, identify_by).await {
+            Ok(read) => read,
+            Err(refusal) => return End::Refused(refusal.to_string()),
+        };
+        let Ok((len @ 1.., framed)) = read else { return End::Gone };
+        connection.account.progressed(shard.reactor.now());
+        shard.metrics.bytes_received.add(len as u64);
+        received.grow(len);
+        if let Err(error) = framed {
+            return End::Refused(error.to_string());
+        }
     }
+}
+
+/// Waits until all responses are sent, if the connection can move. Returns whether it can.
+async fn drain_for_migration(connection: &Connection, sasl: Option<&Authentication>) -> bool {
+    let is_possible = || migration::is_possible(&connection.shard, &connection.peer, sasl);
+    if connection.others_in_flight.get() > 0 || !is_possible() {
+        return false;
+    }
+    while connection.is_answering.get() || !connection.answers.borrow().is_empty() {
+        connection.popped.notified().await;
+    }
+    is_possible()
 }
 
 /// Awaits `read`. A connection that may be a node's counts as a client's from `deadline` on.
@@ -241,11 +317,11 @@ async fn await_identity<T>(
     deadline: Instant,
 ) -> Result<T, Refusal> {
     let mut read = pin!(read);
-    if connection.ticket.is_deferred() {
+    if let Some(ticket) = connection.ticket.as_ref().filter(|ticket| ticket.is_deferred()) {
         let silence = Box::pin(connection.shard.reactor.sleep_until(deadline));
         match race(read.as_mut(), silence).await {
             Either::First(read) => return Ok(read),
-            Either::Second(()) => Box::pin(connection.ticket.identify(None)).await?,
+            Either::Second(()) => Box::pin(ticket.identify(None)).await?,
         }
     }
     Ok(read.await)
@@ -263,8 +339,7 @@ async fn authenticate(connection: &Connection, sasl: &mut Authentication, frame:
         let started = Started::Done(Cell::new(Some(answer)));
         let measured = shard.metrics.begin(frame, shard.reactor.now());
         let _request = Rc::new(connection.account.take(0));
-        connection.answers.borrow_mut().push_back(Pending { started, measured, _request });
-        connection.pushed.notify_all();
+        connection.push(Pending { started, measured, _request });
     };
     wait_for_room(connection).await;
     let has_response = !response.is_empty();
@@ -308,8 +383,7 @@ async fn begin(
     let client = apis::Client { peer: &connection.peer, listener: &connection.listener };
     let measured = shard.metrics.begin(&frame, shard.reactor.now());
     let started = apis::start(shard, &client, &held, frame).await?;
-    connection.answers.borrow_mut().push_back(Pending { started, measured, _request: held });
-    connection.pushed.notify_all();
+    connection.push(Pending { started, measured, _request: held });
     Ok(())
 }
 
@@ -338,8 +412,10 @@ async fn next_answers(connection: &Connection, parts: &mut Vec<Part>) -> Result<
     loop {
         let pushed = connection.pushed.notified();
         let front = connection.answers.borrow_mut().pop_front();
+        connection.is_answering.set(front.is_some());
         let Some(mut front) = front else {
             connection.refused.take().map_or(Ok(()), Err)?;
+            connection.popped.notify_all();
             pushed.await;
             continue;
         };
@@ -382,6 +458,8 @@ fn take(
     if pending.measured.is_produce() && matches!(answer, Answer::Send(_)) {
         connection.produced_at.set(connection.produced_at.get().or(Some(now)));
     }
+    let is_other = usize::from(!pending.measured.is_produce());
+    connection.others_in_flight.set(connection.others_in_flight.get() - is_other);
     drop(pending);
     connection.popped.notify_all();
     match answer {

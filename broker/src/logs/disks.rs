@@ -49,6 +49,8 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         tasks.push(Box::pin(hung::watch(&shard, logs)));
     }
     race(shard.lifecycle.closing.notified(), join_all(tasks)).await;
+    // Nothing would notice from here on that a disk responds again.
+    shard.partitions.devices().for_each(|(_, device)| device.set_hung(false));
 }
 
 async fn collect_faults(shard: &Shard, logs: &LogManager) {

@@ -12,7 +12,7 @@ use ringlane_storage::{read_high_watermarks, write_high_watermarks};
 use tracing::warn;
 
 use crate::partition::Partition;
-use crate::shard::{HighWatermarks, Shard};
+use crate::shard::{DiskState, HighWatermarks, Shard};
 
 /// `replica.high.watermark.checkpoint.interval.ms`.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -81,6 +81,10 @@ pub(crate) async fn write(
     let mut unwritten = Vec::new();
     for (directory, marks) in &all {
         if written.get(directory) == Some(marks) {
+            continue;
+        }
+        if shard.logs.disks.hangs.state(directory) != DiskState::Healthy {
+            unwritten.push(directory.clone());
             continue;
         }
         if let Err(error) = write_high_watermarks(&shard.reactor.disk(), directory, marks).await {

@@ -2,7 +2,8 @@
 //!
 //! - Startup: `directories` locks `log.dirs`; `metadata_dir`, `misnamed` and `misplaced` check what
 //!   is in them; `recovery` replays the journals.
-//! - Maintenance: `retention`, `compaction`, `high_watermarks`, and `relocation` between disks.
+//! - Maintenance: `retention`, `compaction`, `high_watermarks`, and `relocation` between disks,
+//!   which `requested_moves` resumes.
 //! - Faults: `scrub` finds damage, `disks` reports and repairs it, `full_disk` logs lack of space.
 
 pub(crate) mod compaction;
@@ -17,5 +18,6 @@ pub mod misnamed;
 mod misplaced;
 pub(crate) mod recovery;
 pub(crate) mod relocation;
+pub(crate) mod requested_moves;
 pub(crate) mod retention;
 pub(crate) mod scrub;

@@ -20,16 +20,16 @@ pub(crate) enum Immovable {
 
 /// Has the log of a partition move to the directory `to`, on the shard that owns it. Ends its move
 /// to another one. No move begins unless `all_there`, every directory: after a crash a start could
-/// not tell whether a copy is all that there is.
+/// not tell whether a copy is all that there is. Returns whether the log is moving now.
 ///
 /// # Errors
 /// When the log cannot move.
-pub(crate) fn request(
+pub(super) fn request(
     shard: &Shard,
     key: PartitionKey,
     to: usize,
     all_there: bool,
-) -> Result<(), Immovable> {
+) -> Result<bool, Immovable> {
     if shard.partitions.is_offline(key) {
         return Err(Immovable::Offline);
     }
@@ -38,21 +38,21 @@ pub(crate) fn request(
         return Err(Immovable::Offline);
     }
     if shard.logs.relocations.target_of(key) == Some(to) {
-        return Ok(());
+        return Ok(true);
     }
     let was_moving = shard.logs.relocations.cancel(key);
     let target = shard.partitions.directory(to).ok_or(Immovable::Offline)?;
     let is_there = partition.log.directory().parent() == Some(target.directory());
     // A move that cannot be cancelled any more may still take it away.
     if is_there && !was_moving {
-        return Ok(());
+        return Ok(false);
     }
     if !is_there && !all_there {
         return Err(Immovable::Offline);
     }
     let relocation = Rc::new(Relocation::new(&partition.log, target));
     shard.logs.relocations.add(Move { key, to, relocation });
-    Ok(())
+    Ok(true)
 }
 
 /// Moves the shard's logs as requested, for as long as the shard lives.
@@ -65,25 +65,48 @@ pub(crate) async fn run(shard: Rc<Shard>) {
             .map(|partition| partition_directory_name(&partition.topic, partition.key.1));
         let name = name.unwrap_or_default();
         let directory = relocation.directory().to_path_buf();
+        let movers = &shard.logs.relocations.movers;
         let pace = |bytes: u64| {
             let (throttle, now) = (&shard.replication.throttles.moved, shard.reactor.now());
-            throttle.take(bytes as usize, now);
+            throttle.take((bytes * movers.sharers()) as usize, now);
             throttle.pause(now).unwrap_or_default()
         };
-        match relocation.run(&pace).await {
-            Ok(true) => {
-                let note = move |shard: &Rc<Shard>| {
-                    shard.logs.dirs.borrow_mut().moved(key, to);
-                    std::future::ready(())
-                };
-                shard.router.call(&shard, CONTROLLER_SHARD, note).await;
-                info!(name, "the log has moved to {}", directory.display());
-            }
-            Ok(false) => info!(name, "its move to {} was cancelled", directory.display()),
+        let loan = movers.borrow(0, 0);
+        let outcome = relocation.run(&pace).await;
+        drop(loan);
+        // Before the controller's shard hears of it, and asks whether the log is still moving.
+        shard.logs.relocations.end_first();
+        // A log that leaves this shard may make the copy fail.
+        let has_moved =
+            outcome.as_ref().ok().copied().or(relocation.is_cancelled().then_some(false));
+        let note = move |shard: &Rc<Shard>| {
+            note_end(shard, key, to, has_moved);
+            std::future::ready(())
+        };
+        shard.router.call(&shard, CONTROLLER_SHARD, note).await;
+        match outcome {
+            Ok(true) => info!(name, "the log has moved to {}", directory.display()),
+            Ok(false) => info!(name, "its move to {} was interrupted", directory.display()),
             Err(error) => {
                 error!(name, "the log does not move to {}: {error}", directory.display());
             }
         }
-        shard.logs.relocations.end_first();
+    }
+}
+
+/// Runs on the controller's shard. `has_moved` is `None` after an error, and false for a move that
+/// was interrupted: that one starts again if it is still requested.
+fn note_end(shard: &Shard, key: PartitionKey, to: usize, has_moved: Option<bool>) {
+    if has_moved == Some(true) {
+        shard.logs.dirs.borrow_mut().moved(key, to);
+    }
+    let moves = &shard.logs.requested_moves;
+    let mut all = moves.all.borrow_mut();
+    if let Some(requested) = all.get_mut(&key).filter(|requested| requested.to == to) {
+        requested.shard = None;
+        if has_moved.is_none() {
+            all.remove(&key);
+        }
+        moves.changed.notify_all();
     }
 }

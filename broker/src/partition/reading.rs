@@ -113,6 +113,14 @@ impl ReadPoint {
         self.offset >= self.readable_end()
     }
 
+    /// Returns whether a read from `offset` would return neither records nor an error, until
+    /// [`Self::growth`] says otherwise.
+    pub(crate) fn is_idle_at(&self, offset: Offset) -> bool {
+        // With uncommitted records, a new leader may not know its high watermark yet.
+        self.high_watermark == self.log_end
+            && (self.readable_end().max(self.offset)..=self.high_watermark).contains(&offset)
+    }
+
     /// Returns an upper bound of the bytes that have become readable since, or `None` if only
     /// another read can tell.
     pub(crate) fn growth(&self, partition: &Partition) -> Option<u64> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_reactor::{Notify, Queue, Reactor, Task, race};
-use ringlane_transport::Stream;
+use ringlane_transport::{DetachedStream, Stream};
 use ringlane_wire::FrameAssembler;
 
 /// The largest message: a snapshot of the cluster's state.
@@ -33,6 +33,28 @@ pub(crate) struct Link {
     /// Complete messages of the last chunk read.
     received: RefCell<VecDeque<Bytes>>,
     pings: Option<Task<()>>,
+}
+
+/// A link on its way to another shard.
+pub(crate) struct DetachedLink {
+    stream: DetachedStream,
+    version: u16,
+    assembler: FrameAssembler,
+    received: VecDeque<Bytes>,
+}
+
+impl DetachedLink {
+    /// Continues the link on the shard of `reactor`.
+    ///
+    /// # Errors
+    /// As [`Reactor::attach`].
+    pub(crate) fn attach(self, reactor: &Reactor) -> io::Result<Link> {
+        let mut link = Link::resume(self.stream.attach(reactor)?, self.assembler, self.received);
+        if self.version > link.version {
+            link.upgrade(reactor, self.version);
+        }
+        Ok(link)
+    }
 }
 
 /// What a link shares with its ping task.
@@ -80,6 +102,25 @@ impl Link {
             shared.stream.shutdown();
         };
         self.pings = Some(reactor.spawn(Queue::Controller, pings));
+    }
+
+    /// Takes the link from this shard.
+    ///
+    /// # Errors
+    /// As [`Stream::detach`]. The link is closed then.
+    pub(crate) async fn detach(mut self) -> io::Result<DetachedLink> {
+        while self.shared.is_writing.replace(true) {
+            self.shared.written.notified().await;
+        }
+        self.pings = None;
+        let stream = self.shared.stream.detach().await?;
+        let assembler = self.assembler.replace(FrameAssembler::new(MESSAGE_BYTES_MAX));
+        Ok(DetachedLink {
+            stream,
+            version: self.version,
+            assembler,
+            received: self.received.take(),
+        })
     }
 
     /// Returns the highest protocol version that both brokers support.

@@ -105,7 +105,7 @@ impl Follower {
 
     /// Returns the broker epochs of this broker and of the leader.
     fn broker_epochs(&self) -> [Option<i64>; 2] {
-        let image = self.shard.image.current();
+        let image = self.shard.image.borrow();
         [self.shard.broker(), self.source.0].map(|id| image.broker(id).map(|broker| broker.epoch))
     }
 
@@ -179,7 +179,7 @@ impl Follower {
     }
 
     fn is_listed(&self, partition: &Partition, list: fn(&PartitionState) -> &[BrokerId]) -> bool {
-        let image = self.shard.image.current();
+        let image = self.shard.image.borrow();
         let state = image.partition(&partition.topic, partition.key.1);
         state.is_some_and(|state| list(state).contains(&self.shard.broker()))
     }

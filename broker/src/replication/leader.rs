@@ -1,13 +1,12 @@
 //! The leader's side: accepts a follower's subscriptions and builds the frames that it is sent. The
-//! connection may be on another shard than the core that leads; that core builds the frames.
+//! shard that accepts a connection passes it to the core that leads.
 
-use std::future::ready;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlane_batch::Offset;
 use ringlane_controller::{BrokerId, CoreIndex};
-use ringlane_reactor::{ShardId, race};
+use ringlane_reactor::{ShardId, oneshot, race};
 use ringlane_storage::ReadError;
 use tracing::warn;
 
@@ -29,48 +28,60 @@ const PARTITION_BYTES: usize = 256 << 10;
 /// The same for a move of the balancer: live batches should not wait long behind its part.
 const PACED_BYTES: usize = 64 << 10;
 
-/// Serves a follower's connection until it ends.
+/// Serves a follower's connection on `core`, until it ends or this future is dropped.
 pub(crate) async fn serve(shard: Rc<Shard>, core: CoreIndex, link: Link) {
-    let Ok(first) = link.next().await else { return };
-    let Some(Introduction { broker, broker_epoch }) = Introduction::decode(first) else { return };
+    let owner = ShardId(core.0);
+    if owner == shard.reactor.shard() {
+        return serve_here(&shard, &link).await;
+    }
     if core.0 >= shard.reactor.shard_count() {
         return;
     }
-    let (owner, version) = (ShardId(core.0), link.version());
-    let open =
-        move |shard: &Rc<Shard>| ready(shard.replication.feeds.open(broker, broker_epoch, version));
-    let stream = shard.router.call(&shard, owner, open).await;
-    race(receive(&shard, owner, stream, &link), send(&shard, owner, stream, &link)).await;
-    let close = move |shard: &Rc<Shard>| {
-        if let Some(feed) = shard.replication.feeds.close(stream) {
-            feed.subscriptions.take().into_keys().for_each(|key| feed.unsubscribe(shard, key));
+    let Ok(link) = link.detach().await else { return };
+    let (_is_wanted, dropped) = oneshot::<()>();
+    let serve = move |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move {
+            if let Ok(link) = link.attach(&shard.reactor) {
+                race(serve_here(&shard, &link), dropped).await;
+            }
         }
-        ready(())
     };
-    shard.router.call(&shard, owner, close).await;
+    shard.router.call(&shard, owner, serve).await;
 }
 
-async fn receive(shard: &Rc<Shard>, owner: ShardId, stream: u64, link: &Link) {
-    while let Ok(frame) = link.next().await {
-        let Some(messages) = FollowerMessage::decode_all(frame, link.version()) else { return };
-        let handle = move |shard: &Rc<Shard>| {
-            if let Some(feed) = shard.replication.feeds.find(stream) {
-                messages.iter().for_each(|(header, message)| feed.handle(shard, *header, message));
-            }
-            ready(())
-        };
-        shard.router.call(shard, owner, handle).await;
+/// Ends the subscriptions of a stream when it is dropped.
+struct OpenFeed<'a> {
+    shard: &'a Shard,
+    stream: u64,
+}
+
+impl Drop for OpenFeed<'_> {
+    fn drop(&mut self) {
+        if let Some(feed) = self.shard.replication.feeds.close(self.stream) {
+            feed.subscriptions.take().into_keys().for_each(|key| feed.unsubscribe(self.shard, key));
+        }
     }
 }
 
-async fn send(shard: &Rc<Shard>, owner: ShardId, stream: u64, link: &Link) {
-    loop {
-        let next = move |shard: &Rc<Shard>| next_frame(shard.clone(), stream);
-        // On this shard the router would spawn a task for each frame.
-        let is_local = owner == shard.reactor.shard();
-        let parts =
-            if is_local { next(shard).await } else { shard.router.call(shard, owner, next).await };
-        let Some(parts) = parts else { return };
+async fn serve_here(shard: &Shard, link: &Link) {
+    let Ok(first) = link.next().await else { return };
+    let Some(Introduction { broker, broker_epoch }) = Introduction::decode(first) else { return };
+    let stream = shard.replication.feeds.open(broker, broker_epoch, link.version());
+    let _open = OpenFeed { shard, stream };
+    race(receive(shard, stream, link), send(shard, stream, link)).await;
+}
+
+async fn receive(shard: &Shard, stream: u64, link: &Link) {
+    while let Ok(frame) = link.next().await {
+        let Some(messages) = FollowerMessage::decode_all(frame, link.version()) else { return };
+        let Some(feed) = shard.replication.feeds.find(stream) else { return };
+        messages.iter().for_each(|(header, message)| feed.handle(shard, *header, message));
+    }
+}
+
+async fn send(shard: &Shard, stream: u64, link: &Link) {
+    while let Some(parts) = next_frame(shard, stream).await {
         if link.send(&parts).await.is_err() {
             return;
         }
@@ -79,15 +90,15 @@ async fn send(shard: &Rc<Shard>, owner: ShardId, stream: u64, link: &Link) {
 
 /// Waits until there is something to send. Returns the parts of a frame, or `None` once the stream
 /// is closed.
-async fn next_frame(shard: Rc<Shard>, stream: u64) -> Option<Vec<Bytes>> {
+async fn next_frame(shard: &Shard, stream: u64) -> Option<Vec<Bytes>> {
     loop {
         let feed = shard.replication.feeds.find(stream)?;
         let (notified, mut frame) = (feed.ready.notified(), LeaderFrame::new(feed.version));
         while let Some(key) = (frame.len() < FRAME_BYTES).then(|| feed.ready.pop()).flatten() {
             let Some(current) = feed.subscriptions.borrow().get(&key).copied() else { continue };
-            if let Err(cause) = feed.advance(&shard, current, &mut frame).await {
+            if let Err(cause) = feed.advance(shard, current, &mut frame).await {
                 cause.emit_for(key);
-                feed.reject(&shard, current.header, &mut frame);
+                feed.reject(shard, current.header, &mut frame);
             }
         }
         if frame.len() > 0 {
@@ -187,7 +198,7 @@ impl Feed {
     /// Returns the partition if this shard leads it in that epoch, and the follower's process is
     /// the registered one.
     fn led(&self, shard: &Shard, header: Header) -> Result<Rc<Partition>, Cause> {
-        let registered = shard.image.current().broker(self.follower.broker).map(|b| b.epoch);
+        let registered = shard.image.borrow().broker(self.follower.broker).map(|b| b.epoch);
         let partition = shard.partitions.find(header.key).ok_or(Cause::NotLeader)?;
         let leads = partition.leads() && partition.leader_epoch() == header.leader_epoch;
         if !leads || partition.is_stopping() {

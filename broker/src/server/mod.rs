@@ -19,7 +19,7 @@ use crate::logs::metadata_dir;
 use crate::peers::Links;
 use crate::shard::descriptors::Descriptors;
 use crate::shard::loggers::LogFilter;
-use crate::shard::{self, CONTROLLER_SHARD, Job, MAILBOX_JOBS_MAX, Shard};
+use crate::shard::{self, CONTROLLER_SHARD, Job, MAILBOX_JOBS_MAX, Pools, Shard};
 use crate::start_error::failed;
 
 mod audit_log;
@@ -56,6 +56,7 @@ pub struct Broker {
     config: Arc<BrokerConfig>,
     listeners: Arc<[ListenerAddresses]>,
     mesh: Mesh<Job>,
+    pools: Pools,
     descriptors: Descriptors,
     log_filter: Option<LogFilter>,
     on_ready: Arc<dyn Fn(SocketAddr) + Send + Sync>,
@@ -75,6 +76,7 @@ impl Broker {
             config: Arc::new(config),
             listeners: listeners.into(),
             mesh: Mesh::new(shards, MAILBOX_JOBS_MAX),
+            pools: Pools::default(),
             descriptors,
             log_filter: None,
             on_ready: Arc::new(on_ready),
@@ -110,6 +112,7 @@ impl Broker {
             self.descriptors,
             self.log_filter.clone(),
             &self.mesh,
+            self.pools.clone(),
         );
         let mailbox = self.mesh.mailbox(reactor.shard());
         let _jobs = reactor.spawn(Queue::Client, shard::run_jobs(shard.clone(), mailbox));

@@ -2,7 +2,9 @@
 //! close the logs.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_reactor::{Either, race};
 use tracing::info;
@@ -17,6 +19,9 @@ use crate::logs::disks::generations;
 use crate::logs::high_watermarks;
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
+
+/// How long clients stay connected for their last responses while the logs are being closed.
+const CONNECTIONS_WAIT: Duration = Duration::from_secs(3);
 
 /// Ready when the broker is to end: it was asked to, or has no log directory to go on with.
 pub(super) async fn requested(shard: &Rc<Shard>) -> Result<(), StartError> {
@@ -58,11 +63,34 @@ pub(super) async fn run(
         started.controller.stop().await;
         return ended;
     };
-    high_watermarks::write(shard, BTreeMap::new()).await;
-    let in_order = waiting::on_disks(shard, "to close the logs", close_logs(shard)).await;
+    if !shard.logs.disks.hangs.is_empty() {
+        close_connections(shard).await;
+    }
+    let close = async {
+        high_watermarks::write(shard, BTreeMap::new()).await;
+        close_logs(shard).await
+    };
+    let mut closing = pin!(waiting::on_disks(shard, "to close the logs", close));
+    let in_order = match shard.reactor.timeout(CONNECTIONS_WAIT, &mut closing).await {
+        Ok(in_order) => in_order,
+        Err(_) => {
+            close_connections(shard).await;
+            closing.await
+        }
+    };
     report_counters(shard).await;
     started.controller.stop().await;
     ended.and(directories.close(shard, &in_order).await)
+}
+
+/// Sends the clients to other brokers. A request that waits for a disk would hold up the later
+/// ones of its connection for as long as the process lives.
+async fn close_connections(shard: &Rc<Shard>) {
+    let close = |shard: &Rc<Shard>| {
+        shard.clients.memory.close_all("the shutdown waits for a disk");
+        std::future::ready(())
+    };
+    shard.router.call_all(shard, close).await;
 }
 
 /// What the broker counted while it ran, in one log line.

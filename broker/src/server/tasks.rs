@@ -12,7 +12,9 @@ use crate::cluster::{self, credentials, features, liveness, preferred_leaders};
 use crate::connection::{limits, listener};
 use crate::logs::disks::missing::end_report_when_in_sync;
 use crate::logs::disks::{self, generations};
-use crate::logs::{compaction, full_disk, high_watermarks, relocation, retention, scrub};
+use crate::logs::{
+    compaction, full_disk, high_watermarks, relocation, requested_moves, retention, scrub,
+};
 use crate::markers::effects;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 use crate::{balancing, mirror, peers, replication, share, tiering};
@@ -93,6 +95,7 @@ tasks! {
     "balancer"            Shard0 Background  Serving   AfterHandover balancing::run;
     "failure detection"   Shard0 Controller  Serving   AfterHandover peers::watch;
     "high watermarks"     Shard0 Background  Serving   AfterHandover high_watermarks::keep;
+    "requested moves"     Shard0 Background  Serving   AfterHandover requested_moves::resume;
     "internal topics"     Shard0 Background  Serving   AfterHandover cluster::grow_internal_topics;
     "synced topics"       Shard0 Controller  Serving   AfterHandover cluster::confirm_synced_topics;
 }

@@ -1,11 +1,21 @@
-//! Divides broker-wide limits among shards.
+//! How shards share broker-wide limits.
 
+use ringlane_reactor::SharedPool;
 use ringlane_storage::CleanerConfig;
 
 use crate::config::{BrokerConfig, HELD_BYTES_MAX};
 
 /// What compaction reads and writes at once, at least: 0 is a setting.
 const IO_BUFFER_BYTES_MIN: u64 = 1024;
+
+/// What the shards of a broker borrow from, so that one busy shard can use what idle ones do not.
+#[derive(Clone, Default)]
+pub(crate) struct Pools {
+    /// The memory for key maps, and the cleaners' rate.
+    pub(super) compaction: SharedPool,
+    /// The rate of moves between log directories.
+    pub(super) relocation: SharedPool,
+}
 
 /// Returns what the connections of one of `shards` may hold.
 pub(super) fn held_bytes_share(config: &BrokerConfig, shards: u16) -> i64 {
@@ -17,15 +27,13 @@ pub(super) fn held_bytes_share(config: &BrokerConfig, shards: u16) -> i64 {
     (all / i64::from(shards)).max(2 * i64::from(config.socket_request_max_bytes))
 }
 
-/// Returns what compaction has of one of `shards`.
-pub(crate) fn cleaner_config(config: &BrokerConfig, shards: u16) -> CleanerConfig {
-    let shards = u64::from(shards.max(1));
+/// Returns the limits of the cleaners of all shards together.
+pub(crate) fn cleaner_config(config: &BrokerConfig) -> CleanerConfig {
     CleanerConfig {
-        dedupe_buffer_bytes: config.log_cleaner_dedupe_buffer_size as u64 / shards,
+        dedupe_buffer_bytes: config.log_cleaner_dedupe_buffer_size as u64,
         load_factor: config.log_cleaner_io_buffer_load_factor,
-        io_buffer_bytes: (config.log_cleaner_io_buffer_size as u64 / shards)
-            .max(IO_BUFFER_BYTES_MIN),
-        io_max_bytes_per_second: config.log_cleaner_io_max_bytes_per_second / shards as f64,
+        io_buffer_bytes: (config.log_cleaner_io_buffer_size as u64).max(IO_BUFFER_BYTES_MIN),
+        io_max_bytes_per_second: config.log_cleaner_io_max_bytes_per_second,
         backoff_ms: config.log_cleaner_backoff_ms as u64,
     }
 }
@@ -51,8 +59,8 @@ mod tests {
     fn compaction_always_has_something_to_read_into() {
         let bytes = |log_cleaner_io_buffer_size| {
             let config = BrokerConfig { log_cleaner_io_buffer_size, ..BrokerConfig::defaults() };
-            cleaner_config(&config, 2).io_buffer_bytes
+            cleaner_config(&config).io_buffer_bytes
         };
-        assert_eq!((bytes(8192), bytes(1024), bytes(0)), (4096, 1024, 1024));
+        assert_eq!((bytes(8192), bytes(1024), bytes(0)), (8192, 1024, 1024));
     }
 }

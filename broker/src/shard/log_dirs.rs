@@ -1,5 +1,6 @@
-//! Which log directory a log lives in (KIP-112, KIP-113): where it is found at the start; a new one goes to the online
-//! directory that has the fewest. Decided on the controller's shard; pure.
+//! Which log directory a log lives in (KIP-112, KIP-113): where it is found at the start. A new
+//! one goes to its core's home directory, so that a shard commits to one journal, or else to one
+//! with few logs and few leaders of its topic. Decided on the controller's shard; pure.
 //!
 //! A log of before that is found nowhere is not created anew while a directory is missing that may hold it: its records
 //! would seem to be gone. A replica outside the ISR and the ELR is created, and replicated again.
@@ -53,6 +54,7 @@ pub(crate) struct LogDir {
     /// Why it is offline.
     offline: Option<String>,
     logs: usize,
+    is_hung: bool,
 }
 
 /// See the module.
@@ -78,7 +80,7 @@ impl LogDirs {
     /// The directories of `log.dirs`, all online; `metadata` holds the controller's data.
     pub(crate) fn new(paths: Vec<PathBuf>, metadata: &Path) -> Self {
         let metadata = paths.iter().position(|path| path == metadata);
-        let dir = |path| LogDir { path, offline: None, logs: 0 };
+        let dir = |path| LogDir { path, offline: None, logs: 0, is_hung: false };
         let all = paths.into_iter().map(dir).collect();
         Self { all, metadata, is_complete: true, ..Self::default() }
     }
@@ -94,6 +96,11 @@ impl LogDirs {
         let was_online = dir.offline.is_none();
         dir.offline.get_or_insert_with(|| reason.to_owned());
         was_online
+    }
+
+    /// Keeps new logs away from a directory whose disk hangs.
+    pub(crate) fn set_hung(&mut self, path: &Path, is_hung: bool) {
+        self.all.iter_mut().filter(|dir| dir.path == path).for_each(|dir| dir.is_hung = is_hung);
     }
 
     /// Whether it works.
@@ -221,6 +228,7 @@ impl LogDirs {
             self.forget(topic);
         }
         let is_first = before.version() == 0;
+        let core_count = image.broker(broker).map_or(1, |own| usize::from(own.core_count));
         let mut assigned = BTreeMap::new();
         for topic in image.topics() {
             let old = before.topic(&topic.name).filter(|old| old.id == topic.id);
@@ -234,8 +242,9 @@ impl LogDirs {
                     self.forget_keys((topic.id, index)..=(topic.id, index));
                 }
             }
+            let mut leaders = vec![0; self.all.len()];
             for (index, partition) in (0..).zip(&topic.partitions) {
-                if partition.core_on(broker).is_some() {
+                if let Some(core) = partition.core_on(broker) {
                     let key = (topic.id, PartitionIndex(index));
                     let wanted = match self.wanted.is_empty() {
                         true => None,
@@ -247,22 +256,56 @@ impl LogDirs {
                     // A failed disk's logs would crowd the others, and exist twice later.
                     let may_be_elsewhere =
                         is_first && (is_needed || !is_new && !self.are_all_online());
-                    assigned.insert(key, self.place(key, may_be_elsewhere, wanted));
+                    let leads = partition.replicas[0].broker == broker;
+                    let chosen = wanted
+                        .filter(|index| self.is_usable(*index))
+                        .or_else(|| self.home(usize::from(core.0), core_count))
+                        .or_else(|| self.emptiest(|index| if leads { leaders[index] } else { 0 }));
+                    let place = self.place(key, may_be_elsewhere, chosen);
+                    if let (Place::In(index), true) = (place, leads) {
+                        leaders[index] += 1;
+                    }
+                    assigned.insert(key, place);
                 }
             }
         }
         Places::Of(Arc::new(assigned))
     }
 
-    fn place(&mut self, key: PartitionKey, may_be_elsewhere: bool, wanted: Option<usize>) -> Place {
+    /// Returns whether a new log may go there. A hung disk takes one only if no other can.
+    fn is_usable(&self, index: usize) -> bool {
+        let responds = |dir: &LogDir| dir.offline.is_none() && !dir.is_hung;
+        responds(&self.all[index]) || self.is_online(index) && !self.all.iter().any(responds)
+    }
+
+    /// Returns the index and the number of logs of each usable directory.
+    fn usable(&self) -> impl Iterator<Item = (usize, usize)> {
+        let all = self.all.iter().enumerate().map(|(index, dir)| (index, dir.logs));
+        all.filter(|(index, _)| self.is_usable(*index))
+    }
+
+    /// Returns the home directory of `core`, unless it has a quarter more logs than another. With
+    /// few cores for each directory, homes would leave some directories idle.
+    fn home(&self, core: usize, core_count: usize) -> Option<usize> {
+        let (home, cores_of_each) = (core % self.all.len(), core_count / self.all.len());
+        let fewest = self.usable().map(|(_, logs)| logs).min()?;
+        let has_room = self.all[home].logs < fewest + (fewest / 4).max(cores_of_each);
+        (cores_of_each >= 2 && self.is_usable(home) && has_room).then_some(home)
+    }
+
+    /// Returns the directory with the fewest `leaders` among those with about the fewest logs.
+    fn emptiest(&self, leaders: impl Fn(usize) -> usize) -> Option<usize> {
+        let fewest = self.usable().map(|(_, logs)| logs).min()?;
+        let candidates = self.usable().filter(|(_, logs)| *logs <= fewest + 1);
+        candidates.min_by_key(|&(index, logs)| (leaders(index), logs)).map(|(index, _)| index)
+    }
+
+    fn place(&mut self, key: PartitionKey, may_be_elsewhere: bool, chosen: Option<usize>) -> Place {
         if let Some(place) = self.places.get(&key) {
             return *place;
         }
         let all_there = self.are_all_there();
-        let online = self.all.iter().enumerate().filter(|(_, dir)| dir.offline.is_none());
-        let emptiest = online.min_by_key(|(_, dir)| dir.logs).map(|(index, _)| index);
-        let wanted = wanted.filter(|index| self.is_online(*index));
-        let place = match wanted.or(emptiest) {
+        let place = match chosen {
             Some(index) if all_there || !may_be_elsewhere => {
                 self.all[index].logs += 1;
                 Place::In(index)

@@ -95,6 +95,11 @@ impl Ledger {
         oldest
     }
 
+    /// Tells every connection to close.
+    pub(crate) fn close_all(&self, reason: &'static str) {
+        self.accounts.borrow().values().filter_map(Weak::upgrade).for_each(|it| it.close(reason));
+    }
+
     fn is_full(&self) -> bool {
         self.held_bytes.get() >= self.limit_bytes
     }

@@ -59,6 +59,8 @@ counters! {
     connections_closed, "Connections closed for being idle or in the way at the memory bound.";
     connections_throttled, "Connections closed because of connection_creation_rate.";
     connections_delayed, "Connections that waited because of max.connection.creation.rate.";
+    connections_migrated, "Client connections that moved from this shard to the one that has their partitions.";
+    cross_shard_jobs, "Jobs sent to other shards. Each may wake its shard, and its result this one.";
     authorization_denials, "Accesses that the authorizer denied.";
     audit_write_errors, "Failed writes of the audit log.";
     tls_handshakes, "TLS connections accepted.";

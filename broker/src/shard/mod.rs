@@ -59,17 +59,19 @@ use transport::Transport;
 
 pub(crate) use append_order::Turn;
 pub(crate) use clients::connections::{ConnectionPermit, NODE_CLIENT_ID};
-pub(crate) use clients::fetch_sessions::{AskedPartition, FoundPartition, SessionUse};
+pub(crate) use clients::fetch_sessions::{
+    AskedPartition, DetachedSession, FoundPartition, SessionUse,
+};
 pub(crate) use clients::quotas::home_of;
 pub(crate) use clients::refused_producers::RefusedBatch;
 pub(crate) use cluster::client::InterBrokerClient;
 pub(crate) use cluster::liveness::Liveness;
-pub(crate) use limits::cleaner_config;
+pub(crate) use limits::{Pools, cleaner_config};
 pub(crate) use logs::disks::Health;
 pub(crate) use logs::handovers::Departing;
 pub(crate) use logs::hangs::DiskState;
 pub(crate) use logs::high_watermarks::HighWatermarks;
-pub(crate) use logs::relocations::Move;
+pub(crate) use logs::relocations::{Move, RequestedMove};
 pub(crate) use router::{Job, MAILBOX_JOBS_MAX, Reply, detach, run_jobs};
 pub(crate) use transactions::joins::WaitingJoin;
 pub(crate) use transport::{CallbackRoute, TlsStatus};
@@ -122,8 +124,10 @@ impl Shard {
         descriptors: Descriptors,
         log_filter: Option<LogFilter>,
         mesh: &Mesh<Job>,
+        pools: Pools,
     ) -> Rc<Self> {
         let shards = reactor.shard_count();
+        let cleaner = Cleaner::sharing(reactor, cleaner_config(&config), pools.compaction);
         Rc::new(Self {
             reactor: reactor.clone(),
             descriptors,
@@ -137,7 +141,7 @@ impl Shard {
             sasl: Sasl::default(),
             audit: Audit::new(reactor, &config),
             partitions: Partitions::default(),
-            logs: LogsState::new(Cleaner::new(reactor, cleaner_config(&config, shards))),
+            logs: LogsState::new(cleaner, pools.relocation),
             replication: ReplicationState::default(),
             mirrors: mirrors::Mirrors::default(),
             registry: registry::RegistryState::default(),

@@ -1,7 +1,7 @@
 //! The cluster images that a shard follows. The controller's shard knows, too, how far all shards
 //! have come.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::sync::Arc;
 
 use ringlane_controller::ClusterImage;
@@ -28,6 +28,12 @@ impl Published {
     /// Returns the newest image that this shard acts on.
     pub(crate) fn current(&self) -> Arc<ClusterImage> {
         self.image.borrow().clone()
+    }
+
+    /// Like [`Self::current`], for the path of a record: all cores would write to the one
+    /// reference count.
+    pub(crate) fn borrow(&self) -> Ref<'_, ClusterImage> {
+        Ref::map(self.image.borrow(), Arc::as_ref)
     }
 
     /// Returns the image whose logs are open on this shard.

@@ -43,6 +43,7 @@ impl Router {
         T: Send + 'static,
         F: Future<Output = T> + 'static,
     {
+        shard.metrics.cross_shard_jobs.add(u64::from(to != self.own));
         match to == self.own {
             true => begin_here(shard, job(shard), ()).await,
             false => Reply::Coming(self.send(to, job).await),
@@ -62,6 +63,7 @@ impl Router {
         T: Send + 'static,
         F: Future<Output = T> + 'static,
     {
+        shard.metrics.cross_shard_jobs.add(u64::from(to != self.own));
         match to == self.own {
             true => begin_here(shard, job(shard), kept).await,
             false => detach(shard, Reply::Coming(self.send(to, job).await), kept),

@@ -3,6 +3,7 @@
 #
 #   KAFKA_BOOTSTRAP=host:port   check a broker that already runs (stock Kafka must pass every check too)
 #   RINGLANE=path               the broker to start (default: the release build)
+#   CLIENTS_SHARDS=count        give a single broker that many shards and three log directories
 #   CLIENTS_PORT=port           where the first broker listens (default: a free port)
 #   CLIENTS_CACHE=dir           where downloaded clients are kept (default: ~/.cache/ringlane-clients)
 # The scripts that source it use what it sets.
@@ -40,8 +41,11 @@ start_broker() {
     bootstrap=$KAFKA_BOOTSTRAP
     return
   fi
-  launch "listeners=PLAINTEXT://127.0.0.1:${CLIENTS_PORT:-0}" "log.dirs=$work/data" "$@"
-  wait_until 10 "the broker is ready" brokers_are_ready
+  local layout=("log.dirs=$work/data")
+  [[ -z ${CLIENTS_SHARDS:-} ]] || layout=("log.dirs=$work/data,$work/data-b,$work/data-c"
+    "ringlane.shards=$CLIENTS_SHARDS" ringlane.journal.file.bytes=2097152 ringlane.journal.files=2)
+  launch "listeners=PLAINTEXT://127.0.0.1:${CLIENTS_PORT:-0}" "${layout[@]}" "$@"
+  wait_until 30 "the broker is ready" brokers_are_ready
 }
 
 # start_cluster KEY=VALUE ...: the same with brokers 1, 2 and 3, in the place of what runs.

@@ -7,11 +7,14 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_client::balance::SetCore;
+use ringlane_client::manage::Call;
 use ringlane_reactor::sim::{CrashKind, Options, Simulation};
 use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::ManageRequest;
 
 use super::{all, create, put};
-use crate::client::{Client, Failure, admin};
+use crate::client::{Client, Failure, admin, decode};
 use crate::cluster::{BROKER, Cluster};
 
 const DIRECTORIES: [&str; 2] = ["/data", "/second"];
@@ -114,11 +117,9 @@ fn story(operation: u64, kind: CrashKind) -> bool {
     let is_moving = directories(&cluster).contains(from);
     cluster.start();
     let found = assert_whole(&mut cluster, acknowledged.get());
-    assert_eq!(directories(&cluster).len(), 1, "there is one log");
     put(&mut cluster, "orders", &*value(found).leak()).expect("a good disk");
-    move_to(&mut cluster, to);
-    cluster.simulation.run_for(Duration::from_secs(2));
-    assert_eq!(directories(&cluster), BTreeSet::from([to.to_owned()]));
+    cluster.simulation.run_for(Duration::from_secs(3));
+    assert_eq!(directories(&cluster), BTreeSet::from([to.to_owned()]), "the move went on");
     cluster.restart(kind);
     assert_whole(&mut cluster, found + 1);
     is_moving
@@ -160,11 +161,34 @@ fn a_log_moves_no_faster_than_it_may() {
     let rate = "replica.alter.log.dirs.io.max.bytes.per.second=2000";
     let (mut cluster, from, to) = serving_with(1, &["log.dirs=/data,/second", rate]);
     move_to(&mut cluster, to);
-    // Each of two shards has half of the rate, and the log more than 18,000 bytes.
-    cluster.simulation.run_for(Duration::from_secs(10));
+    // The one shard that copies has all of the rate, and the log has more than 18,000 bytes.
+    cluster.simulation.run_for(Duration::from_secs(6));
     assert!(directories(&cluster).contains(from));
-    cluster.simulation.run_for(Duration::from_secs(20));
+    cluster.simulation.run_for(Duration::from_secs(6));
     assert_eq!(directories(&cluster), BTreeSet::from([to.to_owned()]));
+}
+
+#[test]
+fn a_move_goes_on_after_a_restart_and_on_another_core() {
+    let rate = "replica.alter.log.dirs.io.max.bytes.per.second=2000";
+    let (mut cluster, from, to) = serving_with(1, &["log.dirs=/data,/second", rate]);
+    move_to(&mut cluster, to);
+    cluster.stop();
+    cluster.start();
+    cluster.simulation.run_for(Duration::from_secs(2));
+    cluster.client(async |mut client| {
+        let set_core = SetCore { topic: "orders".into(), partition: 0, broker: 1, core: 1 };
+        let body = serde_json::to_vec(&set_core).expect("a call is JSON");
+        let request = ManageRequest { name: SetCore::NAME, body: &body };
+        let frame = client.ask(&request).await.expect("a broker that serves");
+        assert_eq!(decode::<ManageRequest<'_>>(&frame).error_code, ErrorCode::NONE);
+    });
+    assert!(directories(&cluster).contains(from));
+    cluster.simulation.run_for(Duration::from_secs(15));
+    assert_eq!(directories(&cluster), BTreeSet::from([to.to_owned()]));
+    assert_whole(&mut cluster, RECORDS);
+    let files = cluster.simulation.files(cluster.broker);
+    assert!(!files.iter().any(|path| path.ends_with("replica-moves")), "no move is left");
 }
 
 /// The move ends, and the log stays where it is.

@@ -1,8 +1,6 @@
 //! Reads the partitions of one shard for a consumer, within a limit of bytes. Knows nothing of
 //! requests, sessions or waiting.
 
-use std::rc::Rc;
-
 use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_controller::BrokerId;
 use ringlane_remote::ConsumerId;
@@ -37,6 +35,8 @@ pub(super) struct PartitionRead {
 #[derive(Clone)]
 pub(super) struct ReadOptions {
     pub(super) bytes_max: usize,
+    /// Whether the first batch is returned whatever its size (KIP-74).
+    pub(super) may_exceed: bool,
     /// Batches of at least this many bytes may be returned as a range of their file.
     pub(super) zero_copy_bytes_min: usize,
     /// The brokers in the consumer's rack. It is redirected to one that has its offset.
@@ -84,6 +84,18 @@ impl From<ErrorCode> for ReadResult {
 }
 
 impl ReadResult {
+    /// Returns the result of a read at `point` that found no records.
+    pub(super) fn empty(point: ReadPoint, read_committed: bool) -> Self {
+        Self {
+            seen: Some(point),
+            high_watermark: point.high_watermark.0,
+            last_stable_offset: point.last_stable.0,
+            log_start_offset: point.log_start.0,
+            aborted: read_committed.then(Vec::new),
+            ..ErrorCode::NONE.into()
+        }
+    }
+
     /// Returns whether the response must be sent at once, however few bytes it has.
     pub(super) fn is_urgent(&self) -> bool {
         self.is_error_or_redirect() || self.has_more
@@ -97,7 +109,7 @@ impl ReadResult {
 
 /// Reads partitions of this shard in order. Returns the slot and the result of each.
 pub(super) async fn read_partitions(
-    shard: Rc<Shard>,
+    shard: &Shard,
     reads: Vec<PartitionRead>,
     options: ReadOptions,
 ) -> Vec<(usize, ReadResult)> {
@@ -111,12 +123,11 @@ pub(super) async fn read_partitions(
         shard.metrics.partitions_read.increment();
         let allowed = Allowed {
             bytes_max: wanted.max_bytes.min(options.bytes_max.saturating_sub(read_bytes)),
-            // KIP-74: the first batch of the response is sent whatever its size.
-            at_least_one: read_bytes == 0,
+            at_least_one: options.may_exceed && read_bytes == 0,
             span_bytes_min: options.zero_copy_bytes_min,
         };
         let find = if wanted.from_any_replica { topics::held } else { topics::led };
-        let result = match find(&shard, wanted.key, wanted.current_leader_epoch) {
+        let result = match find(shard, wanted.key, wanted.current_leader_epoch) {
             Ok(partition) => read_partition(&partition, wanted, &options, allowed).await,
             Err(error_code) => error_code.into(),
         };
@@ -135,14 +146,8 @@ async fn read_partition(
 ) -> ReadResult {
     let mut point = ReadPoint::new(partition, wanted.offset, wanted.read_committed);
     point.consumer = options.consumer;
-    let mut result = ReadResult {
-        seen: Some(point),
-        high_watermark: point.high_watermark.0,
-        last_stable_offset: point.last_stable.0,
-        log_start_offset: point.log_start.0,
-        nearest: partition.nearest(&options.near, wanted.offset),
-        ..ReadResult::from(ErrorCode::NONE)
-    };
+    let nearest = partition.nearest(&options.near, wanted.offset);
+    let mut result = ReadResult { nearest, ..ReadResult::empty(point, false) };
     if result.nearest.is_some() {
         return result;
     }

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 
 use ringlane_reactor::{Either, Instant, ShardId, first_of, oneshot, race};
 
-use crate::partition::{Changed, Partition, ReadPoint};
+use crate::partition::{Changed, Partition, PartitionKey, ReadPoint};
 use crate::shard::Shard;
 
 /// How the partitions of one shard have grown since they were read.
@@ -108,6 +108,21 @@ async fn wait_here(
     };
     let is_idle = watches.iter().map(|watch| watch.bytes == 0 && watch.point.is_at_end());
     Some(Growth { shard: shard.reactor.shard(), bytes, is_idle: is_idle.collect() })
+}
+
+/// Waits until some partitions of this shard have changed since their `points`, and returns those.
+pub(super) async fn changes(shard: &Shard, points: &[ReadPoint]) -> Vec<PartitionKey> {
+    let watches = points.iter().map(|point| Watch::new(shard.partitions.find(point.key)?, point));
+    let mut watches: Vec<_> = watches.collect();
+    poll_fn(|cx| {
+        let changed = points.iter().zip(&mut watches).filter_map(|(point, watch)| {
+            let bytes = watch.as_mut().and_then(|watch| watch.poll_bytes(cx));
+            (bytes != Some(0)).then_some(point.key)
+        });
+        let changed: Vec<_> = changed.collect();
+        if changed.is_empty() { Poll::Pending } else { Poll::Ready(changed) }
+    })
+    .await
 }
 
 /// Tracks the growth of one partition.

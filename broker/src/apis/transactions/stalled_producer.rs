@@ -29,12 +29,12 @@ pub(super) fn watch(request: &Request) {
         reactor.sleep(SILENCE_MAX).await;
         account.close_if_silent(reactor.now(), SILENCE_MAX / 2);
     };
-    request.peer.stall_timer.set(Some(request.shard.reactor.spawn(Queue::Client, close)));
+    request.peer.stall_timer.replace(Some(request.shard.reactor.spawn(Queue::Client, close)));
 }
 
 /// Stops watching: the producer has got as far as EndTxn.
 pub(super) fn cancel(request: &Request) {
-    request.peer.stall_timer.set(None);
+    request.peer.stall_timer.replace(None);
 }
 
 /// Returns whether a `client_software_name` is that of librdkafka or one of its bindings.

@@ -85,6 +85,7 @@ async fn announce(shard: &Rc<Shard>, directory: &Path, state: DiskState) {
         let is_healthy = hangs.state(&directory) == DiskState::Healthy;
         if shard.reactor.shard() == CONTROLLER_SHARD && is_healthy != was_healthy {
             log_change(shard, &directory, is_healthy);
+            shard.logs.dirs.borrow_mut().set_hung(&directory, !is_healthy);
             if !is_healthy && directory == shard.config.metadata_directory() {
                 // As the active controller, this node could not store its own report.
                 let controller = shard.controller().clone();
@@ -115,6 +116,9 @@ pub(super) async fn apply(shard: &Shard) {
     disks.hangs.changed().await;
     loop {
         let changed = disks.hangs.changed();
+        for (path, device) in shard.partitions.devices() {
+            device.set_hung(disks.hangs.state(path) >= DiskState::Hung);
+        }
         let has_other_disks = shard.partitions.directories().nth(1).is_some();
         for partition in shard.partitions.all() {
             let state = disks.hangs.state_of_log(&partition.log);

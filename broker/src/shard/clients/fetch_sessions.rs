@@ -1,6 +1,6 @@
 //! Fetch sessions (KIP-227): a client names its partitions once and then only what changes, and is
-//! told only of partitions with news. A session belongs to the shard whose connection began it, and
-//! has an id that no other shard gives. A fetch that reaches another shard does not find its
+//! told only of partitions with news. A session belongs to the shard of its connection, moves with
+//! it, and has an id that no other shard gives. A fetch over a new connection may not find its
 //! session, and the client begins anew. Plain state over `now`.
 
 mod buffered;
@@ -17,7 +17,7 @@ use ringlane_wire::{ErrorCode, Uuid};
 
 use buffered::BufferedPartitions;
 pub(crate) use session::{AskedPartition, FoundPartition};
-use session::{Name, SessionPartitions};
+use session::{DetachedPartitions, Name, SessionPartitions};
 
 /// How long a session is safe from larger ones after its beginning, and from any after its last use
 /// (Kafka's `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
@@ -53,14 +53,21 @@ impl SessionUse {
     }
 }
 
-struct FetchSession {
+struct FetchSession<P = SessionPartitions> {
     by_id: bool,
     /// The epoch of the next fetch.
     epoch: i32,
     began: Instant,
     used: Instant,
-    partitions: SessionPartitions,
+    partitions: P,
     buffered: BufferedPartitions,
+}
+
+impl<P> FetchSession<P> {
+    fn map<Q>(self, convert: impl FnOnce(P) -> Q) -> FetchSession<Q> {
+        let Self { by_id, epoch, began, used, partitions, buffered } = self;
+        FetchSession { by_id, epoch, began, used, partitions: convert(partitions), buffered }
+    }
 }
 
 impl FetchSession {
@@ -78,6 +85,12 @@ impl FetchSession {
     }
 }
 
+/// A session on its way to another shard.
+pub(crate) struct DetachedSession {
+    id: i32,
+    session: FetchSession<DetachedPartitions>,
+}
+
 /// The sessions of a shard.
 pub(crate) struct FetchSessions {
     /// The ids that this shard gives.
@@ -93,16 +106,15 @@ pub(crate) struct FetchSessions {
 }
 
 impl FetchSessions {
-    /// Returns the sessions of `shard`, one of `shards` that share `slots`.
+    /// Returns the sessions of `shard`, one of `shards`. Each has all `slots`, because a client
+    /// needs a session on every core that it connects to.
     pub(crate) fn new(shard: ShardId, shards: u16, slots: i32) -> Self {
         let (own, shards) = (i32::from(shard.0), i32::from(shards));
         let id_count = (i32::MAX - 1) / shards;
         let first_id = own * id_count + 1;
-        // The first shards share the rest.
-        let share = slots / shards + i32::from(own < slots % shards);
         Self {
             ids: first_id..first_id + id_count,
-            sessions_max: usize::try_from(share.min(id_count)).unwrap_or(0),
+            sessions_max: usize::try_from(slots.min(id_count)).unwrap_or(0),
             sessions: BTreeMap::new(),
             by_use: BTreeSet::new(),
             by_size: BTreeSet::new(),
@@ -178,6 +190,23 @@ impl FetchSessions {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
         Ok((id, session.partitions.update(partitions)))
+    }
+
+    /// Removes the session of a connection that moves to another shard.
+    pub(crate) fn detach(&mut self, id: i32) -> Option<DetachedSession> {
+        Some(DetachedSession { id, session: self.remove(id)?.map(SessionPartitions::detach) })
+    }
+
+    /// Continues a session of another shard, if there is room.
+    pub(crate) fn attach(
+        &mut self,
+        DetachedSession { id, session }: DetachedSession,
+        now: Instant,
+    ) {
+        let session = session.map(SessionPartitions::attach);
+        if !self.sessions.contains_key(&id) && self.make_room(session.partitions.len(), now) {
+            self.insert(id, Box::new(session));
+        }
     }
 
     /// Keeps a new session and returns its id, if there is room.

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use ringlane_batch::Decompressor;
-use ringlane_reactor::Reactor;
+use ringlane_reactor::{Reactor, SharedPool};
 
 use super::append_order::AppendOrder;
 use super::limits::held_bytes_share;
@@ -25,6 +25,8 @@ pub(crate) struct ClientsState {
     /// The memory that requests and responses occupy.
     pub(crate) memory: Rc<Ledger>,
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
+    /// Bounds the partitions whose changes other shards report to this one's connections.
+    pub(crate) subscribed_partitions: SharedPool,
     pub(crate) quotas: ClientQuotas,
     /// The pushed metrics of the client instances that hash to this shard.
     pub(crate) metrics: RefCell<Instances>,
@@ -45,6 +47,7 @@ impl ClientsState {
             connections: connections::Connections::new(config),
             memory: Ledger::new(usize::try_from(memory_bytes).unwrap_or(usize::MAX)),
             fetch_sessions: RefCell::new(FetchSessions::new(reactor.shard(), shards, slots)),
+            subscribed_partitions: SharedPool::default(),
             quotas: ClientQuotas::new(config),
             metrics: RefCell::default(),
             decompressor: RefCell::default(),

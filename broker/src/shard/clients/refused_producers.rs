@@ -80,6 +80,11 @@ impl RefusedProducers {
         refusals.expire(now);
     }
 
+    /// Returns whether no refusal is recent.
+    pub(crate) fn is_empty(&self, now: Instant) -> bool {
+        self.0.borrow().in_order.back().is_none_or(|(at, _)| *at + LIFETIME <= now)
+    }
+
     /// Returns the refused batch that may precede the one in `records`.
     pub(crate) fn precede(
         &self,

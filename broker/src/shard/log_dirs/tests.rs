@@ -122,3 +122,55 @@ fn a_log_goes_where_it_was_wanted_and_counts_where_it_moved() {
     assert_eq!(places.of(key(2)), Some(Place::In(1)), "the other one has a log now");
     assert!(dirs.wanted.is_empty());
 }
+
+/// Returns the core, the role and the directory of each replica of one new topic on three brokers.
+fn placed(core_count: u16, partition_count: i32, dirs: &mut LogDirs) -> Vec<(u16, bool, usize)> {
+    let registration = |id| {
+        Command::RegisterBroker(BrokerRegistration {
+            broker: BrokerId(id),
+            core_count,
+            endpoints: Vec::new(),
+            core_endpoints: Vec::new(),
+            rack: None,
+            fenced: false,
+            is_clean: true,
+            settings: BTreeMap::new(),
+        })
+    };
+    let topic = NewTopic {
+        id: key(1).0,
+        name: "orders".to_owned(),
+        partition_count,
+        replication_factor: 3,
+        assignments: Vec::new(),
+        configs: BTreeMap::new(),
+    };
+    let commands = (1..=3).map(registration).chain([Command::CreateTopics(vec![topic])]);
+    let next = |image, (version, command)| apply(image, version, &command).0;
+    let image = (1..).zip(commands).fold(ClusterImage::default(), next);
+    let places = dirs.assign(BROKER, &ClusterImage::default(), &image);
+    let partitions = (0..).zip(&image.topic("orders").expect("it was created").partitions);
+    let describe = |(index, state): (i32, &ringlane_controller::Partition)| {
+        let Some(Place::In(dir)) = places.of((key(1).0, PartitionIndex(index))) else { panic!() };
+        (state.core_on(BROKER).expect("a replica").0, state.replicas[0].broker == BROKER, dir)
+    };
+    partitions.map(describe).collect()
+}
+
+#[test]
+fn the_leaders_of_a_topic_are_spread_over_the_directories() {
+    let all = placed(1, 36, &mut dirs(3));
+    for dir in 0..3 {
+        let here: Vec<_> = all.iter().filter(|replica| replica.2 == dir).collect();
+        assert_eq!(here.iter().filter(|replica| replica.1).count(), 4);
+        assert!((11..=13).contains(&here.len()), "{} logs", here.len());
+    }
+}
+
+#[test]
+fn a_core_keeps_to_its_home_directory_unless_that_is_much_fuller() {
+    assert!(placed(32, 96, &mut dirs(3)).iter().all(|it| usize::from(it.0) % 3 == it.2));
+    let mut uneven = dirs(3);
+    (2..100).for_each(|n| assert_eq!(uneven.found(key(n), 0), None));
+    assert!(placed(32, 96, &mut uneven).iter().all(|replica| replica.2 != 0));
+}

@@ -9,6 +9,7 @@ pub(super) mod relocations;
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use ringlane_reactor::SharedPool;
 use ringlane_storage::Cleaner;
 
 use super::log_dirs::LogDirs;
@@ -19,6 +20,8 @@ pub(crate) struct LogsState {
     pub(crate) dirs: RefCell<LogDirs>,
     /// Logs that are moving to another log directory.
     pub(crate) relocations: relocations::Relocations,
+    /// On the controller's shard: the moves between log directories that have not ended.
+    pub(crate) requested_moves: relocations::RequestedMoves,
     /// Logs that are moving to another shard.
     pub(crate) handovers: handovers::Handovers,
     pub(crate) saved_high_watermarks: high_watermarks::SavedHighWatermarks,
@@ -30,10 +33,11 @@ pub(crate) struct LogsState {
 }
 
 impl LogsState {
-    pub(super) fn new(cleaner: Cleaner) -> Self {
+    pub(super) fn new(cleaner: Cleaner, movers: SharedPool) -> Self {
         Self {
             dirs: RefCell::default(),
-            relocations: Default::default(),
+            relocations: relocations::Relocations::new(movers),
+            requested_moves: Default::default(),
             handovers: Default::default(),
             saved_high_watermarks: Default::default(),
             full_disks: Rc::default(),

@@ -1,10 +1,10 @@
 //! The moves of a shard's logs to other log directories: one runs, the others wait (KIP-113).
 
-use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use ringlane_reactor::Notify;
+use ringlane_reactor::{Notify, Semaphore, ShardId, SharedPool};
 use ringlane_storage::Relocation;
 
 use crate::partition::PartitionKey;
@@ -18,15 +18,41 @@ pub(crate) struct Move {
     pub(crate) relocation: Rc<Relocation>,
 }
 
-/// See the module.
+/// A move that a client has requested.
+#[derive(Clone, Copy)]
+pub(crate) struct RequestedMove {
+    /// The place of the target in `log.dirs`.
+    pub(crate) to: usize,
+    /// The shard that has it among its [`Relocations`].
+    pub(crate) shard: Option<ShardId>,
+}
+
+/// The moves of all shards, which outlast a restart and a change of core.
 #[derive(Default)]
+pub(crate) struct RequestedMoves {
+    pub(crate) all: RefCell<BTreeMap<PartitionKey, RequestedMove>>,
+    pub(crate) changed: Notify,
+    /// Whether the moves of the last run are among them.
+    pub(crate) is_loaded: Cell<bool>,
+    /// The targets that the file has, if that is known.
+    pub(crate) saved: RefCell<Option<Vec<(PartitionKey, usize)>>>,
+    pub(crate) saving: Semaphore,
+}
+
+/// See the module.
 pub(crate) struct Relocations {
     /// In order of the requests. The first one runs.
     moves: RefCell<VecDeque<Move>>,
     added: Notify,
+    /// Has a loan for each shard that is copying.
+    pub(crate) movers: SharedPool,
 }
 
 impl Relocations {
+    pub(super) fn new(movers: SharedPool) -> Self {
+        Self { moves: RefCell::default(), added: Notify::new(), movers }
+    }
+
     /// Returns where the log is to live, if it is to move.
     pub(crate) fn target_of(&self, key: PartitionKey) -> Option<usize> {
         self.all().into_iter().find(|one| one.key == key).map(|one| one.to)

@@ -84,7 +84,8 @@ impl Throttles {
         let receives = |it: &Partition| it.leader.is_some() && !it.isr.contains(&own);
         set(&self.received, settings.follower_replication_throttled_rate, &receives);
         let moved = settings.replica_alter_log_dirs_io_max_bytes_per_second;
-        self.moved.set_rate(moved, shards, now);
+        // The shards that copy at the same time divide it.
+        self.moved.set_rate(moved, 1, now);
     }
 }
 

@@ -105,3 +105,32 @@ fn a_slow_disk_moves_no_leader() {
         assert_eq!(leader_and_follower(&mut brokers).0, leader);
     }
 }
+
+#[test]
+fn new_logs_avoid_a_hung_disk() {
+    let mut brokers = Brokers::new(Options::seed(0), 3);
+    let [_, second] = brokers.add_directories();
+    brokers.start();
+    let topic = TopicSpec { replicas: 3, ..TopicSpec::durable(TOPIC, 2) };
+    brokers.client(async move |mut client| client.create_topic(&topic).await).expect("new");
+    brokers.wait_in_sync();
+    brokers.simulation.hang_directory(brokers.member(2).host, &second).expect("it exists");
+    let produce_to_all = |brokers: &mut Brokers, topic, count| {
+        brokers.client(async move |mut client| {
+            for partition in 0..count {
+                let batch = batch_of(&[b"during".to_vec()], Codec::None, None);
+                let spec = ProduceSpec { topic, partition, acks: Acks::All, batch };
+                insist(&mut client, async |client| client.produce(&spec).await).await;
+            }
+        });
+    };
+    produce_to_all(&mut brokers, TOPIC, 2);
+    let (topic, began) =
+        (TopicSpec { replicas: 3, ..TopicSpec::durable("new", 6) }, brokers.simulation.now());
+    brokers.client(async move |mut client| client.create_topic(&topic).await).expect("new");
+    produce_to_all(&mut brokers, "new", 6);
+    assert!(brokers.simulation.now() - began < FAILOVER_MAX);
+    for index in 0..6 {
+        assert!(directory_of(&brokers, 2, &format!("new-{index}")).is_some_and(|it| it != second));
+    }
+}

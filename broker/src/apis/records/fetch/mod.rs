@@ -2,8 +2,10 @@
 //! `min_bytes` waits until its partitions have enough new bytes, or until its deadline. Only then
 //! does it read again.
 
+mod budget;
 mod response;
 mod routing;
+mod subscriptions;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,7 +18,10 @@ use super::waiting::{Growth, wait_for_bytes};
 use crate::apis::{Answer, Handled, Request, Started, topics};
 use crate::partition::{Batches, ReadPoint};
 use crate::shard::memory::MemoryReservation;
-use crate::shard::{AskedPartition, SessionUse, Shard};
+use crate::shard::{AskedPartition, Reply, SessionUse, Shard};
+use subscriptions::Subscriber;
+
+pub(crate) use subscriptions::Subscriptions;
 
 /// A fetch may hold this much even where memory is short.
 const LEAST_BYTES: usize = 64 * 1024;
@@ -25,6 +30,9 @@ const LEAST_BYTES: usize = 64 * 1024;
 /// are known to within a few batches. More are needed if the missing bytes do not fit into the
 /// response. After the last read the client gets what there is; Kafka does so after the second.
 const READS_MAX: usize = 8;
+
+/// Limits the rounds in which the rest of the budget goes to partitions that got nothing.
+const LATER_ROUNDS_MAX: usize = 4;
 
 /// A fetch in progress.
 struct Fetch {
@@ -43,6 +51,9 @@ struct Fetch {
     acl_generation: u64,
     /// The bytes in `results`, on the connection's account.
     memory: Option<MemoryReservation>,
+    image_version: u64,
+    /// The connection's, while a fetch that can use them runs.
+    subscriptions: Option<Box<Subscriptions>>,
 }
 
 pub(crate) async fn handle(request: Request) -> Handled {
@@ -56,12 +67,13 @@ pub(crate) async fn handle(request: Request) -> Handled {
             return request.answer(&FetchResponse { error_code, ..Default::default() });
         }
     };
-    let image = shard.image.current();
+    let image = shard.image.borrow();
     let (results, reads) = routing::route_all(&request, &message, &asked, &image);
     let asked_bytes = reads.iter().map(|read| read.max_bytes).fold(0, usize::saturating_add);
     let fetch_max_bytes = shard.config.fetch_max_bytes.min(message.max_bytes).max(0) as usize;
     let options = ReadOptions {
         bytes_max: fetch_max_bytes.min(asked_bytes).min(request.fetched_bytes_max()),
+        may_exceed: true,
         zero_copy_bytes_min: zero_copy_bytes_min(&request),
         near: routing::brokers_near(&request, &message, &image),
         consumer: request.session.address.into(),
@@ -77,6 +89,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
         bytes_min: message.min_bytes.max(0) as usize,
         acl_generation: shard.authorizer.generation(),
         memory: None,
+        image_version: image.version(),
+        subscriptions: None,
         request,
     };
     Ok(Started::Waiting(Box::pin(fetch.run())))
@@ -92,7 +106,10 @@ fn zero_copy_bytes_min(request: &Request) -> usize {
 
 impl Fetch {
     async fn run(mut self) -> Answer {
+        self.subscriptions = self.take_subscriptions();
         self.fill().await;
+        self.request.peer.subscriptions.set(self.subscriptions.take());
+        self.note_traffic();
         if self.acl_generation != self.request.shard.authorizer.generation() {
             routing::reauthorize(&self.request, &self.asked, &mut self.results);
         }
@@ -101,6 +118,27 @@ impl Fetch {
         }
         // The connection counts the response's memory from here until it is sent.
         response::build(&self.request, self.session, self.asked, self.results)
+    }
+
+    /// Only a fetch from other shards that waits for any record at all uses subscriptions. One that
+    /// does not wait must see every record that was acknowledged before it.
+    fn take_subscriptions(&self) -> Option<Box<Subscriptions>> {
+        let (shard, earlier) = (&self.request.shard, self.request.peer.subscriptions.take());
+        if self.reads.iter().all(|(owner, _)| *owner == shard.reactor.shard()) {
+            return None;
+        }
+        let now = shard.reactor.now();
+        let is_plain = self.options.near.is_empty() && !shard.cluster.isolation.is_isolated();
+        (is_plain && self.bytes_min == 1 && now < self.deadline)
+            .then(|| Subscriptions::renew(shard, earlier, self.image_version, &self.reads))?
+    }
+
+    fn note_traffic(&self) {
+        let bytes = |reads: &[PartitionRead]| {
+            reads.iter().map(|read| self.results[read.slot].batches.len()).sum()
+        };
+        let by_shard = self.reads.iter().map(|(owner, reads)| (*owner, bytes(reads)));
+        self.request.peer.affinity.note(&self.request.shard.reactor, by_shard);
     }
 
     /// Reads until there are enough bytes, an error, or no time left.
@@ -121,39 +159,101 @@ impl Fetch {
             // A waiting fetch must not hold memory that others need, so it reads these again.
             self.memory = None;
             self.results.iter_mut().for_each(|result| result.batches = Batches::default());
-            growth = wait_for_bytes(&shard, &self.points(), missing_bytes, deadline).await;
+            growth = match &mut self.subscriptions {
+                Some(subscriptions) => {
+                    Box::pin(subscriptions.wait(&shard, deadline)).await;
+                    None
+                }
+                None => wait_for_bytes(&shard, &self.points(), missing_bytes, deadline).await,
+            };
         }
     }
 
-    /// Reads the partitions, except those that `growth` found idle. Returns how many bytes are
-    /// missing, or 0 if the response is urgent.
+    /// Reads the partitions, except idle ones. Returns how many bytes are missing, or 0 if the
+    /// response is urgent.
     async fn read(&mut self, shard: &Rc<Shard>, growth: Option<Growth>) -> u64 {
         let account = self.request.held.account();
         let mut memory = account.hold(&shard.reactor, self.options.bytes_max, LEAST_BYTES).await;
-        // Each shard gets a share, so that the response stays within its limit.
-        let share_bytes = memory.bytes() / self.reads.len().max(1);
-        let mut replies = Vec::with_capacity(self.reads.len());
-        for (owner, reads) in &self.reads {
-            let reads = match &growth {
-                Some(growth) if growth.shard == *owner => without_idle(reads, growth),
-                _ => reads.clone(),
-            };
-            let options = ReadOptions { bytes_max: share_bytes, ..self.options.clone() };
-            let job = move |shard: &Rc<Shard>| read_partitions(shard.clone(), reads, options);
-            replies.push(shard.router.submit(shard, *owner, job).await);
-        }
-        for reply in replies {
-            for (slot, result) in reply.await {
-                self.results[slot] = result;
-            }
-        }
+        let budget_bytes = memory.bytes();
+        let is_shared = self.read_shares(shard, growth, budget_bytes).await;
+        let is_full = is_shared && Box::pin(self.read_starved(shard, budget_bytes)).await;
         memory.set(self.sum(Batches::memory_bytes));
         self.memory = Some(memory);
-        if self.results.iter().any(ReadResult::is_urgent) {
+        if is_full || self.results.iter().any(ReadResult::is_urgent) {
             return 0;
         }
         // A shard that has filled its share returns no more, however long the fetch waits.
+        let share_bytes = budget_bytes.div_ceil(self.reads.len().max(1));
         self.bytes_min.min(share_bytes).saturating_sub(self.sum(Batches::len)) as u64
+    }
+
+    /// The first round: every shard with something to read gets an equal share of `budget_bytes`.
+    /// Returns whether there were several.
+    async fn read_shares(
+        &mut self,
+        shard: &Rc<Shard>,
+        growth: Option<Growth>,
+        budget_bytes: usize,
+    ) -> bool {
+        let mut jobs = Vec::with_capacity(self.reads.len());
+        for (owner, reads) in &self.reads {
+            let job = match (&mut self.subscriptions, &growth) {
+                (Some(subscriptions), _) => subscriptions
+                    .plan(*owner, reads, &mut self.results)
+                    .map(|(reads, subscriber)| (reads, Some(subscriber))),
+                (_, Some(it)) if it.shard == *owner => Some((without_idle(reads, it), None)),
+                _ => Some((reads.clone(), None)),
+            };
+            jobs.extend(job.map(|(reads, subscriber)| (*owner, reads, subscriber)));
+        }
+        let first_slot = |reads: &[PartitionRead]| reads.first().map(|read| read.slot);
+        let first_slots = || jobs.iter().filter_map(|(_, reads, _)| first_slot(reads));
+        let (readers, first) = (first_slots().count(), first_slots().min());
+        let mut replies = Vec::with_capacity(jobs.len());
+        for (owner, reads, subscriber) in jobs {
+            let (bytes_max, may_exceed) =
+                (budget_bytes / readers.max(1), first_slot(&reads) == first);
+            let options = ReadOptions { bytes_max, may_exceed, ..self.options.clone() };
+            let noted = if subscriber.is_some() { reads.clone() } else { Vec::new() };
+            replies.push((owner, noted, submit(shard, owner, reads, options, subscriber).await));
+        }
+        for (owner, noted, reply) in replies {
+            self.store(reply.await);
+            if let Some(subscriptions) = &mut self.subscriptions {
+                subscriptions.note(owner, &noted, &self.results);
+            }
+        }
+        readers > 1
+    }
+
+    /// The later rounds; see [`budget`]. Returns whether records had to be left for the next fetch.
+    async fn read_starved(&mut self, shard: &Rc<Shard>, budget_bytes: usize) -> bool {
+        let mut starved = budget::starved(&self.reads, &self.results);
+        for _ in 0..LATER_ROUNDS_MAX {
+            let used_bytes = self.sum(Batches::len);
+            let first_served = self.results.iter().position(|result| result.batches.len() > 0);
+            let left_bytes = budget_bytes.saturating_sub(used_bytes);
+            let mut replies = Vec::new();
+            for grant in budget::grant(&mut starved, left_bytes, first_served) {
+                let budget::Grant { owner, read, bytes_max, may_exceed } = grant;
+                self.subscriptions.iter_mut().for_each(|all| all.forget(owner, read.key));
+                let options = ReadOptions { bytes_max, may_exceed, ..self.options.clone() };
+                replies.push(submit(shard, owner, vec![read], options, None).await);
+            }
+            for reply in replies {
+                self.store(reply.await);
+            }
+            if starved.is_empty() || used_bytes > 0 && self.sum(Batches::len) == used_bytes {
+                break;
+            }
+        }
+        let limits = self.asked.iter().map(|it| it.partition.partition_max_bytes.max(0) as usize);
+        budget::trim(&mut self.results, limits, budget_bytes);
+        !starved.is_empty() && self.sum(Batches::len) > 0
+    }
+
+    fn store(&mut self, results: Vec<(usize, ReadResult)>) {
+        results.into_iter().for_each(|(slot, result)| self.results[slot] = result);
     }
 
     /// Returns whether the response would be empty only because remote records are not cached yet.
@@ -176,6 +276,26 @@ impl Fetch {
             .map(|(owner, reads)| (*owner, reads.iter().map(point).collect()))
             .collect()
     }
+}
+
+async fn submit(
+    shard: &Rc<Shard>,
+    owner: ShardId,
+    reads: Vec<PartitionRead>,
+    options: ReadOptions,
+    subscriber: Option<Subscriber>,
+) -> Reply<Vec<(usize, ReadResult)>> {
+    let job = move |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move {
+            let results = read_partitions(&shard, reads, options).await;
+            if let Some(subscriber) = subscriber {
+                subscriber.subscribe(&shard, &results);
+            }
+            results
+        }
+    };
+    shard.router.submit(shard, owner, job).await
 }
 
 fn remote_deadline(shard: &Shard) -> Instant {

@@ -36,6 +36,7 @@ pub(super) fn build(
     let ended = shard.clients.fetch_sessions.borrow_mut().end(session, &partitions, now, random);
     match ended {
         Ok((session_id, has_changed)) => {
+            request.peer.fetch_session.set(session_id);
             let all = partitions.iter().map(|(asked, _)| asked).zip(results).zip(has_changed);
             let changed = all.filter(|(_, has_changed)| *has_changed);
             encode(request, session_id, changed.map(|(partition, _)| partition))
@@ -60,7 +61,7 @@ fn encode<'a>(
     session_id: i32,
     partitions: impl Iterator<Item = (&'a AskedPartition, ReadResult)>,
 ) -> Answer {
-    let image = request.shard.image.current();
+    let image = request.shard.image.borrow();
     let gives_hints =
         request.version >= HINTS_FROM && !request.shard.cluster.isolation.is_isolated();
     let mut hints = Hints::new(&image, &request.listener, gives_hints);
@@ -74,9 +75,8 @@ fn encode<'a>(
         let mut data = partition_data(index, error_code, found, &mut ranges);
         if is_error_or_redirect {
             let known = topics::named(&image, request.version, topic, topic_id).ok();
-            data.preferred_read_replica =
-                preferred_read_replica(&image, known.as_deref(), index, nearest);
-            if let Some(hint) = hints.of(error_code, known.as_deref(), index) {
+            data.preferred_read_replica = preferred_read_replica(&image, known, index, nearest);
+            if let Some(hint) = hints.of(error_code, known, index) {
                 let Hint { leader_id, leader_epoch } = hint;
                 data.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
             }

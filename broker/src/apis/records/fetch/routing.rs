@@ -1,7 +1,5 @@
 //! Finds the shard that serves each partition of a fetch, and the brokers near its consumer.
 
-use std::sync::Arc;
-
 use ringlane_batch::{Offset, PartitionIndex};
 use ringlane_controller::{BrokerId, ClusterImage, Topic};
 use ringlane_reactor::ShardId;
@@ -34,7 +32,6 @@ pub(super) fn route_all(
     for partitions in asked.chunk_by(AskedPartition::has_topic_of) {
         let topic = find_topic(request, message, image, &partitions[0]);
         for AskedPartition { partition, .. } in partitions {
-            let topic = topic.as_deref().map_err(|error_code| *error_code);
             let slot = results.len();
             let routed = topic.and_then(|topic| route(request, message, topic, partition, slot));
             let error_code = routed.map(|(owner, read)| reads.push(owner, read)).err();
@@ -45,15 +42,15 @@ pub(super) fn route_all(
 }
 
 /// Returns the topic, or the error for all its partitions.
-fn find_topic(
+fn find_topic<'a>(
     request: &Request,
     message: &FetchRequest,
-    image: &ClusterImage,
+    image: &'a ClusterImage,
     asked: &AskedPartition,
-) -> Result<Arc<Topic>, ErrorCode> {
+) -> Result<&'a Topic, ErrorCode> {
     let topic = topics::named(image, request.version, &asked.topic, asked.topic_id);
     if !is_replica(message) {
-        topics::authorize(request, Operation::Read, &asked.topic, &topic)?;
+        topics::authorize(request, Operation::Read, &asked.topic, topic)?;
     } else if !request.authorize(Operation::ClusterAction, Resource::CLUSTER) {
         return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     }

@@ -55,6 +55,7 @@ pub(crate) async fn handle(mut request: Request) -> Handled {
     let frame = request.take_frame();
     let (request_bytes, acks) = (frame.len(), options.acks);
     let mut submitted = Vec::with_capacity(1);
+    request.peer.affinity.note(&request.shard.reactor, routes.iter().map(routing::Route::traffic));
     for (owner, batches) in routing::split_frame(&request.shard, frame, routes).into_iter() {
         submitted.push(submit(&request, owner, batches, options.clone()).await);
     }

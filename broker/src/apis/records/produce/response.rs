@@ -46,7 +46,7 @@ pub(super) fn build(
             None => Answer::Nothing,
         };
     }
-    let image = request.shard.image.current();
+    let image = request.shard.image.borrow();
     let gives_hints =
         request.version >= HINTS_FROM && !request.shard.cluster.isolation.is_isolated();
     let mut hints = Hints::new(&image, &request.listener, gives_hints);
@@ -59,7 +59,7 @@ pub(super) fn build(
             let mut response = partition_response(index, produced);
             response.error_code = error_versions::known(request, response.error_code);
             if produced.error_code != ErrorCode::NONE
-                && let Some(hint) = hints.of(produced.error_code, find().as_deref(), index)
+                && let Some(hint) = hints.of(produced.error_code, find(), index)
             {
                 response.current_leader =
                     LeaderIdAndEpoch { leader_id: hint.leader_id, leader_epoch: hint.leader_epoch };

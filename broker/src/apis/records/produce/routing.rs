@@ -1,7 +1,6 @@
 //! Finds the shard that leads each partition of a produce, and splits the frame into batches.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
 use ringlane_batch::{BatchView, PartitionIndex};
@@ -27,18 +26,24 @@ pub(super) struct Route {
     records: Range<usize>,
 }
 
+impl Route {
+    /// Returns the shard, and the bytes that go there.
+    pub(super) fn traffic(&self) -> (ShardId, usize) {
+        (self.owner, self.records.len())
+    }
+}
+
 /// Returns a slot for each partition of the request, in order. A slot has an error or a route.
 pub(super) fn route_all(
     request: &Request,
     message: &ProduceRequest,
 ) -> (Vec<Option<ProduceResult>>, Vec<Route>) {
-    let (shard, image) = (&request.shard, request.shard.image.current());
+    let (shard, image) = (&request.shard, request.shard.image.borrow());
     let count = message.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
     let (mut results, mut routes) = (Vec::with_capacity(count), Vec::with_capacity(count));
     let authorized = authorize_transaction(request, message);
     for data in &message.topic_data {
         let topic = authorized.and_then(|()| find_topic(request, message, data, &image));
-        let topic = topic.as_deref().map_err(|error_code| *error_code);
         for partition in &data.partition_data {
             let routed = topic.and_then(|topic| route(request, topic, partition, results.len()));
             let error_code = routed.map(|route| routes.push(route)).err();
@@ -70,19 +75,19 @@ fn authorize_transaction(request: &Request, message: &ProduceRequest) -> Result<
 }
 
 /// Returns the topic if the request may write to it, or the error for all its partitions.
-fn find_topic(
+fn find_topic<'a>(
     request: &Request,
     message: &ProduceRequest,
     data: &TopicProduceData,
-    image: &ClusterImage,
-) -> Result<Arc<Topic>, ErrorCode> {
+    image: &'a ClusterImage,
+) -> Result<&'a Topic, ErrorCode> {
     let topic = topics::named(image, request.version, data.name, data.topic_id);
-    topics::authorize(request, Operation::Write, data.name, &topic)?;
+    topics::authorize(request, Operation::Write, data.name, topic)?;
     if !(ACKS_ALL..=1).contains(&message.acks) {
         return Err(ErrorCode::INVALID_REQUIRED_ACKS);
     }
     let topic = topic?;
-    if topics::is_internal(&topic.name) || registry::topic::is_closed(&request.shard, image, &topic)
+    if topics::is_internal(&topic.name) || registry::topic::is_closed(&request.shard, image, topic)
     {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }

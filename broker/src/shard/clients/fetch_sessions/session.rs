@@ -65,7 +65,29 @@ pub(super) struct SessionPartitions {
     next_position: u64,
 }
 
+/// The same without an `Rc`, for another shard.
+pub(super) struct DetachedPartitions(Vec<(String, Uuid, FetchPartition, Option<FoundPartition>)>);
+
 impl SessionPartitions {
+    pub(super) fn detach(self) -> DetachedPartitions {
+        let detach = |CachedPartition { asked, last }| {
+            (asked.topic.to_string(), asked.topic_id, asked.partition, last)
+        };
+        DetachedPartitions(self.by_position.into_values().map(detach).collect())
+    }
+
+    pub(super) fn attach(detached: DetachedPartitions) -> Self {
+        let (mut partitions, mut topic) = (Self::default(), Rc::<str>::from(""));
+        for (name, topic_id, partition, last) in detached.0 {
+            if *topic != name {
+                topic = name.into();
+            }
+            let asked = AskedPartition { topic: topic.clone(), topic_id, partition };
+            partitions.push(CachedPartition { asked, last });
+        }
+        partitions
+    }
+
     /// Returns the partitions of a full fetch, which may name one twice.
     pub(super) fn of(results: &[(AskedPartition, FoundPartition)]) -> Self {
         let mut partitions = Self::default();

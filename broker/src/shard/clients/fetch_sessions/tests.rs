@@ -183,10 +183,10 @@ fn unused_sessions_are_evicted_first_then_old_ones_by_larger_ones() {
 }
 
 #[test]
-fn shards_share_slots_and_have_ids_of_their_own() {
+fn each_shard_has_all_slots_and_ids_of_its_own() {
     let of = |shard| FetchSessions::new(ShardId(shard), 3, 4);
     let all = [of(0), of(1), of(2)];
-    assert_eq!(all.each_ref().map(|sessions| sessions.sessions_max), [2, 1, 1]);
+    assert_eq!(all.each_ref().map(|sessions| sessions.sessions_max), [4, 4, 4]);
     assert!(all[0].ids.start > 0, "0 is no session");
     assert!(all[0].ids.end <= all[1].ids.start && all[1].ids.end <= all[2].ids.start);
     assert!(all[2].ids.contains(&all[2].free_id(u64::MAX)));

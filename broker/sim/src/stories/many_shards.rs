@@ -1,0 +1,204 @@
+//! A broker with many shards: a response keeps to its limit, a record costs few messages between
+//! shards, and a connection moves to its partition.
+
+use std::time::Duration;
+
+use ringlane_batch::Codec;
+use ringlane_http::{ClientConfig, http};
+use ringlane_reactor::sim::Options;
+use ringlane_reactor::{Queue, Rng};
+use ringlane_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use ringlane_wire::{ErrorCode, Records, Uuid};
+
+use crate::client::{Acks, Client, ProduceSpec, TopicSpec, batch_of, decode};
+use crate::cluster::{BROKER, Cluster};
+
+const TOPIC: &str = "orders";
+const PARTITIONS: usize = 16;
+
+fn serving(seed: u64, shards: u16, settings: &[&str]) -> Cluster {
+    let settings = [&["ringlane.metrics.listener=0.0.0.0:9404"], settings].concat();
+    let mut cluster = Cluster::new(Options::seed(seed), shards, &settings);
+    cluster.start();
+    let topic = TopicSpec::durable(TOPIC, PARTITIONS as i32);
+    cluster.client(async move |mut client| client.create_topic(&topic).await).expect("a new topic");
+    cluster
+}
+
+/// Returns the sum of a counter over all shards.
+async fn counter(client: &Client, name: &str) -> u64 {
+    let request = http::Request::get(format!("http://{}:9404/metrics", BROKER.ip()));
+    let request = request.body(String::new().into()).expect("a valid request");
+    let http = ringlane_http::Client::new(client.reactor(), ClientConfig::default());
+    let response = http.send(request).await.expect("metrics are served");
+    let (page, prefix) =
+        (String::from_utf8_lossy(response.body()), format!("ringlane_{name}_total"));
+    let lines = page.lines().filter(|line| line.starts_with(&prefix));
+    lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
+}
+
+fn spec(partition: usize, value_bytes: usize) -> ProduceSpec<'static> {
+    let batch = batch_of(&[vec![b'x'; value_bytes]], Codec::None, None);
+    ProduceSpec { topic: TOPIC, partition: partition as i32, acks: Acks::All, batch }
+}
+
+/// Reads all partitions. Every batch has one record.
+struct Consumer {
+    client: Client,
+    offsets: [i64; PARTITIONS],
+    /// The id and the next epoch.
+    session: (i32, i32),
+    max_bytes: i32,
+    partition_max_bytes: i32,
+}
+
+impl Consumer {
+    fn new(client: &Client, has_session: bool) -> Self {
+        Self {
+            client: Client::new(client.reactor(), BROKER),
+            offsets: [0; PARTITIONS],
+            session: (0, if has_session { 0 } else { -1 }),
+            max_bytes: 50 << 20,
+            partition_max_bytes: 1 << 20,
+        }
+    }
+
+    /// Returns the sizes of the batches of each partition that has any.
+    async fn fetch(&mut self, max_wait_ms: i32) -> Vec<(usize, Vec<usize>)> {
+        let partitions = (0..).zip(self.offsets).map(|(partition, fetch_offset)| FetchPartition {
+            partition,
+            fetch_offset,
+            partition_max_bytes: self.partition_max_bytes,
+            ..Default::default()
+        });
+        let topic =
+            FetchTopic { topic: TOPIC, topic_id: Uuid::ZERO, partitions: partitions.collect() };
+        let request = FetchRequest {
+            max_wait_ms,
+            min_bytes: 1,
+            max_bytes: self.max_bytes,
+            session_id: self.session.0,
+            session_epoch: self.session.1,
+            topics: vec![topic],
+            ..Default::default()
+        };
+        let frame = self.client.ask(&request).await.expect("a broker that serves");
+        let response = decode::<FetchRequest<'_>>(&frame);
+        assert_eq!(response.error_code, ErrorCode::NONE);
+        self.session = (response.session_id, self.session.1 + i32::from(self.session.1 >= 0));
+        let mut found = Vec::new();
+        for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
+            assert_eq!(data.error_code, ErrorCode::NONE);
+            let Some(Records::Borrowed(records @ [_, ..])) = data.records else { continue };
+            let (partition, mut rest, mut sizes) = (data.partition_index as usize, records, vec![]);
+            while let Some((head, _)) = rest.split_first_chunk::<12>() {
+                assert_eq!(head[..8], self.offsets[partition].to_be_bytes());
+                let size = 12 + u32::from_be_bytes(*head.last_chunk().expect("a length")) as usize;
+                self.offsets[partition] += 1;
+                sizes.push(size);
+                rest = &rest[size..];
+            }
+            found.push((partition, sizes));
+        }
+        found
+    }
+}
+
+#[test]
+fn only_the_first_batch_of_a_response_exceeds_a_limit() {
+    for seed in 0..6 {
+        serving(seed, 8, &[]).client(async move |mut client| {
+            let (mut rng, mut ends) = (Rng::new(seed), [0; PARTITIONS]);
+            for _ in 0..60 {
+                let partition = rng.below(PARTITIONS as u64) as usize;
+                let bytes = [50, 600, 1500, 6000][rng.below(4) as usize];
+                client.produce(&spec(partition, bytes)).await.expect("a good disk");
+                ends[partition] += 1;
+            }
+            let mut consumer = Consumer::new(&client, seed % 2 == 0);
+            (consumer.max_bytes, consumer.partition_max_bytes) = (4000, 1000);
+            while consumer.offsets != ends {
+                let found = consumer.fetch(500).await;
+                let sizes = found.iter().map(|(_, sizes)| sizes);
+                let (count, bytes) =
+                    (sizes.clone().flatten().count(), sizes.clone().flatten().sum::<usize>());
+                assert!(count == 1 || count > 1 && bytes <= 4000, "seed {seed}: {found:?}");
+                let fits = |sizes: &Vec<usize>| sizes.iter().sum::<usize>() <= 1000;
+                assert!(sizes.skip(1).all(fits), "seed {seed}: {found:?}");
+            }
+        });
+    }
+}
+
+#[test]
+fn a_backlog_of_small_batches_does_not_starve_a_large_one() {
+    serving(1, 8, &[]).client(async |mut client| {
+        for partition in (0..8).cycle().take(160) {
+            client.produce(&spec(partition, 300)).await.expect("a good disk");
+        }
+        client.produce(&spec(15, 6000)).await.expect("a good disk");
+        let mut consumer = Consumer::new(&client, true);
+        consumer.max_bytes = 4000;
+        for _ in 0..3 {
+            consumer.fetch(500).await;
+        }
+        assert_eq!(consumer.offsets[15], 1, "{:?}", consumer.offsets);
+    });
+}
+
+#[test]
+fn a_record_and_its_fetch_cost_two_jobs_with_any_number_of_shards() {
+    const RECORDS: u64 = 64;
+    for (shards, has_session) in [(4, true), (16, true), (16, false)] {
+        serving(1, shards, &[]).client(async move |mut client| {
+            let (reactor, mut consumer) =
+                (client.reactor().clone(), Consumer::new(&client, has_session));
+            assert_eq!(consumer.fetch(1).await, []);
+            let before = counter(&client, "cross_shard_jobs").await;
+            for partition in (0..PARTITIONS).cycle().take(RECORDS as usize) {
+                let fetch = async move { (consumer.fetch(60_000).await, consumer) };
+                let (fetching, began) = (reactor.spawn(Queue::Client, fetch), reactor.now());
+                client.produce(&spec(partition, 100)).await.expect("a good disk");
+                let found;
+                (found, consumer) = fetching.await;
+                assert!(found.len() == 1 && found[0].0 == partition, "{found:?}");
+                assert!(reactor.now() - began < Duration::from_secs(1));
+            }
+            let jobs = counter(&client, "cross_shard_jobs").await - before;
+            // The scrape and the background tasks visit every shard a few times.
+            assert!(jobs <= 2 * RECORDS + 8 * u64::from(shards), "{jobs} jobs on {shards} shards");
+        });
+    }
+}
+
+#[test]
+fn a_connection_moves_to_its_partition_with_its_order_and_its_fetch_session() {
+    for (seed, is_enabled) in [(1, true), (2, true), (3, true), (1, false)] {
+        let setting = format!("ringlane.connection.migration.enable={is_enabled}");
+        serving(seed, 8, &[&setting]).client(async move |mut client| {
+            let (mut consumer, mut jobs) = (Consumer::new(&client, true), Vec::new());
+            let (mut end, reactor) = (0, client.reactor().clone());
+            for _ in 0..3 {
+                let before = counter(&client, "cross_shard_jobs").await;
+                for _ in 0..60 {
+                    let connection = client.connection().await.expect("a broker that serves");
+                    for _ in 0..5 {
+                        connection.send_produce(&spec(3, 10)).await.expect("it is open");
+                    }
+                    for _ in 0..5 {
+                        assert_eq!(connection.produced().await.ok(), Some(end));
+                        end += 1;
+                    }
+                    while consumer.offsets[3] < end {
+                        consumer.fetch(500).await;
+                    }
+                    reactor.sleep(Duration::from_millis(20)).await;
+                }
+                jobs.push(counter(&client, "cross_shard_jobs").await - before);
+            }
+            let moves = counter(&client, "connections_migrated").await;
+            assert_eq!((1..=2).contains(&moves), is_enabled, "seed {seed}: {moves} moves");
+            assert!(!is_enabled || jobs[2] < 60, "seed {seed}: {jobs:?}");
+        });
+    }
+}

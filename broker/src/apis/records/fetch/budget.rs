@@ -1,0 +1,79 @@
+//! Keeps a response within its limit when several shards read for it.
+//!
+//! In the first round each shard has an equal share. Partitions whose next batch did not fit then
+//! get what is left, in the order of the request. As in Kafka, only the first batch of the response
+//! may exceed a limit (KIP-74). Sessions and clients move the partitions that were served to the
+//! end, so every partition becomes the first in its turn.
+
+use std::collections::VecDeque;
+
+use ringlane_reactor::ShardId;
+
+use crate::apis::records::reading::{PartitionRead, ReadResult};
+use crate::partition::Batches;
+
+/// How many partitions a later round reads at most, each in a job of its own.
+const GRANTS_MAX: usize = 64;
+
+/// What one partition may read in a later round.
+pub(super) struct Grant {
+    pub(super) owner: ShardId,
+    pub(super) read: PartitionRead,
+    pub(super) bytes_max: usize,
+    pub(super) may_exceed: bool,
+}
+
+/// Returns the partitions that have records and returned none, in the order of the request.
+pub(super) fn starved(
+    reads: &[(ShardId, Vec<PartitionRead>)],
+    results: &[ReadResult],
+) -> VecDeque<(ShardId, PartitionRead)> {
+    let is_starved = |result: &ReadResult| {
+        result.batches.len() == 0
+            && !result.is_error_or_redirect()
+            && result.seen.is_some_and(|point| !point.is_at_end())
+    };
+    let all = reads.iter().flat_map(|(owner, reads)| reads.iter().map(|read| (*owner, *read)));
+    let mut starved: Vec<_> = all.filter(|(_, read)| is_starved(&results[read.slot])).collect();
+    starved.sort_unstable_by_key(|(_, read)| read.slot);
+    starved.into()
+}
+
+/// Divides `left_bytes` among the first of `starved`, and removes those. `first_served` is the
+/// first slot that has batches.
+pub(super) fn grant(
+    starved: &mut VecDeque<(ShardId, PartitionRead)>,
+    mut left_bytes: usize,
+    first_served: Option<usize>,
+) -> Vec<Grant> {
+    let mut grants = Vec::new();
+    while let Some(&(owner, read)) = starved.front().filter(|_| grants.len() < GRANTS_MAX) {
+        let may_exceed = grants.is_empty() && first_served.is_none_or(|slot| read.slot < slot);
+        if left_bytes == 0 && !may_exceed {
+            break;
+        }
+        let bytes_max = read.max_bytes.min(left_bytes);
+        left_bytes -= bytes_max;
+        grants.push(Grant { owner, read, bytes_max, may_exceed });
+        starved.pop_front();
+    }
+    grants
+}
+
+/// Drops the batches that exceed `bytes_max` or their partition's limit, except the first ones.
+pub(super) fn trim(
+    results: &mut [ReadResult],
+    partition_limits: impl Iterator<Item = usize>,
+    bytes_max: usize,
+) {
+    let mut used = 0;
+    for (result, limit) in results.iter_mut().zip(partition_limits) {
+        let len = result.batches.len();
+        if used > 0 && len > limit.min(bytes_max.saturating_sub(used)) {
+            (result.batches, result.has_more) = (Batches::default(), true);
+            result.aborted.iter_mut().for_each(Vec::clear);
+        } else {
+            used += len;
+        }
+    }
+}

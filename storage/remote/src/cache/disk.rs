@@ -78,6 +78,10 @@ impl DiskCache {
         if bytes > self.bytes_max {
             return;
         }
+        // The budget covers the blocks that this one evicts, too. A wait between their eviction
+        // and their removal would let the files exceed the bound.
+        let evicted_bytes = (self.bytes() + bytes).saturating_sub(self.bytes_max);
+        self.device.admit_write(bytes + evicted_bytes).await;
         if self.is_short_of_space() {
             return self.is_failing.set(true);
         }
@@ -122,12 +126,11 @@ impl DiskCache {
             }
             opened => opened?,
         };
-        self.device.admit_write(block.len() as u64).await;
         file.write_behind(block, 0).await
     }
 
     async fn remove(&self, file: u64) {
-        _ = self.device.remove_file(&self.path(file)).await;
+        _ = self.disk.remove_file(&self.path(file)).await;
     }
 
     fn path(&self, file: u64) -> PathBuf {

@@ -226,7 +226,7 @@ impl Default for CompactionConfig {
 /// The bounds of a shard's cleaner.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CleanerConfig {
-    /// `log.cleaner.dedupe.buffer.size`: this shard's part of the memory for the keys of one round.
+    /// `log.cleaner.dedupe.buffer.size`: the memory for keys, of all cleaners that share a pool.
     pub dedupe_buffer_bytes: u64,
     /// `log.cleaner.io.buffer.load.factor`: how full that memory may become, in 0..1.
     pub load_factor: f64,

@@ -143,7 +143,11 @@ impl Runner<'_> {
     fn take_turn(&self, step: &Step, turns: &mut Turns<'_>, left: usize) -> Result<(), String> {
         let (round, mut repeats) = (turns.runs.len() + 1, 0);
         let mut run = self.run(step, turns.series, round, repeats)?;
+        // Once a round has stayed invalid, no repeat makes the step valid. On a host that disturbs
+        // every turn, the time is better spent on higher rates.
+        let can_become_valid = turns.problem().is_none();
         while let Some(problem) = run.0.problem()
+            && can_become_valid
             && may_be_chance(&run)
             && repeats < repeats_max(step.purpose, &problem)
             && self.has_time_for(step.length(left))

@@ -11,6 +11,10 @@ const LAST_TURNS: usize = 2;
 /// ... than this share of the lowest one before them.
 const STILL_THE_SAME: f64 = 0.95;
 
+/// The same count for a broker whose cost has halved. Its JIT compiler works in tiers, and on few
+/// cores the cost stays level for several turns between two of them.
+const LAST_TURNS_WITH_JIT: usize = 5;
+
 /// The load that a broker had before anything was measured: records as fast as it took them, in turns of some seconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct WarmUp {
@@ -72,7 +76,8 @@ impl WarmUp {
 /// Whether the last turns cost as much as the cheapest one before them.
 fn has_settled(turns: &[f64]) -> bool {
     let least = |turns: &[f64]| turns.iter().copied().fold(f64::INFINITY, f64::min);
-    match turns.len().checked_sub(LAST_TURNS) {
+    let has_jit = turns.first().is_some_and(|first| least(turns) < first / 2.0);
+    match turns.len().checked_sub(if has_jit { LAST_TURNS_WITH_JIT } else { LAST_TURNS }) {
         None | Some(0) => false,
         Some(before) => least(&turns[before..]) >= STILL_THE_SAME * least(&turns[..before]),
     }
@@ -89,10 +94,12 @@ mod tests {
 
     #[test]
     fn a_broker_is_warm_when_its_cost_no_longer_falls() {
-        let java = [21.0, 9.9, 7.4, 6.2, 5.8, 5.8, 5.7];
-        assert_eq!(turns_needed(&java), Some(7), "5.8 and 5.7 are within 5 % of 5.8");
+        let java = [21.0, 9.9, 7.4, 6.2, 5.8, 5.8, 5.7, 5.9, 5.8, 5.6];
+        assert_eq!(turns_needed(&java), Some(10), "the last five are within 5 % of 5.8");
+        let between_tiers = [327.5, 43.1, 38.2, 28.0, 26.1, 24.5, 25.8, 24.3, 12.5];
+        assert_eq!(turns_needed(&between_tiers), None);
         assert_eq!(turns_needed(&[3.6, 3.7, 3.6, 3.5]), Some(3), "native code is warm at once");
-        let noisy = [20.0, 9.0, 11.0, 7.0, 8.0, 7.1];
+        let noisy = [12.0, 9.0, 11.0, 7.0, 8.0, 7.1];
         assert_eq!(turns_needed(&noisy), Some(6), "one slow turn is no end");
         assert_eq!(turns_needed(&[8.0, 7.0, 6.0, 5.0, 4.0]), None);
     }

@@ -63,6 +63,8 @@ settings! {
         "Selects the inter-broker listener by its protocol, instead of by its name.";
     fixed log_dirs: String = "ringlane-data".into(), "log.dirs", not_empty,
         "Comma-separated data directories, one per disk (KIP-112).";
+    dynamic cordoned_log_dirs: String = String::new(), "cordoned.log.dirs", any,
+        "Comma-separated entries of log.dirs that get no new replicas, or * for all (KIP-1066).";
     fixed metadata_log_dir: String = String::new(), "metadata.log.dir", any,
         "The directory for the cluster metadata log. If unset: the first of log.dirs.";
     fixed num_partitions: i32 = 1, "num.partitions", within(1, 100_000),

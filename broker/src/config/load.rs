@@ -112,6 +112,7 @@ fn build(all: Vec<Property>, source_warnings: Vec<String>) -> Result<Loaded, Con
     warnings.extend(apply_security(&mut config, security, &given, joined)?);
     warnings.extend(apply_listener_limits(&mut config, &listener_limits)?);
     warnings.extend(listeners::check(&config, &fault)?);
+    warnings.extend(super::proxies::check(&config)?);
     warnings.extend(super::group::normalize(&mut config));
     cluster::check(&config, &fault)?;
     check_between_brokers(&given, &fault)?;

@@ -18,6 +18,7 @@ mod listeners;
 mod load;
 mod other_keys;
 mod policy;
+pub(crate) mod proxies;
 pub(crate) mod schemas;
 mod security;
 pub(crate) mod stored_names;

@@ -42,16 +42,18 @@ impl LoginLimits {
     }
 }
 
-/// Performs the TLS handshake, and gives `peer` the principal of its certificate.
+/// Performs the TLS handshake, and gives `peer` the principal of its certificate. `received` has
+/// the bytes that have been read from `socket` already.
 pub(super) async fn accept_tls(
     shard: &Shard,
     socket: Socket,
+    received: Vec<u8>,
     peer: &Peer,
     limits: &mut LoginLimits,
 ) -> Option<Stream> {
     let (reactor, session) = (&shard.reactor, peer.session());
     let acceptor = shard.transport.acceptor(&session.listener)?;
-    let reason = match acceptor.accept(reactor, socket, &mut limits.deadline).await {
+    let reason = match acceptor.accept_with(reactor, socket, received, &mut limits.deadline).await {
         Ok(accepted) => match identify(shard, &acceptor, &accepted, peer) {
             Ok(()) => return Some(accepted.stream),
             Err(reason) => reason,

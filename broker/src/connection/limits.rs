@@ -3,7 +3,8 @@
 //! The limits are for clients. A broker opens connections for each of its shards, and must get
 //! through when clients have used up a limit, also on a listener that it shares with them. So a
 //! connection from a node's address is judged only by its first frame, which shows who sent it.
-//! All others are judged before any handshake.
+//! All others are judged before any handshake. That includes every address in a PROXY header:
+//! nodes never come through a proxy.
 
 use std::cell::Cell;
 use std::future::ready;
@@ -40,7 +41,19 @@ pub(crate) struct Ticket {
     listener: Option<Rc<str>>,
     /// Whether it has a descriptor that a client may not keep.
     needs_node: bool,
+    route: Route,
     state: Cell<State>,
+}
+
+/// Where a connection's address comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Route {
+    /// From its socket.
+    Direct,
+    /// From a PROXY header.
+    ThroughProxy,
+    /// It is a trusted proxy's own, as for a health check. The limits of an address do not apply.
+    FromProxy,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,6 +75,7 @@ impl Ticket {
             address: address.to_canonical(),
             listener,
             needs_node: false,
+            route: Route::Direct,
             state: Cell::new(State::Free),
         }
     }
@@ -87,6 +101,18 @@ impl Ticket {
         Ok(ticket)
     }
 
+    /// Admits a connection to `listener` whose PROXY header has been read.
+    pub(super) async fn admit_proxied(
+        shard: &Rc<Shard>,
+        address: IpAddr,
+        listener: &Rc<str>,
+        route: Route,
+    ) -> Result<Self, Refusal> {
+        let mut ticket = Self::new(shard, address, Some(listener.clone()));
+        ticket.route = route;
+        ticket.admit_client().await.map(|()| ticket)
+    }
+
     /// Admits a connection to an HTTP service, within the limits of its address.
     pub(crate) async fn admit_http(shard: &Rc<Shard>, address: IpAddr) -> Result<Self, Refusal> {
         let ticket = Self::new(shard, address, None);
@@ -97,9 +123,13 @@ impl Ticket {
         self.state.get() == State::Deferred
     }
 
+    pub(super) fn is_proxied(&self) -> bool {
+        self.route != Route::Direct
+    }
+
     /// Judges a deferred connection by its first frame, or by the lack of one.
     pub(super) async fn identify(&self, frame: Option<&[u8]>) -> Result<(), Refusal> {
-        if !frame.is_some_and(is_internal) {
+        if self.is_proxied() || !frame.is_some_and(is_internal) {
             return if self.is_deferred() { self.admit_client().await } else { Ok(()) };
         }
         let uncounted = &self.shard.clients.connections.uncounted;
@@ -147,7 +177,8 @@ impl Ticket {
         }
         let is_for_nodes = |name: &str| shard.config.is_reserved_for_nodes(name);
         let has_rate = connections::limit(&shard.image.current(), self.address).is_some();
-        if has_rate && !self.listener.as_deref().is_some_and(is_for_nodes) {
+        let is_proxy = self.route == Route::FromProxy;
+        if has_rate && !is_proxy && !self.listener.as_deref().is_some_and(is_for_nodes) {
             check_address_rate(shard, self.address).await?;
         }
         let state = &shard.clients.connections;
@@ -166,7 +197,10 @@ impl Ticket {
         wait_for_turn(shard, subject.clone(), limits.clone()).await?;
         // The job counts without waiting, so that it is done before a later release starts.
         let count = move |shard: &Rc<Shard>| {
-            let address_max = node_addresses::limit_of(shard, &limits, subject.address);
+            let address_max = match is_proxy {
+                true => i32::MAX,
+                false => node_addresses::limit_of(shard, &limits, subject.address),
+            };
             let mut counts = shard.clients.connections.counts.borrow_mut();
             ready(counts.admit(id, subject, &limits, address_max))
         };

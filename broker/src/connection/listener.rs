@@ -8,6 +8,8 @@ use ringlane_reactor::{Listener, Queue, Stream};
 use tracing::warn;
 
 use super::limits::{self, Ticket};
+use super::proxy::{self, Proxied};
+use crate::config::proxies::trusted_proxies;
 use crate::connection;
 use crate::shard::{ConnectionPermit, Shard};
 
@@ -16,9 +18,13 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// Accepts on `listener`, whose name is `name`, for as long as the shard lives.
 pub(crate) async fn accept(shard: Rc<Shard>, listener: Listener, name: Rc<str>) {
+    let proxies = trusted_proxies(&shard.config, &name);
     loop {
         match listener.accept().await {
-            Ok(stream) => welcome(&shard, stream, name.clone()),
+            Ok(stream) => {
+                let is_proxy = proxies.iter().any(|network| network.contains(stream.peer().ip()));
+                welcome(&shard, stream, name.clone(), is_proxy);
+            }
             Err(error) => {
                 warn!(
                     "cannot accept connections: {error}; trying again (is the limit on open files too low?)"
@@ -29,7 +35,7 @@ pub(crate) async fn accept(shard: Rc<Shard>, listener: Listener, name: Rc<str>) 
     }
 }
 
-fn welcome(shard: &Rc<Shard>, stream: Stream, listener: Rc<str>) {
+fn welcome(shard: &Rc<Shard>, stream: Stream, listener: Rc<str>, is_proxy: bool) {
     let Some(permit) = ConnectionPermit::take(shard) else {
         shard.metrics.connections_refused.increment();
         shard.clients.connections.log_refusal(shard.reactor.now());
@@ -37,17 +43,33 @@ fn welcome(shard: &Rc<Shard>, stream: Stream, listener: Rc<str>) {
     };
     let task_shard = shard.clone();
     let task = async move {
-        let admitted = Ticket::admit(&task_shard, &stream, &listener, permit.is_from_reserve());
+        let admitted = admit(&task_shard, &stream, &listener, permit.is_from_reserve(), is_proxy);
         match Box::pin(admitted).await {
-            Ok(ticket) => connection::run(task_shard, stream, listener, ticket).await,
-            Err(refusal) => {
-                limits::report(&task_shard, stream.peer(), &refusal);
-                stream.shutdown();
+            Some((ticket, proxied)) => {
+                connection::run(task_shard, stream, listener, ticket, proxied).await;
             }
+            None => stream.shutdown(),
         }
         drop(permit);
     };
     shard.reactor.spawn(Queue::Client, task).detach();
+}
+
+/// Returns `None` if the connection must be closed, and has then logged why.
+async fn admit(
+    shard: &Rc<Shard>,
+    stream: &Stream,
+    listener: &Rc<str>,
+    is_from_reserve: bool,
+    is_proxy: bool,
+) -> Option<(Ticket, Option<Box<Proxied>>)> {
+    if is_proxy {
+        let admitted = Box::pin(proxy::admit(shard, stream, listener, is_from_reserve)).await;
+        return admitted.map(|(ticket, proxied)| (ticket, Some(proxied)));
+    }
+    let ticket = Ticket::admit(shard, stream, listener, is_from_reserve).await;
+    let ticket = ticket.map_err(|refusal| limits::report(shard, stream.peer(), &refusal)).ok()?;
+    Some((ticket, None))
 }
 
 /// Closes connections without progress, as long as the shard lives; none where the setting is

@@ -10,6 +10,7 @@ pub(crate) mod listener;
 mod migration;
 mod node_addresses;
 mod peer;
+mod proxy;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -37,6 +38,7 @@ use admission::{LOGIN_TIMEOUT, LoginLimits};
 use authentication::{Authentication, Step};
 use limits::{IDENTIFY_TIMEOUT, Ticket};
 use migration::{Inbound, Migration};
+use proxy::{Proxied, explain_frame_error};
 
 /// One send takes answers that are ready until it has this much.
 const SEND_BYTES: usize = 256 * 1024;
@@ -105,22 +107,29 @@ struct Pending {
 }
 
 /// Serves `socket`, which came to `listener`, until it ends.
-async fn run(shard: Rc<Shard>, socket: Socket, listener: Rc<str>, ticket: Ticket) {
-    let client = Rc::new(Peer::new(socket.peer(), listener.clone()));
+async fn run(
+    shard: Rc<Shard>,
+    socket: Socket,
+    listener: Rc<str>,
+    ticket: Ticket,
+    proxied: Option<Box<Proxied>>,
+) {
+    let address = proxied.as_ref().map_or_else(|| socket.peer(), |proxied| proxied.client);
+    let client = Rc::new(Peer::new(address, listener.clone()));
+    let mut received = proxied.map(|proxied| proxied.received).unwrap_or_default();
     let protocol = shard.config.security_protocol(&listener);
     let mut limits = protocol.is_secured().then(|| LoginLimits::new(&shard, &listener));
     let stream = match limits.as_mut().filter(|_| protocol.has_tls()) {
-        Some(limits) => Box::pin(admission::accept_tls(&shard, socket, &client, limits)).await,
+        Some(limits) => {
+            let received = std::mem::take(&mut received);
+            Box::pin(admission::accept_tls(&shard, socket, received, &client, limits)).await
+        }
         None => Some(socket.into()),
     };
     let Some(stream) = stream else { return };
     let (limits, ticket) = (limits.filter(|_| protocol.has_sasl()), Rc::new(ticket));
-    let inbound = Inbound {
-        assembler: FrameAssembler::new(shard.config.socket_request_max_bytes as usize),
-        frames: VecDeque::new(),
-        bytes: 0,
-        sasl: limits.map(|_| Box::new(Authentication::new(&shard, &listener, &client))),
-        moves: 0,
+    let Some(inbound) = first_inbound(&shard, &client, limits, received) else {
+        return stream.shutdown();
     };
     let mut next =
         serve(shard.clone(), stream, client, limits, Some(ticket.clone()), inbound).await;
@@ -129,6 +138,27 @@ async fn run(shard: Rc<Shard>, socket: Socket, listener: Rc<str>, ticket: Ticket
         let resume = move |shard: &Rc<Shard>| resume(shard.clone(), *migration);
         next = Box::pin(shard.router.call(&shard, to, resume)).await;
     }
+}
+
+/// Returns the state of a new connection that has sent `received`, unless that is no frame.
+fn first_inbound(
+    shard: &Rc<Shard>,
+    client: &Rc<Peer>,
+    limits: Option<LoginLimits>,
+    received: Vec<u8>,
+) -> Option<Inbound> {
+    let bytes_max = shard.config.socket_request_max_bytes as usize;
+    let mut assembler = FrameAssembler::new(limits.map_or(bytes_max, |limits| limits.frame_bytes));
+    let mut frames = VecDeque::new();
+    shard.metrics.bytes_received.add(received.len() as u64);
+    if let Err(error) = assembler.push(&received, &mut |frame| frames.push_back(frame)) {
+        shard.metrics.connections_refused.increment();
+        info!(peer = %client.address, "connection closed: {}", explain_frame_error(error));
+        return None;
+    }
+    let listener = &client.session().listener;
+    let sasl = limits.map(|_| Box::new(Authentication::new(shard, listener, client)));
+    Some(Inbound { assembler, frames, bytes: received.len(), sasl, moves: 0 })
 }
 
 async fn resume(shard: Rc<Shard>, migration: Migration) -> Option<Box<Migration>> {
@@ -145,7 +175,7 @@ async fn serve(
     ticket: Option<Rc<Ticket>>,
     inbound: Inbound,
 ) -> Option<Box<Migration>> {
-    let (peer, listener) = (stream.peer(), client.session().listener.clone());
+    let (peer, listener) = (client.address, client.session().listener.clone());
     if shard.config.connection_migration && shard.reactor.shard_count() > 1 {
         client.affinity.start(shard.reactor.now(), inbound.moves);
     }
@@ -271,6 +301,9 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
             }
             if std::mem::take(&mut is_first) {
                 if is_preamble(&frame) && connection.login_limits.get().is_none() {
+                    if connection.ticket.as_deref().is_some_and(Ticket::is_proxied) {
+                        return End::Refused("a node must not connect through a proxy".into());
+                    }
                     let link = Link::resume(stream.clone(), assembler, frames);
                     return End::Peer(frame, Box::new(link), sasl);
                 }
@@ -293,7 +326,7 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
         shard.metrics.bytes_received.add(len as u64);
         received.grow(len);
         if let Err(error) = framed {
-            return End::Refused(error.to_string());
+            return End::Refused(explain_frame_error(error));
         }
     }
 }

@@ -5,9 +5,8 @@ use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use ipnet::IpNet;
-
 use crate::acl::{Acl, AclFilter, WILDCARD};
+use crate::network::Network;
 use crate::resource::{PatternType, Resource, ResourceType};
 
 const EVERY_PRINCIPAL: &str = "User:*";
@@ -26,19 +25,17 @@ pub struct Subject<'a> {
 struct Rule {
     acl: Acl,
     /// `None` for the wildcard, and for a host name, which matches nobody, as in Kafka.
-    network: Option<IpNet>,
+    network: Option<Network>,
 }
 
 impl Rule {
     fn new(acl: Acl) -> Self {
-        let address = acl.host.parse::<IpAddr>().map(|address| address.to_canonical().into());
-        Self { network: address.ok().or_else(|| acl.host.parse().ok()), acl }
+        Self { network: Network::parse(&acl.host), acl }
     }
 
     fn matches_host(&self, address: Option<IpAddr>) -> bool {
         match (self.network, address) {
-            // A dual-stack listener reports IPv4 clients as `::ffff:a.b.c.d`.
-            (Some(network), Some(address)) => network.contains(&address.to_canonical()),
+            (Some(network), Some(address)) => network.contains(address),
             _ => self.acl.host == WILDCARD,
         }
     }

@@ -3,12 +3,14 @@
 
 mod acl;
 mod index;
+mod network;
 mod policy;
 mod principal;
 mod resource;
 
 pub use acl::{Acl, AclFilter, InvalidAcl, PatternFilter, WILDCARD};
 pub use index::{AclIndex, Subject};
+pub use network::Network;
 pub use policy::{Decision, Policy};
 pub use principal::Principal;
 pub use resource::{Operation, Operations, PatternType, Permission, Resource, ResourceType};

@@ -5,8 +5,15 @@ use super::table::{SECURITY_SETTINGS, SecuritySetting};
 const LISTENER_PREFIX: &str = "listener.name.";
 
 /// Prefixes of the settings that a listener can override.
-const PER_LISTENER: &[&str] =
-    &["ringlane.ssl.", "ringlane.sasl.", "ringlane.security.", "ssl.", "sasl.", "principal."];
+const PER_LISTENER: &[&str] = &[
+    "principal.",
+    "ringlane.proxy.",
+    "ringlane.sasl.",
+    "ringlane.security.",
+    "ringlane.ssl.",
+    "sasl.",
+    "ssl.",
+];
 
 /// Prefixes of the exceptions, which are read only for the whole node.
 const PER_NODE: &[&str] = &["ringlane.sasl.scram.", "sasl.mechanism."];
@@ -14,6 +21,7 @@ const PER_NODE: &[&str] = &["ringlane.sasl.scram.", "sasl.mechanism."];
 /// Prefixes of the settings that apply before a client has chosen its mechanism.
 const BEFORE_MECHANISM: &[&str] = &[
     "connection.failed.",
+    "ringlane.proxy.",
     "ringlane.security.",
     "ringlane.ssl.",
     "sasl.enabled.",

@@ -123,7 +123,11 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
     "sasl.server.max.receive.size" = "524288", AtLeast(1),
         "Maximum size of a request before login.";
     "ringlane.security.login.timeout.ms" = "10000", AtLeast(1),
-        "Time that a new connection has for its TLS handshake and SASL login.";
+        "Time that a new connection has for its TLS handshake and SASL login. A proxy has as long \
+         for its PROXY header.";
+    "ringlane.proxy.protocol.trusted.addresses" = "", List,
+        "The addresses and CIDR networks of proxies, whose connections must begin with a PROXY \
+         header. Prefix it with listener.name.NAME.";
     "connections.max.reauth.ms" = "0", AtLeast(0),
         "Time after which a SASL client must authenticate again (KIP-368). 0 means never.";
     "connection.failed.authentication.delay.ms" = "100", AtLeast(0),

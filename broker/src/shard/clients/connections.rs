@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_reactor::requirements::FILES_REMEDY;
-use ringlane_reactor::{Instant, Notify};
+use ringlane_reactor::{Instant, Notify, OneshotSender};
 use tracing::warn;
 
 use crate::config::BrokerConfig;
@@ -41,6 +41,8 @@ pub(crate) struct Connections {
     /// When it was last said that there are no more descriptors for them.
     logged: Cell<Option<Instant>>,
     pub(crate) next_number: Cell<u64>,
+    /// The connections whose PROXY header has not arrived, by number. Removing one closes it.
+    pub(crate) awaiting_header: RefCell<BTreeMap<u64, OneshotSender<()>>>,
     /// With the version of their image.
     limits: RefCell<Option<(u64, Arc<Limits>)>>,
     /// The limits for which this shard has had all shards report their `uncounted` connections.
@@ -66,6 +68,7 @@ impl Connections {
             here: Cell::new(0),
             logged: Cell::new(None),
             next_number: Cell::new(0),
+            awaiting_header: RefCell::default(),
             limits: RefCell::default(),
             counted_for: RefCell::default(),
             uncounted: RefCell::default(),

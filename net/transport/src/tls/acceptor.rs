@@ -47,17 +47,31 @@ impl Acceptor {
     /// # Errors
     /// [`Error::Tls`] if either side rejects the other; [`Error::Io`] if the client leaves, or
     /// with `TimedOut` if it is too slow.
-    #[inline(never)]
     pub fn accept<'a>(
         &'a self,
         reactor: &'a Reactor,
         socket: Socket,
         deadline: &'a mut Instant,
     ) -> LocalFuture<'a, Result<Accepted, Error>> {
+        self.accept_with(reactor, socket, Vec::new(), deadline)
+    }
+
+    /// Like [`Acceptor::accept`], for a handshake whose first bytes have been read as `received`.
+    ///
+    /// # Errors
+    /// As that function.
+    #[inline(never)]
+    pub fn accept_with<'a>(
+        &'a self,
+        reactor: &'a Reactor,
+        socket: Socket,
+        received: Vec<u8>,
+        deadline: &'a mut Instant,
+    ) -> LocalFuture<'a, Result<Accepted, Error>> {
         Box::pin(async move {
             let connection = Box::new(self.context().server_connection(reactor.wall_clock_ms())?);
             let (connection, early) =
-                complete(reactor, &socket, connection, &self.turns, deadline).await?;
+                complete(reactor, &socket, connection, received, &self.turns, deadline).await?;
             let malformed = || Error::Tls("the peer's certificate is malformed".into());
             let subject = match connection.peer_certificates() {
                 Some([leaf, ..]) => {

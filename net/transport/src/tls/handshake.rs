@@ -29,7 +29,8 @@ pub(crate) async fn connect(
     mut deadline: Instant,
 ) -> Result<Stream, Error> {
     let connection = Box::new(context.client_connection(host, reactor.wall_clock_ms())?);
-    match complete(reactor, &socket, connection, &Turns::default(), &mut deadline).await {
+    let turns = Turns::default();
+    match complete(reactor, &socket, connection, Vec::new(), &turns, &mut deadline).await {
         Ok((connection, early)) => Ok(Stream::encrypted(socket, connection, early)),
         Err(Error::Io(error)) => {
             let hint = "check that this listener uses SSL or SASL_SSL";
@@ -40,7 +41,8 @@ pub(crate) async fn connect(
     }
 }
 
-/// Returns the established connection, and the bytes that arrived after its handshake.
+/// Returns the established connection, and the bytes that arrived after its handshake. `received`
+/// has the first bytes of the handshake, if the caller has read any.
 ///
 /// Time spent waiting for a worker moves `deadline`. Otherwise an overloaded server would begin
 /// every handshake just before it expires, and complete none.
@@ -48,16 +50,19 @@ pub(super) async fn complete(
     reactor: &Reactor,
     socket: &Socket,
     mut connection: Box<Connection>,
+    mut received: Vec<u8>,
     turns: &Turns,
     deadline: &mut Instant,
 ) -> Result<(Box<Connection>, Vec<u8>), Error> {
-    let (ticket, mut total, mut received) = (turns.ticket(), 0, Vec::new());
+    let (ticket, mut total) = (turns.ticket(), 0);
     until(reactor, *deadline, flush(socket, &mut connection)).await?;
     while connection.is_handshaking() {
         if total > RECEIVED_BYTES_MAX {
             return Err(Error::Tls(format!("the peer sent over {RECEIVED_BYTES_MAX} bytes")));
         }
-        until(reactor, *deadline, receive(socket, &mut received)).await?;
+        if received.is_empty() {
+            until(reactor, *deadline, receive(socket, &mut received)).await?;
+        }
         let time_left = *deadline - reactor.now();
         let turn = if total == 0 {
             first_turn(turns, ticket, socket, &mut received).await?
@@ -183,7 +188,8 @@ mod tests {
         reactor.sleep(SECOND / 10).await;
         let connection = Box::new(context.client_connection("localhost", 0).unwrap());
         let deadline = &mut (began + 2 * SECOND);
-        assert!(complete(&reactor, &socket, connection, &turns, deadline).await.is_err());
+        let completed = complete(&reactor, &socket, connection, Vec::new(), &turns, deadline);
+        assert!(completed.await.is_err());
         (reactor.now() - began).as_secs_f64().round() as u64
     }
 

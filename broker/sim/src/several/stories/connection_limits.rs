@@ -1,5 +1,7 @@
 //! Connection limits hold for clients, and never keep a node out.
 
+mod proxies;
+
 use std::time::Duration;
 
 use ringlane_reactor::Reactor;

@@ -98,7 +98,7 @@ impl fmt::Display for StorageError {
             ),
             Self::NotWritable { path, source } => write!(
                 f,
-                "the data directory {} cannot be used ({source}): mend that, or set log.dirs to another directory",
+                "the data directory {} cannot be used ({source}): fix that, or set log.dirs to another directory",
                 path.display()
             ),
             Self::Foreign { path, reason } | Self::Corrupt { path, reason } => {

@@ -115,15 +115,15 @@ impl fmt::Display for Report {
         }
         let (to_mend, people) = (self.to_mend().count(), self.left_to_people().count());
         if to_mend == 0 {
-            return writeln!(f, "\nall is well");
+            return writeln!(f, "\nnothing to change");
         }
-        writeln!(f, "\nto mend: {to_mend}")?;
+        writeln!(f, "\nto change: {to_mend}")?;
         for checked in self.knobs.iter().filter(|checked| checked.verdict() == Verdict::Mend) {
             writeln!(f, "  {}: {}", checked.knob.name, checked.knob.why)?;
         }
         if to_mend > people {
             let count = to_mend - people;
-            writeln!(f, "\n`ringlane tune apply --dry-run` shows what would mend {count} of them")?;
+            writeln!(f, "\n`ringlane tune apply --dry-run` shows how it changes {count} of them")?;
         }
         if people > 0 {
             writeln!(f, "\nleft to you:")?;
@@ -139,7 +139,11 @@ impl Report {
     fn table(&self) -> String {
         let mut lines = vec![["KNOB", "OF", "IS", "SHOULD BE", ""].map(str::to_owned)];
         for (knob, row) in self.rows() {
-            let verdict = row.verdict.word();
+            let verdict = match row.verdict {
+                Verdict::Well => "ok",
+                Verdict::Mend => "change",
+                other => other.word(),
+            };
             let cells = [knob.name, &row.of, &row.is, &row.wanted, verdict];
             lines.push(cells.map(str::to_owned));
         }

@@ -36,7 +36,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// The word for it.
+    /// Its name in JSON.
     pub fn word(self) -> &'static str {
         match self {
             Self::Well => "well",

@@ -124,7 +124,7 @@ fn advice(error: &Error) -> &'static str {
         }
         Error::TimedOut { .. } => "; the broker's log may say what keeps it",
         Error::Data { .. } => {
-            "; `ringlane log verify` looks at the broker's files, and --from OFFSET goes on behind the damage"
+            "; `ringlane log verify` checks the broker's files, and --from OFFSET continues after the damage"
         }
         Error::Unsupported { .. } => "; the broker is too old for this command",
         Error::Refused(refusal) if refusal.code == ErrorCode::INVALID_RECORD => {

@@ -10,7 +10,7 @@ use crate::failure::Failure;
 use crate::output::{print, print_json};
 use scope::{HostRoot, Scope};
 
-/// Check and mend the settings of this host, show its topology, measure its disk.
+/// Check and change the settings of this host, show its topology, measure its disk.
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane tune check
@@ -34,7 +34,7 @@ enum Command {
     Disk(disk::Disk),
 }
 
-/// Show every setting with what it should be; exit code 1 where something is to be mended.
+/// Show every setting with what it should be; exit code 1 where one should change.
 #[derive(Args)]
 struct Check {
     #[command(flatten)]
@@ -77,8 +77,8 @@ impl Check {
         }
         match report.to_mend().count() {
             0 => Ok(()),
-            1 => Err(Failure::Failed("1 setting is to be mended".into())),
-            count => Err(Failure::Failed(format!("{count} settings are to be mended"))),
+            1 => Err(Failure::Failed("1 setting should change".into())),
+            count => Err(Failure::Failed(format!("{count} settings should change"))),
         }
     }
 }

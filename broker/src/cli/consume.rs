@@ -213,7 +213,7 @@ async fn consume(client: Client, mut args: Consume) -> Result<(), Failure> {
 /// What stands behind the reason of an early end.
 fn how_far(args: &Consume, records: u64) -> String {
     match &args.group {
-        Some(group) => format!("records written: {records}; the group {group} goes on behind them"),
+        Some(group) => format!("records written: {records}; the group {group} resumes after them"),
         None if records == 0 => String::new(),
         None => format!("records written: {records}"),
     }

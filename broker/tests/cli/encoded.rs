@@ -104,7 +104,7 @@ fn files_from_windows_are_read_and_blank_lines_keep_their_numbers() {
     let mut produce = command(&setup.broker, &["produce", "a", "--schema", "1"]);
     produce.env("RINGLANE_REGISTRY", &setup.url);
     let ended = end(produce, &utf_16);
-    for part in ["line 6: the value does not fit", "first 5 lines; go on with line 6"] {
+    for part in ["line 6: the value does not fit", "first 5 lines; continue with line 6"] {
         assert!(ended.stderr.contains(part), "{}", ended.stderr);
     }
     let decoded = setup.run("consume a -e --decode", "");

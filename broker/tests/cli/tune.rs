@@ -64,7 +64,7 @@ fn check_apply_and_revert_end_as_scripts_rely_on() {
     let text = String::from_utf8(check.stdout).expect("text");
     assert_eq!(check.code, Some(1), "{text}");
     assert!(text.contains("swappiness") && text.contains("not here"), "{text}");
-    assert_eq!(check.stderr, "ringlane: 2 settings are to be mended\n");
+    assert_eq!(check.stderr, "ringlane: 2 settings should change\n");
     let json = on(&machine, &["check", "--json"], b"");
     let json: serde_json::Value = serde_json::from_slice(&json.stdout).expect("JSON");
     assert_eq!((&json["to_mend"], &json["well"]), (&2.into(), &false.into()));

@@ -102,7 +102,7 @@ fn a_line_without_key_says_where_to_go_on() {
     let ended = end(command(&broker, &["produce", "t", "-K", "\\t"]), b"k\tv\nk\tw\nkv\nk\tx\n");
     assert_eq!(ended.code, Some(1));
     assert!(ended.stderr.contains("line 3 has no key"), "{}", ended.stderr);
-    assert!(ended.stderr.contains("the first 2 lines; go on with line 3"), "{}", ended.stderr);
+    assert!(ended.stderr.contains("the first 2 lines; continue with line 3"), "{}", ended.stderr);
     assert_eq!(run(&broker, &["consume", "t", "-e", "--format", "%k=%v "]), "k=v k=w ");
 }
 

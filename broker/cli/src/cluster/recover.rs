@@ -219,7 +219,7 @@ fn risks(plan: &RecoveryPlan) -> String {
         text += &format!(
             "\n{count} partition(s) have ringlane.commit=quorum, so this node alone may lack \
              acknowledged records. They get no leader until another of their in-sync replicas is \
-             back, or all their brokers run. To go on without, run \
+             back, or all their brokers run. To continue without, run \
              `ringlane cluster elect --unclean --all`.\n"
         );
     }

@@ -82,7 +82,7 @@ fn summary(report: &Report, planned: &[Planned]) -> String {
         ));
     }
     if report.is_well() {
-        text.push_str("all is well: nothing to change\n");
+        text.push_str("nothing to change\n");
     }
     text
 }

@@ -21,7 +21,7 @@ use super::{partitions, warn_if_in_use};
 pub(crate) struct Index {
     /// A broker's data directory, or the directory of one partition in it.
     dir: PathBuf,
-    /// Build them anew. The broker must be stopped. Each file is replaced whole.
+    /// Rebuild them. The broker must be stopped. Each file is replaced whole.
     #[arg(long)]
     rebuild: bool,
     /// Also those that are right.

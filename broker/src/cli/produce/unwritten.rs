@@ -1,5 +1,5 @@
 //! What a user is told when not every record was written: which one was not and why, how far it came,
-//! and how to go on without writing records twice.
+//! and how to continue without writing records twice.
 
 use std::ops::Range;
 
@@ -91,7 +91,7 @@ impl Sent<'_> {
         let failed: u64 = self.failed.iter().map(|f| f.records.end - f.records.start).sum();
         let is_in_doubt = self.failed.iter().any(|failed| is_in_doubt(&failed.error));
         if end == self.count && failed == end - start {
-            let doubt = if is_in_doubt { ", and perhaps some behind them" } else { "" };
+            let doubt = if is_in_doubt { ", and perhaps some after them" } else { "" };
             return match start {
                 0 if is_in_doubt => format!("whether the topic has any of the {noun} is not known"),
                 0 if self.count == 1 => String::new(),
@@ -119,11 +119,11 @@ impl Sent<'_> {
     /// How to write what is behind the first `count` records.
     fn go_on(&self, count: u64) -> String {
         match self.names.get(count as usize) {
-            Some(name) => format!("go on with {name}"),
+            Some(name) => format!("continue with {name}"),
             None if self.names.is_empty() => {
-                format!("go on with line {0}, as `tail -n +{0}` does", self.lines.line_of(count))
+                format!("continue with line {0}, as `tail -n +{0}` does", self.lines.line_of(count))
             }
-            None => "go on with the files behind them".into(),
+            None => "continue with the next file".into(),
         }
     }
 
@@ -138,7 +138,7 @@ impl Sent<'_> {
             _ => format!("{} to {}", self.name(*start), self.name(end - 1)),
         };
         let named: Vec<_> = self.failed.iter().take(NAMED_MAX).map(|f| range(&f.records)).collect();
-        let more = if self.failed.len() > NAMED_MAX { ", and more behind" } else { "" };
+        let more = if self.failed.len() > NAMED_MAX { ", and more" } else { "" };
         format!("{}{more}", named.join(", "))
     }
 }
@@ -174,11 +174,11 @@ mod tests {
         assert_eq!(told(0, &[], false), "");
         assert_eq!(
             told(4, &[], false),
-            "the topic has the first 4 lines; go on with line 5, as `tail -n +5` does"
+            "the topic has the first 4 lines; continue with line 5, as `tail -n +5` does"
         );
         assert_eq!(
             told(9, &[failed(2..3)], false),
-            "the topic has the first 9 lines but line 3; go on with line 10, as `tail -n +10` does"
+            "the topic has the first 9 lines but line 3; continue with line 10, as `tail -n +10` does"
         );
         assert_eq!(
             told(9, &[failed(2..3), failed(5..7)], true),
@@ -189,7 +189,7 @@ mod tests {
         let error = Error::NotDelivered { within: Duration::from_secs(1), last };
         assert_eq!(
             told(9, &[FailedRecords { records: 4..9, error }], true),
-            "the topic has the first 4 lines, and perhaps some behind them; go on with line 5, as `tail -n +5` does"
+            "the topic has the first 4 lines, and perhaps some after them; continue with line 5, as `tail -n +5` does"
         );
     }
 

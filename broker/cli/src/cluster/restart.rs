@@ -8,6 +8,8 @@ use clap::Args;
 use ringlane_client::balance::{self, BrokerState, Change};
 use ringlane_client::cluster::{self, BrokerDescription};
 use ringlane_client::{Client, Connection, NodeId};
+use ringlane_reactor::{Queue, Reactor};
+use ringlane_wire::messages::ApiVersionsRequest;
 
 use super::balance::{explain, watch};
 use super::quorum::{self, Quorum};
@@ -17,6 +19,9 @@ use crate::failure::Failure;
 use crate::output::{Table, list, print, print_line, tell};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
+/// A timeout closes the connection, too, so it must outlast any `--wait`.
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// Restart every node in turn, without an outage.
 ///
@@ -183,6 +188,7 @@ async fn restart(
         let config = survey::probe_config(broker);
         let witness =
             Connection::open_with(reactor, &broker.address, &config, client.dialer()).await?;
+        let _busy = reactor.spawn(Queue::Client, keep_busy(reactor.clone(), witness.clone()));
         execute(client, node, command).await?;
         let deadline = reactor.now() + patience;
         while !witness.is_closed() {
@@ -197,6 +203,18 @@ async fn restart(
     };
     in_maintenance.await.map_err(|failure: Failure| failure.and(&stays))?;
     watch::apply(client, Change::EndMaintenance(id)).await
+}
+
+/// A broker or a load balancer closes an idle connection, which would look like a restart.
+async fn keep_busy(reactor: Reactor, witness: Connection) {
+    let request = ApiVersionsRequest {
+        client_software_name: "ringlane",
+        client_software_version: env!("CARGO_PKG_VERSION"),
+        ..Default::default()
+    };
+    while witness.call_patiently(&request, KEEP_ALIVE_TIMEOUT).await.is_ok() {
+        reactor.sleep(KEEP_ALIVE_INTERVAL).await;
+    }
 }
 
 async fn execute(client: &Client, node: &Node, command: &str) -> Result<(), Failure> {

@@ -26,6 +26,8 @@ pub(super) struct Source {
     ends: Option<Offsets>,
     /// Where partitions are taken that the topics get later.
     growing: Option<Growing>,
+    /// With `--to`: the pieces from after their partition's end since the last assignment.
+    surplus: Option<usize>,
 }
 
 struct Growing {
@@ -85,7 +87,8 @@ impl Source {
             };
             let config = GroupConfig { start, consumer, ..GroupConfig::new(group, topics) };
             let member = GroupConsumer::new(client, config);
-            return Ok(Self { reader: Reader::Member(Box::new(member)), ends, growing: None });
+            let reader = Reader::Member(Box::new(member));
+            return Ok(Self { reader, ends, growing: None, surplus: None });
         }
         // Looked up first: whoever starts at the end of a partition is done with it at once.
         let starts = offsets(client, topics, args, args.from).await?;
@@ -105,7 +108,7 @@ impl Source {
             look_at: client.reactor().now() + client.config().metadata_max_age,
         };
         let growing = Some(growing).filter(|_| ends.is_none() && args.partitions.is_empty());
-        Ok(Self { reader: Reader::Alone(consumer), ends, growing })
+        Ok(Self { reader: Reader::Alone(consumer), ends, growing, surplus: args.to.map(|_| 0) })
     }
 
     /// The next piece; `None` at the end.
@@ -124,10 +127,35 @@ impl Source {
                     member.poll_within(patience).await?
                 }
             };
-            if fetched.is_some() {
-                return Ok(fetched);
+            if let Some(fetched) = fetched
+                && !self.discard_surplus(&fetched)
+            {
+                return Ok(Some(fetched));
             }
         }
+    }
+
+    /// Returns whether `fetched` is after `--to`, and stops reading the partitions that are. A new
+    /// assignment drops what was fetched for the others, so it waits until as much was wasted.
+    fn discard_surplus(&mut self, fetched: &Fetched) -> bool {
+        let is_surplus = self.end_of(fetched).is_some_and(|end| fetched.from_offset() >= end);
+        let (Reader::Alone(consumer), Some(ends), Some(surplus), true) =
+            (&mut self.reader, &self.ends, &mut self.surplus, is_surplus)
+        else {
+            return false;
+        };
+        *surplus += 1;
+        let positions = consumer.positions();
+        let unfinished = positions.iter().filter_map(|(topic, partition, position)| {
+            let (position, end) = ((*position)?, *ends.get(&(topic.clone(), *partition))?);
+            (position < end).then_some((&**topic, *partition, Position::Offset(position)))
+        });
+        let unfinished = Vec::from_iter(unfinished);
+        if (1..=*surplus).contains(&unfinished.len()) {
+            *surplus = 0;
+            consumer.assign(unfinished);
+        }
+        true
     }
 
     /// Where the partition of `fetched` is to end.

@@ -10,6 +10,7 @@ mod cluster;
 pub mod config;
 mod connection;
 mod coordinator;
+mod load;
 mod logs;
 mod markers;
 mod mirror;

@@ -185,6 +185,11 @@ impl Log {
         self.0.state.borrow().dir.clone()
     }
 
+    /// Returns how many bytes its readers did not find in the page cache, since it was opened.
+    pub fn disk_read_bytes(&self) -> u64 {
+        self.0.state.borrow().open_files.disk_read_bytes.get()
+    }
+
     /// Returns bytes of all batches in the log.
     pub fn size_bytes(&self) -> u64 {
         self.0.state.borrow().segments.iter().map(|segment| segment.len).sum()

@@ -200,6 +200,15 @@ impl LogManager {
         all.into_iter().fold(write_buffers.bytes_max, u64::saturating_add)
     }
 
+    /// Returns what they take now.
+    pub fn buffer_memory(&self) -> memory::BufferMemory {
+        memory::BufferMemory {
+            write_buffer_bytes: self.0.write_buffers.memory_bytes(),
+            direct_write_bytes: self.0.write_once.memory_bytes(),
+            batch_cache_bytes: self.0.batch_caches.bytes() + self.0.write_once.tail.bytes(),
+        }
+    }
+
     /// Makes the buffers and caches borrow their memory from a `pool` of `capacity` bytes, as far
     /// as the load needs it.
     pub fn borrow_memory_from(&self, pool: SharedPool, capacity: u64) {

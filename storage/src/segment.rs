@@ -258,6 +258,7 @@ impl Segment {
             write_buffer: self.write_buffer.clone(),
             direct_queue: self.direct_queue.clone(),
             history: None,
+            disk_read_bytes: None,
             is_complete: false,
             buffered_from: self.file_len(),
             floor: 0,

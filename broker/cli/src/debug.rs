@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use regex::Regex;
 use ringlane_client::{
-    Admin, Client, ConfigResource, ConfigSource, NodeId, balance, cluster, groups, log_dirs,
+    Admin, Client, ConfigResource, ConfigSource, NodeId, balance, cluster, groups, load, log_dirs,
 };
 use ringlane_http::http::Request;
 use ringlane_properties::{HIDDEN, is_secret};
@@ -35,9 +35,9 @@ enum Command {
 
 /// Write the state of the cluster to one JSON file, without secrets and without records.
 ///
-/// It has the status, the moves, the settings and disks of each broker, and all topics and groups.
-/// It does contain the names of hosts, topics, groups and clients. A part that cannot be read is
-/// replaced by its error. Attach the brokers' logs yourself.
+/// It has the status, the moves, the load, the settings and disks of each broker, and all topics
+/// and groups. It does contain the names of hosts, topics, groups, users and clients. A part that
+/// cannot be read is replaced by its error. Attach the brokers' logs yourself.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   ringlane debug bundle
@@ -68,14 +68,11 @@ async fn bundle(client: Client, args: Bundle) -> Result<(), Failure> {
         "time_ms": client.reactor().wall_clock_ms(),
         "status": part(client, "the status", limit, crate::cluster::status_json(client)).await,
         "moves": part(client, "the moves", limit, moves(client)).await,
+        "load": part(client, "the load", limit, busiest(client)).await,
         "topics": part(client, "the topics", limit, topics(client)).await,
         "groups": part(client, "the groups", limit, all_groups(client)).await,
     });
-    let brokers = cluster::describe(client).await.map(|it| it.brokers).unwrap_or_default();
-    for id in brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id) {
-        let name = format!("broker {id}");
-        all["brokers"][id.to_string()] = part(client, &name, limit, broker(client, id)).await;
-    }
+    all["brokers"] = brokers(client, limit).await;
     for (at, address) in args.metrics.iter().enumerate() {
         let page = part(client, "the metrics", limit, metrics(client, address)).await;
         all["metrics"][at.to_string()] = json!({ "address": address, "page": page });
@@ -108,12 +105,38 @@ async fn moves(client: &Client) -> Result<Value, Failure> {
     Ok(json!(balance::status(client).await?))
 }
 
-async fn broker(client: &Client, id: NodeId) -> Result<Value, Failure> {
+async fn busiest(client: &Client) -> Result<Value, Failure> {
+    Ok(json!(load::describe(client, &load::DescribeLoad::new(100)).await?))
+}
+
+async fn brokers(client: &Client, limit: Duration) -> Value {
+    let mut ids = Vec::new();
+    let list = async {
+        let brokers = cluster::describe(client).await?.brokers;
+        ids.extend(brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id));
+        Ok(json!({}))
+    };
+    let mut all = part(client, "the brokers", limit, list).await;
+    for id in ids {
+        let name = |part| format!("the {part} of broker {id}");
+        all[id.to_string()] = json!({
+            "settings": part(client, &name("settings"), limit, settings(client, id)).await,
+            "disks": part(client, &name("disks"), limit, disks(client, id)).await,
+        });
+    }
+    all
+}
+
+async fn settings(client: &Client, id: NodeId) -> Result<Value, Failure> {
     let mut settings = Resource::broker(Some(id)).describe(client).await?;
     // Kafka's brokers do not know which settings of their plugins are secret.
     for row in settings.iter_mut().filter(|row| row["name"].as_str().is_some_and(is_secret)) {
         row["value"] = HIDDEN.into();
     }
+    Ok(json!(settings))
+}
+
+async fn disks(client: &Client, id: NodeId) -> Result<Value, Failure> {
     let directory = |it: &log_dirs::LogDir| {
         let logs = it.logs.iter().map(|log| json!([log.topic, log.partition, log.bytes]));
         json!({
@@ -121,8 +144,7 @@ async fn broker(client: &Client, id: NodeId) -> Result<Value, Failure> {
             "total_bytes": it.total_bytes, "log_bytes": Vec::from_iter(logs),
         })
     };
-    let disks = Vec::from_iter(log_dirs::describe(client, id).await?.iter().map(directory));
-    Ok(json!({ "settings": settings, "disks": disks }))
+    Ok(log_dirs::describe(client, id).await?.iter().map(directory).collect())
 }
 
 async fn topics(client: &Client) -> Result<Value, Failure> {

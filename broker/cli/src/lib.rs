@@ -40,6 +40,7 @@ mod security;
 #[doc(hidden)]
 pub mod selection;
 mod token;
+mod top;
 mod topic;
 #[doc(hidden)]
 pub mod topic_name;
@@ -64,6 +65,7 @@ pub use remote::Remote;
 pub use schema::Schema;
 pub use security::Security;
 pub use token::Token;
+pub use top::Top;
 pub use topic::Topic;
 #[doc(hidden)]
 pub use topic::key_value;

@@ -47,6 +47,25 @@ pub fn overwrite_line(text: &str) {
     }
 }
 
+/// Returns the columns and the lines of standard output, if that is a terminal.
+pub fn screen_size() -> Option<(usize, usize)> {
+    let (width, height) = terminal_size::terminal_size_of(io::stdout())?;
+    Some((width.0.into(), height.0.into()))
+}
+
+/// Replaces what a terminal shows. It overwrites each line, because clearing the screen flickers.
+pub fn redraw(text: &str, (width, height): (usize, usize)) -> Result<(), Failure> {
+    let mut screen = String::from("\x1b[H");
+    for line in text.lines().take(height.saturating_sub(1)) {
+        screen.extend(escape::line(line).chars().take(width.saturating_sub(1)));
+        screen.push_str("\x1b[K\n");
+    }
+    screen.push_str("\x1b[J");
+    let mut stdout = io::stdout().lock();
+    let written = stdout.write_all(screen.as_bytes()).and_then(|()| stdout.flush());
+    written.map_err(|error| Failure::output(&error))
+}
+
 /// Writes a question to standard error, and leaves the line open for the reply.
 pub fn prompt(text: &str) {
     let _ = write!(io::stderr(), "{}", escape::line(text));

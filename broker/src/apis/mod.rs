@@ -26,6 +26,7 @@ mod share;
 mod telemetry;
 mod throttle;
 mod topics;
+mod traffic;
 mod transactions;
 
 use std::cell::Cell;
@@ -299,6 +300,12 @@ impl Request {
         let (parts, errors) =
             frame::encode_throttled_response(version, id, pause_ms, response, elsewhere)?;
         self.shard.metrics.count_errors(self.key, &errors);
+        if (!errors.is_empty() || pause_ms > 0) && self.key != ApiKey::ApiVersions {
+            traffic::count_for_client(self, |traffic| {
+                traffic.errors += errors.len() as u64;
+                traffic.throttled_ms += u64::from(pause_ms.unsigned_abs());
+            });
+        }
         Ok(Answer::Send(parts))
     }
 
@@ -325,6 +332,10 @@ pub(crate) async fn start(
 ) -> Result<Started, String> {
     let request = parse(shard, client, held, frame)?;
     shard.metrics.requests.increment();
+    // It precedes the login, so it would give every client a second, anonymous series.
+    if request.key != ApiKey::ApiVersions {
+        traffic::count_for_client(&request, |traffic| traffic.requests += 1);
+    }
     if !request.key.versions().contains(&request.version) {
         return unsupported_version(&request);
     }

@@ -9,6 +9,7 @@ use ringlane_reactor::{Instant, OneshotSender, Task};
 
 use super::affinity::Affinity;
 use super::records::fetch::Subscriptions;
+use crate::load::ClientSlot;
 use crate::security::{Operation, Principal, Session};
 use crate::shard::{DetachedSession, Shard};
 
@@ -37,6 +38,8 @@ pub(crate) struct Peer {
     client_id: RefCell<Rc<str>>,
     /// The last access to a topic that its session was allowed, under that generation of the ACLs.
     pub(super) allowed: Cell<Option<(u64, TopicId, Operation)>>,
+    /// Where the traffic of its session and its last client id is counted.
+    pub(super) load_slot: Cell<Option<ClientSlot>>,
     /// The session of its last fetch, or 0.
     pub(super) fetch_session: Cell<i32>,
     /// What its last fetch has learned about idle partitions.
@@ -99,6 +102,7 @@ impl Peer {
             affinity: Affinity::default(),
             client_id: RefCell::default(),
             allowed: Cell::default(),
+            load_slot: Cell::default(),
             fetch_session: Cell::default(),
             subscriptions: Cell::default(),
         }
@@ -137,6 +141,7 @@ impl Peer {
     pub(crate) fn set_session(&self, session: Session) {
         self.session.replace(Rc::new(session));
         self.allowed.set(None);
+        self.load_slot.set(None);
     }
 
     /// Returns whether `session` is still the connection's.
@@ -144,11 +149,17 @@ impl Peer {
         Rc::ptr_eq(&self.session.borrow(), session)
     }
 
+    /// Returns whether `id` is still that of the connection's last request.
+    pub(super) fn has_client_id(&self, id: &Rc<str>) -> bool {
+        Rc::ptr_eq(&self.client_id.borrow(), id)
+    }
+
     /// Returns `id`, without an allocation if the last request had the same.
     pub(super) fn client_id(&self, id: &str) -> Rc<str> {
         let mut last = self.client_id.borrow_mut();
         if **last != *id {
             *last = id.into();
+            self.load_slot.set(None);
         }
         last.clone()
     }

@@ -182,6 +182,11 @@ impl Partition {
         (epoch < last_epoch || end < offset).then_some((epoch, end))
     }
 
+    /// Returns how many bytes all readers together did not find in the page cache.
+    pub(crate) fn disk_read_bytes(&self) -> u64 {
+        self.log.disk_read_bytes()
+    }
+
     /// Returns what [`Partition::read_at`] would, if that is nothing or in memory.
     pub(crate) fn read_now(&self, point: &ReadPoint, allowed: Allowed) -> Option<Read> {
         let (from, until) = (point.offset, point.readable_end());

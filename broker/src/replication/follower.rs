@@ -160,6 +160,7 @@ impl Follower {
         loop {
             let frame = link.next().await?;
             let frame_bytes = frame.len();
+            self.shard.metrics.replication_bytes_received.add(frame_bytes as u64);
             let messages = LeaderMessage::decode_all(frame, link.version());
             for (header, message) in messages.ok_or_else(malformed)? {
                 self.handle(header, message, link.version(), frame_bytes).await;

@@ -82,6 +82,7 @@ async fn receive(shard: &Shard, stream: u64, link: &Link) {
 
 async fn send(shard: &Shard, stream: u64, link: &Link) {
     while let Some(parts) = next_frame(shard, stream).await {
+        shard.metrics.replication_bytes_sent.add(parts.iter().map(|it| it.len() as u64).sum());
         if link.send(&parts).await.is_err() {
             return;
         }

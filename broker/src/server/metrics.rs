@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlane_controller::{BrokerMode, ClusterImage, ReplicaFault};
+use ringlane_controller::{BrokerMode, ClusterImage, MetadataLevel, ReplicaFault};
 use ringlane_reactor::{Queue, Stalls, Task};
 use ringlane_storage::journal::JournalStats;
 use ringlane_storage::{RoundStats, WriteOnceStats};
@@ -13,7 +13,7 @@ use ringlane_wire::ApiKey;
 
 use super::metrics_endpoint::{self, Body, Family, Page, Route};
 use super::probes::{self, Probes};
-use super::{share_metrics, tls_metrics, transaction_metrics};
+use super::{load_metrics, share_metrics, tls_metrics, transaction_metrics};
 use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
 use crate::group::{Effects, GroupSummary};
@@ -164,6 +164,7 @@ async fn page(shard: Rc<Shard>) -> String {
     let mut page = Page::new(|name| counters.get(name).copied().unwrap_or_default());
     add_requests(&mut page, &all);
     add_cluster(&mut page, &shard);
+    load_metrics::add_memory(&mut page, &shard).await;
     add_faults(&mut page, &all);
     page.add(Family::OfflineLogs, &[], all.iter().map(|shard| shard.offline_logs).sum::<usize>());
     add_directories(&mut page, &shard, &all);
@@ -179,6 +180,7 @@ async fn page(shard: Rc<Shard>) -> String {
     share_metrics::add(&mut page, &shard, ROWS_AT_ONCE).await;
     add_group_sizes(&mut page, &shard, &all).await;
     add_clients(&mut page, &shard, &all).await;
+    load_metrics::add_traffic(&mut page, &shard).await;
     page.finish()
 }
 
@@ -237,6 +239,8 @@ impl Roles {
 
 fn add_cluster(page: &mut Page, shard: &Shard) {
     let image = shard.image.current();
+    let level = MetadataLevel::LATEST.0.to_string();
+    page.add(Family::BuildInfo, &[env!("CARGO_PKG_VERSION"), &level], 1);
     let fenced = image.brokers().filter(|broker| broker.fenced).count();
     page.add(Family::Brokers, &["live"], image.brokers().len() - fenced);
     page.add(Family::Brokers, &["fenced"], fenced);

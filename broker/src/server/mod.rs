@@ -27,6 +27,7 @@ mod closing;
 mod deprecated;
 mod latency_metrics;
 mod listeners;
+mod load_metrics;
 mod metrics;
 mod metrics_endpoint;
 mod mirror_metrics;

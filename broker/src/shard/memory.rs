@@ -113,6 +113,11 @@ impl Ledger {
         self.accounts.borrow().values().filter_map(Weak::upgrade).for_each(|it| it.close(reason));
     }
 
+    /// Returns the bytes of the requests and responses that are in memory.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.held_bytes.get()
+    }
+
     fn limit_bytes(&self) -> usize {
         self.own_bytes + self.loan.borrow().amount() as usize
     }

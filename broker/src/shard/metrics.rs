@@ -69,6 +69,8 @@ counters! {
     bytes_sent, "Bytes to clients.";
     bytes_spliced, "Of these, records that went from file to socket without a copy.";
     requests, "Requests begun.";
+    replication_bytes_sent, "Bytes that partitions led here sent to their followers.";
+    replication_bytes_received, "Bytes that followers here received from their leaders.";
     mirror_bytes, "Bytes that mirrors appended to partitions led here.";
     batches_appended, "Record batches appended.";
     schema_validation_failures, "Record batches rejected because a schema was not registered.";

@@ -8,6 +8,7 @@ mod cluster;
 pub mod descriptors;
 mod lifecycle;
 mod limits;
+pub(crate) mod load;
 pub(crate) mod log_dirs;
 pub mod loggers;
 mod logs;
@@ -116,6 +117,8 @@ pub(crate) struct Shard {
     /// The TLS keys and the logins of the listeners.
     pub(crate) transport: Transport,
     pub(crate) metrics: Metrics,
+    /// The traffic of topics and clients.
+    pub(crate) load: load::LoadState,
 }
 
 impl Shard {
@@ -153,6 +156,7 @@ impl Shard {
             transactions: TransactionsState::default(),
             transport: Transport::default(),
             metrics: Metrics::default(),
+            load: load::LoadState::default(),
             settings: Settings::new(config.clone()),
             config,
         })

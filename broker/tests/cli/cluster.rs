@@ -12,7 +12,7 @@ fn a_broker_alone_is_a_cluster_that_is_well() {
     let state = json(&broker, &["cluster", "status"]);
     let expected = json!([{
         "id": 7, "address": broker.address, "rack": null, "fenced": false,
-        "leaders": 3, "replicas": 3, "out_of_sync": 0,
+        "leaders": 3, "replicas": 3, "out_of_sync": 0, "version": env!("CARGO_PKG_VERSION"),
     }]);
     assert_eq!(state["brokers"], expected);
     assert_eq!(state["quorum"]["active"], 7);

@@ -13,6 +13,7 @@ mod logs;
 mod owner;
 mod records;
 mod remote;
+mod top;
 mod topics;
 mod transactions;
 mod tune;

@@ -12,7 +12,7 @@ use crate::support::command::{command, end, json, run};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn metrics(broker: &Broker) -> String {
+pub(super) fn metrics(broker: &Broker) -> String {
     let address = wait_until("the metrics are served", || {
         Some(broker.log().split_once("metrics: http://")?.1.split_once('/')?.0.to_owned())
     });

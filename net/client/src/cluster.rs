@@ -14,9 +14,11 @@ use ringlane_wire::messages::{
     DescribeTopicPartitionsRequest, ListPartitionReassignmentsRequest,
 };
 use ringlane_wire::{ApiKey, ErrorCode};
+use serde::{Deserialize, Serialize};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::manage::{self, Call};
 use crate::metadata::{NodeId, PartitionInfo, join_address};
 
 /// The first version of DescribeCluster that names fenced brokers (KIP-1073).
@@ -96,6 +98,28 @@ pub async fn describe(client: &Client) -> Result<ClusterDescription, Error> {
             Err(error) => retry.after(error).await?,
         }
     }
+}
+
+/// The call of the console for a broker's counters, of which only the release is read.
+#[derive(Serialize, Deserialize)]
+struct TakeSample {}
+
+#[derive(Serialize, Deserialize)]
+struct Sample {
+    version: String,
+}
+
+impl Call for TakeSample {
+    const NAME: &str = "monitor.sample";
+    type Response = Sample;
+}
+
+/// Returns the release that a Ringlane broker runs.
+///
+/// # Errors
+/// As [`manage::call_node`].
+pub async fn version(client: &Client, broker: NodeId) -> Result<String, Error> {
+    Ok(manage::call_node(client, broker, &TakeSample {}).await?.version)
 }
 
 async fn ask(client: &Client) -> Result<ClusterDescription, Error> {

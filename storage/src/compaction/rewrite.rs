@@ -207,6 +207,7 @@ impl Round<'_> {
         let source = Source {
             direct_queue: DirectQueue::default(),
             history: None,
+            disk_read_bytes: None,
             is_complete: true,
             files: files.clone(),
             base: segment.base,

@@ -182,6 +182,10 @@ impl CacheBudget {
         Self { needs_reader: false, ..Self::new(bytes_max) }
     }
 
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes.get()
+    }
+
     /// Evicts all batches that count against this bound.
     pub(crate) fn clear(&self) {
         for (log, base) in self.batches.take() {

@@ -8,7 +8,9 @@ pub(crate) mod lookup;
 pub(crate) mod span;
 mod trusted;
 
+use std::cell::Cell;
 use std::io;
+use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlane_batch::{LogEndOffset, Offset, batches};
@@ -36,6 +38,8 @@ pub(crate) struct OpenFiles {
     is_watched: bool,
     /// The files of the complete segment that was read last.
     last_read: Option<Box<(Offset, Files)>>,
+    /// See [`Log::disk_read_bytes`].
+    pub(crate) disk_read_bytes: Rc<Cell<u64>>,
 }
 
 impl OpenFiles {
@@ -264,7 +268,9 @@ fn source_of(log: &Log, base: Offset, files: Files, offset: Offset) -> Option<So
     let to_end = lengths.try_fold(0, |sum, len| Some(sum + len).filter(|sum| *sum < enough));
     let history_end = to_end.unwrap_or(enough).saturating_sub(TAIL_BYTES);
     let history = (history_end > 0).then(|| (log.0.manager().device().clone(), history_end));
-    Some(Source { end, is_complete, history, ..state.segments[index].source(files, offset) })
+    let disk_read_bytes = Some(state.open_files.disk_read_bytes.clone());
+    let source = state.segments[index].source(files, offset);
+    Some(Source { end, is_complete, history, disk_read_bytes, ..source })
 }
 
 /// Returns the files of the segment at `base`, where they are open.

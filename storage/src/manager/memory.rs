@@ -10,6 +10,18 @@ const DEMAND_FACTOR: u64 = 16;
 /// No borrower gets more than this many equal shares of the pool.
 const SHARES_MAX: u64 = 2;
 
+/// What the buffers and caches of one shard's log directory hold.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct BufferMemory {
+    /// Batches on their way to the page cache.
+    pub write_buffer_bytes: u64,
+    /// Batches on their way to a direct write.
+    pub direct_write_bytes: u64,
+    /// The newest batches, for readers that keep up.
+    pub batch_cache_bytes: u64,
+}
+
 /// Without a pool, the limits apply in full.
 #[derive(Default)]
 pub(crate) struct MemoryShare {

@@ -96,6 +96,11 @@ impl WriteBuffers {
         Self { config, ..Self::default() }
     }
 
+    /// Returns the bytes in buffers, and those of flushed buffers that wait for their next use.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.bytes.get() + self.spare_bytes.get()
+    }
+
     /// Returns how much space a log may reserve in one step.
     pub(crate) fn reserved_step_max(&self) -> u64 {
         self.step_max.get()

@@ -50,6 +50,11 @@ pub(crate) struct WriteOnce {
 }
 
 impl WriteOnce {
+    /// Returns the bytes of the batches that wait for a direct write, or are being written.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.queued_bytes.get() + self.lent_bytes.get()
+    }
+
     pub(crate) fn new(config: WriteOnceConfig) -> Self {
         Self {
             config,

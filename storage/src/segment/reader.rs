@@ -1,6 +1,8 @@
 //! Finds batches in a segment: the indexes say where to start, then the headers are followed. Data
 //! in the page cache is read inline, the rest through the ring.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::{fmt, io};
 
 use bytes::Bytes;
@@ -138,6 +140,8 @@ pub(crate) struct Source {
     pub(crate) files: Files,
     /// Reads from the disk before this position draw on the device's budget.
     pub(crate) history: Option<(Device, u64)>,
+    /// Counts the bytes that were not in the page cache.
+    pub(crate) disk_read_bytes: Option<Rc<Cell<u64>>>,
     pub(crate) base: Offset,
     /// No offset of the segment reaches this.
     pub(crate) end: Offset,
@@ -194,6 +198,9 @@ impl Source {
         if let Some(read) = file.read_resident(&mut buffer, at)? {
             buffer.truncate(read);
             return Ok(buffer);
+        }
+        if let Some(bytes) = &self.disk_read_bytes {
+            bytes.set(bytes.get() + len as u64);
         }
         if let Some((device, end)) = &self.history
             && at < *end

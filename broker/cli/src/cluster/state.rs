@@ -29,6 +29,8 @@ pub(super) struct State {
     /// Brokers that count as live, but did not respond to this command.
     pub(super) unreachable: BTreeSet<NodeId>,
     pub(super) in_maintenance: BTreeSet<NodeId>,
+    /// The release of each broker that reports one.
+    pub(super) versions: BTreeMap<NodeId, String>,
 }
 
 /// What a partition lacks, the worst first.
@@ -207,12 +209,14 @@ impl State {
     }
 
     fn brokers(&self) -> String {
-        let head = ["BROKER", "ADDRESS", "RACK", "STATE", "LEADS", "REPLICAS", "OUT OF SYNC"];
+        let head =
+            ["BROKER", "ADDRESS", "RACK", "STATE", "LEADS", "REPLICAS", "OUT OF SYNC", "VERSION"];
         let mut table = Table::new(&head);
         for (id, load) in self.loads() {
             let words = self.words(id).map(str::to_owned);
             let counts = [load.leaders, load.replicas, load.out_of_sync].map(|n| n.to_string());
-            table.row([vec![id.to_string()], words.to_vec(), counts.to_vec()].concat());
+            let version = self.versions.get(&id).map_or("-".to_owned(), String::clone);
+            table.row([&[id.to_string()][..], &words, &counts, &[version]].concat());
         }
         table.text()
     }
@@ -226,7 +230,7 @@ impl State {
                 "rack": broker.and_then(|broker| broker.rack.as_deref()),
                 "fenced": broker.is_none_or(|broker| broker.is_fenced),
                 "leaders": load.leaders, "replicas": load.replicas,
-                "out_of_sync": load.out_of_sync,
+                "out_of_sync": load.out_of_sync, "version": self.versions.get(&id),
             })
         });
         let cases = self.cases();
@@ -357,6 +361,7 @@ mod tests {
             moving: Vec::new(),
             unreachable: BTreeSet::new(),
             in_maintenance: BTreeSet::new(),
+            versions: BTreeMap::new(),
         }
     }
 

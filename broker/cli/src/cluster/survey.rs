@@ -1,12 +1,12 @@
 //! Collects the state of a cluster, without trusting one broker's possibly outdated view.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ringlane_client::balance::{self, BrokerState};
 use ringlane_client::cluster::{self, BrokerDescription};
 use ringlane_client::{Client, ClientConfig, Connection, Error, NodeId, remote};
-use ringlane_reactor::Queue;
+use ringlane_reactor::{Queue, join_bounded};
 
 use super::quorum;
 use super::state::State;
@@ -46,14 +46,27 @@ pub(super) async fn survey(client: &Client) -> Result<State, Error> {
     Ok(state)
 }
 
-/// Like [`survey`], with the brokers in maintenance if the cluster tells them.
+/// Like [`survey`], with the brokers in maintenance and the releases, if the cluster tells them.
 pub(super) async fn survey_with_modes(client: &Client) -> Result<State, Error> {
     let mut state = survey(client).await?;
     if let Ok(Ok(status)) = client.reactor().timeout(MODES_TIMEOUT, balance::status(client)).await {
         let brokers = status.brokers.iter().filter(|it| it.state == BrokerState::Maintenance);
         state.in_maintenance = brokers.map(|broker| broker.id).collect();
     }
+    state.versions = versions(client, &state).await;
     Ok(state)
+}
+
+async fn versions(client: &Client, state: &State) -> BTreeMap<NodeId, String> {
+    let live = state.cluster.brokers.iter().filter(|broker| !broker.is_fenced);
+    let reachable = live.map(|broker| broker.id).filter(|id| !state.unreachable.contains(id));
+    let ask = |id| {
+        Box::pin(async move {
+            let version = client.reactor().timeout(PROBE_TIMEOUT, cluster::version(client, id));
+            Some((id, version.await.ok()?.ok()?))
+        })
+    };
+    join_bounded(PROBES_AT_ONCE, reachable.map(ask)).await.into_iter().flatten().collect()
 }
 
 /// Returns the errors of tiered storage. Kafka and older releases report none.
@@ -88,6 +101,7 @@ async fn look(client: &Client) -> Result<State, Error> {
         moving,
         unreachable,
         in_maintenance,
+        versions: BTreeMap::new(),
     })
 }
 

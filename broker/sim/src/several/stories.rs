@@ -27,6 +27,7 @@ mod killed_while_it_founds;
 mod last_replica_loses_records;
 mod leader_is_cut_off;
 mod leader_is_killed;
+mod load;
 mod lost_disk;
 mod metadata_change_costs;
 mod metadata_level;

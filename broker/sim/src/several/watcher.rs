@@ -1,9 +1,11 @@
 //! A client that asks for the ends of partitions, as consumers do that begin at the newest record.
 //! A new leader answers once it knows them (KIP-207), so the end never lies before what anybody
-//! saw.
+//! saw. Now and then it also asks a broker for its rates, as `ringlane top` does.
 
+use ringlane_client::load::{DescribeLoad, Load, ROWS_MAX};
 use ringlane_reactor::Rng;
 
+use super::balancing::call;
 use crate::client::{Client, Failure};
 use crate::invariants::visible_stays_visible;
 use crate::oracle::PartitionName;
@@ -22,8 +24,23 @@ pub(super) async fn watch(work: Work, mut client: Client, mut rng: Rng) {
             }
             Err(Failure::Io(_)) => client.back_off().await,
         }
+        if rng.one_in(16)
+            && let Ok(load) = call(&mut client, &DescribeLoad::new(ROWS_MAX)).await
+        {
+            check_sums(&load);
+        }
         pause(&client, &mut rng, work.poll_ms(200)).await;
     }
+}
+
+/// Every record is counted for one client. Its topic may be deleted or hidden by the report.
+fn check_sums(load: &Load) {
+    let [broker] = &load.brokers[..] else { panic!("load: a report of {:?}", load.brokers) };
+    let total = broker.rates.produced_bytes + broker.rates.fetched_bytes;
+    let clients = load.clients.iter().map(|it| it.rates.produced_bytes + it.rates.fetched_bytes);
+    let topics = load.topics.iter().map(|it| it.rates.produced_bytes + it.rates.fetched_bytes);
+    let (clients, topics) = (clients.sum::<f64>(), topics.sum::<f64>());
+    assert!((clients - total).abs() < 0.01 && topics < total + 0.01, "load: {load:?}");
 }
 
 async fn look(work: &Work, client: &mut Client, partition: &PartitionName) -> Result<(), Failure> {

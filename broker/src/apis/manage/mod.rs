@@ -2,6 +2,7 @@
 //! [`Call`], and audits what it changes.
 
 mod balance;
+mod load;
 mod mirror;
 mod monitor;
 mod registry;
@@ -59,6 +60,7 @@ calls! {
     balance::homes, Describe;
     balance::measure, ClusterAction;
     balance::checkpoint, ClusterAction;
+    load::describe, Describe;
     monitor::health, Describe;
     monitor::sample, Describe;
     monitor::usage, Describe;

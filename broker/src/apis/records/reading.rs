@@ -63,6 +63,8 @@ pub(super) struct ReadResult {
     pub(super) has_more: bool,
     /// Whether the offset is remote. Without batches, they are being downloaded.
     pub(super) is_remote: bool,
+    /// Whether the batches came from a disk, and not from memory or the page cache.
+    pub(super) is_from_disk: bool,
     /// The limit that left readable records behind.
     pub(super) cut_by: Option<Limit>,
 }
@@ -90,6 +92,7 @@ impl From<ErrorCode> for ReadResult {
             batches: Batches::default(),
             has_more: false,
             is_remote: false,
+            is_from_disk: false,
             cut_by: None,
         }
     }
@@ -200,7 +203,7 @@ async fn read_later(
     wanted: &PartitionRead,
     allowed: Allowed,
 ) -> ReadResult {
-    let mut result = ReadResult::empty(point, false);
+    let (mut result, disk_bytes) = (ReadResult::empty(point, false), partition.disk_read_bytes());
     let (read, aborted) = match partition.read_at(&point, allowed).await {
         Ok(read) => read,
         Err(error) => return error_code_of(partition, &error).into(),
@@ -210,6 +213,7 @@ async fn read_later(
         first_offset: aborted.first_offset.0,
     });
     result.aborted = wanted.read_committed.then(|| aborted.collect());
+    result.is_from_disk = partition.disk_read_bytes() > disk_bytes;
     result.cut_by = cut_by(&read, &point, wanted, allowed);
     let Read { batches, has_more, .. } = read;
     ReadResult { batches, has_more, is_remote: partition.is_remote(wanted.offset), ..result }

@@ -9,7 +9,7 @@ use ringlane_wire::messages::{share_acknowledge as acknowledge, share_fetch as f
 use ringlane_wire::{ErrorCode, Records, Uuid};
 
 use super::acknowledgements::Outcome;
-use crate::apis::{Answer, Request};
+use crate::apis::{Answer, Request, traffic};
 use crate::cluster::nodes::{Hint, Hints};
 use crate::partition::PartitionKey;
 
@@ -29,6 +29,20 @@ pub(super) fn fetched(request: &Request, lock_ms: i32, partitions: Fetched) -> A
     let mut hints = hints(request, &image);
     let partitions = partitions.into_iter().map(|(key, result)| {
         let error = result.error.or(result.acknowledged.map(|outcome| outcome.0));
+        if result.error.is_some_and(|error| error != ErrorCode::NONE) {
+            traffic::count_partition_error(
+                request,
+                image.topic_by_id(key.0).map(|it| &**it),
+                key.1.0,
+            );
+        } else if !result.batches.is_empty() {
+            traffic::count_fetched(
+                request,
+                key,
+                result.batches.iter().map(Bytes::len).sum(),
+                false,
+            );
+        }
         (key, fetched_partition(key, hint(&mut hints, &image, key, error), result))
     });
     let topics = by_topic(partitions).into_iter();

@@ -73,6 +73,10 @@ families! {
     StalledSeconds: Counter, "stalled_seconds_total", [], "What these turns took.";
     StallDuration: Histogram, "stall_duration_seconds", [], "The same turns by duration.";
     ShardCpu: Counter, "shard_cpu_seconds_total", ["shard"], "CPU time of a shard's thread.";
+    Memory: Gauge, "memory_bytes", ["use"],
+        "Memory of requests, write_buffers, direct_writes, batch_cache and remote_cache.";
+    BuildInfo: Gauge, "build_info", ["version", "metadata_level"],
+        "Always 1. Its labels are this node's release and the highest level that it supports.";
     Brokers: Gauge, "brokers", ["state"], "Registered brokers: live or fenced.";
     InMaintenance: Gauge, "brokers_in_maintenance", [],
         "Brokers in maintenance. Rebalances pause while there is one.";
@@ -165,6 +169,36 @@ families! {
         "Errors in a mirror's status, including one for each skipped or failing topic.";
     MirrorLag: Gauge, "mirror_lag", ["mirror", "topic"],
         "Offsets that remain to be copied, by the source's last known ends.";
+    TopicRequests: Counter, "topic_requests_total", ["topic"],
+        "Partitions in produces, and in fetch responses with records or an error.";
+    TopicErrors: Counter, "topic_errors_total", ["topic"],
+        "Those of them with an error.";
+    TopicProducedBytes: Counter, "topic_produced_bytes_total", ["topic"],
+        "Bytes of acknowledged batches.";
+    TopicProducedRecords: Counter, "topic_produced_records_total", ["topic"],
+        "Records in them.";
+    TopicProducedBatches: Counter, "topic_produced_batches_total", ["topic"],
+        "Acknowledged batches.";
+    TopicFetchedBytes: Counter, "topic_fetched_bytes_total", ["topic"],
+        "Bytes of records sent to consumers.";
+    TopicColdBytes: Counter, "topic_cold_bytes_total", ["topic"],
+        "Of these, the bytes from a disk or the remote store. Share groups are left out.";
+    ClientRequests: Counter, "client_requests_total", ["user", "client_id"],
+        "Requests of a client, except ApiVersions and logins.";
+    ClientErrors: Counter, "client_errors_total", ["user", "client_id"],
+        "Error codes in its responses.";
+    ClientProducedBytes: Counter, "client_produced_bytes_total", ["user", "client_id"],
+        "Bytes of its acknowledged batches.";
+    ClientProducedRecords: Counter, "client_produced_records_total", ["user", "client_id"],
+        "Records in them.";
+    ClientProducedBatches: Counter, "client_produced_batches_total", ["user", "client_id"],
+        "Its acknowledged batches.";
+    ClientFetchedBytes: Counter, "client_fetched_bytes_total", ["user", "client_id"],
+        "Bytes of records sent to it.";
+    ClientColdBytes: Counter, "client_cold_bytes_total", ["user", "client_id"],
+        "Of these, the bytes from a disk or the remote store. Share groups are left out.";
+    ClientThrottled: Counter, "client_throttled_seconds_total", ["user", "client_id"],
+        "The throttle times in its responses, which quotas cause.";
     StableOffsetLag: Gauge, "last_stable_offset_lag_records", ["topic", "partition"],
         "High watermark minus last stable offset of a partition led here.";
     FollowerLag: Gauge, "follower_lag_records", ["topic", "partition"], "Records that the slowest replica of a partition led here lacks.";

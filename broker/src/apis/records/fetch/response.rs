@@ -12,7 +12,7 @@ use ringlane_wire::messages::fetch::{
 use ringlane_wire::{ErrorCode, Records};
 
 use crate::apis::records::reading::ReadResult;
-use crate::apis::{Answer, Request, error_versions, topics};
+use crate::apis::{Answer, Request, error_versions, topics, traffic};
 use crate::cluster::nodes::{self, Hint, Hints};
 use crate::partition::Batches;
 use crate::shard::{AskedPartition, FoundPartition, SessionUse};
@@ -72,9 +72,16 @@ fn encode<'a>(
         let (index, nearest) = (asked.partition.partition, found.nearest);
         let error_code = error_versions::known(request, found.error_code);
         let is_error_or_redirect = found.is_error_or_redirect();
+        if let Some(point) = found.seen.filter(|_| found.batches.len() > 0) {
+            let is_cold = found.is_from_disk || found.is_remote;
+            traffic::count_fetched(request, point.key, found.batches.len(), is_cold);
+        }
         let mut data = partition_data(index, error_code, found, &mut ranges);
         if is_error_or_redirect {
             let known = topics::named(&image, request.version, topic, topic_id).ok();
+            if error_code != ErrorCode::NONE {
+                traffic::count_partition_error(request, known, index);
+            }
             data.preferred_read_replica = preferred_read_replica(&image, known, index, nearest);
             if let Some(hint) = hints.of(error_code, known, index) {
                 let Hint { leader_id, leader_epoch } = hint;

@@ -17,7 +17,9 @@ pub(super) async fn acknowledge(
     if let Err(error_code) = wait(shard, batch, options).await {
         return error_code.into();
     }
+    let records = batch.appended.last_offset.0 - batch.appended.base_offset.0 + 1;
     ProduceResult {
+        appended: Some((batch.partition.key, records.unsigned_abs())),
         base_offset: batch.appended.base_offset.0,
         log_append_time_ms: batch.appended.log_append_time_ms.unwrap_or(-1),
         log_start_offset: batch.partition.log_start().0,

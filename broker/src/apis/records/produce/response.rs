@@ -4,10 +4,10 @@ use ringlane_wire::messages::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
     ProduceResponse, TopicProduceData, TopicProduceResponse,
 };
-use ringlane_wire::{ErrorCode, Uuid};
+use ringlane_wire::{ErrorCode, Records, Uuid};
 
 use super::result::ProduceResult;
-use crate::apis::{Answer, Request, error_versions, topics};
+use crate::apis::{Answer, Request, error_versions, topics, traffic};
 use crate::cluster::nodes::Hints;
 
 /// From this version on a response names new leaders (KIP-951).
@@ -17,12 +17,17 @@ const HINTS_FROM: i16 = 10;
 pub(super) struct RequestedTopic {
     name: String,
     topic_id: Uuid,
-    partitions: Vec<i32>,
+    /// The index of each partition, and the bytes of its batch.
+    partitions: Vec<(i32, usize)>,
 }
 
 impl RequestedTopic {
     pub(super) fn of(topic: &TopicProduceData) -> Self {
-        let partitions = topic.partition_data.iter().map(|partition| partition.index).collect();
+        let partitions = topic.partition_data.iter().map(|partition| match &partition.records {
+            Some(Records::Borrowed(bytes)) => (partition.index, bytes.len()),
+            _ => (partition.index, 0),
+        });
+        let partitions = partitions.collect();
         Self { name: topic.name.to_owned(), topic_id: topic.topic_id, partitions }
     }
 }
@@ -37,6 +42,7 @@ pub(super) fn build(
 ) -> Answer {
     let slots: Vec<ProduceResult> =
         slots.into_iter().map(|slot| slot.expect("every partition has a result")).collect();
+    count_traffic(request, asked, &slots);
     if acks == 0 {
         let failed = slots.iter().find(|produced| produced.error_code != ErrorCode::NONE);
         return match failed {
@@ -55,7 +61,7 @@ pub(super) fn build(
     for topic in asked {
         let find = || topics::named(&image, request.version, &topic.name, topic.topic_id).ok();
         let mut partition_responses = Vec::with_capacity(topic.partitions.len());
-        for (&index, produced) in topic.partitions.iter().zip(&mut produced) {
+        for (&(index, _), produced) in topic.partitions.iter().zip(&mut produced) {
             let mut response = partition_response(index, produced);
             response.error_code = error_versions::known(request, response.error_code);
             if produced.error_code != ErrorCode::NONE
@@ -77,6 +83,20 @@ pub(super) fn build(
     });
     let node_endpoints = node_endpoints.collect();
     request.answer_later(&ProduceResponse { responses, node_endpoints, ..Default::default() })
+}
+
+fn count_traffic(request: &Request, asked: &[RequestedTopic], results: &[ProduceResult]) {
+    let partitions =
+        asked.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
+    for ((topic, &(index, bytes)), result) in partitions.zip(results) {
+        if let Some((key, records)) = result.appended {
+            traffic::count_produced(request, key, bytes as u64, records);
+        } else {
+            let image = request.shard.image.borrow();
+            let topic = topics::named(&image, request.version, &topic.name, topic.topic_id);
+            traffic::count_partition_error(request, topic.ok(), index);
+        }
+    }
 }
 
 fn partition_response(index: i32, produced: &ProduceResult) -> PartitionProduceResponse<'_> {

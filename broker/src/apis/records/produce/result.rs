@@ -3,12 +3,16 @@
 use ringlane_batch::Rejected;
 use ringlane_wire::ErrorCode;
 
+use crate::partition::PartitionKey;
+
 /// The offsets of an appended batch, or an error.
 pub(super) struct ProduceResult {
     pub(super) error_code: ErrorCode,
     pub(super) base_offset: i64,
     pub(super) log_append_time_ms: i64,
     pub(super) log_start_offset: i64,
+    /// The partition and the number of records, unless there is an error.
+    pub(super) appended: Option<(PartitionKey, u64)>,
     pub(super) message: Option<String>,
     pub(super) record_errors: Vec<(i32, Option<String>)>,
 }
@@ -20,6 +24,7 @@ impl ProduceResult {
             base_offset: -1,
             log_append_time_ms: -1,
             log_start_offset: -1,
+            appended: None,
             message,
             record_errors: Vec::new(),
         }

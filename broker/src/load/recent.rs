@@ -1,0 +1,69 @@
+//! What one shard's connections have done since the last collection.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use super::{ClientKey, ClientTraffic, PartitionKey, Traffic, entry, partition_entry};
+
+pub(super) const PARTITIONS_MAX: usize = 4096;
+pub(super) const CLIENTS_MAX: usize = 2048;
+
+/// Where a client is counted until the next collection. A connection keeps it, so that its
+/// requests need no lookup.
+#[derive(Clone, Copy)]
+pub(crate) struct ClientSlot {
+    collection: u64,
+    index: usize,
+}
+
+#[derive(Default)]
+pub(crate) struct Recent {
+    collection: u64,
+    counted: Counted,
+    slots: BTreeMap<Option<ClientKey>, Option<usize>>,
+}
+
+/// What a collection takes from a shard.
+#[derive(Default)]
+pub(crate) struct Counted {
+    pub(super) partitions: BTreeMap<Option<PartitionKey>, Traffic>,
+    pub(super) clients: Vec<(Option<ClientKey>, ClientTraffic)>,
+}
+
+impl Recent {
+    pub(crate) fn partition(&mut self, key: PartitionKey) -> &mut Traffic {
+        partition_entry(&mut self.counted.partitions, Some(key), PARTITIONS_MAX)
+    }
+
+    /// Returns a client's counts. `identify` is called unless `slot` is valid, which it is then.
+    pub(crate) fn client(
+        &mut self,
+        slot: &mut Option<ClientSlot>,
+        identify: impl FnOnce() -> (ClientKey, IpAddr),
+    ) -> &mut Traffic {
+        let index = match *slot {
+            Some(slot) if slot.collection == self.collection => slot.index,
+            _ => self.find(identify()),
+        };
+        *slot = Some(ClientSlot { collection: self.collection, index });
+        &mut self.counted.clients[index].1.traffic
+    }
+
+    #[cold]
+    fn find(&mut self, (key, host): (ClientKey, IpAddr)) -> usize {
+        let clients = &mut self.counted.clients;
+        let has_room = self.slots.len() < CLIENTS_MAX;
+        *entry(&mut self.slots, Some(key.clone()), CLIENTS_MAX).get_or_insert_with(|| {
+            let counts = ClientTraffic { host: has_room.then_some(host), ..Default::default() };
+            clients.push((has_room.then_some(key), counts));
+            clients.len() - 1
+        })
+    }
+
+    /// Returns the counts, and begins again from zero.
+    pub(crate) fn take(&mut self) -> Counted {
+        self.collection += 1;
+        self.slots.clear();
+        std::mem::take(&mut self.counted)
+    }
+}

@@ -4,11 +4,16 @@ import { get } from "./api.js";
 import { brokerPage } from "./pages/broker.js";
 import { groupPage } from "./pages/group.js";
 import { groupsPage } from "./pages/groups.js";
+import { loadPage } from "./pages/load.js";
 import { loginPage } from "./pages/login.js";
 import { mirrorsPage } from "./pages/mirrors.js";
 import { movesPage } from "./pages/moves.js";
 import { overviewPage } from "./pages/overview.js";
+import { quorumPage } from "./pages/quorum.js";
+import { quotasPage } from "./pages/quotas.js";
+import { schemasPage } from "./pages/schemas.js";
 import { securityPage } from "./pages/security.js";
+import { subjectPage } from "./pages/subject.js";
 import { tieringPage } from "./pages/tiering.js";
 import { topicPage } from "./pages/topic.js";
 import { topicsPage } from "./pages/topics.js";
@@ -22,14 +27,19 @@ import { View } from "./view.js";
 const PAGES = [
   { name: "overview", render: overviewPage },
   { name: "broker", section: "overview", render: brokerPage },
+  { name: "load", render: loadPage },
   { name: "topics", render: topicsPage },
   { name: "topic", section: "topics", render: topicPage },
   { name: "groups", render: groupsPage },
   { name: "group", section: "groups", render: groupPage },
+  { name: "schemas", render: schemasPage },
+  { name: "subject", section: "schemas", render: subjectPage },
   { name: "transactions", render: transactionsPage },
+  { name: "quorum", render: quorumPage },
   { name: "moves", render: movesPage },
   { name: "mirrors", render: mirrorsPage },
   { name: "tiering", render: tieringPage },
+  { name: "quotas", render: quotasPage },
   { name: "security", render: securityPage },
 ];
 

@@ -11,10 +11,17 @@ type Column<Row> = import("./ui/table.js").Column<Row>;
 interface Resources {
   session: Session;
   overview: Overview;
+  load: LoadReport;
+  rates: LoadReport;
+  quorum: Quorum;
   topics: Topic[];
   topic: Partition[];
+  replicas: { replicas: Replica[]; missing: [number, string][] };
   settings: Setting[];
   record: KafkaRecord;
+  subjects: { subjects: Subject[]; is_truncated: boolean } | null;
+  subject: { compatibility: string | null; version_count: number; versions: VersionSummary[] };
+  schema: SchemaVersion;
   groups: GroupListing[];
   group: { group: Group; progress: Progress[] };
   transactions: TransactionListing[];
@@ -22,13 +29,14 @@ interface Resources {
   moves: Balance;
   mirrors: Mirror[];
   tiering: Tiering;
+  quotas: Quota[];
   users: User[];
   acls: Acl[] | null;
 }
 
 /** What POST returns for each path. */
 interface Results extends Record<
-  "topic" | "partitions" | "settings" | "offsets" | "moves" | "user" | "acl",
+  "topic" | "partitions" | "settings" | "offsets" | "moves" | "quota" | "user" | "acl",
   {}
 > {
   session: { session: string };
@@ -93,6 +101,70 @@ interface Core {
   connections: number;
 }
 
+/** Amounts per second. */
+interface Rates {
+  requests: number;
+  errors: number;
+  produced_bytes: number;
+  produced_records: number;
+  produced_batches: number;
+  fetched_bytes: number;
+  cold_bytes: number;
+  throttled_seconds: number;
+}
+
+interface LoadReport {
+  brokers: { broker: number; seconds: number; rates: Rates }[];
+  topics: { topic: string; rates: Rates }[];
+  partitions: PartitionLoad[];
+  clients: ClientLoad[];
+  cores: CoreLoad[];
+  missing: [number, string][];
+  findings: { kind: string; user: string; client_id: string; message: string }[];
+  rows_max: number;
+}
+
+interface PartitionLoad {
+  topic: string;
+  partition: number;
+  broker: number;
+  core: number | null;
+  rates: Rates;
+}
+
+interface ClientLoad {
+  user: string;
+  client_id: string;
+  host: string;
+  rates: Rates;
+}
+
+interface CoreLoad {
+  broker: number;
+  core: number;
+  cpu: number;
+  connections: number;
+  requests: number;
+  received_bytes: number;
+  sent_bytes: number;
+}
+
+interface Quorum {
+  active: number | null;
+  epoch: number;
+  high_watermark: Int;
+  members: QuorumMember[];
+}
+
+interface QuorumMember {
+  id: number;
+  is_voter: boolean;
+  address: string | null;
+  state: "live" | "lagging" | "down" | "unknown";
+  lag: Int | null;
+  silence_ms: number | null;
+}
+
 interface Topic {
   name: string;
   partitions: number;
@@ -111,6 +183,15 @@ interface Partition {
   isr: number[];
   start: Int | null;
   end: Int | null;
+}
+
+interface Replica {
+  partition: number;
+  broker: number;
+  core: number | null;
+  directory: string | null;
+  bytes: Int | null;
+  future_directory: string | null;
 }
 
 interface Setting {
@@ -149,6 +230,25 @@ interface RecordPage {
   searched: Int;
   remaining: Int;
   offline_partitions: number;
+}
+
+interface Subject {
+  subject: string;
+  latest: VersionSummary;
+}
+
+interface VersionSummary {
+  version: number;
+  id: number;
+  schema_type: string;
+  timestamp_ms: Int | null;
+}
+
+interface SchemaVersion {
+  text: string;
+  references: [name: string, subject: string, version: number][];
+  metadata: string | null;
+  rule_set: string | null;
 }
 
 interface GroupListing {
@@ -261,6 +361,13 @@ interface TieredTopic {
   remote_bytes: Int;
   remote_segments: number;
   error: string | null;
+}
+
+interface Quota {
+  /** Names by entity type. `null` is the default entity. */
+  entity: Record<string, string | null>;
+  key: string;
+  value: number;
 }
 
 interface User {

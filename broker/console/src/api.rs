@@ -2,8 +2,14 @@
 
 mod acls;
 mod cluster;
+mod delete_records;
 mod groups;
+mod load;
+mod quorum;
+mod quotas;
 mod records;
+mod replicas;
+mod schemas;
 mod settings;
 mod topics;
 mod users;
@@ -41,6 +47,9 @@ macro_rules! routes {
 
 routes! {
     GET "overview", Read, cluster::overview;
+    GET "load", Read, load::busiest;
+    GET "rates", Read, load::of_topics;
+    GET "quorum", Read, quorum::describe;
     GET "moves", Read, cluster::moves;
     POST "moves/plan", Read, cluster::plan;
     POST "moves", Write, cluster::change;
@@ -53,16 +62,24 @@ routes! {
     POST "topic", Write, topics::create;
     DELETE "topic", Write, topics::delete;
     POST "partitions", Write, topics::add_partitions;
+    GET "replicas", Read, replicas::describe;
     GET "settings", Read, settings::describe;
     POST "settings", Write, settings::alter;
     POST "search", Scan, records::search;
     GET "record", Scan, records::read;
     POST "record", Write, records::produce;
+    DELETE "records", Write, delete_records::empty;
+    GET "subjects", Read, schemas::list;
+    GET "subject", Read, schemas::subject;
+    GET "schema", Read, schemas::version;
     GET "groups", Read, groups::list;
     POST "groups/summaries", Read, groups::summaries;
     GET "group", Read, groups::describe;
     DELETE "group", Write, groups::delete;
     POST "offsets", Write, groups::reset;
+    GET "quotas", Read, quotas::list;
+    POST "quota", Write, quotas::set;
+    DELETE "quota", Write, quotas::delete;
     GET "users", Read, users::list;
     POST "user", Write, users::set;
     DELETE "user", Write, users::delete;

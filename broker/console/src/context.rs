@@ -53,6 +53,18 @@ impl Context {
         Ok(self.client.topic(name).await?)
     }
 
+    /// Returns the partition in the query, or without one all partitions of `topic`, in order.
+    pub(crate) fn partitions(&self, topic: &TopicInfo) -> Result<Vec<i32>, ApiError> {
+        let all = 0..topic.partitions.len() as i32;
+        if self.query.get("partition").is_none() {
+            return Ok(all.collect());
+        }
+        match self.number("partition")? {
+            index if all.contains(&index) => Ok(vec![index]),
+            index => Err(ApiError::invalid(format!("{} has no partition {index}.", topic.name))),
+        }
+    }
+
     /// Returns a connection to a live broker.
     pub(crate) async fn any_broker(&self) -> Result<Connection, ApiError> {
         self.client.refresh(&[]).await?;

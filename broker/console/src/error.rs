@@ -38,6 +38,13 @@ impl From<LoginError> for ApiError {
     }
 }
 
+impl From<ringlane_registry::Error> for ApiError {
+    fn from(error: ringlane_registry::Error) -> Self {
+        let status = StatusCode::from_u16(error.status()).ok().filter(StatusCode::is_client_error);
+        Self::new(status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE), error)
+    }
+}
+
 impl From<Error> for ApiError {
     fn from(error: Error) -> Self {
         match error {

@@ -28,6 +28,20 @@ calls! {
     DescribeUsage, "monitor.usage" -> Vec<(String, i64, u64)>;
 }
 
+/// [`DescribeHealth`] with an argument, which a broker of an older release ignores.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct DescribeTopicHealth {
+    /// Counts only this topic, and asks for [`Health::replica_cores`].
+    pub topic: Option<String>,
+}
+
+impl Call for DescribeTopicHealth {
+    const NAME: &str = DescribeHealth::NAME;
+    type Response = Health;
+}
+
 /// The state of the cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -49,6 +63,8 @@ pub struct Health {
     pub faults: BTreeMap<Fault, usize>,
     /// One of these for some topics that the caller may describe: fault, topic and partition.
     pub examples: Vec<(Fault, String, i32)>,
+    /// The partition, broker and core of each replica of the topic that the call names.
+    pub replica_cores: Vec<(i32, i32, u16)>,
 }
 
 /// What is wrong with a partition, the worst first.

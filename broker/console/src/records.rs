@@ -4,6 +4,7 @@
 //! A live tail is a search from the newest record back to the ends of the previous one. So it
 //! skips records of a busy topic instead of falling behind, and its cost is bounded.
 
+mod condition;
 mod decode;
 mod filter;
 mod page;
@@ -19,6 +20,7 @@ use ringlane_client::{Client, Error, Isolation, Position, TopicInfo};
 use serde::Deserialize;
 
 use crate::error::ApiError;
+use condition::Condition;
 use decode::{Direction, Row, Selection};
 use filter::Filter;
 use page::{Cursor, Page};
@@ -27,6 +29,7 @@ use scan::Scanner;
 pub(crate) use schemas::Lookup;
 
 const PAGE_ROWS: usize = 50;
+const EXPORT_PAGE_ROWS: usize = 250;
 
 /// A request starts no further fetch after so many bytes, or after [`SEARCH_TIME_MAX`].
 const SEARCH_BYTES_MAX: usize = 32 << 20;
@@ -65,7 +68,11 @@ pub(crate) struct Search {
     partition: Option<i32>,
     filter: String,
     is_regex: bool,
+    /// A [`Condition`]. A record must match both it and the filter.
+    field: String,
     is_committed: bool,
+    /// Asks for more rows, and more of each.
+    is_export: bool,
     /// The `cursor` of the previous page.
     cursor: Option<Cursor>,
     /// The `bounds` of the previous page, for a live tail.
@@ -120,13 +127,14 @@ pub(crate) async fn search(
     let bytes_max = if search.after.is_some() { TAIL_BYTES_MAX } else { SEARCH_BYTES_MAX };
     let share_bytes = bytes_max / page.cursor.0.len().max(1);
     let (direction, deadline) = (selection.direction, reactor.now() + SEARCH_TIME_MAX);
+    let rows_max = selection.rows_max;
     let scanner = Scanner { client, lookup, topic: &topic.name, isolation, selection, deadline };
     let (mut visited, mut len_bytes) = (0, 0);
     while visited < page.cursor.0.len() && len_bytes < bytes_max && reactor.now() < deadline {
         let (partition, range) = &mut page.cursor.0[visited];
         if bounds.contains_key(partition) {
             let (rows, read_bytes) = scanner.scan(*partition, range, share_bytes).await?;
-            page.merge(rows, direction, PAGE_ROWS);
+            page.merge(rows, direction, rows_max);
             len_bytes += read_bytes;
         }
         visited += 1;
@@ -144,7 +152,8 @@ pub(crate) async fn read(
     offset: i64,
 ) -> Result<Option<Row>, ApiError> {
     let (direction, deadline) = (Direction::Forward, client.reactor().now());
-    let selection = Selection { direction, filter: None, rows_max: 1, detail: Detail::WHOLE };
+    let selection =
+        Selection { direction, filter: None, condition: None, rows_max: 1, detail: Detail::WHOLE };
     let scanner =
         Scanner { client, lookup, topic, isolation: Isolation::default(), selection, deadline };
     Ok(scanner.scan(partition, &mut (offset..offset.saturating_add(1)), 0).await?.0.pop())
@@ -163,7 +172,13 @@ impl Search {
             Start::Newest => Direction::Backward,
             _ => Direction::Forward,
         };
-        Ok(Selection { direction, filter, rows_max: PAGE_ROWS, detail: Detail::PREVIEW })
+        let condition = Condition::new(&self.field)?;
+        let (rows_max, detail) = if self.is_export {
+            (EXPORT_PAGE_ROWS, Detail::EXPORT)
+        } else {
+            (PAGE_ROWS, Detail::PREVIEW)
+        };
+        Ok(Selection { direction, filter, condition, rows_max, detail })
     }
 
     /// Returns the offsets to search.

@@ -26,7 +26,9 @@ pub use error::Error;
 pub use guid::Guid;
 pub use log::Log;
 pub use model::Level;
-pub use rest::Registry;
+pub use rest::{
+    Reader, Registry, SubjectDescription, SubjectSummary, VersionDescription, VersionSummary,
+};
 pub use store::{Statistics, Store};
 
 /// The topic that holds the registry's state.

@@ -2,6 +2,7 @@
 
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
+const { readFileSync } = require("node:fs");
 const axe = require("axe-core");
 const { chromium } = require("playwright-core");
 
@@ -43,6 +44,15 @@ class User {
     await this.click(opener);
     await this.submit(values, verb, this.dialog);
     await this.dialog.waitFor({ state: "detached" });
+  }
+
+  /** Exports the present search, and returns the file's name and text. */
+  async exportRecords(values) {
+    await this.click("Export");
+    const started = this.page.waitForEvent("download");
+    await this.submit(values, "Export", this.dialog);
+    const file = await started;
+    return [file.suggestedFilename(), readFileSync(await file.path(), "utf8")];
   }
 
   async checkAccessibility() {

@@ -1,6 +1,7 @@
 // What people do in the console. `run` calls these in order, on one data directory.
 
 const assert = require("node:assert/strict");
+const { spawn } = require("node:child_process");
 const { ringlane, run } = require("./browser.js");
 
 const MARKUP = "<img/src=x/onerror=alert(1)>&?#";
@@ -73,6 +74,130 @@ async function schemas(user, page) {
   await user.checkAccessibility();
 }
 
+async function versions(user, page) {
+  const fields = [
+    { name: "id", type: "long" },
+    { name: "item", type: "string" },
+    { name: "note", type: "string", default: MARKUP },
+  ];
+  const avro = JSON.stringify({ type: "record", name: "Order", fields });
+  ringlane("schema register orders-value - --type AVRO", avro);
+  await user.open("#schemas");
+  await page.getByRole("link", { name: "orders-value" }).click();
+  await user.sees("5 lines added, 0 removed");
+  assert((await page.locator("ins").allInnerTexts()).join().includes(MARKUP));
+  await page.locator("[name=version]").selectOption("1");
+  await page.getByText("Differences").waitFor({ state: "hidden" });
+  assert.equal(await page.getByText(MARKUP).count(), 0);
+  await user.open("#subject?name=orders-value&version=1&base=2");
+  await user.sees("0 lines added, 5 removed");
+}
+
+async function exporting(user, page) {
+  ringlane("topic create sheet --partitions 1");
+  const [big, long] = ['{"id":9007199254740993}', "long ".repeat(20_000)];
+  const records = [
+    { key: "=1+1", value: big, headers: [{ key: "source", value: "web" }] },
+    { key: "9007199254740993", value: ' @SUM(1)\n"x",y' },
+    { key: null, value_base64: "AP9oaQ==" },
+    { key: "long", value: long },
+    ...Array.from({ length: 600 }, (_, id) => ({ value: `{"id":${id}}` })),
+  ];
+  produce("sheet", records);
+  await user.open("#topic?name=sheet&from=oldest");
+  const [name, lines] = await user.exportRecords({});
+  await user.sees("Saved 604 records as sheet.jsonl.");
+  const parse = (text) => text.trim().split("\n").map(JSON.parse);
+  assert.deepEqual(parse(lines), parse(ringlane("consume sheet --until-end --json")), name);
+  await user.checkAccessibility();
+  await user.click("Close");
+  const [cutName, csv] = await user.exportRecords({ format: "csv", limit: "3" });
+  await user.sees("The export was cut, because the limit is 3 records.");
+  assert.equal(cutName, "sheet-partial.csv");
+  const cells = [`"'=1+1"`, `"'9007199254740993"`, `"' @SUM(1)\n""x"",y"`, '"AP9oaQ==",base64'];
+  cells.forEach((cell) => assert(csv.includes(cell), `${cell} in ${csv}`));
+  await user.click("Close");
+  await user.submit({ field: "id" }, "Search");
+  await user.sees("Write a field");
+  await user.submit({ field: "header.source = web" }, "Search");
+  await user.sees("1 record shown · 604 offsets searched");
+  await user.submit({ field: "id >= 599" }, "Search");
+  await user.sees("2 records shown");
+  assert.equal(parse((await user.exportRecords({}))[1]).length, 2);
+  await user.open("#topic?name=orders&field=id=9007199254740993");
+  await user.sees("1 record shown");
+  const decoded = '"value":{"id":9007199254740993,"item":"rye"},"value_schema_id":1';
+  assert((await user.exportRecords({}))[1].includes(decoded));
+  await user.open("#topic?name=sheet");
+  await user.click("Empty topic");
+  await user.submit({ name: "other" }, "Empty", user.dialog);
+  await user.sees("That is not the topic's name.");
+  await user.submit({ name: "sheet" }, "Empty", user.dialog);
+  await user.sees("No records found.");
+  await page.getByRole("link", { name: "Partitions" }).click();
+  await page.getByRole("cell", { name: /\/data$/ }).waitFor();
+}
+
+async function quotas(user, page) {
+  await user.open("#quotas");
+  const values = { "user-scope": "default", "client-id": MARKUP, value: "2097152" };
+  await user.change("Set quota", values, "Save");
+  await user.sees("2 MiB/s");
+  assert.equal(await page.locator("main img").count(), 0);
+  await user.change("Edit", { value: "4096" }, "Save");
+  const [quota] = JSON.parse(ringlane("quota list --json"));
+  assert.deepEqual([quota.user, quota.client_id, quota.value], ["<default>", MARKUP, 4096]);
+  await user.checkAccessibility();
+  await user.change("Delete", {}, "Delete");
+  await user.sees("No quotas.");
+}
+
+async function load(user, page) {
+  ringlane("topic create busy --partitions 1");
+  const producer = spawn(process.env.RINGLANE, ["produce", "busy"]);
+  const timer = setInterval(() => producer.stdin.write("record\n"), 10);
+  const busy = (table) => table.getByRole("row", { name: /busy.* [1-9][\d.]* \w*B\/s/ }).waitFor();
+  try {
+    await user.open("#load");
+    await busy(page.getByRole("group", { name: "topics" }));
+    await busy(page.getByRole("group", { name: "partitions" }));
+    await user.checkAccessibility();
+    await user.open("#topics");
+    await busy(page);
+    await user.open("#topic?name=busy&tab=load");
+    await user.sees(/^In [1-9]/);
+    await busy(page);
+  } finally {
+    clearInterval(timer);
+    producer.kill();
+  }
+  ringlane("topic delete busy");
+  // An older broker and a finding, as the API reports them.
+  await page.route("**/api/load*", async (route) => {
+    const json = await (await route.fetch()).json();
+    json.missing = [[2, "its release has no rates"]];
+    json.findings = [{ kind: "tiny_batches", user: "User:a", client_id: MARKUP, message: "sends" }];
+    await route.fulfill({ json });
+  });
+  await user.open("#load");
+  await user.sees("The rates lack broker 2: its release has no rates.");
+  await user.sees(`Tiny batches: ${MARKUP} (User:a) sends.`);
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+}
+
+async function maintenance(user, page) {
+  await user.open("#broker?id=1&tab=maintenance");
+  await user.sees("ringlane cluster maintenance 1");
+  ringlane("cluster maintenance 1 --no-wait");
+  await user.open("#overview");
+  await page.getByRole("row", { name: /Broker 1.* Maintenance .*\d+\.\d+\.\d+/ }).waitFor();
+  await page.getByRole("link", { name: "it ends" }).click();
+  await user.sees("Partitions that still need it");
+  await user.checkAccessibility();
+  await user.change("End maintenance", {}, "End");
+  await user.sees("Before you stop it");
+}
+
 async function changes(user, page) {
   await user.open("#topics");
   await user.change("Create topic", { topic: "new", settings: "retention.ms=7200000" }, "Create");
@@ -94,6 +219,10 @@ async function changes(user, page) {
   await user.sees("Lag0");
   await user.change("Reset offsets", { from: "oldest" }, "Reset");
   await user.sees("Lag1");
+  await user.change("Reset", { from: "newest" }, "Reset");
+  await user.sees("Lag0");
+  await user.open("#topic?name=new&tab=groups");
+  await page.getByRole("link", { name: MARKUP }).click();
   await user.change("Delete group", {}, "Delete");
   await user.sees("No groups to show.");
   await user.open("#topic?name=new");
@@ -120,11 +249,17 @@ const PAGES = {
   "#overview": /In [\d.]+ .*B\/s/,
   "#broker?id=1": /^\d+%$/,
   "#broker?id=1&tab=settings&q=node.id": "node.id",
+  "#broker?id=1&tab=maintenance": "Before you stop it",
   "#topics": "orders",
   "#topic?name=odd": "tombstone",
   "#topic?name=orders&tab=partitions": "Broker 1",
+  "#topic?name=orders&tab=groups": "billing",
+  "#load": "Broker 1",
   "#groups": "orders",
   "#group?id=billing": "No consumer is running.",
+  "#schemas": "PROTOBUF",
+  "#subject?name=orders-value": "5 lines added",
+  "#quorum": "1 of 1",
   "#transactions": "No transactions",
   "#moves": "Paused",
   "#mirrors": "No mirrors.",
@@ -151,7 +286,7 @@ async function appearance(user, page) {
 async function readOnly(user, page) {
   await user.open("#topic?name=orders");
   await user.sees("fresh bread");
-  assert.equal(await page.getByRole("button", { name: /Delete|Produce|Add/ }).count(), 0);
+  assert.equal(await page.getByRole("button", { name: /Delete|Empty|Produce|Add/ }).count(), 0);
   await user.open("");
   await user.sees("1 of 1");
   await page.context().setOffline(true);
@@ -184,6 +319,9 @@ async function secured(user, page) {
   // The topic's ACL covers the subject orders-value, and no other.
   await user.sees('"item":"rye"');
   assert.equal(await page.getByText("spelt").count(), 0);
+  await user.open("#schemas");
+  await user.sees("orders-value");
+  assert.equal(await page.locator("tbody tr").count(), 1);
   await user.open("#topic?name=odd");
   await user.sees("You lack the permission");
   await user.click("Log out");
@@ -215,6 +353,11 @@ const all = {
   records,
   contents,
   schemas,
+  versions,
+  exporting,
+  quotas,
+  load,
+  maintenance,
   changes,
   manyTopics,
   appearance,

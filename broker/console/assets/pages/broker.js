@@ -7,6 +7,7 @@ import { LoadCharts } from "../ui/charts.js";
 import { h, update } from "../ui/dom.js";
 import { Table, numeric } from "../ui/table.js";
 import { card, figures, heading, meter, notice, tabs } from "../ui/widgets.js";
+import { maintenancePanel } from "./maintenance.js";
 import { settingsPanel } from "./settings.js";
 
 /** @type {Column<Core & {index: number, leaders: number}>[]} */
@@ -72,6 +73,7 @@ function loadPanel(view, id) {
     update(
       summary,
       problem && notice("warn", problem),
+      broker.is_in_maintenance && notice("warn", "This broker is in maintenance."),
       figures({
         Address: h("code", broker.address ?? UNKNOWN),
         Rack: broker.rack ?? UNKNOWN,
@@ -102,6 +104,7 @@ export function brokerPage(view) {
       { id },
       {
         Load: () => loadPanel(view, Number(id)),
+        Maintenance: () => maintenancePanel(view, Number(id)),
         Settings: () => settingsPanel(view, "broker", id),
       },
     ),

@@ -3,7 +3,7 @@
 import { get, post, remove } from "../api.js";
 import { UNKNOWN, count, words } from "../format.js";
 import { h, update } from "../ui/dom.js";
-import { changeButton, field, select } from "../ui/forms.js";
+import { changeButton, field, input, select } from "../ui/forms.js";
 import { positionFields, positionOf } from "../ui/position.js";
 import { Table, numeric } from "../ui/table.js";
 import { card, figures, heading, href, stateBadge, topicLink } from "../ui/widgets.js";
@@ -65,19 +65,24 @@ function totalLag(progress) {
   return started.reduce((total, it) => total + BigInt(it.lag ?? 0), 0n);
 }
 
-/** @type {(id: string, topics: string[]) => Change} */
-const reset = (id, topics) => ({
+/** @type {(id: string, topics: string[], partition?: number) => Change} */
+const reset = (id, topics, partition) => ({
   title: `Reset the offsets of ${id}`,
   verb: "Reset",
   isDestructive: true,
   fields: [
-    h("p", "The group will skip or repeat records in all partitions of the topic."),
+    h("p", "The group will skip or repeat records."),
     field("Topic", select("topic", topics)),
+    field(
+      "Partition",
+      input("partition", { type: "number", min: 0, placeholder: "All", value: partition }),
+    ),
     positionFields("Continue at", { from: "oldest" }),
   ],
   async submit(values) {
-    if (!values.topic) throw new Error("The group has no offsets.");
-    await post("offsets", { id, topic: values.topic }, positionOf(values));
+    const { topic, partition } = values;
+    if (!topic) throw new Error("The group has no offsets.");
+    await post("offsets", partition ? { id, topic, partition } : { id, topic }, positionOf(values));
     return `Reset the offsets of ${id}.`;
   },
 });
@@ -99,7 +104,15 @@ const deletion = (id) => ({
 export function groupPage(view) {
   const id = view.param("id");
   const [state, summary] = [h("span"), h("div")];
-  const offsets = new Table("partitions", PROGRESS, { empty: "The group has no offsets." });
+  const columns = [...PROGRESS];
+  if (view.isWritable) {
+    columns.push({
+      title: "Action",
+      style: "number",
+      cell: (it) => changeButton(view, "Reset", () => reset(id, [it.topic], it.partition), "quiet"),
+    });
+  }
+  const offsets = new Table("partitions", columns, { empty: "The group has no offsets." });
   const members = new Table("members", MEMBERS, { empty: "No consumer is running." });
   /** @type {string[]} */
   let topics = [];

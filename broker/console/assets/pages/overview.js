@@ -20,7 +20,8 @@ import {
 
 /**
  * @typedef {import("../history.js").Load} Load
- * @typedef {Broker & {isController: boolean, loads: Load[], disk?: number, problem?: string}} Row
+ * @typedef {{version?: string, disk?: number, problem?: string}} Reported
+ * @typedef {Broker & Reported & {isController: boolean, loads: Load[]}} Row
  * @typedef {{tone: Tone, content: Child}} Problem
  */
 
@@ -42,7 +43,12 @@ const COLUMNS = [
   },
   {
     title: "State",
-    cell: (row) => [state(row), " ", row.isController && badge("Controller", "info")],
+    cell: (row) => [
+      state(row),
+      " ",
+      row.isController && badge("Controller", "info"),
+      row.version && h("small", `Version ${row.version}`),
+    ],
   },
   {
     title: "CPU of each core",
@@ -61,8 +67,9 @@ const COLUMNS = [
 
 /** @param {Row} row */
 function state(row) {
-  if (row.is_fenced) return badge("Fenced", "bad");
-  if (row.is_in_maintenance) return badge("Maintenance", "warn");
+  const maintenance = row.is_in_maintenance && badge("Maintenance", "warn");
+  if (row.is_fenced) return [badge("Fenced", "bad"), " ", maintenance];
+  if (maintenance) return maintenance;
   return row.problem ? badge("Unhealthy", "warn") : badge("Live", "good");
 }
 
@@ -80,6 +87,7 @@ function brokerRows({ health, reports }, loads) {
       ...broker,
       isController: broker.id === health.controller,
       loads: loads.filter(({ id }) => id === broker.id),
+      version: sample?.version,
       disk: sample?.volume?.[1] ? sample.volume[0] / sample.volume[1] : undefined,
       problem: error ?? sample?.problem ?? undefined,
     };
@@ -109,8 +117,10 @@ function problemsOf(health, brokers) {
   for (const { id, is_fenced, is_in_maintenance, problem, disk = 0 } of brokers) {
     if (is_fenced)
       add("warn", `Broker ${id} is fenced.`, "It is stopped, starting or unreachable.");
-    if (is_in_maintenance)
-      add("warn", `Broker ${id} is in maintenance.`, "Rebalances pause until that ends.");
+    if (is_in_maintenance) {
+      const link = h("a", { href: href("broker", { id: `${id}`, tab: "maintenance" }) }, "it ends");
+      add("warn", `Broker ${id} is in maintenance.`, ["Rebalances pause until ", link, "."]);
+    }
     if (problem) add("warn", `Broker ${id}:`, problem);
     if (disk >= DISK_WARNING) add("warn", `Broker ${id}:`, `a disk is ${percent(disk)} full.`);
   }

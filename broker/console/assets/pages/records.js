@@ -1,4 +1,4 @@
-// The record browser: seek, filter, load more, and follow live.
+// The record browser: seek, filter, load more, follow live, and export.
 
 import { ApiError, post } from "../api.js";
 import { count, plural, time } from "../format.js";
@@ -9,6 +9,7 @@ import { positionFields, positionOf } from "../ui/position.js";
 import { Table } from "../ui/table.js";
 import { button, card, empty, failure, notice } from "../ui/widgets.js";
 import { sleep } from "../view.js";
+import { showExport } from "./export.js";
 import { showRecord } from "./record.js";
 
 const PAGE_ROWS = 50;
@@ -53,6 +54,10 @@ const searchFields = (initial) => [
     }),
   ),
   checkbox("Regex", "regex", Boolean(initial.regex)),
+  field(
+    "Field",
+    input("field", { type: "search", placeholder: "customer.id = 7", value: initial.field }),
+  ),
   checkbox("Committed only", "committed", Boolean(initial.committed)),
 ];
 
@@ -83,6 +88,7 @@ class Search {
       from: positionOf(values),
       partition: optionalNumber(values.partition),
       filter: values.filter,
+      field: values.field,
       is_regex: Boolean(values.regex),
       is_committed: Boolean(values.committed),
     };
@@ -112,7 +118,7 @@ class Search {
   describe() {
     const parts = [
       `${plural(this.rows.length, "record")} shown`,
-      this.request.filter && `${plural(this.searched, "offset")} searched`,
+      (this.request.filter || this.request.field) && `${plural(this.searched, "offset")} searched`,
       this.hasMore() && `${count(this.last?.remaining)} more to read`,
       this.skipped > 0n && `${count(this.skipped)} skipped to keep up`,
     ];
@@ -140,8 +146,12 @@ export class RecordBrowser {
     this.form = h(
       "form.row.search",
       searchFields(Object.fromEntries(view.params)),
-      h("button", "Search"),
-      this.#live,
+      h(
+        "div.row",
+        h("button", "Search"),
+        this.#live,
+        button("Export", () => this.#export()),
+      ),
     );
     this.form.addEventListener("submit", (event) => {
       event.preventDefault();
@@ -175,6 +185,11 @@ export class RecordBrowser {
     this.search = new Search(this.topic, values);
     if (isTail) this.#tail();
     else this.#read();
+  }
+
+  #export() {
+    if (!this.form.reportValidity()) return;
+    showExport(this.topic, new Search(this.topic, valuesOf(this.form)).request);
   }
 
   #stop() {

@@ -1,10 +1,12 @@
-// One topic: its records, partitions and settings, and the changes to it.
+// One topic: its records, partitions, groups, load and settings, and the changes to it.
 
-import { get, post, remove } from "../api.js";
+import { post, remove } from "../api.js";
 import { h } from "../ui/dom.js";
 import { changeButton, checkbox, field, input, optionalNumber, pairs } from "../ui/forms.js";
-import { Table, numeric } from "../ui/table.js";
-import { badge, brokerLink, card, heading, href, tabs } from "../ui/widgets.js";
+import { badge, heading, tabs } from "../ui/widgets.js";
+import { topicLoad } from "./load.js";
+import { partitionsPanel } from "./partitions.js";
+import { readersPanel } from "./readers.js";
 import { RecordBrowser } from "./records.js";
 import { settingsPanel } from "./settings.js";
 
@@ -67,56 +69,43 @@ const deletion = (topic) => ({
   },
 });
 
-/** @param {Partition} partition */
-const replicaBadges = ({ replicas, isr }) =>
-  replicas.map((id) => [
-    isr.includes(id) ? badge(`${id}`, "good") : badge(`${id} out of sync`, "warn"),
-    " ",
-  ]);
-
-/** @type {(view: View, name: string) => Child} */
-function partitionsPanel(view, name) {
-  /** @type {Column<Partition>[]} */
-  const columns = [
-    {
-      title: "Partition",
-      sort: (it) => it.index,
-      cell: (it) => h("a", { href: href("topic", { name, partition: `${it.index}` }) }, it.index),
-    },
-    {
-      title: "Leader",
-      sort: (it) => it.leader ?? -1,
-      cell: (it) => (it.leader === null ? badge("None", "bad") : brokerLink(it.leader)),
-    },
-    { title: "Replicas", cell: replicaBadges, sort: (it) => it.isr.length - it.replicas.length },
-    numeric("Leader epoch", (it) => it.leader_epoch),
-    numeric("Log start", (it) => it.start),
-    numeric("High watermark", (it) => it.end),
-  ];
-  const table = new Table("partitions", columns);
-  return view.poll(
-    4000,
-    async () => table.show(await get("topic", { topic: name })),
-    card("", table.element),
-  );
-}
+/** @type {TopicChange} */
+const emptying = (topic) => ({
+  title: `Empty ${topic}`,
+  verb: "Empty",
+  isDestructive: true,
+  fields: [
+    h("p", "This deletes its records for good. The topic and its settings stay."),
+    field("Partition", input("partition", { type: "number", min: 0, placeholder: "All" })),
+    field("Type the topic's name to confirm", input("name", { required: true })),
+  ],
+  async submit({ partition, name }) {
+    if (name !== topic) throw new Error("That is not the topic's name.");
+    await remove("records", partition ? { topic, partition } : { topic });
+    return `Emptied ${topic}${partition && `-${partition}`}.`;
+  },
+});
 
 /** @param {View} view */
 export function topicPage(view) {
   const name = view.param("name");
   const actions = [
     changeButton(view, "Delete topic", () => deletion(name)),
+    changeButton(view, "Empty topic", () => emptying(name)),
     changeButton(view, "Add partitions", () => growth(name)),
     changeButton(view, "Produce record", () => production(name), "primary"),
   ];
+  const load = topicLoad(view, name);
   return [
-    heading(name, badge("Topic"), actions),
+    heading(name, [badge("Topic"), load.line], actions),
     tabs(
       view,
       { name },
       {
         Records: () => new RecordBrowser(view, name).element,
         Partitions: () => partitionsPanel(view, name),
+        Groups: () => readersPanel(view, name),
+        Load: () => load.panel,
         Settings: () => settingsPanel(view, "topic", name),
       },
     ),

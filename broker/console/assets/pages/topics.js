@@ -1,13 +1,14 @@
 // The list of topics.
 
 import { get, post } from "../api.js";
-import { bytes, count } from "../format.js";
+import { byteRate, bytes, count } from "../format.js";
 import { h, update } from "../ui/dom.js";
 import { changeButton, field, input, optionalNumber, pairs } from "../ui/forms.js";
+import { missingBrokers, ratesByTopic } from "../ui/rates.js";
 import { Table, numeric } from "../ui/table.js";
 import { badge, card, heading, topicLink } from "../ui/widgets.js";
 
-/** @type {Column<Topic>[]} */
+/** @type {Column<Topic & {rates?: Rates}>[]} */
 const COLUMNS = [
   {
     title: "Topic",
@@ -20,6 +21,8 @@ const COLUMNS = [
   numeric("Replication", (topic) => topic.replication),
   numeric("Records", (topic) => topic.records),
   numeric("Size", (topic) => topic.bytes, bytes),
+  numeric("In", (topic) => topic.rates?.produced_bytes, byteRate),
+  numeric("Out", (topic) => topic.rates?.fetched_bytes, byteRate),
 ];
 
 /** @param {Topic} topic */
@@ -64,12 +67,16 @@ function creation() {
 export function topicsPage(view) {
   /** @type {Topic[]} */
   let topics = [];
+  /** @type {LoadReport | undefined} */
+  let report;
   const show = () => {
+    const ratesOf = report && ratesByTopic(report);
     const shown = topics.filter((topic) => internal.checked || !topic.name.startsWith("__"));
     update(total, badge(count(shown.length)));
-    table.show(shown);
+    update(notes, report && missingBrokers(report));
+    table.show(shown.map((topic) => ({ ...topic, rates: ratesOf?.(topic.name) })));
   };
-  const total = h("span");
+  const [total, notes] = [h("span"), h("div.stack")];
   const internal = h("input", { type: "checkbox", onchange: show });
   const table = new Table("topics", COLUMNS, {
     view,
@@ -81,10 +88,21 @@ export function topicsPage(view) {
     topics = await get("topics");
     show();
   };
+  // Without the permission for rates, or after a failure, their columns stay empty.
+  view.poll(4000, async () => {
+    try {
+      report = await get("rates");
+    } catch (error) {
+      report = undefined;
+      throw error;
+    } finally {
+      show();
+    }
+  });
   // The brokers' work grows with the partitions, so the pause does too.
   const pauseMs = () => topics.reduce((ms, topic) => ms + 2 * topic.partitions, 4000);
   return [
     heading("Topics", total, changeButton(view, "Create topic", creation, "primary")),
-    view.poll(pauseMs, load, card("", table.element)),
+    view.poll(pauseMs, load, notes, card("", table.element)),
   ];
 }

@@ -70,15 +70,16 @@ function modal(title, content, style) {
   return dialog;
 }
 
-/** @type {(title: string, content: Child) => void} */
-export function showDetails(title, content) {
+/** @type {(title: string, content: Child, style?: string) => HTMLDialogElement} */
+export function showDetails(title, content, style = "wide") {
   const header = h(
     "div.row.spread",
     h("h2", title),
     button("Close", () => dialog.close()),
   );
-  const dialog = modal(title, [header, content], "wide");
+  const dialog = modal(title, [header, content], style);
   dialog.setAttribute("closedby", "any");
+  return dialog;
 }
 
 /**

@@ -16,25 +16,39 @@ const TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
 /** @param {string} text */
 function isJson(text) {
   try {
-    return text.length <= LAYOUT_LENGTH_MAX && typeof JSON.parse(text) === "object";
+    return typeof JSON.parse(text) === "object";
   } catch {
     return false;
   }
 }
 
-/** @type {(text: string) => Child} */
-function layOutJson(text) {
+/**
+ * @template T
+ * @param {string} text
+ * @param {(style: string, token: string) => T} mark
+ */
+function layOutJson(text, mark) {
   let depth = 0;
   /** @param {number} change */
   const newline = (change) => `\n${"  ".repeat(Math.min((depth += change), INDENT_MAX))}`;
-  return text.match(TOKEN)?.map((token, index, tokens) => {
+  return (text.match(TOKEN) ?? []).map((token, index, tokens) => {
     if (token === "{" || token === "[") return token + newline(1);
     if (token === "}" || token === "]") return newline(-1) + token;
     if (token === ",") return token + newline(0);
     if (token === ":") return ": ";
-    if (tokens[index + 1] === ":") return h("span.json-key", token);
-    return h(token.startsWith('"') ? "span.json-string" : "span.json-literal", token);
+    if (tokens[index + 1] === ":") return mark("key", token);
+    return mark(token.startsWith('"') ? "string" : "literal", token);
   });
+}
+
+/** @param {string} text which stays as it is unless it is JSON */
+export const indentJson = (text) =>
+  isJson(text) ? layOutJson(text, (_, token) => token).join("") : text;
+
+/** @type {(text: string) => Child} */
+export function layOutText(text) {
+  if (text.length > LAYOUT_LENGTH_MAX || !isJson(text)) return text;
+  return layOutJson(text, (style, token) => h(`span.json-${style}`, token));
 }
 
 /** @param {string} binary one character for each byte */
@@ -61,19 +75,24 @@ export function preview(payload, length = PREVIEW_LENGTH) {
   return [isBinary && [badge("hex"), " "], h("code", text.slice(0, length), isCut && "…")];
 }
 
+/** @type {(parts: BlobPart[], name: string) => void} */
+export function saveFile(parts, name) {
+  const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  URL.revokeObjectURL(href);
+}
+
 /** @type {(payload: Payload, name: string) => void} */
 function download({ format, content }, name) {
   const data =
     format === "binary" ? Uint8Array.from(atob(content), (it) => it.charCodeAt(0)) : content;
-  const href = URL.createObjectURL(new Blob([data], { type: "application/octet-stream" }));
-  h("a", { href, download: name }).click();
-  URL.revokeObjectURL(href);
+  saveFile([data], name);
 }
 
 /** @param {Payload} payload */
 function layOut({ format, content }) {
   if (format === "binary") return hexDump(atob(content));
-  return isJson(content) ? layOutJson(content) : content;
+  return layOutText(content);
 }
 
 /** @type {(title: string, payload: Payload | null, fileName: string) => Child} */

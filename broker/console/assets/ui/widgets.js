@@ -14,6 +14,10 @@ export const topicLink = (name, text = name) => h("a", { href: href("topic", { n
 export const partitionLink = (name, partition) =>
   h("a", { href: href("topic", { name, tab: "partitions" }) }, `${name}-${partition}`);
 
+/** @type {(name: string, version?: number) => HTMLElement} */
+export const subjectLink = (name, version) =>
+  h("a", { href: href("subject", version ? { name, version: `${version}` } : { name }) }, name);
+
 /** @param {number} id */
 export const brokerLink = (id) => h("a", { href: href("broker", { id: `${id}` }) }, `Broker ${id}`);
 

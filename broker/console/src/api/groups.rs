@@ -1,5 +1,7 @@
 //! Groups of all four types, with their lag.
 
+use std::collections::BTreeSet;
+
 use futures_util::stream::{self, StreamExt};
 use ringlane_client::groups::{self, Group, Progress};
 use ringlane_client::{Client, Error};
@@ -42,7 +44,8 @@ pub(super) async fn describe(context: Context) -> Reply {
     Ok(Json::of(&description(&context.client, context.text("id")?).await?.ok_or_else(missing)?))
 }
 
-/// Responds with a summary or `null` for each id in the body.
+/// Responds with a summary or `null` for each id in the body. With a topic in the query, a summary
+/// covers only that topic.
 pub(super) async fn summaries(context: Context) -> Reply {
     let ids: Vec<String> = context.body()?;
     if ids.len() > SUMMARIES_MAX {
@@ -53,13 +56,18 @@ pub(super) async fn summaries(context: Context) -> Reply {
 }
 
 async fn summary(context: &Context, id: &str) -> Option<Summary> {
-    let Description { group, progress } =
+    let Description { group, mut progress } =
         context.part(description(&context.client, id)).await.ok()??;
+    let mut members = group.members.len();
+    if let Some(topic) = context.query.get("topic") {
+        progress.retain(|it| it.topic == topic);
+        members = progress.iter().flat_map(|it| &it.members).collect::<BTreeSet<_>>().len();
+    }
     let lags = progress.iter().filter(|it| it.committed.is_some()).map(|it| it.lag);
     let lag = lags.reduce(|sum, lag| Some(sum?.saturating_add(lag?))).flatten();
     let mut topics: Vec<String> = progress.into_iter().map(|it| it.topic).collect();
     topics.dedup();
-    Some(Summary { members: group.members.len(), topics, lag })
+    Some(Summary { members, topics, lag })
 }
 
 pub(super) async fn delete(context: Context) -> Reply {
@@ -70,11 +78,12 @@ pub(super) async fn delete(context: Context) -> Reply {
 pub(super) async fn reset(context: Context) -> Reply {
     let (client, id, topic) = (&context.client, context.text("id")?, context.topic().await?);
     let position = context.body::<Start>()?.position()?;
+    let partitions = context.partitions(&topic)?;
     let group = groups::describe(client, id).await?.ok_or_else(missing)?;
     if !group.members.is_empty() {
         return Err(ApiError::new(StatusCode::CONFLICT, "The group has members. Stop them first."));
     }
-    let offsets = groups::plan_reset(client, &topic.name, &[], position).await?;
+    let offsets = groups::plan_reset(client, &topic.name, &partitions, position).await?;
     groups::set_offsets(client, id, group.kind, &offsets).await?;
     Ok(Json::done())
 }

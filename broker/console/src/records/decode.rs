@@ -7,6 +7,7 @@ use bytes::Bytes;
 use ringlane_batch::{Record, batches};
 use serde::Serialize;
 
+use super::condition::{Condition, Source};
 use super::filter::Filter;
 use super::payload::{Decoded, Detail, Payload, decode};
 use super::schemas::{Name, Part, Schemas};
@@ -41,6 +42,7 @@ impl Direction {
 pub(super) struct Selection {
     pub(super) direction: Direction,
     pub(super) filter: Option<Filter>,
+    pub(super) condition: Option<Condition>,
     pub(super) rows_max: usize,
     pub(super) detail: Detail,
 }
@@ -145,6 +147,9 @@ impl Job {
     }
 
     fn matches(&self, record: &Record<'_>, reader: &mut Reader<'_>) -> bool {
+        if self.selection.condition.as_ref().is_some_and(|it| !satisfies(record, it, reader)) {
+            return false;
+        }
         let Some(filter) = &self.selection.filter else { return true };
         let headers = record.headers.clone().flat_map(|header| [Some(header.key), header.value]);
         let parts = [Part::Key, Part::Value].into_iter().filter_map(|it| reader.read(it, record));
@@ -170,6 +175,18 @@ impl Reader<'_> {
         let typed = self.schemas.and_then(|it| it.decode(part, record, &mut self.budget_bytes));
         Some(decode(part.of(record)?).with_schema(typed))
     }
+}
+
+fn satisfies(record: &Record<'_>, condition: &Condition, reader: &mut Reader<'_>) -> bool {
+    let part = match &condition.source {
+        Source::Key => Part::Key,
+        Source::Value => Part::Value,
+        Source::Header(name) => {
+            let named = record.headers.clone().filter(|header| header.key == name.as_bytes());
+            return named.filter_map(|header| header.value).any(|value| condition.matches(value));
+        }
+    };
+    reader.read(part, record).is_some_and(|field| condition.matches(&field.content))
 }
 
 fn row(partition: i32, record: &Record<'_>, detail: Detail, reader: &mut Reader<'_>) -> Row {

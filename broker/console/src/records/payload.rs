@@ -21,6 +21,8 @@ pub(super) struct Detail {
 impl Detail {
     pub(super) const PREVIEW: Self =
         Self { bytes_max: 4 << 10, headers_max: 16, header_bytes_max: 256 };
+    /// An export reads a larger record again, by itself.
+    pub(super) const EXPORT: Self = Self { bytes_max: 16 << 10, ..Self::PREVIEW };
     pub(super) const WHOLE: Self =
         Self { bytes_max: 4 << 20, headers_max: 128, header_bytes_max: 16 << 10 };
 }

@@ -73,7 +73,8 @@ impl Scanner<'_> {
     }
 
     fn fetch_bytes(&self) -> usize {
-        if self.selection.filter.is_some() { FILTER_FETCH_BYTES } else { BROWSE_FETCH_BYTES }
+        let is_filtered = self.selection.filter.is_some() || self.selection.condition.is_some();
+        if is_filtered { FILTER_FETCH_BYTES } else { BROWSE_FETCH_BYTES }
     }
 
     async fn fetch(&self, partition: i32, offset: i64) -> Result<Extent, ApiError> {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use ringlane_batch::Record;
 use ringlane_http::Request;
-use ringlane_registry::Registry;
+use ringlane_registry::{Reader, Registry};
 use ringlane_schemas::Schema;
 use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
 use ringlane_service::Session;
@@ -39,6 +39,10 @@ pub(crate) struct Lookup {
 impl Lookup {
     pub(crate) fn new(registry: Rc<Registry>, session: Session, request: Request) -> Self {
         Self { registry, session, request, known: RefCell::default(), text_bytes: Cell::new(0) }
+    }
+
+    pub(crate) async fn reader(&self) -> Result<Reader<'_>, ringlane_registry::Error> {
+        self.registry.reader(&self.session, &self.request).await
     }
 
     pub(super) fn known(&self) -> Schemas {

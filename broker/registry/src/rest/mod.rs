@@ -4,6 +4,7 @@ mod candidate;
 mod context;
 mod contexts;
 mod listings;
+mod reader;
 mod register;
 mod render;
 mod schemas;
@@ -32,6 +33,7 @@ use crate::store::Store;
 use crate::subject::{self, DEFAULT_CONTEXT};
 use context::{Body, Context, Named};
 use listings::Listings;
+pub use reader::{Reader, SubjectDescription, SubjectSummary, VersionDescription, VersionSummary};
 
 const JSON: &str = "application/json";
 const MEDIA_TYPES: [&str; 4] =

@@ -67,7 +67,8 @@ pub(super) fn start(brokers: &mut Brokers, work: &Work) {
 
 async fn browse(work: Work, client: Client, mut rng: Rng, hosts: Vec<IpAddr>) {
     const PROBES: [&str; 4] = ["live", "ready", "health", "metrics"];
-    const PAGES: [&str; 4] = ["overview", "groups", "transactions", "moves"];
+    const PAGES: [&str; 7] =
+        ["overview", "groups", "transactions", "moves", "load", "quorum", "quotas"];
     let mut browser = Browser::new(client.reactor(), String::new());
     // client:tulip, for the secured seeds.
     browser.headers.insert("authorization", "Basic Y2xpZW50OnR1bGlw".into());
@@ -77,10 +78,11 @@ async fn browse(work: Work, client: Client, mut rng: Rng, hosts: Vec<IpAddr>) {
         let (status, body) = browser.get(PROBES[rng.below(4) as usize]).await;
         assert!(matches!(status, 0 | 200 | 503), "console: a probe returned {status}: {body}");
         browser.base = format!("http://{host}:9480/api/");
-        browser.get(PAGES[rng.below(4) as usize]).await;
+        browser.get(PAGES[rng.below(PAGES.len() as u64) as usize]).await;
         let (_, topics) = browser.get("topics").await;
         let index = rng.below(topics.as_array().map_or(0, Vec::len) as u64) as usize;
         if let Some(topic) = topics[index]["name"].as_str() {
+            browser.get(&format!("replicas?topic={topic}")).await;
             check_order(&browser, topic, rng.one_in(2)).await;
         }
         pause(&client, &mut rng, PAUSE_MS_MAX).await;

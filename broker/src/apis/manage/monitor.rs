@@ -5,7 +5,7 @@ use std::future::ready;
 use std::rc::Rc;
 
 use ringlane_console::monitor::{
-    Broker, Core, DescribeHealth, DescribeUsage, Fault, Health, Sample, TakeSample,
+    Broker, Core, DescribeTopicHealth, DescribeUsage, Fault, Health, Sample, TakeSample,
 };
 use ringlane_controller::{BrokerMode, ClusterImage, Partition, Topic};
 use ringlane_reactor::{BUCKETS_US, Durations, Instant};
@@ -28,7 +28,10 @@ fn may_describe(request: &Request, topic: &str) -> bool {
     request.is_allowed(Operation::Describe, Resource::topic(topic))
 }
 
-pub(super) async fn health(request: &Request, _: DescribeHealth) -> Result<Health, Failure> {
+pub(super) async fn health(
+    request: &Request,
+    call: DescribeTopicHealth,
+) -> Result<Health, Failure> {
     let (shard, mut health) = (&request.shard, Health::default());
     let active = |shard: &Rc<Shard>| ready(shard.controller().quorum().active);
     health.controller = shard.router.call(shard, CONTROLLER_SHARD, active).await.map(|id| id.0);
@@ -36,7 +39,11 @@ pub(super) async fn health(request: &Request, _: DescribeHealth) -> Result<Healt
     health.cluster_id = image.cluster_id().to_owned();
     health.brokers =
         image.brokers().map(|broker| describe(&image, broker, &request.listener)).collect();
-    for (row, topic) in image.topics().enumerate() {
+    let named = call.topic.as_deref().filter(|name| may_describe(request, name));
+    let named = named.and_then(|name| image.topic(name));
+    health.replica_cores = named.map(|topic| replica_cores(topic)).unwrap_or_default();
+    let all = call.topic.is_none().then(|| image.topics()).into_iter().flatten();
+    for (row, topic) in all.chain(named).enumerate() {
         if topic.name.starts_with("__") {
             health.internal_partitions += topic.partitions.len();
         } else {
@@ -56,6 +63,13 @@ pub(super) async fn health(request: &Request, _: DescribeHealth) -> Result<Healt
         }
     }
     Ok(health)
+}
+
+fn replica_cores(topic: &Topic) -> Vec<(i32, i32, u16)> {
+    let replicas = (0..).zip(&topic.partitions).flat_map(|(index, partition)| {
+        partition.replicas.iter().map(move |replica| (index, replica.broker.0, replica.core.0))
+    });
+    replicas.collect()
 }
 
 fn lacks_example(health: &Health, fault: Fault, topic: &str) -> bool {

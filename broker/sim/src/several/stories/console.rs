@@ -1,5 +1,7 @@
 //! The web console and the probes, used over HTTP.
 
+mod operations;
+
 use std::time::Duration;
 
 use ringlane::security::{Operation, Permission};

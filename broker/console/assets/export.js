@@ -1,0 +1,88 @@
+// Records as lines of a file. Lines are joined from text, so no integer passes through a float.
+
+/**
+ * @typedef {object} Format
+ * @property {string} extension
+ * @property {string} start what precedes the first record
+ * @property {(topic: string, record: KafkaRecord) => string} line
+ */
+
+/** @param {KafkaRecord} record */
+export const defect = ({ error, is_truncated }) =>
+  error ?? (is_truncated ? "This record is too large for the console, and incomplete." : null);
+
+/** @type {(name: string, payload: Payload | null) => string} */
+function jsonField(name, payload) {
+  if (!payload) return `"${name}":null`;
+  const { format, content, schema, is_truncated } = payload;
+  if (format === "binary") return `"${name}_base64":"${content}"`;
+  if (!schema || is_truncated) return `"${name}":${JSON.stringify(content)}`;
+  const id = schema.slice(schema.lastIndexOf(" ") + 1);
+  return `"${name}":${content},"${name}_schema_id":${/^-?\d+$/.test(id) ? id : JSON.stringify(id)}`;
+}
+
+/** @param {Payload} name of a header, which Kafka defines as UTF-8 */
+function headerName({ format, content }) {
+  if (format === "text") return content;
+  return new TextDecoder().decode(Uint8Array.from(atob(content), (it) => it.charCodeAt(0)));
+}
+
+/** @param {KafkaRecord} record */
+function jsonHeaders({ headers }) {
+  const objects = headers.map(
+    ([name, value]) => `{"key":${JSON.stringify(headerName(name))},${jsonField("value", value)}}`,
+  );
+  return `[${objects.join(",")}]`;
+}
+
+/**
+ * As `ringlane consume --json` prints it. `ringlane produce --json` refuses a line with `error`.
+ * @type {Format["line"]}
+ */
+function jsonLine(topic, record) {
+  const { partition, offset, timestamp, key, value } = record;
+  const error = defect(record);
+  const fields = [
+    `"topic":${JSON.stringify(topic)},"partition":${partition}`,
+    `"offset":${offset},"timestamp":${timestamp}`,
+    jsonField("key", key),
+    jsonField("value", value),
+    `"headers":${jsonHeaders(record)}`,
+    error && `"error":${JSON.stringify(error)}`,
+  ];
+  return `{${fields.filter(Boolean).join(",")}}\n`;
+}
+
+/** A spreadsheet would run the first as a formula, and round the second to 15 digits. */
+const FORMULA = /^[\t\r\n]|^\s*[=+\-@＝＋－＠]/;
+const LONG_NUMBER = /^\s*\d{16,}\s*$/;
+
+/** @param {string} text */
+function csvCell(text) {
+  const guard = FORMULA.test(text) || LONG_NUMBER.test(text) ? "'" : "";
+  return `"${guard}${text.replaceAll('"', '""')}"`;
+}
+
+/** @param {Payload | null} payload */
+const csvField = (payload) => [
+  csvCell(payload?.content ?? ""),
+  payload ? (payload.format === "binary" ? "base64" : "text") : "null",
+];
+
+/** @type {Format["line"]} */
+function csvLine(_, record) {
+  const { partition, offset, timestamp, key, value } = record;
+  const rest = [csvCell(jsonHeaders(record)), csvCell(defect(record) ?? "")];
+  return `${[partition, offset, timestamp, ...csvField(key), ...csvField(value), ...rest]}\r\n`;
+}
+
+/** @type {Record<string, Format>} */
+export const FORMATS = {
+  json: { extension: "jsonl", start: "", line: jsonLine },
+  csv: {
+    extension: "csv",
+    // Without the byte order mark, Excel does not read UTF-8.
+    start: "\ufeffpartition,offset,timestamp,key,key_format,value,value_format,headers,error\r\n",
+    line: csvLine,
+  },
+};

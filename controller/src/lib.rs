@@ -8,6 +8,7 @@ mod apply;
 mod balancing;
 mod command;
 mod controller;
+mod cordons;
 mod delta;
 mod error;
 mod extension;
@@ -45,6 +46,7 @@ pub use command::{
     IsrChange, ManualAssignment, NewPartitions, NewTopic, PartitionId, Reassignment,
 };
 pub use controller::{Controller, Notified};
+pub use cordons::{ALL_CORDONED, CordonErrors, avoid_cordoned, is_cordoned};
 pub use delta::TopicDelta;
 pub use error::ControllerError;
 pub use extension::Extension;

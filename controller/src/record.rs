@@ -69,7 +69,7 @@ impl RecordKind {
     pub const GROUP_CONFIGS: Self = Self(28);
     /// The [`crate::BrokerMode`] (one byte) of brokers, by big-endian id.
     pub const BROKER_MODES: Self = Self(36);
-    /// The balancer's `state` and `findings`, as JSON.
+    /// The balancer's `state` and `findings`, as JSON, and its marks of throttled reassignments.
     pub const BALANCER: Self = Self(37);
     /// The committed remote state of each tiered partition, by topic id and big-endian index.
     pub const REMOTE_HEADS: Self = Self(46);

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ringlane_controller::{
-    BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage, Reassignment,
+    BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage, Reassignment, is_cordoned,
 };
 
 use crate::leaders::{self, Actions, RecentElections};
+use crate::manual::Deadlines;
 use crate::model::{Model, Settings, Standing};
 use crate::moves::Moves;
 use crate::planner::{Goals, PlannedCoreMove, PlannedMove, TOLERANCE, WIDE_TOLERANCE, plan};
@@ -69,6 +70,7 @@ pub struct Balancer {
     /// The image version whose partitions were last scanned, and whether a leaving broker had any.
     scanned: Option<(u64, bool)>,
     elections: RecentElections,
+    marks: Deadlines,
 }
 
 #[derive(PartialEq, Eq, Default)]
@@ -76,6 +78,7 @@ struct Premises {
     revision: u64,
     settings: Settings,
     standings: Vec<(BrokerId, bool, Standing)>,
+    cordoned: Vec<BrokerId>,
 }
 
 impl Balancer {
@@ -99,10 +102,11 @@ impl Balancer {
             (self.survey_at, self.backoff) = (now + REPLAN_BACKOFF, Duration::ZERO);
         }
         let findings = self.findings.take().filter(|new| *new != Findings::of(image));
-        if state == stored && actions.is_empty() && findings.is_none() {
+        let mut records = self.marks.expire(image, now);
+        if state == stored && actions.is_empty() && findings.is_none() && records.is_empty() {
             return self.wait(settings, &state, now);
         }
-        let mut records = vec![state.replacing(image)];
+        records.push(state.replacing(image));
         records.extend(findings.as_ref().map(Findings::stored));
         Next::Submit(BalanceStep { records, actions })
     }
@@ -137,7 +141,9 @@ impl Balancer {
         let standing = |id| (id, image.is_live(id), Standing::of(image, id, &self.dead));
         let standings = image.brokers().map(|broker| standing(broker.id)).collect();
         let settings = Settings { throttle: None, ..*settings };
-        let premises = Premises { revision: state.revision, settings, standings };
+        let cordoned =
+            image.brokers().map(|it| it.id).filter(|id| is_cordoned(image, *id)).collect();
+        let premises = Premises { revision: state.revision, settings, standings, cordoned };
         if premises != self.premises {
             self.replan();
             self.premises = premises;
@@ -224,10 +230,11 @@ impl Balancer {
             return Next::Wait(TICK);
         }
         self.rates = None;
+        self.moves.failures.clear();
         let is_old = |baseline: &Survey| now.saturating_sub(baseline.time) >= settings.interval;
         if !settings.continuous {
             self.baseline = None;
-            Next::Idle
+            if self.marks.is_waiting(now) { Next::Wait(IDLE_TICK) } else { Next::Idle }
         } else if self.baseline.as_ref().is_none_or(is_old) {
             Next::Survey
         } else {
@@ -249,7 +256,8 @@ impl Balancer {
             && survey.time.saturating_sub(baseline.time) >= settings.interval;
         self.rates.take_if(|_| is_check);
         let rates = self.rates.get_or_insert_with(|| survey.rates_since(&baseline));
-        let model = Model::new(image, settings, &survey, rates, &self.dead);
+        let mut model = Model::new(image, settings, &survey, rates, &self.dead);
+        model.failures.clone_from(&self.moves.failures);
         if state.rebalance.is_some() || self.must_evacuate() {
             self.backoff = (self.backoff * 2).clamp(REPLAN_BACKOFF, REPLAN_BACKOFF_MAX);
             self.survey_at = survey.time + self.backoff;

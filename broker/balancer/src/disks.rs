@@ -27,7 +27,7 @@ impl Call for DescribeHomes {
 /// By topic and partition, the home directory of the replica's core, as an index into `log.dirs`.
 pub type Homes = BTreeMap<String, BTreeMap<i32, usize>>;
 
-/// Why a log changes its directory, in the order of the goals.
+/// Why a log changes its directory.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -38,6 +38,10 @@ pub enum Reason {
     Leader,
     /// Its directory has too many replicas.
     Replica,
+    /// Its directory is cordoned.
+    Cordon,
+    /// Its volume is fuller than the limit.
+    Space,
 }
 
 /// A change of a log's directory.
@@ -78,6 +82,8 @@ pub enum Obstacle {
     Offline(usize),
     /// The directory of this index stays above a limit. Its logs cannot move, or fit nowhere.
     Crowded(usize),
+    /// The cordoned directory of this index keeps logs that cannot move, or fit nowhere.
+    Undrained(usize),
 }
 
 /// What evens out the directories of a broker.
@@ -98,6 +104,8 @@ struct Directory {
     is_cordoned: bool,
     /// The bytes that it may still take.
     room: u64,
+    /// The bytes by which its volume is above the limit.
+    surplus: u64,
     /// The first directory of its volume.
     volume: usize,
 }
@@ -164,13 +172,14 @@ impl Layout {
             is_online: directory.online,
             is_cordoned: directory.cordoned,
             room: room(spaces[at], max_percent),
+            surplus: surplus(spaces[at], max_percent),
             volume: volume(&spaces, at),
         });
         Self { directories: directories.collect(), logs }
     }
 
-    /// Returns the moves that bring every directory within the limit for each [`Reason`]: 1.25
-    /// times the mean, or the mean rounded up if that is more.
+    /// Returns the moves that empty the cordoned directories, relieve the full ones, and bring each
+    /// count within its limit: 1.25 times the mean, or the mean rounded up if that is more.
     pub fn plan(&self) -> Plan {
         let (places, obstacles) = spread::spread(self);
         let mut loads = vec![<(Load, Load)>::default(); self.directories.len()];
@@ -198,10 +207,16 @@ impl Load {
 /// The total and the free bytes of a directory's volume, if the broker reports them.
 type Space = Option<(u64, u64)>;
 
+fn reserve(total: u64, max_percent: u64) -> u64 {
+    (u128::from(total) * u128::from(100 - max_percent.min(100)) / 100) as u64
+}
+
 fn room(space: Space, max_percent: u64) -> u64 {
-    let Some((total, free)) = space else { return 0 };
-    let reserve = u128::from(total) * u128::from(100 - max_percent.min(100)) / 100;
-    free.saturating_sub(reserve as u64)
+    space.map_or(0, |(total, free)| free.saturating_sub(reserve(total, max_percent)))
+}
+
+fn surplus(space: Space, max_percent: u64) -> u64 {
+    space.map_or(0, |(total, free)| reserve(total, max_percent).saturating_sub(free))
 }
 
 fn volume(spaces: &[Space], at: usize) -> usize {

@@ -1,10 +1,12 @@
 //! The planner's input: the cluster as it will be once the moves in progress have finished.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ringlane_client::balance::Reason;
-use ringlane_controller::{BrokerId, BrokerMode, ClusterImage, Partition, PartitionId, Replica};
+use ringlane_controller::{
+    BrokerId, BrokerMode, ClusterImage, Partition, PartitionId, Replica, is_cordoned,
+};
 
 use crate::reassignments;
 use crate::state::{State, partitions};
@@ -28,12 +30,16 @@ pub struct Settings {
     pub throttle: Option<u64>,
 }
 
+/// How often the move of a partition to a broker has stalled and was reverted.
+pub(crate) type Failures = BTreeMap<(PartitionId, BrokerId), u32>;
+
 #[derive(Clone, Debug)]
 pub(crate) struct Model {
     /// In order of id.
     pub(crate) nodes: Vec<Node>,
     pub(crate) items: Vec<Item>,
     pub(crate) disk_max_percent: u64,
+    pub(crate) failures: Failures,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -70,6 +76,18 @@ pub(crate) struct Node {
     /// Counts what moves will add, but not what they will free: they finish in any order.
     pub(crate) disk: Disk,
     pub(crate) outgoing_bytes: u64,
+    /// The part of the free space that is on the volume where a large log would go.
+    pub(crate) roomiest_share: f64,
+    pub(crate) is_cordoned: bool,
+}
+
+impl Node {
+    /// Returns the size of the largest log that fits. A broker fills its volumes in proportion to
+    /// their free space, so every planned replica takes its part of the roomiest one.
+    pub(crate) fn room(&self) -> u64 {
+        let free = self.disk.total_bytes.saturating_sub(self.disk.used_bytes);
+        if self.is_cordoned { 0 } else { (free as f64 * self.roomiest_share) as u64 }
+    }
 }
 
 /// A partition.
@@ -112,10 +130,23 @@ impl Model {
             };
             let (id, rack, core_count) = (broker.id, broker.rack.clone(), broker.core_count);
             let disk = report.map(|report| report.disk).unwrap_or_default();
-            Node { id, rack, core_count, standing, disk, outgoing_bytes: 0 }
+            let free = disk.total_bytes.saturating_sub(disk.used_bytes).max(1);
+            let roomiest_share = (disk.least_free_bytes as f64 / free as f64).min(1.0);
+            let (is_cordoned, outgoing_bytes) = (is_cordoned(image, id), 0);
+            Node {
+                id,
+                rack,
+                core_count,
+                standing,
+                disk,
+                outgoing_bytes,
+                roomiest_share,
+                is_cordoned,
+            }
         });
-        let disk_max_percent = settings.disk_max_percent;
-        let mut model = Self { nodes: nodes.collect(), items: Vec::new(), disk_max_percent };
+        let (disk_max_percent, failures) = (settings.disk_max_percent, Failures::new());
+        let mut model =
+            Self { nodes: nodes.collect(), items: Vec::new(), disk_max_percent, failures };
         let own = reassignments::own(image, &State::of(image));
         for (id, state) in partitions(image) {
             let is_leaving = |broker| model.nodes[model.index_of(broker)].standing.is_leaving();

@@ -6,10 +6,11 @@ use std::time::Duration;
 use ringlane_client::balance::Reason;
 use ringlane_controller::{
     BalanceAction, BrokerId, BrokerMode, ClusterImage, Partition, PartitionId, ReplicaFault,
+    is_cordoned,
 };
 
 use crate::leaders::Actions;
-use crate::model::{Settings, Standing};
+use crate::model::{Failures, Settings, Standing};
 use crate::planner::PlannedMove;
 use crate::state::{StartedMove, State, numbers, partition};
 
@@ -26,6 +27,7 @@ const LOOKAHEAD: usize = 1000;
 pub(crate) struct Moves {
     pub(crate) queue: VecDeque<PlannedMove>,
     stalled_since: BTreeMap<PartitionId, Duration>,
+    pub(crate) failures: Failures,
 }
 
 impl Moves {
@@ -49,14 +51,17 @@ impl Moves {
             let since = is_stalled(image, id, current)
                 .then(|| stalled_before.get(&id).copied().unwrap_or(now));
             self.stalled_since.extend(since.map(|since| (id, since)));
-            let is_given_up = since.is_some_and(|since| now >= since + STALL_MAX)
-                || !is_wanted(image, settings, state, &started, current);
+            let has_failed = since.is_some_and(|since| now >= since + STALL_MAX);
+            let is_given_up = has_failed || !is_wanted(image, settings, state, &started, current);
             let mut ends =
                 [BalanceAction::Complete(current.target()), divert(image, dead, current)]
                     .into_iter();
             let revert = BalanceAction::Revert(current.target());
             if is_given_up && revert.is_possible(image, id) {
                 actions.extend([(id, revert), (id, restore_order(&started, current))]);
+                for broker in current.adding.iter().filter(|it| !current.isr.contains(it)) {
+                    *self.failures.entry((id, *broker)).or_default() += u32::from(has_failed);
+                }
             } else if let Some(end) = ends.find(|end| end.is_possible(image, id)) {
                 actions.push((id, end));
             }
@@ -75,7 +80,7 @@ impl Moves {
         let (mut actions, mut waiting) = (Vec::new(), Vec::new());
         let mut incoming = incoming(image, state);
         for planned in self.queue.drain(..self.queue.len().min(LOOKAHEAD)) {
-            let PlannedMove { id, ref from, ref to, reason, .. } = planned;
+            let PlannedMove { id, ref from, ref to, reason, bytes } = planned;
             let added = || to.iter().filter(|broker| !from.contains(broker));
             let is_busy = |broker: &BrokerId| incoming.get(broker) >= Some(&settings.moves_max);
             if state.moves.len() >= STARTED_MAX || added().any(is_busy) {
@@ -83,11 +88,12 @@ impl Moves {
                 continue;
             }
             let action = BalanceAction::Start { from: from.clone(), to: to.clone() };
-            if action.is_possible(image, id) {
+            if action.is_possible(image, id) && !added().any(|it| is_cordoned(image, *it)) {
+                let size = bytes / added().count().max(1) as u64;
                 added().for_each(|broker| *incoming.entry(*broker).or_default() += 1);
                 let (topic, index) = (u128::from_be_bytes(id.topic.0), id.partition.0);
                 let (from, to) = (numbers(from), numbers(to));
-                state.moves.push(StartedMove { topic, index, from, to, reason });
+                state.moves.push(StartedMove { topic, index, from, to, reason, size });
                 actions.push((id, action));
             }
         }

@@ -4,6 +4,7 @@
 //! evens out replicas, leaders and cores. A later phase undoes nothing that an earlier one reached.
 
 mod cores;
+mod leaders;
 mod replicas;
 mod scale;
 
@@ -12,11 +13,12 @@ use std::cmp::Reverse;
 use ringlane_client::balance::{Blocked, Load, Reason};
 use ringlane_controller::{BrokerId, ClusterImage, PartitionId};
 
-use crate::model::{Item, Model};
+use crate::model::Model;
 use crate::state::topic_name;
 pub(crate) use cores::PlannedCoreMove;
+use leaders::Leaders;
 use replicas::Placer;
-use scale::{Scale, Weight};
+use scale::Scale;
 
 /// A move must close a gap of this fraction of the mean load.
 pub(crate) const TOLERANCE: f64 = 0.05;
@@ -67,7 +69,7 @@ pub(crate) fn plan(before: &Model, goals: Goals) -> Plan {
     blocked.sort();
     if let Some(tolerance) = goals.brokers {
         placer.rebalance(&order, tolerance);
-        even_out_leaders(&mut placer.model, &order, tolerance);
+        even_out_leaders(&mut placer, &order, tolerance);
     }
     let Placer { model: after, reasons, notes, .. } = placer;
     let changed = order.iter().filter_map(|&at| {
@@ -101,24 +103,20 @@ fn order(model: &Model, scale: &Scale) -> Vec<usize> {
     order
 }
 
-/// Changes the order of replicas, which copies nothing.
-fn even_out_leaders(model: &mut Model, order: &[usize], tolerance: f64) {
-    let weight = |item: &Item| -> Weight { [1.0, 0.0, item.rate as f64] };
-    let led = model.items.iter().map(|item| (item.replicas[0], weight(item)));
-    let mut scale = Scale::new(&replicas::capacities(model), led);
-    scale::descend(tolerance, order, |at, threshold| {
-        let item = &model.items[at];
-        let (from, weight) = (item.replicas[0], weight(item));
-        if item.hold.is_some() || !model.is_available(from) {
-            return None;
-        }
-        let followers = item.replicas[1..].iter().copied().filter(|to| model.is_available(*to));
-        let to = scale.lightest(weight, followers)?;
-        (scale.gap(weight, from, to) > threshold).then(|| {
-            scale.shift(weight, from, to);
-            model.items[at].replicas.sort_by_key(|node| *node != to);
-        })
-    });
+/// A plan with a wide tolerance does not spread topics: noise in the rates decides which exchanges
+/// are possible, and must move nothing.
+fn even_out_leaders(placer: &mut Placer<'_>, order: &[usize], tolerance: f64) {
+    let (mut leaders, spreads_topics) = (Leaders::new(&placer.model), tolerance < WIDE_TOLERANCE);
+    leaders.even_out(&mut placer.model, order, tolerance, spreads_topics);
+    if !spreads_topics {
+        return;
+    }
+    let mut swapped = placer.clone();
+    // The next plan would undo swaps that leave the load uneven.
+    while leaders.swap_replicas(&mut swapped, order) && swapped.is_even(tolerance) {
+        leaders.even_out(&mut swapped.model, order, tolerance, true);
+        placer.clone_from(&swapped);
+    }
 }
 
 /// Returns what each node carries.

@@ -1,7 +1,7 @@
 //! Reassignments that the balancer has not started, and that keep a broker from leaving.
 //!
-//! They remain the operator's: the balancer never reverts or throttles one. It only takes a leaving
-//! broker out of the target, and completes one that waits for an uninvolved dead replica.
+//! They remain the operator's: the balancer never reverts one. It only takes a leaving broker
+//! out of the target, and completes one that waits for an uninvolved dead replica.
 
 use std::collections::BTreeSet;
 

@@ -49,6 +49,9 @@ pub(crate) struct StartedMove {
     pub(crate) from: Vec<i32>,
     pub(crate) to: Vec<i32>,
     pub(crate) reason: Reason,
+    /// The partition's size, by which a new broker chooses its log directory.
+    #[serde(default)]
+    pub(crate) size: u64,
 }
 
 impl StartedMove {

@@ -10,6 +10,7 @@ use ringlane_controller::{
 
 use crate::change::named;
 use crate::leaders;
+use crate::manual;
 use crate::model::Settings;
 use crate::planner::PlannedMove;
 use crate::reassignments;
@@ -177,7 +178,8 @@ fn obstacle(
         } else if let Some(why) = trouble(image, id, leader) {
             return found(why, true);
         }
-        let is_stopped = is_own && settings.throttle == Some(0);
+        let is_stopped =
+            settings.throttle == Some(0) && (is_own || manual::is_throttled(image, id, current));
         return found("the throttle is 0; raise it".to_owned(), false).filter(|_| is_stopped);
     }
     if can_end(BalanceAction::Complete(current.target())) {

@@ -35,14 +35,15 @@ impl Call for Checkpoint {
     type Response = ();
 }
 
-/// The volumes of a broker's online log directories.
+/// The volumes of a broker's online log directories, without the cordoned ones unless all are.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Disk {
     /// Their capacity.
     pub total_bytes: u64,
     /// What is not free, whoever uses it.
     pub used_bytes: u64,
-    /// The free space of the fullest one. A new log may be placed on any.
+    /// The space that a new log can count on: that of the emptiest one, or 0 if all are cordoned.
+    /// A release that places logs by count reports that of the fullest one.
     pub least_free_bytes: u64,
 }
 

@@ -456,3 +456,93 @@ fn a_decommission_does_not_wait_for_a_new_broker_that_is_down_for_maintenance() 
     assert!(cluster.run(50).blocked.is_empty());
     assert_eq!(replica_counts(&cluster.run(30)), [0, 0, 1]);
 }
+
+#[test]
+fn a_move_that_was_reverted_tries_another_broker_although_the_first_is_back() {
+    let mut cluster = Cluster::new(3, &[&[1]]);
+    assert_eq!(cluster.begin(Change::Decommission(1)).moves[0].to, [2]);
+    cluster.fence(2, true);
+    assert!((0..70).any(|_| cluster.run(1).moves.is_empty()));
+    cluster.fence(2, false);
+    assert_eq!(cluster.run(10).moves[0].to, [3]);
+}
+
+/// Stores the mark that a command does before it reassigns partition 0.
+fn mark(cluster: &mut Cluster, brokers: &[i32]) {
+    let brokers = Some(brokers.iter().copied().map(BrokerId).collect());
+    let asked = [Reassignment { topic: "t1".into(), partition: PartitionIndex(0), brokers }];
+    let records = manual::mark(&cluster.image, &cluster.survey(), &asked);
+    cluster.extend(Extension::Balance(BalanceStep { records, actions: Vec::new() }));
+}
+
+fn mark_count(cluster: &Cluster) -> usize {
+    cluster.image.records(RecordKind::BALANCER).filter(|it| it.0.starts_with(b"move/")).count()
+}
+
+#[test]
+fn only_a_marked_reassignment_is_throttled_and_its_mark_ends_with_it() {
+    let mut cluster = Cluster::new(4, &[&[1, 2], &[1, 2]]);
+    (cluster.is_copying, cluster.settings.throttle) = (false, Some(0));
+    mark(&mut cluster, &[1, 2, 3]);
+    cluster.run(10);
+    (0..2).for_each(|partition| cluster.reassign(partition, &[1, 2, 3]));
+    let stuck: Vec<_> = cluster.run(100).moves.iter().map(|it| it.stuck.is_some()).collect();
+    assert_eq!((stuck, shares(&cluster.image, BrokerId(1)).len()), (vec![true, false], 1));
+    cluster.reassign(0, &[1, 2, 4]);
+    assert_eq!(shares(&cluster.image, BrokerId(1)), [], "another tool has taken it over");
+    cluster.run(1);
+    assert_eq!(mark_count(&cluster), 0);
+    mark(&mut cluster, &[1, 2, 4]);
+    cluster.is_copying = true;
+    assert!(cluster.run(2).moves.is_empty() && mark_count(&cluster) == 0);
+}
+
+#[test]
+fn the_mark_of_an_interrupted_command_expires() {
+    let mut cluster = Cluster::new(2, &[&[1]]);
+    mark(&mut cluster, &[2]);
+    cluster.run(manual::START_MAX.as_secs() as u32 - 1);
+    let next = cluster.balancer.next(&cluster.image, &cluster.settings, cluster.now);
+    assert!(matches!(next, Next::Wait(_)) && mark_count(&cluster) == 1);
+    cluster.run(2);
+    assert_eq!(mark_count(&cluster), 0);
+}
+
+#[test]
+fn a_copy_that_producers_wait_for_is_not_throttled() {
+    let mut cluster = Cluster::new(3, &[&[1]]);
+    mark(&mut cluster, &[1, 2, 3]);
+    cluster.reassign(0, &[1, 2, 3]);
+    assert_eq!((shares(&cluster.image, BrokerId(1)), mark_count(&cluster)), (vec![], 1));
+    let mut cluster = Cluster::new(5, &[&[1, 2, 3]]);
+    mark(&mut cluster, &[1, 4, 5]);
+    cluster.reassign(0, &[1, 4, 5]);
+    assert_eq!(shares(&cluster.image, BrokerId(1)).len(), 2);
+    (2..=3).for_each(|id| cluster.fence(id, true));
+    assert_eq!(shares(&cluster.image, BrokerId(1)), []);
+}
+
+#[test]
+fn a_change_of_an_older_client_is_an_action() {
+    for change in [Change::Rebalance, Change::Decommission(4)] {
+        let action = serde_json::from_value(serde_json::json!(change)).unwrap();
+        assert!(matches!(action, manual::Action::Change(same) if same == change));
+    }
+}
+
+#[test]
+fn copies_to_a_full_disk_take_no_share_from_a_healthy_one() {
+    let mut cluster = Cluster::new(3, &[&[1][..]; 4]);
+    cluster.settings.moves_max = 4;
+    cluster.begin(Change::Decommission(1));
+    let (broker, epoch) = cluster.registration(BrokerId(2));
+    for core in [0, 1].map(CoreIndex) {
+        let own = partitions(&cluster.image).filter(|(_, it)| it.core_on(broker) == Some(core));
+        let faults = own.map(|(id, _)| (id, ReplicaFault::Full)).collect();
+        cluster.extend(Extension::ReportFaults(FaultReport { broker, epoch, core, faults }));
+    }
+    let mut all =
+        Vec::from_iter(shares(&cluster.image, BrokerId(1)).iter().map(|it| (it.1.0, it.2)));
+    all.sort();
+    assert_eq!(all, [(2, 4), (2, 4), (3, 2), (3, 2)]);
+}

@@ -1,11 +1,12 @@
-//! The throttle of the balancer's moves. It follows from the image, so it lasts exactly as long as
-//! a move, whoever leads the partition or runs the balancer.
+//! The throttle of the balancer's moves, and of the marked ones. It follows from the image, so it
+//! lasts exactly as long as a move, whoever leads the partition or runs the balancer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ringlane_controller::{BrokerId, ClusterImage, PartitionId};
+use ringlane_controller::{BrokerId, ClusterImage, Partition, PartitionId, ReplicaFault};
 
+use crate::manual;
 use crate::state::State;
 
 /// Unused rate is saved up for this long. Longer bursts would show in the producers' latency.
@@ -19,18 +20,42 @@ const CREDIT_BYTES_MAX: f64 = 64.0 * 1024.0 * 1024.0;
 
 /// Returns the copies that `leader` sends, each with its follower and the number of copies that it
 /// shares the throttle with at the busier end. Which cores own them does not matter.
+///
+/// A copy to a dead or faulty replica sends little, and takes no share from the healthy ones.
 pub fn shares(image: &ClusterImage, leader: BrokerId) -> Vec<(PartitionId, BrokerId, u64)> {
-    let (mut sent, mut received) = (Vec::new(), BTreeMap::<BrokerId, u64>::new());
-    for started in State::of(image).moves {
-        let current = started.in_progress(image).filter(|current| current.leader.is_some());
-        let Some(current) = current else { continue };
-        for &follower in current.adding.iter().filter(|broker| !current.isr.contains(broker)) {
-            *received.entry(follower).or_default() += 1;
-            sent.extend((current.leader == Some(leader)).then_some((started.id(), follower)));
+    // By follower and health.
+    let (mut sent, mut received) = (Vec::new(), BTreeMap::<(BrokerId, bool), u64>::new());
+    for (id, (current, _)) in running(image) {
+        if current.leader.is_none() || manual::is_urgent(image, id, current) {
+            continue;
+        }
+        let added = current.replicas.iter().filter(|at| current.adding.contains(&at.broker));
+        for &at in added.filter(|at| !current.isr.contains(&at.broker)) {
+            let is_healthy = image.is_live(at.broker) && ReplicaFault::of(image, id, at).is_none();
+            *received.entry((at.broker, is_healthy)).or_default() += 1;
+            sent.extend((current.leader == Some(leader)).then_some((id, at.broker, is_healthy)));
         }
     }
-    let sending = sent.iter().filter(|(_, follower)| image.is_live(*follower)).count() as u64;
-    sent.into_iter().map(|(id, to)| (id, to, sending.max(received[&to]))).collect()
+    let (all, healthy) = (sent.len() as u64, sent.iter().filter(|copy| copy.2).count() as u64);
+    let share = |(id, to, is_healthy)| {
+        let sending = if is_healthy { healthy } else { all };
+        (id, to, sending.max(received[&(to, is_healthy)]))
+    };
+    sent.into_iter().map(share).collect()
+}
+
+/// Returns the size, when its move began, of each partition that Ringlane is copying to `broker`.
+pub fn incoming_sizes(image: &ClusterImage, broker: BrokerId) -> BTreeMap<PartitionId, u64> {
+    let is_copying = |it: &Partition| it.adding.contains(&broker) && !it.isr.contains(&broker);
+    let incoming = running(image).into_iter().filter(|(_, (current, _))| is_copying(current));
+    incoming.map(|(id, (_, size))| (id, size)).collect()
+}
+
+/// Returns the balancer's moves and the marked ones, each with the partition's size.
+fn running(image: &ClusterImage) -> BTreeMap<PartitionId, (&Partition, u64)> {
+    let own = State::of(image).moves.into_iter();
+    let own = own.filter_map(|it| Some((it.id(), it.in_progress(image)?, it.size)));
+    own.chain(manual::running(image)).map(|(id, current, size)| (id, (current, size))).collect()
 }
 
 /// Paces one copy. The rate applies to its backlog: what producers append meanwhile is sent on top,

@@ -1,8 +1,10 @@
 //! `ringlane topic`: topics are created, listed, described, altered and deleted.
 
 mod delete_records;
+pub(crate) mod moves;
 mod placement;
 mod replicas;
+mod validate;
 
 use clap::{ArgGroup, Args, Subcommand};
 use ringlane_client::{
@@ -109,7 +111,8 @@ struct Alter {
     /// How many partitions it is to have, more than now. Records with a key may then go to other partitions than before.
     #[arg(long, short, value_name = "COUNT")]
     partitions: Option<i32>,
-    /// How many brokers are to hold each partition. New replicas are copied in the background.
+    /// How many brokers are to hold each partition. New replicas are copied in the background, at
+    /// the rate that `ringlane cluster moves --throttle` sets.
     #[arg(long, short, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
     /// Give a setting a value. May be given more than once.
@@ -316,15 +319,45 @@ async fn alter(client: Client, args: Alter) -> Result<(), Failure> {
     for name in &names {
         client.topic(name).await?;
     }
+    let minimum = match args.replication_factor {
+        Some(_) => replicas::new_minimum(&client, &args.set, &args.unset).await,
+        None => None,
+    };
     if args.partitions.is_some() || !args.set.is_empty() || !args.unset.is_empty() {
+        validate_all(&client, &names, &args, minimum).await?;
         for name in &names {
             alter_one(&client, name, args.clone()).await?;
         }
     }
     match args.replication_factor {
-        Some(factor) => replicas::set_factor(&client, &names, factor.into()).await,
+        Some(factor) => replicas::set_factor(&client, &names, factor.into(), minimum).await,
         None => Ok(()),
     }
+}
+
+/// Checks each step of a command that has several.
+async fn validate_all(
+    client: &Client,
+    names: &[String],
+    args: &Alter,
+    minimum: Option<usize>,
+) -> Result<(), Failure> {
+    let has_settings = !args.set.is_empty() || !args.unset.is_empty();
+    if names.len() > 1 || has_settings && args.partitions.is_some() {
+        for name in names {
+            if has_settings {
+                validate::settings(client, name, &args.set, &args.unset).await?;
+            }
+            if let Some(count) = args.partitions {
+                validate::partitions(client, name, count).await?;
+            }
+        }
+    }
+    if let Some(factor) = args.replication_factor {
+        replicas::plan_factor(client, names, factor.into(), minimum).await?;
+        moves::check_permission(client).await?;
+    }
+    Ok(())
 }
 
 async fn alter_one(client: &Client, name: &str, args: Alter) -> Result<(), Failure> {

@@ -1,12 +1,13 @@
 //! Runs the state machine of the crate `broker/balancer`, on the lowest live broker.
 
+mod cordons;
 pub(crate) mod survey;
 
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlane_balancer::{Balancer, Next, Settings};
+use ringlane_balancer::{Balancer, Next, Settings, manual};
 use ringlane_controller::{
     BalanceAction, BalanceStep, ClusterImage, Command, Extension, MetadataLevel, Outcome,
     Reassignment,
@@ -36,6 +37,9 @@ pub(crate) async fn run(shard: Rc<Shard>) {
     let mut balancer = Balancer::default();
     loop {
         let (changed, image) = (shard.controller().changed(), shard.controller().image());
+        if cordons::announce(&shard, &image).await {
+            continue;
+        }
         let is_runner = Balancer::runner(&image) == Some(shard.broker());
         if !is_runner || image.metadata_level() < MetadataLevel::V3 {
             balancer = Balancer::default();
@@ -82,6 +86,13 @@ async fn plan(
 async fn redirect(shard: &Rc<Shard>, reassignments: Vec<Reassignment>) {
     if reassignments.is_empty() {
         return;
+    }
+    let records = manual::carry_over(&shard.controller().image(), &reassignments);
+    if !records.is_empty() {
+        let marks = Extension::Balance(BalanceStep { records, actions: Vec::new() });
+        if !matches!(shard.controller().submit_extension(marks).await, Ok(Outcome::Done)) {
+            return debug!("the balancer's redirects cannot be throttled: it plans again");
+        }
     }
     let command =
         Command::Reassign { may_change_replication: true, reassignments: reassignments.clone() };

@@ -12,6 +12,7 @@ use tracing::warn;
 
 use crate::cluster::calls;
 use crate::partition::Partition;
+use crate::shard::log_dirs::cordons;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// How long a broker waits for the logs of the requested image before it reports older ones.
@@ -65,16 +66,18 @@ pub(crate) async fn report(shard: &Rc<Shard>, call: Measure) -> Report {
 }
 
 fn disk(shard: &Shard) -> Disk {
-    let dirs = shard.logs.dirs.borrow();
+    let (dirs, cordoned) = (shard.logs.dirs.borrow(), cordons::of(&shard.current_settings()));
     let online = dirs.all().iter().enumerate().filter(|(index, _)| dirs.is_online(*index));
-    let spaces = online.filter_map(|(_, dir)| shard.reactor.disk().space(&dir.path).ok());
+    let has_open = online.clone().any(|(index, _)| !cordoned[index]);
+    let counted = online.filter(|(index, _)| !has_open || !cordoned[*index]);
+    let spaces = counted.filter_map(|(_, dir)| shard.reactor.disk().space(&dir.path).ok());
     // Some file systems report an unlimited size, which must not overflow the sums.
     let spaces = spaces.map(|it| (it.total_bytes.min(1 << 56), it.free_bytes.min(1 << 56)));
     let spaces: Vec<(u64, u64)> = spaces.collect();
     Disk {
         total_bytes: spaces.iter().map(|(total, _)| total).sum(),
         used_bytes: spaces.iter().map(|(total, free)| total.saturating_sub(*free)).sum(),
-        least_free_bytes: spaces.iter().map(|(_, free)| *free).min().unwrap_or(0),
+        least_free_bytes: spaces.iter().map(|it| it.1).max().filter(|_| has_open).unwrap_or(0),
     }
 }
 

@@ -17,6 +17,7 @@ mod logs;
 pub(crate) mod mirroring;
 pub(crate) mod nodes;
 mod opening;
+mod placing;
 pub(crate) mod preferred_leaders;
 pub(crate) mod producer_ids;
 mod recreating;
@@ -32,10 +33,12 @@ use std::time::Duration;
 
 use ringlane_controller::{
     ClusterImage, Command, Controller, ControllerError, Extension, Outcome, TopicDelta,
+    avoid_cordoned,
 };
 use ringlane_reactor::{Instant, Queue};
 use tracing::error;
 
+use crate::coordinator::internal_topic;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) use internal_topics::grow_internal_topics;
@@ -129,7 +132,7 @@ async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     if hands_over {
         Box::pin(handover::run(shard, &image)).await;
     }
-    let places = shard.logs.dirs.borrow_mut().assign(shard.broker(), &before, &image);
+    let places = placing::places(shard, &before, &image, &deltas).await;
     let settle = move |shard: &Rc<Shard>| {
         let (shard, image, places) = (shard.clone(), image.clone(), places.clone());
         let deltas = deltas.clone();
@@ -157,7 +160,8 @@ pub(crate) enum Mode {
     Validate,
 }
 
-/// Gives the controller the command that `build` makes on the controller's shard.
+/// Gives the controller the command that `build` makes on the controller's shard, changed so that
+/// it adds no replica to a cordoned broker.
 ///
 /// # Errors
 /// When the controller cannot decide it.
@@ -170,11 +174,15 @@ pub(crate) async fn decide(
         let shard = shard.clone();
         async move {
             let controller = shard.controller();
-            let command = build(controller);
-            if mode == Mode::Validate {
-                return Ok(controller.validate(&command));
-            }
-            published(&shard, controller.submit(command).await).await
+            let is_internal =
+                |name: &str| internal_topic(name).is_some() || name == ringlane_registry::TOPIC;
+            let (command, errors) =
+                avoid_cordoned(&controller.image(), build(controller), is_internal);
+            let outcome = match mode {
+                Mode::Validate => controller.validate(&command),
+                Mode::Carry => published(&shard, controller.submit(command).await).await?,
+            };
+            Ok(errors.merge(outcome))
         }
     };
     shard.router.call(shard, CONTROLLER_SHARD, job).await

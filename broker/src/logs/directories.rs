@@ -24,7 +24,7 @@ use super::misplaced::moved;
 use super::recovery::{FoundDirectory, OpenDirectory, everywhere};
 use super::{duplicates, journal_size};
 use crate::config::write_once_config;
-use crate::shard::log_dirs::LogDirs;
+use crate::shard::log_dirs::{LogDirs, cordons};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 use crate::start_error::{StartError, failed};
 
@@ -56,6 +56,9 @@ impl LogDirectories {
         cluster_id: &str,
     ) -> Result<Self, StartError> {
         let (paths, metadata) = (shard.config.log_directories(), shard.config.metadata_directory());
+        let cordoned = shard.config.show(cordons::SETTING).unwrap_or_default();
+        cordons::check(&cordoned, &paths)
+            .map_err(|why| failed(format!("{}={cordoned}: {why}", cordons::SETTING)))?;
         *shard.logs.dirs.borrow_mut() = LogDirs::new(paths.clone(), &metadata);
         let node = shard.config.node_id;
         let first = match claimed {

@@ -1,13 +1,16 @@
 //! Moves logs between the log directories of this broker (KIP-113), on each shard one after the
 //! other. The log that is copied is served all the while.
 
+use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_storage::{Relocation, partition_directory_name};
 use tracing::{error, info};
 
 use crate::partition::PartitionKey;
-use crate::shard::{CONTROLLER_SHARD, Move, Shard};
+use crate::shard::replication::throttles::Throttle;
+use crate::shard::{CONTROLLER_SHARD, Move, RequestedMove, Shard};
 
 /// Why a log cannot move.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,7 +30,7 @@ pub(crate) enum Immovable {
 pub(super) fn request(
     shard: &Shard,
     key: PartitionKey,
-    to: usize,
+    RequestedMove { to, is_throttled, .. }: RequestedMove,
     all_there: bool,
 ) -> Result<bool, Immovable> {
     if shard.partitions.is_offline(key) {
@@ -51,14 +54,14 @@ pub(super) fn request(
         return Err(Immovable::Offline);
     }
     let relocation = Rc::new(Relocation::new(&partition.log, target));
-    shard.logs.relocations.add(Move { key, to, relocation });
+    shard.logs.relocations.add(Move { key, to, relocation, is_throttled });
     Ok(true)
 }
 
 /// Moves the shard's logs as requested, for as long as the shard lives.
 pub(crate) async fn run(shard: Rc<Shard>) {
     loop {
-        let Move { key, to, relocation } = shard.logs.relocations.first().await;
+        let Move { key, to, relocation, is_throttled } = shard.logs.relocations.first().await;
         let name = shard
             .partitions
             .find(key)
@@ -66,10 +69,17 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         let name = name.unwrap_or_default();
         let directory = relocation.directory().to_path_buf();
         let movers = &shard.logs.relocations.movers;
+        let size = || shard.partitions.find(key).map_or(0, |partition| partition.size_bytes());
+        let backlog = Cell::new(Backlog { log_size: size(), credit: 0 });
         let pace = |bytes: u64| {
-            let (throttle, now) = (&shard.replication.throttles.moved, shard.reactor.now());
-            throttle.take((bytes * movers.sharers()) as usize, now);
-            throttle.pause(now).unwrap_or_default()
+            let (throttles, sharers) = (&shard.replication.throttles, movers.sharers());
+            let pause = pause_after(&shard, &throttles.moved, bytes * sharers);
+            if !is_throttled {
+                return pause;
+            }
+            let (rest, old_bytes) = backlog.get().after(size(), bytes);
+            backlog.set(rest);
+            pause.max(pause_after(&shard, &throttles.moved_by_commands, old_bytes * sharers))
         };
         let loan = movers.borrow(0, 0);
         let outcome = relocation.run(&pace).await;
@@ -91,6 +101,29 @@ pub(crate) async fn run(shard: Rc<Shard>) {
                 error!(name, "the log does not move to {}: {error}", directory.display());
             }
         }
+    }
+}
+
+fn pause_after(shard: &Shard, throttle: &Throttle, bytes: u64) -> Duration {
+    let now = shard.reactor.now();
+    throttle.take(bytes as usize, now);
+    throttle.pause(now).unwrap_or_default()
+}
+
+/// The balancer's rate applies to a log's backlog. What is appended during the move is copied on
+/// top of it, so that a busy partition catches up.
+#[derive(Clone, Copy)]
+struct Backlog {
+    log_size: u64,
+    /// What the log has grown by, and no copied bytes have been set against yet.
+    credit: u64,
+}
+
+impl Backlog {
+    /// Also returns how many of the `copied` bytes count towards the rate.
+    fn after(self, log_size: u64, copied: u64) -> (Self, u64) {
+        let credit = self.credit + log_size.saturating_sub(self.log_size);
+        (Self { log_size, credit: credit.saturating_sub(copied) }, copied.saturating_sub(credit))
     }
 }
 

@@ -3,7 +3,9 @@
 //! the controller's shard.
 //!
 //! The file `replica-moves` in the metadata directory exists while there are moves. It holds a JSON
-//! array of `[topic, topic id, partition, directory]`.
+//! array of `[topic, topic id, partition, directory]`. A move that one of Ringlane's commands has
+//! requested is followed by `["", topic id, partition, "throttled"]`, which older releases skip as
+//! an unknown topic.
 
 use std::future::ready;
 use std::io;
@@ -20,6 +22,7 @@ use crate::partition::PartitionKey;
 use crate::shard::{RequestedMove, Shard};
 
 const FILE: &str = "replica-moves";
+const THROTTLED: &str = "throttled";
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// How often moves are looked for that no shard runs.
@@ -36,6 +39,7 @@ pub(crate) async fn request(
     key: PartitionKey,
     owner: ShardId,
     to: usize,
+    is_throttled: bool,
 ) -> Result<(), Immovable> {
     let (moves, all_there) =
         (&shard.logs.requested_moves, shard.logs.dirs.borrow().are_all_there());
@@ -43,8 +47,9 @@ pub(crate) async fn request(
         // A move of the last run must not return after this request has ended it.
         write_if_changed(shard).await;
     }
-    let earlier = moves.all.borrow_mut().insert(key, RequestedMove { to, shard: Some(owner) });
-    let job = move |shard: &Rc<Shard>| ready(relocation::request(shard, key, to, all_there));
+    let requested = RequestedMove { to, shard: Some(owner), is_throttled };
+    let earlier = moves.all.borrow_mut().insert(key, requested);
+    let job = move |shard: &Rc<Shard>| ready(relocation::request(shard, key, requested, all_there));
     let is_moving = shard.router.call(shard, owner, job).await;
     let mut all = moves.all.borrow_mut();
     if is_moving != Ok(true) && all.get(&key).is_some_and(|requested| requested.to == to) {
@@ -94,7 +99,8 @@ async fn restart_if_interrupted(shard: &Rc<Shard>, key: PartitionKey) {
     if requested.shard == Some(owner) {
         return;
     }
-    if request(shard, key, owner, requested.to).await == Err(Immovable::Offline) {
+    let RequestedMove { to, is_throttled, .. } = requested;
+    if request(shard, key, owner, to, is_throttled).await == Err(Immovable::Offline) {
         warn!(
             topic = topic.name,
             partition = key.1.0,
@@ -115,13 +121,16 @@ async fn load(shard: &Shard) -> io::Result<()> {
     let moves = &shard.logs.requested_moves;
     let bytes = shard.reactor.disk().read(&path(shard), FILE_BYTES_MAX).await?;
     let (image, directories) = (shard.image.current(), directory_names(shard));
-    for (name, id, partition, directory) in serde_json::from_slice::<Vec<Row>>(&bytes)? {
+    let mut rows = serde_json::from_slice::<Vec<Row>>(&bytes)?.into_iter().peekable();
+    while let Some((name, id, partition, directory)) = rows.next() {
+        let is_throttled = rows.next_if(|row| row.0.is_empty() && row.3 == THROTTLED).is_some();
         let topic = image.topic(&name).filter(|topic| topic.id.to_string() == id);
         let to = directories.iter().position(|known| *known == directory);
         match (topic, to) {
             (Some(topic), Some(to)) => {
                 let key = (topic.id, PartitionIndex(partition));
-                moves.all.borrow_mut().entry(key).or_insert(RequestedMove { to, shard: None });
+                let requested = RequestedMove { to, shard: None, is_throttled };
+                moves.all.borrow_mut().entry(key).or_insert(requested);
             }
             (Some(_), None) => {
                 warn!(topic = name, partition, "the log does not move: log.dirs lacks {directory}");
@@ -149,16 +158,19 @@ async fn write_if_changed(shard: &Shard) {
         }
         moves.is_loaded.set(true);
     }
-    let targets: Vec<_> = moves.all.borrow().iter().map(|(key, it)| (*key, it.to)).collect();
+    let targets: Vec<_> =
+        moves.all.borrow().iter().map(|(key, it)| (*key, it.to, it.is_throttled)).collect();
     if moves.saved.borrow().as_ref() == Some(&targets) {
         return;
     }
     let (image, directories) = (shard.image.current(), directory_names(shard));
-    let row = |((id, partition), to): &(PartitionKey, usize)| -> Option<Row> {
-        let name = image.topic_by_id(*id)?.name.clone();
-        Some((name, id.to_string(), partition.0, directories[*to].clone()))
-    };
-    let rows: Vec<Row> = targets.iter().filter_map(row).collect();
+    let mut rows: Vec<Row> = Vec::new();
+    for &((id, partition), to, is_throttled) in &targets {
+        let Some(topic) = image.topic_by_id(id) else { continue };
+        let row = |name: &str, last: &str| (name.into(), id.to_string(), partition.0, last.into());
+        rows.push(row(&topic.name, &directories[to]));
+        rows.extend(is_throttled.then(|| row("", THROTTLED)));
+    }
     let written = write(shard, &rows).await;
     let was_known = moves.saved.replace(written.is_ok().then_some(targets)).is_some();
     if let (Err(error), true) = (written, was_known) {

@@ -1,9 +1,13 @@
 //! Which log directory a log lives in (KIP-112, KIP-113): where it is found at the start. A new
 //! one goes to its core's home directory, so that a shard commits to one journal, or else to one
-//! with few logs and few leaders of its topic. Decided on the controller's shard; pure.
+//! with few logs for its free space, and few leaders of its topic. Decided on the controller's
+//! shard; pure.
 //!
 //! A log of before that is found nowhere is not created anew while a directory is missing that may hold it: its records
 //! would seem to be gone. A replica outside the ISR and the ELR is created, and replicated again.
+
+mod conditions;
+pub(crate) mod cordons;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -13,6 +17,7 @@ use ringlane_batch::PartitionIndex;
 use ringlane_controller::{BrokerId, ClusterImage, Topic};
 
 use crate::partition::PartitionKey;
+pub(crate) use conditions::Conditions;
 
 /// The file in a log directory by which an operator gives up the missing first segments of logs.
 pub(crate) const ACCEPT_SEGMENT_LOSS: &str = "accept-segment-loss";
@@ -71,6 +76,7 @@ pub(crate) struct LogDirs {
     new: BTreeSet<PartitionKey>,
     /// Where clients want logs that are not here yet (KIP-113).
     wanted: BTreeMap<(String, PartitionIndex), usize>,
+    conditions: Conditions,
 }
 
 /// How many wishes are remembered.
@@ -112,6 +118,24 @@ impl LogDirs {
     /// Whether it works.
     pub(crate) fn is_online(&self, index: usize) -> bool {
         self.all[index].offline.is_none()
+    }
+
+    /// Returns whether it works, and its disk does not hang.
+    pub(crate) fn is_responsive(&self, index: usize) -> bool {
+        self.is_online(index) && !self.all[index].is_hung
+    }
+
+    /// Returns the directory of a log that this broker has.
+    pub(crate) fn directory_of(&self, key: PartitionKey) -> Option<usize> {
+        match self.places.get(&key) {
+            Some(Place::In(index)) => Some(*index),
+            _ => self.is_single().then_some(0),
+        }
+    }
+
+    /// Sets what the next [`Self::assign`] goes by.
+    pub(crate) fn set_conditions(&mut self, conditions: Conditions) {
+        self.conditions = conditions;
     }
 
     /// Like [`Self::is_online`], for the directory at `path`.
@@ -263,11 +287,14 @@ impl LogDirs {
                     let may_be_elsewhere =
                         is_first && (is_needed || !is_new && !self.are_all_online());
                     let leads = partition.replicas[0].broker == broker;
-                    let chosen = wanted
-                        .filter(|index| self.is_usable(*index))
-                        .or_else(|| self.home(usize::from(core.0), core_count))
-                        .or_else(|| self.emptiest(|index| if leads { leaders[index] } else { 0 }));
-                    let place = self.place(key, may_be_elsewhere, chosen);
+                    let place = self.places.get(&key).copied().unwrap_or_else(|| {
+                        let best = self.candidates(key);
+                        let chosen = wanted
+                            .filter(|index| self.is_usable(*index))
+                            .or_else(|| self.home(&best, usize::from(core.0), core_count))
+                            .or_else(|| emptiest(&best, |at| if leads { leaders[at] } else { 0 }));
+                        self.place(key, may_be_elsewhere, chosen)
+                    });
                     if let (Place::In(index), true) = (place, leads) {
                         leaders[index] += 1;
                     }
@@ -284,36 +311,38 @@ impl LogDirs {
         responds(&self.all[index]) || self.is_online(index) && !self.all.iter().any(responds)
     }
 
-    /// Returns the index and the number of logs of each usable directory.
-    fn usable(&self) -> impl Iterator<Item = (usize, usize)> {
-        let all = self.all.iter().enumerate().map(|(index, dir)| (index, dir.logs));
-        all.filter(|(index, _)| self.is_usable(*index))
+    fn expected_size(&self, key: PartitionKey) -> u64 {
+        self.conditions.sizes.get(&key).copied().unwrap_or(0)
+    }
+
+    /// Returns the best directories for a new log, each with its number of logs as weighed by its
+    /// free space. A cordoned one takes the log only if no other can.
+    fn candidates(&self, key: PartitionKey) -> Vec<(usize, usize)> {
+        let (conditions, size) = (&self.conditions, self.expected_size(key));
+        let rank = |at: usize| (conditions.is_cordoned(at), conditions.exceeded_limits(at, size));
+        let usable = (0..self.all.len()).filter(|at| self.is_usable(*at));
+        let best = usable.clone().map(rank).min();
+        let equals = usable.filter(|at| Some(rank(*at)) == best);
+        let most_free =
+            equals.clone().filter_map(|at| conditions.free_bytes(at)).max().unwrap_or(0);
+        equals.map(|at| (at, conditions.weigh(at, self.all[at].logs, most_free))).collect()
     }
 
     /// Returns the home directory of `core`, unless it has a quarter more logs than another.
-    fn home(&self, core: usize, core_count: usize) -> Option<usize> {
+    fn home(&self, candidates: &[(usize, usize)], core: usize, core_count: usize) -> Option<usize> {
         let home = home_of(core, core_count, self.all.len())?;
         let cores_of_each = core_count / self.all.len();
-        let fewest = self.usable().map(|(_, logs)| logs).min()?;
-        let has_room = self.all[home].logs < fewest + (fewest / 4).max(cores_of_each);
-        (self.is_usable(home) && has_room).then_some(home)
-    }
-
-    /// Returns the directory with the fewest `leaders` among those with about the fewest logs.
-    fn emptiest(&self, leaders: impl Fn(usize) -> usize) -> Option<usize> {
-        let fewest = self.usable().map(|(_, logs)| logs).min()?;
-        let candidates = self.usable().filter(|(_, logs)| *logs <= fewest + 1);
-        candidates.min_by_key(|&(index, logs)| (leaders(index), logs)).map(|(index, _)| index)
+        let fewest = candidates.iter().map(|(_, logs)| *logs).min()?;
+        let (_, logs) = candidates.iter().find(|(index, _)| *index == home)?;
+        (*logs < fewest + (fewest / 4).max(cores_of_each)).then_some(home)
     }
 
     fn place(&mut self, key: PartitionKey, may_be_elsewhere: bool, chosen: Option<usize>) -> Place {
-        if let Some(place) = self.places.get(&key) {
-            return *place;
-        }
         let all_there = self.are_all_there();
         let place = match chosen {
             Some(index) if all_there || !may_be_elsewhere => {
                 self.all[index].logs += 1;
+                self.conditions.reserve(index, self.expected_size(key));
                 Place::In(index)
             }
             _ => Place::Missing,
@@ -339,6 +368,13 @@ impl LogDirs {
             }
         }
     }
+}
+
+/// Returns the candidate with the fewest `leaders` among those with about the fewest logs.
+fn emptiest(candidates: &[(usize, usize)], leaders: impl Fn(usize) -> usize) -> Option<usize> {
+    let fewest = candidates.iter().map(|(_, logs)| *logs).min()?;
+    let near = candidates.iter().copied().filter(|(_, logs)| *logs <= fewest + 1);
+    near.min_by_key(|&(index, logs)| (leaders(index), logs)).map(|(index, _)| index)
 }
 
 #[cfg(test)]

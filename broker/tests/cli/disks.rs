@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::support::broker::{Broker, Directory, wait_until};
-use crate::support::command::{json, run, run_with};
+use crate::support::command::{command, end, json, run, run_with};
 
 fn rebalance(broker: &Broker, options: &[&str]) -> Value {
     json(broker, &[&["cluster", "rebalance", "--disks"][..], options].concat())
@@ -83,4 +83,47 @@ fn leaders_on_one_disk_are_spread_despite_a_cancellation_and_a_crash() {
     assert_eq!(leaders(&ended, "after"), [2, 2, 2], "{ended}");
     assert!(moves(&rebalance(&broker, &[]), "partition").is_empty());
     assert!(records(&broker) == written, "the records have changed");
+}
+
+#[test]
+fn a_cordoned_directory_is_drained_at_the_balancers_rate() {
+    let disks = Directory::new();
+    let paths = ["a", "b"].map(|name| disks.path(name).display().to_string());
+    let broker = Broker::start(&[
+        &format!("log.dirs={}", paths.join(",")),
+        "node.id=1",
+        "ringlane.journal.file.bytes=2097152",
+        "ringlane.balance.disk.max.percent=100",
+        "ringlane.balance.throttled.rate=0",
+    ]);
+    run(&broker, &["topic", "create", "t", "--partitions", "4"]);
+    for partition in ["0", "1", "2", "3"] {
+        run_with(&broker, &["produce", "t", "--partition", partition], &b"value\n".repeat(500));
+    }
+    let written = records(&broker);
+    let cordon = format!("cordoned.log.dirs={}", paths[1]);
+    run(&broker, &["broker", "config", "--broker", "1", "--set", &cordon]);
+    assert!(run(&broker, &["broker", "disks"]).contains("CORDONED"));
+    let into = ["broker", "move-log", "t", "--broker", "1", "--to", &paths[1]];
+    let refused = end(command(&broker, &into), b"");
+    assert!(refused.stderr.contains("is cordoned"), "{}", refused.stderr);
+
+    let start_paused = || {
+        assert_eq!(moves(&rebalance(&broker, &["--no-wait"]), "reason"), ["cordon"; 2]);
+        assert_eq!(moves(&rebalance(&broker, &["--dry-run"]), "reason"), ["running"; 2]);
+    };
+    start_paused();
+    rebalance(&broker, &["--cancel"]);
+    wait_until("the copies are gone", || {
+        (moves(&rebalance(&broker, &["--dry-run"]), "reason") == ["cordon"; 2]).then_some(())
+    });
+    start_paused();
+    run(&broker, &["cluster", "moves", "--throttle", "10MiB"]);
+    assert_eq!(leaders(&rebalance(&broker, &[]), "after"), [4, 0]);
+    assert!(records(&broker) == written, "the records have changed");
+
+    run(&broker, &["broker", "config", "--broker", "1", "--set", "cordoned.log.dirs=*"]);
+    let stuck = end(command(&broker, &["cluster", "rebalance", "--disks"]), b"");
+    assert_eq!(stuck.code, Some(1), "{}", stuck.stderr);
+    assert!(String::from_utf8_lossy(&stuck.stdout).contains("still has the controller's data"));
 }

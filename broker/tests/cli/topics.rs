@@ -53,3 +53,23 @@ fn a_page_cache_default_is_refused_while_a_topic_has_chosen_quorum_commit() {
     run(&broker, &["topic", "alter", "t", "--set", "ringlane.durable=true"]);
     run(&broker, &page_cache);
 }
+
+#[test]
+fn an_alteration_that_is_refused_in_part_changes_nothing() {
+    let broker = Broker::start(&[]);
+    run(&broker, &["topic", "create", "small", "--partitions", "1"]);
+    run(&broker, &["topic", "create", "large", "--partitions", "4"]);
+    let describe = || json(&broker, &["topic", "describe", "small", "large"]);
+    let before = describe();
+    for (words, cause) in [
+        ("small large --partitions 2", "INVALID_PARTITIONS"),
+        ("large --set retention.ms=1000 --partitions 2", "INVALID_PARTITIONS"),
+        ("small --set retention.ms=1000 --replication-factor 2", "too few brokers"),
+        ("small --set min.insync.replicas=2 --replication-factor 1", "min.insync.replicas=2"),
+    ] {
+        let arguments: Vec<_> = ["topic", "alter"].into_iter().chain(words.split(' ')).collect();
+        let refused = end(command(&broker, &arguments), b"");
+        assert!(refused.stderr.contains(cause), "{words}: {}", refused.stderr);
+        assert_eq!(describe(), before, "{words}");
+    }
+}

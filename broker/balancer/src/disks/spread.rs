@@ -1,10 +1,13 @@
-//! Takes the smallest logs out of the directories that are above a limit, one goal after the other.
+//! Empties the cordoned directories and relieves the full ones. Then it takes the smallest logs out
+//! of the directories that are above a limit, one goal after the other.
 //!
 //! A move lowers the excess of its goal and raises that of no earlier goal, so planning ends. If
 //! logs may move and there is room, it ends without an excess: a directory above a limit has more
 //! than some other that is below it, and so it has more followers or more leaders of some topic.
 
-use super::{Layout, Obstacle, Reason};
+use std::cmp::Reverse;
+
+use super::{Directory, Layout, Obstacle, Reason};
 
 const GOALS: [Reason; 3] = [Reason::Topic, Reason::Leader, Reason::Replica];
 
@@ -40,10 +43,11 @@ pub(super) fn spread(layout: &Layout) -> (Vec<Place>, Vec<Obstacle>) {
     if !offline.is_empty() {
         return (spreader.places, offline);
     }
+    spreader.drain();
+    all.clone().for_each(|volume| spreader.relieve(volume));
     while GOALS.into_iter().any(|goal| spreader.pursue(goal)) {}
-    let is_crowded = |at: &usize| spreader.groups.iter().any(|it| it.in_directory[*at] > it.limit);
-    let crowded = all.filter(is_crowded).map(Obstacle::Crowded).collect();
-    (spreader.places, crowded)
+    let obstacles = all.filter_map(|at| spreader.obstacle(at)).collect();
+    (spreader.places, obstacles)
 }
 
 impl<'a> Spreader<'a> {
@@ -73,12 +77,60 @@ impl<'a> Spreader<'a> {
         Self { layout, places, groups, topics, incoming }
     }
 
+    fn obstacle(&self, at: usize) -> Option<Obstacle> {
+        if self.layout.directories[at].is_cordoned {
+            return (self.groups[REPLICAS].in_directory[at] > 0).then_some(Obstacle::Undrained(at));
+        }
+        self.groups.iter().any(|it| it.in_directory[at] > it.limit).then_some(Obstacle::Crowded(at))
+    }
+
+    /// Returns the logs that may leave the selected directories and have not, the largest first.
+    fn staying(&self, is_selected: impl Fn(&Directory) -> bool) -> Vec<usize> {
+        let Layout { logs, directories } = self.layout;
+        let stays = |at: &usize| !logs[*at].is_pinned && self.places[*at].0 == logs[*at].directory;
+        let mut found: Vec<_> = (0..logs.len()).filter(stays).collect();
+        found.retain(|at| is_selected(&directories[logs[*at].directory]));
+        found.sort_by_key(|at| Reverse(logs[*at].bytes));
+        found
+    }
+
+    fn drain(&mut self) {
+        for log in self.staying(|directory| directory.is_cordoned) {
+            self.evict(log, Reason::Cordon);
+        }
+    }
+
+    /// Moves few logs off a volume until it is within its limit.
+    fn relieve(&mut self, volume: usize) {
+        let Layout { logs, directories } = self.layout;
+        let moving = logs.iter().zip(&self.places).filter(|(log, place)| place.0 != log.directory);
+        let leaving = moving.filter(|(log, _)| directories[log.directory].volume == volume);
+        let freed: u64 = leaving.map(|(log, _)| log.bytes).sum();
+        let mut surplus = directories[volume].surplus.saturating_sub(freed);
+        let order = self.staying(|directory| directory.volume == volume);
+        for (at, &log) in order.iter().enumerate() {
+            let next_suffices = order.get(at + 1).is_some_and(|next| logs[*next].bytes >= surplus);
+            let is_needed = surplus > 0 && logs[log].bytes > 0 && !next_suffices;
+            if is_needed && self.evict(log, Reason::Space) {
+                surplus = surplus.saturating_sub(logs[log].bytes);
+            }
+        }
+    }
+
+    /// Moves a log to any directory that it fits in. Returns whether there is one.
+    fn evict(&mut self, log: usize, reason: Reason) -> bool {
+        let others = (0..self.layout.directories.len()).filter(|to| *to != self.places[log].0);
+        let to = self.best(log, others.filter(|to| self.fits(log, *to)));
+        to.map(|to| self.shift(log, to, reason)).is_some()
+    }
+
     /// Returns the group in which the log counts for `goal`.
     fn group(&self, log: usize, goal: Reason) -> Option<usize> {
         match goal {
             Reason::Topic => self.topics[log],
             Reason::Leader => self.topics[log].and(Some(LEADERS)),
             Reason::Replica => Some(REPLICAS),
+            Reason::Cordon | Reason::Space => None,
         }
     }
 
@@ -116,33 +168,37 @@ impl<'a> Spreader<'a> {
         has_moved
     }
 
-    fn target(&self, at: usize, goal: Reason) -> Option<usize> {
+    fn is_full(&self, log: usize, goal: Reason, directory: usize) -> bool {
+        let (count, limit) = self.count(log, goal, directory);
+        count >= limit
+    }
+
+    fn fits(&self, at: usize, to: usize) -> bool {
         let (log, directories) = (&self.layout.logs[at], &self.layout.directories);
-        let is_full = |goal: Reason, to: usize| {
-            let (count, limit) = self.count(at, goal, to);
-            count >= limit
-        };
-        let fits = |to: usize| {
-            let (directory, place) = (&directories[to], self.places[at].0);
-            let is_counted =
-                place != log.directory && directories[place].volume == directory.volume;
-            let bytes = if is_counted { 0 } else { u128::from(log.bytes) };
-            let needed = self.incoming[directory.volume] + bytes;
-            !directory.is_cordoned && directory.room > 0 && needed <= directory.room.into()
-        };
-        let able = (0..directories.len()).filter(|&to| {
-            let keeps_goals = !GOALS.iter().any(|it| *it <= goal && is_full(*it, to));
-            keeps_goals && (to == log.directory || fits(to))
+        let (directory, place) = (&directories[to], self.places[at].0);
+        let is_counted = place != log.directory && directories[place].volume == directory.volume;
+        let bytes = if is_counted { 0 } else { u128::from(log.bytes) };
+        let needed = self.incoming[directory.volume] + bytes;
+        !directory.is_cordoned && directory.room > 0 && needed <= directory.room.into()
+    }
+
+    fn target(&self, at: usize, goal: Reason) -> Option<usize> {
+        let is_evicted = matches!(self.places[at].1, Some(Reason::Cordon | Reason::Space));
+        let able = (0..self.layout.directories.len()).filter(|&to| {
+            let keeps_goals = !GOALS.iter().any(|it| *it <= goal && self.is_full(at, *it, to));
+            let returns = to == self.layout.logs[at].directory;
+            keeps_goals && if returns { !is_evicted } else { self.fits(at, to) }
         });
+        self.best(at, able)
+    }
+
+    fn best(&self, at: usize, able: impl Iterator<Item = usize>) -> Option<usize> {
+        let log = &self.layout.logs[at];
         able.min_by_key(|&to| {
             // A target at the limit of a later goal would force another move.
-            let forces = GOALS.map(|it| is_full(it, to));
-            (
-                to != log.directory,
-                forces,
-                log.home != Some(to),
-                GOALS.map(|it| self.count(at, it, to)),
-            )
+            let forces = GOALS.map(|it| self.is_full(at, it, to));
+            let counts = GOALS.map(|it| self.count(at, it, to));
+            (to != log.directory, forces, log.home != Some(to), counts)
         })
     }
 

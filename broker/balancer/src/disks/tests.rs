@@ -18,8 +18,13 @@ impl Random {
 
 /// Returns roomy directories with logs, given in order of topic as topic, leads, directory, bytes.
 fn layout(count: usize, logs: impl IntoIterator<Item = (usize, bool, usize, u64)>) -> Layout {
-    let directory =
-        |volume| Directory { is_online: true, is_cordoned: false, room: u64::MAX, volume };
+    let directory = |volume| Directory {
+        is_online: true,
+        is_cordoned: false,
+        room: u64::MAX,
+        surplus: 0,
+        volume,
+    };
     let logs = (0..).zip(logs).map(|(partition, (topic, leads, directory, bytes))| Log {
         topic: format!("t{topic}"),
         partition,
@@ -217,4 +222,38 @@ fn room_ends_at_the_percentage_and_is_shared_on_a_volume() {
     let (total, free) = (1 << 40, 1 << 39);
     let spaces = [Some((total, free)), Some((total, free / 2)), Some((total, free - 4096)), None];
     assert_eq!([0, 1, 2, 3].map(|at| volume(&spaces, at)), [0, 1, 0, 3]);
+}
+
+#[test]
+fn a_cordoned_directory_is_emptied_and_the_others_end_even() {
+    for seed in 0..SEEDS {
+        let (mut random, mut before) = seeded(seed);
+        let last = before.directories.len() - 1;
+        before.directories[last].is_cordoned = true;
+        before.logs.iter_mut().for_each(|log| log.home = Some(random.below(last + 1)));
+        let plan = before.plan();
+        if last == 0 {
+            assert_eq!((plan.moves, plan.obstacles), (vec![], vec![Obstacle::Undrained(0)]));
+            continue;
+        }
+        assert_eq!((plan.loads[last].1.replicas, &plan.obstacles[..]), (0, &[][..]), "seed {seed}");
+        let mut after = carried_out(&before, &plan);
+        assert_eq!(after.plan().moves, [], "seed {seed}");
+        after.directories.pop();
+        assert!(is_even(&after), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_full_volume_gives_up_few_logs_and_just_enough() {
+    let sizes = [900, 500, 300, 40, 30, 0, 0, 0, 0, 0];
+    let logs = sizes.into_iter().enumerate().map(|(at, bytes)| (0, false, at / 5, bytes));
+    let mut layout = layout(2, logs);
+    (layout.directories[0].room, layout.directories[0].surplus) = (0, 450);
+    let moved = |layout: &Layout| {
+        Vec::from_iter(layout.plan().moves.iter().map(|it| (it.size_bytes, it.reason)))
+    };
+    assert_eq!(moved(&layout), [(500, Some(Reason::Space))]);
+    layout.directories[1].room = 310;
+    assert_eq!(moved(&layout), [(300, Some(Reason::Space))]);
 }

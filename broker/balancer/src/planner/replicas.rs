@@ -15,8 +15,10 @@ const LEADERLESS: &str = "no live replica has its records; start a broker that h
     the records up by an unclean election or by deleting the topic";
 const TOO_FEW_BROKERS: &str =
     "every other broker already has a replica; add a broker, or lower the replication factor";
+const CORDONED: &str = "has all log directories cordoned; change its cordoned.log.dirs";
 const FEWER_RACKS: &str = "some partitions will be in fewer racks, because too few racks remain";
 
+#[derive(Clone)]
 pub(super) struct Placer<'a> {
     before: &'a Model,
     pub(super) model: Model,
@@ -104,6 +106,7 @@ impl<'a> Placer<'a> {
         found.ok_or_else(|| {
             let why = match nodes[best].standing {
                 Standing::Unavailable(why) => why,
+                _ if nodes[best].is_cordoned => CORDONED,
                 _ => "lacks the disk space; free some, or add a broker",
             };
             format!("it waits for broker {}, which {why}", nodes[best].id.0)
@@ -122,15 +125,40 @@ impl<'a> Placer<'a> {
             placer.is_too_full(from).then(|| placer.equal_target(at, from))?
         });
         descend(tolerance, order, |at, threshold| {
-            let weight = weight(&self.model.items[at]);
-            let options = self.movable(at).into_iter().filter_map(|from| {
-                let to = self.equal_target(at, from)?;
-                Some((self.scale.gap(weight, from, to), from, to))
-            });
-            let (gap, from, to) = options.max_by(|a, b| a.0.total_cmp(&b.0))?;
+            let (gap, from, to) = self.best_move(at)?;
             (gap > threshold).then(|| self.shift(at, from, to, Reason::Load))
         });
         self.note_full_disks();
+    }
+
+    /// Returns the move of one of the item's replicas that has the widest gap, after that gap.
+    fn best_move(&self, at: usize) -> Option<(f64, usize, usize)> {
+        let weight = weight(&self.model.items[at]);
+        let options = self.movable(at).into_iter().filter_map(|from| {
+            let to = self.equal_target(at, from)?;
+            Some((self.scale.gap(weight, from, to), from, to))
+        });
+        options.max_by(|a, b| a.0.total_cmp(&b.0))
+    }
+
+    /// Returns whether the load gives no reason for a move.
+    pub(super) fn is_even(&self, tolerance: f64) -> bool {
+        (0..self.model.items.len()).filter_map(|at| self.best_move(at)).all(|it| it.0 <= tolerance)
+    }
+
+    /// Returns whether a rebalance may move the item's replica from one node to the other.
+    pub(super) fn can_move(&self, at: usize, from: usize, to: usize) -> bool {
+        let item = &self.model.items[at];
+        !item.replicas.contains(&to)
+            && self.fits(item, to, self.model.disk_max_percent)
+            && self.movable(at).contains(&from)
+            && self.crowding(at, from, to) <= self.crowding(at, from, from)
+    }
+
+    /// Moves the replica that each item has on its node to the other node.
+    pub(super) fn swap(&mut self, items: [usize; 2], nodes: [usize; 2]) {
+        self.shift(items[0], nodes[0], nodes[1], Reason::Load);
+        self.shift(items[1], nodes[1], nodes[0], Reason::Load);
     }
 
     fn note_full_disks(&mut self) {
@@ -180,20 +208,31 @@ impl<'a> Placer<'a> {
         self.best_fit(item, able, self.model.disk_max_percent)
     }
 
-    /// Returns the least loaded of `nodes` that takes a replica without exceeding `percent`.
+    /// Returns the least loaded of `nodes` that takes a replica without exceeding `percent`. Those
+    /// on which the partition's move has failed most often come last.
     fn best_fit(
         &self,
         item: &Item,
         nodes: impl Iterator<Item = usize>,
         percent: u64,
     ) -> Option<usize> {
-        let fitting = nodes.filter(|to| {
-            let node = &self.model.nodes[*to];
-            node.standing == Standing::Available
-                && item.size < node.disk.least_free_bytes
-                && node.disk.used_bytes + item.size <= limit(node, percent)
-        });
-        self.scale.lightest(weight(item), fitting)
+        let fitting = nodes.filter(|to| self.fits(item, *to, percent));
+        if self.model.failures.is_empty() {
+            return self.scale.lightest(weight(item), fitting);
+        }
+        let failures = |to: &usize| {
+            self.model.failures.get(&(item.id, self.model.nodes[*to].id)).copied().unwrap_or(0)
+        };
+        let fitting: Vec<_> = fitting.collect();
+        let fewest = fitting.iter().map(failures).min()?;
+        self.scale.lightest(weight(item), fitting.into_iter().filter(|to| failures(to) == fewest))
+    }
+
+    fn fits(&self, item: &Item, to: usize, percent: u64) -> bool {
+        let node = &self.model.nodes[to];
+        node.standing == Standing::Available
+            && item.size < node.room()
+            && node.disk.used_bytes + item.size <= limit(node, percent)
     }
 
     /// Returns how many replicas that stay, other than `from`, are in the rack of `to`.

@@ -9,6 +9,10 @@ pub(super) type Weight = [f64; 3];
 /// The lowest means. Differences far below these are not worth a move.
 pub(super) const FLOORS: Weight = [1.0, 64.0 * 1024.0 * 1024.0, 64.0 * 1024.0];
 
+/// A topic's leader above its limit counts like this gap in the move of an average partition.
+const CROWDING_GAP: f64 = 0.1;
+
+#[derive(Clone)]
 pub(super) struct Scale {
     means: Weight,
     /// As multiples of the mean capacity.
@@ -35,8 +39,7 @@ impl Scale {
 
     /// Returns the binary order of magnitude of a weight, where that of an idle empty one is 0.
     pub(super) fn magnitude(&self, weight: Weight) -> u32 {
-        let total: f64 = (0..3).map(|d| weight[d] / self.means[d]).sum();
-        ((total * self.means[0]) as u64).max(1).ilog2()
+        ((self.share(weight) * self.means[0]) as u64).max(1).ilog2()
     }
 
     /// Returns the utilization of a slot with `part` of `weight` added. Each dimension counts as
@@ -57,6 +60,30 @@ impl Scale {
         self.level(weight, from, -0.5) - self.level(weight, to, 0.5)
     }
 
+    /// Returns `weight` as a multiple of the mean load, summed over the dimensions.
+    pub(super) fn share(&self, weight: Weight) -> f64 {
+        (0..3).map(|d| weight[d] / self.means[d]).sum()
+    }
+
+    /// Returns half of what a move takes off the imbalance: its gap times its share. The weight of
+    /// a swap is a [`difference`].
+    pub(super) fn gain(&self, weight: Weight, from: usize, to: usize) -> f64 {
+        let level = |slot: usize, d: usize, part: f64| {
+            (self.loads[slot][d] + part * weight[d]) / (self.means[d] * self.capacities[slot][d])
+        };
+        (0..3).map(|d| weight[d] / self.means[d] * (level(from, d, -0.5) - level(to, d, 0.5))).sum()
+    }
+
+    /// Returns the loss from swapping `a` and `b` between two slots that are even.
+    pub(super) fn distance(&self, a: Weight, b: Weight) -> f64 {
+        (0..3).map(|d| ((a[d] - b[d]) / self.means[d]).powi(2)).sum()
+    }
+
+    /// Returns the loss that is accepted for one leader less above its topic's limit.
+    pub(super) fn price(&self) -> f64 {
+        CROWDING_GAP / self.means[0]
+    }
+
     /// Returns the best of `slots` to take `weight`.
     pub(super) fn lightest(
         &self,
@@ -71,6 +98,10 @@ impl Scale {
         self.loads[from] = each(|d| self.loads[from][d] - weight[d]);
         self.loads[to] = each(|d| self.loads[to][d] + weight[d]);
     }
+}
+
+pub(super) fn difference(a: Weight, b: Weight) -> Weight {
+    each(|d| a[d] - b[d])
 }
 
 fn each(value: impl FnMut(usize) -> f64) -> Weight {

@@ -9,7 +9,7 @@ use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_controller::{CoreIndex, Replica};
 
 use super::*;
-use crate::model::{Hold, Node, Standing};
+use crate::model::{Hold, Item, Node, Standing};
 use crate::survey::Disk;
 
 const GIB: u64 = 1 << 30;
@@ -25,8 +25,10 @@ fn cluster(racks: &str) -> Model {
         standing: Standing::Available,
         disk: Disk { total_bytes: 1000 * GIB, used_bytes: 0, least_free_bytes: u64::MAX },
         outgoing_bytes: 0,
+        roomiest_share: 1.0,
+        is_cordoned: false,
     });
-    Model { nodes: nodes.collect(), items: Vec::new(), disk_max_percent: 80 }
+    Model { nodes: nodes.collect(), items: Vec::new(), disk_max_percent: 80, failures: [].into() }
 }
 
 /// Adds a partition. Topics have twelve, and cores alternate.
@@ -193,4 +195,65 @@ fn idle_leaders_are_spread_over_cores_whose_replicas_are_even() {
     let on_first_core = |item: &&Item| item.places[0].0.core == CoreIndex(0);
     let led_by_first = items.iter().filter(|item| item.replicas[0] == 0);
     assert_eq!(led_by_first.filter(on_first_core).count(), 6);
+}
+
+/// Returns how many leaders of each topic each node has.
+fn leaders_by_topic(model: &Model) -> Vec<Vec<usize>> {
+    let count = |topic: &[Item], node| topic.iter().filter(|it| it.replicas[0] == node).count();
+    let nodes = 0..model.nodes.len();
+    model.items.chunks(12).map(|topic| nodes.clone().map(|n| count(topic, n)).collect()).collect()
+}
+
+#[test]
+fn topics_that_each_lead_on_one_broker_are_spread_without_a_copy() {
+    let mut model = cluster("aaa");
+    for at in 0..36 {
+        let (first, rate) = (at / 12, 1_000_000 + 10_000 * (at as u64 * 7 % 12));
+        add(&mut model, &[first, (first + 1) % 3, (first + 2) % 3], GIB, rate);
+    }
+    let planned = plan(&model, ALL);
+    assert_eq!(leaders_by_topic(&planned.after), [[4, 4, 4]; 3]);
+    assert_eq!(planned.moves.len(), 24, "only the leaders above the limit");
+    assert!(planned.moves.iter().all(|it| it.reason == Reason::Leader));
+    assert_eq!(plan(&carried_out(planned), ALL).moves, []);
+}
+
+#[test]
+fn leaders_go_round_a_ring_if_no_two_brokers_can_exchange_them() {
+    let mut model = cluster("aaa");
+    (0..36).for_each(|at| add(&mut model, &[at / 12, (at / 12 + 1) % 3], GIB, 0));
+    let (order, mut leaders) = (Vec::from_iter(0..36), Leaders::new(&model));
+    leaders.even_out(&mut model, &order, TOLERANCE, true);
+    assert_eq!(leaders_by_topic(&model), [[8, 4, 0], [0, 8, 4], [4, 0, 8]]);
+}
+
+#[test]
+fn unreplicated_topics_swap_brokers_only_if_they_are_crowded() {
+    for (on_first, swapped) in [(12, 12), (8, 0)] {
+        let mut model = cluster("aa");
+        let node = |at: usize| usize::from((at % 12 < on_first) != (at < 12));
+        (0..24).for_each(|at| add(&mut model, &[node(at)], GIB, 0));
+        let planned = plan(&model, ALL);
+        assert_eq!(planned.moves.len(), swapped);
+        assert!(swapped == 0 || leaders_by_topic(&planned.after) == [[6, 6]; 2]);
+    }
+}
+
+#[test]
+fn each_planned_replica_takes_room_on_the_roomiest_volume() {
+    let mut model = cluster("aa");
+    (0..3).for_each(|_| add(&mut model, &[0], 200 * GIB, 0));
+    (model.nodes[0].standing, model.nodes[1].roomiest_share) = (LEAVING, 0.3);
+    let planned = plan(&model, Goals::default());
+    assert_eq!((planned.moves.len(), planned.blocked.len()), (2, 1));
+}
+
+#[test]
+fn a_cordoned_broker_gets_no_replica_and_is_named() {
+    let mut model = cluster("aa");
+    (0..4).for_each(|_| add(&mut model, &[0], 0, 0));
+    model.nodes[1].is_cordoned = true;
+    assert_eq!(plan(&model, ALL).moves, []);
+    model.nodes[0].standing = LEAVING;
+    assert!(plan(&model, ALL).blocked[0].2.contains("broker 1, which has all log directories"));
 }

@@ -5,18 +5,14 @@ use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
 use ringlane_client::log_dirs::{self, LogDir};
-use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, NodeId};
-use ringlane_wire::messages::AlterReplicaLogDirsRequest;
-use ringlane_wire::messages::alter_replica_log_dirs::{
-    AlterReplicaLogDir, AlterReplicaLogDirTopic,
-};
 use serde_json::{Value, json};
 
 use crate::failure::Failure;
 use crate::output::{list, print};
 use crate::rows::Rows;
 use crate::selection;
+use crate::topic::moves;
 
 /// Show the disk use of live brokers. SIZE counts segments, not journals.
 #[derive(Args, Clone)]
@@ -56,9 +52,13 @@ impl Disks {
         for directory in &mut all {
             directory.logs.retain(|log| self.topics.is_empty() || self.topics.contains(&log.topic));
         }
+        let cordoned =
+            if all.iter().any(|directory| directory.cordoned) { " cordoned" } else { "" };
         match self.by {
             Unit::Directory => self.rows.print(
-                "broker directory online replicas size_bytes free_bytes total_bytes",
+                &format!(
+                    "broker directory online replicas size_bytes free_bytes total_bytes{cordoned}"
+                ),
                 all.iter().map(directory_row),
             ),
             Unit::Topic => self.rows.print("topic replicas size_bytes", topic_rows(&all)),
@@ -106,7 +106,8 @@ fn partition_rows(directory: &LogDir) -> impl Iterator<Item = Value> {
 
 /// Move replicas to another log directory of their broker. They stay available.
 ///
-/// `ringlane broker disks --by partition` shows a copy as FUTURE until its move is complete.
+/// `ringlane broker disks --by partition` shows a copy as FUTURE until its move is complete. The
+/// throttle is that of `ringlane cluster rebalance --disks`.
 #[derive(Args, Clone)]
 pub(super) struct MoveLog {
     /// The topic.
@@ -127,16 +128,11 @@ impl MoveLog {
         let (name, path) = (self.topic.as_str(), self.to.trim_end_matches('/'));
         let partitions = self.replicas(client).await?;
         let moving = format!("moving partitions {} of {name} to {path}\n", list(&partitions));
-        let topics = vec![AlterReplicaLogDirTopic { name, partitions }];
-        let request =
-            AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path, topics }] };
-        let frame = route::call_once(client, Target::Broker(self.broker), &request).await?;
-        let response = frame.decode::<AlterReplicaLogDirsRequest<'_>>()?;
-        for result in response.results.iter().flat_map(|topic| &topic.partitions) {
-            let subject = format!("{name}-{} in {path}", result.partition_index);
-            frame.check(result.error_code, &subject, None)?;
+        let logs: Vec<_> = partitions.iter().map(|index| (name.to_owned(), *index)).collect();
+        match moves::move_logs(client, self.broker, path, &logs).await?.into_iter().next() {
+            Some(error) => Err(error.into()),
+            None => print(moving),
         }
-        print(moving)
     }
 
     async fn replicas(&self, client: &Client) -> Result<Vec<i32>, Failure> {

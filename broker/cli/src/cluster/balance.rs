@@ -14,6 +14,7 @@ use super::quorum;
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::{print, print_json, print_line};
+use crate::topic::moves::check_permission;
 
 #[derive(Subcommand)]
 pub(super) enum Command {
@@ -39,9 +40,10 @@ pub(super) struct Rebalance {
     /// Only move partitions between the cores of their brokers, which copies no data.
     #[arg(long)]
     cores: bool,
-    /// Only move logs between the log directories of their brokers, to spread leaders and replicas.
-    /// --throttle then sets replica.alter.log.dirs.io.max.bytes.per.second, and --cancel ends all
-    /// moves between directories.
+    /// Only move logs between the log directories of their brokers: to empty the cordoned ones, to
+    /// relieve full ones, and to spread leaders and replicas. --throttle then sets
+    /// replica.alter.log.dirs.io.max.bytes.per.second, which overrides the balancer's throttle, and
+    /// --cancel ends all moves between directories.
     #[arg(long, conflicts_with = "cores")]
     disks: bool,
     /// End the rebalance, and revert the moves that have not finished.
@@ -213,7 +215,11 @@ async fn carry_out(
     }
     if let Some(rate) = throttle {
         // The throttle must precede the first move, but not outlast a refusal.
-        if matches!(change, Change::Decommission(_)) {
+        check_permission(&client).await?;
+        let is_unknown = |id| !before.brokers.iter().any(|broker| broker.id == id);
+        if matches!(change, Change::Decommission(_))
+            || matches!(change, Change::CancelDecommission(id) if is_unknown(id))
+        {
             balance::plan(&client, change).await.map_err(explain)?;
         }
         balance::set_throttle(&client, rate).await?;

@@ -6,20 +6,22 @@ use clap::Args;
 use ringlane_client::balance::{self, BrokerState};
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error, NodeId, PartitionInfo, cluster};
-use ringlane_wire::messages::AlterPartitionReassignmentsRequest;
-use ringlane_wire::messages::alter_partition_reassignments::{
-    ReassignablePartition, ReassignableTopic,
-};
+use ringlane_wire::messages::DescribeLogDirsRequest;
 
+use super::moves::{self, Assignment};
 use super::placement::{Candidate, Placement};
+use crate::configs::Resource;
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::{list, print_line};
 use crate::selection;
 
 const PROGRESS: &str = "`ringlane cluster moves` shows the progress";
+const MINIMUM_SETTING: &str = "min.insync.replicas";
 
 /// Move partitions to brokers of your choice. `ringlane cluster rebalance` chooses for you.
+///
+/// They are copied at the rate that `ringlane cluster moves --throttle` sets.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   ringlane topic reassign orders --partition 0 --replicas 4,2,3
@@ -42,16 +44,47 @@ pub(super) struct Reassign {
 
 pub(super) async fn reassign(client: Client, args: Reassign) -> Result<(), Failure> {
     let indexes = selection::partitions(&client, &args.topic, &args.partition).await?;
-    let moves = indexes.iter().map(|&partition_index| ReassignablePartition {
-        partition_index,
-        replicas: (!args.cancel).then(|| args.replicas.clone()),
-    });
-    submit(&client, &args.topic, moves.collect()).await?;
     let which = format!("partitions {} of {}", list(&indexes), args.topic);
     if args.cancel {
+        check_moving(&client, &args.topic, &indexes).await?;
+        moves::cancel(&client, &args.topic, &indexes).await?;
         return print_line(format!("cancelled the move of {which}"));
     }
+    let all = indexes.iter().map(|index| (args.topic.clone(), *index, args.replicas.clone()));
+    moves::reassign(&client, &all.collect::<Vec<_>>()).await?;
     print_line(format!("moving {which} to brokers {}; {PROGRESS}", list(&args.replicas)))
+}
+
+/// The cluster would cancel some of several moves, and refuse the rest.
+async fn check_moving(client: &Client, topic: &str, indexes: &[i32]) -> Result<(), Failure> {
+    if indexes.len() < 2 {
+        return Ok(());
+    }
+    let moving = cluster::reassignments(client).await?;
+    let is_moving = |index: i32| moving.iter().any(|it| it.partition == index && it.topic == topic);
+    indexes.iter().find(|index| !is_moving(**index)).map_or(Ok(()), |index| {
+        Err(format!("{topic}-{index} is not being reassigned; leave it out of --partition").into())
+    })
+}
+
+/// Returns the `min.insync.replicas` of a topic after these changes, if they decide it. It is 0 if
+/// the user may not read the default.
+pub(super) async fn new_minimum(
+    client: &Client,
+    set: &[(String, String)],
+    unset: &[String],
+) -> Option<usize> {
+    if let Some((_, value)) = set.iter().find(|(key, _)| key == MINIMUM_SETTING) {
+        return value.trim().parse().ok();
+    }
+    unset.iter().find(|key| *key == MINIMUM_SETTING)?;
+    Some(default_minimum(client).await.unwrap_or(0))
+}
+
+async fn default_minimum(client: &Client) -> Option<usize> {
+    let broker = *route::live_brokers(client).await.ok()?.first()?;
+    let settings = Resource::broker(Some(broker)).describe(client).await.ok()?;
+    settings.iter().find(|row| row["name"] == MINIMUM_SETTING)?["value"].as_str()?.parse().ok()
 }
 
 /// Starts the reassignments that give every partition of `topics` this many replicas.
@@ -59,37 +92,52 @@ pub(super) async fn set_factor(
     client: &Client,
     topics: &[String],
     factor: usize,
+    minimum: Option<usize>,
 ) -> Result<(), Failure> {
-    check_factor(client, topics, factor).await?;
-    let partitions = cluster::partitions(client).await?;
-    let mut placement = placement(client, &partitions).await?;
-    let mut plan = Vec::new();
-    for topic in topics {
-        let all = partitions.range((topic.clone(), 0)..=(topic.clone(), i32::MAX));
-        let moves = all
-            .filter(|(_, partition)| partition.replicas.len() != factor)
-            .map(|(name, partition)| resize(&mut placement, name, partition, factor));
-        plan.push((topic, moves.collect::<Result<Vec<_>, _>>()?));
-    }
-    for (topic, moves) in plan {
-        if moves.is_empty() {
-            print_line(format!("{topic} already has replication factor {factor}"))?;
-            continue;
-        }
-        submit(client, topic, moves).await?;
-        print_line(format!("changing {topic} to replication factor {factor}; {PROGRESS}"))?;
-    }
-    Ok(())
+    let plan = plan_factor(client, topics, factor, minimum).await?;
+    moves::reassign(client, &plan).await?;
+    topics.iter().try_for_each(|topic| {
+        print_line(match plan.iter().any(|(name, ..)| name == topic) {
+            true => format!("changing {topic} to replication factor {factor}; {PROGRESS}"),
+            false => format!("{topic} already has replication factor {factor}"),
+        })
+    })
 }
 
-async fn check_factor(client: &Client, topics: &[String], factor: usize) -> Result<(), Failure> {
+/// Returns those reassignments. `minimum` is the result of [`new_minimum`].
+pub(super) async fn plan_factor(
+    client: &Client,
+    topics: &[String],
+    factor: usize,
+    minimum: Option<usize>,
+) -> Result<Vec<Assignment>, Failure> {
+    check_factor(client, topics, factor, minimum).await?;
+    let partitions = cluster::partitions(client).await?;
+    let mut placement = placement(client, &partitions).await?;
+    let all =
+        topics.iter().flat_map(|it| partitions.range((it.clone(), 0)..=(it.clone(), i32::MAX)));
+    let moves = all
+        .filter(|(_, partition)| partition.replicas.len() != factor)
+        .map(|(name, partition)| resize(&mut placement, name, partition, factor));
+    Ok(moves.collect::<Result<_, String>>()?)
+}
+
+async fn check_factor(
+    client: &Client,
+    topics: &[String],
+    factor: usize,
+    minimum: Option<usize>,
+) -> Result<(), Failure> {
     let moving = cluster::reassignments(client).await?;
     if let Some(moving) = moving.iter().find(|it| topics.contains(&it.topic)) {
         let topic = &moving.topic;
         return Err(format!("{topic} is being reassigned, so try again later; {PROGRESS}").into());
     }
     let names: Vec<&str> = topics.iter().map(String::as_str).collect();
-    let minimums = cluster::min_in_sync(client, &names).await?;
+    let minimums = match minimum {
+        Some(minimum) => topics.iter().map(|topic| (topic.clone(), minimum)).collect(),
+        None => cluster::min_in_sync(client, &names).await?,
+    };
     if let Some((topic, minimum)) = minimums.iter().find(|(_, minimum)| **minimum > factor) {
         return Err(Failure::Failed(format!(
             "{topic} has min.insync.replicas={minimum}, above the new replication factor; \
@@ -111,13 +159,27 @@ async fn placement(
     let leaving = [BrokerState::Decommissioning, BrokerState::Decommissioned];
     let is_leaving =
         |id: NodeId| states.iter().any(|it| it.id == id && leaving.contains(&it.state));
-    let brokers = cluster::describe(client).await?.brokers.into_iter().map(|broker| {
+    let (brokers, mut cordoned) = (cluster::describe(client).await?.brokers, Vec::new());
+    for broker in brokers.iter().filter(|broker| !broker.is_fenced) {
+        // If it does not say, the cluster still refuses a replica there.
+        cordoned.extend(is_cordoned(client, broker.id).await.unwrap_or(false).then_some(broker.id));
+    }
+    let brokers = brokers.into_iter().map(|broker| {
         let replica_count =
             partitions.values().filter(|it| it.replicas.contains(&broker.id)).count();
-        let is_eligible = !broker.is_fenced && !is_leaving(broker.id);
+        let is_eligible =
+            !broker.is_fenced && !is_leaving(broker.id) && !cordoned.contains(&broker.id);
         (broker.id, Candidate { rack: broker.rack, is_eligible, replica_count })
     });
     Ok(Placement(brokers.collect()))
+}
+
+/// Returns whether all log directories of `broker` are cordoned.
+async fn is_cordoned(client: &Client, broker: NodeId) -> Result<bool, Error> {
+    let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
+    let frame = route::call_once(client, Target::Broker(broker), &request).await?;
+    let directories = frame.decode::<DescribeLogDirsRequest<'_>>()?.results;
+    Ok(!directories.is_empty() && directories.iter().all(|directory| directory.is_cordoned))
 }
 
 fn resize(
@@ -125,7 +187,7 @@ fn resize(
     (topic, index): &(String, i32),
     partition: &PartitionInfo,
     factor: usize,
-) -> Result<ReassignablePartition, String> {
+) -> Result<Assignment, String> {
     // Without a leader, it is unknown which replicas have all records.
     if partition.leader.is_none() {
         return Err(format!("{topic}-{index} has no leader; start its brokers first"));
@@ -133,24 +195,5 @@ fn resize(
     let replicas = placement.resize(partition, factor).ok_or_else(|| {
         format!("too few brokers are available for {factor} replicas of {topic}-{index}")
     })?;
-    Ok(ReassignablePartition { partition_index: *index, replicas: Some(replicas) })
-}
-
-async fn submit(
-    client: &Client,
-    name: &str,
-    partitions: Vec<ReassignablePartition>,
-) -> Result<(), Failure> {
-    let topics = vec![ReassignableTopic { name, partitions }];
-    let request = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
-    let submitted = route::call(client, Target::Any, &request, |frame| {
-        let response = frame.decode::<AlterPartitionReassignmentsRequest<'_>>()?;
-        frame.check(response.error_code, name, response.error_message)?;
-        for result in response.responses.iter().flat_map(|topic| &topic.partitions) {
-            let subject = format!("{name}-{}", result.partition_index);
-            frame.check(result.error_code, &subject, result.error_message)?;
-        }
-        Ok(())
-    });
-    Ok(submitted.await?)
+    Ok((topic.clone(), *index, replicas))
 }

@@ -1,6 +1,8 @@
 //! An operator who rebalances, decommissions, begins and ends maintenance, and moves replicas
 //! between cores, without waiting for any of it.
 
+pub(super) mod draining;
+
 use std::time::Duration;
 
 use ringlane_client::balance::{BrokerState, Change, Describe, SetCore, Status, THROTTLE_SETTING};
@@ -11,6 +13,7 @@ use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, A
 use ringlane_wire::messages::{IncrementalAlterConfigsRequest, ManageRequest};
 
 use super::{Brokers, SYNC_MAX};
+use crate::client::admin::Assignment;
 use crate::client::{Client, Failure, check, decode};
 use crate::coverage;
 use crate::faults::Fault;
@@ -26,6 +29,16 @@ pub(super) async fn call<C: Call>(client: &mut Client, call: &C) -> Result<C::Re
     let response = decode::<ManageRequest<'_>>(&frame);
     check(response.error_code)?;
     Ok(serde_json::from_slice(response.body).expect("a response is JSON"))
+}
+
+/// Has the throttle apply to reassignments that follow, as Ringlane's commands do.
+pub(super) async fn throttle(
+    client: &mut Client,
+    assignments: &[Assignment<'_>],
+) -> Result<(), Failure> {
+    let body = serde_json::json!({ "throttle": assignments }).to_string();
+    let frame = client.ask(&ManageRequest { name: Change::NAME, body: body.as_bytes() }).await?;
+    check(decode::<ManageRequest<'_>>(&frame).error_code)
 }
 
 /// Changes a setting of all brokers.

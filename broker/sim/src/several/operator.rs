@@ -7,7 +7,7 @@ use ringlane_reactor::Rng;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::add_raft_voter::Listener;
 
-use super::{Brokers, CONTROLLER_PORT, LOOK_INTERVAL, SYNC_MAX};
+use super::{Brokers, CONTROLLER_PORT, LOOK_INTERVAL, SYNC_MAX, balancing};
 use crate::client::admin::{self, Assignment};
 use crate::client::{Client, Failure, PartitionDescription};
 use crate::coverage;
@@ -59,6 +59,10 @@ async fn reassign_some(
         return Ok(());
     }
     tracing::info!(?assignments, "reassigning");
+    if target.is_some() && assignments.len().is_multiple_of(2) {
+        // After an error they run without the throttle.
+        _ = balancing::throttle(client, &assignments).await;
+    }
     admin::reassign(client, &assignments).await?;
     coverage::count(Fault::Reassignment);
     if rng.one_in(3) {

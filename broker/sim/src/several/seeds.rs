@@ -14,6 +14,7 @@ use std::time::Duration;
 use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, Options};
 
+use super::balancing::draining;
 use super::guarded::{self, Guarded};
 use super::logins::{self, Logins};
 use super::queues::Queues;
@@ -49,6 +50,7 @@ struct Run {
     /// Whether every partition has enough replicas to lose one.
     can_miss_one: bool,
     is_balancing: bool,
+    is_draining: bool,
 }
 
 /// The workloads of a run.
@@ -241,7 +243,13 @@ fn start_operators(
     if faults.contains(&Fault::Unmount) && can_miss_one {
         brokers.add_directories();
     }
-    if faults.contains(&Fault::LogMove) {
+    if draining::is_on(brokers.simulation.seed(), faults) {
+        brokers.add_directories();
+        let count = *brokers.nodes().end();
+        work.spawn(brokers, "drainer".into(), moves, move |work, client, rng| {
+            draining::operate(work, client, rng, count)
+        });
+    } else if faults.contains(&Fault::LogMove) {
         let directories = brokers.add_directories();
         work.spawn(brokers, "mover".into(), moves, move |work, client, rng| {
             move_logs(work, client, rng, directories.clone())
@@ -293,6 +301,7 @@ impl Run {
             standby,
             can_miss_one,
             is_balancing: faults.contains(&Fault::Balancing),
+            is_draining: draining::is_on(options.seed, faults),
         }
     }
 
@@ -316,6 +325,9 @@ impl Run {
         self.with_standby(Standby::promote);
         if self.is_balancing {
             balancing::finish(&mut self.nemesis.brokers);
+        }
+        if self.is_draining {
+            draining::finish(&mut self.nemesis.brokers);
         }
         self.audit_every_replica();
         self.clients.logins.audit(&mut self.nemesis.brokers, logins::LAG_MAX);

@@ -20,6 +20,7 @@ use crate::logs::relocation::Immovable;
 use crate::logs::requested_moves;
 use crate::partition::PartitionKey;
 use crate::security::{Operation, Resource};
+use crate::shard::log_dirs::cordons;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) async fn handle(request: Request) -> Handled {
@@ -29,24 +30,54 @@ pub(crate) async fn handle(request: Request) -> Handled {
         for topic in &dir.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for &partition_index in &topic.partitions {
-                let altered = alter(&request, dir.path, topic.name, partition_index).await;
-                is_any_accepted |= altered.is_ok();
-                let error_code = altered.err().unwrap_or(ErrorCode::NONE);
-                let details = || json!({ "partition": partition_index, "directory": dir.path });
-                request.audit(Resource::topic(topic.name), error_code, details);
+                let log = (topic.name, partition_index);
+                let error_code = alter_audited(&request, dir.path, log, false).await;
+                is_any_accepted |= error_code.is_none();
                 partitions.push(AlterReplicaLogDirPartitionResult { partition_index, error_code });
             }
             results.push(AlterReplicaLogDirTopicResult { topic_name: topic.name, partitions });
         }
     }
     if is_any_accepted {
-        let save = |shard: &Rc<Shard>| {
-            let shard = shard.clone();
-            async move { requested_moves::save(&shard).await }
-        };
-        request.shard.router.call(&request.shard, CONTROLLER_SHARD, save).await;
+        save(&request.shard).await;
     }
     request.answer(&AlterReplicaLogDirsResponse { results, ..Default::default() })
+}
+
+/// Moves `logs` to the directory at `path` for one of Ringlane's commands, and so with a throttle.
+/// Returns the error code of each.
+pub(in crate::apis) async fn move_throttled(
+    request: &Request,
+    path: &str,
+    logs: &[(String, i32)],
+) -> Vec<i16> {
+    let mut codes = Vec::with_capacity(logs.len());
+    for (topic, partition) in logs {
+        codes.push(alter_audited(request, path, (topic, *partition), true).await.0);
+    }
+    save(&request.shard).await;
+    codes
+}
+
+async fn save(shard: &Rc<Shard>) {
+    let save = |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move { requested_moves::save(&shard).await }
+    };
+    shard.router.call(shard, CONTROLLER_SHARD, save).await;
+}
+
+async fn alter_audited(
+    request: &Request,
+    path: &str,
+    (topic, partition): (&str, i32),
+    is_throttled: bool,
+) -> ErrorCode {
+    let altered = alter(request, path, topic, partition, is_throttled).await;
+    let error_code = altered.err().unwrap_or(ErrorCode::NONE);
+    let details = || json!({ "partition": partition, "directory": path });
+    request.audit(Resource::topic(topic), error_code, details);
+    error_code
 }
 
 /// The order of the checks is Kafka's (`ReplicaManager.alterReplicaLogDirs`).
@@ -55,6 +86,7 @@ async fn alter(
     path: &str,
     topic: &str,
     partition: i32,
+    is_throttled: bool,
 ) -> Result<(), ErrorCode> {
     request.require(Operation::Alter, Resource::CLUSTER)?;
     let (shard, index) = (&request.shard, PartitionIndex(partition));
@@ -63,10 +95,10 @@ async fn alter(
     }
     let replica = replica(shard, topic, index);
     let (path, name) = (path.to_owned(), topic.to_owned());
-    let is_here = replica.is_ok();
+    let present = replica.ok().map(|(key, _)| key);
     let find = move |shard: &Rc<Shard>| {
-        let found = directory(shard, &path);
-        if let (Ok(to), false) = (found, is_here) {
+        let found = directory(shard, &path, present);
+        if let (Ok(to), None) = (found, present) {
             shard.logs.dirs.borrow_mut().want(&name, index, to);
         }
         std::future::ready(found)
@@ -75,7 +107,7 @@ async fn alter(
     let (key, owner) = replica?;
     let request = move |shard: &Rc<Shard>| {
         let shard = shard.clone();
-        async move { requested_moves::request(&shard, key, owner, to).await }
+        async move { requested_moves::request(&shard, key, owner, to, is_throttled).await }
     };
     let requested = shard.router.call(shard, CONTROLLER_SHARD, request).await;
     requested.map_err(|reason| match reason {
@@ -97,14 +129,19 @@ fn replica(
     Ok(((topic.id, index), ShardId(core.0)))
 }
 
-/// Returns the place of a directory in `log.dirs`. On the controller's shard.
-fn directory(shard: &Shard, path: &str) -> Result<usize, ErrorCode> {
+/// Returns the place in `log.dirs` of a directory that may take the `log`. On the controller's
+/// shard. A cordoned one may keep a log that it has, which is how a move is cancelled.
+fn directory(shard: &Shard, path: &str, log: Option<PartitionKey>) -> Result<usize, ErrorCode> {
     let log_dirs = shard.logs.dirs.borrow();
     let is_named = |named: &Path| absolute(named) == Path::new(path);
     let index = log_dirs.all().iter().position(|dir| is_named(&dir.path));
     let index = index.ok_or(ErrorCode::LOG_DIR_NOT_FOUND)?;
-    match log_dirs.is_online(index) {
-        true => Ok(index),
-        false => Err(ErrorCode::KAFKA_STORAGE_ERROR),
+    let is_there = log.and_then(|key| log_dirs.directory_of(key)) == Some(index);
+    if !log_dirs.is_online(index) {
+        Err(ErrorCode::KAFKA_STORAGE_ERROR)
+    } else if cordons::of(&shard.current_settings())[index] && !is_there {
+        Err(ErrorCode::INVALID_REPLICA_ASSIGNMENT)
+    } else {
+        Ok(index)
     }
 }

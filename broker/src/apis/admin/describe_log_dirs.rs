@@ -14,6 +14,7 @@ use ringlane_wire::messages::describe_log_dirs::{
 
 use crate::apis::{Handled, Request};
 use crate::security::{Operation, Resource};
+use crate::shard::log_dirs::cordons;
 use crate::shard::{CONTROLLER_SHARD, Move, Shard};
 
 /// A log that a shard has open, or a copy that is to replace it.
@@ -49,6 +50,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
         true => describe(&shard, log_dir, path, &logs),
         false => failed(log_dir),
     });
+    let results = results.zip(cordons::of(&shard.current_settings()));
+    let results = results.map(|(it, is_cordoned)| DescribeLogDirsResult { is_cordoned, ..it });
     request.answer(&DescribeLogDirsResponse { results: results.collect(), ..Default::default() })
 }
 
@@ -72,7 +75,7 @@ fn logs_here(shard: &Rc<Shard>) -> Vec<Found> {
         is_future: false,
     });
     let moves = shard.logs.relocations.all().into_iter();
-    let copies = moves.filter_map(|Move { key, to, relocation }| {
+    let copies = moves.filter_map(|Move { key, to, relocation, .. }| {
         let partition = shard.partitions.find(key)?;
         let directory = shard.partitions.directory(to)?.directory();
         let is_there = partition.log_dir().as_deref() == Some(directory);

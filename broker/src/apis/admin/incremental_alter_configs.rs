@@ -28,6 +28,7 @@ use crate::config::{
 };
 use crate::security::Operation;
 use crate::shard::Shard;
+use crate::shard::log_dirs::cordons;
 
 pub(crate) type Refused = (ErrorCode, String);
 
@@ -159,7 +160,28 @@ fn alteration(
             false => Ok(()),
         })
         .map_err(|text| (ErrorCode::INVALID_CONFIG, text))?;
+    changes.extend(cordon_announcement(shard, &target, &changes)?);
     Ok(ConfigAlteration { resource: target, changes })
+}
+
+/// Checks a change of `cordoned.log.dirs`. Returns what other brokers must learn together with it.
+fn cordon_announcement(
+    shard: &Shard,
+    target: &ConfigResource,
+    changes: &[ConfigChange],
+) -> Result<Option<ConfigChange>, Refused> {
+    let key = cordons::SETTING;
+    let invalid = |why: &str| (ErrorCode::INVALID_REQUEST, format!("Invalid {key}: {why}."));
+    let Some(change) = changes.iter().find(|change| change.key() == key) else { return Ok(None) };
+    let value = match (target, change) {
+        (ConfigResource::Broker(Some(_)), ConfigChange::Set { value, .. }) => value.clone(),
+        (ConfigResource::Broker(Some(_)), _) => shard.config.show(key).unwrap_or_default(),
+        (_, ConfigChange::Set { .. }) => return Err(invalid("it is set for one broker at a time")),
+        _ => return Ok(None),
+    };
+    let directories = shard.config.log_directories();
+    cordons::check(&value, &directories).map_err(|why| invalid(&why))?;
+    Ok(Some(cordons::announcement(cordons::covers_all(&value, &directories))))
 }
 
 /// Returns the settings that the topic would have, or for a broker the defaults of topics.
@@ -266,7 +288,8 @@ fn overrides_after(
 
 fn is_list(key: &str) -> bool {
     let settings = TopicConfig::SETTINGS.iter().chain(BrokerConfig::SETTINGS);
-    settings.into_iter().any(|setting| setting.name == key && setting.kind == Type::List)
+    key == cordons::SETTING
+        || settings.into_iter().any(|setting| setting.name == key && setting.kind == Type::List)
 }
 
 /// What is set for the target itself, else what it inherits.

@@ -1,25 +1,71 @@
 //! The calls of the balancer: for operators, and between brokers.
 
 use ringlane_balancer::disks::{DescribeHomes, Homes};
+use ringlane_balancer::manual::{self, Action};
 use ringlane_balancer::{ChangeError, Checkpoint, MEASURING_WINDOW, Measure, Report, Survey};
+use ringlane_batch::PartitionIndex;
 use ringlane_client::balance::{Change, Describe, DryRun, Plan, SetCore, Status};
-use ringlane_controller::{BalanceStep, ClusterImage, CommandError, Extension, Outcome};
+use ringlane_controller::{
+    BalanceStep, ClusterImage, Command, CommandError, Extension, MetadataLevel, Outcome,
+    Reassignment,
+};
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
 
 use super::Failure;
+use crate::apis::admin::alter_replica_log_dirs::move_throttled;
 use crate::apis::{Request, errors};
 use crate::balancing::{self, survey};
-use crate::cluster;
+use crate::cluster::{self, Mode, nodes};
 use crate::security::Resource;
-use crate::shard::log_dirs::home_of;
+use crate::shard::log_dirs::{cordons, home_of};
 
 /// How often a change is tried while the balancer's own steps come between.
 const ATTEMPTS_MAX: usize = 20;
 
-pub(super) async fn change(request: &Request, change: Change) -> Result<u64, Failure> {
-    let result = submit(request, &|image| ringlane_balancer::change(image, change)).await;
-    audited(request, json!(change), result)
+pub(super) async fn change(request: &Request, action: Action) -> Result<Value, Failure> {
+    match action {
+        Action::Change(change) => {
+            let result = submit(request, &|image| ringlane_balancer::change(image, change)).await;
+            audited(request, json!(change), result).map(Value::from)
+        }
+        Action::Throttle(targets) => throttle(request, targets).await.map(|()| Value::Null),
+        Action::MoveLogs(path, logs) => Ok(move_throttled(request, &path, &logs).await.into()),
+        Action::ListCordoned => {
+            let image = request.shard.image.current();
+            let ids = image.brokers().map(|broker| broker.id);
+            Ok(ids.filter(|id| cordons::is_any_stored(&image, *id)).map(|id| id.0).collect())
+        }
+        _ => Err(failure(ChangeError::Unsupported)),
+    }
+}
+
+/// Marks reassignments that the client is about to request, unless one of them would be refused.
+async fn throttle(request: &Request, targets: Vec<(String, i32, Vec<i32>)>) -> Result<(), Failure> {
+    let (shard, image) = (&request.shard, request.shard.image.current());
+    let asked = targets.into_iter().map(|(topic, partition, brokers)| Reassignment {
+        topic,
+        partition: PartitionIndex(partition),
+        brokers: Some(nodes::brokers_of(&image, &brokers)),
+    });
+    let asked: Vec<_> = asked.collect();
+    let command = Command::Reassign { may_change_replication: true, reassignments: asked.clone() };
+    let outcome = cluster::decide(shard, Mode::Validate, move |_| command).await;
+    let results = if let Ok(Outcome::Reassigned(results)) = outcome { results } else { Vec::new() };
+    if let Some((it, why)) = asked.iter().zip(results).find_map(|(it, r)| Some((it, r.err()?))) {
+        let text = format!("{:.249}-{}: {why}", it.topic, it.partition.0);
+        return Err((errors::of_command(&why), text));
+    } else if !manual::has_copies(&image, &asked) {
+        return Ok(());
+    } else if image.metadata_level() < MetadataLevel::V3 {
+        return Err(failure(ChangeError::Unsupported));
+    }
+    let survey = survey::take(shard, &image, false).await;
+    let marks = |image: &ClusterImage| {
+        Ok(BalanceStep { records: manual::mark(image, &survey, &asked), actions: Vec::new() })
+    };
+    let change = json!({ "throttle_reassignments": asked.len() });
+    audited(request, change, submit(request, &marks).await).map(drop)
 }
 
 pub(super) async fn set_core(request: &Request, asked: SetCore) -> Result<u64, Failure> {

@@ -2,6 +2,7 @@
 
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_controller::{BrokerRegistration, Command, NewTopic, apply};
+use ringlane_reactor::Space;
 
 use super::*;
 
@@ -173,4 +174,54 @@ fn a_core_keeps_to_its_home_directory_unless_that_is_much_fuller() {
     let mut uneven = dirs(3);
     (2..100).for_each(|n| assert_eq!(uneven.found(key(n), 0), None));
     assert!(placed(32, 96, &mut uneven).iter().all(|replica| replica.2 != 0));
+}
+
+/// Directories on volumes with these total and free GiB.
+fn on_volumes(gibs: &[(u64, u64)]) -> LogDirs {
+    let space = |&(total, free): &(u64, u64)| {
+        Some(Space { total_bytes: total << 30, free_bytes: free << 30 })
+    };
+    let (mut dirs, spaces) = (dirs(gibs.len()), gibs.iter().map(space).collect());
+    dirs.set_conditions(Conditions { spaces, max_percent: 85, ..Conditions::default() });
+    dirs
+}
+
+fn counts(core_count: u16, mut dirs: LogDirs) -> Vec<usize> {
+    placed(core_count, 96, &mut dirs);
+    dirs.all.iter().map(|dir| dir.logs).collect()
+}
+
+#[test]
+fn equal_disks_get_even_counts_although_their_journals_differ() {
+    for core_count in [1, 32] {
+        let with_journals = counts(core_count, on_volumes(&[(100, 92), (100, 100), (100, 97)]));
+        assert_eq!(with_journals, counts(core_count, dirs(3)));
+        assert!(with_journals.iter().all(|logs| (30..=33).contains(logs)), "{with_journals:?}");
+    }
+}
+
+#[test]
+fn new_logs_follow_the_free_space_and_avoid_a_volume_above_the_limit() {
+    for core_count in [1, 32] {
+        let logs = counts(core_count, on_volumes(&[(400, 300), (100, 100), (9000, 900)]));
+        assert!((20..=28).contains(&logs[1]) && logs[2] == 0, "{logs:?}");
+    }
+}
+
+#[test]
+fn a_copy_goes_where_it_fits_after_the_copies_before_it() {
+    let mut dirs = on_volumes(&[(100, 100), (100, 100)]);
+    (10..20).for_each(|n| assert_eq!(dirs.found(key(n), 1), None));
+    dirs.conditions.sizes = (1..=3).map(|n| (key(n), 40 << 30)).collect();
+    let places = dirs.assign(BROKER, &ClusterImage::default(), &image(3));
+    assert_eq!([1, 2, 3].map(|n| places.of(key(n))), [0, 0, 1].map(|at| Some(Place::In(at))));
+}
+
+#[test]
+fn a_cordoned_directory_gets_a_log_only_if_no_other_works() {
+    let mut dirs = dirs(2);
+    dirs.conditions.cordoned = vec![true, false];
+    assert_eq!(counts(32, dirs.clone()), [0, 96]);
+    dirs.set_hung(Path::new("/d1"), true);
+    assert_eq!(counts(32, dirs), [96, 0]);
 }

@@ -16,6 +16,8 @@ pub(crate) struct Move {
     /// The place of that directory in `log.dirs`.
     pub(crate) to: usize,
     pub(crate) relocation: Rc<Relocation>,
+    /// Whether one of Ringlane's commands has requested it.
+    pub(crate) is_throttled: bool,
 }
 
 /// A move that a client has requested.
@@ -25,6 +27,8 @@ pub(crate) struct RequestedMove {
     pub(crate) to: usize,
     /// The shard that has it among its [`Relocations`].
     pub(crate) shard: Option<ShardId>,
+    /// As in [`Move`].
+    pub(crate) is_throttled: bool,
 }
 
 /// The moves of all shards, which outlast a restart and a change of core.
@@ -34,8 +38,8 @@ pub(crate) struct RequestedMoves {
     pub(crate) changed: Notify,
     /// Whether the moves of the last run are among them.
     pub(crate) is_loaded: Cell<bool>,
-    /// The targets that the file has, if that is known.
-    pub(crate) saved: RefCell<Option<Vec<(PartitionKey, usize)>>>,
+    /// The targets and throttles that the file has, if that is known.
+    pub(crate) saved: RefCell<Option<Vec<(PartitionKey, usize, bool)>>>,
     pub(crate) saving: Semaphore,
 }
 

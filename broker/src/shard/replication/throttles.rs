@@ -17,6 +17,8 @@ const FULL: Duration = Duration::from_secs(1);
 /// The longest pause: by then the rate may be another one, or the replica in sync.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
+const MOVED_SETTING: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
+
 /// One of the rates of a shard; at first there is no limit.
 #[derive(Default)]
 pub(crate) struct Throttle(Cell<Option<TokenBucket>>);
@@ -54,7 +56,9 @@ pub(crate) struct Throttles {
     pub(crate) received: Throttle,
     /// To another log directory of this broker (KIP-113).
     pub(crate) moved: Throttle,
-    /// To the new replicas of the balancer's moves.
+    /// The same for Ringlane's commands, at the balancer's rate unless `moved` has been set.
+    pub(crate) moved_by_commands: Throttle,
+    /// To the new replicas of the balancer's moves, and of those of Ringlane's commands.
     pub(crate) balancer: Paces,
 }
 
@@ -86,6 +90,10 @@ impl Throttles {
         let moved = settings.replica_alter_log_dirs_io_max_bytes_per_second;
         // The shards that copy at the same time divide it.
         self.moved.set_rate(moved, 1, now);
+        let is_stored = |scope| image.broker_configs(scope).contains_key(MOVED_SETTING);
+        let is_set = moved < i64::MAX || is_stored(None) || is_stored(Some(own));
+        let fallback = if is_set { i64::MAX } else { settings.balance_throttled_rate };
+        self.moved_by_commands.set_rate(fallback, 1, now);
     }
 }
 

@@ -5,23 +5,22 @@ mod follow;
 mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use ringlane_balancer::disks::{DescribeHomes, Homes, Layout, Obstacle};
 use ringlane_batch::PartitionIndex;
 use ringlane_client::log_dirs::{self, LogDir};
-use ringlane_client::route::{self, Target};
-use ringlane_client::{Client, Error, NodeId, cluster, manage};
+use ringlane_client::{Client, Error, NodeId, balance, cluster, manage};
+use ringlane_controller::DIRECTORY_NAME;
 use ringlane_storage::can_have_copy;
 use ringlane_wire::ErrorCode;
-use ringlane_wire::messages::AlterReplicaLogDirsRequest;
-use ringlane_wire::messages::alter_replica_log_dirs::{
-    AlterReplicaLogDir, AlterReplicaLogDirTopic,
-};
+use serde_json::Value;
 
 use super::How;
 use crate::configs::Resource;
 use crate::failure::Failure;
 use crate::output::tell;
+use crate::topic::moves::{check_permission, cordoned_brokers, move_logs};
 use report::{Directory, Move, Report};
 
 const THROTTLE_SETTING: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
@@ -41,15 +40,14 @@ pub(super) async fn rebalance(
     throttle: Option<i64>,
     how: How,
 ) -> Result<(), Failure> {
+    let mut report = plan(&client).await?;
     if how.dry_run {
-        let mut report = plan(&client).await?;
         if let Some(rate) = throttle {
             report.throttles.values_mut().for_each(|own| *own = rate.unsigned_abs());
         }
         return report.print(how.json, &report.dry_run_summary());
     }
     set_throttle(&client, throttle).await?;
-    let mut report = plan(&client).await?;
     if how.no_wait {
         start(&client, &report.moves).await.map_err(|failure| failure.and(AGAIN))?;
         let summary = match report.moves.len() {
@@ -77,8 +75,39 @@ pub(super) async fn rebalance(
         report.notes.push("more logs could move; run the command again".to_owned());
     }
     let summary = format!("the rebalance has ended: {} changed directories", done.len());
+    let is_drained = !report.has_undrained && report.moves.iter().all(|it| !it.is_drain());
     report.moves = done;
-    report.print(how.json, &summary)
+    report.print(how.json, &summary)?;
+    if !is_drained {
+        return Err("a cordoned directory still has logs; see the notes".to_owned().into());
+    }
+    check_down(&client, &report.down).await
+}
+
+/// Fails if one of the brokers that are `down` may have a directory to drain.
+async fn check_down(client: &Client, down: &[NodeId]) -> Result<(), Failure> {
+    let cordoned = if down.is_empty() { Vec::new() } else { cordoned_brokers(client).await? };
+    cordoned.iter().find(|id| down.contains(id)).map_or(Ok(()), |id| {
+        Err(format!("broker {id} is down, so its cordoned directories are not drained; start it")
+            .into())
+    })
+}
+
+/// Returns a note if a cordoned directory has the controller's data, which no move takes along.
+fn metadata_note(directories: &[LogDir], settings: &[Value]) -> Option<String> {
+    let named = settings.iter().find(|row| row["name"] == "metadata.log.dir")?["value"].as_str();
+    let holder = match named.filter(|path| !path.is_empty()) {
+        // The setting may be relative to the broker's working directory.
+        Some(path) => directories.iter().find(|it| Path::new(&it.path).ends_with(path)),
+        None => directories.first(),
+    };
+    holder.filter(|directory| directory.cordoned).map(|LogDir { path, broker, .. }| {
+        format!(
+            "{path} of broker {broker} still has the controller's data; before you remove it, stop \
+             the broker and move {DIRECTORY_NAME} to the new metadata.log.dir, by default the \
+             first of log.dirs"
+        )
+    })
 }
 
 /// Sends every log that is being copied to the directory where it is.
@@ -98,6 +127,7 @@ pub(super) async fn cancel(
 
 async fn set_throttle(client: &Client, rate: Option<i64>) -> Result<(), Error> {
     let Some(rate) = rate else { return Ok(()) };
+    check_permission(client).await?;
     let set = [(THROTTLE_SETTING.to_owned(), rate.to_string())];
     Resource::broker(None).alter(client, &set, &[]).await
 }
@@ -115,6 +145,7 @@ async fn plan(client: &Client) -> Result<Report, Failure> {
     for broker in cluster::describe(client).await?.brokers {
         let id = broker.id;
         if broker.is_fenced {
+            report.down.push(id);
             report
                 .notes
                 .push(format!("broker {id} is down; run the command again when it is back"));
@@ -129,11 +160,15 @@ async fn plan(client: &Client) -> Result<Report, Failure> {
             let row = settings.iter().find(|row| row["name"] == name)?;
             row["value"].as_str()?.parse::<u64>().ok()
         };
-        report.throttles.extend(number(THROTTLE_SETTING).map(|rate| (id, rate)));
+        let is_set =
+            settings.iter().any(|it| it["name"] == THROTTLE_SETTING && it["source"] != "default");
+        let fallback = number(balance::THROTTLE_SETTING).filter(|_| !is_set);
+        report.throttles.extend(fallback.or(number(THROTTLE_SETTING)).map(|rate| (id, rate)));
         let percent = number(FULLNESS_SETTING).unwrap_or(DEFAULT_MAX_PERCENT);
         let homes = homes(client, id).await?;
         let layout = Layout::new(&directories, &partitions, &pinned, &homes, percent);
         add(&mut report, &directories, &layout, percent);
+        report.notes.extend(metadata_note(&directories, &settings));
     }
     if let Some(first) = hidden.first() {
         report.notes.push(format!(
@@ -157,6 +192,7 @@ async fn homes(client: &Client, broker: NodeId) -> Result<Homes, Error> {
 /// Adds the plan for one broker.
 fn add(report: &mut Report, directories: &[LogDir], layout: &Layout, percent: u64) {
     let plan = layout.plan();
+    let remaining: Vec<_> = plan.loads.iter().map(|(_, after)| after.replicas).collect();
     report.moves.extend(plan.moves.into_iter().map(|it| Move {
         broker: directories[it.from].broker,
         from: directories[it.from].path.clone(),
@@ -170,6 +206,9 @@ fn add(report: &mut Report, directories: &[LogDir], layout: &Layout, percent: u6
         Directory { broker: it.broker, path: it.path.clone(), before, after }
     }));
     let name = |at: usize| format!("{} of broker {}", directories[at].path, directories[at].broker);
+    let has_open = directories.iter().any(|it| !it.cordoned);
+    let keeps_logs = |(it, load): (&LogDir, u64)| it.cordoned && load > 0;
+    report.has_undrained |= directories.iter().zip(remaining).any(keeps_logs);
     report.notes.extend(plan.obstacles.iter().map(|obstacle| match *obstacle {
         Obstacle::Offline(at) => format!(
             "{} is offline, so that broker moves no log; repair it, or remove it from log.dirs",
@@ -178,6 +217,16 @@ fn add(report: &mut Report, directories: &[LogDir], layout: &Layout, percent: u6
         Obstacle::Crowded(at) => format!(
             "{} keeps more than its share: its logs are moving, or would fill the others above \
              {percent}%; wait, free space, or raise {FULLNESS_SETTING}",
+            name(at)
+        ),
+        Obstacle::Undrained(at) if has_open => format!(
+            "{} is cordoned and keeps logs: they are being reassigned, or would fill the others \
+             above {percent}%; wait, free space, or raise {FULLNESS_SETTING}",
+            name(at)
+        ),
+        Obstacle::Undrained(at) => format!(
+            "{} keeps its logs, because all directories there are cordoned; `ringlane cluster \
+             decommission` empties a broker",
             name(at)
         ),
         other => format!("{other:?}"),
@@ -196,21 +245,8 @@ async fn request(client: &Client, moves: impl Iterator<Item = &Move>) -> Result<
     let mut refusals = Vec::new();
     for ((broker, path), moves) in by_target {
         for some in moves.chunks(MOVES_PER_REQUEST) {
-            let topics = some.chunk_by(|a, b| a.topic == b.topic).map(|own| {
-                let partitions = own.iter().map(|it| it.partition).collect();
-                AlterReplicaLogDirTopic { name: &own[0].topic, partitions }
-            });
-            let dirs = vec![AlterReplicaLogDir { path, topics: topics.collect() }];
-            let request = AlterReplicaLogDirsRequest { dirs };
-            let answer = route::call(client, Target::Broker(broker), &request, |it| Ok(it.clone()));
-            let frame = answer.await?;
-            for topic in frame.decode::<AlterReplicaLogDirsRequest<'_>>()?.results {
-                for result in &topic.partitions {
-                    let subject =
-                        format!("{}-{} in {path}", topic.topic_name, result.partition_index);
-                    refusals.extend(frame.check(result.error_code, &subject, None).err());
-                }
-            }
+            let logs: Vec<_> = some.iter().map(|it| (it.topic.clone(), it.partition)).collect();
+            refusals.extend(move_logs(client, broker, path, &logs).await?);
         }
     }
     let more = match refusals.len() {

@@ -1,5 +1,7 @@
 //! The balancer with whole brokers: throttles, failovers, moves between cores, and ACLs.
 
+mod disks;
+
 use std::time::Duration;
 
 use ringlane::security::{Operation, Permission, Resource, ResourceType};

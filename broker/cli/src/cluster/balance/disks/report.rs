@@ -23,6 +23,10 @@ pub(super) struct Move {
 }
 
 impl Move {
+    pub(super) fn is_drain(&self) -> bool {
+        self.reason == Some(Reason::Cordon)
+    }
+
     fn reason(&self) -> Value {
         self.reason.map_or("running".into(), |reason| json!(reason))
     }
@@ -42,6 +46,10 @@ pub(super) struct Report {
     pub(super) notes: Vec<String>,
     /// The bytes per second of each broker.
     pub(super) throttles: BTreeMap<NodeId, u64>,
+    /// A cordoned directory keeps logs after the moves.
+    pub(super) has_undrained: bool,
+    /// The brokers that the plan leaves out.
+    pub(super) down: Vec<NodeId>,
 }
 
 impl Report {

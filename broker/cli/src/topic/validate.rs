@@ -1,0 +1,49 @@
+//! Asks the cluster whether it would accept a change, so that a command with several changes makes
+//! all or none.
+
+use ringlane_client::route::{self, Target};
+use ringlane_client::{Client, Error};
+use ringlane_wire::messages::create_partitions::CreatePartitionsTopic;
+use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
+use ringlane_wire::messages::{CreatePartitionsRequest, IncrementalAlterConfigsRequest};
+
+const TOPIC: i8 = 2;
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+const TIMEOUT_MS: i32 = 30_000;
+
+pub(super) async fn settings(
+    client: &Client,
+    topic: &str,
+    set: &[(String, String)],
+    unset: &[String],
+) -> Result<(), Error> {
+    let set = set.iter().map(|(name, value)| (name, SET, Some(value.as_str())));
+    let changes = set.chain(unset.iter().map(|name| (name, DELETE, None)));
+    let configs = changes.map(|(name, config_operation, value)| AlterableConfig {
+        name,
+        config_operation,
+        value,
+    });
+    let resource = AlterConfigsResource {
+        resource_type: TOPIC,
+        resource_name: topic,
+        configs: configs.collect(),
+    };
+    let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: true };
+    let checked = route::call(client, Target::Any, &request, |frame| {
+        let results = frame.decode::<IncrementalAlterConfigsRequest<'_>>()?.responses;
+        results.iter().try_for_each(|it| frame.check(it.error_code, topic, it.error_message))
+    });
+    checked.await
+}
+
+pub(super) async fn partitions(client: &Client, name: &str, count: i32) -> Result<(), Error> {
+    let topics = vec![CreatePartitionsTopic { name, count, assignments: None }];
+    let request = CreatePartitionsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: true };
+    let checked = route::call(client, Target::Any, &request, |frame| {
+        let results = frame.decode::<CreatePartitionsRequest<'_>>()?.results;
+        results.iter().try_for_each(|it| frame.check(it.error_code, name, it.error_message))
+    });
+    checked.await
+}

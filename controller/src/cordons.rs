@@ -1,0 +1,163 @@
+//! Keeps new replicas off brokers whose log directories are all cordoned (KIP-1066).
+//!
+//! The proposer of a command does this, so nodes of every release apply the same command alike. It
+//! turns an automatic placement into a manual one, and takes out the items that it refuses.
+
+use ringlane_batch::{PartitionIndex, TopicId};
+
+use crate::apply::PARTITIONS_PER_COMMAND_MAX;
+use crate::command::{Command, ManualAssignment, NewPartitions, NewTopic, Reassignment};
+use crate::image::{BrokerId, ClusterImage};
+use crate::outcome::{CommandError, Outcome};
+use crate::placement::choose_brokers;
+
+/// A broker stores this name among its own settings while all its log directories are cordoned.
+/// Only it can tell, because the metadata does not have `log.dirs`.
+pub const ALL_CORDONED: &str = "ringlane.cordoned/all";
+
+/// Returns whether all log directories of `broker` are cordoned.
+pub fn is_cordoned(image: &ClusterImage, broker: BrokerId) -> bool {
+    image.broker_configs(Some(broker)).contains_key(ALL_CORDONED)
+}
+
+/// For each item of a command, the error for which [`avoid_cordoned`] has taken it out.
+#[derive(Debug, Default)]
+pub struct CordonErrors(Vec<Option<CommandError>>);
+
+impl CordonErrors {
+    /// Returns the outcome of the original command, given that of the changed one.
+    pub fn merge(self, outcome: Outcome) -> Outcome {
+        match outcome {
+            Outcome::TopicsCreated(results) => Outcome::TopicsCreated(self.insert(results)),
+            Outcome::PartitionsCreated(results) => Outcome::PartitionsCreated(self.insert(results)),
+            Outcome::Reassigned(results) => Outcome::Reassigned(self.insert(results)),
+            other => other,
+        }
+    }
+
+    fn insert<T>(self, results: Vec<Result<T, CommandError>>) -> Vec<Result<T, CommandError>> {
+        if self.0.is_empty() {
+            return results;
+        }
+        let mut results = results.into_iter();
+        self.0.into_iter().filter_map(|error| error.map(Err).or_else(|| results.next())).collect()
+    }
+}
+
+/// Returns `command` in a form that adds no replica to a cordoned broker. A new topic that
+/// `is_essential` names uses those brokers if the others do not suffice.
+pub fn avoid_cordoned(
+    image: &ClusterImage,
+    mut command: Command,
+    is_essential: impl Fn(&str) -> bool,
+) -> (Command, CordonErrors) {
+    if !image.brokers().any(|broker| is_cordoned(image, broker.id)) {
+        return (command, CordonErrors::default());
+    }
+    let mut open = image.without_topics();
+    open.brokers.retain(|id, _| !is_cordoned(image, *id));
+    let mut screen = Screen { image, open, room: PARTITIONS_PER_COMMAND_MAX };
+    let errors = match &mut command {
+        Command::CreateTopics(topics) => {
+            take_refused(topics, |new| screen.topic(new).err().filter(|_| !is_essential(&new.name)))
+        }
+        Command::CreatePartitions(topics) => {
+            take_refused(topics, |new| screen.partitions(new).err())
+        }
+        Command::Reassign { reassignments, .. } => {
+            take_refused(reassignments, |asked| screen.reassignment(asked).err())
+        }
+        _ => Vec::new(),
+    };
+    (command, CordonErrors(errors))
+}
+
+fn take_refused<T>(
+    items: &mut Vec<T>,
+    check: impl FnMut(&mut T) -> Option<CommandError>,
+) -> Vec<Option<CommandError>> {
+    let errors: Vec<_> = items.iter_mut().map(check).collect();
+    let mut each = errors.iter();
+    items.retain(|_| each.next().is_some_and(Option::is_none));
+    errors
+}
+
+/// Leaves an item as it is if the controller will refuse it for another reason.
+struct Screen<'a> {
+    image: &'a ClusterImage,
+    /// The image without the cordoned brokers.
+    open: ClusterImage,
+    /// How many more partitions the command may create.
+    room: usize,
+}
+
+impl Screen<'_> {
+    fn topic(&mut self, new: &mut NewTopic) -> Result<(), CommandError> {
+        if self.image.topic(&new.name).is_some() {
+            return Ok(());
+        } else if !new.assignments.is_empty() {
+            return self.check(new.assignments.iter().flat_map(|it| &it.brokers));
+        }
+        let count = usize::try_from(new.partition_count).unwrap_or(0);
+        let factor = usize::try_from(new.replication_factor).unwrap_or(0);
+        if let Some(chosen) = self.choose(new.id, 0, count, factor)? {
+            let assignment = |(partition, brokers)| ManualAssignment { partition, brokers };
+            new.assignments = (0..).map(PartitionIndex).zip(chosen).map(assignment).collect();
+            (new.partition_count, new.replication_factor) = (-1, -1);
+        }
+        Ok(())
+    }
+
+    fn partitions(&mut self, new: &mut NewPartitions) -> Result<(), CommandError> {
+        if let Some(assignments) = &new.assignments {
+            return self.check(assignments.iter().flatten());
+        }
+        let Some(topic) = self.image.topic(&new.topic) else { return Ok(()) };
+        let present = topic.partitions.len();
+        let count = usize::try_from(new.total_count).unwrap_or(0).saturating_sub(present);
+        new.assignments = self.choose(topic.id, present, count, topic.replication_factor())?;
+        Ok(())
+    }
+
+    fn reassignment(&self, asked: &Reassignment) -> Result<(), CommandError> {
+        let Some(current) = self.image.partition(&asked.topic, asked.partition) else {
+            return Ok(());
+        };
+        self.check(asked.brokers.iter().flatten().filter(|broker| !current.is_on(**broker)))
+    }
+
+    fn check<'b>(&self, mut added: impl Iterator<Item = &'b BrokerId>) -> Result<(), CommandError> {
+        added.find(|broker| is_cordoned(self.image, **broker)).map_or(Ok(()), |broker| {
+            Err(CommandError::InvalidReplicaAssignment(format!(
+                "All log directories of broker {} are cordoned; choose another broker, or change \
+                 its cordoned.log.dirs.",
+                broker.0
+            )))
+        })
+    }
+
+    fn choose(
+        &mut self,
+        topic: TopicId,
+        first: usize,
+        count: usize,
+        factor: usize,
+    ) -> Result<Option<Vec<Vec<BrokerId>>>, CommandError> {
+        let (all, open) = (self.image.brokers().len(), self.open.brokers().len());
+        if count == 0 || factor == 0 || factor > all {
+            return Ok(None);
+        } else if factor > open {
+            return Err(CommandError::InvalidReplicationFactor(format!(
+                "The replication factor {factor} cannot be reached, because {} of {all} broker(s) \
+                 have all their log directories in cordoned.log.dirs.",
+                all - open
+            )));
+        }
+        self.room = self.room.checked_sub(count).ok_or_else(|| {
+            let most = PARTITIONS_PER_COMMAND_MAX;
+            CommandError::PolicyViolation(format!("A request may create {most} partitions."))
+        })?;
+        let chosen = choose_brokers(&self.open, topic, first, count, factor);
+        chosen.map(Some).map_err(CommandError::InvalidReplicationFactor)
+    }
+}

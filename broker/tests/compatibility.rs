@@ -54,7 +54,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     (
         "Disks and durability",
         "log.dirs metadata. log.flush. ringlane.disk. ringlane.durable ringlane.journal. \
-         ringlane.scrub.",
+         ringlane.scrub. cordoned.",
     ),
     (
         "Segments and retention",

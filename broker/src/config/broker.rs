@@ -116,8 +116,9 @@ settings! {
         "Maximum number of replicas that the balancer copies to one broker at a time.";
     dynamic balance_throttled_rate: i64 = 50 << 20, "ringlane.balance.throttled.rate",
         within(0, i64::MAX),
-        "Maximum bytes per second that a broker sends, and that it receives, for the balancer's \
-         moves. Records that are produced during a move do not count. 0 pauses the copying.";
+        "Maximum bytes per second that a broker sends, and that it receives, for the moves of \
+         the balancer and of Ringlane's commands. Records that are produced during a move do not \
+         count. 0 pauses the copying.";
     fixed replica_selector_class: String = String::new(), "replica.selector.class", replica_selector,
         "Set to org.apache.kafka.common.replica.RackAwareReplicaSelector to let consumers fetch \
          from a replica in their rack (KIP-392). If unset, they fetch from the leader.";

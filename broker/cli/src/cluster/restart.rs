@@ -45,6 +45,10 @@ pub(super) struct Restart {
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     wait: u64,
+    /// Also restart brokers that partitions cannot do without, such as those with one replica.
+    /// These are unavailable until their broker is back.
+    #[arg(long)]
+    allow_outage: bool,
     /// Show the order, check that each node could be stopped now, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -74,13 +78,12 @@ async fn run(client: Client, args: Restart) -> Result<(), Failure> {
     let status = balance::status(&client).await.map_err(explain)?;
     if status.brokers.iter().all(|broker| broker.state != BrokerState::Maintenance) {
         for node in &nodes {
-            check_dispensable(&client, node).await?;
+            check_dispensable(&client, node, args.allow_outage).await?;
         }
     }
     let Some(command) = args.command.as_deref().filter(|_| !args.dry_run) else {
         return print(plan(&nodes));
     };
-    let patience = Duration::from_secs(args.wait);
     for (at, node) in nodes.iter().enumerate() {
         let left = list(&Vec::from_iter(nodes[at..].iter().map(|node| node.id)));
         tell(format!(
@@ -91,7 +94,7 @@ async fn run(client: Client, args: Restart) -> Result<(), Failure> {
         ));
         let resume =
             format!("stopped at node {}; once it runs, resume with --nodes {left}", node.id);
-        restart(&client, node, command, patience).await.map_err(|failure| failure.and(&resume))?;
+        restart(&client, node, command, &args).await.map_err(|failure| failure.and(&resume))?;
         tell(format!("node {}: back in service", node.id));
     }
     print_line(format!(
@@ -149,14 +152,19 @@ async fn check_healthy(client: &Client, except: Option<NodeId>) -> Result<(), Fa
 }
 
 /// Checks, without a change, that neither a partition nor the quorum needs the node.
-async fn check_dispensable(client: &Client, node: &Node) -> Result<(), Failure> {
+async fn check_dispensable(
+    client: &Client,
+    node: &Node,
+    allows_outage: bool,
+) -> Result<(), Failure> {
     let id = node.id;
-    if node.broker.is_some() {
+    if node.broker.is_some() && !allows_outage {
         let plan = balance::plan(client, Change::StartMaintenance(id)).await.map_err(explain)?;
         if let Some(first) = plan.blocked.first() {
             return Err(format!(
                 "broker {id} cannot be stopped without an outage of {}-{}: {}; `ringlane cluster \
-                 maintenance {id} --dry-run` lists all such partitions",
+                 maintenance {id} --dry-run` lists all such partitions, and --allow-outage \
+                 restarts it anyway",
                 first.topic, first.partition, first.reason
             )
             .into());
@@ -171,11 +179,11 @@ async fn restart(
     client: &Client,
     node: &Node,
     command: &str,
-    patience: Duration,
+    args: &Restart,
 ) -> Result<(), Failure> {
-    let (reactor, id) = (client.reactor(), node.id);
+    let (reactor, id, patience) = (client.reactor(), node.id, Duration::from_secs(args.wait));
     check_healthy(client, Some(id)).await?;
-    check_dispensable(client, node).await?;
+    check_dispensable(client, node, args.allow_outage).await?;
     let Some(broker) = &node.broker else {
         execute(client, node, command).await?;
         return wait_until_healthy(client, patience).await;
@@ -183,7 +191,13 @@ async fn restart(
     let stays =
         format!("broker {id} stays in maintenance until `ringlane cluster maintenance {id} --end`");
     let in_maintenance = async {
-        watch::apply(client, Change::StartMaintenance(id)).await?;
+        if args.allow_outage {
+            hand_over_what_can_move(client, id).await?;
+            // The flag accepts outages that settings cause, not those of a new fault.
+            check_healthy(client, Some(id)).await?;
+        } else {
+            watch::apply(client, Change::StartMaintenance(id)).await?;
+        }
         // The end of this connection shows that the process has ended, whatever its release.
         let config = survey::probe_config(broker);
         let witness =
@@ -203,6 +217,21 @@ async fn restart(
     };
     in_maintenance.await.map_err(|failure: Failure| failure.and(&stays))?;
     watch::apply(client, Change::EndMaintenance(id)).await
+}
+
+/// Starts the maintenance, and waits briefly until the broker leads only what needs it.
+async fn hand_over_what_can_move(client: &Client, id: NodeId) -> Result<(), Failure> {
+    let version = balance::change(client, Change::StartMaintenance(id)).await?;
+    let deadline = client.reactor().now() + watch::PATIENCE;
+    loop {
+        let status = balance::status(client).await?;
+        let needed = status.blocked.iter().filter(|it| it.broker == id).count();
+        let is_done = status.brokers.iter().any(|it| it.id == id && it.leaders <= needed as u64);
+        if status.version >= version && is_done || client.reactor().now() >= deadline {
+            return Ok(());
+        }
+        client.reactor().sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// A broker or a load balancer closes an idle connection, which would look like a restart.

@@ -18,7 +18,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time between progress lines that go to a file.
 pub(super) const LINE_INTERVAL: Duration = Duration::from_secs(5);
 /// An obstacle that lasts this long ends the command. A restart of a broker takes less.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(in crate::cluster) const PATIENCE: Duration = Duration::from_secs(10);
 
 enum Verdict {
     Going,

@@ -182,11 +182,13 @@ impl LogDirectories {
             );
             return Ok(());
         }
-        warn!(
-            "log directories of this broker are missing (directory.id {ids}) and are given up: {} \
-             log(s) are created again",
-            absent.len()
-        );
+        match absent.len() {
+            0 => warn!("log directories were removed (directory.id {ids}); they had no logs"),
+            count => warn!(
+                "log directories of this broker are missing (directory.id {ids}) and are given up: \
+                 {count} log(s) are created again"
+            ),
+        }
         if is_accepted {
             // First, so that it can never apply to a later loss.
             disk.remove_file(&acceptance).await.map_err(failed)?;

@@ -91,7 +91,7 @@ pub(super) struct Compare {
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
     rounds: Option<u16>,
     /// The time after which no higher rate starts and no turn is repeated [default: 1h, quick:
-    /// 10min]
+    /// 210s]
     #[arg(long, value_name = "TIME")]
     within: Option<Span>,
     /// What `compare.json` holds on standard output, instead of a table.
@@ -111,7 +111,8 @@ pub(super) struct Compare {
 
 /// How long a comparison may take.
 const WITHIN: Span = Span(Duration::from_secs(60 * 60));
-const QUICK_WITHIN: Span = Span(Duration::from_secs(10 * 60));
+/// Leaves 90 s of the five minutes to the shapes, which come last and are never repeated.
+const QUICK_WITHIN: Span = Span(Duration::from_secs(210));
 
 /// How long each broker may take to get warm.
 const WARM_UP_MAX: Span = Span(Duration::from_secs(2 * 60));

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Draws side-by-side.svg from side-by-side.csv: one row a measure, two bars a row, less is better.
 
-Run it again whenever the figures change: python3 docs/pictures/draw.py
+`broker/benches/side_by_side --picture docs/pictures/side-by-side.csv` writes the figures.
 """
 import csv
 import html

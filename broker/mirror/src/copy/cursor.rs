@@ -60,6 +60,9 @@ pub(super) struct Cursor {
     pub(super) last_epoch: Cell<i32>,
     /// The source cannot send the last batch, so the next check goes by this epoch alone.
     pub(super) check_epoch: Cell<Option<i32>>,
+    /// A check by epoch has not decided, so only the batch can. Repeating that check would take
+    /// every turn from the fetch of the batch.
+    pub(super) needs_batch: Cell<bool>,
     /// Only from a checked leader, because it deletes records here.
     pub(super) source_start: Cell<i64>,
     pub(super) source_end: Cell<Option<i64>>,
@@ -85,6 +88,7 @@ impl Cursor {
             is_checked: Cell::new(false),
             last_epoch: Cell::new(-1),
             check_epoch: Cell::new(None),
+            needs_batch: Cell::new(false),
             source_start: Cell::new(0),
             source_end: Cell::new(None),
             awaited: Cell::new(Offset::ZERO),
@@ -127,6 +131,7 @@ impl Cursor {
         let has_changed = self.route.replace(route) != route;
         if has_changed {
             self.is_checked.set(false);
+            self.needs_batch.set(false);
             self.retry_at.take();
         }
         self.check_invariants();
@@ -227,6 +232,7 @@ impl Cursor {
                     info!(mirror = %self.link.mirror, %topic, partition, "mirroring continues");
                 }
                 self.is_checked.set(true);
+                self.needs_batch.set(false);
             }
         }
         self.check_invariants();
@@ -255,6 +261,7 @@ impl Cursor {
             if self.last_epoch.replace(-1) == read.last_epoch && end < read.offset {
                 self.diverge(end)
             } else {
+                self.needs_batch.set(is_by_epoch);
                 self.back_off()
             }
             return Ok(Next::Fetch);

@@ -59,7 +59,7 @@ pub(super) async fn unblock_checks(
     loop {
         host.reactor().sleep(INTERVAL).await;
         let mut waiting = cursors();
-        waiting.retain(|cursor| is_checking(cursor));
+        waiting.retain(|cursor| can_check_by_epoch(cursor));
         let keys = waiting.iter().map(|cursor| cursor.replica.key()).collect();
         let earlier = std::mem::replace(&mut earlier, keys);
         let stuck = waiting.iter().filter(|cursor| earlier.contains(&cursor.replica.key()));
@@ -67,7 +67,9 @@ pub(super) async fn unblock_checks(
             stuck.filter_map(|cursor| Some((cursor, target(cursor)?))).unzip();
         let starts = records::list(source, &targets, Bound::LocalStart).await;
         for (cursor, start) in stuck.into_iter().zip(starts) {
-            if is_checking(cursor) && start.is_ok_and(|it| it >= cursor.replica.offsets().end.0) {
+            if can_check_by_epoch(cursor)
+                && start.is_ok_and(|it| it >= cursor.replica.offsets().end.0)
+            {
                 let known = Some(cursor.last_epoch.get()).filter(|epoch| *epoch >= 0);
                 cursor.check_epoch.set(known.or_else(|| stored_epoch(&host.image(), cursor)));
             }
@@ -75,8 +77,11 @@ pub(super) async fn unblock_checks(
     }
 }
 
-fn is_checking(cursor: &Cursor) -> bool {
-    !cursor.is_checked.get() && cursor.stop.borrow().is_none() && cursor.replica.is_leading()
+fn can_check_by_epoch(cursor: &Cursor) -> bool {
+    !cursor.is_checked.get()
+        && !cursor.needs_batch.get()
+        && cursor.stop.borrow().is_none()
+        && cursor.replica.is_leading()
 }
 
 fn target(cursor: &Cursor) -> Option<Target<'_>> {

@@ -1,6 +1,6 @@
 //! A mirror serves what its source serves, whatever happens to the bucket's side of either log.
 
-use ringlane_client::mirror::{Alter, Change, Create, Promote, Status};
+use ringlane_client::mirror::{Alter, Change, Create, Promote, Status, TopicState};
 use ringlane_reactor::sim::CrashKind;
 
 use super::restore::{restore_call, successor};
@@ -156,6 +156,13 @@ fn a_source_that_has_diverged_in_its_store_is_not_continued_while_that_is_down()
     put(&mut source, "next");
     copy.visit(&mut source, |copy| (change(copy, Change::Resume), rounds(copy), rounds(copy)));
     assert_eq!(copy.visit(&mut source, read), ["shared", "lost"]);
+    // The stored epoch cannot prove the divergence. The batch can, once the store is back.
+    store.is_down.set(false);
+    let topic = copy.visit(&mut source, |copy| {
+        copy.simulation.run_for(Duration::from_secs(30));
+        manage(copy, Status { name: None }).remove(0).topics.remove(0)
+    });
+    assert_eq!(topic.state, TopicState::Stopped, "{topic:?}");
 }
 
 #[test]

@@ -40,13 +40,13 @@ settings! {
     fixed cluster_id: String = String::new(), "ringlane.cluster.id", super::cluster::id,
         "The id of a new cluster. The node refuses the data and the controllers of any other. If \
          unset, a new cluster gets a random id.";
-    fixed process_roles: String = String::new(), "process.roles", roles,
+    fixed process_roles: String as List = String::new(), "process.roles", roles,
         "The roles of this node: broker, controller, or broker,controller. Empty means both.";
-    fixed controller_quorum_voters: String = String::new(), "controller.quorum.voters", voters,
+    fixed controller_quorum_voters: String as List = String::new(), "controller.quorum.voters", voters,
         "Comma-separated voters of the controller quorum, each as ID@host:port. If this and \
          controller.quorum.bootstrap.servers are empty, the node forms a cluster of one, which \
          others may join.";
-    fixed controller_quorum_bootstrap_servers: String = String::new(), "controller.quorum.bootstrap.servers", servers,
+    fixed controller_quorum_bootstrap_servers: String as List = String::new(), "controller.quorum.bootstrap.servers", servers,
         "Comma-separated host:port addresses of controllers, used to find the cluster to join.";
     fixed listeners: Endpoints = Endpoints::default(), "listeners", any,
         "Comma-separated addresses to listen on, each as NAME://host:port. An empty host binds all \
@@ -61,9 +61,9 @@ settings! {
          security.inter.broker.protocol, or else the first client listener.";
     fixed security_inter_broker_protocol: String = "PLAINTEXT".into(), "security.inter.broker.protocol", security_protocol,
         "Selects the inter-broker listener by its protocol, instead of by its name.";
-    fixed log_dirs: String = "ringlane-data".into(), "log.dirs", not_empty,
+    fixed log_dirs: String as List = "ringlane-data".into(), "log.dirs", not_empty,
         "Comma-separated data directories, one per disk (KIP-112).";
-    dynamic cordoned_log_dirs: String = String::new(), "cordoned.log.dirs", any,
+    dynamic cordoned_log_dirs: String as List = String::new(), "cordoned.log.dirs", any,
         "Comma-separated entries of log.dirs that get no new replicas, or * for all (KIP-1066).";
     fixed metadata_log_dir: String = String::new(), "metadata.log.dir", any,
         "The directory for the cluster metadata log. If unset: the first of log.dirs.";
@@ -302,7 +302,7 @@ settings! {
     fixed core_endpoints: bool = false, "ringlane.core.endpoints", any,
         "Give each shard its own port, after the listener's, so that clients connect directly to \
          the core that owns a partition.";
-    fixed controller_listener_names: String = String::new(), "controller.listener.names", any,
+    fixed controller_listener_names: String as List = String::new(), "controller.listener.names", any,
         "Comma-separated names of the controller listeners. Nodes connect to the first. They are \
          not advertised to clients.";
     fixed metrics_listener: String = "127.0.0.1:9404".into(), "ringlane.metrics.listener", metrics_listener,
@@ -729,4 +729,14 @@ fn prometheus_finds_an_address_or_nothing() {
     for text in ["9404", "kafka.example.com:9404", "127.0.0.1:http"] {
         assert!(address(text).is_err(), "{text}");
     }
+}
+
+#[test]
+fn lists_that_are_kept_as_text_are_described_as_lists() {
+    use super::value::Type;
+    let kind = |name| BrokerConfig::SETTINGS.iter().find(|it| it.name == name).map(|it| it.kind);
+    for name in ["cordoned.log.dirs", "log.dirs", "process.roles", "controller.quorum.voters"] {
+        assert_eq!(kind(name), Some(Type::List), "{name}");
+    }
+    assert_eq!(kind("metadata.log.dir"), Some(Type::String));
 }

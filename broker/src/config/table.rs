@@ -19,12 +19,14 @@ pub struct Setting {
 /// `settings! { Name(argument: Type); dynamic|fixed field: Type = default, "name", check, "meaning"; … }`
 ///
 /// Each `{ field: Type, setter }` before the rows adds a field for keys that have no row.
+/// `String as List` keeps the text as it is, and describes it to clients as a list.
 macro_rules! settings {
     (
         $(#[$doc:meta])*
         $name:ident ($($argument:ident: $argument_type:ty)?)
         $({ $(#[$rest_doc:meta])* $rest:ident: $rest_type:ty, $set_rest:path })*;
-        $($when:ident $field:ident: $type:ty = $default:expr, $key:literal, $check:expr, $meaning:literal;)+
+        $($when:ident $field:ident: $type:ty $(as $kind:ident)? = $default:expr,
+          $key:literal, $check:expr, $meaning:literal;)+
     ) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq)]
@@ -39,7 +41,10 @@ macro_rules! settings {
                 $($crate::config::table::Setting {
                     name: $key,
                     doc: $meaning,
-                    kind: <$type as $crate::config::value::Value>::TYPE,
+                    kind: [
+                        $($crate::config::value::Type::$kind,)?
+                        <$type as $crate::config::value::Value>::TYPE,
+                    ][0],
                     dynamic: $crate::config::table::is_dynamic(stringify!($when)),
                 },)+
             ];

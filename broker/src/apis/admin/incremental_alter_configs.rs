@@ -287,9 +287,8 @@ fn overrides_after(
 }
 
 fn is_list(key: &str) -> bool {
-    let settings = TopicConfig::SETTINGS.iter().chain(BrokerConfig::SETTINGS);
-    key == cordons::SETTING
-        || settings.into_iter().any(|setting| setting.name == key && setting.kind == Type::List)
+    let mut settings = TopicConfig::SETTINGS.iter().chain(BrokerConfig::SETTINGS);
+    settings.any(|setting| setting.name == key && setting.kind == Type::List)
 }
 
 /// What is set for the target itself, else what it inherits.

@@ -13,7 +13,7 @@ use super::placement::{Candidate, Placement};
 use crate::configs::Resource;
 use crate::connect::Connect;
 use crate::failure::Failure;
-use crate::output::{list, print_line};
+use crate::output::{list, print_line, tell};
 use crate::selection;
 
 const PROGRESS: &str = "`ringlane cluster moves` shows the progress";
@@ -51,8 +51,60 @@ pub(super) async fn reassign(client: Client, args: Reassign) -> Result<(), Failu
         return print_line(format!("cancelled the move of {which}"));
     }
     let all = indexes.iter().map(|index| (args.topic.clone(), *index, args.replicas.clone()));
-    moves::reassign(&client, &all.collect::<Vec<_>>()).await?;
+    start(&client, &all.collect::<Vec<_>>(), None).await?;
     print_line(format!("moving {which} to brokers {}; {PROGRESS}", list(&args.replicas)))
+}
+
+/// Starts the reassignments, and warns of those that producers must wait for.
+async fn start(client: &Client, plan: &[Assignment], minimum: Option<usize>) -> Result<(), Error> {
+    // Moving replicas does not need the permission to read settings.
+    let blocked = blocked_topics(client, plan, minimum).await.unwrap_or_default();
+    moves::reassign(client, plan).await?;
+    for (topic, in_sync) in blocked {
+        tell(format!(
+            "warning: {topic} is below its {MINIMUM_SETTING} until new replicas are in sync. \
+             Producers with acks=all wait, so the copy is not throttled. To let them write \
+             meanwhile, run `ringlane topic alter {topic} --set {MINIMUM_SETTING}={in_sync}`"
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the topics that take no writes while `plan` copies them, each with its smallest ISR.
+async fn blocked_topics(
+    client: &Client,
+    plan: &[Assignment],
+    minimum: Option<usize>,
+) -> Result<BTreeMap<String, usize>, Error> {
+    let mut topics: Vec<String> = plan.iter().map(|(topic, ..)| topic.clone()).collect();
+    topics.dedup();
+    let minimums = minimums(client, &topics, minimum).await?;
+    let (partitions, mut blocked) = (cluster::partitions(client).await?, BTreeMap::new());
+    for (topic, index, target) in plan {
+        let Some(now) = partitions.get(&(topic.clone(), *index)) else { continue };
+        // The minimum never exceeds the number of replicas.
+        let count = target.len().max(now.replicas.len());
+        let needed = minimums.get(topic).map_or(1, |minimum| count.min(*minimum));
+        let copies = target.iter().any(|broker| !now.replicas.contains(broker));
+        if copies && (1..needed).contains(&now.isr.len()) {
+            let smallest = blocked.entry(topic.clone()).or_insert(needed);
+            *smallest = now.isr.len().min(*smallest);
+        }
+    }
+    Ok(blocked)
+}
+
+/// Returns each topic's `min.insync.replicas`. `minimum` is the result of [`new_minimum`].
+async fn minimums(
+    client: &Client,
+    topics: &[String],
+    minimum: Option<usize>,
+) -> Result<BTreeMap<String, usize>, Error> {
+    let names: Vec<&str> = topics.iter().map(String::as_str).collect();
+    match minimum {
+        Some(minimum) => Ok(topics.iter().map(|topic| (topic.clone(), minimum)).collect()),
+        None => cluster::min_in_sync(client, &names).await,
+    }
 }
 
 /// The cluster would cancel some of several moves, and refuse the rest.
@@ -95,7 +147,7 @@ pub(super) async fn set_factor(
     minimum: Option<usize>,
 ) -> Result<(), Failure> {
     let plan = plan_factor(client, topics, factor, minimum).await?;
-    moves::reassign(client, &plan).await?;
+    start(client, &plan, minimum).await?;
     topics.iter().try_for_each(|topic| {
         print_line(match plan.iter().any(|(name, ..)| name == topic) {
             true => format!("changing {topic} to replication factor {factor}; {PROGRESS}"),
@@ -133,11 +185,7 @@ async fn check_factor(
         let topic = &moving.topic;
         return Err(format!("{topic} is being reassigned, so try again later; {PROGRESS}").into());
     }
-    let names: Vec<&str> = topics.iter().map(String::as_str).collect();
-    let minimums = match minimum {
-        Some(minimum) => topics.iter().map(|topic| (topic.clone(), minimum)).collect(),
-        None => cluster::min_in_sync(client, &names).await?,
-    };
+    let minimums = minimums(client, topics, minimum).await?;
     if let Some((topic, minimum)) = minimums.iter().find(|(_, minimum)| **minimum > factor) {
         return Err(Failure::Failed(format!(
             "{topic} has min.insync.replicas={minimum}, above the new replication factor; \

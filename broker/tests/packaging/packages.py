@@ -36,10 +36,18 @@ def start_service(host, prefix=".", tracer=()):
     return manager
 
 
+def dead_links(folder):
+    pages = list(folder.rglob("*.md"))
+    assert pages, folder
+    links = [(page, to) for page in pages for to in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text())]
+    return [f"{page.name}: {to}" for page, to in links if not (page.parent / to).exists()]
+
+
 def install(host, deb):
     host.run("dpkg", "--install", deb)
     assert host.run("stat", "-c", "%U:%G %a", "/etc/ringlane") == "root:ringlane 750\n"
     assert (host.root / "usr/share/man/man1/ringlane-start.1.gz").exists()
+    assert not (dead := dead_links(host.root / "usr/share/doc/ringlane")), dead
     manager = start_service(host, tracer=["strace", "-D", "-f", "-e", "raw=all", "-o", TRACE])
     round_trip(host.ringlane)
     host.ringlane("topic", "create", "large")

@@ -104,6 +104,17 @@ async fn write_on_shard<T: Send + 'static>(
     group_id: &str,
     act: impl FnOnce(&Shard, &mut Groups, Now) -> Written<T> + Send + 'static,
 ) -> Result<T, Error> {
+    write_or_cancel(shard, group_id, act, |_, _, _, _| Effects::default()).await
+}
+
+/// Like [`write_on_shard`]. If the caller gets an error instead of the result of `act`, `cancel`
+/// gets that result and the group's id. Records that wait for the min ISR are not rolled back.
+async fn write_or_cancel<T: Send + 'static>(
+    shard: &Rc<Shard>,
+    group_id: &str,
+    act: impl FnOnce(&Shard, &mut Groups, Now) -> Written<T> + Send + 'static,
+    cancel: impl FnOnce(&mut Groups, &str, T, Now) -> Effects + Send + 'static,
+) -> Result<T, Error> {
     let id = group_id.to_owned();
     let job = move |shard: &Rc<Shard>, coordinator: Rc<Coordinator<Groups>>| {
         let mut result = None;
@@ -114,14 +125,20 @@ async fn write_on_shard<T: Send + 'static>(
             effects
         });
         async move {
-            match committed?.await {
+            let error = match committed?.await {
                 Some(Answer::Commit(_, Err(GroupError::UnknownServerError))) => {
                     let message = "The change exceeds max.message.bytes of __consumer_offsets.";
-                    Ok(Err(Error::new(ErrorCode::UNKNOWN_SERVER_ERROR, message)))
+                    Error::new(ErrorCode::UNKNOWN_SERVER_ERROR, message)
                 }
-                Some(Answer::Commit(_, Err(error))) => Err(code(error)),
-                response => response.and(result).ok_or(ErrorCode::NOT_COORDINATOR),
+                Some(Answer::Commit(_, Err(error))) => code(error).into(),
+                Some(_) => return result.ok_or(ErrorCode::NOT_COORDINATOR),
+                None => ErrorCode::NOT_COORDINATOR.into(),
+            };
+            if let Some(Ok(value)) = result {
+                // A coordinator that has resigned has nothing left to cancel.
+                _ = coordinator.with(|groups, now| ((), cancel(groups, &id, value, now)));
             }
+            Ok(Err(error))
         }
     };
     coordinators::call(shard, of, group_id, job, ()).await?

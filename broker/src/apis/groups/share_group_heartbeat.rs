@@ -12,7 +12,7 @@ use tracing::warn;
 
 use super::members::authorize_subscription;
 use super::share_state;
-use crate::apis::{Handled, Request, access, groups};
+use crate::apis::{Handled, Request, access};
 use crate::cluster::features;
 use crate::group::share::{self, Heartbeat};
 use crate::group::{Error, Groups, HeartbeatResponse, Partitions};
@@ -82,7 +82,7 @@ async fn submit(
 ) -> Result<(HeartbeatResponse, Option<OneshotReceiver<()>>), Error> {
     let group = heartbeat.group_id.clone();
     let act = move |groups: &mut Groups, now| share::heartbeat(groups, &heartbeat, now);
-    let (response, change) = groups::write(shard, &group, act).await?;
+    let (response, change) = share_state::begin(shard, &group, act, |(_, change)| change).await?;
     let Some(change) = change else { return Ok((response, None)) };
     let (task_shard, (sender, receiver)) = (shard.clone(), oneshot());
     let task = async move {

@@ -10,7 +10,7 @@ use ringlane_wire::ErrorCode;
 
 use crate::apis::groups;
 use crate::group::share::{self, StateChange};
-use crate::group::{Effects, Error, Groups, TopicPartitions};
+use crate::group::{Effects, Error, Groups, Now, TopicPartitions, Written};
 use crate::shard::Shard;
 use crate::share::{persister, start};
 
@@ -38,7 +38,7 @@ pub(crate) async fn alter_offsets(
 ) -> Result<(), Error> {
     let (id, topics) = (group_id.to_owned(), offsets.iter().map(|(topic, ..)| *topic).collect());
     let act = move |groups: &mut Groups, now| share::begin_reset(groups, &id, &topics, now);
-    let (epoch, change) = groups::write(shard, group_id, act).await?;
+    let (epoch, change) = begin(shard, group_id, act, |(_, change)| Some(change)).await?;
     carry_out(shard, group_id, change, Some((epoch, &offsets))).await
 }
 
@@ -59,9 +59,28 @@ pub(super) async fn delete(
 ) -> Result<Vec<TopicId>, Error> {
     let (id, topics) = (group_id.to_owned(), topics.map(BTreeSet::from_iter));
     let act = move |all: &mut Groups, now| share::begin_deletion(all, &id, topics.as_ref(), now);
-    let change = groups::write(shard, group_id, act).await?;
+    let change = begin(shard, group_id, act, Some).await?;
     let deleted = change.delete.clone();
     carry_out(shard, group_id, change, None).await.map(|()| deleted)
+}
+
+/// Like [`groups::write`], for an `act` that may begin a change. A change that nobody carries out
+/// would block all others until its timeout, so it is cancelled if the write fails.
+pub(super) async fn begin<T: Send + 'static>(
+    shard: &Rc<Shard>,
+    group_id: &str,
+    act: impl FnOnce(&mut Groups, Now) -> Written<T> + Send + 'static,
+    change_of: fn(T) -> Option<StateChange>,
+) -> Result<T, Error> {
+    let on_error = move |all: &mut Groups, id: &str, result, now| {
+        change_of(result).map(|change| cancel(all, id, &change, now)).unwrap_or_default()
+    };
+    groups::write_or_cancel(shard, group_id, move |_, all, now| act(all, now), on_error).await
+}
+
+/// Ends a change as failed. That needs no record, so it also works below the min ISR.
+fn cancel(groups: &mut Groups, group_id: &str, change: &StateChange, now: Now) -> Effects {
+    share::finish_change(groups, group_id, change, false, now).1
 }
 
 /// Sends a change to the share coordinators, and reports its result to the group.
@@ -77,10 +96,17 @@ pub(super) async fn carry_out(
         Either::First(error) => Err(error),
         Either::Second(result) => result,
     };
-    let (id, succeeded) = (group_id.to_owned(), result.is_ok());
-    let act = move |all: &mut Groups, now| share::finish_change(all, &id, &change, succeeded, now);
-    groups::write(shard, group_id, act).await?;
-    Ok(result?)
+    let mut result = result.map_err(Error::from);
+    if result.is_ok() {
+        let (id, change) = (group_id.to_owned(), change.clone());
+        let act = move |all: &mut Groups, now| share::finish_change(all, &id, &change, true, now);
+        result = groups::write(shard, group_id, act).await;
+    }
+    if result.is_err() {
+        let id = group_id.to_owned();
+        groups::with(shard, group_id, move |all, now| ((), cancel(all, &id, &change, now))).await?;
+    }
+    result
 }
 
 /// Returns the error of a broker that no longer coordinates the group.

@@ -1,8 +1,13 @@
 //! Where a share group starts, and how an operator moves it.
 
 use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::alter_share_group_offsets::{
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
+    AlterShareGroupOffsetsRequestTopic,
+};
 
 use super::*;
+use crate::client::decode;
 use crate::several::operator;
 use crate::several::stories::balancing::assign;
 use crate::several::stories::leader_and_follower;
@@ -96,4 +101,25 @@ fn a_partition_that_is_assigned_while_it_is_offline_skips_no_later_record() {
         produce(client, (TOPIC, 0), &["new"]).await;
         assert_eq!(drain(client).await, ["new/1"]);
     });
+}
+
+#[test]
+fn a_reset_that_fails_below_the_min_isr_does_not_block_the_next_one() {
+    let mut brokers = start(&[], &["min.insync.replicas=3"]);
+    run(&mut brokers, async |client| reset(client, 0).await.unwrap());
+    let address = brokers.client(async |mut it| it.find_coordinator(GROUP).await.unwrap());
+    let coordinator = brokers.node_at(address);
+    let reset_once = async |mut client: crate::client::Client| {
+        let partitions =
+            vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset: 0 }];
+        let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: TOPIC, partitions }];
+        let frame = client.ask(&AlterShareGroupOffsetsRequest { group_id: GROUP, topics }).await;
+        decode::<AlterShareGroupOffsetsRequest<'_>>(&frame.unwrap()).error_code
+    };
+    // The group's record is appended, and then the ISR shrinks.
+    brokers.isolate(coordinator % 3 + 1);
+    assert_eq!(brokers.client_of(coordinator, reset_once), ErrorCode::NOT_COORDINATOR);
+    brokers.heal();
+    brokers.wait_in_sync();
+    assert_eq!(brokers.client_of(coordinator, reset_once), ErrorCode::NONE);
 }

@@ -24,8 +24,8 @@ use ringlane_wire::{ErrorCode, Request};
 
 use crate::coverage::{self, Event};
 pub use connection::Connection;
-pub(crate) use connection::decode;
 use connection::version;
+pub(crate) use connection::{decode, decode_in};
 pub(crate) use epochs::{Position, epoch_end, validate_position};
 pub use groups::{Joined, Member};
 use leaders::Leaders;
@@ -79,6 +79,12 @@ pub(crate) fn bootstrap_name(index: usize) -> String {
     format!("bootstrap-{index}")
 }
 
+/// The address of the proxy in front of `broker`. The last byte of both is the node id.
+pub(crate) fn proxy_of(broker: SocketAddr) -> SocketAddr {
+    let SocketAddr::V4(broker) = broker else { unreachable!("hosts have IPv4 addresses") };
+    ([10, 0, 3, broker.ip().octets()[3]], broker.port()).into()
+}
+
 /// How long a client waits before it tries again after a failure.
 const BACKOFF: Duration = Duration::from_millis(100);
 
@@ -99,6 +105,8 @@ pub struct Client {
     pub(crate) follows_hints: bool,
     /// Whether it looks its bootstrap servers up by name, because their addresses change.
     pub(crate) uses_names: bool,
+    /// Whether it reaches each broker through that broker's proxy.
+    pub(crate) uses_proxies: bool,
     /// Backoffs in a row double up to this (KIP-580).
     pub(crate) backoff_max: Duration,
     /// The last backoff, and when it ended.
@@ -121,6 +129,7 @@ impl Client {
             leaders: Leaders::default(),
             follows_hints: false,
             uses_names: false,
+            uses_proxies: false,
             backoff_max: BACKOFF,
             last_backoff: None,
             positions: BTreeMap::new(),
@@ -132,6 +141,7 @@ impl Client {
         Self {
             follows_hints: self.follows_hints,
             uses_names: self.uses_names,
+            uses_proxies: self.uses_proxies,
             backoff_max: self.backoff_max,
             ..Self::of(&self.reactor, &self.bootstrap)
         }
@@ -174,7 +184,8 @@ impl Client {
     /// As connect(2).
     pub async fn connection_to(&mut self, broker: SocketAddr) -> io::Result<&mut Connection> {
         if !self.connections.contains_key(&broker) {
-            let connection = Connection::open(&self.reactor, broker).await?;
+            let address = if self.uses_proxies { proxy_of(broker) } else { broker };
+            let connection = Connection::open(&self.reactor, address).await?;
             self.connections.insert(broker, connection);
         }
         Ok(self.connections.get_mut(&broker).expect("it was just made"))

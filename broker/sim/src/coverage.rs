@@ -31,6 +31,7 @@ pub(crate) enum Event {
     LogStartInsideBatch,
     TombstoneRemoved,
     AbortedRecordRemoved,
+    AclCheckedThroughProxy,
 }
 
 /// One row of the table.

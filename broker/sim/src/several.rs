@@ -20,6 +20,7 @@ pub mod network;
 mod object_store;
 mod one_leader_in_an_epoch;
 mod operator;
+mod proxies;
 mod queues;
 mod replicas_are_equal;
 mod schemas;

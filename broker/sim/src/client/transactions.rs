@@ -16,9 +16,8 @@ use ringlane_wire::messages::{
 };
 use ringlane_wire::{ApiKey, ErrorCode, Request};
 
-use super::connection::{decode, decode_in};
 use super::records::{batch_with, produce_request};
-use super::{Acks, Client, CoordinatorOf, Failure, ProduceSpec, check, version};
+use super::{Acks, Client, CoordinatorOf, Failure, ProduceSpec, check, decode, decode_in, version};
 
 /// How a client speaks of transactions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

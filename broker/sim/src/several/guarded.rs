@@ -16,12 +16,15 @@ use ringlane_wire::messages::{CreateAclsRequest, DeleteAclsRequest};
 
 use super::Brokers;
 use crate::client::{Acks, Client, Failure, ProduceSpec, TopicSpec, batch_of, check, decode};
-use crate::coverage;
+use crate::coverage::{self, Event};
 use crate::faults::Fault;
 use crate::oracle::TopicState;
 use crate::workload::{Work, pause, retry_after};
 
 const TOPICS_MAX: usize = 5;
+/// The workloads and the auditor, without the proxies. A broker that took a proxy's address for its
+/// client's would miss a denial.
+const CLIENT_NETWORKS: [&str; 2] = ["10.0.1.0/24", "10.0.2.0/24"];
 
 /// Turns the authorizer on. Other workloads use resources without ACLs.
 pub(super) fn enable(brokers: &mut Brokers) {
@@ -83,6 +86,8 @@ impl Guarded {
             let (name, is_allowed) = self.0.borrow()[rng.below(count as u64) as usize].clone();
             if !probe(&mut client, &name, is_allowed).await {
                 client.back_off().await;
+            } else if client.uses_proxies {
+                coverage::count(Event::AclCheckedThroughProxy);
             }
             pause(&client, &mut rng, work.poll_ms(150)).await;
         }
@@ -120,12 +125,13 @@ async fn change_acls(client: &mut Client, name: &str, rng: &mut Rng) -> bool {
         retry_after(client, &failure, "creating ACLs").await;
     }
     let denials = [Operation::Read, Operation::Write].map(|it| acl(Permission::Deny, it, name));
+    let denials = CLIENT_NETWORKS.map(|host| denials.clone().map(|it| AclCreation { host, ..it }));
     let choice = rng.below(4);
     loop {
         let changed = match choice {
             0 => return true,
             1 | 2 if is_settled => delete(client, &grants[0]).await,
-            _ => create(client, &denials).await,
+            _ => create(client, denials.as_flattened()).await,
         };
         let Err(failure) = changed else { return false };
         if failure.code() == Some(ErrorCode::UNSUPPORTED_VERSION) {

@@ -18,8 +18,8 @@ use ringlane_remote::{Cache, CacheConfig, Error, Store, StoreConfig, catalog};
 
 use super::Brokers;
 
-const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 3, 1)), 9000);
-const SECOND_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 3, 2)), 9000);
+const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 4, 1)), 9000);
+const SECOND_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 4, 2)), 9000);
 const URL: &str = "s3://bucket/tier";
 /// Small, so that listings have several parts.
 const KEYS_MAX: usize = 20;

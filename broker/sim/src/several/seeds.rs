@@ -21,7 +21,7 @@ use super::queues::Queues;
 use super::schemas::Schemas;
 use super::secured::{self, Security};
 use super::{
-    Brokers, balancing, images_are_equal, network, one_leader_in_an_epoch, operator,
+    Brokers, balancing, images_are_equal, network, one_leader_in_an_epoch, operator, proxies,
     replicas_are_equal, watcher,
 };
 use crate::audit::audit;
@@ -139,7 +139,8 @@ fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -
         // These fetches leave checksums to the client.
         brokers.set("ringlane.fetch.zero.copy.min.bytes=-1");
     }
-    if faults.contains(&Fault::SlowDns) || faults.contains(&Fault::NewAddress) {
+    let has_proxies = proxies::is_drawn(options.seed, faults);
+    if has_proxies || faults.contains(&Fault::SlowDns) || faults.contains(&Fault::NewAddress) {
         network::use_names(&mut brokers);
     }
     if rng.one_in(2) {
@@ -161,6 +162,10 @@ fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -
     if let Some(security) = Security::of_seed(options.seed) {
         security.apply(&mut brokers);
         secured::draw_audit_log(&mut brokers);
+    }
+    if has_proxies {
+        proxies::trust(&mut brokers);
+        proxies::start(&mut brokers);
     }
     brokers
 }
@@ -198,7 +203,9 @@ impl Clients {
         if faults.contains(&Fault::AclChange) {
             guarded::enable(brokers);
             let guarded = guarded.clone();
-            work.spawn(brokers, "guarded".into(), own, move |work, client, rng| {
+            let uses_proxies = proxies::is_drawn(brokers.simulation.seed(), faults);
+            work.spawn(brokers, "guarded".into(), own, move |work, mut client, rng| {
+                client.uses_proxies = uses_proxies;
                 guarded.clone().run(work, client, rng, replicas_max)
             });
         }

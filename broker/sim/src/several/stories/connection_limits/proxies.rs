@@ -1,6 +1,5 @@
 //! Behind a proxy that sends the PROXY protocol, ACLs, limits and the audit log see the client.
 
-use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -8,7 +7,7 @@ use ringlane::security::Operation::All;
 use ringlane::security::Permission::Allow;
 use ringlane_batch::Codec;
 use ringlane_reactor::sim::{CrashKind, HostId, Options};
-use ringlane_reactor::{AddressReservation, Queue, Reactor, Stream, race};
+use ringlane_reactor::{Reactor, Stream};
 use ringlane_transport::SecurityProtocol::{SaslPlaintext, SaslSsl, Ssl};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::frame::encode_request;
@@ -17,11 +16,10 @@ use ringlane_wire::messages::create_acls::AclCreation;
 
 use super::super::{SEEDS, TOPIC, all, create, insist, leader_and_follower, quotas};
 use super::{secure, set};
-use crate::client::{Acks, Client, ProduceSpec, batch_of};
-use crate::several::{Brokers, address, guarded, network};
+use crate::client::{Acks, Client, ProduceSpec, batch_of, proxy_of};
+use crate::several::{Brokers, address, guarded, network, proxies};
 
-/// The start of a version 2 header, and a whole one for a health check.
-const V2: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
+/// The version 2 header of a health check.
 const LOCAL: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
 
 /// The first frame of a node that only watches whether the broker runs.
@@ -33,7 +31,7 @@ const SECOND: Duration = Duration::from_secs(1);
 fn trusting(seed: u64, count: i32) -> Brokers {
     let mut brokers = Brokers::new(Options::seed(seed), count);
     network::use_names(&mut brokers);
-    brokers.set("listener.name.plaintext.ringlane.proxy.protocol.trusted.addresses=10.0.3.0/24");
+    proxies::trust(&mut brokers);
     brokers
 }
 
@@ -43,49 +41,7 @@ fn host(brokers: &mut Brokers, ip: [u8; 4]) -> HostId {
 
 /// The address of a broker's own proxy.
 fn front(brokers: &Brokers, node: i32) -> SocketAddr {
-    ([10, 0, 3, node as u8], brokers.member(node).address.port()).into()
-}
-
-fn start_proxy(brokers: &mut Brokers, node: i32) {
-    let (front, broker) = (front(brokers, node), brokers.member(node).address);
-    let host = host(brokers, [10, 0, 3, node as u8]);
-    brokers.simulation.start(host, move |reactor| proxy(reactor, front, broker));
-}
-
-async fn proxy(reactor: Reactor, front: SocketAddr, broker: SocketAddr) -> io::Result<()> {
-    let listener = reactor.listen(&AddressReservation::simulated(front), 100)?;
-    loop {
-        let client = listener.accept().await?;
-        reactor.spawn(Queue::Client, relay(reactor.clone(), client, broker)).detach();
-    }
-}
-
-/// Uses either version, and sends the header alone or in one write with the client's first bytes.
-async fn relay(reactor: Reactor, client: Stream, broker: SocketAddr) -> io::Result<()> {
-    let (upstream, choice) = (reactor.connect(broker).await?, reactor.random_u64());
-    let SocketAddr::V4(from) = client.peer() else { unreachable!("hosts have IPv4 addresses") };
-    let mut first = if choice & 1 == 0 {
-        format!("PROXY TCP4 {} 10.0.3.1 {} 1\r\n", from.ip(), from.port()).into_bytes()
-    } else {
-        let (ip, port) = (from.ip().octets(), from.port().to_be_bytes());
-        [V2, &[0x21, 0x11, 0, 12], &ip, &[10, 0, 3, 1], &port, &[0, 1]].concat()
-    };
-    if choice & 2 == 0 {
-        first.extend_from_slice(&client.read().await?);
-    }
-    upstream.write_all(vec![first.into()]).await?;
-    race(copy(&client, &upstream), copy(&upstream, &client)).await;
-    Ok(())
-}
-
-async fn copy(from: &Stream, to: &Stream) -> io::Result<()> {
-    loop {
-        let bytes = from.read().await?.to_vec();
-        if bytes.is_empty() {
-            return Ok(());
-        }
-        to.write_all(vec![bytes.into()]).await?;
-    }
+    proxy_of(brokers.member(node).address)
 }
 
 /// Produces from `host` to the broker at `to`. Returns the broker's error, if any.
@@ -118,7 +74,7 @@ fn acls_limits_and_the_audit_log_see_the_client_before_and_after_a_failover() {
         brokers.set("ringlane.audit.log.file=/audit/log");
         brokers.set("max.connections.per.ip=4");
         brokers.set("max.connections.per.ip.overrides=10.0.2.1:100");
-        brokers.nodes().for_each(|node| start_proxy(&mut brokers, node));
+        proxies::start(&mut brokers);
         brokers.start();
         create(&mut brokers, 3);
         brokers.client(async |mut client| {

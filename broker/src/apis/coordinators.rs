@@ -2,15 +2,22 @@
 
 use std::future::Future;
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_reactor::ShardId;
 use ringlane_wire::ErrorCode;
 
+use crate::cluster::leadership::is_latest_leader;
 use crate::cluster::topic_creation;
 use crate::coordinator::{Coordinator, Coordinators, StateMachine, partition_of};
 use crate::group::{Now, RequestToken};
 use crate::shard::Shard;
+
+/// How long a failed leadership check is repeated. A follower that is slow for a moment fails it,
+/// and librdkafka would pass the resulting NOT_COORDINATOR to the application.
+const LEADERSHIP_WAIT: Duration = Duration::from_secs(3);
+const LEADERSHIP_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Returns a shard's coordinators of one kind.
 pub(super) type Of<C> = fn(&Shard) -> &Coordinators<C>;
@@ -50,6 +57,28 @@ pub(super) async fn with<C: StateMachine, T: Send + 'static>(
         std::future::ready(coordinator.with(act))
     };
     call(shard, of, key, job, ()).await
+}
+
+/// Returns once it is certain that `coordinator` had no successor when this was called.
+///
+/// # Errors
+/// NOT_COORDINATOR, on which clients look the coordinator up again.
+pub(super) async fn confirm_leadership<C: StateMachine>(
+    shard: &Rc<Shard>,
+    coordinator: &Coordinator<C>,
+) -> Result<(), ErrorCode> {
+    let deadline = shard.reactor.now() + LEADERSHIP_WAIT;
+    loop {
+        // Boxed, so that callers who seldom get here do not carry its state.
+        let is_latest = Box::pin(is_latest_leader(shard, coordinator.log.partition())).await;
+        if is_latest && coordinator.is_loaded() {
+            return Ok(());
+        }
+        if !coordinator.is_loaded() || shard.reactor.now() >= deadline {
+            return Err(ErrorCode::NOT_COORDINATOR);
+        }
+        shard.reactor.sleep(LEADERSHIP_BACKOFF).await;
+    }
 }
 
 /// Returns the shard and partition that coordinate `key`.

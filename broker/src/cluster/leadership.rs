@@ -89,7 +89,7 @@ async fn knows_no_later(
     };
     let topic = OffsetForLeaderTopic { topic: &partition.topic, partitions: vec![asked] };
     let request = OffsetForLeaderEpochRequest { topics: vec![topic], replica_id: shard.broker().0 };
-    let answer = shard.cluster.client.call(shard, broker, endpoint, VERSION, &request);
+    let answer = shard.cluster.leadership_client.call(shard, broker, endpoint, VERSION, &request);
     let Ok(Ok(answer)) = shard.reactor.timeout(ANSWER_MAX, answer).await else { return false };
     let Ok(response) = answer.decode::<OffsetForLeaderEpochRequest<'_>>() else { return false };
     let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);

@@ -117,9 +117,6 @@ impl Refused {
     fn is_fenced(&self) -> bool {
         match self.1 {
             ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH => true,
-            // From a coordinator that is cut off and does not know that another has taken over. A
-            // real client ends here, too, and begins anew.
-            ErrorCode::INVALID_PRODUCER_ID_MAPPING => true,
             // To who would commit what has timed out, as Kafka says it.
             ErrorCode::INVALID_TXN_STATE => self.0 == ENDING,
             _ => false,

@@ -23,22 +23,15 @@ pub(super) mod sync_group;
 pub(super) mod txn_offset_commit;
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use ringlane_wire::ErrorCode;
 
 use super::coordinators;
-use crate::cluster::leadership::is_latest_leader;
 use crate::coordinator::{Coordinator, Coordinators};
 use crate::group::{
     Answer, Effects, Error, GroupError, Groups, MemberIdentity, Now, RequestToken, Written,
 };
 use crate::shard::Shard;
-
-/// How long a failed leadership check is repeated. A follower that is slow for a moment fails it,
-/// and librdkafka would pass the resulting NOT_COORDINATOR to the application.
-const LEADERSHIP_WAIT: Duration = Duration::from_secs(3);
-const LEADERSHIP_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Kafka's code for a group's refusal.
 pub(super) fn code(error: GroupError) -> ErrorCode {
@@ -163,13 +156,7 @@ pub(super) async fn with_latest<T: Send + 'static>(
     let job = move |shard: &Rc<Shard>, coordinator: Rc<Coordinator<Groups>>| {
         let shard = shard.clone();
         async move {
-            let deadline = shard.reactor.now() + LEADERSHIP_WAIT;
-            while !is_latest_leader(&shard, coordinator.log.partition()).await {
-                if !coordinator.is_loaded() || shard.reactor.now() >= deadline {
-                    return Err(ErrorCode::NOT_COORDINATOR);
-                }
-                shard.reactor.sleep(LEADERSHIP_BACKOFF).await;
-            }
+            coordinators::confirm_leadership(&shard, &coordinator).await?;
             coordinator.with(act)
         }
     };

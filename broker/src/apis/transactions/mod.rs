@@ -18,7 +18,7 @@ use ringlane_batch::{ProducerEpoch, ProducerId};
 use ringlane_wire::ErrorCode;
 
 use super::coordinators;
-use crate::coordinator::Coordinators;
+use crate::coordinator::{Coordinator, Coordinators};
 use crate::group::{Now, Producer, RequestToken};
 use crate::shard::Shard;
 use crate::transaction::{AddRequest, Answer, Effects, Partitions, TransactionError, Transactions};
@@ -55,13 +55,53 @@ pub(super) fn of(shard: &Shard) -> &Coordinators<Transactions> {
     &shard.transactions.coordinators
 }
 
-/// Asks the coordinator of `id` something that it may answer later.
+/// Returns whether the error blames the producer for a state that a later coordinator may have
+/// changed. Clients do not retry these.
+fn is_state_conflict(error: TransactionError) -> bool {
+    matches!(
+        error,
+        TransactionError::ProducerFenced
+            | TransactionError::InvalidProducerIdMapping
+            | TransactionError::InvalidTxnState
+            | TransactionError::TransactionAbortable
+    )
+}
+
+/// Returns whether a response would do harm if it came from outdated state.
+fn needs_latest_state(response: &Answer) -> bool {
+    match *response {
+        // Before KIP-890, the commit of a later transaction looks like a retry of the last one.
+        Answer::End(_, Ok(_)) => true,
+        Answer::Init(_, Ok(_)) | Answer::Add(_, Ok(())) => false,
+        Answer::Init(_, Err(error)) | Answer::Add(_, Err(error)) | Answer::End(_, Err(error)) => {
+            is_state_conflict(error)
+        }
+    }
+}
+
+/// Asks the coordinator of `id` something that it may answer later. A replicated write proves that
+/// the coordinator has no successor. A response that needs no write may have to confirm that.
 pub(super) async fn ask(
     shard: &Rc<Shard>,
     id: &str,
     act: impl FnOnce(&mut Transactions, RequestToken, Now) -> Effects + Send + 'static,
 ) -> Result<Answer, ErrorCode> {
-    coordinators::ask(shard, of, id, act, ()).await
+    let job = move |shard: &Rc<Shard>, coordinator: Rc<Coordinator<Transactions>>| {
+        let (shard, mut is_immediate) = (shard.clone(), false);
+        let asked = coordinator.ask(|transactions, token, now| {
+            let effects = act(transactions, token, now);
+            is_immediate = effects.answers.iter().any(|response| response.token() == token);
+            effects
+        });
+        async move {
+            let response = asked?.await.ok_or(ErrorCode::NOT_COORDINATOR)?;
+            if is_immediate && needs_latest_state(&response) {
+                coordinators::confirm_leadership(&shard, &coordinator).await?;
+            }
+            Ok(response)
+        }
+    };
+    coordinators::call(shard, of, id, job, ()).await
 }
 
 /// Adds partitions to a transaction.
@@ -84,8 +124,23 @@ pub(super) async fn verify(
     partitions: Partitions,
 ) -> Result<Partitions, ErrorCode> {
     let name = id.to_owned();
-    let act = move |transactions: &mut Transactions, _| {
-        (transactions.verify(&name, producer, &partitions), Effects::default())
+    let job = move |shard: &Rc<Shard>, coordinator: Rc<Coordinator<Transactions>>| {
+        let shard = shard.clone();
+        let verified = coordinator.with(|transactions, _| {
+            (transactions.verify(&name, producer, &partitions), Effects::default())
+        });
+        async move {
+            let verified = verified?;
+            let fails_producer = match &verified {
+                Ok(missing) => !missing.is_empty(),
+                Err(error) => is_state_conflict(*error),
+            };
+            // The producer may have added them at a successor that this broker does not know yet.
+            if fails_producer {
+                coordinators::confirm_leadership(&shard, &coordinator).await?;
+            }
+            verified.map_err(code)
+        }
     };
-    coordinators::with(shard, of, id, act).await?.map_err(code)
+    coordinators::call(shard, of, id, job, ()).await
 }

@@ -32,6 +32,9 @@ pub(crate) struct ClusterState {
     pub(crate) client: client::InterBrokerClient,
     /// For administrative calls, so that transactions never queue behind a slow one.
     pub(crate) admin_client: client::InterBrokerClient,
+    /// For leadership checks. A request of `client` may wait for one, so two brokers would block
+    /// each other if the checks queued on the same connections.
+    pub(crate) leadership_client: client::InterBrokerClient,
     /// The block of producer ids that the controller gave this shard.
     pub(crate) producer_ids: producer_ids::ProducerIds,
 }

@@ -70,28 +70,32 @@ fn a_place_in_the_table_is_free_again_when_its_buffer_is_dropped() {
     });
 }
 
-/// Memory of this process that the kernel has pinned, in KiB; other tests pin some too.
-fn pinned_kib() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmPin:")).unwrap();
-    line.trim().trim_end_matches(" kB").parse().unwrap()
+/// Counts the buffers of `len` bytes that the kernel has pinned for the rings of this process.
+/// `VmPin` would not do: it stays 0 on some hosts.
+fn pinned(len: usize) -> usize {
+    let descriptors = std::fs::read_dir("/proc/self/fdinfo").unwrap();
+    // Other tests close their descriptors meanwhile.
+    let all = descriptors.filter_map(|entry| std::fs::read_to_string(entry.ok()?.path()).ok());
+    all.map(|info| info.matches(&format!("/{len}\n")).count()).sum()
 }
 
 #[test]
 fn the_memory_of_a_dropped_buffer_is_not_locked_any_more() {
+    // No other test uses this length.
+    const LEN: usize = 7 * BLOCK;
     run_on_ring("pinned", |reactor, _| async move {
-        let buffers: Vec<_> = (0..60).map(|_| reactor.direct_buffer(1 << 20)).collect();
-        let (pinned, registered) = (pinned_kib(), registered(&buffers));
-        if pinned == 0 {
-            ringlane_reactor::skip_test("this kernel does not count pinned memory");
-            return;
+        let mut attempts = 0..1000;
+        let mut buffer = reactor.direct_buffer(LEN);
+        // Where locked memory is limited, the other tests may have it for a while.
+        while !buffer.is_registered() {
+            assert!(attempts.next().is_some(), "no buffer is registered");
+            reactor.sleep(Duration::from_millis(10)).await;
+            buffer = reactor.direct_buffer(LEN);
         }
-        assert!(pinned >= registered as u64 * 1024, "{pinned} KiB for {registered} buffers");
-        drop(buffers);
-        let mut attempts = 0;
-        while pinned_kib() > 30 * 1024 {
-            attempts += 1;
-            assert!(attempts < 500, "{} KiB stay pinned", pinned_kib());
+        assert_eq!(pinned(LEN), 1);
+        drop(buffer);
+        while pinned(LEN) > 0 {
+            assert!(attempts.next().is_some(), "the buffer stays pinned");
             reactor.sleep(Duration::from_millis(10)).await;
         }
     });

@@ -2,7 +2,9 @@
 //! chooses. The load is that of four producers with Kafka's defaults: each has five requests of up
 //! to 1 MiB in flight, with one batch for each log.
 //!
-//! Usage: `write_routes DIR [SHARDS [SECONDS [LOGS ...]]]`
+//! Usage: `write_routes [--heuristics] DIR [SHARDS [SECONDS [LOGS ...]]]`
+//!
+//! `--heuristics` compares the model's run with runs that each lack one heuristic.
 
 use std::cell::Cell;
 use std::io;
@@ -32,12 +34,22 @@ enum Route {
     Model,
 }
 
+type SwitchOff = fn(&mut WriteOnceConfig);
+
+const HEURISTICS: [(&str, SwitchOff); 4] = [
+    ("large appends bypass", |once| once.pending_bytes_min = u64::MAX),
+    ("busy logs write directly", |once| once.busy_bytes_per_second = u64::MAX),
+    ("one sync for many logs", |once| once.shared_sync_logs_min = usize::MAX),
+    ("the direct writer", |once| once.writer = SegmentWriter::Cached),
+];
+
 #[derive(Clone)]
 struct Trial {
     directory: PathBuf,
     shards: usize,
     logs: usize,
     route: Route,
+    switch_off: SwitchOff,
     /// The measured time. As long again comes before it.
     duration: Duration,
 }
@@ -49,49 +61,76 @@ struct Counts {
     once_bytes: u64,
     /// Of the whole process.
     device_bytes: u64,
+    /// When the route of most bytes last changed, from the beginning of the load.
+    last_change: Duration,
 }
 
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let mut arguments: Vec<String> = std::env::args().skip(1).collect();
+    let heuristics = arguments.extract_if(.., |it| it == "--heuristics").count() > 0;
     let numbers: Option<Vec<usize>> =
         arguments.iter().skip(1).map(|text| text.parse().ok().filter(|n| *n > 0)).collect();
     let (Some(root), Some(numbers)) = (arguments.first(), numbers) else {
-        eprintln!("usage: write_routes DIR [SHARDS [SECONDS [LOGS ...]]]");
+        eprintln!("usage: write_routes [--heuristics] DIR [SHARDS [SECONDS [LOGS ...]]]");
         return ExitCode::from(2);
     };
-    let directory = Path::new(root).join(format!("write-routes-{}", std::process::id()));
-    let shards = numbers.first().copied().unwrap_or(1);
-    let duration = Duration::from_secs(numbers.get(1).map_or(8, |seconds| *seconds as u64));
     let counts = numbers.get(2..).filter(|rest| !rest.is_empty()).unwrap_or(&[12, 100, 1000]);
+    let trial = |logs: &usize| Trial {
+        directory: Path::new(root).join(format!("write-routes-{}", std::process::id())),
+        shards: numbers.first().copied().unwrap_or(1),
+        logs: *logs,
+        route: Route::Model,
+        switch_off: |_| (),
+        duration: Duration::from_secs(numbers.get(1).map_or(8, |seconds| *seconds as u64)),
+    };
+    let trials: Vec<Trial> = counts.iter().map(trial).collect();
+    match if heuristics { compare_heuristics(&trials) } else { compare_routes(&trials) } {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("cannot write to {root}: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn compare_routes(trials: &[Trial]) -> io::Result<()> {
     println!("MB/s, and bytes to the device for each byte of records");
     println!(
-        "{:>6}{:>16}{:>16}{:>16}  written once  model / best",
+        "{:>6}{:>16}{:>16}{:>16}  written once  last change  model / best",
         "logs", "journal", "once", "model"
     );
-    for &logs in counts {
-        let trial = |route| Trial { directory: directory.clone(), shards, logs, route, duration };
-        let all = [Route::Journal, Route::Once, Route::Model].map(|route| measure(&trial(route)));
-        let [journal, once, model] = match all {
-            [Ok(journal), Ok(once), Ok(model)] => [journal, once, model],
-            [Err(error), ..] | [_, Err(error), _] | [.., Err(error)] => {
-                eprintln!("cannot write to {}: {error}", directory.display());
-                return ExitCode::FAILURE;
-            }
-        };
+    for trial in trials {
+        let by = |route| measure(&Trial { route, ..trial.clone() });
+        let (journal, once, model) = (by(Route::Journal)?, by(Route::Once)?, by(Route::Model)?);
         let cell = |counts: Counts| {
             let bytes = counts.durable_bytes as f64;
-            let rate = bytes / duration.as_secs_f64() / 1e6;
+            let rate = bytes / trial.duration.as_secs_f64() / 1e6;
             format!("{rate:>10.1}{:>6.2}", counts.device_bytes as f64 / bytes)
         };
         let best = journal.durable_bytes.max(once.durable_bytes) as f64;
         println!(
-            "{logs:>6}{}{:>12.0} %{:>14.2}",
+            "{:>6}{}{:>12.0} %{:>11.1} s{:>14.2}",
+            trial.logs,
             [journal, once, model].map(cell).concat(),
             100.0 * model.once_bytes as f64 / model.durable_bytes as f64,
+            model.last_change.as_secs_f64(),
             model.durable_bytes as f64 / best,
         );
     }
-    ExitCode::SUCCESS
+    Ok(())
+}
+
+fn compare_heuristics(trials: &[Trial]) -> io::Result<()> {
+    println!("{:>6}  {:<26}rate with it / without it", "logs", "heuristic");
+    for trial in trials {
+        for (name, switch_off) in HEURISTICS {
+            let (with, without) =
+                (measure(trial)?, measure(&Trial { switch_off, ..trial.clone() }));
+            let ratio = with.durable_bytes as f64 / without?.durable_bytes as f64;
+            println!("{:>6}  {name:<26}{ratio:.2}", trial.logs);
+        }
+    }
+    Ok(())
 }
 
 fn measure(trial: &Trial) -> io::Result<Counts> {
@@ -115,6 +154,7 @@ fn measure(trial: &Trial) -> io::Result<Counts> {
         durable_bytes: sum.durable_bytes + shard.durable_bytes,
         once_bytes: sum.once_bytes + shard.once_bytes,
         device_bytes: sum.device_bytes.max(shard.device_bytes),
+        last_change: sum.last_change.max(shard.last_change),
     }))
 }
 
@@ -125,9 +165,10 @@ fn manager(reactor: &Reactor, trial: &Trial) -> LogManager {
     match trial.route {
         Route::Journal => once.pending_bytes_min = u64::MAX,
         Route::Once => once.pending_bytes_min = 0,
-        Route::Model => (once.follows_device, once.saturated_pending_bytes_min) = (true, 32 << 10),
+        Route::Model => once.follows_device = true,
     }
     (io.avoids_blocking, io.paces_commits, io.grows_journal) = (true, true, true);
+    (trial.switch_off)(&mut once);
     let mut config = LogManagerConfig::default();
     config.journal.file_bytes = (config.journal.file_bytes >> trial.shards.ilog2()).max(8 << 20);
     let manager =
@@ -152,6 +193,9 @@ async fn run_shard(reactor: Reactor, trial: Trial) -> io::Result<Counts> {
     let start = |_| reactor.spawn(Queue::Client, load.clone().send_requests(reactor.clone()));
     let senders: Vec<_> = (0..REQUESTS_IN_FLIGHT).map(start).collect();
     let counts = || [load.durable_bytes.get(), manager.write_once_stats().bytes, device_bytes()];
+    let changed = Rc::new(Cell::default());
+    let watch = watch_route(reactor.clone(), manager.clone(), load.clone(), changed.clone());
+    reactor.spawn(Queue::Background, watch).detach();
     reactor.sleep(trial.duration).await;
     let before = counts();
     reactor.sleep(trial.duration).await;
@@ -162,7 +206,27 @@ async fn run_shard(reactor: Reactor, trial: Trial) -> io::Result<Counts> {
     }
     manager.close().await;
     let [durable_bytes, once_bytes, device_bytes] = [0, 1, 2].map(|at| after[at] - before[at]);
-    Ok(Counts { durable_bytes, once_bytes, device_bytes })
+    Ok(Counts { durable_bytes, once_bytes, device_bytes, last_change: changed.get() })
+}
+
+/// Notes in `changed` when the route of most appended bytes last changed.
+async fn watch_route(
+    reactor: Reactor,
+    manager: LogManager,
+    load: Rc<Load>,
+    changed: Rc<Cell<Duration>>,
+) {
+    let (began, mut before, mut was_once) = (reactor.now(), [0, 0], false);
+    while !load.has_ended.get() {
+        let now = [load.logs.iter().map(Log::size_bytes).sum(), manager.write_once_stats().bytes];
+        let is_once = 2 * (now[1] - before[1]) > now[0] - before[0];
+        if now[0] > before[0] && is_once != was_once {
+            changed.set(reactor.now() - began);
+            was_once = is_once;
+        }
+        before = now;
+        reactor.sleep(Duration::from_millis(250)).await;
+    }
 }
 
 /// What this process has caused to be written, as in proc_pid_io(5).

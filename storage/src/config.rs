@@ -173,10 +173,11 @@ pub struct WriteOnceConfig {
     /// A batch bypasses the journal if, with it, this many bytes of its log are not durable yet.
     /// `u64::MAX`: never.
     pub pending_bytes_min: u64,
-    /// The same for busy logs while the journal is nearly full.
+    /// Any value but `u64::MAX` acts like `follows_device`.
+    #[deprecated = "use `follows_device`"]
     pub saturated_pending_bytes_min: u64,
-    /// While the device is the limit, a batch also bypasses the journal if that takes less of the
-    /// device's time.
+    /// While the device is the limit, a batch bypasses the journal if that takes less of the
+    /// device's time. `pending_bytes_min` then applies to the bytes of one commit.
     pub follows_device: bool,
     /// A log is busy if it takes this many bytes in a second. Its journaled batches then reach the
     /// segment by the direct writer, too.
@@ -194,6 +195,14 @@ pub struct WriteOnceConfig {
     pub direct_write_bytes: usize,
 }
 
+#[allow(deprecated, reason = "keeps a released field")]
+impl WriteOnceConfig {
+    pub(crate) fn uses_model(&self) -> bool {
+        self.follows_device || self.saturated_pending_bytes_min < u64::MAX
+    }
+}
+
+#[allow(deprecated, reason = "keeps a released field")]
 impl Default for WriteOnceConfig {
     fn default() -> Self {
         Self {

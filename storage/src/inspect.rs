@@ -8,6 +8,7 @@
 mod expected_recovery;
 mod index_check;
 mod overlay;
+mod patched_file;
 mod problem;
 mod rebuild;
 mod recovery;

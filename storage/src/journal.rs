@@ -1,5 +1,5 @@
-//! The shard's journal. Every durable append, or the sync of its segment, is recorded in it before
-//! it is acknowledged.
+//! The shard's journal. It holds every durable append before that is acknowledged, unless the
+//! append's segment is synced instead. It then records that sync.
 //!
 //! Read in this order: the bytes (`format.rs`), the writer (here, `group.rs`,
 //! `commit.rs`, `files.rs`), and the reader of a start (`scan.rs`).
@@ -33,6 +33,7 @@ use group::OpenGroup;
 #[allow(deprecated, reason = "keeps released names")]
 pub use crate::deprecated::{Client, Room, Seat};
 pub use config::{JournalConfig, JournalError, JournalStats};
+pub(crate) use format::remainder_payload;
 pub use format::{
     BLOCK_BYTES, ENTRY_HEADER_BYTES, Entry, EntryHead, EntryKind, Fault, GROUP_HEADER_BYTES,
     GroupBuilder, GroupHeader, GroupView, LISTED_LOG_BYTES, ListedLog, Place, Readable,
@@ -244,11 +245,6 @@ impl Journal {
             .then(|| Reservation { journal: self.clone(), bytes })
     }
 
-    /// Returns whether the last file that the journal can have is half full.
-    pub(crate) fn is_nearly_full(&self) -> bool {
-        self.0.state.borrow().files.is_nearly_full()
-    }
-
     /// Returns whether [`Journal::reserve`] would succeed, perhaps after a wait.
     pub(crate) fn can_take(&self, payload_bytes: usize) -> bool {
         let state = self.0.state.borrow();
@@ -273,7 +269,19 @@ impl Journal {
         payload: &[u8],
         listener: &Rc<dyn DurabilityListener>,
     ) -> Result<Mark, JournalError> {
-        self.add_payload(reservation, head, Payload::of(payload), listener)
+        self.add_payload(reservation, head, Payload::of(payload), listener, true)
+    }
+
+    /// Does the same with an entry that no client waits for. For a few milliseconds it waits to
+    /// share the write of another.
+    pub(crate) fn add_unawaited(
+        &self,
+        reservation: Reservation,
+        head: &EntryHead,
+        payload: &[u8],
+        listener: &Rc<dyn DurabilityListener>,
+    ) -> Result<Mark, JournalError> {
+        self.add_payload(reservation, head, Payload::of(payload), listener, false)
     }
 
     /// Does the same with a batch whose checksum is right.
@@ -284,7 +292,7 @@ impl Journal {
         batch: &BatchView<'_>,
         listener: &Rc<dyn DurabilityListener>,
     ) -> Result<Mark, JournalError> {
-        self.add_payload(reservation, head, Payload::of_batch(batch), listener)
+        self.add_payload(reservation, head, Payload::of_batch(batch), listener, true)
     }
 
     fn add_payload(
@@ -293,6 +301,7 @@ impl Journal {
         head: &EntryHead,
         payload: Payload<'_>,
         listener: &Rc<dyn DurabilityListener>,
+        is_awaited: bool,
     ) -> Result<Mark, JournalError> {
         assert!(entry_bytes(payload.bytes().len()) <= reservation.bytes, "an entry fits its room");
         assert!(Rc::ptr_eq(&self.0, &reservation.journal.0), "a room is used in its own journal");
@@ -302,6 +311,7 @@ impl Journal {
             let mut state = self.0.state.borrow_mut();
             state.check_open()?;
             state.open.add(head, payload, listener);
+            state.open.is_awaited |= is_awaited;
             let mark = Mark(state.open.sequence());
             (!std::mem::replace(&mut state.committing, true), mark)
         };

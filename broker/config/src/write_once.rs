@@ -5,9 +5,6 @@ use ringlane_storage::{SegmentWriter, WriteOnceConfig};
 use super::BrokerConfig;
 use super::value::{Type, Value};
 
-/// A nearly full journal gains too little from smaller appends to be worth their syncs.
-const SATURATED_BYPASS_BYTES: u64 = 32 << 10;
-
 const WRITERS: [(&str, SegmentWriter); 3] = [
     ("adaptive", SegmentWriter::Adaptive),
     ("direct", SegmentWriter::Direct),
@@ -39,9 +36,6 @@ pub fn write_once_config(broker: &BrokerConfig) -> WriteOnceConfig {
     // With little memory, the queues are written in small pieces whatever a partition's rate.
     config.busy_bytes_per_second =
         config.busy_bytes_per_second.min(config.direct_memory_bytes / 256);
-    if broker.journal_bypass_auto && broker.journal_bypass_bytes >= 0 {
-        config.saturated_pending_bytes_min = SATURATED_BYPASS_BYTES;
-        config.follows_device = true;
-    }
+    config.follows_device = broker.journal_bypass_auto && broker.journal_bypass_bytes >= 0;
     config
 }

@@ -20,8 +20,17 @@ use crate::faults::Fault;
 const REPLICATION_ERRORS: &str = "ringlane::replication::errors";
 /// The target of the events of appends that bypass the journal, and their steps.
 const WRITE_ONCE: &str = "ringlane_storage::write_once";
-const WRITE_ONCE_STEPS: [&str; 4] =
-    ["background-write", "direct-write", "sync-entry", "sync-entry-recovered"];
+const WRITE_ONCE_STEPS: [&str; 7] = [
+    "background-write",
+    "chosen-by-model",
+    "direct-write",
+    "remainder",
+    "remainder-recovered",
+    "sync-entry",
+    "sync-entry-recovered",
+];
+/// A batch's step is the change from the route of the batch before it.
+const ROUTES: [&str; 5] = ["plain", "buffered", "queued", "cached", "direct"];
 
 /// Something that a client has observed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
@@ -103,7 +112,8 @@ impl Coverage {
         let events = Event::value_variants().iter().copied().map(Counter::Client);
         let causes = REPLICATION_ERROR_CAUSES.iter();
         let causes = causes.map(|cause| Counter::Replication((*cause).to_owned()));
-        let steps = WRITE_ONCE_STEPS.map(|step| Counter::Storage(step.to_owned()));
+        let changes = ROUTES.iter().flat_map(|from| ROUTES.map(|to| format!("route {from}>{to}")));
+        let steps = changes.chain(WRITE_ONCE_STEPS.map(str::to_owned)).map(Counter::Storage);
         let mut counts = COUNTS.take();
         for counter in faults.chain(events).chain(causes).chain(steps) {
             counts.entry(counter).or_default();

@@ -9,6 +9,9 @@ pub(crate) struct Writing {
     pub(crate) settings: Vec<String>,
     /// Some batches get a key of up to this many bytes: only whole blocks are written directly.
     pub(crate) padding_bytes_max: u64,
+    /// What the brokers assume of their disks, in bytes a second. A low value makes the model of
+    /// the device switch routes as the load changes.
+    pub(crate) bandwidth: Option<u64>,
 }
 
 impl Writing {
@@ -32,11 +35,16 @@ impl Writing {
             settings.push("ringlane.journal.auto.size=true".to_owned());
         }
         if writer == "cached" {
-            return Self { settings, padding_bytes_max: 0 };
+            return Self { settings, ..Self::default() };
         }
         settings.push(format!("ringlane.segment.direct.bytes={}", 20_000 + rng.below(60_000)));
         settings.push("log.segment.bytes=32768".to_owned());
-        Self { settings, padding_bytes_max: 14_000 }
+        let bandwidth = (bytes > 4096 || rng.one_in(3)).then(|| 1000 << rng.below(10));
+        if bandwidth.is_some() {
+            settings[0] = format!("ringlane.journal.bypass.bytes={}", 12_000 << rng.below(3));
+            settings.push("ringlane.journal.bypass.auto=true".to_owned());
+        }
+        Self { settings, padding_bytes_max: 14_000, bandwidth }
     }
 }
 

@@ -4,7 +4,7 @@
 use std::future::ready;
 use std::rc::Rc;
 
-use ringlane_reactor::{DeviceEstimate, Durations};
+use ringlane_reactor::{DeviceEstimate, Durations, SlowCause};
 use ringlane_sorted::SortedMap;
 
 use super::metrics_endpoint::{Family, Page};
@@ -15,6 +15,7 @@ use crate::shard::{DiskState, Shard};
 struct Directory {
     commits: Durations,
     paced_commits: u64,
+    slow_commits: [u64; SlowCause::ALL.len()],
     wait_seconds: f64,
     rate: u64,
     estimate: DeviceEstimate,
@@ -38,6 +39,9 @@ pub(super) async fn add(page: &mut Page, shard: &Rc<Shard>) {
             let directory = directories.entry(path).or_default();
             directory.commits.merge(&stats.commits);
             directory.paced_commits += stats.paced_commits;
+            for (sum, cause) in directory.slow_commits.iter_mut().zip(SlowCause::ALL) {
+                *sum += stats.slow_commits.count(*cause);
+            }
             directory.wait_seconds += stats.background_wait.as_secs_f64();
             (directory.rate, directory.estimate) = (rate, estimate);
         }
@@ -52,6 +56,9 @@ pub(super) async fn add(page: &mut Page, shard: &Rc<Shard>) {
         page.add(Family::DirectoryHung, &[&name], u8::from(is_hung));
         page.add_durations(Family::CommitDuration, &[&name], &directory.commits);
         page.add(Family::PacedCommits, &[&name], directory.paced_commits);
+        for (count, cause) in directory.slow_commits.iter().zip(SlowCause::ALL) {
+            page.add(Family::SlowCommits, &[&name, cause.name()], *count);
+        }
         page.add(Family::BackgroundRate, &[&name], directory.rate);
         page.add(Family::BackgroundWait, &[&name], directory.wait_seconds);
         let estimate = directory.estimate;

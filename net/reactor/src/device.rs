@@ -2,6 +2,7 @@
 //! that the shard waits for, by which a hung device is recognised.
 
 mod deletion;
+mod flight_record;
 mod shared_sync;
 
 use std::cell::{Cell, RefCell};
@@ -13,11 +14,15 @@ use std::time::Duration;
 
 use crate::clock::Instant;
 use crate::durations::Durations;
+use crate::linux::ThreadUsage;
 use crate::reactor::Reactor;
-use crate::scheduler::{Activity, QUEUED_MIN, SMALL_COMMIT_BYTES, Scheduler, State};
+use crate::scheduler::{
+    Activity, BackgroundWork, QUEUED_MIN, SMALL_COMMIT_BYTES, Scheduler, State,
+};
 use crate::semaphore::Semaphore;
 use crate::side::Side;
 use crate::sync::Notify;
+pub use flight_record::{FlightRecord, SlowCause, SlowCommits};
 
 /// On a fast device, one in so many commits is reported to the shared scheduler.
 const SAMPLED_ONE_IN: u32 = 16;
@@ -41,6 +46,8 @@ struct Handle {
     lanes: [Cell<(Progress, Instant)>; 2],
     began_operation: Notify,
     is_hung: Cell<bool>,
+    /// A recent reading of the shard's thread, and its time.
+    usage: Cell<(Instant, ThreadUsage)>,
     /// Held while a file is freed.
     deleting: Semaphore,
     /// How many shared syncs had failed before this handle was made.
@@ -77,6 +84,8 @@ pub struct DeviceStats {
     pub paced_commits: u64,
     /// How long background I/O waited for the budget, in total.
     pub background_wait: Duration,
+    /// Commits that took 50 ms or more.
+    pub slow_commits: SlowCommits,
 }
 
 /// What is known of a device's speed.
@@ -87,10 +96,12 @@ pub struct DeviceEstimate {
     pub bytes_per_second: Option<f64>,
     /// Its time for the sync of one file, besides that for the bytes.
     pub sync_time: Duration,
-    /// The shortest commit so far.
+    /// The shortest commit of up to 64 KiB so far.
     pub flush_time: Option<Duration>,
     /// See [`Device::break_even_bytes`].
     pub break_even_bytes: Option<u64>,
+    /// The device is the limit, and requests have queued within the last second.
+    pub is_saturated: bool,
 }
 
 /// A tracked operation. It ends when this is dropped.
@@ -101,6 +112,15 @@ pub struct Operation<'a> {
     began: Instant,
     /// For a commit: its size, and whether the scheduler knows of it.
     commit: Option<(usize, bool)>,
+}
+
+/// Counts as running [`BackgroundWork`] until it is dropped.
+struct Working(Arc<Scheduler>, BackgroundWork);
+
+impl Drop for Working {
+    fn drop(&mut self) {
+        self.0.background[self.1 as usize].fetch_sub(1, Relaxed);
+    }
 }
 
 impl Device {
@@ -123,6 +143,7 @@ impl Device {
             lanes: Default::default(),
             began_operation: Notify::new(),
             is_hung: Cell::new(false),
+            usage: Cell::default(),
             deleting: Semaphore::default(),
         }))
     }
@@ -159,6 +180,13 @@ impl Device {
         cell.set((progress, if progress.in_flight == 1 { began } else { since }));
         self.0.began_operation.notify_all();
         Operation { device: self, lane, began, commit: None }
+    }
+
+    /// Names `work` in the records of slow commits, on all shards, until the result is dropped.
+    #[must_use = "dropping it ends the work"]
+    pub fn begin_background(&self, work: BackgroundWork) -> impl Sized + use<> {
+        self.0.scheduler.background[work as usize].fetch_add(1, Relaxed);
+        Working(self.0.scheduler.clone(), work)
     }
 
     /// Returns the state of a lane.
@@ -203,16 +231,24 @@ impl Device {
         self.0.unreported.borrow_mut().appended_bytes += bytes;
     }
 
-    /// Counts bytes that were written to the device or its page cache, other than by a commit.
+    /// Counts appended bytes that are written only once.
+    pub fn count_bypassed(&self, bytes: u64) {
+        self.0.unreported.borrow_mut().bypassed_bytes += bytes;
+    }
+
+    /// Counts bytes that were written to the device or its page cache, other than by a commit. The
+    /// model needs them where the kernel has no counters for the device.
     pub fn wrote(&self, bytes: u64) {
         self.0.unreported.borrow_mut().written_bytes += bytes;
     }
 
-    /// Reports that `count` files were written and synced together, from `began` until now.
+    /// Reports that `count` files were written for a sync, which began at `began`.
     pub fn synced_files(&self, count: u64, began: Instant) {
         let now = self.0.reactor.now();
         self.0.unreported.borrow_mut().syncs += count;
-        self.report(now, |state| state.model.note_queued(began, now));
+        if now - began >= QUEUED_MIN {
+            self.report(now, |state| state.model.operation_ended(began, now));
+        }
     }
 
     /// Starts the estimate from a bandwidth that was measured beforehand.
@@ -242,6 +278,7 @@ impl Device {
             sync_time: Duration::from_secs_f64(model.sync_seconds(now)),
             flush_time: model.flush_time(),
             break_even_bytes: model.break_even_bytes(),
+            is_saturated: model.is_saturated(),
         }
     }
 

@@ -65,7 +65,10 @@ pub use children::{ChildEvent, Children};
 pub use clock::Instant;
 pub use combine::{Either, LocalFuture, first_of, join_all, join_bounded, race};
 pub use config::{Driver, ShardConfig, allowed_cpus};
-pub use device::{Device, DeviceEstimate, DeviceStats, Lane, Operation, Progress};
+pub use device::{
+    Device, DeviceEstimate, DeviceStats, FlightRecord, Lane, Operation, Progress, SlowCause,
+    SlowCommits,
+};
 pub use direct::DirectFile;
 pub use durations::{BUCKETS_US, Durations};
 pub use executor::Task;
@@ -87,6 +90,7 @@ pub use reactor::Reactor;
 pub use reserve::RESERVE_FILE;
 pub use rng::Rng;
 pub use run::{run_shards, run_shards_with_workers};
+pub use scheduler::BackgroundWork;
 pub use semaphore::{Permit, Semaphore};
 pub use service_manager::notify_service_manager;
 pub use shard::{Queue, ShardId};

@@ -231,6 +231,11 @@ impl Reactor {
         }
     }
 
+    /// The time of [`Reactor::stalls`] alone.
+    pub(crate) fn stalled_time(&self) -> Duration {
+        self.stall_detector().map(StallDetector::total).unwrap_or_default()
+    }
+
     fn stall_detector(&self) -> Option<&StallDetector> {
         match &self.0 {
             Side::Uring(shard) => Some(shard.stalls()),

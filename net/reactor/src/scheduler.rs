@@ -10,11 +10,12 @@ mod pacing;
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use crate::clock::Instant;
+use crate::linux::{BlockCounters, BlockDevice};
 use crate::sync::OneshotSender;
 use budget::Budget;
 use model::Model;
@@ -23,6 +24,26 @@ use pacing::Pacing;
 
 /// The latency of a larger commit depends on its size, so it says little about the device.
 pub(crate) const SMALL_COMMIT_BYTES: usize = 64 << 10;
+
+/// I/O that no client waits for, and that can delay commits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum BackgroundWork {
+    /// A checkpoint writes the page cache out, and syncs it.
+    Checkpoint,
+    /// A file is being freed.
+    Deletion,
+    /// A new journal file is being filled with zeros.
+    ZeroFill,
+}
+
+impl BackgroundWork {
+    const ALL: [Self; 3] = [Self::Checkpoint, Self::Deletion, Self::ZeroFill];
+
+    pub(crate) fn name(self) -> &'static str {
+        ["checkpoint", "deletion", "zero_fill"][self as usize]
+    }
+}
 
 #[derive(Default)]
 #[repr(C)]
@@ -37,6 +58,9 @@ pub(crate) struct Scheduler {
     /// Keeps the lock off the cache line of the fields above, which rarely change.
     _padding: [u64; 16],
     state: Mutex<State>,
+    /// How many shards are doing each kind of [`BackgroundWork`].
+    pub(crate) background: [AtomicU32; BackgroundWork::ALL.len()],
+    block_device: Option<BlockDevice>,
 }
 
 #[derive(Default)]
@@ -46,6 +70,8 @@ pub(crate) struct State {
     pub(crate) model: Model,
     /// When the scrub rate covers all that the scrubbers of the device have read.
     pub(crate) scrub_paid_at: Instant,
+    /// The end and the duration of the last slow commit that was logged.
+    pub(crate) logged_commit: (Instant, Duration),
     /// By directory, because a host without syncfs(2) syncs only the files below it.
     pub(crate) syncs: BTreeMap<PathBuf, SharedSyncs>,
 }
@@ -71,13 +97,24 @@ impl Scheduler {
         };
         let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
         let known = all.entry(found.dev()).or_default();
-        let scheduler = known.upgrade().unwrap_or_default();
+        let new = || Self { block_device: BlockDevice::open(found.dev()), ..Self::default() };
+        let scheduler = known.upgrade().unwrap_or_else(|| Arc::new(new()));
         *known = Arc::downgrade(&scheduler);
         scheduler
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// `None` if the kernel does not count this device's requests, as with `queue/iostats` at 0.
+    pub(crate) fn block_counters(&self) -> Option<BlockCounters> {
+        self.block_device.as_ref()?.counters().filter(|counters| counters.written_bytes > 0)
+    }
+
+    pub(crate) fn background_work(&self) -> impl Iterator<Item = BackgroundWork> {
+        let runs = |work: &BackgroundWork| self.background[*work as usize].load(Ordering::Relaxed);
+        BackgroundWork::ALL.into_iter().filter(move |work| runs(work) > 0)
     }
 
     pub(crate) fn is_fast(&self) -> bool {
@@ -92,7 +129,7 @@ impl Scheduler {
     pub(crate) fn report(&self, now: Instant, activity: Activity, note: impl FnOnce(&mut State)) {
         let mut state = self.lock();
         note(&mut state);
-        state.model.report(activity, now);
+        state.model.report(activity, now, || Some(self.block_counters()?.written_bytes));
         let bytes = state.model.break_even_bytes();
         if self.break_even_bytes() != bytes {
             self.break_even_bytes.store(bytes.unwrap_or(0), Ordering::Relaxed);
@@ -108,7 +145,9 @@ impl Scheduler {
     ) {
         let sample = (bytes <= SMALL_COMMIT_BYTES).then_some(took);
         state.pacing.commit_ended(sample);
-        state.model.commit_ended(took);
+        if let Some(took) = sample {
+            state.model.commit_ended(took);
+        }
         let service = state.pacing.service();
         state.budget.commit_ended(now, sample, service);
         if self.is_fast() != state.pacing.is_fast() {

@@ -52,6 +52,10 @@ impl StallDetector {
         }
     }
 
+    pub(crate) fn total(&self) -> Duration {
+        self.durations.borrow().total
+    }
+
     pub(crate) fn durations(&self) -> Durations {
         *self.durations.borrow()
     }

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{Lane, OneshotSender, Semaphore, oneshot};
+use ringlane_reactor::{BackgroundWork, Lane, OneshotSender, Semaphore, oneshot};
 
 use super::log_part::{CheckpointPlan, finish_checkpoint, mark_clean, mark_dirty, plan_checkpoint};
 use super::shard_file::path;
@@ -215,6 +215,7 @@ impl LogManager {
             self.count_round(true);
             // This wakes whoever watches for a hung device. A sync may rightly take long.
             drop(self.0.device.begin(Lane::Write));
+            let _work = self.0.device.begin_background(BackgroundWork::Checkpoint);
             let mut outcome = self.round().await;
             if outcome.as_ref().is_err_and(StorageError::is_full) && release_reserve(self).await {
                 outcome = self.round().await;

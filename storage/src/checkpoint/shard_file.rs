@@ -32,9 +32,10 @@ use crate::types::LogKey;
 const UNKNOWN_VERSION: &str =
     "the version of the file is not known: it was written by a newer ringlane";
 const MAGIC: u32 = u32::from_be_bytes(*b"RLCK");
-/// The same layout, beside a journal that may hold sync entries. Releases that do not know these
-/// would take them for a torn group, so they must not start.
-const VERSION_WITH_SYNC_ENTRIES: i16 = 6;
+/// The same layout, beside a journal that may hold sync entries and remainders. Releases that do
+/// not know these would take them for a torn group, so they must not start. Version 6 had no
+/// remainders.
+const VERSION_WITH_SYNC_ENTRIES: i16 = 7;
 /// Its sync entries had no leader epoch.
 const VERSION_WITH_EMPTY_SYNC_ENTRIES: i16 = 5;
 const VERSION: i16 = 4;

@@ -8,6 +8,7 @@ use std::path::Path;
 use ringlane_batch::{BatchView, Offset};
 use ringlane_reactor::{Disk, OpenOptions};
 
+use super::patched_file::{PatchedFile, Remainders};
 use crate::error::StorageError;
 use crate::journal::{Entry, EntryHead};
 use crate::kafka_files::names::FileKind;
@@ -49,6 +50,8 @@ pub(super) struct Overlay {
     pub(super) bytes: u64,
     /// The batches to write, by segment and position.
     batches: BTreeMap<(Offset, u64), Pending>,
+    /// The remainders to write, by segment.
+    remainders: BTreeMap<Offset, Remainders>,
     /// The segments end there, and later ones go, before the batches are written.
     cuts: Vec<(Offset, u64)>,
 }
@@ -77,6 +80,13 @@ impl Overlays {
 impl RecoveryTarget for Overlays {
     async fn write(&mut self, _: &Path, entry: &Entry<'_>) -> io::Result<()> {
         let (head, len) = (&entry.head, entry.payload.len() as u64);
+        if let Some(bytes) = entry.remainder() {
+            let log = self.log(head);
+            log.bytes += bytes.len() as u64;
+            let of_segment = log.remainders.entry(head.segment_base).or_default();
+            of_segment.insert(u64::from(head.position), bytes.to_vec());
+            return Ok(());
+        }
         let batch = BatchView::parse(entry.payload);
         let batch = batch.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         let log = self.log(head);
@@ -90,6 +100,15 @@ impl RecoveryTarget for Overlays {
         let log = self.log(head);
         let place = (head.segment_base, u64::from(head.position));
         log.batches.split_off(&place);
+        log.remainders.retain(|base, remainders| {
+            remainders.retain(|at, bytes| {
+                if *base == place.0 {
+                    bytes.truncate(place.1.saturating_sub(*at) as usize);
+                }
+                (*base, *at) < place
+            });
+            !remainders.is_empty()
+        });
         log.cuts.push(place);
         let cut = Start { base: place.0, position: place.1, offset: head.base_offset };
         let lowest = log.lowest_cut.filter(|lowest| lowest.offset <= cut.offset);
@@ -115,9 +134,10 @@ pub(super) struct Walked {
 }
 
 impl Overlay {
-    /// Returns whether a batch would be written to the segment at `base`.
+    /// Returns whether a batch or its remainder would be written to the segment at `base`.
     fn has_batches_in(&self, base: Offset) -> bool {
         self.batches.range((base, 0)..=(base, u64::MAX)).next().is_some()
+            || self.remainders.contains_key(&base)
     }
 
     /// Returns whether everything before the cut was deleted after it, with nothing to be written
@@ -152,8 +172,8 @@ impl Overlay {
         // A truncation creates the segment that it cuts, if it is missing.
         let cut = self.cuts.iter().map(|(base, _)| *base);
         let cut = cut.filter(|base| self.kept(*base, 0).is_some());
-        let written = self.batches.keys().map(|(base, _)| *base);
-        Ok(on_disk.chain(cut).chain(written).collect())
+        let written = self.batches.keys().map(|(base, _)| base).chain(self.remainders.keys());
+        Ok(on_disk.chain(cut).chain(written.copied()).collect())
     }
 
     /// Follows the batches of the segments `bases` from `start` on.
@@ -202,7 +222,7 @@ impl Overlay {
     ) -> Result<(), StorageError> {
         let path = FileKind::Segment.path(dir, base);
         let failed = || StorageError::io("read", &path);
-        let (file, len) = match disk.open(&path, OpenOptions::READ).await {
+        let (file, kept_len) = match disk.open(&path, OpenOptions::READ).await {
             Ok(file) => {
                 let len = file.len().map_err(failed())?;
                 (Some(file), self.kept(base, len).unwrap_or(0))
@@ -210,6 +230,9 @@ impl Overlay {
             Err(error) if error.kind() == io::ErrorKind::NotFound => (None, 0),
             Err(error) => return Err(failed()(error)),
         };
+        let remainders = self.remainders.get(&base).unwrap_or(const { &Remainders::new() });
+        let file = PatchedFile { file, kept_len, remainders };
+        let len = file.len();
         let ends = self.batches.range((base, 0)..=(base, u64::MAX)).map(|((_, at), b)| at + b.len);
         let would_be = ends.fold(len, u64::max);
         if would_be < position {
@@ -217,13 +240,15 @@ impl Overlay {
             walked.problem.get_or_insert(problem);
             return Ok(());
         }
-        let mut walk = file.map(|file| BatchWalk::new(file, len));
+        let mut walk = BatchWalk::new(file, len);
         loop {
             if let Some(pending) = self.batches.get(&(base, position)) {
                 (position, walked.end) = (position + pending.len, pending.next_offset);
                 continue;
             }
-            let Some(walk) = walk.as_mut().filter(|walk| position < walk.limit()) else { break };
+            if position >= walk.limit() {
+                break;
+            }
             let step = walk.at(position).await.map_err(failed())?;
             progress(walk.take_read_bytes());
             let mut written_over = self.batches.range((base, position)..=(base, u64::MAX));

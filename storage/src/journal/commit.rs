@@ -8,13 +8,16 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use ringlane_reactor::{DirectFile, Queue};
+use ringlane_reactor::{DirectFile, FlightRecord, Queue};
 
 use super::files::Placement;
 use super::format::Place;
 use super::group::{ClosedGroup, Member};
 use super::names::file_path;
 use super::{BLOCK_BYTES, Journal, JournalState};
+
+/// How long a group waits for an entry that a client waits for.
+const UNAWAITED_DELAY: Duration = Duration::from_millis(5);
 
 /// The next step of the commit.
 enum Step {
@@ -44,7 +47,14 @@ impl Journal {
         // The logs of the last completed group. They are told while the next write is on its way,
         // so that the device does not wait for them.
         let mut waiting = Vec::new();
+        // The record of the open group, once that has had to wait for its place.
+        let mut record = None;
+        let device = &self.0.device;
         loop {
+            if record.is_none() && self.may_linger() {
+                tell(&std::mem::take(&mut waiting));
+                _ = self.0.reactor.timeout(UNAWAITED_DELAY, self.linger()).await;
+            }
             let delay = self.pacing_delay(!waiting.is_empty());
             if !delay.is_zero() {
                 tell(&std::mem::take(&mut waiting));
@@ -58,10 +68,29 @@ impl Journal {
                 }
                 Step::Wait => {
                     tell(&std::mem::take(&mut waiting));
-                    self.0.changed.notified().await;
+                    let record = record.get_or_insert_with(|| device.record_commit());
+                    record.wait_for_journal(self.0.changed.notified()).await;
                 }
-                Step::Write(write) => waiting = self.write(write, waiting).await,
+                Step::Write(write) => {
+                    let record = record.take().unwrap_or_else(|| device.record_commit());
+                    waiting = self.write(write, waiting, record).await;
+                }
             }
+        }
+    }
+
+    /// Returns whether the open group has entries, and nobody waits for them or for their space.
+    fn may_linger(&self) -> bool {
+        let state = self.0.state.borrow();
+        !state.open.is_awaited
+            && !state.open.is_empty()
+            && state.check_open().is_ok()
+            && self.0.reservations.demand() == 0
+    }
+
+    async fn linger(&self) {
+        while self.may_linger() {
+            self.0.changed.notified().await;
         }
     }
 
@@ -103,7 +132,12 @@ impl Journal {
     }
 
     /// Writes a group, and tells `before` during the write. Returns the logs of this group.
-    async fn write(&self, write: Write, before: Vec<Member>) -> Vec<Member> {
+    async fn write(
+        &self,
+        write: Write,
+        before: Vec<Member>,
+        mut record: FlightRecord,
+    ) -> Vec<Member> {
         let Write { group, bytes, place, file } = write;
         let ClosedGroup { buffer, builder, members } = group;
         let at = u64::from(place.block) * BLOCK_BYTES as u64;
@@ -113,9 +147,10 @@ impl Journal {
         tell(&before);
         let (written, buffer) = match begun {
             Poll::Ready(outcome) => outcome,
-            Poll::Pending => writing.await,
+            Poll::Pending => record.wait_for_io(writing).await,
         };
         drop(commit);
+        record.finish("journal", bytes as u64);
         if let Err(error) = written {
             self.fail(members, place, &error);
             return Vec::new();

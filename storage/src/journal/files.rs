@@ -215,15 +215,6 @@ impl JournalFiles {
         self.full_count() >= (files / 2).max(1)
     }
 
-    pub(super) fn is_nearly_full(&self) -> bool {
-        let has_room = |file: &JournalFile| match file.status {
-            Status::Free => true,
-            Status::Current { end, .. } => end < self.file_bytes / 2,
-            Status::Full { .. } => false,
-        };
-        self.files.len() >= self.files_max && !self.files.iter().any(has_room)
-    }
-
     /// Places the group `sequence` of `bytes` behind the group before it, or at the start of a free
     /// file. A file is preferred that was written before or is being filled. The newest group is
     /// not overwritten, even when it is trimmed. Its sequence tells a start that the journal is

@@ -16,6 +16,7 @@ use std::fmt;
 
 pub use builder::GroupBuilder;
 pub(super) use entry::Payload;
+pub(crate) use entry::remainder_payload;
 pub use entry::{ENTRY_HEADER_BYTES, Entry, EntryHead, EntryKind, entry_bytes};
 use ringlane_batch::{PartitionIndex, TopicId};
 

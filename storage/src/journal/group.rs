@@ -39,6 +39,8 @@ pub(super) struct OpenGroup {
     /// Bytes claimed and not used yet. A claim outlives the group, and counts in whichever is open.
     reserved: usize,
     members: Vec<Member>,
+    /// A client waits for one of the entries.
+    pub(super) is_awaited: bool,
     /// Buffers of the ordinary length that no group uses.
     spare: Vec<DirectBuffer>,
     group_bytes: usize,
@@ -59,6 +61,7 @@ impl OpenGroup {
             buffer,
             reserved: 0,
             members: Vec::new(),
+            is_awaited: false,
             spare: Vec::new(),
             group_bytes,
         }
@@ -130,6 +133,7 @@ impl OpenGroup {
     pub(super) fn close(&mut self, reactor: &Reactor) -> ClosedGroup {
         assert!(!self.is_empty(), "only a group with entries is written");
         let members = std::mem::take(&mut self.members);
+        self.is_awaited = false;
         let logs: Vec<ListedLog> = members.iter().map(|member| member.log).collect();
         let wanted = GroupBuilder::least_bytes(logs.len()) + self.reserved;
         let mut buffer = match wanted <= self.group_bytes {

@@ -1,15 +1,19 @@
 //! Writes zeros into new files, in the background and one file ahead of the groups. A write into
 //! reserved space would make the file system record, at each sync, that the space holds data now.
+//! While appends saturate the device, that is cheaper than the zeros, so they wait.
 
 use std::io;
+use std::time::Duration;
 
-use ringlane_reactor::{DirectBuffer, Lane, Queue};
+use ringlane_reactor::{BackgroundWork, DirectBuffer, Lane, Queue};
 
 use super::format::BLOCK_BYTES;
 use super::{Journal, JournalState};
 
 /// The bytes of one write.
 const PIECE_BYTES: usize = 256 * 1024;
+/// How often to check whether the device is still saturated.
+const LIMIT_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Journal {
     /// Fills the current file and the next one with zeros where they were never written. Does
@@ -27,6 +31,10 @@ impl Journal {
                 // No range is claimed during the wait, so groups do not wait for the budget.
                 this.0.device.admit_write(PIECE_BYTES as u64).await;
                 let Some(index) = this.0.state.borrow().wants_zeros() else { break };
+                if this.0.device.estimate().is_saturated {
+                    this.0.reactor.sleep(LIMIT_INTERVAL).await;
+                    continue;
+                }
                 let written;
                 (written, buffer) = this.fill_piece(index, buffer).await;
                 if let Err(error) = written {
@@ -50,12 +58,14 @@ impl Journal {
         let (file, zeros) = self.0.state.borrow_mut().files.begin_zeros(index, PIECE_BYTES as u64);
         let bytes = usize::try_from(zeros.end - zeros.start).expect("a piece is short");
         assert!(bytes.is_multiple_of(BLOCK_BYTES), "a file has whole blocks");
+        let _work = self.0.device.begin_background(BackgroundWork::ZeroFill);
         let _operation = self.0.device.begin(Lane::Flush);
         let (mut written, buffer) = file.write(buffer, bytes, zeros.start).await;
         if written.is_ok() && zeros.end == self.0.state.borrow().files.file_bytes() {
             written = file.sync_data().await;
         }
         if written.is_ok() {
+            self.0.device.wrote(bytes as u64);
             self.0.state.borrow_mut().files.end_zeros(index);
         }
         (written, buffer)

@@ -4,9 +4,10 @@
 //! are three proofs:
 //!
 //! - A checkpoint proves everything before its recovery point.
-//! - A sync of the segments proves everything before the end that the log had when it began. Where
-//!   batches bypass the journal, it counts once the journal holds a *sync entry* for it. Without
-//!   that entry, recovery could not tell lost batches from a torn tail.
+//! - A sync of the segments proves everything before the end that the log had when it began. If it
+//!   left out a remainder (`write/remainder.rs`), it counts once the journal holds that durably.
+//!   The journal then gets a *sync entry*, for which no acknowledgement waits. By that entry,
+//!   recovery tells lost batches from a torn tail.
 //! - A batch in a durable journal group proves itself, and nothing else. It counts only when all
 //!   batches that are in no journal are proven.
 
@@ -41,7 +42,18 @@ struct InFlight {
     end: Offset,
     /// [`Durability::appended_bytes`] at that end.
     appended_bytes: u32,
-    is_sync: bool,
+    proves: Proves,
+}
+
+/// What an entry proves once it is durable.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Proves {
+    /// Its own batch.
+    Batch,
+    /// Nothing: it is the remainder of a sync that has not completed.
+    Nothing,
+    /// Everything before its end: it is the remainder of a completed sync.
+    Log,
 }
 
 /// The proof of one log's durable end, and the entries that are not proven yet.
@@ -52,8 +64,8 @@ pub(crate) struct Durability {
     /// Counts the bytes of durable appends, and those that are proven. Both wrap around.
     appended_bytes: u32,
     proven_bytes: u32,
-    /// How many of them the latest journal group with entries of the log has proven.
-    last_commit_bytes: u32,
+    /// How many of them a journal group or a sync proves, as a moving average.
+    commit_bytes: u32,
     last_durable_entry: u64,
     /// Every batch from here on is in the journal.
     journal_from: Offset,
@@ -81,7 +93,7 @@ impl Durability {
             in_flight: VecDeque::new(),
             appended_bytes: 0,
             proven_bytes: 0,
-            last_commit_bytes: 0,
+            commit_bytes: 0,
             last_durable_entry: 0,
             journal_from: Offset::ZERO,
             journaled_to: Offset::ZERO,
@@ -137,7 +149,7 @@ impl Durability {
     pub(crate) fn add_entry(&mut self, end: Offset, len: usize) -> u64 {
         self.appended_bytes = self.appended_bytes.wrapping_add(len as u32);
         let (entry, appended_bytes) = (self.next_entry(), self.appended_bytes);
-        self.in_flight.push_back(InFlight { entry, end, appended_bytes, is_sync: false });
+        self.in_flight.push_back(InFlight { entry, end, appended_bytes, proves: Proves::Batch });
         entry
     }
 
@@ -147,12 +159,31 @@ impl Durability {
         self.journal_from = end;
     }
 
-    /// Returns the number of the journal entry for a completed sync. The log had `end` and
-    /// `appended_bytes` when it began.
-    pub(super) fn add_sync_entry(&mut self, end: Offset, appended_bytes: u32) -> u64 {
-        let entry = self.next_entry();
-        self.in_flight.push_back(InFlight { entry, end, appended_bytes, is_sync: true });
+    /// Returns the number of the journal entry for the remainder of a log that ends at `end`.
+    pub(super) fn add_remainder_entry(&mut self, end: Offset) -> u64 {
+        let (entry, appended_bytes) = (self.next_entry(), self.appended_bytes);
+        self.in_flight.push_back(InFlight { entry, end, appended_bytes, proves: Proves::Nothing });
         entry
+    }
+
+    /// Notes a completed sync, which began at `appended_bytes` and left out the remainder in the
+    /// entry `remainder`. Returns whether it is a proof already. If not, that entry will be.
+    pub(super) fn sync_completed(&mut self, appended_bytes: u32, remainder: Option<u64>) -> bool {
+        if let Some(waiting) = self.in_flight.iter_mut().find(|it| Some(it.entry) == remainder) {
+            waiting.proves = Proves::Log;
+            return false;
+        }
+        self.prove_bytes(appended_bytes);
+        true
+    }
+
+    /// Notes a commit of the appends up to `appended_bytes`, unless a later one has covered them.
+    fn prove_bytes(&mut self, appended_bytes: u32) {
+        if u64::from(self.appended_bytes.wrapping_sub(appended_bytes)) < self.pending_bytes() {
+            let committed = appended_bytes.wrapping_sub(self.proven_bytes);
+            self.commit_bytes = self.commit_bytes.midpoint(committed);
+            self.proven_bytes = appended_bytes;
+        }
     }
 
     pub(super) fn appended_bytes(&self) -> u32 {
@@ -164,13 +195,13 @@ impl Durability {
         u64::from(self.appended_bytes.wrapping_sub(self.proven_bytes))
     }
 
-    pub(super) fn last_commit_bytes(&self) -> u64 {
-        self.last_commit_bytes.into()
+    pub(super) fn commit_bytes(&self) -> u64 {
+        self.commit_bytes.into()
     }
 
     /// Returns the end of what needs no further sync, in a log that is durable up to `durable`.
     pub(super) fn synced_end(&self, durable: Offset) -> Offset {
-        let newest = self.in_flight.iter().rev().find(|entry| entry.is_sync);
+        let newest = self.in_flight.iter().rev().find(|entry| entry.proves == Proves::Log);
         newest.map_or(durable, |entry| entry.end.max(durable))
     }
 
@@ -234,26 +265,25 @@ impl Durability {
         self.in_flight.shrink_to_fit();
     }
 
-    /// Notes that the journal holds every entry up to `entry` durably. Returns the end that sync
-    /// entries among them prove.
+    /// Notes that the journal holds every entry up to `entry` durably. Returns the end of the
+    /// completed syncs that have waited for their remainders.
     fn journaled(&mut self, entry: u64) -> Option<Offset> {
         assert!(entry <= self.last_entry, "no entry is durable before it is made");
         self.last_durable_entry = self.last_durable_entry.max(entry);
-        let (mut synced, proven_before) = (None, self.proven_bytes);
+        let (mut synced, mut committed) = (None, None);
         while let Some(done) = self.in_flight.front().filter(|done| done.entry <= entry) {
-            if done.is_sync {
-                synced = synced.max(Some(done.end));
-            } else {
-                self.journaled_to = self.journaled_to.max(done.end);
+            match done.proves {
+                Proves::Batch => self.journaled_to = self.journaled_to.max(done.end),
+                Proves::Log => synced = synced.max(Some(done.end)),
+                Proves::Nothing => {}
             }
-            let left = self.appended_bytes.wrapping_sub(done.appended_bytes);
-            if u64::from(left) < self.pending_bytes() {
-                self.proven_bytes = done.appended_bytes;
+            if done.proves != Proves::Nothing {
+                committed = Some(done.appended_bytes);
             }
             self.in_flight.pop_front();
         }
-        if self.proven_bytes != proven_before {
-            self.last_commit_bytes = self.proven_bytes.wrapping_sub(proven_before);
+        if let Some(appended_bytes) = committed {
+            self.prove_bytes(appended_bytes);
         }
         synced
     }

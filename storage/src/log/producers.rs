@@ -5,6 +5,7 @@ use ringlane_batch::{Offset, ProducerId};
 
 use super::Log;
 use super::truncate::checkpoint_when_there_is_room;
+use super::write::direct::wait_for_direct_write;
 use crate::checkpoint::log_part::checkpoint_log;
 use crate::error::StorageError;
 use crate::kafka_files::producer_snapshot;
@@ -19,6 +20,11 @@ pub(super) async fn snapshot_at(
     offset: Offset,
 ) -> Result<Option<Vec<u8>>, StorageError> {
     let _files_guard = log.0.files_mutex.acquire().await;
+    if log.0.state.borrow().segments.len() == 1 {
+        // The file may lack the last batches, or end within one.
+        wait_for_direct_write(log).await;
+        log.flush_buffer().map_err(StorageError::io("write to a log in", &log.directory()))?;
+    }
     let segment = {
         let state = log.0.state.borrow();
         let first = &state.segments[0];

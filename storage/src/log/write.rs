@@ -3,7 +3,8 @@
 //! `choice.rs` decides whether the batch goes through the journal, and `route.rs` claims what that
 //! needs. It reaches the segment at once, through a write buffer (`buffering.rs`,
 //! `write_buffers.rs`) or by a direct write (`direct.rs`, `queue_writer.rs`). Batches that are in
-//! no journal are synced (`sync.rs`, `group_sync.rs`). `durability.rs` says what each step proves.
+//! no journal are synced (`sync.rs`, `group_sync.rs`, `remainder.rs`). `durability.rs` says what
+//! each step proves.
 
 pub(super) mod buffering;
 mod choice;
@@ -12,6 +13,7 @@ pub(crate) mod direct;
 mod group_sync;
 mod memory;
 mod queue_writer;
+mod remainder;
 pub(super) mod route;
 mod stats;
 pub(crate) mod sync;

@@ -55,7 +55,7 @@ pub(crate) trait RecoveryTarget {
     fn len_of(&self, _head: &EntryHead) -> Option<u64> {
         None
     }
-    /// Puts the batch of `entry` at its place in the log in `dir`.
+    /// Puts the batch or the remainder of `entry` at its place in the log in `dir`.
     async fn write(&mut self, dir: &Path, entry: &Entry<'_>) -> io::Result<()>;
     /// Cuts the log in `dir` as `head` says. Later segments go, and the one that holds the cut ends
     /// there.

@@ -67,7 +67,7 @@ impl Proof {
                 self.synced = Some(SyncPoint { epoch, ..point });
                 *end = offset.max(*end);
             }
-            EntryKind::Batch if offset == *end => {
+            EntryKind::Batch if offset == *end && entry.remainder().is_none() => {
                 *end = BatchView::parse(entry.payload).map_or(offset, |batch| batch.next_offset());
             }
             EntryKind::Truncate => {

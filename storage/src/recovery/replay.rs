@@ -14,6 +14,7 @@ use super::recovered::{FoundJournal, Recovered};
 use crate::error::StorageError;
 use crate::journal::{Entry, EntryHead, journal_directory, journal_files, wait_for_lock};
 use crate::kafka_files::names::FileKind;
+use crate::log::write::TRACE;
 use crate::log_directory::PartitionDirectory;
 use crate::types::LogKey;
 
@@ -30,7 +31,7 @@ pub struct Replayed {
     /// Logs that have more in the journal than their records cover, but no directory here. It was
     /// deleted or moved away. Each with its last entry.
     pub(crate) unplaced: BTreeMap<LogKey, u64>,
-    /// Batches that were written into segments.
+    /// Batches, and remainders of batches, that were written into segments.
     pub batches: u64,
     /// Their bytes.
     pub bytes: u64,
@@ -202,9 +203,13 @@ impl RecoveryTarget for Segments<'_> {
             };
             self.files.insert(segment, file);
         }
-        self.files[&segment].write_at(entry.payload, u64::from(entry.head.position))?;
+        let bytes = entry.remainder().unwrap_or(entry.payload);
+        self.files[&segment].write_at(bytes, u64::from(entry.head.position))?;
+        if entry.remainder().is_some() {
+            tracing::trace!(target: TRACE, step = "remainder-recovered");
+        }
         self.batches += 1;
-        self.bytes += entry.payload.len() as u64;
+        self.bytes += bytes.len() as u64;
         Ok(())
     }
 

@@ -12,8 +12,8 @@ use crate::counted::Counted;
 /// The most that one write through the page cache takes.
 const FLUSH_BYTES: usize = 256 << 10;
 
-/// Whole batches that the file lacks. The journal may have them. A clone keeps the contents from
-/// when it was made. An empty queue allocates nothing.
+/// The batches that the file lacks. Of the first it may lack only a remainder. The journal may have
+/// them. A clone keeps the contents from when it was made. An empty queue allocates nothing.
 #[derive(Clone, Default)]
 pub(crate) struct DirectQueue(Option<Rc<Queued>>);
 
@@ -35,6 +35,7 @@ struct Queued {
     /// How many of the first batches are being written.
     in_flight: usize,
     has_failed: bool,
+    begins_with_remainder: bool,
 }
 
 impl DirectQueue {
@@ -51,6 +52,11 @@ impl DirectQueue {
         self.0.as_ref().is_some_and(|queued| queued.has_failed)
     }
 
+    /// Returns whether the file may end within a batch.
+    pub(crate) fn begins_with_remainder(&self) -> bool {
+        self.0.as_ref().is_some_and(|queued| queued.begins_with_remainder)
+    }
+
     /// Returns the memory that the batches keep.
     pub(crate) fn memory_bytes(&self) -> u64 {
         self.0.as_ref().map_or(0, |queued| queued.memory.borrow().bytes())
@@ -61,10 +67,15 @@ impl DirectQueue {
         if let Some(queued) = &self.0 {
             queued.memory.borrow_mut().absorb(counted);
         } else {
-            let (batches, memory) = (Vec::new(), Rc::new(counted.into()));
-            let queued =
-                Queued { batches, start: 0, len: 0, memory, in_flight: 0, has_failed: false };
-            self.0 = Some(Rc::new(queued));
+            self.0 = Some(Rc::new(Queued {
+                batches: Vec::new(),
+                start: 0,
+                len: 0,
+                memory: Rc::new(counted.into()),
+                in_flight: 0,
+                has_failed: false,
+                begins_with_remainder: false,
+            }));
         }
         let queued = Rc::make_mut(self.0.as_mut().expect("it was just made"));
         queued.len += bytes.len() as u64;
@@ -112,17 +123,29 @@ impl DirectQueue {
         Some(self.clone())
     }
 
-    /// Ends the direct write, and drops its batches if the file has them.
-    pub(crate) fn end_write(&mut self, is_written: bool) {
+    /// Ends the direct write. Its batches stay queued.
+    pub(crate) fn fail_write(&mut self) {
+        if let Some(queued) = self.0.as_mut().map(Rc::make_mut) {
+            (queued.in_flight, queued.has_failed) = (0, true);
+        }
+    }
+
+    /// Ends the direct write, which has written its batches except for the `remainder`. That is a
+    /// copy, so that it does not keep the memory of a whole batch.
+    pub(crate) fn end_write(&mut self, remainder: Bytes) {
         let Some(queued) = self.0.as_mut().map(Rc::make_mut) else { return };
-        let count = std::mem::take(&mut queued.in_flight);
-        queued.has_failed = !is_written;
-        if is_written {
-            let mut memory = queued.memory.borrow_mut();
-            for batch in queued.batches.drain(..count) {
-                (queued.start, queued.len) = (batch.end, queued.len - batch.bytes.len() as u64);
-                memory.release(batch.memory_bytes);
-            }
+        let (count, len) = (std::mem::take(&mut queued.in_flight), remainder.len() as u64);
+        let mut freed = 0;
+        for batch in queued.batches.drain(..count) {
+            (queued.start, queued.len) = (batch.end, queued.len - batch.bytes.len() as u64);
+            freed += batch.memory_bytes;
+        }
+        queued.memory.borrow_mut().release(freed - len);
+        (queued.has_failed, queued.begins_with_remainder) = (false, len > 0);
+        if len > 0 {
+            let remainder = QueuedBatch { bytes: remainder, end: queued.start, memory_bytes: len };
+            queued.batches.insert(0, remainder);
+            (queued.start, queued.len) = (queued.start - len, queued.len + len);
         }
         self.0.take_if(|queued| queued.batches.is_empty());
     }
@@ -153,12 +176,26 @@ mod tests {
         queue.push("one".into(), Counted::new(&total, 3));
         queue.begin_write();
         queue.push("two".into(), Counted::new(&total, 3));
-        queue.end_write(false);
+        queue.fail_write();
         assert_eq!(queue.slices(2, 3).collect::<Vec<_>>().concat(), b"etw");
         queue.begin_write();
         queue.push("three".into(), Counted::new(&total, 5));
-        queue.end_write(true);
+        queue.end_write(Bytes::new());
         assert_eq!(queue.slices(0, 99).collect::<Vec<_>>().concat(), b"three");
         assert_eq!((queue.len(), total.get()), (5, 5));
+    }
+
+    #[test]
+    fn a_remainder_stays_in_front_and_keeps_only_its_own_memory() {
+        let (total, mut queue) = (Rc::default(), DirectQueue::default());
+        queue.push("three".into(), Counted::new(&total, 100));
+        queue.begin_write();
+        queue.push("four".into(), Counted::new(&total, 4));
+        queue.end_write("ee".into());
+        assert_eq!((queue.gather(1, 5), total.get()), (b"efour".into(), 6));
+        assert!(queue.begins_with_remainder());
+        queue.begin_write();
+        queue.end_write(Bytes::new());
+        assert_eq!((queue.is_empty(), total.get()), (true, 0));
     }
 }

@@ -24,9 +24,21 @@ pub(crate) enum WalkStep {
     Fault(String),
 }
 
+/// The bytes of a segment.
+pub(crate) trait ReadAt {
+    /// As [`File::read_at`].
+    async fn read_at(&self, buffer: Vec<u8>, position: u64) -> io::Result<Vec<u8>>;
+}
+
+impl ReadAt for File {
+    async fn read_at(&self, buffer: Vec<u8>, position: u64) -> io::Result<Vec<u8>> {
+        File::read_at(self, buffer, position).await
+    }
+}
+
 /// A file with `limit` bytes of batches, and the chunk of it that was read last.
-pub(crate) struct BatchWalk {
-    file: File,
+pub(crate) struct BatchWalk<F = File> {
+    file: F,
     limit: u64,
     chunk_bytes: u64,
     chunk: Vec<u8>,
@@ -35,8 +47,8 @@ pub(crate) struct BatchWalk {
     read_bytes: u64,
 }
 
-impl BatchWalk {
-    pub(crate) fn new(file: File, limit: u64) -> Self {
+impl<F: ReadAt> BatchWalk<F> {
+    pub(crate) fn new(file: F, limit: u64) -> Self {
         let chunk_bytes = CHUNK_BYTES;
         Self { file, limit, chunk_bytes, chunk: Vec::new(), chunk_at: 0, read_bytes: 0 }
     }

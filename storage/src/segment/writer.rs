@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringlane_batch::{BatchView, Offset, TimestampMs};
-use ringlane_reactor::File;
+use ringlane_reactor::{DirectFile, File};
 
 use super::offset_index::can_hold;
 use super::{DirectQueue, Located, OffsetEntry, Segment, TimeEntry};
@@ -168,8 +168,20 @@ impl Segment {
         Some(DirectWrite { file, batches, memory_bytes, position, reserve_to })
     }
 
-    pub(crate) fn end_direct_write(&mut self, is_written: bool) {
-        self.direct_queue.end_write(is_written);
+    /// Ends a direct write. `remainder` is what it left out, and `None` if it failed.
+    pub(crate) fn end_direct_write(&mut self, remainder: Option<Bytes>) {
+        match remainder {
+            Some(remainder) => self.direct_queue.end_write(remainder),
+            None => self.direct_queue.fail_write(),
+        }
+    }
+
+    /// Returns the queued bytes behind the last whole block, if there are any, and their position.
+    pub(crate) fn remainder(&self) -> Option<(u64, Vec<u8>)> {
+        let queued = self.direct_queue.len();
+        let len = queued.min(self.len % DirectFile::BLOCK_BYTES as u64);
+        let bytes = || self.direct_queue.gather((queued - len) as usize, len as usize);
+        (len > 0).then(|| (self.len - len, bytes()))
     }
 
     /// Writes all batches that the file lacks. A writeback may run, but no direct write. On an
@@ -243,7 +255,8 @@ impl Segment {
         self.write_buffer.is_all_in_writeback()
     }
 
-    /// Returns bytes of whole batches in the file.
+    /// Returns how many bytes of batches the file has. It ends within a batch if the direct
+    /// writer's queue begins with a remainder.
     pub(crate) fn file_len(&self) -> u64 {
         self.len - self.write_buffer.len() - self.direct_queue.len()
     }

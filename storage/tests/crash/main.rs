@@ -14,6 +14,7 @@ mod lies;
 mod lost;
 mod process;
 mod roles;
+mod steps;
 mod stories;
 mod told;
 mod work;
@@ -58,4 +59,7 @@ fn a_crash_takes_nothing_that_was_told() {
 #[test]
 fn a_crash_takes_nothing_that_was_written_once() {
     write_once::each_load(seeds(SEEDS), run);
+    if seeds(SEEDS).count() as u64 >= SEEDS {
+        assert_eq!(steps::unreached(), [""; 0]);
+    }
 }

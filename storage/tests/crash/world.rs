@@ -50,6 +50,7 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(options: Options, roles: Vec<Role>, journal_files: u32) -> Self {
+        crate::steps::collect();
         let (simulation, host) = common::world(options);
         let told = roles.iter().map(|_| Told::default()).collect();
         let told = Rc::new(RefCell::new(told));

@@ -44,8 +44,11 @@ impl Load {
         config.direct_write_bytes = 4096 << rng.below(2);
         config.busy_bytes_per_second = [0, 10_000, u64::MAX][rng.below(3) as usize];
         config.shared_sync_logs_min = 1 + rng.below(3) as usize;
-        config.saturated_pending_bytes_min = rng.below(2000);
         config.follows_device = true;
+        if rng.one_in(4) {
+            // The larger batches do not fit the queue, and go through the page cache.
+            config.direct_memory_bytes /= 6;
+        }
         if config.busy_bytes_per_second == 0 {
             // More batches are both journaled and queued.
             config.pending_bytes_min *= 3;

@@ -22,6 +22,8 @@ use crate::common::{
 const DATA: &str = "/data";
 const SEGMENT: &str = "/data/orders-0/00000000000000000000.log";
 const END: Offset = Offset(i64::MAX);
+/// After this time the journal has the entry of a sync.
+const RECORDED: Duration = Duration::from_millis(10);
 const WRITERS: [SegmentWriter; 2] = [SegmentWriter::Cached, SegmentWriter::Direct];
 
 async fn append_large(log: &Log) {
@@ -47,15 +49,21 @@ async fn create(reactor: &Reactor, writer: SegmentWriter) -> (LogManager, Log) {
     (manager, log)
 }
 
-/// Returns a host that lost power after three more batches were acknowledged.
+/// Returns a host that lost power after three more batches were acknowledged, and their sync was
+/// recorded.
 fn crashed(writer: SegmentWriter) -> (Simulation, HostId) {
-    let (mut simulation, host) = world(Options::seed(1));
+    crashed_after(writer, 1, RECORDED)
+}
+
+fn crashed_after(writer: SegmentWriter, seed: u64, delay: Duration) -> (Simulation, HostId) {
+    let (mut simulation, host) = world(Options::seed(seed));
     simulation.block_on(host, move |reactor| async move {
         let (_, log) = create(&reactor, writer).await;
         for _ in 0..3 {
             append_large(&log).await;
         }
         durable(&log).await;
+        reactor.sleep(delay).await;
     });
     simulation.crash(host, CrashKind::Power);
     (simulation, host)
@@ -75,7 +83,9 @@ fn only_many_pending_bytes_bypass_the_journal() {
             let journaled = manager.journal_stats().bytes;
             append_large(&log).await;
             durable(&log).await;
-            assert_eq!(manager.journal_stats().bytes - journaled, 4096, "the sync entry");
+            reactor.sleep(RECORDED).await;
+            let journaled = manager.journal_stats().bytes - journaled;
+            assert!((4096..=8192).contains(&journaled), "the remainder and the sync entry");
             let stats = manager.write_once_stats();
             assert_eq!(stats.direct_bytes > 0, writer == SegmentWriter::Direct);
             append(&log, batch(1)).await;
@@ -91,6 +101,58 @@ fn only_many_pending_bytes_bypass_the_journal() {
             assert!(file == all, "the file has the batches and no padding");
         });
     }
+}
+
+#[test]
+fn a_commit_that_is_written_once_costs_its_new_blocks_and_one_group_of_the_journal() {
+    run(|reactor| async move {
+        let (manager, log) = create(&reactor, SegmentWriter::Direct).await;
+        let segment = async || reactor.disk().read(Path::new(SEGMENT), 1 << 20).await.unwrap();
+        append_large(&log).await;
+        durable(&log).await;
+        let (groups, len) = (manager.journal_stats().groups, segment().await.len());
+        let direct_bytes = manager.write_once_stats().direct_bytes;
+        for _ in 0..10 {
+            append_large(&log).await;
+            durable(&log).await;
+        }
+        assert_eq!(manager.journal_stats().groups - groups, 10, "sync entries ride along");
+        let (written, all) = (segment().await, read_all(&log).await);
+        assert_eq!(written.len(), all.len() / 4096 * 4096);
+        let direct_bytes = manager.write_once_stats().direct_bytes - direct_bytes;
+        assert_eq!(direct_bytes as usize, written.len() - len, "none through the page cache");
+        reactor.sleep(Duration::from_secs(3)).await;
+        assert!(segment().await == all, "a log that falls idle gets its remainder");
+    });
+}
+
+#[test]
+fn a_power_cut_right_after_the_acknowledgement_takes_neither_blocks_nor_remainder() {
+    for seed in 0..40 {
+        let writer = WRITERS[seed as usize % 2];
+        let (mut simulation, host) = crashed_after(writer, seed, Duration::ZERO);
+        simulation.block_on(host, move |reactor| async move {
+            assert_eq!(planned(&reactor).await.reach.unwrap().log_end_offset.0, 4, "seed {seed}");
+            assert_eq!(open(&reactor, LogConfig::default()).await.log_end().0, 4, "seed {seed}");
+        });
+    }
+}
+
+#[test]
+fn a_span_of_a_file_that_ends_within_a_batch_has_whole_batches() {
+    run(|reactor| async move {
+        let (_, log) = create(&reactor, SegmentWriter::Direct).await;
+        let (len, mut spans) = (batch_of(&[1], 10_000, None).len(), 0);
+        for _ in 0..20 {
+            append_large(&log).await;
+            durable(&log).await;
+            if let Some(span) = log.span(Offset(0), 1..=1 << 20, END).await {
+                assert_eq!(span.range.len(), span.next_offset.0 as usize * len);
+                spans += 1;
+            }
+        }
+        assert!(spans >= 10, "{spans}");
+    });
 }
 
 #[test]
@@ -179,11 +241,14 @@ fn the_adaptive_writer_serves_the_tail_from_memory_and_yields_to_a_lagging_reade
 
 #[test]
 fn log_recovery_counts_the_bytes_of_a_sync_entry_as_synced() {
-    for (mut simulation, host) in WRITERS.map(crashed) {
-        simulation.block_on(host, |reactor| async move {
+    for writer in WRITERS {
+        let (mut simulation, host) = crashed(writer);
+        simulation.block_on(host, move |reactor| async move {
             let reach = planned(&reactor).await.reach.unwrap();
             let log = open(&reactor, LogConfig::default()).await;
-            assert_eq!((reach.position, reach.journal_bytes), (log.size_bytes(), 0));
+            assert_eq!(reach.position, log.size_bytes());
+            let remainder = log.size_bytes() % 4096 * u64::from(writer == SegmentWriter::Direct);
+            assert_eq!(reach.journal_bytes, remainder);
             assert_eq!((reach.log_end_offset.0, log.log_end().0), (4, 4));
         });
     }
@@ -206,7 +271,7 @@ fn a_start_refuses_a_log_that_lost_synced_batches_and_leaves_it_as_it_is() {
         |bytes| last_batch(bytes)[BatchHeader::LEADER_EPOCH + 2] ^= 1,
     ];
     for fault in faults {
-        let (mut simulation, host) = crashed(SegmentWriter::Direct);
+        let (mut simulation, host) = crashed(SegmentWriter::Cached);
         let mut bytes = simulation.read_file(host, SEGMENT).unwrap();
         fault(&mut bytes);
         simulation.write_file(host, SEGMENT, &bytes).unwrap();
@@ -222,6 +287,21 @@ fn a_start_refuses_a_log_that_lost_synced_batches_and_leaves_it_as_it_is() {
 }
 
 #[test]
+fn a_remainder_does_not_hide_the_loss_of_the_blocks_before_it() {
+    let (mut simulation, host) = crashed(SegmentWriter::Direct);
+    let mut bytes = simulation.read_file(host, SEGMENT).unwrap();
+    assert_eq!(bytes.len() % 4096, 0);
+    *bytes.last_mut().unwrap() ^= 1;
+    simulation.write_file(host, SEGMENT, &bytes).unwrap();
+    simulation.block_on(host, |reactor| async move {
+        let problem = planned(&reactor).await.problem.expect("a problem");
+        assert!(problem.contains("synced up to offset 4"), "{problem}");
+        let opened = Log::open(&manager(&reactor).await, &dir(), KEY, LogConfig::default()).await;
+        assert!(opened.unwrap_err().to_string().contains(&problem));
+    });
+}
+
+#[test]
 fn older_releases_are_locked_out_only_while_the_journal_may_have_sync_entries() {
     let version = async |reactor: &Reactor| {
         let path = Path::new("/data/journal/shard-0.checkpoint");
@@ -229,7 +309,7 @@ fn older_releases_are_locked_out_only_while_the_journal_may_have_sync_entries() 
     };
     run(move |reactor| async move {
         let (manager, _log) = create(&reactor, SegmentWriter::Cached).await;
-        assert_eq!(version(&reactor).await, 6);
+        assert_eq!(version(&reactor).await, 7);
         assert!(manager.close().await);
         assert_eq!(version(&reactor).await, 4);
     });
@@ -238,7 +318,7 @@ fn older_releases_are_locked_out_only_while_the_journal_may_have_sync_entries() 
         let manager = manager(&reactor).await;
         let _log = Log::open(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
         manager.checkpoint_recovered_logs().await.unwrap();
-        assert_eq!(version(&reactor).await, 6, "other shards may still need the journal");
+        assert_eq!(version(&reactor).await, 7, "other shards may still need the journal");
         manager.open_journal().await.unwrap();
         assert_eq!(version(&reactor).await, 4);
     });

@@ -129,7 +129,12 @@ fn draw_storage(brokers: &mut Brokers, rng: &mut Rng) {
     }
     let seed = brokers.simulation.seed();
     draw_reading(seed).into_iter().for_each(|setting| brokers.set(setting));
-    Writing::of_seed(seed).settings.iter().for_each(|setting| brokers.set(setting));
+    let Writing { settings, bandwidth, .. } = Writing::of_seed(seed);
+    settings.iter().for_each(|setting| brokers.set(setting));
+    for (node, bandwidth) in brokers.nodes().filter_map(|node| Some((node, bandwidth?))) {
+        let host = brokers.member(node).host;
+        brokers.simulation.assume_disk_bandwidth(host, bandwidth);
+    }
 }
 
 fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -> Brokers {

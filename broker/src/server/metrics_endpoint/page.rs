@@ -111,6 +111,8 @@ families! {
         "Time that the device took for a durable write to a journal.";
     PacedCommits: Counter, "commits_paced_total", ["directory"],
         "Commits that waited for more batches, to keep the device at most half busy.";
+    SlowCommits: Counter, "slow_commits_total", ["directory", "cause"],
+        "Commits of 50 ms or more, by where most of their time went.";
     BackgroundRate: Gauge, "background_budget_bytes_per_second", ["directory"],
         "What background work may write while there are commits. It may read four times as much.";
     BackgroundWait: Counter, "background_wait_seconds_total", ["directory"],

@@ -12,6 +12,7 @@ use super::Device;
 use crate::file::File;
 use crate::linux::truncation_step;
 use crate::metadata::OpenOptions;
+use crate::scheduler::BackgroundWork;
 use crate::shard::Queue;
 use crate::side::Side;
 
@@ -92,6 +93,7 @@ impl Device {
         if !self.wait_for_readers(file).await {
             return;
         }
+        let _work = self.begin_background(BackgroundWork::Deletion);
         while len > 0 && !self.is_filling() {
             let start = self.0.scheduler.lock().budget.admit_deletion(reactor.now(), step);
             self.wait_until(start).await;

@@ -1,6 +1,7 @@
 //! What both real drivers ask of the kernel themselves: system calls that do not wait, on files and sockets, and the state
 //! that belongs to the process.
 
+mod block_device;
 mod each_file;
 mod file;
 mod file_systems;
@@ -15,6 +16,7 @@ pub(crate) mod socket;
 mod unlinked;
 mod waiting;
 
+pub(crate) use block_device::{BlockCounters, BlockDevice};
 pub(crate) use file::{
     OpenFile, broken_link, c_path, is_any, is_ready, open_flags, position, read_names, send_file,
     uninterrupted,
@@ -23,7 +25,8 @@ pub(crate) use file_systems::{FileSystems, directory};
 pub(crate) use give_way::give_way;
 pub(crate) use huge_pages::allow_huge_pages_outside_heap;
 pub(crate) use process::{
-    cpu_set, keep_freed_memory, monotonic, run_on, seed, thread_cpu_time, thread_id, wall_clock_ms,
+    ThreadUsage, cpu_set, keep_freed_memory, monotonic, run_on, seed, thread_cpu_time, thread_id,
+    thread_usage, wall_clock_ms,
 };
 pub(crate) use residency::is_resident;
 pub use signal::termination_requested;

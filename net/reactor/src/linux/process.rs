@@ -40,6 +40,27 @@ pub(crate) fn thread_cpu_time() -> std::time::Duration {
     std::time::Duration::new(used.tv_sec as u64, used.tv_nsec as u32)
 }
 
+/// What the calling thread has used since it began.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ThreadUsage {
+    pub(crate) cpu: Duration,
+    /// Involuntary context switches.
+    pub(crate) preemptions: u64,
+}
+
+/// getrusage(2) with RUSAGE_THREAD.
+pub(crate) fn thread_usage() -> ThreadUsage {
+    // SAFETY: the structure consists of numbers, and the call only writes to it.
+    let usage = unsafe {
+        let mut usage: libc::rusage = std::mem::zeroed();
+        libc::getrusage(libc::RUSAGE_THREAD, &raw mut usage);
+        usage
+    };
+    let time = |it: libc::timeval| Duration::new(it.tv_sec as u64, it.tv_usec as u32 * 1000);
+    let cpu = time(usage.ru_utime) + time(usage.ru_stime);
+    ThreadUsage { cpu, preemptions: usage.ru_nivcsw as u64 }
+}
+
 /// Milliseconds since the Unix epoch.
 pub(crate) fn wall_clock_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);

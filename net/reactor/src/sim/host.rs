@@ -28,6 +28,8 @@ pub(super) struct Host {
     pub(super) ip: IpAddr,
     pub(super) shard_count: u16,
     pub(super) disk: Disk,
+    /// What each process assumes of the disk, in bytes a second.
+    pub(super) assumed_bandwidth: Option<u64>,
     pub(super) wall_clock: WallClock,
     pub(super) process: Option<Process>,
     /// Without power nothing answers, not even with a refusal.
@@ -67,6 +69,7 @@ impl Host {
             ip,
             shard_count,
             disk,
+            assumed_bandwidth: None,
             wall_clock,
             process: None,
             powered: true,

@@ -122,9 +122,15 @@ impl Shard {
     }
 
     pub(crate) fn scheduler(&self, directory: &Path) -> Arc<Scheduler> {
-        self.world.with_host(self.host, |host| match host.process_of(self) {
-            Some(process) => process.schedulers.entry(directory.to_owned()).or_default().clone(),
-            None => Arc::default(),
+        self.world.with_host(self.host, |host| {
+            let scheduler: Arc<Scheduler> = match host.process_of(self) {
+                Some(process) => process.schedulers.entry(directory.into()).or_default().clone(),
+                None => Arc::default(),
+            };
+            if let Some(bytes_per_second) = host.assumed_bandwidth {
+                scheduler.lock().model.assume_bandwidth(bytes_per_second);
+            }
+            scheduler
         })
     }
 

@@ -26,6 +26,15 @@ const JOINED_BYTES_MIN: usize = 4096;
 
 /// The kind on disk of a [`EntryKind::Batch`] without a batch.
 const SEGMENT_SYNC: u8 = 4;
+/// The kind on disk of a [`EntryKind::Batch`] with a remainder.
+const REMAINDER: u8 = 5;
+/// A remainder's payload begins with this. No batch does, since its base offset is not negative.
+const REMAINDER_PREFIX: [u8; 8] = [0xff; 8];
+
+/// Returns the payload of an entry for [`Entry::remainder`].
+pub(crate) fn remainder_payload(bytes: &[u8]) -> Vec<u8> {
+    [&REMAINDER_PREFIX, bytes].concat()
+}
 
 /// Returns whether a payload of this length is a leader epoch, or the empty one of earlier builds.
 fn is_sync_payload(bytes: usize) -> bool {
@@ -36,7 +45,8 @@ fn is_sync_payload(bytes: usize) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum EntryKind {
     /// Write the payload, a batch, to the segment at the position. Without a batch, the segment
-    /// has the batches already: see [`Entry::is_segment_sync`].
+    /// has the batches already, or most of them: see [`Entry::is_segment_sync`] and
+    /// [`Entry::remainder`].
     Batch,
     /// The log was cut: it ends at the entry's base offset, in its segment and at its position.
     Truncate,
@@ -90,6 +100,20 @@ impl Entry<'_> {
     /// segment was synced up to the position, where the log ended at the base offset.
     pub fn is_segment_sync(&self) -> bool {
         self.head.kind == EntryKind::Batch && is_sync_payload(self.payload.len())
+    }
+
+    /// Returns the bytes that belong at the position, if this entry has the end of batches whose
+    /// whole blocks bypassed the journal. Its base offset is that of their last record.
+    pub fn remainder(&self) -> Option<&[u8]> {
+        self.payload.strip_prefix(&REMAINDER_PREFIX).filter(|_| self.head.kind == EntryKind::Batch)
+    }
+
+    fn kind_number(&self) -> u8 {
+        match self.remainder() {
+            Some(_) => REMAINDER,
+            None if self.is_segment_sync() => SEGMENT_SYNC,
+            None => self.head.kind.number(),
+        }
     }
 
     /// Returns the leader epoch of the last batch that a sync entry stands for, if it has one.
@@ -147,8 +171,7 @@ pub(super) fn write(
     put(PAYLOAD_BYTES_AT, &number(payload.len()).to_be_bytes());
     put(TOPIC_ID_AT, &head.topic_id.0);
     put(PARTITION_AT, &head.partition.0.to_be_bytes());
-    let is_sync = Entry { head: *head, payload }.is_segment_sync();
-    put(KIND_AT, &[if is_sync { SEGMENT_SYNC } else { head.kind.number() }]);
+    put(KIND_AT, &[Entry { head: *head, payload }.kind_number()]);
     put(LOG_SEQUENCE_AT, &head.log_sequence.to_be_bytes());
     put(GROUP_SEQUENCE_AT, &sequence.to_be_bytes());
     put(BASE_OFFSET_AT, &head.base_offset.0.to_be_bytes());
@@ -191,8 +214,10 @@ pub(super) fn parse(
     }
     let number = header[KIND_AT];
     let kind = EntryKind::ALL.into_iter().find(|kind| kind.number() == number);
+    let payload = &all[ENTRY_HEADER_BYTES..ENTRY_HEADER_BYTES + payload_bytes];
     let is_sync = number == SEGMENT_SYNC && is_sync_payload(payload_bytes);
-    let kind = kind.or(is_sync.then_some(EntryKind::Batch));
+    let is_remainder = number == REMAINDER && payload.starts_with(&REMAINDER_PREFIX);
+    let kind = kind.or((is_sync || is_remainder).then_some(EntryKind::Batch));
     let head = EntryHead {
         kind: kind.ok_or(Fault::Kind(number))?,
         topic_id: TopicId(field(header, TOPIC_ID_AT)),
@@ -202,7 +227,6 @@ pub(super) fn parse(
         segment_base: Offset(i64::from_be_bytes(field(header, SEGMENT_BASE_AT))),
         position: u32::from_be_bytes(field(header, POSITION_AT)),
     };
-    let payload = &all[ENTRY_HEADER_BYTES..ENTRY_HEADER_BYTES + payload_bytes];
     Ok((Entry { head, payload }, taken))
 }
 

@@ -107,7 +107,7 @@ async fn span_end(
     until: Offset,
 ) -> io::Result<Option<End>> {
     let limit = first.position.saturating_add(max_bytes);
-    if source.buffered_from <= limit {
+    if source.buffered_from <= limit && !source.direct_queue.begins_with_remainder() {
         let next_offset = next_offset_at(source, source.buffered_from).await?;
         if next_offset <= until {
             return Ok(Some(End { position: source.buffered_from, next_offset }));

@@ -8,6 +8,7 @@ use ringlane_batch::{BatchView, Offset};
 use super::check_invariants;
 use super::congestion::prefers_worker;
 use super::route::Route;
+use super::stats::TRACE;
 use crate::error::is_storage_full;
 use crate::log::state::LogState;
 use crate::log::{BatchBuffer, Log};
@@ -26,11 +27,15 @@ pub(crate) struct Buffering {
     /// A kernel worker writes the buffer, or the direct writer its queue.
     has_writeback: bool,
     /// How many tasks wait for that write. No background write starts before their turn.
-    writeback_waiters: u32,
+    writeback_waiters: u16,
     /// How many more bytes avoid the direct writer, because a reader lagged.
     cached_bytes: u32,
     /// The log is among those whose direct queue is watched.
     is_listed: bool,
+    /// A sync has written the direct queue since its age was last looked at.
+    is_written_by_sync: bool,
+    /// The [`Route::number`] of the last batch.
+    last_route: u8,
     /// The second of the last append, its bytes in that second, and those in the second before.
     rate: (u32, u32, u32),
     /// The direct writer has taken every batch from here on.
@@ -79,6 +84,15 @@ impl Buffering {
         std::mem::replace(&mut self.is_listed, is_listed)
     }
 
+    pub(super) fn has_bypassed(&self) -> bool {
+        self.last_route >= Route::FIRST_BYPASSING
+    }
+
+    /// Returns the earlier value.
+    pub(super) fn set_written_by_sync(&mut self, is_written: bool) -> bool {
+        std::mem::replace(&mut self.is_written_by_sync, is_written)
+    }
+
     /// Returns whether `offset` is likely to have bypassed the page cache.
     pub(super) fn was_direct(&self, offset: Offset) -> bool {
         self.direct_from.is_some_and(|from| from <= offset)
@@ -99,7 +113,12 @@ impl Buffering {
         }
     }
 
-    fn note_batch(&mut self, batch: &BatchView<'_>, is_direct: bool, now_ms: i64) {
+    fn note_batch(&mut self, batch: &BatchView<'_>, route: &Route, now_ms: i64) {
+        let last = std::mem::replace(&mut self.last_route, route.number());
+        let name = |number: u8| Route::NAMES[usize::from(number)];
+        let step = || format!("route {}>{}", name(last), name(route.number()));
+        tracing::trace!(target: TRACE, step = step().as_str());
+        let is_direct = route.is_queued();
         let ((second, current, before), len) = (self.rate_at(now_ms), batch.len() as u32);
         self.rate = (second, current.saturating_add(len), before);
         self.cached_bytes = self.cached_bytes.saturating_sub(len);
@@ -124,7 +143,7 @@ pub(crate) fn add_to_segment(
     now_ms: i64,
 ) -> io::Result<()> {
     let batch = &BatchView::parse(buffer.bytes()).expect("it was admitted");
-    state.buffering.note_batch(batch, route.is_queued(), now_ms);
+    state.buffering.note_batch(batch, &route, now_ms);
     let (interval, has_writeback) =
         (state.config.index_interval_bytes, state.buffering.has_writeback);
     let segment = state.active_mut();

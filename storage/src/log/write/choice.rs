@@ -10,19 +10,13 @@ pub(super) struct LogFacts {
     pub(super) pending_bytes: u64,
     /// Bytes that one commit of the log is expected to cover.
     pub(super) commit_bytes: u64,
+    /// The batch before this one bypassed the journal.
+    pub(super) has_bypassed: bool,
     pub(super) bytes_per_second: u64,
     /// Earlier batches wait for a direct write.
     pub(super) has_queue: bool,
     /// A kernel worker or the direct writer is writing to the log.
     pub(super) has_writeback: bool,
-}
-
-/// What is known of its directory.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct DirectoryFacts {
-    /// See [`ringlane_reactor::Device::break_even_bytes`].
-    pub(super) break_even_bytes: Option<u64>,
-    pub(super) is_journal_nearly_full: bool,
 }
 
 /// The routes that suit a batch. Memory or a missing checkpoint may still deny them.
@@ -34,19 +28,22 @@ pub(super) struct Choice {
     pub(super) writes_directly: bool,
 }
 
-pub(super) fn choose(config: &WriteOnceConfig, log: LogFacts, directory: DirectoryFacts) -> Choice {
+/// `break_even_bytes` is that of [`ringlane_reactor::Device::break_even_bytes`].
+pub(super) fn choose(
+    config: &WriteOnceConfig,
+    log: LogFacts,
+    break_even_bytes: Option<u64>,
+) -> Choice {
     let is_busy = log.bytes_per_second >= config.busy_bytes_per_second;
-    let is_large = log.pending_bytes >= config.pending_bytes_min;
-    let saves_device_time = config.follows_device
-        && directory.break_even_bytes.is_some_and(|break_even| log.commit_bytes >= break_even);
-    // A full journal would stop all producers until a checkpoint. Writing once only slows them.
-    let spares_journal = directory.is_journal_nearly_full
-        && is_busy
-        && log.pending_bytes >= config.saturated_pending_bytes_min;
-    Choice {
-        bypasses_journal: is_large || saves_device_time || spares_journal,
-        writes_directly: log.has_queue || is_busy && !log.has_writeback,
-    }
+    // In the journal a log's commits are more frequent and so smaller. A log that went there for
+    // one small commit would not come back.
+    let commit_bytes = log.commit_bytes + if log.has_bypassed { log.commit_bytes / 3 } else { 0 };
+    let bypasses_journal = match break_even_bytes.filter(|_| config.uses_model()) {
+        Some(break_even) => commit_bytes >= break_even.min(config.pending_bytes_min),
+        // With room to spare, a large append would only delay the small ones in its group.
+        None => log.pending_bytes >= config.pending_bytes_min,
+    };
+    Choice { bypasses_journal, writes_directly: log.has_queue || is_busy && !log.has_writeback }
 }
 
 #[test]
@@ -54,11 +51,22 @@ fn a_slow_log_bypasses_the_journal_only_where_that_saves_device_time() {
     let bypasses = |follows_device, break_even_bytes| {
         let config = WriteOnceConfig { follows_device, ..WriteOnceConfig::default() };
         let log = LogFacts { pending_bytes: 48_000, commit_bytes: 16_000, ..LogFacts::default() };
-        let directory = DirectoryFacts { break_even_bytes, ..DirectoryFacts::default() };
-        choose(&config, log, directory).bypasses_journal
+        choose(&config, log, break_even_bytes).bypasses_journal
     };
     assert!(bypasses(true, Some(8_000)));
     assert!(!bypasses(true, Some(32_000)), "a sync is paid for each commit");
     assert!(!bypasses(true, None), "the device has room to spare");
     assert!(!bypasses(false, Some(8_000)));
+}
+
+#[test]
+fn a_log_near_the_break_even_size_keeps_its_route() {
+    let config = WriteOnceConfig { follows_device: true, ..WriteOnceConfig::default() };
+    let bypasses = |commit_bytes| {
+        [false, true].map(|has_bypassed| {
+            let log = LogFacts { commit_bytes, has_bypassed, ..LogFacts::default() };
+            choose(&config, log, Some(30_000)).bypasses_journal
+        })
+    };
+    assert_eq!([19_000, 25_000, 30_000].map(bypasses), [[false; 2], [false, true], [true; 2]]);
 }

@@ -1,8 +1,9 @@
 //! The direct writer: writes a segment's queued batches with `O_DIRECT`, several blocks at a time.
 //!
 //! Only whole, new blocks are written directly. The partial blocks at both ends go through the
-//! page cache afterwards. So no direct write touches a byte that the file has, the file has no
-//! padding, and its length is that of its batches. Reserved space reads as zeros, never as records.
+//! page cache afterwards, unless the journal has the last one (`remainder.rs`). So no direct write
+//! touches a byte that the file has, and the file has no padding. Reserved space reads as zeros,
+//! never as records.
 
 use std::io;
 use std::ops::Range;
@@ -35,16 +36,15 @@ pub(crate) async fn wait_for_direct_write(log: &Log) {
     }
 }
 
-/// Writes the batches that are queued at the first poll, not durably. Call it right after
-/// [`wait_for_direct_write`], and await it to its end.
+/// Writes what is queued at the first poll, not durably, except for the last `remainder` bytes.
+/// Call it right after [`wait_for_direct_write`], and await it to its end.
 ///
 /// # Errors
 /// The disk's. The batches stay queued.
-pub(super) async fn write_queued(log: &Log) -> io::Result<()> {
-    match begin_write(log) {
-        Some((manager, write)) => finish_write(log, &manager, write, Urgency::Awaited).await,
-        None => Ok(()),
-    }
+pub(super) async fn write_queued(log: &Log, remainder: u64) -> io::Result<()> {
+    let Some((manager, write)) = begin_write(log) else { return Ok(()) };
+    log.0.state.borrow_mut().buffering.set_written_by_sync(true);
+    finish_write(log, &manager, write, Urgency::Awaited { remainder }).await
 }
 
 /// Starts to write the queued batches in a task. Returns false if there are none, a write runs
@@ -73,8 +73,11 @@ pub(crate) fn start_background_write(log: &Log, retry: bool) -> bool {
 
 #[derive(Clone, Copy)]
 enum Urgency {
-    /// An acknowledgement waits, so the shard writes the partial blocks itself.
-    Awaited,
+    /// An acknowledgement waits, so the shard writes the partial blocks itself. The last
+    /// `remainder` bytes stay queued.
+    Awaited {
+        remainder: u64,
+    },
     Background,
 }
 
@@ -94,13 +97,18 @@ async fn finish_write(
     write: DirectWrite,
     urgency: Urgency,
 ) -> io::Result<()> {
-    let (memory_bytes, len) = (write.memory_bytes, write.batches.len());
-    let written = execute(log, Rc::new(write), urgency).await;
+    let (memory_bytes, queued) = (write.memory_bytes, write.batches.len());
+    let len = match urgency {
+        Urgency::Awaited { remainder } => queued - remainder,
+        Urgency::Background => queued,
+    };
+    let remainder = write.batches.gather(len as usize, (queued - len) as usize);
+    let written = execute(log, Rc::new(write), len, urgency).await;
     manager.0.device.wrote(len);
     let is_durable = {
         let mut state = log.0.state.borrow_mut();
         state.buffering.set_writeback(false);
-        state.active_mut().end_direct_write(written.is_ok());
+        state.active_mut().end_direct_write(written.is_ok().then(|| remainder.into()));
         state.config.durable
     };
     manager.0.writer.queue_writer.write_ended(memory_bytes);
@@ -118,8 +126,8 @@ async fn finish_write(
     written
 }
 
-async fn execute(log: &Log, write: Rc<DirectWrite>, urgency: Urgency) -> io::Result<()> {
-    let (start, end) = (write.position, write.position + write.batches.len());
+async fn execute(log: &Log, write: Rc<DirectWrite>, len: u64, urgency: Urgency) -> io::Result<()> {
+    let (start, end) = (write.position, write.position + len);
     let blocks = start.next_multiple_of(BLOCK_BYTES)..end - end % BLOCK_BYTES;
     let write_cached = async |range| write_cached(log, &write, range, urgency).await;
     let file = if blocks.is_empty() { None } else { open(log).await };
@@ -196,7 +204,7 @@ async fn write_cached(
     let bytes = write.batches.gather(from as usize, len as usize);
     match urgency {
         _ if bytes.is_empty() => Ok(()),
-        Urgency::Awaited => write.file.write_at(&bytes, range.start),
+        Urgency::Awaited { .. } => write.file.write_at(&bytes, range.start),
         Urgency::Background => {
             let manager = log.0.manager();
             let _operation = manager.0.device.begin(Lane::Write);

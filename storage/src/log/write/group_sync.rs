@@ -8,7 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Lane, Queue, Reactor, Task};
+use ringlane_reactor::{FlightRecord, Instant, Lane, Queue, Reactor, Task};
 
 use super::stats::TRACE;
 use super::sync::{Written, finish_sync, flush_device, write_for_sync};
@@ -62,23 +62,32 @@ impl GroupSync {
     async fn write_groups(self) {
         loop {
             let group = self.0.filling.take();
-            if group.is_empty() {
-                return self.0.is_writing.set(false);
-            }
-            let began = self.0.reactor.now();
-            let written = self.for_each(group, write_for_sync).await;
+            let Some(first) = group.first() else { return self.0.is_writing.set(false) };
+            let device = first.0.manager().0.device.clone();
+            let (began, mut record) = (self.0.reactor.now(), device.record_commit());
+            // A large group takes longer than a window of the model, so each log is reported.
+            let write = async move |log| {
+                let written = write_for_sync(log).await?;
+                written.manager.0.device.synced_files(1, began);
+                Some(written)
+            };
+            let written = record.wait_for_io(self.for_each(group, write)).await;
             let written: Vec<_> = written.into_iter().flatten().collect();
             if let Some(previous) = self.0.syncing.take() {
-                previous.await;
+                record.wait_for_io(previous).await;
             }
-            let syncing =
-                self.0.reactor.spawn(Queue::Client, self.clone().sync_group(written, began));
-            self.0.syncing.set(Some(syncing));
+            let syncing = self.clone().finish_group(written, record);
+            self.0.syncing.set(Some(self.0.reactor.spawn(Queue::Client, syncing)));
         }
     }
 
-    async fn sync_group(self, group: Vec<Written>, began: Instant) {
-        let (manager, count) = (group.first().map(|first| first.manager.clone()), group.len());
+    async fn finish_group(self, group: Vec<Written>, mut record: FlightRecord) {
+        let bytes = group.iter().filter_map(|written| written.bytes).sum();
+        record.wait_for_io(self.sync_group(group)).await;
+        record.finish("segments", bytes);
+    }
+
+    async fn sync_group(&self, group: Vec<Written>) {
         if self.suits_one_sync(&group)
             && self.sync_file_system(&group[0]).await
             && flush_device(&group[0]).await
@@ -89,9 +98,6 @@ impl GroupSync {
             }
         } else {
             self.for_each(group, async |written| finish_sync(written, false).await).await;
-        }
-        if let Some(manager) = manager {
-            manager.0.device.synced_files(count as u64, began);
         }
     }
 

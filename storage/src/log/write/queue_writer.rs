@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Semaphore};
+use ringlane_reactor::{DirectFile, Instant, Semaphore};
 
 use super::direct::start_background_write;
 use crate::log::{Log, LogShared};
@@ -74,6 +74,7 @@ pub(crate) fn queue_changed(manager: &LogManager, log: &Log, before: u64) {
     // Partitions with the same rate must not all write at the same moment.
     let step = (manager.0.writer.write_once.config.direct_write_bytes as u64 / 32).max(1);
     let large = step * (4 + u64::from(partition.0.unsigned_abs()) % 8);
+    let large = large.max(DirectFile::BLOCK_BYTES as u64);
     if before < large && len >= large {
         writer.large.borrow_mut().push_back(Rc::downgrade(&log.0));
     }
@@ -111,8 +112,11 @@ pub(super) fn start_due_writes(manager: &LogManager, is_needed: bool) {
         }
         let oldest = writer.logs.borrow_mut().pop_front();
         let Some(log) = oldest.and_then(|(_, log)| log.upgrade()).map(Log) else { continue };
+        // While syncs write the queue, it is never old, and writing its remainder would be wasted.
+        let is_young =
+            !is_urgent() && log.0.state.borrow_mut().buffering.set_written_by_sync(false);
         // A write that found no space is repeated by the clock only.
-        let is_started = start_background_write(&log, age >= AGE_MAX);
+        let is_started = !is_young && start_background_write(&log, age >= AGE_MAX);
         let mut state = log.0.state.borrow_mut();
         if !is_started
             && state.offline_reason().is_none()

@@ -5,13 +5,13 @@ use std::io;
 
 use ringlane_batch::Offset;
 
-use super::choice::{Choice, DirectoryFacts, LogFacts, choose};
+use super::choice::{Choice, LogFacts, choose};
 use super::direct::wait_for_direct_write;
 use super::queue_writer::{queued_bytes_max, start_due_writes};
+use super::stats::TRACE;
 use super::write_once::{request_bypass, request_direct_writes};
 use crate::config::SegmentWriter;
 use crate::counted::Counted;
-use crate::journal::Journal;
 use crate::log::state::LogState;
 use crate::log::{BatchBuffer, Log};
 use crate::manager::LogManager;
@@ -34,8 +34,24 @@ pub(crate) enum Route {
 }
 
 impl Route {
+    pub(super) const NAMES: [&str; 5] = ["plain", "buffered", "queued", "cached", "direct"];
+
+    /// The first [`Self::number`] of the routes that bypass the journal.
+    pub(super) const FIRST_BYPASSING: u8 = 3;
+
+    /// Returns its place in [`Self::NAMES`].
+    pub(super) fn number(&self) -> u8 {
+        match self {
+            Self::Plain => 0,
+            Self::Buffered => 1,
+            Self::Queued(_) => 2,
+            Self::Cached => 3,
+            Self::Direct(_) => 4,
+        }
+    }
+
     pub(crate) fn bypasses_journal(&self) -> bool {
-        matches!(self, Self::Cached | Self::Direct(_))
+        self.number() >= Self::FIRST_BYPASSING
     }
 
     pub(crate) fn is_queued(&self) -> bool {
@@ -95,12 +111,15 @@ pub(crate) fn try_route(
     let (config, len) = (&manager.0.writer.write_once.config, batch.bytes().len());
     let facts = log_facts(&log.0.state.borrow(), len as u64, now_ms);
     let choice = match log.0.state.borrow().config.durable {
-        true => choose(config, facts, directory_facts(manager)),
+        true => choose(config, facts, manager.0.device.break_even_bytes()),
         false => Choice::default(),
     };
     let route = if choice.bypasses_journal && request_bypass(manager, len) {
         if must_wait(&log.0.state.borrow(), config.pending_bytes_max) {
             return Err(Obstacle::Sync);
+        }
+        if facts.pending_bytes < config.pending_bytes_min {
+            tracing::trace!(target: TRACE, step = "chosen-by-model");
         }
         claim_queue(log, manager, batch, is_first)?.map_or(Route::Cached, Route::Direct)
     } else if choice.writes_directly
@@ -117,17 +136,11 @@ pub(crate) fn try_route(
 fn log_facts(state: &LogState, len: u64, now_ms: i64) -> LogFacts {
     LogFacts {
         pending_bytes: state.durability.pending_bytes() + len,
-        commit_bytes: state.durability.last_commit_bytes().max(len),
+        commit_bytes: state.durability.commit_bytes().max(len),
+        has_bypassed: state.buffering.has_bypassed(),
         bytes_per_second: state.buffering.bytes_per_second(now_ms),
         has_queue: !state.active().direct_queue().is_empty(),
         has_writeback: state.buffering.has_writeback(),
-    }
-}
-
-fn directory_facts(manager: &LogManager) -> DirectoryFacts {
-    DirectoryFacts {
-        break_even_bytes: manager.0.device.break_even_bytes(),
-        is_journal_nearly_full: manager.0.journal.get().is_some_and(Journal::is_nearly_full),
     }
 }
 

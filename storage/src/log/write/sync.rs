@@ -10,6 +10,7 @@ use ringlane_batch::{LeaderEpoch, LogEndOffset, Offset};
 use ringlane_reactor::{Lane, Queue};
 
 use super::direct::{wait_for_direct_write, write_queued};
+use super::remainder::{Remainder, journal_remainder};
 use super::stats::TRACE;
 use crate::checkpoint::log_part::mark_dirty;
 use crate::error::{is_not_begun, is_of_one_file, is_storage_full};
@@ -32,6 +33,8 @@ struct Sync {
     last_epoch: LeaderEpoch,
     /// The active segment and its length at that end.
     place: (Offset, u64),
+    /// The bytes before that place that the segment does not get.
+    remainder: Option<Remainder>,
     appended_bytes: u32,
     names_changed: u64,
     truncations: u64,
@@ -52,6 +55,7 @@ impl Sync {
             end: state.offsets().end,
             last_epoch: state.epochs.epoch_before(state.offsets().end.offset()),
             place: (state.active().base, state.active().len),
+            remainder: None,
             appended_bytes: state.durability.appended_bytes(),
             names_changed: state.durability.names_changed(),
             truncations: state.truncation.count(),
@@ -64,7 +68,8 @@ impl Sync {
         state.is_closed() || self.truncations != state.truncation.count()
     }
 
-    /// Numbers the journal entry for this completed sync. `None` if it is not needed or not true.
+    /// Counts this completed sync as a proof, and numbers its journal entry. `None` if the sync is
+    /// not needed or proves nothing.
     fn take_entry(&self, state: &mut LogState) -> Option<EntryHead> {
         if self.is_stale(state) || state.durability.is_paused || state.takes_entries().is_err() {
             return None;
@@ -72,11 +77,15 @@ impl Sync {
         state.durability.names_synced(self.names_changed);
         let (end, (topic_id, partition)) = (self.end.offset(), state.key);
         let is_new = end > state.durability.synced_end(state.offsets().durable.offset());
+        let remainder = self.remainder.map(|remainder| remainder.entry);
+        if is_new && state.durability.sync_completed(self.appended_bytes, remainder) {
+            move_durable_end(state, self.end);
+        }
         is_new.then(|| EntryHead {
             kind: EntryKind::Batch,
             topic_id,
             partition,
-            log_sequence: state.durability.add_sync_entry(end, self.appended_bytes),
+            log_sequence: state.durability.next_entry(),
             base_offset: end,
             segment_base: self.place.0,
             position: u32::try_from(self.place.1).expect("a segment rolls below 2 GiB"),
@@ -101,7 +110,7 @@ pub(crate) async fn without_sync_entries<T>(log: &Log, operation: impl Future<Ou
     result
 }
 
-/// Returns whether a sync of the log counts only once the journal has recorded it.
+/// Returns whether the journal records the syncs of the log.
 fn needs_entry(log: &Log) -> bool {
     log.0.state.borrow().config.durable && log.0.manager().0.writer.write_once.is_announced()
 }
@@ -162,7 +171,7 @@ fn spawn_later(log: &Log, after: Duration, act: impl FnOnce(&Log) + 'static) {
     log.0.reactor.spawn(Queue::Background, acting).detach();
 }
 
-/// A log whose file has all that a sync is to prove.
+/// A log whose file has all that a sync is to prove, except for the remainder.
 pub(super) struct Written {
     log: Log,
     pub(super) manager: LogManager,
@@ -180,10 +189,11 @@ pub(super) async fn write_for_sync(log: Log) -> Option<Written> {
     if !wants_sync(&log) || log.buffered_bytes() > 0 {
         return None;
     }
-    let (manager, sync) = (log.0.manager(), Sync::begin(&log.0.state.borrow()));
+    let (manager, mut sync) = (log.0.manager(), Sync::begin(&log.0.state.borrow()));
     let bytes = needs_entry(&log).then(|| log.0.state.borrow().durability.pending_bytes());
+    sync.remainder = bytes.and_then(|_| journal_remainder(&log, &manager));
     log.0.state.borrow_mut().durability.running_syncs += 1;
-    if let Err(error) = write_queued(&log).await {
+    if let Err(error) = write_queued(&log, sync.remainder.map_or(0, |it| it.len)).await {
         log.0.state.borrow_mut().durability.running_syncs -= 1;
         write_failed(&log, &error);
         return None;
@@ -211,7 +221,7 @@ pub(super) async fn finish_sync(Written { log, manager, sync, .. }: Written, is_
     if let Err(error) = synced {
         return sync_failed(log, &manager, &sync, &error);
     }
-    if !needs_entry(log) {
+    if sync.remainder.is_none() && !needs_entry(log) {
         sync.finish(&mut log.0.state.borrow_mut());
         log.0.notify_durable();
     } else if let Err(reason) = add_entry(log, &manager, &sync).await
@@ -225,18 +235,20 @@ pub(super) async fn finish_sync(Written { log, manager, sync, .. }: Written, is_
     }
 }
 
-/// Records a completed sync in the journal. The next sync need not wait for that write.
+/// Records a completed sync in the journal. Nothing waits for that write.
 async fn add_entry(log: &Log, manager: &LogManager, sync: &Sync) -> Result<(), String> {
     let journal = manager.journal().await?;
     let epoch = sync.last_epoch.0.to_be_bytes();
     let reservation = journal.reserve(epoch.len()).await.map_err(|error| error.to_string())?;
     let Some(head) = sync.take_entry(&mut log.0.state.borrow_mut()) else { return Ok(()) };
     let listener: Rc<dyn DurabilityListener> = log.0.clone();
-    journal.add(reservation, &head, &epoch, &listener).map_err(|error| error.to_string())?;
+    let added = journal.add_unawaited(reservation, &head, &epoch, &listener);
+    added.map_err(|error| error.to_string())?;
     // The log's record must cover the entry before a round frees its group.
     mark_dirty(log);
     tracing::trace!(target: TRACE, step = "sync-entry", end = head.base_offset.0);
     manager.0.writer.write_once.count(|stats| stats.syncs += 1);
+    log.0.notify_durable();
     Ok(())
 }
 

@@ -145,6 +145,7 @@ pub(super) fn request_direct_writes(manager: &LogManager) -> bool {
 pub(crate) fn count_bypass(manager: &LogManager, len: usize) {
     let shared = &manager.0.writer.write_once;
     shared.count(|stats| stats.bytes += len as u64);
+    manager.0.device.count_bypassed(len as u64);
     if shared.stats().bytes - shared.round_began_at.get() >= journal_bytes(manager) {
         manager.want_round();
     }

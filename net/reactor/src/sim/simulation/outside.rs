@@ -68,6 +68,12 @@ impl Simulation {
         self.world.with_host(host, |host| host.disk.set_faults(faults));
     }
 
+    /// Has the next processes of `host` begin with [`crate::Device::assume_bandwidth`]. The disk
+    /// itself is as fast as before.
+    pub fn assume_disk_bandwidth(&mut self, host: HostId, bytes_per_second: u64) {
+        self.world.with_host(host, |host| host.assumed_bandwidth = Some(bytes_per_second));
+    }
+
     /// How the disk of `host` fails now.
     pub fn disk_faults(&self, host: HostId) -> DiskFaults {
         self.world.with_host(host, |host| host.disk.faults())

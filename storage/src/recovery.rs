@@ -11,6 +11,7 @@ pub(crate) mod plan;
 pub(crate) mod proof;
 pub(crate) mod recovered;
 pub(crate) mod refused;
+mod remainders;
 pub(crate) mod removal;
 pub(crate) mod replay;
 mod rewrite;

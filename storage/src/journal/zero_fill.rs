@@ -28,13 +28,13 @@ impl Journal {
         let run = async move {
             let mut buffer = this.0.reactor.direct_buffer(PIECE_BYTES);
             loop {
+                let wants_zeros = || this.0.state.borrow().wants_zeros();
+                while wants_zeros().is_some() && this.0.device.estimate().is_saturated {
+                    this.0.reactor.sleep(LIMIT_INTERVAL).await;
+                }
                 // No range is claimed during the wait, so groups do not wait for the budget.
                 this.0.device.admit_write(PIECE_BYTES as u64).await;
-                let Some(index) = this.0.state.borrow().wants_zeros() else { break };
-                if this.0.device.estimate().is_saturated {
-                    this.0.reactor.sleep(LIMIT_INTERVAL).await;
-                    continue;
-                }
+                let Some(index) = wants_zeros() else { break };
                 let written;
                 (written, buffer) = this.fill_piece(index, buffer).await;
                 if let Err(error) = written {

@@ -16,6 +16,7 @@ use ringlane_reactor::Disk;
 use super::loss::misplaced;
 use super::proof::Proof;
 use super::recovered::{FoundJournal, Recovered};
+use super::remainders::HeldRemainders;
 use super::short::Short;
 use crate::error::StorageError;
 use crate::journal::{Damage, Entry, EntryHead, EntryKind, Reader, journal_directory};
@@ -40,7 +41,9 @@ impl PlanContext<'_> {
     fn destination(&self, entry: &Entry<'_>) -> Option<&Path> {
         let key = (entry.head.topic_id, entry.head.partition);
         let recorded = self.recovered.record(key).map_or(0, |record| record.log_sequence);
-        let is_batch = matches!(entry.head.kind, EntryKind::Batch) && !entry.is_segment_sync();
+        let is_batch = matches!(entry.head.kind, EntryKind::Batch)
+            && !entry.is_segment_sync()
+            && entry.remainder().is_none();
         let dir = self.logs.get(&key).filter(|_| is_batch && entry.head.log_sequence > recorded);
         dir.map(PathBuf::as_path)
     }
@@ -119,7 +122,7 @@ pub(crate) async fn plan_journal(
     let dir = journal_directory(directory);
     let found = recovered.journal(shard).expect("only journals that were found are read");
     let mut reader = Reader::open(disk, &dir, shard, found.id, found.first_group).await?;
-    let mut plan = Plan { context, target, planned: Planned::default() };
+    let mut plan = Plan::new(context, target);
     plan.planned.damaged = misplaced(directory, shard, &found, &reader);
     let journal =
         FoundJournal { id: reader.journal_id(), next_group: reader.next_sequence(), ..found };
@@ -150,7 +153,7 @@ pub(crate) async fn plan_journal(
         }
         plan.target.group_ends();
     }
-    plan.judge_short();
+    plan.finish().await;
     Ok((journal, plan.planned))
 }
 
@@ -163,7 +166,7 @@ pub(crate) async fn plan_salvaged(
     context: &PlanContext<'_>,
     target: &mut impl RecoveryTarget,
 ) -> Result<Planned, StorageError> {
-    let mut plan = Plan { context, target, planned: Planned::default() };
+    let mut plan = Plan::new(context, target);
     for (key, salvaged) in context.recovered.salvaged_logs() {
         if !context.logs.contains_key(&key) {
             let path = salvaged.path.display();
@@ -184,7 +187,7 @@ pub(crate) async fn plan_salvaged(
             taken => taken?,
         }
     }
-    plan.judge_short();
+    plan.finish().await;
     Ok(plan.planned)
 }
 
@@ -193,9 +196,14 @@ struct Plan<'a, T> {
     context: &'a PlanContext<'a>,
     target: &'a mut T,
     planned: Planned,
+    remainders: BTreeMap<LogKey, HeldRemainders>,
 }
 
-impl<T: RecoveryTarget> Plan<'_, T> {
+impl<'a, T: RecoveryTarget> Plan<'a, T> {
+    fn new(context: &'a PlanContext<'a>, target: &'a mut T) -> Self {
+        Self { context, target, planned: Planned::default(), remainders: BTreeMap::new() }
+    }
+
     /// Takes the next entry of the journal.
     async fn take(&mut self, entry: &Entry<'_>) {
         let key = (entry.head.topic_id, entry.head.partition);
@@ -205,11 +213,11 @@ impl<T: RecoveryTarget> Plan<'_, T> {
         if sequence <= recorded {
             return;
         }
-        let Some(dir) = self.context.logs.get(&key) else {
+        if !self.context.logs.contains_key(&key) {
             let last = self.planned.unplaced.entry(key).or_default();
             *last = sequence.max(*last);
             return;
-        };
+        }
         let log = self.planned.logs.entry(key).or_default();
         log.last_seen = sequence.max(log.last_seen);
         let before = log.log_sequence.max(recorded);
@@ -222,7 +230,40 @@ impl<T: RecoveryTarget> Plan<'_, T> {
         }
         log.log_sequence = sequence;
         log.proof.take(entry, record.map_or(Offset::ZERO, |record| record.recovery_point.offset()));
-        if let Err(error) = self.apply(key, dir, entry).await {
+        if entry.remainder().is_some() {
+            return self.remainders.entry(key).or_default().add(entry);
+        }
+        if entry.head.kind != EntryKind::Batch {
+            let held = self.remainders.remove(&key).unwrap_or_default();
+            for remainder in held.entries() {
+                self.carry_out(&remainder).await;
+            }
+        } else if let Some(held) = self.remainders.get_mut(&key)
+            && entry.is_segment_sync()
+        {
+            held.synced(&entry.head);
+        }
+        self.carry_out(entry).await;
+    }
+
+    /// Writes the remainders that are left, after the last entry.
+    async fn finish(&mut self) {
+        let (held, logs) = (std::mem::take(&mut self.remainders), &self.context.logs);
+        let entries: Vec<_> = held.values().flat_map(HeldRemainders::entries).collect();
+        let dir = |head: &EntryHead| logs[&(head.topic_id, head.partition)].as_path();
+        for entries in entries.chunks(PREFETCH_ENTRIES) {
+            let next = entries.iter().map(|entry| (dir(&entry.head), entry.head));
+            self.target.prefetch(next.collect()).await;
+            for entry in entries {
+                self.carry_out(entry).await;
+            }
+        }
+        self.judge_short();
+    }
+
+    async fn carry_out(&mut self, entry: &Entry<'_>) {
+        let key = (entry.head.topic_id, entry.head.partition);
+        if let Err(error) = self.apply(key, &self.context.logs[&key], entry).await {
             let reason = format!("cannot write back what the journal holds: {error}");
             self.damage(key, LogDamage { reason, is_lossy: false });
         }

@@ -58,7 +58,7 @@ impl Short {
     pub(crate) fn takes(&mut self, head: &EntryHead) -> bool {
         let takes = head.segment_base == self.base;
         if takes {
-            self.last_batch = head.base_offset;
+            self.last_batch = self.last_batch.max(head.base_offset);
         }
         takes
     }

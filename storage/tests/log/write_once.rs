@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlane_batch::{BatchHeader, Offset};
+use ringlane_batch::{BatchHeader, Offset, PartitionIndex};
 use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
 use ringlane_storage::inspect::{LogRecovery, PartitionPath, log_recoveries};
@@ -136,6 +136,54 @@ fn a_power_cut_right_after_the_acknowledgement_takes_neither_blocks_nor_remainde
             assert_eq!(open(&reactor, LogConfig::default()).await.log_end().0, 4, "seed {seed}");
         });
     }
+}
+
+#[test]
+fn a_replay_skips_the_remainders_whose_blocks_were_synced_later() {
+    let (mut simulation, host) = world(Options::seed(1));
+    simulation.block_on(host, |reactor| async move {
+        let (_, log) = create(&reactor, SegmentWriter::Direct).await;
+        for _ in 0..20 {
+            append_large(&log).await;
+            durable(&log).await;
+        }
+        reactor.sleep(RECORDED).await;
+    });
+    simulation.crash(host, CrashKind::Power);
+    simulation.block_on(host, |reactor| async move {
+        let reach = planned(&reactor).await.reach.unwrap();
+        let log = open(&reactor, LogConfig::default()).await;
+        assert_eq!((reach.journal_bytes, log.log_end().0), (log.size_bytes() % 4096, 21));
+    });
+}
+
+#[test]
+fn logs_that_are_synced_together_keep_their_remainders_out_of_the_page_cache() {
+    run(|reactor| async move {
+        let mut once = WriteOnceConfig::default();
+        (once.pending_bytes_min, once.direct_write_bytes) = (0, 4096);
+        once.writer = SegmentWriter::Direct;
+        let (data, mut config) = (Path::new(DATA), LogManagerConfig::default());
+        config.journal.file_bytes = 1 << 20;
+        reactor.disk().create_dir_all(data).await.unwrap();
+        let manager = LogManager::with_write_once(&reactor, data, Arc::default(), config, once);
+        let mut logs = Vec::new();
+        for index in 0..6 {
+            let (dir, key) = (data.join(format!("orders-{index}")), (KEY.0, PartitionIndex(index)));
+            logs.push(Log::create(&manager, &dir, key, LogConfig::default()).await.unwrap());
+        }
+        begin(&manager).await;
+        append_large(&logs[0]).await;
+        logs[0].checkpoint().await.unwrap();
+        let busy = &logs[1..];
+        for log in busy.iter().cycle().take(100) {
+            append_large(log).await;
+            reactor.sleep(Duration::from_micros(30)).await;
+        }
+        reactor.sleep(RECORDED).await;
+        let whole_blocks: u64 = busy.iter().map(|log| log.size_bytes() / 4096 * 4096).sum();
+        assert_eq!(manager.write_once_stats().direct_bytes, whole_blocks);
+    });
 }
 
 #[test]
@@ -329,8 +377,9 @@ fn a_queued_batch_is_not_acknowledged_while_the_disk_fails_or_is_full() {
     let full = DiskFaults { capacity_bytes: 0, ..DiskFaults::default() };
     for faults in [full, DiskFaults { write_error_one_in: 1, ..DiskFaults::default() }] {
         let (mut simulation, host) = world(Options::seed(1));
-        let created = |reactor| async move { create(&reactor, SegmentWriter::Direct).await.1 };
-        let log = simulation.block_on(host, created);
+        let created = |reactor| async move { create(&reactor, SegmentWriter::Direct).await };
+        let (manager, log) = simulation.block_on(host, created);
+        let entries = manager.journal_stats().entries;
         let log = simulation.block_on(host, |_| async move {
             append_large(&log).await;
             log
@@ -338,6 +387,7 @@ fn a_queued_batch_is_not_acknowledged_while_the_disk_fails_or_is_full() {
         simulation.set_disk_faults(host, faults);
         simulation.run_for(std::time::Duration::from_secs(1));
         assert_eq!((log.durable_end().0, log.is_offline().is_none()), (1, faults == full));
+        assert!(manager.journal_stats().entries <= entries + 1, "retries do not fill the journal");
         simulation.set_disk_faults(host, DiskFaults::default());
         simulation.block_on(host, move |_| async move {
             acknowledged(&log, Offset(2)).await;

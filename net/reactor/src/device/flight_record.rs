@@ -178,7 +178,9 @@ impl FlightRecord {
         if let Some(counters) = device.0.scheduler.block_counters() {
             // After the step has ended, an idle device says nothing of what the step waited for.
             if waits {
-                findings.is_device_idle = counters.in_flight == 0;
+                let has_written = |(_, last): (u64, u64)| counters.written_bytes > last;
+                findings.is_device_idle =
+                    counters.in_flight == 0 && !findings.written_bytes.is_some_and(has_written);
             }
             findings.requests = findings.requests.max(counters.in_flight);
             let first = findings.written_bytes.map_or(counters.written_bytes, |(first, _)| first);

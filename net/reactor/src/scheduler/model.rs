@@ -342,7 +342,7 @@ mod tests {
         let mut rig = Rig::new(400e6, 5e-6);
         rig.run(1e9, 5);
         rig.bandwidth = 100e6;
-        rig.run(1e9, 5);
+        assert!(rig.run(1e9, 20) > 0.75, "the journal has the load only while it is measured");
         assert_eq!(rig.run(1e9, 20), 1.0);
     }
 

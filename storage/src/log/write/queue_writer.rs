@@ -9,6 +9,7 @@ use std::time::Duration;
 use ringlane_reactor::{DirectFile, Instant, Semaphore};
 
 use super::direct::start_background_write;
+use crate::log::state::LogState;
 use crate::log::{Log, LogShared};
 use crate::manager::LogManager;
 
@@ -97,9 +98,12 @@ pub(super) fn start_due_writes(manager: &LogManager, is_needed: bool) {
     let may_start = |is_late| in_flight() < if is_late { URGENT_WRITES_MAX } else { WRITES_MAX };
     while may_start(is_urgent()) {
         let Some(log) = writer.large.borrow_mut().pop_front() else { break };
-        // A sync that is due writes the queue itself.
-        let log = log.upgrade().filter(|log| !log.state.borrow().durability.is_sync_registered);
-        if let Some(log) = log {
+        // A sync that is due writes the queue itself, or has done so except for the remainder.
+        let is_due = |state: &LogState| {
+            let queue = state.active().direct_queue();
+            !state.durability.is_sync_registered && queue.len() >= DirectFile::BLOCK_BYTES as u64
+        };
+        if let Some(log) = log.upgrade().filter(|log| is_due(&log.state.borrow())) {
             start_background_write(&Log(log), false);
         }
     }

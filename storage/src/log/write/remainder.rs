@@ -24,6 +24,10 @@ pub(super) struct Remainder {
 /// has no space at once. The sync must then write the whole queue.
 pub(super) fn journal_remainder(log: &Log, manager: &LogManager) -> Option<Remainder> {
     let journal = manager.0.journal.get()?;
+    // A full disk has the write repeated again and again, which would fill the journal.
+    if log.0.state.borrow().active().direct_queue().has_failed() {
+        return None;
+    }
     let (position, bytes) = log.0.state.borrow().active().remainder()?;
     let payload = remainder_payload(&bytes);
     let reservation = journal.try_reserve(payload.len())?;

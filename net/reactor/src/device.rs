@@ -242,13 +242,22 @@ impl Device {
         self.0.unreported.borrow_mut().written_bytes += bytes;
     }
 
-    /// Reports that `count` files were written for a sync, which began at `began`.
+    /// Counts the sync of one file. [`Device::synced_files`] reports it.
+    pub fn count_sync(&self) {
+        self.0.unreported.borrow_mut().syncs += 1;
+    }
+
+    /// Reports a group of syncs that ran from `began` until now, with `count` files that
+    /// [`Device::count_sync`] has not counted.
     pub fn synced_files(&self, count: u64, began: Instant) {
-        let now = self.0.reactor.now();
         self.0.unreported.borrow_mut().syncs += count;
-        if now - began >= QUEUED_MIN {
-            self.report(now, |state| state.model.operation_ended(began, now));
-        }
+        self.appends_queued(began);
+    }
+
+    /// Reports that appends have queued from `began` until now, however fast each write was.
+    pub fn appends_queued(&self, began: Instant) {
+        let now = self.0.reactor.now();
+        self.report(now, |state| state.model.note_queued(began, now));
     }
 
     /// Starts the estimate from a bandwidth that was measured beforehand.

@@ -160,7 +160,16 @@ impl DirectFile {
     /// # Errors
     /// As fallocate(2) and ftruncate(2), among them `StorageFull`.
     pub async fn allocate(&self, len: u64) -> io::Result<()> {
-        self.file.allocate(len).await
+        self.allocate_from(0, len).await
+    }
+
+    /// Does the same for a file that has its blocks before `from`. The file system then need not
+    /// visit all of the file's extents.
+    ///
+    /// # Errors
+    /// As [`Self::allocate`].
+    pub async fn allocate_from(&self, from: u64, len: u64) -> io::Result<()> {
+        self.file.allocate(from, len).await
     }
 
     /// Up to where, from its start, the file was written, in bytes; what follows may be reserved only ([`Self::allocate`]). Where the

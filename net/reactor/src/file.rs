@@ -399,7 +399,16 @@ impl File {
     /// # Errors
     /// As fallocate(2), among them `StorageFull`.
     pub async fn reserve(&self, len: u64) -> io::Result<()> {
-        either!(&self.0, FileSide, file => file.reserve(len).await)
+        self.reserve_from(0, len).await
+    }
+
+    /// Does the same for a file that has its blocks before `from`. The file system then need not
+    /// visit all of the file's extents.
+    ///
+    /// # Errors
+    /// As [`Self::reserve`].
+    pub async fn reserve_from(&self, from: u64, len: u64) -> io::Result<()> {
+        either!(&self.0, FileSide, file => file.reserve(from, len).await)
     }
 
     /// The length in bytes.
@@ -512,8 +521,8 @@ impl File {
     }
 
     /// See [`crate::DirectFile::allocate`].
-    pub(crate) async fn allocate(&self, len: u64) -> io::Result<()> {
-        either!(&self.0, FileSide, file => file.allocate(len).await)
+    pub(crate) async fn allocate(&self, from: u64, len: u64) -> io::Result<()> {
+        either!(&self.0, FileSide, file => file.allocate(from, len).await)
     }
 }
 

@@ -49,6 +49,8 @@ impl Journal {
         let mut waiting = Vec::new();
         // The record of the open group, once that has had to wait for its place.
         let mut record = None;
+        // When the last group was closed, if appends were waiting for space in it.
+        let mut full_since = None;
         let device = &self.0.device;
         loop {
             if record.is_none() && self.may_linger() {
@@ -72,6 +74,12 @@ impl Journal {
                     record.wait_for_journal(self.0.changed.notified()).await;
                 }
                 Step::Write(write) => {
+                    let is_full = self.0.reservations.demand() > 0;
+                    let now = is_full.then(|| self.0.reactor.now());
+                    if let Some(since) = std::mem::replace(&mut full_since, now).filter(|_| is_full)
+                    {
+                        device.appends_queued(since);
+                    }
                     let record = record.take().unwrap_or_else(|| device.record_commit());
                     waiting = self.write(write, waiting, record).await;
                 }

@@ -61,7 +61,7 @@ impl Writeback {
     /// them.
     pub(crate) async fn write(self) -> io::Result<()> {
         if let Some(len) = self.reserve_to {
-            self.file.reserve(len).await?;
+            self.file.reserve_from(self.position, len).await?;
         }
         self.file.write_behind(self.bytes, self.position).await
     }

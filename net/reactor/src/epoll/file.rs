@@ -120,12 +120,12 @@ impl File {
         self.beside(OpenFile::sync_data).await
     }
 
-    pub(crate) async fn reserve(&self, len: u64) -> io::Result<()> {
-        self.beside(move |file| file.reserve(len)).await
+    pub(crate) async fn reserve(&self, from: u64, len: u64) -> io::Result<()> {
+        self.beside(move |file| file.reserve(from, len)).await
     }
 
-    pub(crate) async fn allocate(&self, len: u64) -> io::Result<()> {
-        self.beside(move |file| file.allocate(len)).await
+    pub(crate) async fn allocate(&self, from: u64, len: u64) -> io::Result<()> {
+        self.beside(move |file| file.allocate(from, len)).await
     }
 
     pub(crate) fn start_write_back(&self, offset: u64, len: u64) {

@@ -54,16 +54,16 @@ impl OpenFile {
     }
 
     /// See [`crate::File::reserve`].
-    pub(crate) fn reserve(&self, len: u64) -> io::Result<()> {
-        if len == 0 { Ok(()) } else { self.fallocate(FallocateFlags::KEEP_SIZE, len) }
+    pub(crate) fn reserve(&self, from: u64, len: u64) -> io::Result<()> {
+        if len <= from { Ok(()) } else { self.fallocate(FallocateFlags::KEEP_SIZE, from, len) }
     }
 
     /// See [`crate::DirectFile::allocate`]: length and blocks at once, then the cut for a file that was longer.
-    pub(crate) fn allocate(&self, len: u64) -> io::Result<()> {
+    pub(crate) fn allocate(&self, from: u64, len: u64) -> io::Result<()> {
         position(len)?;
         let before = self.len()?;
-        if len > 0
-            && let Err(error) = self.fallocate(FallocateFlags::empty(), len)
+        if len > from
+            && let Err(error) = self.fallocate(FallocateFlags::empty(), from, len)
         {
             // What it got before it ran out of space would be missing elsewhere. The first error counts.
             let _ = self.set_len(before);
@@ -79,10 +79,10 @@ impl OpenFile {
         let _ = fs::fadvise(&self.fd, offset, NonZero::new(len), Advice::DontNeed);
     }
 
-    /// fallocate(2) from the file's start; a file system that cannot is no error.
-    fn fallocate(&self, mode: FallocateFlags, len: u64) -> io::Result<()> {
-        let len = position(len)?;
-        match uninterrupted(|| fs::fallocate(&self.fd, mode, 0, len)) {
+    /// fallocate(2) from `from` up to `end`; a file system that cannot is no error.
+    fn fallocate(&self, mode: FallocateFlags, from: u64, end: u64) -> io::Result<()> {
+        let len = position(end)? - from;
+        match uninterrupted(|| fs::fallocate(&self.fd, mode, from, len)) {
             // EPERM comes from a seccomp profile that does not know the call.
             Err(error) if is_any(&error, &[libc::EOPNOTSUPP, libc::ENOSYS, libc::EPERM]) => Ok(()),
             reserved => reserved,

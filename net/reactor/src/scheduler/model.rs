@@ -169,9 +169,14 @@ impl Model {
     /// Notes a write or a sync that has ended `now`.
     pub(crate) fn operation_ended(&mut self, began: Instant, now: Instant) {
         if now - began >= 4 * self.flush.unwrap_or_default().min(FLUSH_MAX) + QUEUED_MIN {
-            self.current.queued += now - began.max(self.queued_until);
-            self.queued_until = self.queued_until.max(now);
+            self.note_queued(began, now);
         }
+    }
+
+    /// Notes that appends have queued for their route from `began` until `now`.
+    pub(crate) fn note_queued(&mut self, began: Instant, now: Instant) {
+        self.current.queued += now - began.max(self.queued_until);
+        self.queued_until = self.queued_until.max(now);
     }
 
     /// Adds what a shard has done since its last report. `counted_bytes` reads the kernel's count

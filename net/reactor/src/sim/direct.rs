@@ -110,7 +110,7 @@ impl File {
         Ok(())
     }
 
-    pub(crate) async fn allocate(&self, len: u64) -> io::Result<()> {
+    pub(crate) async fn allocate(&self, _from: u64, len: u64) -> io::Result<()> {
         self.may_write()?;
         let (shard, inode) = (&self.0.shard, self.0.inode);
         shard.responds(inode).await;

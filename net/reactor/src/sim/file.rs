@@ -239,7 +239,8 @@ impl File {
         self.disk(Op::SetLen, [len, 0], |disk| disk.set_len(self.0.inode, len))
     }
 
-    pub(crate) async fn reserve(&self, len: u64) -> io::Result<()> {
+    /// Simulated files have no holes that could lack space, so the start does not matter.
+    pub(crate) async fn reserve(&self, _from: u64, len: u64) -> io::Result<()> {
         self.may_write()?;
         self.0.shard.responds(self.0.inode).await;
         let values = [self.0.inode, len, 1];

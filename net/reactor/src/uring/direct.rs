@@ -97,11 +97,12 @@ impl File {
     }
 
     /// Length and blocks at once (fallocate(2), mode 0), then the cut for a file that was longer.
-    pub(crate) async fn allocate(&self, len: u64) -> io::Result<()> {
+    pub(crate) async fn allocate(&self, from: u64, len: u64) -> io::Result<()> {
         position(len)?;
         let before = self.len()?;
-        if len > 0 {
-            let allocate = opcode::Fallocate::new(Fd(self.fd.as_raw_fd()), len).build();
+        if len > from {
+            let allocate = opcode::Fallocate::new(Fd(self.fd.as_raw_fd()), len - from);
+            let allocate = allocate.offset(from).build();
             // SAFETY: the operation holds the descriptor, and there is no memory.
             match unsafe { self.shard.start(allocate, self.fd.clone()) }.await.0 {
                 Ok(_) => {}

@@ -188,11 +188,11 @@ impl File {
         sync(&self.shard, self.fd.clone(), FsyncFlags::DATASYNC).await
     }
 
-    pub(crate) async fn reserve(&self, len: u64) -> io::Result<()> {
-        if len == 0 {
+    pub(crate) async fn reserve(&self, from: u64, len: u64) -> io::Result<()> {
+        if len <= from {
             return Ok(());
         }
-        let reserve = opcode::Fallocate::new(Fd(self.fd.as_raw_fd()), len);
+        let reserve = opcode::Fallocate::new(Fd(self.fd.as_raw_fd()), len - from).offset(from);
         let reserve = reserve.mode(libc::FALLOC_FL_KEEP_SIZE).build();
         // SAFETY: the operation holds the descriptor, and there is no memory.
         match unsafe { self.shard.start(reserve, self.fd.clone()) }.await.0 {

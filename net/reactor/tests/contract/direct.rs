@@ -204,6 +204,8 @@ async fn an_allocated_file_has_its_length_in_zeros(setting: Setting) {
     assert_eq!(content, [0; 8 * BLOCK]);
     let (written, _) = file.write(filled(&setting, BLOCK, 1), BLOCK, BLOCK as u64).await;
     written.expect("is written");
+    file.allocate_from(8 * BLOCK as u64, 10 * BLOCK as u64).await.expect("is allocated");
+    assert_eq!(file.len().expect("has a length"), 10 * BLOCK as u64);
     // Longer, the same, shorter, and to nothing.
     for blocks in [16, 16, 2, 0] {
         file.allocate(blocks * BLOCK as u64).await.expect("is allocated");

@@ -135,14 +135,14 @@ async fn execute(log: &Log, write: Rc<DirectWrite>, len: u64, urgency: Urgency) 
     let manager = log.0.manager();
     let allocation = manager.0.device.begin(Lane::Write);
     if let Some(len) = write.reserve_to {
-        match write.file.reserve(len).await {
+        match write.file.reserve_from(start, len).await {
             // There may still be space for the batches themselves.
             Err(error) if is_storage_full(&error) => {}
             reserved => reserved?,
         }
     }
     // File systems run writes that extend a file one at a time.
-    file.allocate(end).await?;
+    file.allocate_from(start, end).await?;
     drop(allocation);
     match write_blocks(log, file, write.clone(), blocks.clone()).await {
         // The device has larger blocks.

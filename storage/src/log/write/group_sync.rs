@@ -65,10 +65,10 @@ impl GroupSync {
             let Some(first) = group.first() else { return self.0.is_writing.set(false) };
             let device = first.0.manager().0.device.clone();
             let (began, mut record) = (self.0.reactor.now(), device.record_commit());
-            // A large group takes longer than a window of the model, so each log is reported.
-            let write = async move |log| {
+            // A large group takes longer than a window of the model, so each log counts at once.
+            let write = async |log| {
                 let written = write_for_sync(log).await?;
-                written.manager.0.device.synced_files(1, began);
+                written.manager.0.device.count_sync();
                 Some(written)
             };
             let written = record.wait_for_io(self.for_each(group, write)).await;
@@ -76,15 +76,17 @@ impl GroupSync {
             if let Some(previous) = self.0.syncing.take() {
                 record.wait_for_io(previous).await;
             }
-            let syncing = self.clone().finish_group(written, record);
+            let syncing = self.clone().finish_group(written, began, record);
             self.0.syncing.set(Some(self.0.reactor.spawn(Queue::Client, syncing)));
         }
     }
 
-    async fn finish_group(self, group: Vec<Written>, mut record: FlightRecord) {
+    async fn finish_group(self, group: Vec<Written>, began: Instant, mut record: FlightRecord) {
+        let Some(manager) = group.first().map(|first| first.manager.clone()) else { return };
         let bytes = group.iter().filter_map(|written| written.bytes).sum();
         record.wait_for_io(self.sync_group(group)).await;
         record.finish("segments", bytes);
+        manager.0.device.synced_files(0, began);
     }
 
     async fn sync_group(&self, group: Vec<Written>) {

@@ -15,6 +15,8 @@ use crate::segment::{Batch, Damage, IndexEntry, OffsetEntry, TimeEntry};
 const STRETCH_FACTOR: u64 = 4;
 /// Shorter stretches are not judged.
 const STRETCH_BYTES_MIN: u64 = 64 << 10;
+/// Nor are those with fewer batches: as in Kafka, the first batch after a restart gets no entry.
+const STRETCH_BATCHES_MIN: u64 = 16;
 
 /// How a start notices a fault of an index whose entries it does not check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,6 +123,7 @@ pub(super) struct IndexCheck {
     /// Where the last offset entry points, and the longest way from one to the next.
     stretch_start: u64,
     stretch_max: u64,
+    stretch_batches: u64,
     last_batch: u64,
 }
 
@@ -138,6 +141,7 @@ impl IndexCheck {
             time_index_end: None,
             stretch_start: 0,
             stretch_max: 0,
+            stretch_batches: 0,
             last_batch: 0,
         }
     }
@@ -151,6 +155,7 @@ impl IndexCheck {
                 Some(TimeEntry { timestamp: batch.max_timestamp, offset: batch.last_offset });
         }
         self.last_batch = batch.position;
+        self.stretch_batches += 1;
         self.offset_entries(batch).await;
         self.time_entries(batch).await;
     }
@@ -172,7 +177,7 @@ impl IndexCheck {
                 });
             }
             self.stretch_max = self.stretch_max.max(position.saturating_sub(self.stretch_start));
-            self.stretch_start = position;
+            (self.stretch_start, self.stretch_batches) = (position, 0);
             self.offsets.advance(offsets_ordered).await;
         }
     }
@@ -226,7 +231,8 @@ impl IndexCheck {
             self.times.blame(Some(at), || "the entry's offset lies behind the last batch".into());
         }
         let stretch = self.last_batch.saturating_sub(self.stretch_start);
-        if is_complete && stretch > STRETCH_BYTES_MIN.max(STRETCH_FACTOR * self.stretch_max) {
+        let is_long = stretch > STRETCH_BYTES_MIN.max(STRETCH_FACTOR * self.stretch_max);
+        if is_complete && is_long && self.stretch_batches >= STRETCH_BATCHES_MIN {
             self.offsets
                 .blame(None, || format!("the last {stretch} bytes of batches have no entry"));
         }

@@ -232,9 +232,10 @@ impl Overlay {
         };
         let remainders = self.remainders.get(&base).unwrap_or(const { &Remainders::new() });
         let file = PatchedFile { file, kept_len, remainders };
-        let len = file.len();
         let ends = self.batches.range((base, 0)..=(base, u64::MAX)).map(|((_, at), b)| at + b.len);
-        let would_be = ends.fold(len, u64::max);
+        let batches_end = ends.max().unwrap_or(0);
+        let len = file.len(batches_end);
+        let would_be = len.max(batches_end);
         if would_be < position {
             let problem = format!("{}: {}", path.display(), shortness(would_be, position));
             walked.problem.get_or_insert(problem);

@@ -19,9 +19,12 @@ pub(super) struct PatchedFile<'a> {
 }
 
 impl PatchedFile<'_> {
-    pub(super) fn len(&self) -> u64 {
-        let ends = self.remainders.iter().map(|(at, bytes)| at + bytes.len() as u64);
-        ends.fold(self.kept_len, u64::max)
+    /// Returns its length, if the replay writes batches up to `batches_end`. A remainder behind a
+    /// hole is not written.
+    pub(super) fn len(&self, batches_end: u64) -> u64 {
+        self.remainders.iter().fold(self.kept_len, |len, (&at, bytes)| {
+            if at <= len.max(batches_end) { len.max(at + bytes.len() as u64) } else { len }
+        })
     }
 }
 

@@ -70,7 +70,7 @@ impl Journal {
                 }
                 Step::Wait => {
                     tell(&std::mem::take(&mut waiting));
-                    let record = record.get_or_insert_with(|| device.record_commit());
+                    let record = record.get_or_insert_with(|| FlightRecord::begin(device));
                     record.wait_for_journal(self.0.changed.notified()).await;
                 }
                 Step::Write(write) => {
@@ -80,7 +80,7 @@ impl Journal {
                     {
                         device.appends_queued(since);
                     }
-                    let record = record.take().unwrap_or_else(|| device.record_commit());
+                    let record = record.take().unwrap_or_else(|| FlightRecord::begin(device));
                     waiting = self.write(write, waiting, record).await;
                 }
             }

@@ -1,5 +1,5 @@
-//! Holds a log's remainders back during a replay. A later sync has usually written their blocks, and
-//! writing a part of such a block again would first read it from the disk.
+//! Holds a log's remainders back during a replay. A later sync has usually written their blocks,
+//! and writing a part of such a block again would first read it from the disk.
 
 use ringlane_reactor::DirectFile;
 

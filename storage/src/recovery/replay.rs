@@ -203,11 +203,16 @@ impl RecoveryTarget for Segments<'_> {
             };
             self.files.insert(segment, file);
         }
-        let bytes = entry.remainder().unwrap_or(entry.payload);
-        self.files[&segment].write_at(bytes, u64::from(entry.head.position))?;
+        let (file, position) = (&self.files[&segment], u64::from(entry.head.position));
         if entry.remainder().is_some() {
+            // Behind a hole it is of no use, and would make a shortened file look complete.
+            if file.len()? < position {
+                return Ok(());
+            }
             tracing::trace!(target: TRACE, step = "remainder-recovered");
         }
+        let bytes = entry.remainder().unwrap_or(entry.payload);
+        file.write_at(bytes, position)?;
         self.batches += 1;
         self.bytes += bytes.len() as u64;
         Ok(())

@@ -7,8 +7,8 @@ use crate::common::*;
 use ringlane_batch::{HighWatermark, Offset, PartitionIndex};
 use ringlane_reactor::sim::{CrashKind, HostId, Options, Simulation};
 use ringlane_reactor::{Disk, Reactor};
-use ringlane_storage::Log;
 use ringlane_storage::inspect::{LogReport, PartitionPath, log_recoveries, verify_log};
+use ringlane_storage::{Log, LogConfig};
 
 /// The names of the files with something wrong, each with what to do about it.
 type Remedies = Vec<(String, &'static str)>;
@@ -94,6 +94,23 @@ fn flip_byte(file: &'static str, nth: usize, byte: usize) -> impl FnOnce(&mut Si
         bytes[at] ^= 0x10;
         simulation.write_file(host, path(file), &bytes).expect("written");
     }
+}
+
+#[test]
+fn a_large_batch_that_got_no_index_entry_after_a_restart_is_no_problem() {
+    run(|reactor| async move {
+        let config =
+            || LogConfig { segment_bytes: 200_000, durable: false, ..LogConfig::default() };
+        let large = || batch_of(&[1], 80_000, None);
+        let log = create(&reactor, config()).await;
+        append(&log, large()).await;
+        log.close().await.expect("a good disk");
+        let log = open(&reactor, config()).await;
+        append(&log, large()).await;
+        append(&log, large()).await;
+        log.close().await.expect("a good disk");
+        assert_eq!(verified(&reactor.disk()).await, []);
+    });
 }
 
 #[test]

@@ -336,17 +336,24 @@ fn a_start_refuses_a_log_that_lost_synced_batches_and_leaves_it_as_it_is() {
 
 #[test]
 fn a_remainder_does_not_hide_the_loss_of_the_blocks_before_it() {
-    let (mut simulation, host) = crashed(SegmentWriter::Direct);
-    let mut bytes = simulation.read_file(host, SEGMENT).unwrap();
-    assert_eq!(bytes.len() % 4096, 0);
-    *bytes.last_mut().unwrap() ^= 1;
-    simulation.write_file(host, SEGMENT, &bytes).unwrap();
-    simulation.block_on(host, |reactor| async move {
-        let problem = planned(&reactor).await.problem.expect("a problem");
-        assert!(problem.contains("synced up to offset 4"), "{problem}");
-        let opened = Log::open(&manager(&reactor).await, &dir(), KEY, LogConfig::default()).await;
-        assert!(opened.unwrap_err().to_string().contains(&problem));
-    });
+    let faults: [fn(&mut Vec<u8>); 2] =
+        [|bytes| *bytes.last_mut().unwrap() ^= 1, |bytes| bytes.truncate(bytes.len() - 4096)];
+    for fault in faults {
+        let (mut simulation, host) = crashed(SegmentWriter::Direct);
+        let mut bytes = simulation.read_file(host, SEGMENT).unwrap();
+        assert_eq!(bytes.len() % 4096, 0);
+        fault(&mut bytes);
+        simulation.write_file(host, SEGMENT, &bytes).unwrap();
+        simulation.block_on(host, |reactor| async move {
+            let problem = planned(&reactor).await.problem.expect("a problem");
+            assert!(problem.contains("synced up to offset 4"), "{problem}");
+            let opened =
+                Log::open(&manager(&reactor).await, &dir(), KEY, LogConfig::default()).await;
+            assert!(opened.unwrap_err().to_string().contains(&problem));
+        });
+        let after = simulation.read_file(host, SEGMENT).unwrap();
+        assert!(after.starts_with(&bytes) && after.len() < bytes.len() + 4096, "it has no hole");
+    }
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn attribute(interval: Interval, times: &mut [Duration; CAUSES]) {
     }
 }
 
-/// The record of one commit, from [`Device::record_commit`] to [`FlightRecord::finish`].
+/// The record of one commit, from [`FlightRecord::begin`] to [`FlightRecord::finish`].
 pub struct FlightRecord {
     device: Device,
     began: Instant,
@@ -122,27 +122,26 @@ struct Findings {
     background: Vec<BackgroundWork>,
 }
 
-impl Device {
-    /// Begins the record of a commit: of everything that its clients wait for.
-    pub fn record_commit(&self) -> FlightRecord {
-        let began = self.0.reactor.now();
-        // Reading the usage is a system call, so a recent reading has to do.
-        if began - self.0.usage.get().0 >= SAMPLE_INTERVAL {
-            self.0.usage.set((began, self.thread_usage()));
-        }
-        let sampled = (began, self.0.reactor.stalled_time(), self.0.usage.get().1);
-        FlightRecord { device: self.clone(), began, sampled, findings: None }
-    }
-
-    fn thread_usage(&self) -> ThreadUsage {
-        match self.0.reactor.0 {
-            Side::Uring(_) | Side::Epoll(_) => thread_usage(),
-            Side::Sim(_) => ThreadUsage::default(),
-        }
+/// A simulated shard uses no CPU time.
+fn shard_usage(device: &Device) -> ThreadUsage {
+    match device.0.reactor.0 {
+        Side::Uring(_) | Side::Epoll(_) => thread_usage(),
+        Side::Sim(_) => ThreadUsage::default(),
     }
 }
 
 impl FlightRecord {
+    /// Begins the record of a commit to `device`: of everything that its clients wait for.
+    pub fn begin(device: &Device) -> Self {
+        let (handle, began) = (&device.0, device.0.reactor.now());
+        // Reading the usage is a system call, so a recent reading has to do.
+        if began - handle.usage.get().0 >= SAMPLE_INTERVAL {
+            handle.usage.set((began, shard_usage(device)));
+        }
+        let sampled = (began, handle.reactor.stalled_time(), handle.usage.get().1);
+        Self { device: device.clone(), began, sampled, findings: None }
+    }
+
     /// Awaits a step of the commit that writes or syncs.
     pub async fn wait_for_io<T>(&mut self, step: impl Future<Output = T>) -> T {
         self.wait(step, false).await
@@ -172,7 +171,7 @@ impl FlightRecord {
 
     fn sample(&mut self, now: Instant, late: Duration, waits_for_journal: bool, waits: bool) {
         let (device, findings) = (&self.device, self.findings.get_or_insert_default());
-        let (stalled, usage) = (device.0.reactor.stalled_time(), device.thread_usage());
+        let (stalled, usage) = (device.0.reactor.stalled_time(), shard_usage(device));
         let (sampled_at, stalled_before, usage_before) = self.sampled;
         self.sampled = (now, stalled, usage);
         if let Some(counters) = device.0.scheduler.block_counters() {
@@ -286,7 +285,7 @@ mod tests {
         let counts = simulation.block_on(host, |reactor| async move {
             let device = Device::new(&reactor, Path::new("/data"));
             for (journal, io) in [(0, 1), (20, 20), (20, 45), (0, 5000), (80, 30)] {
-                let mut record = device.record_commit();
+                let mut record = FlightRecord::begin(&device);
                 record.wait_for_journal(reactor.sleep(ms(journal))).await;
                 record.wait_for_io(reactor.sleep(ms(io))).await;
                 record.finish("journal", 4096);

@@ -24,6 +24,9 @@ const WINDOW: Duration = Duration::from_millis(250);
 const SUSTAINED_SHARE: f64 = 0.8;
 /// After so many saturated windows in a row, throughputs before them no longer count.
 const PEAK_WINDOWS: usize = 8;
+/// While logs write once, nothing shows that a slow period has ended. So a lowered peak doubles in
+/// this time, up to the highest ever.
+const PEAK_DOUBLING: Duration = Duration::from_secs(60);
 /// An operation has queued if it took this much longer than four flushes. A busy shard alone can
 /// delay a completion by a millisecond or two.
 pub(crate) const QUEUED_MIN: Duration = Duration::from_millis(3);
@@ -82,6 +85,7 @@ pub(crate) struct Model {
     throughputs: [f64; PEAK_WINDOWS],
     /// The highest of all throughputs, unless a long saturation has lowered it.
     peak: f64,
+    highest_peak: f64,
     /// How many of the last windows in a row have shown the bandwidth.
     saturated_windows: usize,
     /// The kernel's count of written bytes when `current` began.
@@ -234,7 +238,12 @@ impl Model {
         // What the device has done, it can do.
         self.throughputs.rotate_right(1);
         self.throughputs[0] = seen.bytes;
-        let earlier = if self.saturated_windows < PEAK_WINDOWS { self.peak } else { 0.0 };
+        self.highest_peak = self.highest_peak.max(self.peak);
+        let doublings = self.recent[2].length.div_duration_f64(PEAK_DOUBLING).min(64.0);
+        let earlier = match self.saturated_windows < PEAK_WINDOWS {
+            true => self.highest_peak.min(self.peak * doublings.exp2()),
+            false => 0.0,
+        };
         self.peak = self.throughputs.into_iter().fold(earlier, f64::max);
         self.bandwidth = self.bandwidth.map(|bandwidth| bandwidth.max(SUSTAINED_SHARE * self.peak));
         // The other writes of the device count too, unless they exceed those of the appends.
@@ -359,6 +368,18 @@ mod tests {
         rig.run(190e6, 1);
         rig.bandwidth = 400e6;
         assert!(rig.run(190e6, 10) < 0.2);
+    }
+
+    #[test]
+    fn the_journal_gets_its_load_back_after_a_slow_period() {
+        let mut rig = Rig::new(400e6, 50e-6);
+        rig.run(1e9, 3);
+        (rig.bandwidth, rig.sync_seconds) = (80e6, 5e-6);
+        rig.run(60e6, 30);
+        assert_eq!(rig.run(60e6, 5), 1.0);
+        rig.bandwidth = 400e6;
+        rig.run(60e6, 150);
+        assert_eq!(rig.run(60e6, 10), 0.0);
     }
 
     #[test]

@@ -64,7 +64,7 @@ impl GroupSync {
             let group = self.0.filling.take();
             let Some(first) = group.first() else { return self.0.is_writing.set(false) };
             let device = first.0.manager().0.device.clone();
-            let (began, mut record) = (self.0.reactor.now(), device.record_commit());
+            let (began, mut record) = (self.0.reactor.now(), FlightRecord::begin(&device));
             // A large group takes longer than a window of the model, so each log counts at once.
             let write = async |log| {
                 let written = write_for_sync(log).await?;

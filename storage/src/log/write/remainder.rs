@@ -7,11 +7,12 @@
 
 use std::rc::Rc;
 
+use ringlane_batch::Offset;
+
 use super::stats::TRACE;
-use crate::checkpoint::log_part::mark_dirty;
-use crate::journal::{DurabilityListener, EntryHead, EntryKind, remainder_payload};
-use crate::log::Log;
-use crate::manager::LogManager;
+use crate::journal::{DurabilityListener, EntryHead, EntryKind, Journal, remainder_payload};
+use crate::segment::Segment;
+use crate::types::LogKey;
 
 /// A remainder that the journal has taken.
 #[derive(Clone, Copy)]
@@ -20,35 +21,46 @@ pub(super) struct Remainder {
     pub(super) len: u64,
 }
 
-/// Adds the remainder of the log's queue to the journal. `None` if there is none, or if the journal
-/// has no space at once. The sync must then write the whole queue.
-pub(super) fn journal_remainder(log: &Log, manager: &LogManager) -> Option<Remainder> {
-    let journal = manager.0.journal.get()?;
-    // A full disk has the write repeated again and again, which would fill the journal.
-    if log.0.state.borrow().active().direct_queue().has_failed() {
-        return None;
-    }
-    let (position, bytes) = log.0.state.borrow().active().remainder()?;
-    let payload = remainder_payload(&bytes);
-    let reservation = journal.try_reserve(payload.len())?;
-    let head = {
-        let mut state = log.0.state.borrow_mut();
-        let (end, (topic_id, partition)) = (state.offsets().end.offset(), state.key);
-        EntryHead {
+/// A remainder before the journal has it.
+pub(super) struct RemainderEntry {
+    head: EntryHead,
+    bytes: Vec<u8>,
+}
+
+impl RemainderEntry {
+    /// Returns the entry for the `active` segment of a log that ends at `end`, if it needs one.
+    pub(super) fn of(active: &Segment, (topic_id, partition): LogKey, end: Offset) -> Option<Self> {
+        // A full disk has the write repeated again and again, which would fill the journal.
+        if active.direct_queue().has_failed() {
+            return None;
+        }
+        let (position, bytes) = active.remainder()?;
+        let head = EntryHead {
             kind: EntryKind::Batch,
             topic_id,
             partition,
-            log_sequence: state.durability.add_remainder_entry(end),
+            log_sequence: 0,
             base_offset: end.plus(-1),
-            segment_base: state.active().base,
+            segment_base: active.base,
             position: u32::try_from(position).expect("a segment rolls below 2 GiB"),
-        }
-    };
-    let listener: Rc<dyn DurabilityListener> = log.0.clone();
-    let added = journal.add(reservation, &head, &payload, &listener);
-    added.expect("the journal was open when it gave the reservation");
-    // The log's record must cover the entry before a round frees its group.
-    mark_dirty(log);
-    tracing::trace!(target: TRACE, step = "remainder", position);
-    Some(Remainder { entry: head.log_sequence, len: bytes.len() as u64 })
+        };
+        Some(Self { head, bytes })
+    }
+
+    /// Adds it to the journal, under the number that `next_entry` gives. `None` if the journal has
+    /// no space at once. The sync must then write the whole queue.
+    pub(super) fn add_to(
+        self,
+        journal: &Journal,
+        listener: &Rc<dyn DurabilityListener>,
+        next_entry: impl FnOnce() -> u64,
+    ) -> Option<Remainder> {
+        let payload = remainder_payload(&self.bytes);
+        let reservation = journal.try_reserve(payload.len())?;
+        let head = EntryHead { log_sequence: next_entry(), ..self.head };
+        let added = journal.add(reservation, &head, &payload, listener);
+        added.expect("the journal was open when it gave the reservation");
+        tracing::trace!(target: TRACE, step = "remainder", position = head.position);
+        Some(Remainder { entry: head.log_sequence, len: self.bytes.len() as u64 })
+    }
 }

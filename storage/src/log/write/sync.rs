@@ -10,7 +10,7 @@ use ringlane_batch::{LeaderEpoch, LogEndOffset, Offset};
 use ringlane_reactor::{Lane, Queue};
 
 use super::direct::{wait_for_direct_write, write_queued};
-use super::remainder::{Remainder, journal_remainder};
+use super::remainder::{Remainder, RemainderEntry};
 use super::stats::TRACE;
 use crate::checkpoint::log_part::mark_dirty;
 use crate::error::{is_not_begun, is_of_one_file, is_storage_full};
@@ -199,6 +199,18 @@ pub(super) async fn write_for_sync(log: Log) -> Option<Written> {
         return None;
     }
     Some(Written { log, manager, sync, bytes })
+}
+
+/// Has the journal take the remainder of the log's queue, if it can.
+fn journal_remainder(log: &Log, manager: &LogManager) -> Option<Remainder> {
+    let (state, end) = (&log.0.state, log.log_end().offset());
+    let entry = RemainderEntry::of(state.borrow().active(), log.key(), end)?;
+    let listener: Rc<dyn DurabilityListener> = log.0.clone();
+    let next_entry = || state.borrow_mut().durability.add_remainder_entry(end);
+    let remainder = entry.add_to(manager.0.journal.get()?, &listener, next_entry)?;
+    // The log's record must cover the entry before a round frees its group.
+    mark_dirty(log);
+    Some(remainder)
 }
 
 /// Syncs one segment after a sync of the file system, and returns whether that has succeeded. XFS

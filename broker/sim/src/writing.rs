@@ -44,7 +44,9 @@ impl Writing {
             settings[0] = format!("ringlane.journal.bypass.bytes={}", 12_000 << rng.below(3));
             settings.push("ringlane.journal.bypass.auto=true".to_owned());
         }
-        Self { settings, padding_bytes_max: 14_000, bandwidth }
+        // The write buffer takes no batch above 16 KiB.
+        let padding_bytes_max = if bandwidth.is_some() { 22_000 } else { 14_000 };
+        Self { settings, padding_bytes_max, bandwidth }
     }
 }
 
@@ -53,11 +55,12 @@ mod tests {
     use super::*;
     use crate::coverage::Coverage;
 
-    fn reaches_every_step(run: impl Fn(u64)) {
+    /// Runs seeds that write directly until they have reached the `wanted` steps.
+    fn run_until(run: impl Fn(u64), wanted: impl Fn(&str) -> bool) {
         Coverage::install();
         let mut unreached = Coverage::take().unreached();
-        unreached.retain(|row| row.starts_with("storage"));
-        for seed in (0..60).filter(|seed| Writing::of_seed(*seed).padding_bytes_max > 0) {
+        unreached.retain(|row| row.strip_prefix("storage: ").is_some_and(&wanted));
+        for seed in (0..200).filter(|seed| Writing::of_seed(*seed).padding_bytes_max > 0) {
             run(seed);
             let missed = Coverage::take().unreached();
             unreached.retain(|row| missed.contains(row));
@@ -68,9 +71,14 @@ mod tests {
         panic!("never reached: {unreached:?}");
     }
 
+    /// A cluster's seed takes ten times as long, so those need not repeat the rare steps. One change
+    /// of route is reached only by them.
     #[test]
     fn the_seeds_bypass_the_journal_and_recover_from_that() {
-        reaches_every_step(|seed| _ = crate::seeds::run(seed));
-        reaches_every_step(|seed| _ = crate::several::seeds::run(seed, 3));
+        const IN_CLUSTERS: &str = "route direct>plain";
+        run_until(|seed| _ = crate::seeds::run(seed), |step| step != IN_CLUSTERS);
+        let is_rare = |step: &str| step.starts_with("route") || step == "remainder-recovered";
+        let wanted = |step: &str| step == IN_CLUSTERS || !is_rare(step);
+        run_until(|seed| _ = crate::several::seeds::run(seed, 3), wanted);
     }
 }

@@ -55,10 +55,13 @@ pub(crate) fn recovery(data: &Path) -> Vec<Told> {
     logs.as_array().expect("an array").iter().map(Told::new).collect()
 }
 
-/// Damages every log that is durable behind what is synced.
-pub(crate) fn damage(logs: &[Told], mode: Mode, random: &mut Random) {
+/// Damages every log that is durable behind what is synced. If batches `may_bypass` the journal,
+/// the kill may have taken the entry of a completed sync, so whole files count as synced.
+pub(crate) fn damage(logs: &[Told], mode: Mode, may_bypass: bool, random: &mut Random) {
+    let len = |path: &Path| fs::metadata(path).map_or(0, |metadata| metadata.len());
+    let synced = |path: &Path, known: u64| if may_bypass { len(path).max(known) } else { known };
     for log in logs.iter().filter(|log| !log.topic.starts_with(CACHED)) {
-        damage_tail(&log.file, log.position, mode, random);
+        damage_tail(&log.file, synced(&log.file, log.position), mode, random);
         for suffix in ["index", "timeindex"] {
             let index = log.file.with_extension(suffix);
             if let Ok(metadata) = fs::metadata(&index)
@@ -68,10 +71,11 @@ pub(crate) fn damage(logs: &[Told], mode: Mode, random: &mut Random) {
             }
         }
         for later in later_segments(&log.file) {
-            let goes = mode == Mode::Cut && random.one_in(3);
+            let goes = mode == Mode::Cut && !may_bypass && random.one_in(3);
             for path in ["log", "index", "timeindex"].map(|suffix| later.with_extension(suffix)) {
                 match goes {
                     true => drop(fs::remove_file(&path)),
+                    false if path == later => damage_tail(&path, synced(&path, 0), mode, random),
                     false if path.exists() => damage_tail(&path, 0, mode, random),
                     false => {}
                 }

@@ -18,7 +18,7 @@ use crate::support::broker::Directory;
 use crate::support::random::{number, seed};
 use rounds::Rounds;
 
-const ROUNDS: u64 = 5;
+const ROUNDS: u64 = 7;
 
 #[test]
 fn what_was_acknowledged_survives() {

@@ -22,8 +22,15 @@ const ROUNDS_OF_A_GENERATION: u64 = 8;
 
 /// The pending bytes from which a log bypasses the journal, and its writer, for round after round.
 /// Their number is odd, so that each meets every kind of damage.
-const WRITING: [(i64, &str); 5] =
-    [(8000, "direct"), (-1, "cached"), (8000, "cached"), (0, "adaptive"), (262_144, "adaptive")];
+const WRITING: [(i64, &str); 7] = [
+    (-1, "cached"),
+    (8000, "direct"),
+    (-1, "adaptive"),
+    (8000, "cached"),
+    (8000, "direct"),
+    (0, "adaptive"),
+    (262_144, "adaptive"),
+];
 
 /// See the module.
 pub(crate) struct Rounds<'a> {
@@ -207,7 +214,8 @@ impl<'a> Rounds<'a> {
                 }
             }
             if let Some(mode) = mode {
-                damage(&told, mode, &mut self.random);
+                let may_bypass = WRITING[self.writing].0 >= 0;
+                damage(&told, mode, may_bypass, &mut self.random);
             }
             let after = recovery(&data);
             self.check_damage(&told, &after);

@@ -148,6 +148,14 @@ impl Overlay {
         })
     }
 
+    /// Returns how many bytes its segment had at `synced`. The journal has the remainder.
+    pub(super) fn synced_len(&self, synced: &SyncPoint) -> u64 {
+        let of_segment = self.remainders.get(&synced.base).into_iter();
+        let mut before = of_segment.flat_map(|remainders| remainders.range(..synced.position));
+        let left_out = before.find(|(at, bytes)| *at + bytes.len() as u64 >= synced.position);
+        left_out.map_or(synced.position, |(at, _)| *at)
+    }
+
     /// Returns how many bytes of a segment's file stay; `None` when it is removed.
     fn kept(&self, base: Offset, len: u64) -> Option<u64> {
         let goes = self.cuts.iter().any(|(cut, _)| *cut < base);

@@ -265,9 +265,13 @@ async fn follow(
     let walked =
         overlay.end(disk, dir, &bases, start, synced.zip(Some(log_start)), progress).await?;
     let loss = synced.and_then(|synced| synced.loss(walked.place.0, walked.place.1));
+    let checkpointed = (start.base, start.position);
+    let (base, position) = synced.map_or(checkpointed, |synced| {
+        checkpointed.max((synced.base, overlay.synced_len(&synced)))
+    });
     let reach = Reach {
-        file: FileKind::Segment.path(dir, synced.map_or(start.base, |synced| synced.base)),
-        position: synced.map_or(start.position, |synced| synced.position),
+        file: FileKind::Segment.path(dir, base),
+        position,
         checked_from: start.position,
         recovery_point: start.offset,
         // A log that lost the data behind its start goes on from there.

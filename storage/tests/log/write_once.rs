@@ -294,8 +294,8 @@ fn log_recovery_counts_the_bytes_of_a_sync_entry_as_synced() {
         simulation.block_on(host, move |reactor| async move {
             let reach = planned(&reactor).await.reach.unwrap();
             let log = open(&reactor, LogConfig::default()).await;
-            assert_eq!(reach.position, log.size_bytes());
             let remainder = log.size_bytes() % 4096 * u64::from(writer == SegmentWriter::Direct);
+            assert_eq!(reach.position, log.size_bytes() - remainder);
             assert_eq!(reach.journal_bytes, remainder);
             assert_eq!((reach.log_end_offset.0, log.log_end().0), (4, 4));
         });

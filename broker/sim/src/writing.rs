@@ -71,8 +71,8 @@ mod tests {
         panic!("never reached: {unreached:?}");
     }
 
-    /// A cluster's seed takes ten times as long, so those need not repeat the rare steps. One change
-    /// of route is reached only by them.
+    /// A cluster's seed takes ten times as long, so those need not repeat the rare steps. One
+    /// change of route is reached only by them.
     #[test]
     fn the_seeds_bypass_the_journal_and_recover_from_that() {
         const IN_CLUSTERS: &str = "route direct>plain";

@@ -52,11 +52,11 @@ async fn create(reactor: &Reactor, writer: SegmentWriter) -> (LogManager, Log) {
 /// Returns a host that lost power after three more batches were acknowledged, and their sync was
 /// recorded.
 fn crashed(writer: SegmentWriter) -> (Simulation, HostId) {
-    crashed_after(writer, 1, RECORDED)
+    crashed_after(writer, Options::seed(1), RECORDED)
 }
 
-fn crashed_after(writer: SegmentWriter, seed: u64, delay: Duration) -> (Simulation, HostId) {
-    let (mut simulation, host) = world(Options::seed(seed));
+fn crashed_after(writer: SegmentWriter, options: Options, delay: Duration) -> (Simulation, HostId) {
+    let (mut simulation, host) = world(options);
     simulation.block_on(host, move |reactor| async move {
         let (_, log) = create(&reactor, writer).await;
         for _ in 0..3 {
@@ -128,9 +128,11 @@ fn a_commit_that_is_written_once_costs_its_new_blocks_and_one_group_of_the_journ
 
 #[test]
 fn a_power_cut_right_after_the_acknowledgement_takes_neither_blocks_nor_remainder() {
-    for seed in 0..40 {
-        let writer = WRITERS[seed as usize % 2];
-        let (mut simulation, host) = crashed_after(writer, seed, Duration::ZERO);
+    for seed in 0..120 {
+        let (writer, mut options) = (WRITERS[seed as usize % 2], Options::seed(seed));
+        // Sometimes the remainder's write takes longer than the sync, and sometimes the reverse.
+        options.disk.slow_one_in = 6;
+        let (mut simulation, host) = crashed_after(writer, options, Duration::ZERO);
         simulation.block_on(host, move |reactor| async move {
             assert_eq!(planned(&reactor).await.reach.unwrap().log_end_offset.0, 4, "seed {seed}");
             assert_eq!(open(&reactor, LogConfig::default()).await.log_end().0, 4, "seed {seed}");

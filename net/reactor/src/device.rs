@@ -154,7 +154,7 @@ impl Device {
         if bytes > SMALL_COMMIT_BYTES || self.0.scheduler.is_fast() {
             return Duration::ZERO;
         }
-        let now = self.0.reactor.now();
+        let now = self.0.reactor.coarse_now();
         let delay = self.0.scheduler.lock().pacing.admit(now, has_queued) - now;
         self.0.stats.borrow_mut().paced_commits += u64::from(!delay.is_zero());
         delay
@@ -222,7 +222,7 @@ impl Device {
     /// Reports appended bytes, with which background work has to keep up. It takes a lock, so call
     /// it for many appends together.
     pub fn appended(&self, bytes: u64) {
-        let now = self.0.reactor.now();
+        let now = self.0.reactor.coarse_now();
         self.report(now, |state| state.budget.appended(now, bytes));
     }
 

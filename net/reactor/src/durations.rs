@@ -21,7 +21,8 @@ impl Durations {
     /// Counts one duration.
     pub fn add(&mut self, duration: Duration) {
         let us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
-        self.buckets[BUCKETS_US.partition_point(|bound| *bound < us)] += 1;
+        // Most durations are in the first buckets.
+        self.buckets[BUCKETS_US.iter().take_while(|bound| **bound < us).count()] += 1;
         self.total += duration;
     }
 

@@ -181,16 +181,30 @@ impl<M> Lane<M> {
 }
 
 impl<M: Send> Sender<M> {
-    /// Sends `message`, waiting while the mailbox is full.
-    pub async fn send(&self, message: M) {
-        let lane = self.lanes.lanes[self.lane].get_or_init(|| {
+    fn lane(&self) -> &Lane<M> {
+        self.lanes.lanes[self.lane].get_or_init(|| {
             Box::new(Lane {
                 messages: ArrayQueue::new(self.capacity),
                 is_announced: AtomicBool::new(false),
                 has_waiters: AtomicBool::new(false),
                 waiters: Mutex::default(),
             })
-        });
+        })
+    }
+
+    /// Sends `message` without waiting. It may overtake one that waits in [`Sender::send`].
+    ///
+    /// # Errors
+    /// The message, if the mailbox is full.
+    pub fn try_send(&self, message: M) -> Result<(), M> {
+        self.lane().messages.push(message)?;
+        self.lanes.announce(self.lane);
+        Ok(())
+    }
+
+    /// Sends `message`, waiting while the mailbox is full.
+    pub async fn send(&self, message: M) {
+        let lane = self.lane();
         let mut message = Some(message);
         poll_fn(|cx| {
             let mut push = || {

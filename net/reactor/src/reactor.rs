@@ -107,6 +107,17 @@ impl Reactor {
         }
     }
 
+    /// The shard's last reading of [`Reactor::now`], without reading the clock. It is at most as old
+    /// as the poll of the running task, so it cannot measure the work within a poll.
+    #[inline]
+    pub fn coarse_now(&self) -> Instant {
+        match &self.0 {
+            Side::Uring(shard) => shard.coarse_now(),
+            Side::Epoll(shard) => shard.coarse_now(),
+            Side::Sim(shard) => shard.now(),
+        }
+    }
+
     /// The wall clock, in milliseconds since the Unix epoch. It may jump, also backwards.
     pub fn wall_clock_ms(&self) -> i64 {
         match &self.0 {

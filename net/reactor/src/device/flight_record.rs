@@ -133,7 +133,7 @@ fn shard_usage(device: &Device) -> ThreadUsage {
 impl FlightRecord {
     /// Begins the record of a commit to `device`: of everything that its clients wait for.
     pub fn begin(device: &Device) -> Self {
-        let (handle, began) = (&device.0, device.0.reactor.now());
+        let (handle, began) = (&device.0, device.0.reactor.coarse_now());
         // Reading the usage is a system call, so a recent reading has to do.
         if began - handle.usage.get().0 >= SAMPLE_INTERVAL {
             handle.usage.set((began, shard_usage(device)));
@@ -159,7 +159,7 @@ impl FlightRecord {
             // A hung device must not keep the shard busy.
             let due = sampled_at + SAMPLE_INTERVAL.max((sampled_at - self.began) / 8);
             let outcome = crate::timer::timeout(reactor.sleep_until(due), &mut step).await;
-            let now = reactor.now();
+            let now = reactor.coarse_now();
             if now >= due || self.findings.is_some() {
                 self.sample(now, now - due, waits_for_journal, outcome.is_err());
             }

@@ -35,6 +35,7 @@ pub(crate) struct Shard {
     pub(super) threads: Threads,
     pub(super) file_systems: FileSystems,
     rng: RefCell<Rng>,
+    last_now: Cell<Instant>,
 }
 
 thread_local! {
@@ -72,6 +73,7 @@ impl Shard {
             threads: Threads::default(),
             file_systems: FileSystems::default(),
             rng: RefCell::new(Rng::new(seed())),
+            last_now: Cell::new(monotonic()),
         })
     }
 
@@ -84,7 +86,13 @@ impl Shard {
     }
 
     pub(crate) fn now(&self) -> Instant {
-        monotonic()
+        self.last_now.set(monotonic());
+        self.last_now.get()
+    }
+
+    #[inline]
+    pub(crate) fn coarse_now(&self) -> Instant {
+        self.last_now.get()
     }
 
     pub(crate) fn wall_clock_ms(&self) -> i64 {

@@ -8,10 +8,12 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::Shard;
+use super::waker::Inbox;
 use crate::stalls::TIME_SLICE;
 
 /// How long an ending shard waits for operations that the kernel was asked to cancel.
@@ -32,8 +34,10 @@ impl Future for Driver {
         state.driver.borrow_mut().get_or_insert_with(|| cx.waker().clone());
         state.driver_scheduled.set(false);
         if let Some(began) = state.turn_began.take() {
-            state.stalls.turn_ended(shard.id(), shard.now() - began);
+            state.stalls.turn_ended(shard.id(), shard.coarse_now() - began);
         }
+        state.to_wake.borrow_mut().drain(..).for_each(|inbox| inbox.wake_shard());
+        let mut has_slept = false;
         loop {
             shard.take_foreign_wakes();
             shard.timers.fire(shard);
@@ -47,14 +51,19 @@ impl Future for Driver {
                 break;
             }
             shard.sleep();
+            has_slept = true;
         }
-        shard.ring.submit();
-        shard.reap();
+        // The sleep has just submitted everything, taken the completions and read the clock.
+        if !has_slept || shard.ring.has_submissions() {
+            shard.ring.submit();
+            shard.reap();
+            shard.now();
+        }
         let ready = state.ready.get();
         // Everyone who is ready runs, and whoever they wake in turn, but neither a chain of wakes nor a crowd keeps the
         // ring waiting: what completes meanwhile, such as the journal's write, has its own next operation to start.
         state.budget.set((2 * ready + 16).min(TASKS_PER_TURN));
-        let now = shard.now();
+        let now = shard.coarse_now();
         state.turn_began.set(Some(now));
         state.poll_began.set(now);
         state.turn_ends.set(now + TIME_SLICE);
@@ -90,6 +99,19 @@ impl Shard {
         self.now() >= self.loop_state.poll_began.get() + TIME_SLICE
     }
 
+    /// Has the end of this turn wake the shard of `inbox`, which then finds all that the turn has
+    /// for it. Returns false outside a turn.
+    pub(super) fn wake_after_turn(&self, inbox: &Arc<Inbox>) -> bool {
+        if self.loop_state.turn_began.get().is_none() {
+            return false;
+        }
+        let mut to_wake = self.loop_state.to_wake.borrow_mut();
+        if !to_wake.iter().any(|known| Arc::ptr_eq(known, inbox)) {
+            to_wake.push(inbox.clone());
+        }
+        true
+    }
+
     fn take_foreign_wakes(&self) {
         while let Some(key) = self.inbox.next_woken() {
             self.schedule(key);
@@ -108,11 +130,12 @@ impl Shard {
         if self.ring.has_taken() {
             self.ring.submit();
         } else if self.inbox.prepare_to_sleep() {
-            let timeout = self.timers.next().map(|deadline| deadline - self.now());
+            let timeout = self.timers.next().map(|deadline| deadline - self.coarse_now());
             self.ring.submit_and_wait(timeout);
             self.inbox.awake();
         }
         self.reap();
+        self.now();
     }
 
     /// Takes every completion there is.

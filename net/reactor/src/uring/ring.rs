@@ -220,6 +220,11 @@ impl Ring {
         }
     }
 
+    /// Whether operations are queued that the kernel has not seen.
+    pub(super) fn has_submissions(&self) -> bool {
+        !self.uring.borrow_mut().submission().is_empty()
+    }
+
     /// Whether completions were taken and not yet handed out.
     pub(super) fn has_taken(&self) -> bool {
         !self.taken.borrow().is_empty()

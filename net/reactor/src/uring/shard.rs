@@ -33,6 +33,7 @@ pub(crate) struct Shard {
     pub(super) file_systems: FileSystems,
     pub(super) pipes: Pipes,
     rng: RefCell<Rng>,
+    last_now: Cell<Instant>,
 }
 
 /// What the driver and the tasks tell each other.
@@ -49,6 +50,8 @@ pub(super) struct LoopState {
     pub(super) poll_began: Cell<Instant>,
     /// When the turn is over in any case.
     pub(super) turn_ends: Cell<Instant>,
+    /// The sleeping shards whose tasks this turn has woken. Each gets one bell when it ends.
+    pub(super) to_wake: RefCell<Vec<Arc<Inbox>>>,
     pub(super) driver: RefCell<Option<Waker>>,
     pub(super) driver_scheduled: Cell<bool>,
     pub(super) main_ended: Cell<bool>,
@@ -101,15 +104,10 @@ pub(super) fn set_local(shard: Option<Rc<Shard>>) {
     drop(before);
 }
 
-/// Calls `f` with this thread's shard if `inbox` belongs to it, and says whether it did.
-pub(super) fn with_local(inbox: &Arc<Inbox>, f: impl FnOnce(&Shard)) -> bool {
+/// Returns what `f` says of this thread's shard, or false if the thread runs none.
+pub(super) fn with_local(f: impl FnOnce(&Shard) -> bool) -> bool {
     // A waker may run in a destructor of the ending thread, when the thread-local is gone.
-    let called = LOCAL.try_with(|local| {
-        let local = local.borrow();
-        let shard = local.as_ref().filter(|shard| Arc::ptr_eq(&shard.inbox, inbox));
-        shard.map(|shard| f(shard)).is_some()
-    });
-    called.unwrap_or(false)
+    LOCAL.try_with(|local| local.borrow().as_deref().is_some_and(f)).unwrap_or(false)
 }
 
 impl Shard {
@@ -138,6 +136,7 @@ impl Shard {
             file_systems: FileSystems::default(),
             pipes: Pipes::default(),
             rng: RefCell::new(Rng::new(seed())),
+            last_now: Cell::new(monotonic()),
         }))
     }
 
@@ -150,7 +149,13 @@ impl Shard {
     }
 
     pub(crate) fn now(&self) -> Instant {
-        monotonic()
+        self.last_now.set(monotonic());
+        self.last_now.get()
+    }
+
+    #[inline]
+    pub(crate) fn coarse_now(&self) -> Instant {
+        self.last_now.get()
     }
 
     pub(crate) fn wall_clock_ms(&self) -> i64 {

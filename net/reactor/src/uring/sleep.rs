@@ -26,7 +26,7 @@ impl Timers {
     /// Wakes everyone whose time has come.
     pub(super) fn fire(&self, shard: &Shard) {
         let Some(first) = self.next() else { return };
-        let now = shard.now();
+        let now = shard.coarse_now();
         if first > now {
             return;
         }
@@ -58,7 +58,7 @@ impl Future for Sleep {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = self.get_mut();
-        if this.shard.now() >= this.deadline {
+        if this.shard.coarse_now() >= this.deadline {
             return Poll::Ready(());
         }
         let timers = &this.shard.timers;

@@ -12,7 +12,7 @@ use std::task::Wake;
 use crossbeam_queue::SegQueue;
 use rustix::event::{EventfdFlags, eventfd};
 
-use super::shard::with_local;
+use super::shard::{Shard, with_local};
 use super::slab::Key;
 
 /// What other threads may touch of a shard.
@@ -50,7 +50,7 @@ impl Inbox {
     /// Announces sleep. False when there is something to do, and the announcement is taken back.
     pub(super) fn prepare_to_sleep(&self) -> bool {
         self.sleeping.store(true, Ordering::Relaxed);
-        // Pairs with the fence in wake_shard: either we see what was pushed, or the pusher sees that we sleep.
+        // Pairs with the fence in is_sleeping: either we see what was pushed, or the pusher sees that we sleep.
         fence(Ordering::SeqCst);
         let idle = !self.has_work();
         if !idle {
@@ -71,9 +71,13 @@ impl Inbox {
         self.woken.pop()
     }
 
-    fn wake_shard(&self) {
+    fn is_sleeping(&self) -> bool {
         fence(Ordering::SeqCst);
-        if self.sleeping.load(Ordering::Relaxed) && self.sleeping.swap(false, Ordering::Relaxed) {
+        self.sleeping.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn wake_shard(&self) {
+        if self.is_sleeping() && self.sleeping.swap(false, Ordering::Relaxed) {
             // The counter cannot overflow before 2^64 - 1 bells.
             let written = rustix::io::write(&self.bell, &1u64.to_ne_bytes());
             assert_eq!(written, Ok(8), "an eventfd takes 8 bytes");
@@ -115,8 +119,14 @@ impl Wake for TaskWaker {
         if self.scheduled.swap(true, Ordering::AcqRel) {
             return;
         }
-        if !with_local(&self.inbox, |shard| shard.schedule(self.key)) {
-            self.inbox.woken.push(self.key);
+        let schedule_here = |shard: &Shard| {
+            Arc::ptr_eq(&shard.inbox, &self.inbox).then(|| shard.schedule(self.key)).is_some()
+        };
+        if with_local(schedule_here) {
+            return;
+        }
+        self.inbox.woken.push(self.key);
+        if self.inbox.is_sleeping() && !with_local(|shard| shard.wake_after_turn(&self.inbox)) {
             self.inbox.wake_shard();
         }
     }

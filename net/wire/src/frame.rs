@@ -334,6 +334,6 @@ fn encode_frame(
     write(&mut w)?;
     let length = w.len() - 4;
     let max = i32::MAX as usize;
-    w.patch_front(i32::try_from(length).map_err(|_| EncodeError::TooLong { length, max })?);
+    w.patch(0, i32::try_from(length).map_err(|_| EncodeError::TooLong { length, max })?);
     Ok(w)
 }

@@ -77,6 +77,7 @@ mod preallocation;
 pub mod primitives;
 pub mod reader;
 pub mod records;
+pub mod streaming;
 pub mod tagged;
 pub mod uuid;
 pub mod writer;

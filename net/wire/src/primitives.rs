@@ -24,6 +24,7 @@ macro_rules! fixed_size {
         impl WriteField for $type {
             const KIND: Kind = Kind::Primitive($name);
 
+            #[inline]
             fn write(&self, w: &mut Writer, _: Context) -> Result<(), EncodeError> {
                 w.put_slice(&self.to_be_bytes());
                 Ok(())
@@ -285,4 +286,24 @@ impl<'de, T: ReadField<'de> + WriteField> ReadBody<'de> for Vec<T> {
         }
         Ok(elements)
     }
+}
+
+/// Reads the length of an array of `T` that is not null, within the bounds of a decoded one.
+pub(crate) fn read_array_length<'de, T: ReadField<'de>>(
+    r: &mut Reader<'de>,
+    context: Context,
+) -> Result<usize, DecodeError> {
+    let length = LengthWidth::Long.read(r, context.flexible)?;
+    let length = length.ok_or_else(|| r.error(DecodeErrorReason::UnexpectedNull))?;
+    r.claim_array::<T>(length, T::size_min(context))?;
+    Ok(length)
+}
+
+/// Writes the length of an array whose elements follow.
+pub(crate) fn write_array_length(
+    w: &mut Writer,
+    context: Context,
+    length: usize,
+) -> Result<(), EncodeError> {
+    LengthWidth::Long.write(w, context.flexible, Some(length))
 }

@@ -94,6 +94,16 @@ impl<'a> Reader<'a> {
         length: usize,
         size_min: usize,
     ) -> Result<Vec<T>, DecodeError> {
+        self.claim_array::<T>(length, size_min)?;
+        Ok(Vec::with_capacity(length))
+    }
+
+    /// Like [`Self::array`], for a caller that stores the elements itself.
+    pub(crate) fn claim_array<T>(
+        &mut self,
+        length: usize,
+        size_min: usize,
+    ) -> Result<(), DecodeError> {
         let max = self.remaining() / size_min;
         if length > max {
             return Err(self.error(DecodeErrorReason::ArrayTooLong { claimed: length, max }));
@@ -104,11 +114,18 @@ impl<'a> Reader<'a> {
             Some(left) => self.array_bytes_left = left,
             None => return Err(self.error(DecodeErrorReason::ArraysTooLarge)),
         }
-        Ok(Vec::with_capacity(length))
+        Ok(())
     }
 
     /// Reads an unsigned LEB128 integer of at most 32 bits (KIP-482).
+    #[inline]
     pub fn unsigned_varint(&mut self) -> Result<u32, DecodeError> {
+        let [byte @ ..0x80, rest @ ..] = self.rest else { return self.long_unsigned_varint() };
+        (self.rest, self.offset) = (rest, self.offset + 1);
+        Ok(u32::from(*byte))
+    }
+
+    fn long_unsigned_varint(&mut self) -> Result<u32, DecodeError> {
         let mut value = 0u64;
         for shift in [0, 7, 14, 21, 28] {
             let [byte] = self.take_array()?;
@@ -129,6 +146,7 @@ impl<'a> Reader<'a> {
         Err(self.error(DecodeErrorReason::TrailingBytes(self.rest.len())))
     }
 
+    #[cold]
     fn too_short(&self, needed: usize) -> DecodeError {
         self.error(DecodeErrorReason::Truncated { needed, remaining: self.rest.len() })
     }

@@ -7,12 +7,25 @@ use crate::writer::Writer;
 
 /// Reads the tagged fields. `read_known` gets each tag with a reader over exactly its value and says whether it knows
 /// the tag: an unknown one is skipped, a known one must use up its bytes.
+#[inline]
 pub fn read<'de>(
     r: &mut Reader<'de>,
+    read_known: impl FnMut(u32, &mut Reader<'de>) -> Result<bool, DecodeError>,
+) -> Result<(), DecodeError> {
+    match r.unsigned_varint()? {
+        0 => Ok(()),
+        count => read_fields(r, count, read_known),
+    }
+}
+
+#[cold]
+fn read_fields<'de>(
+    r: &mut Reader<'de>,
+    count: u32,
     mut read_known: impl FnMut(u32, &mut Reader<'de>) -> Result<bool, DecodeError>,
 ) -> Result<(), DecodeError> {
     // Each takes at least two bytes of input, so a false count ends in an error soon, and allocates nothing.
-    for _ in 0..r.unsigned_varint()? {
+    for _ in 0..count {
         let tag = r.unsigned_varint()?;
         let size = r.unsigned_varint()?;
         r.within(size as usize, |value| read_known(tag, value))?;

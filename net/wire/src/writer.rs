@@ -39,6 +39,16 @@ impl Writer {
         Writer { current: BytesMut::with_capacity(capacity), ..Writer::default() }
     }
 
+    /// A writer that appends to `buffer`.
+    pub(crate) fn after(buffer: BytesMut) -> Writer {
+        Writer { current: buffer, ..Writer::default() }
+    }
+
+    /// Returns the bytes in one buffer. That copies them only if some were taken by reference.
+    pub(crate) fn into_buffer(self) -> BytesMut {
+        if self.done.is_empty() { self.current } else { self.finish().concat()[..].into() }
+    }
+
     /// Bytes written so far, shared ones included.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -76,6 +86,7 @@ impl Writer {
     }
 
     /// Appends an error code, and remembers it unless it is 0.
+    #[inline]
     pub(crate) fn put_error_code(&mut self, code: i16) {
         self.put_slice(&code.to_be_bytes());
         if code != 0 {
@@ -107,6 +118,7 @@ impl Writer {
     }
 
     /// Appends an unsigned LEB128 integer (KIP-482).
+    #[inline]
     pub fn put_unsigned_varint(&mut self, mut value: u32) {
         while value >= 0x80 {
             self.put_slice(&[value as u8 | 0x80]);
@@ -142,12 +154,12 @@ impl Writer {
         self.done.into_iter().map(part).collect()
     }
 
-    /// Overwrites the first four bytes, which must have been written as a placeholder.
-    pub(crate) fn patch_front(&mut self, value: i32) {
+    /// Overwrites the four bytes from `at` on, which must be a placeholder in the first part.
+    pub(crate) fn patch(&mut self, at: usize, value: i32) {
         let front = match self.done.first_mut() {
-            Some(Part::Owned(bytes)) => &mut bytes[..4],
+            Some(Part::Owned(bytes)) => &mut bytes[at..at + 4],
             Some(_) => panic!("a placeholder precedes every other part"),
-            None => &mut self.current[..4],
+            None => &mut self.current[at..at + 4],
         };
         front.copy_from_slice(&value.to_be_bytes());
     }

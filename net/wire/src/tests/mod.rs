@@ -10,6 +10,7 @@ mod hostile;
 mod oracle;
 mod primitives;
 mod schema;
+mod streaming;
 
 use bytes::Bytes;
 

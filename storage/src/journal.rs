@@ -90,12 +90,20 @@ struct JournalShared {
     file_wanted: Notify,
     /// Rings when the open group is empty and no write is in flight.
     became_idle: Notify,
+    /// Rings when an idle journal gets an entry, or the journal is dropped.
+    commit_wanted: Notify,
+}
+
+impl Drop for JournalShared {
+    fn drop(&mut self) {
+        self.commit_wanted.notify_all();
+    }
 }
 
 struct JournalState {
     open: OpenGroup,
     files: JournalFiles,
-    /// The task of the group commit runs.
+    /// The task of the group commit has entries to write.
     committing: bool,
     /// The group that is being written.
     in_flight: Option<u64>,
@@ -206,7 +214,9 @@ impl Journal {
             checkpoint_wanted: Notify::new(),
             file_wanted: Notify::new(),
             became_idle: Notify::new(),
+            commit_wanted: Notify::new(),
         }));
+        journal.start_commits();
         journal.fill_with_zeros();
         Ok(journal)
     }
@@ -316,7 +326,7 @@ impl Journal {
             (!std::mem::replace(&mut state.committing, true), mark)
         };
         if start {
-            self.start_commit();
+            self.0.commit_wanted.notify_all();
         }
         Ok(mark)
     }

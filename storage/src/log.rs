@@ -185,6 +185,15 @@ impl Log {
         aborted::aborted_transactions(self, from, to).await
     }
 
+    /// Returns what [`Log::aborted_transactions`] would, if that needs no file.
+    pub fn cached_aborted_transactions(
+        &self,
+        from: Offset,
+        to: Offset,
+    ) -> Option<Vec<AbortedTransaction>> {
+        aborted::cached(self, from, to)
+    }
+
     /// Like [`Log::aborted_transactions`], for a result that will outlive the log. It reads the
     /// batches to compare the indexes with their markers, and rebuilds those that are wrong.
     ///
@@ -376,7 +385,7 @@ impl Log {
     }
 
     /// Does [`Log::append_buffer`] if that needs no wait. Otherwise it returns `None`, and neither
-    /// the log nor the batch has changed.
+    /// the log's records nor the batch have changed.
     pub fn try_append(
         &self,
         batch: &mut BatchBuffer<'_>,

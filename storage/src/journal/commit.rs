@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
+use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -37,12 +38,23 @@ struct Write {
 }
 
 impl Journal {
-    /// Runs until the journal has nothing to write. Only one such task runs at a time.
-    pub(super) fn start_commit(&self) {
-        let this = self.clone();
-        self.0.reactor.spawn(Queue::Journal, async move { this.commit().await }).detach();
+    /// Starts the task of the group commit. An idle task does not keep the journal alive.
+    pub(super) fn start_commits(&self) {
+        let shared = Rc::downgrade(&self.0);
+        let commits = async move {
+            while let Some(journal) = shared.upgrade().map(Self) {
+                while !journal.is_idle() {
+                    journal.commit().await;
+                }
+                let wanted = journal.0.commit_wanted.notified();
+                drop(journal);
+                wanted.await;
+            }
+        };
+        self.0.reactor.spawn(Queue::Journal, commits).detach();
     }
 
+    /// Runs until the journal has nothing to write.
     async fn commit(&self) {
         // The logs of the last completed group. They are told while the next write is on its way,
         // so that the device does not wait for them.

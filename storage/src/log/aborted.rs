@@ -61,6 +61,14 @@ enum Known {
     AskFrom(Offset),
 }
 
+/// See [`Log::cached_aborted_transactions`].
+pub(super) fn cached(log: &Log, from: Offset, to: Offset) -> Option<Vec<AbortedTransaction>> {
+    match known(&log.0.state.borrow(), from, to).ok()? {
+        Known::All(found) => Some(found),
+        Known::AskFrom(_) => None,
+    }
+}
+
 /// See [`Log::aborted_transactions`].
 pub(super) async fn aborted_transactions(
     log: &Log,

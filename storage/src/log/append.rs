@@ -72,12 +72,130 @@ pub(super) struct Append {
     pub(super) caches: bool,
 }
 
-/// All that a batch had to wait for.
-struct Prepared {
-    route: Route,
-    reservation: Option<Reservation>,
+/// What a batch has obtained so far. It keeps these while it waits for the rest.
+#[derive(Default)]
+struct Claims {
+    /// It holds `append_mutex`.
+    has_turn: bool,
+    /// Set once its sequence and the free space have been checked.
+    admitted: Option<Admitted>,
     /// The transaction that it aborts, and the index for that.
     aborted: Option<(AbortedTransaction, File)>,
+    route: Option<Route>,
+    has_buffer_space: bool,
+    reservation: Option<Reservation>,
+}
+
+/// The result of [`admit`].
+enum Admission {
+    /// The batch has all that it needs, and takes this route.
+    Ready(Route),
+    Wait(Wait),
+    /// It follows a batch that has failed, whose error it shares.
+    HeldBack(AppendError),
+}
+
+/// What a batch has to wait for.
+enum Wait {
+    /// Earlier appends to the log.
+    Turn,
+    Roll,
+    AbortedIndex(AbortedTransaction),
+    Route,
+    BufferSpace,
+    JournalSpace,
+    /// The files of the active segment, which were closed while it was idle.
+    Files,
+}
+
+/// Claims all that `batch` needs, as far as that takes no wait. Every append passes these checks,
+/// again after each of its waits.
+fn admit(
+    log: &Log,
+    manager: &LogManager,
+    batch: &BatchBuffer<'_>,
+    Append { epoch, origin, now_ms, .. }: Append,
+    claims: &mut Claims,
+) -> Result<Admission, AppendError> {
+    let (len, wait) = (batch.bytes().len(), |wait| Ok(Admission::Wait(wait)));
+    let interrupted = log.is_interrupted().then(interrupted_error);
+    if claims.admitted.is_none() {
+        if !claims.has_turn && interrupted.is_none() && log.0.append_mutex.demand() > 0 {
+            return wait(Wait::Turn);
+        }
+        let failed = &manager.0.failed_batches;
+        if !failed.is_empty() && failed.holds_back(log.key(), &parse(batch.bytes())?, epoch, now_ms)
+        {
+            return Ok(Admission::HeldBack(interrupted.unwrap_or(AppendError::StorageFull)));
+        }
+    }
+    if let Some(error) = interrupted {
+        return Err(error);
+    }
+    let admitted = match &mut claims.admitted {
+        Some(admitted) => admitted,
+        unchecked => {
+            let admitted = log.0.state.borrow().admit(batch.bytes(), epoch, origin, now_ms)?;
+            // A marker that cannot be written would block consumers and retention.
+            let is_marker = matches!(origin, Origin::Coordinator(_));
+            if !is_marker && !claim_space(manager, len as u64) {
+                return Err(AppendError::StorageFull);
+            }
+            unchecked.insert(admitted)
+        }
+    };
+    if std::mem::take(&mut admitted.must_roll) {
+        return wait(Wait::Roll);
+    }
+    if let Some(entry) = admitted.aborts.take() {
+        return wait(Wait::AbortedIndex(entry));
+    }
+    if claims.route.is_none() {
+        claims.route = try_route(log, manager, batch, now_ms, false).ok();
+    }
+    let Some(route) = &claims.route else { return wait(Wait::Route) };
+    let is_plain = matches!(route, Route::Plain);
+    let checks_buffer = is_plain && !std::mem::replace(&mut claims.has_buffer_space, true);
+    if checks_buffer && manager.lacks_buffer_space(log, len as u64) && log.wants_buffer(len) {
+        return wait(Wait::BufferSpace);
+    }
+    let is_journaled = !route.bypasses_journal() && log.0.state.borrow().config.durable;
+    if is_journaled && claims.reservation.is_none() {
+        claims.reservation = manager.0.journal.get().and_then(|journal| journal.try_reserve(len));
+        if claims.reservation.is_none() {
+            return wait(Wait::JournalSpace);
+        }
+    }
+    // The files come last, because they may be closed during any other wait.
+    log.0.state.borrow_mut().open_files.touch();
+    if log.0.state.borrow().active().files.is_none() {
+        return wait(Wait::Files);
+    }
+    if is_plain && takes_buffer(log, manager, len) {
+        return Ok(Admission::Ready(Route::Buffered));
+    }
+    if is_plain && log.awaits_writeback() {
+        // The listener must hear of the earlier batches before the log has this one.
+        log.flush_buffer().map_err(|error| failed_flush(log, &error))?;
+    }
+    Ok(Admission::Ready(claims.route.take().expect("it was claimed above")))
+}
+
+/// Appends the batch if it is admitted now. Otherwise returns what it has to wait for.
+fn advance(
+    log: &Log,
+    batch: &mut BatchBuffer<'_>,
+    how: Append,
+    claims: &mut Claims,
+) -> Result<Result<Appended, AppendError>, Wait> {
+    let manager = log.0.manager();
+    let appended = match admit(log, &manager, batch, how, claims) {
+        Ok(Admission::Ready(route)) => commit(log, &manager, batch, how, route, claims),
+        Ok(Admission::Wait(wait)) => return Err(wait),
+        Ok(Admission::HeldBack(error)) => return Ok(Err(error)),
+        Err(error) => Err(error),
+    };
+    Ok(note_outcome(log, batch, how, appended))
 }
 
 /// See [`Log::try_append`].
@@ -86,41 +204,7 @@ pub(super) fn try_append(
     batch: &mut BatchBuffer<'_>,
     how: Append,
 ) -> Option<Result<Appended, AppendError>> {
-    let (manager, len) = (log.0.manager(), batch.bytes().len());
-    let is_free = log.0.append_mutex.demand() == 0 && !log.is_interrupted();
-    if !is_free || !manager.0.failed_batches.is_empty() {
-        return None;
-    }
-    let is_durable = {
-        let mut state = log.0.state.borrow_mut();
-        let admitted = state.admit(batch.bytes(), how.epoch, how.origin, how.now_ms).ok()?;
-        if admitted.must_roll || admitted.aborts.is_some() || state.active().files.is_none() {
-            return None;
-        }
-        state.open_files.touch();
-        state.config.durable
-    };
-    if !claim_space(&manager, len as u64) {
-        return None;
-    }
-    let mut route = try_route(log, &manager, batch, how.now_ms, false).ok()?;
-    let mut reservation = None;
-    if is_durable && !route.bypasses_journal() {
-        reservation = Some(manager.0.journal.get()?.try_reserve(len)?);
-    }
-    if matches!(route, Route::Plain) {
-        if manager.lacks_buffer_space(log, len as u64) && log.wants_buffer(len) {
-            return None;
-        }
-        if takes_buffer(log, &manager, len) {
-            route = Route::Buffered;
-        } else if log.awaits_writeback() {
-            return None;
-        }
-    }
-    let appended =
-        commit(log, &manager, batch, how, Prepared { route, reservation, aborted: None });
-    Some(note_outcome(log, batch, how, appended))
+    advance(log, batch, how, &mut Claims::default()).ok()
 }
 
 /// See [`Log::append`].
@@ -143,19 +227,56 @@ async fn append_waiting(
     how: Append,
     yields: bool,
 ) -> Result<Appended, AppendError> {
-    let guard = unless_interrupted(log, log.0.append_mutex.acquire()).await;
-    let manager = log.0.manager();
-    let failed = &manager.0.failed_batches;
-    if !failed.is_empty()
-        && failed.holds_back(log.key(), &parse(batch.bytes())?, how.epoch, how.now_ms)
-    {
-        return Err(guard.err().unwrap_or(AppendError::StorageFull));
+    // After an interruption there is no turn, and `admit` refuses the batch.
+    let turn = unless_interrupted(log, log.0.append_mutex.acquire()).await;
+    let mut claims = Claims { has_turn: turn.is_ok(), ..Claims::default() };
+    if yields && claims.has_turn {
+        // Later appends to this log wait behind this one.
+        log.0.reactor.yield_now().await;
     }
-    let appended = match &guard {
-        Ok(_) => append_locked(log, batch, how, yields).await,
-        Err(interrupted) => Err(interrupted.clone()),
-    };
-    note_outcome(log, batch, how, appended)
+    loop {
+        let wait = match advance(log, batch, how, &mut claims) {
+            Ok(outcome) => return outcome,
+            Err(wait) => wait,
+        };
+        if let Err(error) = wait_for(log, batch, how.now_ms, wait, &mut claims).await {
+            return note_outcome(log, batch, how, Err(error));
+        }
+    }
+}
+
+async fn wait_for(
+    log: &Log,
+    batch: &BatchBuffer<'_>,
+    now_ms: i64,
+    wait: Wait,
+    claims: &mut Claims,
+) -> Result<(), AppendError> {
+    let len = batch.bytes().len();
+    match wait {
+        Wait::Turn => unreachable!("an append takes its turn before any other wait"),
+        Wait::Roll => {
+            Box::pin(unless_interrupted(log, finish_writes(log))).await?;
+            Box::pin(roll(log, now_ms)).await?;
+        }
+        Wait::AbortedIndex(entry) => {
+            let file = Box::pin(open_index(log)).await;
+            claims.aborted =
+                Some((entry, file.map_err(|error| offline_if_it_says_so(log, error))?));
+        }
+        Wait::Route => {
+            let route = unless_interrupted(log, prepare_route(log, batch, now_ms)).await?;
+            claims.route = Some(route.map_err(|error| failed_flush(log, &error))?);
+        }
+        Wait::BufferSpace => {
+            let manager = log.0.manager();
+            Box::pin(unless_interrupted(log, manager.wait_for_buffer_space(log, len as u64)))
+                .await?;
+        }
+        Wait::JournalSpace => claims.reservation = Some(reserve(log, len).await?),
+        Wait::Files => Box::pin(reopen_active(log)).await?,
+    }
+    Ok(())
 }
 
 /// Reports a batch that a log which is online could not take. Returns `appended`.
@@ -191,39 +312,11 @@ async fn unless_interrupted<T>(log: &Log, wait: impl Future<Output = T>) -> Resu
     {
         return Ok(value);
     }
-    Err(AppendError::Offline("its disk does not respond".into()))
+    Err(interrupted_error())
 }
 
-async fn append_locked(
-    log: &Log,
-    batch: &mut BatchBuffer<'_>,
-    how: Append,
-    yields: bool,
-) -> Result<Appended, AppendError> {
-    let Append { epoch, origin, now_ms, .. } = how;
-    if yields {
-        // Later appends to this log wait behind this one.
-        log.0.reactor.yield_now().await;
-    }
-    let admitted = log.0.state.borrow().admit(batch.bytes(), epoch, origin, now_ms)?;
-    // A marker that cannot be written would block consumers and retention.
-    let is_marker = matches!(origin, Origin::Coordinator(_));
-    if !is_marker && !claim_space(&log.0.manager(), batch.bytes().len() as u64) {
-        return Err(AppendError::StorageFull);
-    }
-    if admitted.must_roll {
-        Box::pin(unless_interrupted(log, finish_writes(log))).await?;
-        Box::pin(roll(log, now_ms)).await?;
-    }
-    let aborted = match admitted.aborts {
-        None => None,
-        Some(entry) => match Box::pin(open_index(log)).await {
-            Ok(file) => Some((entry, file)),
-            Err(error) => return Err(offline_if_it_says_so(log, error)),
-        },
-    };
-    let (route, reservation) = prepare(log, batch, now_ms).await?;
-    commit(log, &log.0.manager(), batch, how, Prepared { route, reservation, aborted })
+fn interrupted_error() -> AppendError {
+    AppendError::Offline("its disk does not respond".into())
 }
 
 /// Changes the segment, the journal and the log's memory together.
@@ -232,8 +325,10 @@ fn commit(
     manager: &LogManager,
     batch: &mut BatchBuffer<'_>,
     Append { epoch, origin, now_ms, caches }: Append,
-    Prepared { route, reservation, aborted }: Prepared,
+    route: Route,
+    claims: &mut Claims,
 ) -> Result<Appended, AppendError> {
+    let (reservation, aborted) = (claims.reservation.take(), claims.aborted.take());
     let (bypasses, is_queued, len) =
         (route.bypasses_journal(), route.is_queued(), batch.bytes().len());
     let queued_before = log.0.state.borrow().active().direct_queue().len();
@@ -292,44 +387,6 @@ fn commit(
     Ok(appended)
 }
 
-/// Waits for all that a batch needs: its route, journal space and open files.
-async fn prepare(
-    log: &Log,
-    batch: &BatchBuffer<'_>,
-    now_ms: i64,
-) -> Result<(Route, Option<Reservation>), AppendError> {
-    let len = batch.bytes().len();
-    let route = unless_interrupted(log, prepare_route(log, batch, now_ms)).await?;
-    let route = route.map_err(|error| failed_flush(log, &error))?;
-    if route.bypasses_journal() {
-        open_active(log).await?;
-        return Ok((route, None));
-    }
-    let manager = log.0.manager();
-    if !route.is_queued() && manager.lacks_buffer_space(log, len as u64) && log.wants_buffer(len) {
-        Box::pin(unless_interrupted(log, manager.wait_for_buffer_space(log, len as u64))).await?;
-    }
-    let mut reservation = reserve(log, len).await?;
-    // Open files last: they may be closed while we wait for journal space.
-    open_active(log).await?;
-    while reservation.is_none() && log.0.state.borrow().config.durable {
-        // Switched on while the files were opened.
-        reservation = reserve(log, len).await?;
-        open_active(log).await?;
-    }
-    if route.is_queued() {
-        return Ok((route, reservation));
-    }
-    if takes_buffer(log, &manager, len) {
-        return Ok((Route::Buffered, reservation));
-    }
-    if log.awaits_writeback() {
-        // The listener must hear of the earlier batches before the log has this one.
-        log.flush_buffer().map_err(|error| failed_flush(log, &error))?;
-    }
-    Ok((route, reservation))
-}
-
 /// Returns whether a batch of `len` bytes goes to the write buffer, and prepares that if so.
 fn takes_buffer(log: &Log, manager: &LogManager, len: usize) -> bool {
     let takes = log.wants_buffer(len) && manager.spend_buffer_allowance(len as u64);
@@ -358,13 +415,7 @@ fn offline_if_it_says_so(log: &Log, error: AppendError) -> AppendError {
     error
 }
 
-/// Opens the active segment if it was closed while idle.
-async fn open_active(log: &Log) -> Result<(), AppendError> {
-    log.0.state.borrow_mut().open_files.touch();
-    let is_open = log.0.state.borrow().active().files.is_some();
-    if is_open { Ok(()) } else { Box::pin(reopen_active(log)).await }
-}
-
+/// Opens the active segment after it was closed while idle.
 async fn reopen_active(log: &Log) -> Result<(), AppendError> {
     let (dir, base) = (log.directory(), log.0.state.borrow().active().base);
     let manager = log.0.manager();
@@ -390,14 +441,11 @@ async fn reopen_active(log: &Log) -> Result<(), AppendError> {
 }
 
 /// Reserves space in the journal for a batch of a durable log.
-async fn reserve(log: &Log, len: usize) -> Result<Option<Reservation>, AppendError> {
-    if !log.0.state.borrow().config.durable {
-        return Ok(None);
-    }
+async fn reserve(log: &Log, len: usize) -> Result<Reservation, AppendError> {
     let manager = log.0.manager();
     let journal = manager.journal().await.map_err(AppendError::Offline)?;
     match unless_interrupted(log, journal.reserve(len)).await? {
-        Ok(reservation) => Ok(Some(reservation)),
+        Ok(reservation) => Ok(reservation),
         Err(JournalError::TooLarge { bytes, max }) => {
             tracing::warn!(
                 log = %log.directory().display(),

@@ -41,7 +41,7 @@ pub(crate) fn claim_space(manager: &LogManager, bytes: u64) -> bool {
     if configured == 0 {
         return true;
     }
-    let (now, cell) = (manager.0.reactor.now(), &manager.0.allowance.0);
+    let (now, cell) = (manager.0.reactor.coarse_now(), &manager.0.allowance.0);
     let (allowance, until) = cell.get();
     if bytes <= allowance && now < until {
         cell.set((allowance - bytes, until));

@@ -19,6 +19,10 @@ pub struct TopicId(pub [u8; 16]);
 impl Ord for TopicId {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
+        // Most steps compare two partitions of one topic.
+        if self.0 == other.0 {
+            return Ordering::Equal;
+        }
         u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
     }
 }

@@ -149,6 +149,11 @@ impl Client {
         if name.is_empty() { metadata.name_of(id) } else { Some(name.into()) }
     }
 
+    /// Returns a number that changes whenever what is known of topics may have.
+    pub(crate) fn metadata_version(&self) -> u64 {
+        self.0.metadata.borrow().version
+    }
+
     /// Who leads a partition, as last told.
     pub fn known_leader(&self, topic: &str, partition: i32) -> Option<NodeId> {
         self.0.metadata.borrow().leader(topic, partition)

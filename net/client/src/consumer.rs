@@ -6,6 +6,7 @@ mod assigned;
 mod fetch;
 mod fetched;
 mod once;
+mod source;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -19,6 +20,7 @@ use crate::error::Error;
 use crate::metadata::NodeId;
 use crate::offsets::Position;
 use assigned::Assigned;
+use source::{Place, Route, Source};
 
 pub use fetched::Fetched;
 pub use once::{Extent, fetch_once};
@@ -94,16 +96,16 @@ struct Shared {
     bell: Notify,
 }
 
-type Place = (Rc<str>, i32);
-
 #[derive(Default)]
 struct State {
     /// Counts assignments: what was asked for an earlier one is thrown away.
     assignment: u64,
     partitions: BTreeMap<Place, Assigned>,
     ready: VecDeque<Result<Fetched, Error>>,
-    /// Leaders that have not answered the last fetch yet.
-    fetching: BTreeSet<NodeId>,
+    /// Each partition belongs to the source of its leader, or is among the `unplaced`: those whose
+    /// offset or leader is not known, or that pause after an error.
+    sources: BTreeMap<NodeId, Source>,
+    unplaced: BTreeSet<Place>,
     /// Topics whose positions are being looked up.
     resolving: BTreeSet<Rc<str>>,
     stale: BTreeSet<Rc<str>>,
@@ -131,7 +133,10 @@ impl Consumer {
         let assignment = state.assignment + 1;
         let partitions = partitions.into_iter();
         let partitions = partitions.map(|(t, p, position)| (place(t, p), Assigned::new(position)));
-        *state = State { assignment, partitions: partitions.collect(), ..State::default() };
+        let partitions: BTreeMap<_, _> = partitions.collect();
+        let unplaced = partitions.keys().cloned().collect();
+        let sources = state.sources.iter().map(|(id, source)| (*id, source.emptied())).collect();
+        *state = State { assignment, partitions, sources, unplaced, ..State::default() };
         drop(state);
         self.shared.bell.notify_all();
     }
@@ -161,7 +166,8 @@ impl Consumer {
         if let Ok(fetched) = &ready {
             let place = (fetched.topic.clone(), fetched.partition);
             let assigned = state.partitions.get_mut(&place).expect("what is ready is assigned");
-            assigned.hand_out(fetched.next_offset());
+            let leader = assigned.hand_out(fetched.next_offset());
+            state.sources.get_mut(&leader).expect("a source stays").buffered -= 1;
         }
         Some(ready)
     }
@@ -185,47 +191,55 @@ impl Shared {
     fn ask(self: &Rc<Self>) -> Option<Instant> {
         let now = self.client.reactor().now();
         let mut next: Option<Instant> = None;
-        let mut by_leader: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
         let mut unresolved: BTreeMap<Rc<str>, Vec<(i32, Position)>> = BTreeMap::new();
-        let mut holding: BTreeSet<NodeId> = BTreeSet::new();
         let mut guard = self.state.borrow_mut();
-        let state = &mut *guard;
-        for ((topic, partition), assigned) in &state.partitions {
+        let State { assignment, partitions, sources, unplaced, resolving, stale, .. } = &mut *guard;
+        let version = self.client.metadata_version();
+        for (leader, source) in sources.iter_mut().filter(|(_, source)| source.is_due()) {
+            if std::mem::replace(&mut source.metadata_version, version) != version {
+                let has_moved = |place: &Place, route| self.route(place) != Some((*leader, route));
+                unplaced.extend(source.remove_if(has_moved));
+            }
+        }
+        unplaced.retain(|place| {
+            let ((topic, partition), assigned) = (place, &partitions[place]);
             if let Some(retry_at) = assigned.retry_at(now) {
                 next = Some(next.map_or(retry_at, |next| next.min(retry_at)));
-                continue;
-            }
-            if let Some(position) = assigned.unresolved() {
+            } else if let Some(position) = assigned.unresolved() {
                 unresolved.entry(topic.clone()).or_default().push((*partition, position));
-                continue;
+            } else if let Some((leader, route)) = self.route(place) {
+                let source = sources.entry(leader).or_default();
+                if !source.is_fetching {
+                    source.add(place.clone(), route);
+                    return false;
+                }
+            } else {
+                stale.insert(topic.clone());
             }
-            let Some(leader) = self.client.known_leader(topic, *partition) else {
-                state.stale.insert(topic.clone());
-                continue;
-            };
-            if assigned.is_buffered() {
-                holding.insert(leader);
-            } else if !assigned.is_asked() {
-                by_leader.entry(leader).or_default().push((topic.clone(), *partition));
-            }
-        }
-        // A leader is asked again when all of its last answer is handed out: a fetch for a few of its partitions would
-        // keep the others waiting.
-        by_leader.retain(|leader, _| !holding.contains(leader) && state.fetching.insert(*leader));
-        unresolved.retain(|topic, _| state.resolving.insert(topic.clone()));
-        for place in by_leader.values().flatten() {
-            state.partitions.get_mut(place).expect("it was just seen").ask();
-        }
-        let assignment = state.assignment;
-        drop(guard);
+            true
+        });
+        unresolved.retain(|topic, _| resolving.insert(topic.clone()));
         for (topic, wanted) in unresolved {
-            self.spawn(self.clone().resolve(assignment, topic, wanted));
+            self.spawn(self.clone().resolve(*assignment, topic, wanted));
         }
-        for (leader, places) in by_leader {
-            self.spawn(fetch::from_leader(self.clone(), assignment, leader, places));
+        for (leader, source) in sources.iter_mut().filter(|(_, source)| source.is_due()) {
+            let named = source.begin();
+            let offset = |(place, _): &(Place, _)| partitions[place].fetch_offset();
+            let offsets = named.partitions.iter().map(offset).collect::<Option<_>>();
+            let offsets = offsets.expect("a source has only partitions with an offset");
+            self.spawn(fetch::from_leader(self.clone(), *assignment, *leader, named, offsets));
         }
+        drop(guard);
         self.refresh();
         next
+    }
+
+    /// Returns the partition's leader, and how a request names the partition there.
+    fn route(&self, (topic, partition): &Place) -> Option<(NodeId, Route)> {
+        let (leader, known) =
+            (self.client.known_leader(topic, *partition)?, self.client.known_topic(topic)?);
+        let leader_epoch = known.partitions.get(*partition as usize)?.leader_epoch;
+        Some((leader, Route { topic_id: known.id, leader_epoch }))
     }
 
     fn spawn(&self, future: impl Future<Output = ()> + 'static) {

@@ -64,6 +64,8 @@ pub(crate) struct Metadata {
     pub(crate) brokers: BTreeMap<NodeId, BrokerInfo>,
     topics: BTreeMap<Rc<str>, Known>,
     names: BTreeMap<Uuid, Rc<str>>,
+    /// Counts the updates.
+    pub(crate) version: u64,
 }
 
 struct Known {
@@ -116,6 +118,7 @@ impl Metadata {
         is_complete: bool,
         now: Instant,
     ) -> Result<(), Error> {
+        self.version += 1;
         answer.check(response.error_code, "", None)?;
         self.brokers = brokers(response);
         self.cluster_id = response.cluster_id.map(str::to_owned);

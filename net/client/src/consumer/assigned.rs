@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use ringlane_reactor::Instant;
 
+use crate::metadata::NodeId;
 use crate::offsets::Position;
 
 pub(super) struct Assigned {
     at: At,
-    buffered: bool,
-    /// It is part of a request on its way: in one at a time, also when its leader changes meanwhile.
-    asked: bool,
+    /// The leader whose response its buffered piece came in.
+    source: Option<NodeId>,
     /// Not asked before.
     not_before: Instant,
     failures: u32,
@@ -32,7 +32,7 @@ impl Assigned {
             other => At::Unresolved(other),
         };
         let not_before = Instant::default();
-        Self { at, buffered: false, asked: false, not_before, failures: 0, failing_since: None }
+        Self { at, source: None, not_before, failures: 0, failing_since: None }
     }
 
     pub(super) fn unresolved(&self) -> Option<Position> {
@@ -49,7 +49,7 @@ impl Assigned {
 
     /// Its offset is gone: another position is looked up.
     pub(super) fn reset(&mut self, position: Position) {
-        assert!(!self.buffered, "what was fetched is handed out first");
+        assert!(self.source.is_none(), "what was fetched is handed out first");
         self.at = At::Unresolved(position);
     }
 
@@ -61,46 +61,24 @@ impl Assigned {
         }
     }
 
-    /// A piece that ends before `next_offset` came.
-    pub(super) fn arrived(&mut self, next_offset: i64) {
+    /// A piece that ends before `next_offset` came from `source`.
+    pub(super) fn arrived(&mut self, next_offset: i64, source: NodeId) {
         let At::Known { fetched, .. } = &mut self.at else {
             unreachable!("only a known position is fetched")
         };
         assert!(next_offset > *fetched, "a piece moves the position");
-        assert!(!self.buffered, "one piece at a time");
+        assert!(self.source.replace(source).is_none(), "one piece at a time");
         *fetched = next_offset;
-        self.buffered = true;
     }
 
-    /// The piece that ends before `next_offset` is handed out.
-    pub(super) fn hand_out(&mut self, next_offset: i64) {
-        assert!(self.buffered, "only what came is handed out");
-        self.buffered = false;
+    /// The piece that ends before `next_offset` is handed out. Returns where it came from.
+    pub(super) fn hand_out(&mut self, next_offset: i64) -> NodeId {
         let At::Known { fetched, handed_out } = &mut self.at else {
             unreachable!("it was fetched")
         };
         assert_eq!(next_offset, *fetched, "the piece is the last that came");
         *handed_out = next_offset;
-    }
-
-    /// It becomes part of a request.
-    pub(super) fn ask(&mut self) {
-        assert!(!self.asked && !self.buffered, "one piece at a time");
-        self.asked = true;
-    }
-
-    /// The request is over.
-    pub(super) fn asked(&mut self) {
-        assert!(self.asked, "only what was asked is answered");
-        self.asked = false;
-    }
-
-    pub(super) fn is_asked(&self) -> bool {
-        self.asked
-    }
-
-    pub(super) fn is_buffered(&self) -> bool {
-        self.buffered
+        self.source.take().expect("only what came is handed out")
     }
 
     /// Behind the last record that was handed out.
@@ -152,10 +130,10 @@ mod tests {
         assert_eq!((assigned.unresolved(), assigned.position()), (Some(Position::Earliest), None));
         assigned.resolve(7);
         assert_eq!((assigned.fetch_offset(), assigned.position()), (Some(7), Some(7)));
-        assigned.arrived(9);
+        assigned.arrived(9, 3);
         assert_eq!((assigned.fetch_offset(), assigned.position()), (Some(9), Some(7)));
-        assigned.hand_out(9);
-        assert_eq!((assigned.is_buffered(), assigned.position()), (false, Some(9)));
+        assert_eq!(assigned.hand_out(9), 3);
+        assert_eq!((assigned.source, assigned.position()), (None, Some(9)));
     }
 
     #[test]

@@ -1,7 +1,6 @@
-//! One fetch from one leader, and what its answer means for each partition. Session-less: every request names all that it
-//! wants (KIP-227's session id 0).
+//! One fetch from one leader, and what its response means for each partition.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -9,41 +8,33 @@ use bytes::Bytes;
 use ringlane_reactor::Instant;
 use ringlane_wire::messages::FetchRequest;
 use ringlane_wire::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
-use ringlane_wire::{ErrorCode, Records, Uuid};
+use ringlane_wire::{ErrorCode, Records};
 
 use super::fetched::Checks;
-use super::{ConsumerConfig, Fetched, Isolation, OffsetReset, Place, Shared, State, aborted};
+use super::source::{Named, Place, Source};
+use super::{ConsumerConfig, Fetched, Isolation, OffsetReset, Shared, State, aborted};
 use crate::answer::Answer;
 use crate::backoff::pause;
 use crate::error::Error;
 use crate::metadata::NodeId;
 use crate::offsets::Position;
 
-/// Fetches `places`, which `leader` is believed to lead, once.
+/// Sends one request to `leader`. `offsets` has one for each partition that it names.
 pub(super) async fn from_leader(
     shared: Rc<Shared>,
     assignment: u64,
     leader: NodeId,
-    places: Vec<Place>,
+    named: Named,
+    offsets: Vec<i64>,
 ) {
-    let offsets: Vec<(Place, i64)> = {
-        let state = shared.state.borrow();
-        let offset =
-            |place: Place| Some((place.clone(), state.partitions.get(&place)?.fetch_offset()?));
-        places.into_iter().filter_map(offset).collect()
-    };
-    let outcome = fetch(&shared, leader, &offsets).await;
+    let outcome = fetch(&shared, leader, &request(&shared.config, &named, &offsets)).await;
     shared.with_assignment(assignment, |state| {
-        state.fetching.remove(&leader);
-        for (place, _) in &offsets {
-            state.partitions.get_mut(place).expect("the assignment is the same").asked();
-        }
-        match outcome {
-            Ok((answer, span)) => take_apart(&shared, state, &answer, span, &offsets),
-            Err(error) => {
-                for (place, _) in &offsets {
-                    state.partition_failed(&shared, place, error.clone());
-                }
+        state.source(leader).is_fetching = false;
+        let taken = outcome
+            .and_then(|(answer, span)| state.take_response(&shared, leader, &named, &answer, span));
+        if let Err(error) = taken {
+            for place in state.source(leader).remove_if(|_, _| true) {
+                state.partition_failed(&shared, &place, error.clone());
             }
         }
     });
@@ -53,82 +44,41 @@ pub(super) async fn from_leader(
 async fn fetch(
     shared: &Shared,
     leader: NodeId,
-    offsets: &[(Place, i64)],
+    request: &FetchRequest<'_>,
 ) -> Result<(Answer, Range<Instant>), Error> {
     let connection = shared.client.connection(leader).await?;
-    let request = request(shared, offsets);
     let asked_at = shared.client.reactor().now();
-    let answer = connection.call_patiently(&request, shared.config.max_wait).await?;
+    let answer = connection.call_patiently(request, shared.config.max_wait).await?;
     Ok((answer, asked_at..shared.client.reactor().now()))
 }
 
-fn request<'a>(shared: &Shared, offsets: &'a [(Place, i64)]) -> FetchRequest<'a> {
-    let ConsumerConfig { min_bytes, max_wait, max_bytes, partition_max_bytes, .. } = shared.config;
-    let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
-    for ((topic, partition), fetch_offset) in offsets {
-        let known = shared.client.known_topic(topic);
-        let info = known.as_ref().and_then(|known| known.partitions.get(*partition as usize));
-        topics.entry(topic).or_default().push(FetchPartition {
-            partition: *partition,
+fn request<'a>(config: &ConsumerConfig, named: &'a Named, offsets: &[i64]) -> FetchRequest<'a> {
+    let ConsumerConfig { min_bytes, max_wait, max_bytes, partition_max_bytes, .. } = *config;
+    let mut topics: Vec<FetchTopic<'_>> = Vec::new();
+    for (((topic, index), route), fetch_offset) in named.partitions.iter().zip(offsets) {
+        let partition = FetchPartition {
+            partition: *index,
             // KIP-320: a leader of another epoch says so instead of answering from another history.
-            current_leader_epoch: info.map_or(-1, |info| info.leader_epoch),
+            current_leader_epoch: route.leader_epoch,
             fetch_offset: *fetch_offset,
             partition_max_bytes,
             ..Default::default()
-        });
+        };
+        let (topic, topic_id) = (&**topic, route.topic_id);
+        match topics.last_mut().filter(|last| last.topic == topic && last.topic_id == topic_id) {
+            Some(last) => last.partitions.push(partition),
+            None => topics.push(FetchTopic { topic, topic_id, partitions: vec![partition] }),
+        }
     }
-    let topic = |(topic, partitions)| FetchTopic {
-        topic,
-        topic_id: shared.client.known_topic(topic).map_or(Uuid::ZERO, |known| known.id),
-        partitions,
-    };
     FetchRequest {
         max_wait_ms: i32::try_from(max_wait.as_millis()).unwrap_or(i32::MAX),
         min_bytes,
         max_bytes,
-        isolation_level: shared.config.isolation as i8,
-        topics: topics.into_iter().map(topic).collect(),
+        isolation_level: config.isolation as i8,
+        session_id: named.session_id,
+        session_epoch: named.session_epoch,
+        topics,
         ..Default::default()
-    }
-}
-
-fn take_apart(
-    shared: &Shared,
-    state: &mut State,
-    answer: &Answer,
-    span: Range<Instant>,
-    offsets: &[(Place, i64)],
-) {
-    let decoded = answer.decode::<FetchRequest<'_>>();
-    let checked = decoded.and_then(|response| {
-        answer.check(response.error_code, "", None)?;
-        Ok(response)
-    });
-    let response = match checked {
-        Ok(response) => response,
-        Err(error) => {
-            return offsets.iter().for_each(|(place, _)| {
-                state.partition_failed(shared, place, error.clone());
-            });
-        }
-    };
-    let mut said: BTreeMap<Place, &PartitionData<'_>> = BTreeMap::new();
-    for topic in &response.responses {
-        let Some(name) = shared.client.topic_name(topic.topic, topic.topic_id) else { continue };
-        said.extend(
-            topic.partitions.iter().map(|data| ((name.clone(), data.partition_index), data)),
-        );
-    }
-    for (place, from) in offsets {
-        let outcome = match said.get(place) {
-            Some(data) => state.take_partition(shared, answer, place, (*from, &span), data),
-            None => {
-                Err(answer.refusal(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, &place_name(place), None))
-            }
-        };
-        if let Err(error) = outcome {
-            state.partition_failed(shared, place, error);
-        }
     }
 }
 
@@ -137,12 +87,65 @@ fn place_name((topic, partition): &Place) -> String {
 }
 
 impl State {
+    fn source(&mut self, leader: NodeId) -> &mut Source {
+        self.sources.get_mut(&leader).expect("the assignment is the same")
+    }
+
+    /// Returns the error of the whole fetch, if there is one.
+    fn take_response(
+        &mut self,
+        shared: &Shared,
+        leader: NodeId,
+        named: &Named,
+        answer: &Answer,
+        span: Range<Instant>,
+    ) -> Result<(), Error> {
+        let response = answer.decode::<FetchRequest<'_>>()?;
+        if !named.is_full() && !response.error_code.is_none() {
+            // The broker has lost the session. A full request follows, which reports other errors.
+            self.source(leader).continue_with(0);
+            return Ok(());
+        }
+        answer.check(response.error_code, "", None)?;
+        self.source(leader).continue_with(response.session_id);
+        let mut seen = BTreeSet::new();
+        for topic in &response.responses {
+            let Some(name) = shared.client.topic_name(topic.topic, topic.topic_id) else {
+                // The topic was created again, and this session would report the old one forever.
+                self.source(leader).end_session();
+                continue;
+            };
+            for data in &topic.partitions {
+                let place = (name.clone(), data.partition_index);
+                if self.source(leader).has(&place)
+                    && seen.insert(place.clone())
+                    && let Err(error) =
+                        self.take_partition(shared, answer, &place, (leader, &span), data)
+                {
+                    self.source(leader).remove(&place);
+                    self.partition_failed(shared, &place, error);
+                }
+            }
+        }
+        if named.is_full() {
+            for place in self.source(leader).remove_if(|place, _| !seen.contains(place)) {
+                let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+                self.partition_failed(
+                    shared,
+                    &place,
+                    answer.refusal(code, &place_name(&place), None),
+                );
+            }
+        }
+        Ok(())
+    }
+
     fn take_partition(
         &mut self,
         shared: &Shared,
         answer: &Answer,
         place: &Place,
-        (from, span): (i64, &Range<Instant>),
+        (leader, span): (NodeId, &Range<Instant>),
         data: &PartitionData<'_>,
     ) -> Result<(), Error> {
         if !data.error_code.is_none() {
@@ -160,11 +163,13 @@ impl State {
             Isolation::ReadCommitted => data.last_stable_offset,
         };
         let aborted = aborted::in_order(data.aborted_transactions.as_deref());
-        let fetched = Fetched::new(topic, *partition, end, (records, from, aborted), checks)?;
         let assigned = self.partitions.get_mut(place).expect("the assignment is the same");
+        let from = assigned.fetch_offset().expect("a source has only partitions with an offset");
+        let fetched = Fetched::new(topic, *partition, end, (records, from, aborted), checks)?;
         assigned.answered();
         if let Some(fetched) = fetched.map(|fetched| fetched.within(span.clone())) {
-            assigned.arrived(fetched.next_offset());
+            assigned.arrived(fetched.next_offset(), leader);
+            self.source(leader).served(place.clone());
             self.ready.push_back(Ok(fetched));
         }
         Ok(())
@@ -174,6 +179,7 @@ impl State {
     fn partition_failed(&mut self, shared: &Shared, place: &Place, error: Error) {
         let (reactor, config) = (shared.client.reactor(), shared.client.config());
         let now = reactor.now();
+        self.unplaced.insert(place.clone());
         let assigned = self.partitions.get_mut(place).expect("the assignment is the same");
         if error.code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE) {
             match shared.config.reset {

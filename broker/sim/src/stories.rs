@@ -10,6 +10,7 @@ mod cores_come_and_go;
 mod crash_during_topic_creation;
 mod disk_full;
 mod disk_lies;
+mod fetch_plans;
 mod few_descriptors;
 mod foreign_directories;
 mod groups_are_loaded;

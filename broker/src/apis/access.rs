@@ -116,7 +116,7 @@ pub(super) async fn uncancellable(reactor: &Reactor, handler: LocalFuture<Handle
     let whole = async move {
         handler.await.map(|started| match started {
             Started::Waiting(rest) => Started::Waiting(Box::pin(Detaching::spawn(&own, rest))),
-            done @ Started::Done(_) => done,
+            other => other,
         })
     };
     Detaching::spawn(reactor, whole).await

@@ -74,7 +74,7 @@ impl Affinity {
         let before = window.bytes;
         by_shard.for_each(|(owner, bytes)| window.add(owner, bytes as u64));
         window.requests += u32::from(window.bytes > before);
-        if window.requests >= REQUESTS_MIN && reactor.now() >= window.ends_at {
+        if window.requests >= REQUESTS_MIN && reactor.coarse_now() >= window.ends_at {
             self.destination.set(window.winner().filter(|owner| *owner != reactor.shard()));
             window = Window::new(reactor.now(), window.length);
         }

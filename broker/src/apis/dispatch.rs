@@ -146,7 +146,7 @@ pub(crate) async fn start(
     held: &Rc<MemoryReservation>,
     frame: Bytes,
 ) -> Result<Started, String> {
-    let request = parse(shard, client, held, frame)?;
+    let mut request = parse(shard, client, held, frame)?;
     shard.metrics.requests.increment();
     // It precedes the login, so it would give every client a second, anonymous series.
     if request.key != ApiKey::ApiVersions {
@@ -158,25 +158,27 @@ pub(crate) async fn start(
     if request.key != ApiKey::Produce && !request.peer.unacknowledged.borrow().is_empty() {
         Box::pin(records::produce::await_unacknowledged(&request)).await;
     }
+    request.throttle.stopwatch = request.stopwatch();
     let handled = if request.api.is_audited && shard.audit.is_enabled() {
-        access::uncancellable(&shard.reactor, Box::pin(run(request))).await
+        Box::pin(access::uncancellable(&shard.reactor, Box::pin(run(request)))).await
+    } else if request.throttle.stopwatch.is_some() {
+        Box::pin(run(request)).await
+    } else if request.key == ApiKey::Produce {
+        // The same handler as in the table, without the box.
+        records::produce::handle(request).await
     } else {
-        run(request).await
+        (request.api.handle)(request).await
     };
     handled.map_err(|refusal| refusal.0)
 }
 
 /// Runs the handler, and measures its time if the client has a quota for that.
-async fn run(mut request: Request) -> Handled {
-    let handle = request.api.handle;
-    let Some(stopwatch) = request.stopwatch() else { return handle(request).await };
-    request.throttle.stopwatch = Some(stopwatch.clone());
-    let started = stopwatch.measure(handle(request)).await?;
-    Ok(match started {
-        Started::Waiting(rest) => {
-            Started::Waiting(Box::pin(async move { stopwatch.measure(rest).await }))
-        }
+async fn run(request: Request) -> Handled {
+    let (handle, stopwatch) = (request.api.handle, request.throttle.stopwatch.clone());
+    let Some(stopwatch) = stopwatch else { return handle(request).await };
+    Ok(match stopwatch.measure(handle(request)).await? {
         done @ Started::Done(_) => done,
+        rest => Started::Waiting(Box::pin(async move { stopwatch.measure(rest.finish()).await })),
     })
 }
 
@@ -222,7 +224,7 @@ fn unsupported_version(request: &Request) -> Result<Started, String> {
         let answer = discovery::api_versions::unsupported(request.correlation_id);
         return answer
             .map(|parts| parts.into_iter().map(Part::from).collect())
-            .map(|parts| Started::done(Answer::Send(parts)))
+            .map(|parts| Started::Done(Answer::Send(parts)))
             .map_err(|error| error.to_string());
     }
     Err(format!("version {} of {} is not served", request.version, request.key.name()))

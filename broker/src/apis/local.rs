@@ -1,7 +1,6 @@
 //! Serves a request of the broker's own tasks, without a connection. It needs neither a login nor
 //! an ACL, nor an advertised address that the broker itself can reach.
 
-use std::future::poll_fn;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
@@ -21,8 +20,8 @@ pub(crate) fn call_locally(shard: Rc<Shard>, frame: Bytes) -> LocalFuture<Option
         account.leave();
         let held = Rc::new(account.take(frame.len()));
         let client = Client { peer: &Rc::new(peer), listener: &listener };
-        let mut started = start(&shard, &client, &held, frame).await.ok()?;
-        let Answer::Send(parts) = poll_fn(|cx| started.poll(cx)).await else { return None };
+        let started = start(&shard, &client, &held, frame).await.ok()?;
+        let Answer::Send(parts) = started.finish().await else { return None };
         let mut response = Vec::new();
         for part in parts {
             let Part::Bytes(bytes) = part else { return None };

@@ -28,11 +28,10 @@ mod topics;
 mod traffic;
 mod transactions;
 
-use std::cell::Cell;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
 use ringlane_reactor::Part;
@@ -45,6 +44,7 @@ use crate::shard::memory::MemoryReservation;
 pub use dispatch::TABLE;
 pub(crate) use dispatch::start;
 pub(crate) use peer::{DetachedPeer, Peer};
+use records::produce::Produce;
 use throttle::Throttle;
 
 type LocalFuture<T> = Pin<Box<dyn Future<Output = T>>>;
@@ -65,6 +65,8 @@ pub struct Api {
 pub(crate) enum Answer {
     /// Sends it.
     Send(Vec<Part>),
+    /// Sends what [`Started::take`] has appended to the connection's buffer.
+    Buffered,
     /// Sends nothing: a produce with acks=0.
     Nothing,
     /// Closes, for this reason.
@@ -74,22 +76,40 @@ pub(crate) enum Answer {
 /// A request that has begun.
 pub(crate) enum Started {
     /// It is answered.
-    Done(Cell<Option<Answer>>),
+    Done(Answer),
+    /// A produce that waits for its commits.
+    Producing(Produce),
     /// The rest runs when the connection's earlier requests have their results.
     /// `connection/order.rs` says which later ones may begin meanwhile.
     Waiting(LocalFuture<Answer>),
 }
 
 impl Started {
-    fn done(answer: Answer) -> Self {
-        Self::Done(Cell::new(Some(answer)))
+    /// Ready when the request has its result.
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        match self {
+            Self::Done(_) => {}
+            Self::Producing(produce) => ready!(produce.poll(cx)),
+            Self::Waiting(future) => *self = Self::Done(ready!(future.as_mut().poll(cx))),
+        }
+        Poll::Ready(())
     }
 
-    /// The answer, when it is there. Gives it once.
-    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Answer> {
+    /// Returns the answer once [`Self::poll`] is ready. The responses to produces share `buffer`.
+    pub(crate) fn take(self, buffer: &mut BytesMut) -> Answer {
         match self {
-            Self::Done(answer) => Poll::Ready(answer.take().expect("an answer is given once")),
-            Self::Waiting(future) => future.as_mut().poll(cx),
+            Self::Done(answer) => answer,
+            Self::Producing(produce) => produce.respond(buffer),
+            Self::Waiting(_) => unreachable!("a request is polled until it is ready"),
+        }
+    }
+
+    /// Waits for the answer, which is never [`Answer::Buffered`].
+    async fn finish(self) -> Answer {
+        match self {
+            Self::Done(answer) => answer,
+            Self::Producing(produce) => produce.finish(None).await,
+            Self::Waiting(future) => future.await,
         }
     }
 }
@@ -147,8 +167,12 @@ impl Request {
     /// The request's message, borrowed from its frame. What follows it is passed over, as Kafka does: librdkafka 2.16 asks for
     /// the metadata of all topics with three bytes too many (confluentinc/librdkafka#5049).
     fn decode<'a, M: Decode<'a>>(&'a self) -> Result<M, Refusal> {
-        let mut reader = Reader::new(&self.frame[self.body_start..]);
-        Ok(M::decode(&mut reader, self.version)?)
+        Ok(M::decode(&mut Reader::new(self.body()), self.version)?)
+    }
+
+    /// The frame without its header.
+    fn body(&self) -> &[u8] {
+        &self.frame[self.body_start..]
     }
 
     /// A slice of the frame as shared bytes.
@@ -169,21 +193,28 @@ impl Request {
 
     /// The frame of the answer.
     fn encode(&self, response: &impl Message) -> Result<Answer, Refusal> {
-        self.encode_around(response, |len| panic!("nobody said where {len} bytes of records are"))
-    }
-
-    /// The same, where `elsewhere` gives the records that are not in memory, in order.
-    fn encode_around(
-        &self,
-        response: &impl Message,
-        elsewhere: impl FnMut(usize) -> Part,
-    ) -> Result<Answer, Refusal> {
         let (version, id) = (self.version, self.correlation_id);
         let pause_ms = self.throttle_time_ms();
+        let elsewhere = |len| panic!("nobody said where {len} bytes of records are");
         let (parts, errors) =
             frame::encode_throttled_response(version, id, pause_ms, response, elsewhere)?;
         self.count_response(&errors, pause_ms);
         Ok(Answer::Send(parts))
+    }
+
+    /// Counts a response that a streaming writer has `encoded`, and returns its answer.
+    fn sent(
+        &self,
+        encoded: Result<(Answer, Vec<ErrorCode>), EncodeError>,
+        pause_ms: i32,
+    ) -> Answer {
+        match encoded {
+            Ok((answer, errors)) => {
+                self.count_response(&errors, pause_ms);
+                answer
+            }
+            Err(error) => Answer::Close(Refusal::from(error).0),
+        }
     }
 
     fn count_response(&self, errors: &[ErrorCode], pause_ms: i32) {
@@ -198,7 +229,7 @@ impl Request {
 
     /// Ends the request with this answer.
     fn answer(&self, response: &impl Message) -> Handled {
-        Ok(Started::done(self.encode(response)?))
+        Ok(Started::Done(self.encode(response)?))
     }
 
     /// The same, for the end of a waiting future.

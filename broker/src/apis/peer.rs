@@ -9,7 +9,8 @@ use ringlane_reactor::{Instant, OneshotSender, ShardId, Task};
 use ringlane_sorted::SortedSet;
 
 use super::affinity::Affinity;
-use super::records::fetch::Subscriptions;
+use super::records::fetch::KeptPlan;
+use super::records::produce::Lists;
 use crate::load::ClientSlot;
 use crate::partition::PartitionKey;
 use crate::security::{Operation, Principal, Session};
@@ -44,8 +45,9 @@ pub(crate) struct Peer {
     pub(super) load_slot: Cell<Option<ClientSlot>>,
     /// The session of its last fetch, or 0.
     pub(super) fetch_session: Cell<i32>,
-    /// What its last fetch has learned about idle partitions.
-    pub(super) subscriptions: Cell<Option<Box<Subscriptions>>>,
+    pub(super) fetch_plan: RefCell<KeptPlan>,
+    /// The lists of its last produces, for the next ones.
+    pub(super) spare_produces: RefCell<Vec<Lists>>,
     /// Where it has produced with `acks=0` since its last request of another kind.
     pub(super) unacknowledged: RefCell<SortedSet<(ShardId, PartitionKey)>>,
 }
@@ -110,7 +112,8 @@ impl Peer {
             allowed: Cell::default(),
             load_slot: Cell::default(),
             fetch_session: Cell::default(),
-            subscriptions: Cell::default(),
+            fetch_plan: RefCell::default(),
+            spare_produces: RefCell::default(),
             unacknowledged: RefCell::default(),
         }
     }

@@ -13,26 +13,25 @@ use crate::shard::{Reply, Shard};
 pub(super) type PartitionResult<R> = Result<R, ErrorCode>;
 
 /// Work items by the shard that owns them, in order of shard. Produce and Fetch submit
-/// their jobs themselves: a produce may bypass the router, and a fetch reuses its groups.
+/// their jobs themselves: a produce bypasses the router, and a fetch divides a budget.
 pub(super) struct ByOwner<W> {
     shards: Vec<(ShardId, Vec<W>)>,
-    /// The capacity for the first shard, which usually gets all items.
-    capacity: usize,
 }
 
 impl<W> ByOwner<W> {
-    pub(super) fn with_capacity(capacity: usize) -> Self {
-        Self { shards: Vec::with_capacity(1), capacity }
+    pub(super) fn new() -> Self {
+        Self { shards: Vec::new() }
+    }
+
+    pub(super) fn owner_count(&self) -> usize {
+        self.shards.len()
     }
 
     pub(super) fn push(&mut self, owner: ShardId, work: W) {
-        let found = self.shards.binary_search_by_key(&owner, |(shard, _)| *shard);
-        let index = found.unwrap_or_else(|index| {
-            let items = Vec::with_capacity(std::mem::take(&mut self.capacity));
-            self.shards.insert(index, (owner, items));
-            index
-        });
-        self.shards[index].1.push(work);
+        match self.shards.binary_search_by_key(&owner, |(shard, _)| *shard) {
+            Ok(index) => self.shards[index].1.push(work),
+            Err(index) => self.shards.insert(index, (owner, vec![work])),
+        }
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &W> {
@@ -63,7 +62,7 @@ where
     R: Send + 'static,
     F: Future<Output = Vec<PartitionResult<R>>> + 'static,
 {
-    let mut by_owner = ByOwner::with_capacity(0);
+    let mut by_owner = ByOwner::new();
     let owners = items.into_iter().map(|item| {
         let (owner, work) = item?;
         by_owner.push(owner, work);

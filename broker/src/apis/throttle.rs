@@ -84,6 +84,11 @@ impl Request {
         self.shard.clients.quotas.find(&image, kind, &self.session.principal, &self.client_id)
     }
 
+    /// Returns whether the client has a quota of that kind.
+    pub(super) fn is_limited(&self, kind: QuotaKind) -> bool {
+        self.allowance(kind).is_some()
+    }
+
     fn pause(&self, pause: Duration) {
         if pause.is_zero() {
             return;

@@ -20,7 +20,7 @@ use std::future::{pending, poll_fn};
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
-use std::task::Poll;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -89,8 +89,8 @@ struct Connection {
     ticket: Option<Rc<Ticket>>,
     /// Whether the reader is in the middle of submitting a produce's batches.
     is_appending: Cell<bool>,
-    /// Whether the writer has an answer that it has not sent yet.
-    is_answering: Cell<bool>,
+    /// Set while the writer has sent everything, and the queue is empty.
+    idle_writer: RefCell<Option<Waker>>,
     /// The requests of [`Kind::Waiting`] that have no result yet.
     waiting: Cell<usize>,
 }
@@ -102,10 +102,16 @@ struct Login {
 }
 
 impl Connection {
-    fn push(&self, started: Started, measured: Measured, request: Rc<MemoryReservation>) {
+    fn push(&self, mut started: Started, measured: Measured, request: Rc<MemoryReservation>) {
         let kind = Kind::of(&started, measured.is_produce());
         if let Some(count) = self.in_flight(kind) {
             count.set(count.get() + 1);
+        }
+        // The writer would only poll the request, so it stays asleep until that has its result.
+        if let Some(writer) = self.idle_writer.take()
+            && started.poll(&mut Context::from_waker(&writer)).is_ready()
+        {
+            writer.wake();
         }
         self.answers.borrow_mut().push_back(Pending { started, kind, measured, _request: request });
         self.pushed.notify_all();
@@ -213,7 +219,7 @@ async fn serve(
         login: RefCell::new(login),
         ticket,
         is_appending: Cell::new(false),
-        is_answering: Cell::new(false),
+        idle_writer: RefCell::default(),
         waiting: Cell::new(0),
         answers: RefCell::default(),
         pushed: Notify::new(),
@@ -385,7 +391,7 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
             Err(refusal) => return End::Refused(refusal.to_string()),
         };
         let Ok((len @ 1.., framed)) = read else { return End::Gone };
-        account.receive(len, shard.reactor.now());
+        account.receive(len, shard.reactor.coarse_now());
         shard.metrics.bytes_received.add(len as u64);
         if let Err(error) = framed {
             return End::Refused(explain_frame_error(error));
@@ -399,7 +405,7 @@ async fn drain_for_migration(connection: &Connection, sasl: Option<&Authenticati
     if connection.waiting.get() > 0 || !is_possible() {
         return false;
     }
-    while connection.is_answering.get() || !connection.answers.borrow().is_empty() {
+    while connection.idle_writer.borrow().is_none() {
         connection.popped.notified().await;
     }
     is_possible()
@@ -431,7 +437,7 @@ async fn authenticate(connection: &Connection, sasl: &mut Authentication, frame:
         Step::Fail { response, reason } => (response, Some(reason)),
     };
     let queue = |answer, frame: &[u8]| {
-        let started = Started::Done(Cell::new(Some(answer)));
+        let started = Started::Done(answer);
         let measured = shard.metrics.begin(frame, shard.reactor.now());
         connection.push(started, measured, Rc::new(connection.account.take(0)));
     };
@@ -475,7 +481,7 @@ async fn begin(connection: &Connection, frame: Bytes) -> Result<(), String> {
     }
     let held = Rc::new(connection.account.take_inbound(LENGTH_BYTES + frame.len()));
     let client = apis::Client { peer: &connection.peer, listener: &connection.listener };
-    let measured = shard.metrics.begin(&frame, shard.reactor.now());
+    let measured = shard.metrics.begin(&frame, shard.reactor.coarse_now());
     connection.is_appending.set(measured.is_produce());
     let started = apis::start(shard, &client, &held, frame).await;
     connection.is_appending.set(false);

@@ -30,8 +30,8 @@ impl Kind {
     pub(super) fn of(started: &Started, is_produce: bool) -> Self {
         match started {
             Started::Done(_) => Self::Done,
-            Started::Waiting(_) if is_produce => Self::Produce,
-            Started::Waiting(_) => Self::Waiting,
+            _ if is_produce => Self::Produce,
+            _ => Self::Waiting,
         }
     }
 }

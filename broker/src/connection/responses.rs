@@ -5,6 +5,7 @@ use std::io;
 use std::rc::Rc;
 use std::task::Poll;
 
+use bytes::BytesMut;
 use ringlane_reactor::Part;
 
 use super::order::Kind;
@@ -24,7 +25,7 @@ pub(super) async fn write_responses(connection: Rc<Connection>) {
         let parts = next_responses(&connection).await;
         let sent = send(&connection, parts).await;
         if let Some(began) = connection.produced_at.take() {
-            let (shard, now) = (&connection.shard, connection.shard.reactor.now());
+            let (shard, now) = (&connection.shard, connection.shard.reactor.coarse_now());
             shard.metrics.end_stage(ProduceStage::Send, began, now);
             connection.produced_last.set(Some(now));
         }
@@ -41,62 +42,81 @@ pub(super) async fn write_responses(connection: Rc<Connection>) {
 /// Returns all responses that are ready at the front of the queue, for one vectored send. They are
 /// none only after a request that closes the connection.
 async fn next_responses(connection: &Connection) -> Vec<Part> {
-    let mut parts = Vec::new();
-    loop {
-        let pushed = connection.pushed.notified();
-        let front = connection.answers.borrow_mut().pop_front();
-        connection.is_answering.set(front.is_some());
-        let Some(mut front) = front else {
+    poll_fn(|cx| {
+        let (mut output, mut has_taken) = (Output::default(), false);
+        // What a client does not read must not pile up here.
+        while output.len() < SEND_BYTES {
+            let mut answers = connection.answers.borrow_mut();
+            if answers.front_mut().is_none_or(|front| front.started.poll(cx).is_pending()) {
+                break;
+            }
+            let front = answers.pop_front().expect("it was just polled");
+            drop(answers);
+            take(connection, front, &mut output);
+            has_taken = true;
+        }
+        if output.len() > 0 || has_taken && connection.refused.borrow().is_some() {
+            output.end_buffer();
+            return Poll::Ready(output.parts);
+        }
+        if connection.answers.borrow().is_empty() {
+            connection.idle_writer.replace(Some(cx.waker().clone()));
             connection.popped.notify_all();
-            pushed.await;
-            continue;
-        };
-        let answer = poll_fn(|cx| front.started.poll(cx)).await;
-        take(connection, front, answer, &mut parts);
-        add_ready(connection, &mut parts).await;
-        if !parts.is_empty() || connection.refused.borrow().is_some() {
-            return parts;
+        }
+        Poll::Pending
+    })
+    .await
+}
+
+/// The responses of one send: `parts`, and after them `buffer`.
+#[derive(Default)]
+struct Output {
+    parts: Vec<Part>,
+    part_bytes: usize,
+    buffer: BytesMut,
+}
+
+impl Output {
+    fn len(&self) -> usize {
+        self.part_bytes + self.buffer.len()
+    }
+
+    fn end_buffer(&mut self) {
+        if !self.buffer.is_empty() {
+            self.part_bytes += self.buffer.len();
+            self.parts.push(std::mem::take(&mut self.buffer).freeze().into());
+        }
+    }
+
+    fn push(&mut self, parts: Vec<Part>) {
+        self.end_buffer();
+        self.part_bytes += parts.iter().map(Part::len).sum::<usize>();
+        if self.parts.is_empty() {
+            self.parts = parts;
+        } else {
+            self.parts.extend(parts);
         }
     }
 }
 
-/// Adds the responses that are ready after the first, up to a bound: what a client does not read
-/// must not pile up here.
-async fn add_ready(connection: &Connection, parts: &mut Vec<Part>) {
-    poll_fn(|cx| {
-        while parts.iter().map(Part::len).sum::<usize>() < SEND_BYTES {
-            // It is out of the queue while it is polled: what that starts may look at the queue.
-            let next = connection.answers.borrow_mut().pop_front();
-            let Some(mut next) = next else { break };
-            let Poll::Ready(answer) = next.started.poll(cx) else {
-                connection.answers.borrow_mut().push_front(next);
-                break;
-            };
-            take(connection, next, answer, parts);
-        }
-        Poll::Ready(())
-    })
-    .await;
-}
-
-fn take(connection: &Connection, pending: Pending, answer: Answer, parts: &mut Vec<Part>) {
+fn take(connection: &Connection, pending: Pending, output: &mut Output) {
+    let answer = pending.started.take(&mut output.buffer);
     let shard = &connection.shard;
-    let now = shard.reactor.now();
+    let now = shard.reactor.coarse_now();
     shard.metrics.end(&pending.measured, now);
     if pending.kind == Kind::Produce {
         connection.account.progressed(now);
-        if matches!(answer, Answer::Send(_)) {
+        if matches!(answer, Answer::Send(_) | Answer::Buffered) {
             connection.produced_at.set(connection.produced_at.get().or(Some(now)));
         }
     }
     if let Some(count) = connection.in_flight(pending.kind) {
         count.set(count.get() - 1);
     }
-    drop(pending);
     connection.popped.notify_all();
     match answer {
-        Answer::Send(answer) => parts.extend(answer),
-        Answer::Nothing => {}
+        Answer::Send(answer) => output.push(answer),
+        Answer::Buffered | Answer::Nothing => {}
         Answer::Close(reason) => _ = connection.refused.borrow_mut().get_or_insert(reason),
     }
 }
@@ -111,7 +131,7 @@ async fn send(connection: &Connection, mut parts: Vec<Part>) -> io::Result<()> {
     while sent.is_ok() && !parts.is_empty() {
         account.set_sending(true);
         sent = connection.stream.write_parts(piece(&mut parts)).await;
-        account.progressed(connection.shard.reactor.now());
+        account.progressed(connection.shard.reactor.coarse_now());
     }
     account.set_sending(false);
     drop(held);

@@ -23,7 +23,7 @@ use ringlane_batch::{
 };
 use ringlane_controller::BrokerId;
 use ringlane_mirror::Access;
-use ringlane_reactor::{Notified, Notify};
+use ringlane_reactor::{Instant, Notified, Notify, Reactor};
 use ringlane_storage::{
     AcknowledgeableListener, AppendError, Appended, BatchBuffer, Log, LogConfig, Origin,
     StorageError, TransactionVersion, Verification,
@@ -36,11 +36,11 @@ mod append_gate;
 mod divergence;
 mod follower_progress;
 mod full_disks;
+mod readers;
 mod reading;
 mod remote;
 mod replicas;
 mod replication;
-mod revision;
 mod visible;
 mod waiting;
 
@@ -48,16 +48,16 @@ pub(crate) use append_gate::AppendGate;
 pub(crate) use divergence::{Divergence, LogSummary, common_end};
 pub(crate) use follower_progress::{Ack, JOIN_LAG_MAX, Subscriber};
 pub(crate) use full_disks::FullDisks;
+use readers::Readers;
+pub(crate) use readers::Watch;
 pub(crate) use reading::{Allowed, Batches, Read, ReadPoint};
 pub(crate) use remote::RemoteLog;
 use replicas::Replicas;
 pub(crate) use replicas::{CommitRule, WantedIsr};
 pub(crate) use replication::Alignment;
-use revision::Revision;
-pub(crate) use revision::Stamp;
 use visible::VisibleBytes;
-pub(crate) use waiting::Acks;
 use waiting::{Acknowledged, Waiting};
+pub(crate) use waiting::{Acks, Outcome, Wait, Waiter};
 
 /// Which partition: its topic's id and its index.
 pub(crate) type PartitionKey = (TopicId, PartitionIndex);
@@ -113,7 +113,7 @@ pub(crate) struct Partition {
     high_watermark: Cell<HighWatermark>,
     /// The log start that clients were last told.
     reported_log_start: Cell<Offset>,
-    revision: Revision,
+    readers: Readers,
     /// Where the log ended when it was opened.
     recovered_end: Offset,
     visible_bytes: Cell<VisibleBytes>,
@@ -128,8 +128,7 @@ pub(crate) struct Partition {
     is_gone: Cell<bool>,
     is_stopping: Cell<bool>,
     full_disks: Rc<FullDisks>,
-    /// Those that wait for an acknowledgement, by this replica alone and by all in sync.
-    waiting: [RefCell<Waiting>; 2],
+    waiting: Waiting,
     observers: RefCell<Vec<Weak<dyn Observer>>>,
 }
 
@@ -191,12 +190,12 @@ impl Partition {
             None => log.acknowledgeable_end(),
         };
         let visible_bytes = VisibleBytes::new(log.size_bytes(), shown >= log_end);
-        let partition = Rc::new(Self {
+        let partition = Rc::new_cyclic(|this| Self {
             topic,
             key,
             recovered_end: log_end,
             reported_log_start: Cell::new(log.log_start().offset()),
-            revision: Revision::default(),
+            readers: Readers::default(),
             log,
             remote: OnceCell::new(),
             append_gate: RefCell::default(),
@@ -215,7 +214,7 @@ impl Partition {
             is_gone: Cell::new(false),
             is_stopping: Cell::new(false),
             full_disks,
-            waiting: Default::default(),
+            waiting: Waiting::new(this.clone()),
             observers: RefCell::default(),
         });
         let listener: Weak<Self> = Rc::downgrade(&partition);
@@ -350,9 +349,13 @@ impl Partition {
             let update = |all: &mut Replicas| all.update(state, min_in_sync) | all.set_rule(rule);
             has_changed = self.with_replicas(update) == Some(true);
         }
+        if leads {
+            // A smaller ISR may have committed more, which waiting fetches must learn.
+            self.high_watermark();
+        }
         self.tell_waiting();
         if has_changed {
-            self.revision.advance();
+            self.tell_readers();
             self.changed.notify_all();
             self.tell_observers();
         }
@@ -423,17 +426,21 @@ impl Partition {
         self.append_buffer(&mut batch.into(), origin, now_ms).await
     }
 
-    /// Like [`Partition::append`] for a producer's batch, and `None` if that would have to wait.
+    /// Like [`Partition::append_buffer`], and `None` if that would have to wait.
     pub(crate) fn try_append(
         &self,
         batch: &mut BatchBuffer<'_>,
+        origin: Origin,
         now_ms: i64,
     ) -> Option<Result<Appended, AppendError>> {
-        if self.append_gate.borrow().is_some() || !self.leads() || self.is_mirror() {
+        let epoch = self.leader_epoch.get();
+        if self.append_gate.borrow().is_some() {
             return None;
         }
-        let outcome =
-            self.log.try_append(batch, self.leader_epoch.get(), Origin::Client, now_ms)?;
+        if let Err(error) = self.admit(origin, epoch) {
+            return Some(Err(error));
+        }
+        let outcome = self.log.try_append(batch, epoch, origin, now_ms)?;
         Some(self.note_append(outcome, batch.bytes().len(), now_ms))
     }
 
@@ -449,12 +456,21 @@ impl Partition {
             // Boxed, so that the usual append does not carry its state.
             Box::pin(self.pass_append_gate()).await;
         }
+        self.admit(origin, epoch)?;
+        self.note_append(self.log.append_buffer(batch, epoch, origin, now_ms).await, len, now_ms)
+    }
+
+    /// Checks a batch that has passed the append gate, and has it cached if a fetch waits for it.
+    fn admit(&self, origin: Origin, epoch: LeaderEpoch) -> Result<(), AppendError> {
         if origin != Origin::Replication && (!self.leads() || self.is_mirror()) {
             // Another was elected since the request was admitted. The batch must not get its epoch.
             let (found, current) = (self.elected.get().0, epoch);
             return Err(AppendError::FencedLeaderEpoch { found, current });
         }
-        self.note_append(self.log.append_buffer(batch, epoch, origin, now_ms).await, len, now_ms)
+        if self.readers.take_is_awaited() {
+            self.log.enable_batch_cache();
+        }
+        Ok(())
     }
 
     fn note_append(
@@ -469,6 +485,10 @@ impl Partition {
         visible_bytes.append(len, appended.last_offset.plus(1));
         self.visible_bytes.set(visible_bytes);
         self.appended.notify_all();
+        if !self.config.borrow().durable {
+            // No commit follows that would advance it.
+            self.high_watermark();
+        }
         self.tell_observers();
         self.check_invariants();
         Ok(appended)
@@ -486,6 +506,17 @@ impl Partition {
         acks: Acks,
     ) -> Acknowledged<'_> {
         Acknowledged::new(self, end, epoch, acks)
+    }
+
+    /// Like [`Partition::acknowledged`], without a task: `waiter` is called with the outcome, by
+    /// this function or by the commit that decides it.
+    pub(crate) fn when_acknowledged(&self, wait: Wait, waiter: Rc<dyn Waiter>) {
+        self.waiting.add(self, wait, waiter);
+    }
+
+    /// Ends the waits with a deadline when that has passed.
+    pub(crate) fn expire_waits_from(&self, reactor: &Reactor, deadline: Instant) {
+        self.waiting.set_timer(reactor, deadline);
     }
 
     /// Returns how the wait for an acknowledgement has ended, if it has.
@@ -557,12 +588,13 @@ impl Partition {
         let log_end = self.log.log_end().offset();
         assert!(end <= log_end || self.is_being_cut.get(), "visible is appended");
         let moved = HighWatermark::at(end.clamp(self.log.log_start().offset(), log_end));
-        if self.high_watermark.replace(moved) != moved {
-            self.revision.advance();
-        }
+        let has_moved = self.high_watermark.replace(moved) != moved;
         let mut visible_bytes = self.visible_bytes.get();
         visible_bytes.show(moved.offset(), log_end);
         self.visible_bytes.set(visible_bytes);
+        if has_moved {
+            self.tell_readers();
+        }
         moved
     }
 
@@ -591,7 +623,7 @@ impl Partition {
     /// wait are told. Before its log is closed.
     pub(crate) fn end(&self) {
         self.is_gone.set(true);
-        self.revision.advance();
+        self.tell_readers();
         self.changed.notify_all();
         self.tell_waiting();
     }
@@ -600,6 +632,7 @@ impl Partition {
     /// Before its log is closed, which is no failed disk.
     pub(crate) fn stop(&self) {
         self.is_stopping.set(true);
+        self.tell_readers();
     }
 
     /// Returns whether the broker is being stopped.
@@ -626,18 +659,15 @@ impl Partition {
         observers.flatten().for_each(|observer| observer.mark_ready(self.key));
     }
 
-    /// Wakes the requests whose wait has ended.
+    /// Ends the waits for an acknowledgement that have their outcome.
     fn tell_waiting(&self) {
-        let is_over = self.is_gone()
-            || self.log.is_offline().is_some()
-            || !self.leads()
-            || self.is_interrupted();
-        for acks in [Acks::Leader, Acks::All] {
-            let is_over = is_over || acks == Acks::All && !self.has_enough_in_sync();
-            let end = if is_over { Offset(i64::MAX) } else { self.acknowledged_end(acks) };
-            let woken = self.waiting[acks as usize].borrow_mut().take_to(end);
-            woken.into_iter().for_each(std::task::Waker::wake);
-        }
+        self.waiting.end_decided(self);
+    }
+
+    /// Puts the partition on the ready list of each fetch that has read it. To be called after a
+    /// change of the high watermark, log start, role or health, before a response can reveal it.
+    fn tell_readers(&self) {
+        self.readers.notify(self);
     }
 }
 
@@ -645,6 +675,9 @@ impl AcknowledgeableListener for Partition {
     fn acknowledgeable_end_moved(&self) {
         let before = self.high_watermark.get();
         let has_moved = self.high_watermark() > before;
+        if self.log.is_offline().is_some() {
+            self.tell_readers();
+        }
         self.tell_waiting();
         self.check_invariants();
         if has_moved || !self.leads() {

@@ -13,7 +13,7 @@ use ringlane_reactor::FileRange;
 use ringlane_remote::{ConsumerId, Head, ReadRequest};
 use ringlane_storage::{AbortedTransaction, ProducerEntry, ReadError, TimestampedOffset};
 
-use super::{Partition, PartitionKey, Stamp};
+use super::{Partition, PartitionKey, Watch};
 
 /// Whole batches, and where they are.
 #[derive(Clone)]
@@ -74,7 +74,7 @@ pub(crate) struct ReadPoint {
     pub(crate) key: PartitionKey,
     offset: Offset,
     leader_epoch: LeaderEpoch,
-    read_committed: bool,
+    pub(crate) read_committed: bool,
     /// Whose share of the cache a remote read uses.
     pub(crate) consumer: ConsumerId,
     pub(crate) log_start: Offset,
@@ -83,6 +83,8 @@ pub(crate) struct ReadPoint {
     pub(crate) log_end: Offset,
     /// The lower bound of the visible bytes.
     visible_bytes: u64,
+    /// See [`Partition::is_undecided`].
+    pub(crate) is_undecided: bool,
 }
 
 impl ReadPoint {
@@ -100,6 +102,8 @@ impl ReadPoint {
             high_watermark: high_watermark.offset(),
             log_end: log.log_end().offset(),
             visible_bytes: partition.visible_bytes.get().least(),
+            is_undecided: high_watermark.offset() < partition.elected.get().1
+                && partition.has_others(),
         }
     }
 
@@ -121,9 +125,8 @@ impl ReadPoint {
     /// Returns whether a read from `offset` would return neither records nor an error, until
     /// [`Self::growth`] says otherwise.
     pub(crate) fn is_idle_at(&self, offset: Offset) -> bool {
-        // With uncommitted records, a new leader may not know its high watermark yet.
-        self.high_watermark == self.log_end
-            && (self.readable_end().max(self.offset)..=self.high_watermark).contains(&offset)
+        let is_later = !self.is_undecided && (self.offset..=self.high_watermark).contains(&offset);
+        offset >= self.readable_end() && (offset == self.offset || is_later)
     }
 
     /// Returns an upper bound of the bytes that have become readable since, or `None` if only
@@ -188,10 +191,21 @@ impl Partition {
     }
 
     /// Returns what [`Partition::read_at`] would, if that is nothing or in memory.
-    pub(crate) fn read_now(&self, point: &ReadPoint, allowed: Allowed) -> Option<Read> {
+    pub(crate) fn read_now(
+        &self,
+        point: &ReadPoint,
+        allowed: Allowed,
+    ) -> Option<(Read, Vec<AbortedTransaction>)> {
         let (from, until) = (point.offset, point.readable_end());
-        let is_plain = from >= until || !point.read_committed && !self.is_remote(from);
-        is_plain.then(|| self.read_memory(from, until, allowed))?
+        if from < until && self.is_remote(from) {
+            return None;
+        }
+        let read = self.read_memory(from, until, allowed)?;
+        let aborted = match point.read_committed && from < read.next_offset {
+            true => self.log.cached_aborted_transactions(from, read.next_offset)?,
+            false => Vec::new(),
+        };
+        Some((read, aborted))
     }
 
     fn read_memory(&self, from: Offset, until: Offset, allowed: Allowed) -> Option<Read> {
@@ -352,14 +366,19 @@ impl Partition {
         let start = self.remote.get().map_or(local, |remote| remote.head().log_start(local));
         // Storage and tiering move it in many places, but every response takes it from here.
         if self.reported_log_start.replace(start) != start {
-            self.revision.advance();
+            self.tell_readers();
         }
         start
     }
 
-    /// Returns a stamp for the [`ReadPoint`] that was just taken.
-    pub(crate) fn stamp(&self) -> Stamp {
-        self.revision.stamp()
+    /// Has `watch` report the changes since `point`, which was just taken.
+    pub(crate) fn watch(&self, watch: &Watch, point: ReadPoint) {
+        self.readers.insert(watch, point);
+    }
+
+    /// Has the next batch cached, for a reader that has all others.
+    pub(crate) fn cache_next_batch(&self) {
+        self.readers.set_is_awaited();
     }
 
     /// Returns the first offset on this replica's disk.

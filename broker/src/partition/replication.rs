@@ -198,7 +198,7 @@ impl Partition {
 
     /// Sends the log start to the followers after it has moved, and outdates earlier reads.
     pub(crate) fn log_start_moved(&self) {
-        self.revision.advance();
+        self.tell_readers();
         self.tell_observers();
     }
 
@@ -241,7 +241,7 @@ impl Partition {
     pub(crate) fn suspend(&self, epoch: ringlane_batch::LeaderEpoch) {
         self.log.fence(epoch);
         *self.role.borrow_mut() = super::Role::Follower(None);
-        self.revision.advance();
+        self.tell_readers();
         self.tell_waiting();
         self.changed.notify_all();
     }
@@ -258,8 +258,8 @@ impl Partition {
     pub(crate) async fn as_truncation<T>(&self, step: impl Future<Output = T>) -> T {
         assert!(!self.is_being_cut.replace(true), "one truncation at a time");
         let result = step.await;
-        self.revision.advance();
         self.is_being_cut.set(false);
+        self.tell_readers();
         self.changed.notify_all();
         self.tell_observers();
         result

@@ -149,6 +149,39 @@ fn a_record_is_acknowledged_when_all_replicas_in_sync_keep_it() {
     });
 }
 
+/// Records the slot and the outcome of each wait that ends.
+impl Waiter for RefCell<Vec<(usize, Outcome)>> {
+    fn wait_ended(self: Rc<Self>, _: &Partition, wait: Wait, outcome: Outcome) {
+        self.borrow_mut().push((wait.slot, outcome));
+    }
+}
+
+#[test]
+fn a_wait_ends_with_its_own_offset_or_at_its_own_deadline() {
+    run(|reactor| async move {
+        let (partition, end) = with_a_record_in_flight(&reactor).await;
+        partition.update(assignment(&state(2, 2), 2));
+        partition.acknowledged(end, LeaderEpoch(0), Acks::Leader).await.expect("durable");
+        let (ended, began) = (Rc::new(RefCell::new(Vec::new())), reactor.now());
+        let after = |ms| began + std::time::Duration::from_millis(ms);
+        for (slot, (later, ms)) in [(1, 900), (0, 900), (2, 300), (0, 100)].into_iter().enumerate()
+        {
+            let (end, epoch, deadline) = (end.plus(later), LeaderEpoch(0), Some(after(ms)));
+            partition.expire_waits_from(&reactor, after(ms));
+            let wait = Wait { end, epoch, acks: Acks::All, deadline, slot, began };
+            partition.when_acknowledged(wait, ended.clone());
+        }
+        reactor.sleep_until(after(200)).await;
+        assert_eq!(ended.take(), [(3, None)]);
+        follower_acknowledges(&partition, end, &reactor);
+        assert_eq!(ended.take(), [(1, Some(Ok(())))], "it overtakes a wait for a later offset");
+        reactor.sleep_until(after(800)).await;
+        assert_eq!(ended.take(), [(2, None)]);
+        reactor.sleep_until(after(1000)).await;
+        assert_eq!(ended.take(), [(0, None)]);
+    });
+}
+
 #[test]
 fn a_leader_that_was_replaced_acknowledges_nothing() {
     run(|reactor| async move {

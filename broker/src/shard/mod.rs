@@ -61,7 +61,7 @@ use transport::Transport;
 pub(crate) use append_order::Turn;
 pub(crate) use clients::connections::{ConnectionPermit, NODE_CLIENT_ID};
 pub(crate) use clients::fetch_sessions::{
-    AskedPartition, DetachedSession, FoundPartition, SessionUse,
+    AskedPartition, Basis, DetachedSession, FetchKind, Plan, SessionUse,
 };
 pub(crate) use clients::quotas::home_of;
 pub(crate) use clients::refused_producers::RefusedBatch;
@@ -74,7 +74,7 @@ pub(crate) use logs::hangs::DiskState;
 pub(crate) use logs::high_watermarks::HighWatermarks;
 pub(crate) use logs::relocations::{Move, RequestedMove};
 pub(crate) use replies::Reply;
-pub(crate) use router::{AcceptedPromise, MAILBOX_JOBS_MAX, Message, Promise, detach, run_jobs};
+pub(crate) use router::{Forwarded, MAILBOX_JOBS_MAX, Message, detach, run_jobs};
 pub(crate) use transactions::joins::WaitingJoin;
 pub(crate) use transport::{CallbackRoute, TlsStatus};
 

@@ -9,7 +9,6 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use ringlane_reactor::{Notify, ShardId};
 use slab::Slab;
 
 /// Names one awaited result of a shard. It is never used twice.
@@ -32,8 +31,6 @@ struct Slot {
     /// Stays until the job has ended, even if its [`Reply`] is dropped before.
     kept: Option<Box<dyn Any>>,
     is_awaited: bool,
-    /// The shard that is told if the [`Reply`] is dropped early.
-    cancel_at: Option<ShardId>,
 }
 
 /// See the module.
@@ -41,17 +38,14 @@ struct Slot {
 pub(crate) struct Replies {
     slots: RefCell<Slab<Slot>>,
     last_serial: Cell<u64>,
-    cancelled: RefCell<Vec<(ShardId, Ticket)>>,
-    has_cancelled: Notify,
 }
 
 impl Replies {
     /// Returns the ticket for a job, and its reply.
-    pub(super) fn open<T>(self: &Rc<Self>, cancel_at: Option<ShardId>) -> (Ticket, Reply<T>) {
+    pub(super) fn open<T>(self: &Rc<Self>) -> (Ticket, Reply<T>) {
         let serial = self.last_serial.get() + 1;
         self.last_serial.set(serial);
-        let slot =
-            Slot { serial, waker: None, finished: None, kept: None, is_awaited: true, cancel_at };
+        let slot = Slot { serial, waker: None, finished: None, kept: None, is_awaited: true };
         let ticket = Ticket { serial, index: self.slots.borrow_mut().insert(slot) };
         (ticket, Reply::Coming(Awaited { replies: self.clone(), ticket }))
     }
@@ -76,14 +70,6 @@ impl Replies {
         drop(kept);
         waker.into_iter().for_each(Waker::wake);
     }
-
-    /// Waits until replies that cancel their jobs have been dropped, and returns those jobs.
-    pub(super) async fn cancelled(&self) -> Vec<(ShardId, Ticket)> {
-        while self.cancelled.borrow().is_empty() {
-            self.has_cancelled.notified().await;
-        }
-        self.cancelled.take()
-    }
 }
 
 /// The result of a job, when it comes.
@@ -105,7 +91,6 @@ impl Awaited {
         let mut slots = self.replies.slots.borrow_mut();
         let slot = &mut slots[self.ticket.index];
         if let Some(finished) = slot.finished.take() {
-            slot.cancel_at = None;
             return Poll::Ready(finished);
         }
         if !slot.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
@@ -125,10 +110,7 @@ impl Drop for Awaited {
         }
         let slot = slots.remove(self.ticket.index);
         drop(slots);
-        if let (Some(shard), None) = (slot.cancel_at, &slot.finished) {
-            self.replies.cancelled.borrow_mut().push((shard, self.ticket));
-            self.replies.has_cancelled.notify_all();
-        }
+        drop(slot);
     }
 }
 
@@ -169,8 +151,8 @@ mod tests {
     #[test]
     fn a_late_result_does_not_reach_the_next_user_of_its_slot() {
         let replies = Rc::new(Replies::default());
-        let (late, _) = replies.open::<u8>(None);
-        let (ticket, mut reply) = replies.open(None);
+        let (late, _) = replies.open::<u8>();
+        let (ticket, mut reply) = replies.open();
         assert_eq!(late.index, ticket.index);
         replies.complete(late, Box::new(Done(Some(1))));
         assert_eq!(poll(&mut reply), Poll::Pending);
@@ -181,24 +163,11 @@ mod tests {
     #[test]
     fn what_is_kept_outlives_a_dropped_reply_until_the_job_ends() {
         let (replies, kept) = (Rc::new(Replies::default()), Rc::new(()));
-        let (ticket, reply) = replies.open::<u8>(None);
+        let (ticket, reply) = replies.open::<u8>();
         replies.keep(ticket, Box::new(kept.clone()));
         drop(reply);
         assert_eq!(Rc::strong_count(&kept), 2);
         replies.complete(ticket, Box::new(Done(Some(1))));
         assert_eq!((Rc::strong_count(&kept), replies.slots.borrow().len()), (1, 0));
-    }
-
-    #[test]
-    fn only_a_job_that_has_not_ended_is_cancelled() {
-        let replies = Rc::new(Replies::default());
-        let [mut taken, untaken, running] = [1, 2, 3].map(|at| replies.open(Some(ShardId(at))));
-        for ticket in [taken.0, untaken.0] {
-            replies.complete(ticket, Box::new(Done(Some(1))));
-        }
-        assert_eq!(poll(&mut taken.1), Poll::Ready(1));
-        drop((taken, untaken, running));
-        let shards: Vec<_> = replies.cancelled.take().iter().map(|(shard, _)| shard.0).collect();
-        assert_eq!(shards, [3]);
     }
 }

@@ -13,8 +13,7 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::Poll;
 
-use ringlane_reactor::{Mailbox, Mesh, Notified, Notify, Queue, Sender, ShardId, race};
-use ringlane_sorted::SortedMap;
+use ringlane_reactor::{Mailbox, Mesh, Notify, Queue, Sender, ShardId, race};
 
 use super::Shard;
 use super::replies::{Finished, Replies, Reply, Ticket};
@@ -39,14 +38,12 @@ enum Content {
     Job(Box<dyn Job>),
     /// One of the jobs of [`Router::call_all`].
     Broadcast(Box<dyn Job>),
-    CancellableJob(Box<dyn Job>, Origin),
-    Cancellation(Origin),
     Finished(Ticket, Box<dyn Finished>),
 }
 
 trait Job: Send {
-    /// Returns a future that runs the job and sends it back.
-    fn begin(self: Box<Self>, shard: &Rc<Shard>) -> LocalFuture<()>;
+    /// Begins the job. Returns the future that completes it and sends it back, if it needs one.
+    fn begin(self: Box<Self>, shard: &Rc<Shard>) -> Option<LocalFuture<()>>;
 }
 
 /// One allocation carries a job to its shard and the result back.
@@ -62,20 +59,39 @@ where
     F: Future<Output = T> + 'static,
     T: Send + 'static,
 {
-    fn begin(mut self: Box<Self>, shard: &Rc<Shard>) -> LocalFuture<()> {
+    fn begin(mut self: Box<Self>, shard: &Rc<Shard>) -> Option<LocalFuture<()>> {
         let future = self.job.take().expect("a job begins once")(shard);
         let shard = shard.clone();
-        Box::pin(async move {
+        Some(Box::pin(async move {
             self.result = Some(future.await);
-            let origin = self.origin;
-            shard.router.send_back(origin, self).await;
-        })
+            shard.router.send_back(self.origin, self);
+        }))
     }
 }
 
 impl<J: Send, T: Send + 'static> Finished for Call<J, T> {
     fn result(&mut self) -> &mut dyn Any {
         &mut self.result
+    }
+}
+
+/// A value on the shard to which [`Router::forward`] has sent it. [`Router::respond`] returns it.
+pub(crate) struct Forwarded<T>(Box<Call<Receive<T>, T>>);
+
+/// What the other shard does with a forwarded value.
+struct Receive<T>(fn(&Rc<Shard>, Forwarded<T>));
+
+impl<T> Forwarded<T> {
+    pub(crate) fn value(&mut self) -> &mut T {
+        self.0.result.as_mut().expect("only the origin takes it")
+    }
+}
+
+impl<T: Send + 'static> Job for Call<Receive<T>, T> {
+    fn begin(mut self: Box<Self>, shard: &Rc<Shard>) -> Option<LocalFuture<()>> {
+        let Receive(receive) = self.job.take().expect("a job begins once");
+        receive(shard, Forwarded(self));
+        None
     }
 }
 
@@ -87,8 +103,9 @@ pub(crate) struct Router {
     own: ShardId,
     senders: Vec<Sender<Message>>,
     replies: Rc<Replies>,
-    /// The jobs that run here until their origin cancels them.
-    cancellable: RefCell<SortedMap<Origin, Notify>>,
+    /// Results that found the mailbox of their origin full.
+    unsent: RefCell<VecDeque<(ShardId, Message)>>,
+    has_unsent: Notify,
 }
 
 impl Router {
@@ -98,7 +115,8 @@ impl Router {
             own,
             senders: (0..shards).map(|shard| mesh.sender_between(own, ShardId(shard))).collect(),
             replies: Rc::default(),
-            cancellable: RefCell::default(),
+            unsent: RefCell::default(),
+            has_unsent: Notify::new(),
         }
     }
 
@@ -118,7 +136,7 @@ impl Router {
         if to == self.own {
             return begin_here(shard, job(shard), ()).await;
         }
-        let (call, reply) = self.open(job, None);
+        let (call, reply) = self.open(job);
         self.send_job(shard, to, Content::Job(call)).await;
         reply
     }
@@ -138,58 +156,52 @@ impl Router {
         if to == self.own {
             return begin_here(shard, job(shard), kept).await;
         }
-        let (call, reply) = self.open(job, None);
+        let (call, reply) = self.open(job);
         let (_, ticket) = call.origin;
         self.send_job(shard, to, Content::Job(call)).await;
         self.replies.keep(ticket, Box::new(kept));
         reply
     }
 
-    /// As [`Router::submit`], but dropping the reply ends the job. It always goes through the
-    /// mailbox, so that its cancellation cannot overtake it.
-    pub(crate) async fn submit_cancellable<T, F>(
+    /// Like [`Router::submit_keeping`] to another shard, where the job needs no future or task. That
+    /// shard calls `receive`, and later [`Router::respond`]. The reply is the value as it is then.
+    pub(crate) async fn forward<T: Send + 'static>(
         &self,
-        shard: &Rc<Shard>,
+        shard: &Shard,
         to: ShardId,
-        job: impl FnOnce(&Rc<Shard>) -> F + Send + 'static,
-    ) -> Reply<T>
-    where
-        T: Send + 'static,
-        F: Future<Output = T> + 'static,
-    {
-        let (call, reply) = self.open(job, Some(to));
-        let origin = call.origin;
-        self.send_job(shard, to, Content::CancellableJob(call, origin)).await;
+        value: T,
+        receive: fn(&Rc<Shard>, Forwarded<T>),
+        kept: impl Sized + 'static,
+    ) -> Reply<T> {
+        let (mut call, reply) = self.open(Receive(receive));
+        let (_, ticket) = call.origin;
+        call.result = Some(value);
+        self.send_job(shard, to, Content::Job(call)).await;
+        self.replies.keep(ticket, Box::new(kept));
         reply
     }
 
-    /// Returns a promise for a job to take to shard `to`, and its reply. So a job can have a second
-    /// result later. Dropping the reply after the job was submitted cancels the promise.
-    pub(crate) fn promise<T>(&self, to: ShardId) -> (Promise<T>, Reply<T>) {
-        let (call, reply) = self.open((), Some(to));
-        (Promise(call), reply)
+    /// Returns a forwarded value to its origin.
+    pub(crate) fn respond<T: Send + 'static>(&self, Forwarded(call): Forwarded<T>) {
+        self.send_back(call.origin, call);
     }
 
-    fn open<J, T>(&self, job: J, cancel_at: Option<ShardId>) -> (Box<Call<J, T>>, Reply<T>) {
-        let (ticket, reply) = self.replies.open(cancel_at);
+    fn open<J, T>(&self, job: J) -> (Box<Call<J, T>>, Reply<T>) {
+        let (ticket, reply) = self.replies.open();
         (Box::new(Call { origin: (self.own, ticket), job: Some(job), result: None }), reply)
     }
 
     async fn send_job(&self, shard: &Shard, to: ShardId, job: Content) {
-        shard.metrics.cross_shard_jobs.add(u64::from(to != self.own));
-        self.send(to, job).await;
+        shard.metrics.cross_shard_jobs.increment();
+        self.senders[usize::from(to.0)].send(Message(job)).await;
     }
 
-    async fn send_back(&self, (to, ticket): Origin, finished: Box<dyn Finished>) {
-        if to == self.own {
-            self.replies.complete(ticket, finished);
-        } else {
-            self.send(to, Content::Finished(ticket, finished)).await;
+    fn send_back(&self, (to, ticket): Origin, finished: Box<dyn Finished>) {
+        let message = Message(Content::Finished(ticket, finished));
+        if let Err(message) = self.senders[usize::from(to.0)].try_send(message) {
+            self.unsent.borrow_mut().push_back((to, message));
+            self.has_unsent.notify_all();
         }
-    }
-
-    async fn send(&self, to: ShardId, content: Content) {
-        self.senders[usize::from(to.0)].send(Message(content)).await;
     }
 
     /// Runs `job` on shard `to` and waits for its result. Unlike [`Router::submit`] it boxes the
@@ -231,7 +243,7 @@ impl Router {
                 replies.push(begin_here(shard, new_job()(shard), ()).await);
                 continue;
             }
-            let (call, reply) = self.open(new_job(), None);
+            let (call, reply) = self.open(new_job());
             self.send_job(shard, to, Content::Broadcast(call)).await;
             replies.push(reply);
         }
@@ -240,62 +252,6 @@ impl Router {
             results.push(reply.await);
         }
         results
-    }
-}
-
-/// See [`Router::promise`].
-pub(crate) struct Promise<T>(Box<Call<(), T>>);
-
-/// A [`Promise`] on the shard that is to fulfil it.
-pub(crate) struct AcceptedPromise<T> {
-    call: Box<Call<(), T>>,
-    cancellation: Cancellation,
-}
-
-impl<T> Promise<T> {
-    /// Call this before the job first waits, or the promise may miss its cancellation.
-    pub(crate) fn accept(self, shard: &Rc<Shard>) -> AcceptedPromise<T> {
-        AcceptedPromise { cancellation: Cancellation::new(shard, self.0.origin), call: self.0 }
-    }
-}
-
-impl<T: Send + 'static> AcceptedPromise<T> {
-    /// Replies with the result of `work`, unless the promise is cancelled first.
-    pub(crate) async fn fulfil(self, work: impl Future<Output = T>) {
-        let Self { mut call, cancellation } = self;
-        let shard = cancellation.shard.clone();
-        let reply = async {
-            call.result = Some(work.await);
-            let origin = call.origin;
-            shard.router.send_back(origin, call).await;
-        };
-        cancellation.ends(reply).await;
-    }
-}
-
-/// An entry in [`Router::cancellable`].
-struct Cancellation {
-    shard: Rc<Shard>,
-    origin: Origin,
-    requested: Notified,
-}
-
-impl Cancellation {
-    fn new(shard: &Rc<Shard>, origin: Origin) -> Self {
-        let notify = Notify::new();
-        let requested = notify.notified();
-        shard.router.cancellable.borrow_mut().insert(origin, notify);
-        Self { shard: shard.clone(), origin, requested }
-    }
-
-    async fn ends(mut self, work: impl Future<Output = ()>) {
-        race(work, &mut self.requested).await;
-    }
-}
-
-impl Drop for Cancellation {
-    fn drop(&mut self) {
-        self.shard.router.cancellable.borrow_mut().remove(&self.origin);
     }
 }
 
@@ -320,7 +276,7 @@ pub(crate) fn detach<T: Send + 'static>(
     work: impl Future<Output = T> + 'static,
     kept: impl Sized + 'static,
 ) -> Reply<T> {
-    let (mut call, reply) = shard.router.open((), None);
+    let (mut call, reply) = shard.router.open(());
     let (replies, (_, ticket)) = (shard.router.replies.clone(), call.origin);
     let work = async move {
         call.result = Some(work.await);
@@ -333,7 +289,7 @@ pub(crate) fn detach<T: Send + 'static>(
 
 /// Runs what other shards submit, and delivers their replies, for as long as the shard lives.
 pub(crate) async fn run_jobs(shard: Rc<Shard>, mailbox: Mailbox<Message>) {
-    race(receive(&shard, mailbox), send_cancellations(&shard.router)).await;
+    race(receive(&shard, mailbox), send_unsent(&shard.router)).await;
 }
 
 /// Never waits for room in another mailbox, whose shard might be waiting for room in this one.
@@ -367,24 +323,21 @@ async fn next(mailbox: &Mailbox<Message>, backlog: &mut VecDeque<Content>) -> Co
 
 /// Acts on a message. Returns the future of its job, if it has one.
 fn accept(shard: &Rc<Shard>, content: Content) -> Option<LocalFuture<()>> {
-    let router = &shard.router;
     match content {
-        Content::Job(job) | Content::Broadcast(job) => return Some(job.begin(shard)),
-        Content::CancellableJob(job, origin) => {
-            return Some(Box::pin(Cancellation::new(shard, origin).ends(job.begin(shard))));
+        Content::Job(job) | Content::Broadcast(job) => job.begin(shard),
+        Content::Finished(ticket, finished) => {
+            shard.router.replies.complete(ticket, finished);
+            None
         }
-        Content::Cancellation(origin) => {
-            router.cancellable.borrow().get(&origin).into_iter().for_each(Notify::notify_all);
-        }
-        Content::Finished(ticket, finished) => router.replies.complete(ticket, finished),
     }
-    None
 }
 
-async fn send_cancellations(router: &Router) {
+async fn send_unsent(router: &Router) {
     loop {
-        for (to, ticket) in router.replies.cancelled().await {
-            router.send(to, Content::Cancellation((router.own, ticket))).await;
+        let next = router.unsent.borrow_mut().pop_front();
+        match next {
+            Some((to, message)) => router.senders[usize::from(to.0)].send(message).await,
+            None => router.has_unsent.notified().await,
         }
     }
 }
@@ -400,16 +353,36 @@ fn a_broadcast_overtakes_jobs_which_keep_their_order() {
 
     let (mesh, cx) = (Mesh::new(1, 8), &mut Context::from_waker(Waker::noop()));
     let (router, mailbox) = (Router::new(&mesh, ShardId(0), 1), mesh.mailbox(ShardId(0)));
-    let call = || router.open::<_, ()>(|_: &Rc<Shard>| async {}, None).0;
-    let origin = call().origin;
-    for content in [Content::Job(call()), Content::Cancellation(origin), Content::Broadcast(call())]
-    {
-        assert!(pin!(router.send(ShardId(0), content)).poll(cx).is_ready());
+    let call = || -> Box<dyn Job> { router.open::<_, ()>(|_: &Rc<Shard>| async {}).0 };
+    let address = |job: &dyn Job| std::ptr::from_ref(job).addr();
+    let jobs = [call(), call()];
+    let addresses = jobs.each_ref().map(|job| address(&**job));
+    for content in jobs.map(Content::Job).into_iter().chain([Content::Broadcast(call())]) {
+        assert!(router.senders[0].try_send(Message(content)).is_ok());
     }
     let mut backlog = VecDeque::new();
     let mut take = || pin!(next(&mailbox, &mut backlog)).poll(cx);
     assert!(matches!(take(), Poll::Ready(Content::Broadcast(_))));
-    assert!(matches!(take(), Poll::Ready(Content::Job(_))));
-    assert!(matches!(take(), Poll::Ready(Content::Cancellation(_))));
+    for expected in addresses {
+        assert!(matches!(take(), Poll::Ready(Content::Job(job)) if address(&*job) == expected));
+    }
     assert!(take().is_pending());
+}
+
+#[test]
+fn results_that_find_a_full_mailbox_are_sent_when_it_has_room() {
+    use std::task::{Context, Waker};
+
+    let (mesh, cx) = (Mesh::new(1, 1), &mut Context::from_waker(Waker::noop()));
+    let (router, mailbox) = (Router::new(&mesh, ShardId(0), 1), mesh.mailbox(ShardId(0)));
+    for _ in 0..3 {
+        let (call, _) = router.open::<(), ()>(());
+        router.send_back(call.origin, call);
+    }
+    let mut sending = pin!(send_unsent(&router));
+    for _ in 0..3 {
+        assert!(sending.as_mut().poll(cx).is_pending());
+        assert!(pin!(mailbox.receive()).poll(cx).is_ready());
+    }
+    assert!(router.unsent.borrow().is_empty() && pin!(mailbox.receive()).poll(cx).is_pending());
 }

@@ -219,6 +219,25 @@ fn a_record_and_its_fetch_cost_two_jobs_with_any_number_of_shards() {
 }
 
 #[test]
+fn a_record_costs_one_partition_read_on_its_own_shard_and_on_others() {
+    const RECORDS: u64 = 48;
+    for (shards, has_session) in [(1, true), (1, false), (4, true), (4, false)] {
+        serving(1, shards, &[]).client(async move |mut client| {
+            let mut consumer = Consumer::new(&client, has_session);
+            assert_eq!(consumer.fetch(1).await, []);
+            let before = counter(&client, "partitions_read").await;
+            for partition in (0..PARTITIONS).cycle().take(RECORDS as usize) {
+                client.produce(&spec(partition, 100)).await.expect("a good disk");
+                assert_eq!(consumer.fetch(60_000).await.len(), 1);
+                assert_eq!(consumer.fetch(5).await, [], "a fetch that waits in vain reads nothing");
+            }
+            let reads = counter(&client, "partitions_read").await - before;
+            assert_eq!(reads, RECORDS, "{shards} shards, session: {has_session}");
+        });
+    }
+}
+
+#[test]
 fn a_connection_moves_to_its_partition_with_its_order_and_its_fetch_session() {
     for (seed, is_enabled) in [(1, true), (2, true), (3, true), (1, false)] {
         let setting = format!("ringlane.connection.migration.enable={is_enabled}");

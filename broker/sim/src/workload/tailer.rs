@@ -1,5 +1,5 @@
 //! A consumer that reads, in each fetch, all durable partitions that one broker leads. Its fetches
-//! span shards, so they share a byte budget and keep subscriptions while faults happen. Most of
+//! span shards, so they share a byte budget and keep their plans while faults happen. Most of
 //! them are in a fetch session.
 
 use std::collections::BTreeMap;

@@ -25,7 +25,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         Malformed::Response(error) => Refusal::from(error),
     })?;
     request.count_response(&errors, throttle_time_ms);
-    Ok(Started::done(Answer::Send(parts.into_iter().map(Part::from).collect())))
+    Ok(Started::Done(Answer::Send(parts.into_iter().map(Part::from).collect())))
 }
 
 /// Returns `request` as that crate's handlers see it.

@@ -14,7 +14,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         let message: JoinGroupRequest = request.decode()?;
         if let Err(error_code) = request.require(Operation::Read, Resource::group(message.group_id))
         {
-            return Ok(Started::done(refuse(&request, error_code, "")));
+            return Ok(Started::Done(refuse(&request, error_code, "")));
         }
         join_request(&request, &message)
     };

@@ -6,4 +6,3 @@ pub(super) mod list_offsets;
 pub(super) mod offset_for_leader_epoch;
 pub(super) mod produce;
 pub(super) mod reading;
-mod waiting;

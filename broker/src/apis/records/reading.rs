@@ -9,26 +9,23 @@ use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::fetch::AbortedTransaction;
 
 use crate::apis::{errors, topics};
-use crate::partition::{Allowed, Batches, Partition, PartitionKey, Read, ReadPoint, Stamp};
+use crate::partition::{Allowed, Batches, Partition, PartitionKey, Read, ReadPoint, Watch};
 use crate::shard::Shard;
 
 /// Lets other tasks run after this many copied and checked bytes.
 const TURN_BYTES: usize = 256 * 1024;
 
 /// What a consumer asks of one partition.
-#[derive(Clone, Copy)]
 pub(super) struct PartitionRead {
-    /// The position of the partition in its request.
-    pub(super) slot: usize,
+    /// Its place among the results of its fetch.
+    pub(super) index: usize,
     pub(super) key: PartitionKey,
     pub(super) current_leader_epoch: i32,
     pub(super) last_fetched_epoch: i32,
     pub(super) offset: Offset,
     pub(super) max_bytes: usize,
-    /// Whether a follower may answer, too (KIP-392).
-    pub(super) from_any_replica: bool,
-    /// Records of open and aborted transactions are left out.
-    pub(super) read_committed: bool,
+    /// Reports the changes after this read.
+    pub(super) watch: Watch,
 }
 
 /// What applies to all partitions of a read.
@@ -37,6 +34,10 @@ pub(super) struct ReadOptions {
     pub(super) bytes_max: usize,
     /// Whether the first batch is returned whatever its size (KIP-74).
     pub(super) may_exceed: bool,
+    /// Whether a follower may answer, too (KIP-392).
+    pub(super) from_any_replica: bool,
+    /// Records of open and aborted transactions are left out.
+    pub(super) read_committed: bool,
     /// Batches of at least this many bytes may be returned as a range of their file.
     pub(super) zero_copy_bytes_min: usize,
     /// The brokers in the consumer's rack. It is redirected to one that has its offset.
@@ -48,8 +49,6 @@ pub(super) struct ReadOptions {
 pub(super) struct ReadResult {
     /// The state that was read. `None` after an error.
     pub(super) seen: Option<ReadPoint>,
-    /// Tells whether `seen` is still the partition's state.
-    pub(super) stamp: Option<Stamp>,
     pub(super) error_code: ErrorCode,
     pub(super) high_watermark: i64,
     pub(super) last_stable_offset: i64,
@@ -84,7 +83,6 @@ impl From<ErrorCode> for ReadResult {
     fn from(error_code: ErrorCode) -> Self {
         Self {
             seen: None,
-            stamp: None,
             error_code,
             high_watermark: -1,
             last_stable_offset: -1,
@@ -114,10 +112,9 @@ impl ReadResult {
         }
     }
 
-    /// Returns whether the partition had no records, and provably has none now.
-    pub(super) fn is_idle(&self) -> bool {
-        self.seen.is_some_and(|point| point.is_at_end())
-            && self.stamp.as_ref().is_some_and(Stamp::is_current)
+    /// Returns the high watermark and the log start.
+    pub(super) fn offsets(&self) -> (i64, i64) {
+        (self.high_watermark, self.log_start_offset)
     }
 
     /// Returns whether the response must be sent at once, however few bytes it has.
@@ -131,12 +128,12 @@ impl ReadResult {
     }
 }
 
-/// Reads partitions of this shard in order. Adds the slot and the result of each to `results`.
+/// Reads partitions of this shard in order. Adds the result of each to `results`.
 pub(super) async fn read_partitions(
     shard: &Shard,
     reads: &[PartitionRead],
     options: &ReadOptions,
-    results: &mut Vec<(usize, ReadResult)>,
+    results: &mut Vec<ReadResult>,
 ) {
     let (mut read_bytes, mut turn_bytes) = (0, 0);
     for wanted in reads {
@@ -150,24 +147,18 @@ pub(super) async fn read_partitions(
             at_least_one: options.may_exceed && read_bytes == 0,
             span_bytes_min: options.zero_copy_bytes_min,
         };
-        let find = if wanted.from_any_replica { topics::held } else { topics::led };
+        let find = if options.from_any_replica { topics::held } else { topics::led };
         let result = match find(shard, wanted.key, wanted.current_leader_epoch) {
-            Ok(partition) => {
-                let read = read_now(&partition, wanted, options, allowed);
-                let stamp = partition.stamp();
-                let mut result = match read {
-                    Ok(result) => result,
-                    // Boxed, so that a read of the tail does not carry its state.
-                    Err(point) => Box::pin(read_later(&partition, point, wanted, allowed)).await,
-                };
-                result.stamp = Some(stamp);
-                result
-            }
+            Ok(partition) => match read_now(&partition, wanted, options, allowed) {
+                Ok(result) => result,
+                // Boxed, so that a read of the tail does not carry its state.
+                Err(point) => Box::pin(read_later(&partition, point, wanted, allowed)).await,
+            },
             Err(error_code) => error_code.into(),
         };
         turn_bytes += result.batches.memory_bytes();
         read_bytes += result.batches.len();
-        results.push((wanted.slot, result));
+        results.push(result);
     }
 }
 
@@ -178,7 +169,7 @@ fn read_now(
     options: &ReadOptions,
     allowed: Allowed,
 ) -> Result<ReadResult, ReadPoint> {
-    let mut point = ReadPoint::new(partition, wanted.offset, wanted.read_committed);
+    let mut point = ReadPoint::new(partition, wanted.offset, options.read_committed);
     point.consumer = options.consumer;
     if let nearest @ Some(_) = partition.nearest(&options.near, wanted.offset) {
         return Ok(ReadResult { nearest, ..ReadResult::empty(point, false) });
@@ -191,11 +182,33 @@ fn read_now(
     if let Err(error_code) = check_offset(partition, &point, wanted.offset) {
         return Ok(error_code.into());
     }
+    partition.watch(&wanted.watch, point);
     let read = partition.read_now(&point, allowed).ok_or(point)?;
-    let (is_remote, cut_by) =
-        (partition.is_remote(wanted.offset), cut_by(&read, &point, wanted, allowed));
-    let empty = ReadResult::empty(point, wanted.read_committed);
-    Ok(ReadResult { batches: read.batches, is_remote, cut_by, ..empty })
+    Ok(result_of(partition, point, wanted, allowed, read))
+}
+
+fn result_of(
+    partition: &Partition,
+    point: ReadPoint,
+    wanted: &PartitionRead,
+    allowed: Allowed,
+    (read, aborted): (Read, Vec<ringlane_storage::AbortedTransaction>),
+) -> ReadResult {
+    if read.next_offset >= point.readable_end() {
+        partition.cache_next_batch();
+    }
+    let aborted = aborted.into_iter().map(|aborted| AbortedTransaction {
+        producer_id: aborted.producer_id.0,
+        first_offset: aborted.first_offset.0,
+    });
+    ReadResult {
+        aborted: point.read_committed.then(|| aborted.collect()),
+        cut_by: cut_by(&read, &point, wanted, allowed),
+        is_remote: partition.is_remote(wanted.offset),
+        has_more: read.has_more,
+        batches: read.batches,
+        ..ReadResult::empty(point, false)
+    }
 }
 
 fn cut_by(
@@ -218,20 +231,14 @@ async fn read_later(
     wanted: &PartitionRead,
     allowed: Allowed,
 ) -> ReadResult {
-    let (mut result, disk_bytes) = (ReadResult::empty(point, false), partition.disk_read_bytes());
-    let (read, aborted) = match partition.read_at(&point, allowed).await {
-        Ok(read) => read,
-        Err(error) => return error_code_of(partition, &error).into(),
-    };
-    let aborted = aborted.into_iter().map(|aborted| AbortedTransaction {
-        producer_id: aborted.producer_id.0,
-        first_offset: aborted.first_offset.0,
-    });
-    result.aborted = wanted.read_committed.then(|| aborted.collect());
-    result.is_from_disk = partition.disk_read_bytes() > disk_bytes;
-    result.cut_by = cut_by(&read, &point, wanted, allowed);
-    let Read { batches, has_more, .. } = read;
-    ReadResult { batches, has_more, is_remote: partition.is_remote(wanted.offset), ..result }
+    let disk_bytes = partition.disk_read_bytes();
+    match partition.read_at(&point, allowed).await {
+        Ok(read) => ReadResult {
+            is_from_disk: partition.disk_read_bytes() > disk_bytes,
+            ..result_of(partition, point, wanted, allowed, read)
+        },
+        Err(error) => error_code_of(partition, &error).into(),
+    }
 }
 
 fn check_offset(partition: &Partition, point: &ReadPoint, offset: Offset) -> Result<(), ErrorCode> {
@@ -239,7 +246,7 @@ fn check_offset(partition: &Partition, point: &ReadPoint, offset: Offset) -> Res
     let is_ahead = offset > point.log_end && !partition.leads();
     // An earlier leader may have had a higher high watermark. An empty response would look like
     // the end of the log.
-    if is_ahead || offset >= point.high_watermark && partition.is_undecided() {
+    if is_ahead || offset >= point.high_watermark && point.is_undecided {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
     }
     // A follower may learn of an eviction before it learns of the upload.

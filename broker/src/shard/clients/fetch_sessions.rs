@@ -4,27 +4,29 @@
 //! session, and the client begins anew. Plain state over `now`.
 
 mod buffered;
-mod session;
+mod plan;
 
 use std::ops::Range;
-use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::{Instant, ShardId};
 use ringlane_sorted::{SortedMap, SortedSet};
+use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::fetch::FetchRequest;
-use ringlane_wire::{ErrorCode, Uuid};
 
 use buffered::BufferedPartitions;
-pub(crate) use session::{AskedPartition, FoundPartition};
-use session::{DetachedPartitions, Name, SessionPartitions};
+use plan::DetachedPlan;
+pub(crate) use plan::{AskedPartition, Basis, FetchKind, Plan};
 
 /// How long a session is safe from larger ones after its beginning, and from any after its last use
 /// (Kafka's `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const SAFE: Duration = Duration::from_secs(120);
 
-/// How many partitions the sessions of a shard have. Each takes some 300 bytes.
+/// How many partitions the sessions of a shard have. Each takes some 500 bytes.
 const PARTITIONS_MAX: usize = 100_000;
+
+/// How exactly the time of a session's last use is known. Most fetches then change no index.
+const USE_RESOLUTION: Duration = Duration::from_secs(1);
 
 /// The epoch of a fetch that names all its partitions and would have a session.
 const FIRST_EPOCH: i32 = 0;
@@ -53,43 +55,26 @@ impl SessionUse {
     }
 }
 
-struct FetchSession<P = SessionPartitions> {
+struct FetchSession {
     by_id: bool,
     /// The epoch of the next fetch.
     epoch: i32,
     began: Instant,
     used: Instant,
-    partitions: P,
+    /// The number of its partitions.
+    size: usize,
     buffered: BufferedPartitions,
-}
-
-impl<P> FetchSession<P> {
-    fn map<Q>(self, convert: impl FnOnce(P) -> Q) -> FetchSession<Q> {
-        let Self { by_id, epoch, began, used, partitions, buffered } = self;
-        FetchSession { by_id, epoch, began, used, partitions: convert(partitions), buffered }
-    }
-}
-
-impl FetchSession {
-    fn new(by_id: bool, partitions: SessionPartitions, now: Instant) -> Box<Self> {
-        let (epoch, buffered) = (epoch_after(FIRST_EPOCH), BufferedPartitions::default());
-        Box::new(Self { by_id, epoch, began: now, used: now, partitions, buffered })
-    }
-
-    /// Applies the changes of an incremental fetch.
-    fn apply(&mut self, asked: &[AskedPartition], forgotten: &[Name], now: Instant) {
-        let added = asked.iter().filter(|asked| self.partitions.insert(asked)).count();
-        let removed = forgotten.iter().filter_map(|name| self.partitions.remove(name));
-        self.buffered.update(added, removed.filter(|last| last.has_records).count(), now);
-        (self.epoch, self.used) = (epoch_after(self.epoch), now);
-    }
 }
 
 /// A session on its way to another shard.
 pub(crate) struct DetachedSession {
     id: i32,
-    session: FetchSession<DetachedPartitions>,
+    session: FetchSession,
+    plan: DetachedPlan,
 }
+
+/// A session, and its plan unless a fetch is using that.
+type Stored = (FetchSession, Option<Box<Plan>>);
 
 /// The sessions of a shard.
 pub(crate) struct FetchSessions {
@@ -97,7 +82,7 @@ pub(crate) struct FetchSessions {
     ids: Range<i32>,
     sessions_max: usize,
     /// While a session is in here, neither its last use nor the number of its partitions changes.
-    sessions: SortedMap<i32, Box<FetchSession>>,
+    sessions: SortedMap<i32, Stored>,
     by_use: SortedSet<(Instant, i32)>,
     /// By the number of partitions, without sessions that are still safe from larger ones.
     by_size: SortedSet<(usize, i32)>,
@@ -124,7 +109,7 @@ impl FetchSessions {
     }
 
     /// Takes up a fetch, which names topics by their ids or by their names. Returns how it uses a
-    /// session, and all partitions that it is about.
+    /// session, and the plan of all its partitions. For a full fetch that is made from `last_plan`.
     ///
     /// # Errors
     /// When the session is not what the client believes. It begins anew then.
@@ -133,97 +118,93 @@ impl FetchSessions {
         request: &FetchRequest,
         by_id: bool,
         now: Instant,
-    ) -> Result<(SessionUse, Vec<AskedPartition>), ErrorCode> {
+        last_plan: impl FnOnce() -> Box<Plan>,
+    ) -> Result<(SessionUse, Box<Plan>), ErrorCode> {
         let (id, epoch) = (request.session_id, request.session_epoch);
-        let asked = asked_partitions(request);
         if epoch == FIRST_EPOCH || epoch == NO_EPOCH {
             // The session that it names, if any, is over.
             self.remove(id);
-            let begins = epoch == FIRST_EPOCH;
-            let session = if begins { SessionUse::Begin { by_id } } else { SessionUse::None };
-            return Ok((session, asked));
+            let (begins, mut plan) = (epoch == FIRST_EPOCH, last_plan());
+            plan.replace(&request.topics);
+            return Ok((if begins { SessionUse::Begin { by_id } } else { SessionUse::None }, plan));
         }
-        let session = self.sessions.get(&id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
+        let stored = self.sessions.get_mut(&id);
+        let (session, plan) = stored.ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         if session.epoch != epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
         if session.by_id != by_id {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
-        let mut session = self.remove(id).expect("the session was just found");
-        session.apply(&asked, &forgotten_partitions(request), now);
-        if session.partitions.len() == 0 {
-            return Ok((SessionUse::None, asked));
-        }
-        if self.partition_count + session.partitions.len() > self.partitions_max {
+        // The fetch before this one has no response yet, or lost the plan with its connection.
+        let Some(mut plan) = plan.take() else {
+            self.remove(id);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
-        }
+        };
+        let (added, removed_served) = plan.change(&request.topics, &request.forgotten_topics_data);
+        session.buffered.update(added, removed_served, now);
+        session.epoch = epoch_after(epoch);
         let max_wait = Duration::from_millis(request.max_wait_ms.max(0) as u64);
-        let (wait, all) = (session.buffered.next_wait(max_wait, now), session.partitions.asked());
-        self.insert(id, session);
-        Ok((SessionUse::Continue { id, epoch, wait }, all))
+        let wait = session.buffered.next_wait(max_wait, now);
+        if session.size != plan.len() || now - session.used >= USE_RESOLUTION {
+            let (session, _) = self.remove(id).expect("the session was just found");
+            if plan.len() == 0 {
+                return Ok((SessionUse::None, plan));
+            }
+            if self.partition_count + plan.len() > self.partitions_max {
+                return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+            }
+            self.insert(id, (FetchSession { used: now, size: plan.len(), ..session }, None));
+        }
+        Ok((SessionUse::Continue { id, epoch, wait }, plan))
     }
 
-    /// Ends a fetch, which found that in each partition. Returns the id of its session, 0 for none,
-    /// and of each partition whether the client is to be told. `lot` is a random number.
+    /// Ends a fetch of `size` partitions. Returns the id of its session, which then needs
+    /// [`Self::keep`], or 0 for none. `random` chooses the id of a new session.
     ///
     /// # Errors
     /// When the session went on without this fetch, or is gone.
     pub(crate) fn end(
         &mut self,
         session: SessionUse,
-        partitions: &[(AskedPartition, FoundPartition)],
+        size: usize,
         now: Instant,
-        lot: u64,
-    ) -> Result<(i32, Vec<bool>), ErrorCode> {
-        let all = || vec![true; partitions.len()];
-        let (id, epoch) = match session {
-            SessionUse::None => return Ok((0, all())),
-            SessionUse::Begin { by_id } => {
-                let id = self.create(by_id, partitions, now, lot);
-                return Ok((id.unwrap_or(0), all()));
+        random: impl FnOnce() -> u64,
+    ) -> Result<i32, ErrorCode> {
+        match session {
+            SessionUse::Begin { by_id } if size > 0 && self.make_room(size, now) => {
+                let (id, epoch) = (self.free_id(random()), epoch_after(FIRST_EPOCH));
+                let buffered = BufferedPartitions::default();
+                let session = FetchSession { by_id, epoch, began: now, used: now, size, buffered };
+                self.insert(id, (session, None));
+                Ok(id)
             }
-            SessionUse::Continue { id, epoch, .. } => (id, epoch),
-        };
-        let session = self.sessions.get_mut(&id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
-        if session.epoch != epoch_after(epoch) {
-            return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
+            SessionUse::None | SessionUse::Begin { .. } => Ok(0),
+            SessionUse::Continue { id, epoch, .. } => match self.sessions.get(&id) {
+                None => Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND),
+                Some((session, None)) if session.epoch == epoch_after(epoch) => Ok(id),
+                Some(_) => Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH),
+            },
         }
-        Ok((id, session.partitions.update(partitions)))
+    }
+
+    /// Keeps `plan` for the next fetch of the session that [`Self::end`] has just returned.
+    pub(crate) fn keep(&mut self, id: i32, plan: Box<Plan>) {
+        self.sessions.get_mut(&id).expect("nothing has run since the fetch ended").1 = Some(plan);
     }
 
     /// Removes the session of a connection that moves to another shard.
     pub(crate) fn detach(&mut self, id: i32) -> Option<DetachedSession> {
-        Some(DetachedSession { id, session: self.remove(id)?.map(SessionPartitions::detach) })
+        let (session, plan) = self.remove(id)?;
+        Some(DetachedSession { id, session, plan: plan?.detach() })
     }
 
     /// Continues a session of another shard, if there is room.
-    pub(crate) fn attach(
-        &mut self,
-        DetachedSession { id, session }: DetachedSession,
-        now: Instant,
-    ) {
-        let session = session.map(SessionPartitions::attach);
-        if !self.sessions.contains_key(&id) && self.make_room(session.partitions.len(), now) {
-            self.insert(id, Box::new(session));
+    pub(crate) fn attach(&mut self, detached: DetachedSession, now: Instant) {
+        let DetachedSession { id, session, plan } = detached;
+        if !self.sessions.contains_key(&id) && self.make_room(session.size, now) {
+            self.insert(id, (session, Some(Box::new(Plan::attach(plan)))));
         }
-    }
-
-    /// Keeps a new session and returns its id, if there is room.
-    fn create(
-        &mut self,
-        by_id: bool,
-        partitions: &[(AskedPartition, FoundPartition)],
-        now: Instant,
-        lot: u64,
-    ) -> Option<i32> {
-        if partitions.is_empty() || !self.make_room(partitions.len(), now) {
-            return None;
-        }
-        let session = FetchSession::new(by_id, SessionPartitions::of(partitions), now);
-        let id = self.free_id(lot);
-        self.insert(id, session);
-        Some(id)
     }
 
     /// Evicts sessions until there is room for one of `size` partitions: first one that nobody
@@ -255,53 +236,27 @@ impl FetchSessions {
         free.expect("a shard has more ids than sessions")
     }
 
-    fn insert(&mut self, id: i32, session: Box<FetchSession>) {
-        let size = session.partitions.len();
+    fn insert(&mut self, id: i32, (session, plan): Stored) {
         self.by_use.insert((session.used, id));
         if session.used - session.began > SAFE {
-            self.by_size.insert((size, id));
+            self.by_size.insert((session.size, id));
         }
-        self.partition_count += size;
-        self.sessions.insert(id, session);
+        self.partition_count += session.size;
+        self.sessions.insert(id, (session, plan));
     }
 
-    fn remove(&mut self, id: i32) -> Option<Box<FetchSession>> {
-        let session = self.sessions.remove(&id)?;
-        let size = session.partitions.len();
+    fn remove(&mut self, id: i32) -> Option<Stored> {
+        let (session, plan) = self.sessions.remove(&id)?;
         self.by_use.remove(&(session.used, id));
-        self.by_size.remove(&(size, id));
-        self.partition_count -= size;
-        Some(session)
+        self.by_size.remove(&(session.size, id));
+        self.partition_count -= session.size;
+        Some((session, plan))
     }
 }
 
 /// Returns the epoch of the fetch that follows; after the last comes 1.
 fn epoch_after(epoch: i32) -> i32 {
     epoch.checked_add(1).unwrap_or(1)
-}
-
-/// Returns the partitions that a request names, in its order.
-fn asked_partitions(request: &FetchRequest) -> Vec<AskedPartition> {
-    let mut all = Vec::new();
-    for topic in &request.topics {
-        let (name, topic_id): (Rc<str>, Uuid) = (topic.topic.into(), topic.topic_id);
-        all.extend(topic.partitions.iter().map(|partition| AskedPartition {
-            topic: name.clone(),
-            topic_id,
-            partition: partition.clone(),
-        }));
-    }
-    all
-}
-
-/// Returns the partitions that the client wants no more.
-fn forgotten_partitions(request: &FetchRequest) -> Vec<Name> {
-    let mut all = Vec::new();
-    for topic in &request.forgotten_topics_data {
-        let name: Rc<str> = topic.topic.into();
-        all.extend(topic.partitions.iter().map(|index| (*index, topic.topic_id, name.clone())));
-    }
-    all
 }
 
 #[cfg(test)]

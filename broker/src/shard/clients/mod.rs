@@ -25,8 +25,8 @@ pub(crate) struct ClientsState {
     /// The memory that requests and responses occupy.
     pub(crate) memory: Rc<Ledger>,
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
-    /// Bounds the partitions whose changes other shards report to this one's connections.
-    pub(crate) subscribed_partitions: SharedPool,
+    /// Bounds the plans that connections keep between fetches without a session.
+    pub(crate) planned_partitions: SharedPool,
     pub(crate) quotas: ClientQuotas,
     /// The pushed metrics of the client instances that hash to this shard.
     pub(crate) metrics: RefCell<Instances>,
@@ -48,7 +48,7 @@ impl ClientsState {
             connections: connections::Connections::new(config),
             memory: Ledger::new(own_bytes as usize, memory, shared_bytes, request_bytes_max),
             fetch_sessions: RefCell::new(FetchSessions::new(reactor.shard(), shards, slots)),
-            subscribed_partitions: SharedPool::default(),
+            planned_partitions: SharedPool::default(),
             quotas: ClientQuotas::new(config),
             metrics: RefCell::default(),
             decompressor: RefCell::default(),

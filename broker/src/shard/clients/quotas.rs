@@ -52,6 +52,7 @@ impl ClientQuotas {
     }
 
     /// Returns what a client may use; none if it is not limited.
+    #[inline]
     pub(crate) fn find(
         &self,
         image: &ClusterImage,
@@ -59,8 +60,12 @@ impl ClientQuotas {
         user: &Principal,
         client_id: &str,
     ) -> Option<Allowance> {
-        let quotas = self.of(image);
-        (!quotas.has_no_limits()).then(|| quotas.find(kind, user.name(), client_id))?
+        let known = self.known.borrow();
+        if known.0 == image.version() && known.1.has_no_limits() {
+            return None;
+        }
+        drop(known);
+        self.of(image).find(kind, user.name(), client_id)
     }
 }
 

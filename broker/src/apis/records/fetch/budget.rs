@@ -7,9 +7,7 @@
 
 use std::collections::VecDeque;
 
-use ringlane_reactor::ShardId;
-
-use crate::apis::records::reading::{Limit, PartitionRead, ReadResult};
+use crate::apis::records::reading::{Limit, ReadResult};
 use crate::partition::Batches;
 
 /// How many partitions a later round reads at most, each in a job of its own.
@@ -17,16 +15,16 @@ const GRANTS_MAX: usize = 64;
 
 /// What one partition may read in a later round.
 pub(super) struct Grant {
-    pub(super) owner: ShardId,
-    pub(super) read: PartitionRead,
+    /// Its place among the results.
+    pub(super) index: usize,
     pub(super) bytes_max: usize,
     pub(super) may_exceed: bool,
 }
 
 /// A partition that could return more than it has.
 pub(super) struct Starved {
-    owner: ShardId,
-    read: PartitionRead,
+    index: usize,
+    limit: usize,
     /// What it has returned. A later round reads these bytes again.
     bytes: usize,
 }
@@ -34,44 +32,41 @@ pub(super) struct Starved {
 /// Returns the partitions that have records and returned none, in the order of the request. With
 /// `tops_up`, also those that their share cut short.
 pub(super) fn starved(
-    reads: &[(ShardId, Vec<PartitionRead>)],
     results: &[ReadResult],
+    partition_limits: impl Iterator<Item = usize>,
     tops_up: bool,
 ) -> VecDeque<Starved> {
-    let starved = |owner: ShardId, read: &PartitionRead| {
-        let (result, bytes) = (&results[read.slot], results[read.slot].batches.len());
+    let starved = |(index, (result, limit)): (usize, (&ReadResult, usize))| {
+        let bytes = result.batches.len();
         let is_starved = match bytes {
             0 => !result.is_error_or_redirect() && result.seen.is_some_and(|it| !it.is_at_end()),
             // Its lease has moved on, so the same read might need another download.
             _ if result.is_remote => false,
-            _ => tops_up && result.cut_by == Some(Limit::Budget) && bytes < read.max_bytes,
+            _ => tops_up && result.cut_by == Some(Limit::Budget) && bytes < limit,
         };
-        is_starved.then_some(Starved { owner, read: *read, bytes })
+        is_starved.then_some(Starved { index, limit, bytes })
     };
-    let all = reads.iter().flat_map(|(owner, reads)| reads.iter().map(|read| (*owner, read)));
-    let mut all: Vec<_> = all.filter_map(|(owner, read)| starved(owner, read)).collect();
-    all.sort_unstable_by_key(|starved| starved.read.slot);
-    all.into()
+    results.iter().zip(partition_limits).enumerate().filter_map(starved).collect()
 }
 
 /// Divides `left_bytes` among the first of `starved`, and removes those. `first_served` is the
-/// first slot that has batches.
+/// first result that has batches.
 pub(super) fn grant(
     starved: &mut VecDeque<Starved>,
     mut left_bytes: usize,
     first_served: Option<usize>,
 ) -> Vec<Grant> {
     let mut grants = Vec::new();
-    while let Some(&Starved { owner, read, bytes }) =
+    while let Some(&Starved { index, limit, bytes }) =
         starved.front().filter(|_| grants.len() < GRANTS_MAX)
     {
-        let may_exceed = grants.is_empty() && first_served.is_none_or(|slot| read.slot < slot);
+        let may_exceed = grants.is_empty() && first_served.is_none_or(|first| index < first);
         if left_bytes == 0 && !may_exceed {
             break;
         }
-        let bytes_max = read.max_bytes.min(bytes + left_bytes);
+        let bytes_max = limit.min(bytes + left_bytes);
         left_bytes -= bytes_max - bytes;
-        grants.push(Grant { owner, read, bytes_max, may_exceed });
+        grants.push(Grant { index, bytes_max, may_exceed });
         starved.pop_front();
     }
     grants

@@ -6,96 +6,111 @@ use ringlane_batch::PartitionIndex;
 use ringlane_controller::{BrokerId, ClusterImage, Topic};
 use ringlane_reactor::{FileRange, Part};
 use ringlane_wire::messages::fetch::{
-    EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint,
-    PartitionData,
+    EpochEndOffset, FetchResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };
+use ringlane_wire::streaming::{FetchResponseWriter, IdlePartition};
 use ringlane_wire::{ErrorCode, Records};
 
 use crate::apis::records::reading::ReadResult;
 use crate::apis::{Answer, Request, error_versions, topics, traffic};
 use crate::cluster::nodes::{self, Hint, Hints};
 use crate::partition::Batches;
-use crate::shard::{AskedPartition, FoundPartition, SessionUse};
+use crate::shard::{AskedPartition, FetchKind, Plan, SessionUse};
 
 /// From this version on a response names new leaders (KIP-951).
 const HINTS_FROM: i16 = 16;
 
-/// Updates the session and encodes the response. `results` is empty for a throttled fetch.
+/// Encodes the response, and leaves the plan to the session or the connection. `results` are those
+/// of its active partitions, or `None` for a throttled fetch.
 pub(super) fn build(
     request: &Request,
     session: SessionUse,
-    asked: Vec<AskedPartition>,
-    results: Vec<ReadResult>,
+    kind: FetchKind,
+    mut plan: Box<Plan>,
+    results: Option<Vec<ReadResult>>,
 ) -> Answer {
-    if session == SessionUse::None {
-        return encode(request, 0, asked.iter().zip(results));
-    }
-    let partitions: Vec<_> = asked.into_iter().zip(results.iter().map(summary)).collect();
-    let shard = &request.shard;
-    let (now, random) = (shard.reactor.now(), shard.reactor.random_u64());
-    let ended = shard.clients.fetch_sessions.borrow_mut().end(session, &partitions, now, random);
-    match ended {
-        Ok((session_id, has_changed)) => {
-            request.peer.fetch_session.set(session_id);
-            let all = partitions.iter().map(|(asked, _)| asked).zip(results).zip(has_changed);
-            let changed = all.filter(|(_, has_changed)| *has_changed);
-            encode(request, session_id, changed.map(|(partition, _)| partition))
-        }
+    let (shard, sessions) = (&request.shard, &request.shard.clients.fetch_sessions);
+    let (now, size) = (shard.reactor.coarse_now(), if results.is_some() { plan.len() } else { 0 });
+    let ended = sessions.borrow_mut().end(session, size, now, || shard.reactor.random_u64());
+    let session_id = match ended {
+        Ok(session_id) => session_id,
         Err(error_code) => {
-            request.answer_later(&FetchResponse { error_code, ..Default::default() })
+            return request.answer_later(&FetchResponse { error_code, ..Default::default() });
         }
+    };
+    let mut changed = Vec::new();
+    let slots = match (&results, session) {
+        (None, _) => &changed,
+        (Some(results), SessionUse::Continue { .. }) => {
+            let has_changed = |(slot, result): &(&usize, &ReadResult)| {
+                let has_content = result.batches.len() > 0 || result.is_error_or_redirect();
+                plan.entry(**slot).has_news(result.offsets(), has_content)
+            };
+            changed.extend(plan.active().iter().zip(results).filter(has_changed).map(|it| *it.0));
+            &changed
+        }
+        (Some(_), _) => plan.named(),
+    };
+    let mut results = results.unwrap_or_default();
+    let sent = results.iter().map(|result| (result.offsets(), result.batches.len() > 0));
+    let sent: Vec<_> = sent.collect();
+    let answer = encode(request, session_id, kind, &plan, slots, &mut results);
+    plan.note_response(sent.into_iter());
+    if session != SessionUse::None {
+        request.peer.fetch_session.set(session_id);
     }
+    if session_id == 0 {
+        request.peer.fetch_plan.borrow_mut().keep(shard, plan);
+    } else {
+        request.peer.fetch_plan.take();
+        sessions.borrow_mut().keep(session_id, plan);
+    }
+    answer
 }
 
-fn summary(result: &ReadResult) -> FoundPartition {
-    FoundPartition {
-        high_watermark: result.high_watermark,
-        log_start_offset: result.log_start_offset,
-        has_records: result.batches.len() > 0,
-        is_urgent: result.is_error_or_redirect(),
-    }
-}
-
-fn encode<'a>(
+/// Encodes the partitions in `slots`. They have the order of the active ones.
+fn encode(
     request: &Request,
     session_id: i32,
-    partitions: impl Iterator<Item = (&'a AskedPartition, ReadResult)>,
+    kind: FetchKind,
+    plan: &Plan,
+    slots: &[usize],
+    results: &mut [ReadResult],
 ) -> Answer {
     let image = request.shard.image.borrow();
     let gives_hints =
         request.version >= HINTS_FROM && !request.shard.cluster.isolation.is_isolated();
     let mut hints = Hints::new(&image, &request.listener, gives_hints);
-    let mut ranges = VecDeque::new();
-    let mut responses: Vec<FetchableTopicResponse> = Vec::new();
-    for (asked, found) in partitions {
-        let (topic, topic_id) = (&*asked.topic, asked.topic_id);
-        let (index, nearest) = (asked.partition.partition, found.nearest);
-        let error_code = error_versions::known(request, found.error_code);
-        let is_error_or_redirect = found.is_error_or_redirect();
-        if let Some(point) = found.seen.filter(|_| found.batches.len() > 0) {
-            let is_cold = found.is_from_disk || found.is_remote;
-            traffic::count_fetched(request, point.key, found.batches.len(), is_cold);
-        }
-        let mut data = partition_data(index, error_code, found, &mut ranges);
-        if is_error_or_redirect {
-            let known = topics::named(&image, request.version, topic, topic_id).ok();
-            if error_code != ErrorCode::NONE {
-                traffic::count_partition_error(request, known, index);
-            }
-            data.preferred_read_replica = preferred_read_replica(&image, known, index, nearest);
-            if let Some(hint) = hints.of(error_code, known, index) {
-                let Hint { leader_id, leader_epoch } = hint;
-                data.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
-            }
-        }
-        match responses.last_mut() {
-            Some(last) if last.topic == topic && last.topic_id == topic_id => {
-                last.partitions.push(data);
-            }
-            _ => {
-                let partitions = vec![data];
-                responses.push(FetchableTopicResponse { topic, topic_id, partitions });
-            }
+    let (mut ranges, mut results) = (VecDeque::new(), plan.active().iter().zip(results));
+    let topics = slots.chunk_by(|a, b| plan.entry(*a).asked.has_topic_of(&plan.entry(*b).asked));
+    let (topics, pause_ms): (Vec<_>, _) = (topics.collect(), request.throttle_time_ms());
+    let (version, id, counts) =
+        (request.version, request.correlation_id, (topics.len(), slots.len()));
+    let mut w = FetchResponseWriter::new(version, id, pause_ms, session_id, counts);
+    for slots in topics {
+        let AskedPartition { topic, topic_id, .. } = &plan.entry(slots[0]).asked;
+        w.topic(topic, *topic_id, slots.len());
+        for slot in slots {
+            let entry = plan.entry(*slot);
+            let Some(point) = entry.settled_point() else {
+                let (_, found) = results.find(|it| it.0 == slot).expect("it is active");
+                w.partition(&partition(
+                    request,
+                    &image,
+                    &mut hints,
+                    &entry.asked,
+                    found,
+                    &mut ranges,
+                ));
+                continue;
+            };
+            w.idle_partition(IdlePartition {
+                partition_index: entry.asked.partition.partition,
+                high_watermark: point.high_watermark.0,
+                last_stable_offset: point.last_stable.0,
+                log_start_offset: point.log_start.0,
+                read_committed: kind.read_committed,
+            });
         }
     }
     let node_endpoints = hints.nodes().map(|node| NodeEndpoint {
@@ -104,15 +119,42 @@ fn encode<'a>(
         port: i32::from(node.endpoint.port),
         rack: node.rack,
     });
-    let node_endpoints = node_endpoints.collect();
-    let response = FetchResponse { session_id, responses, node_endpoints, ..Default::default() };
-    let answer = request.encode_around(&response, |len| {
+    let finished = w.finish(node_endpoints.collect(), |len| {
         let range: FileRange = ranges.pop_front().expect("a range for each place");
         assert_eq!(range.len(), len, "places and ranges come in the same order");
         request.shard.metrics.bytes_spliced.add(len as u64);
         Part::File(range)
     });
-    answer.unwrap_or_else(|refusal| Answer::Close(refusal.0))
+    request.sent(finished.map(|(parts, errors)| (Answer::Send(parts), errors)), pause_ms)
+}
+
+/// Counts the traffic of an active partition, and takes its batches.
+fn partition(
+    request: &Request,
+    image: &ClusterImage,
+    hints: &mut Hints<'_>,
+    asked: &AskedPartition,
+    found: &mut ReadResult,
+    ranges: &mut VecDeque<FileRange>,
+) -> PartitionData<'static> {
+    let index = asked.partition.partition;
+    let error_code = error_versions::known(request, found.error_code);
+    if let Some(point) = found.seen.filter(|_| found.batches.len() > 0) {
+        let is_cold = found.is_from_disk || found.is_remote;
+        traffic::count_fetched(request, point.key, found.batches.len(), is_cold);
+    }
+    let mut data = partition_data(index, error_code, found, ranges);
+    if found.is_error_or_redirect() {
+        let known = topics::named(image, request.version, &asked.topic, asked.topic_id).ok();
+        if error_code != ErrorCode::NONE {
+            traffic::count_partition_error(request, known, index);
+        }
+        data.preferred_read_replica = preferred_read_replica(image, known, index, found.nearest);
+        if let Some(Hint { leader_id, leader_epoch }) = hints.of(error_code, known, index) {
+            data.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+        }
+    }
+    data
 }
 
 /// Returns the node from which a consumer is to read; -1: from this one.
@@ -132,11 +174,11 @@ fn preferred_read_replica(
 fn partition_data(
     partition_index: i32,
     error_code: ErrorCode,
-    found: ReadResult,
+    found: &mut ReadResult,
     ranges: &mut VecDeque<FileRange>,
 ) -> PartitionData<'static> {
     let (epoch, end_offset) = found.diverging.unwrap_or((-1, -1));
-    let records = match found.batches {
+    let records = match std::mem::take(&mut found.batches) {
         Batches::Memory(batches) => Records::Parts(batches),
         Batches::File(range) => {
             let len = range.len();
@@ -151,7 +193,7 @@ fn partition_data(
         last_stable_offset: found.last_stable_offset,
         log_start_offset: found.log_start_offset,
         diverging_epoch: EpochEndOffset { epoch, end_offset },
-        aborted_transactions: found.aborted,
+        aborted_transactions: found.aborted.take(),
         records: Some(records),
         ..Default::default()
     }

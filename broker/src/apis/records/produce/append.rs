@@ -1,17 +1,20 @@
-//! Validates a producer's batch and appends it, on the shard that leads its partition.
+//! Admits a producer's batch and appends it, on the shard that leads its partition. [`admit`] has
+//! every check, and says "ready" or what to wait for. Only a batch that has to wait gets a task.
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use ringlane_batch::{BatchView, LeaderEpoch, Limits, TimestampMs};
-use ringlane_reactor::Instant;
+use ringlane_batch::{BatchView, Codec, Compression, LeaderEpoch, Limits, ProducerId, TimestampMs};
+use ringlane_reactor::{Instant, Queue};
 use ringlane_storage::{
     AppendError, Appended, BatchBuffer, Origin, TransactionVersion, Verification,
 };
 use ringlane_wire::ErrorCode;
 
+use super::acknowledgement::Results;
 use super::codecs;
 use super::result::ProduceResult;
 use crate::apis::transactions::join_transaction::{Joining, join};
@@ -33,8 +36,6 @@ pub(super) struct PartitionAppend {
     pub(super) records: BytesMut,
     /// The size of the request, whose memory `records` is a part of.
     pub(super) frame_bytes: usize,
-    /// Set if [`append_now`] has validated the batch, and could not append it.
-    pub(super) is_validated: bool,
     /// What the connection's shard refused of this producer a moment ago.
     pub(super) follows_refusal: Option<RefusedBatch>,
 }
@@ -62,44 +63,229 @@ pub(super) struct AppendedBatch {
     pub(super) appended_at: Instant,
 }
 
-/// Appends the batch. Batches enter a log in the order in which these futures are first polled.
-pub(super) async fn append(
-    shard: Rc<Shard>,
-    mut work: PartitionAppend,
-    options: AppendOptions,
-) -> Result<AppendedBatch, ProduceResult> {
-    let result = try_append(&shard, &mut work, &options).await;
-    result.map_err(|error| refuse(&shard, &work, error))
+/// A batch on its way into the log, and the checks that it has passed.
+struct Admission {
+    work: PartitionAppend,
+    partition: Rc<Partition>,
+    config: Rc<TopicConfig>,
+    began: Instant,
+    now_ms: i64,
+    /// It holds back its producer's later batches while it uses a compute thread.
+    has_compute_turn: bool,
+    is_valid: bool,
+    has_valid_schemas: bool,
+    /// Set once it is known to belong to its transaction.
+    origin: Option<Origin>,
 }
 
-/// The short path of a steady producer: appends an ordinary batch without a future. `None` leaves
-/// the batch to [`append`], which also reports all that is wrong with it.
-pub(super) fn append_now(
-    shard: &Shard,
-    work: &mut PartitionAppend,
+/// What a batch has to wait for.
+enum Wait {
+    /// The earlier batches of its producer that use a compute thread.
+    ComputeTurn,
+    Validation,
+    Schemas,
+    Transaction,
+    Recompression(Compression),
+}
+
+/// Appends the batch, or gives it its place behind what it waits for, before this returns. So no
+/// batch of a later request overtakes it. Its result goes to `results`.
+pub(super) fn start(
+    shard: &Rc<Shard>,
+    work: PartitionAppend,
     options: &AppendOptions,
-) -> Option<Result<AppendedBatch, ProduceResult>> {
-    let partition = topics::led(shard, work.key, LeaderEpoch::NONE.0).ok()?;
-    let (config, batch) = (partition.config(), BatchView::parse(&work.records).ok()?);
-    let codec = batch.codec().ok()?;
-    let is_ordinary = !batch.is_transactional()
-        && !config.key_schema_validation
-        && !config.value_schema_validation
-        && config.compression().is_none_or(|wanted| wanted.codec == codec)
-        && (options.acks != ACKS_ALL || partition.has_enough_in_sync())
-        && !shard.clients.compute_order.is_taken(work.key, batch.producer_id())
-        && refusal(shard, work).is_none();
-    if !is_ordinary {
-        return None;
+    results: &Rc<Results>,
+) {
+    let now = shard.reactor.coarse_now();
+    let began = shard.metrics.end_stage(ProduceStage::Queue, options.decoded_at, now);
+    let partition = match find_writable(shard, work.key, options) {
+        Ok(partition) => partition,
+        Err(error) => return finish(shard, &work, Err(error), results),
+    };
+    let mut batch = Admission {
+        work,
+        config: partition.config(),
+        partition,
+        began,
+        now_ms: shard.reactor.wall_clock_ms(),
+        has_compute_turn: false,
+        is_valid: false,
+        has_valid_schemas: false,
+        origin: None,
+    };
+    let wait = match admit(shard, &mut batch, options) {
+        Ok(Ok(origin)) => {
+            let Admission { work, partition, now_ms, .. } = &mut batch;
+            let (epoch, frame_bytes) = (partition.leader_epoch(), work.frame_bytes);
+            let buffer = &mut BatchBuffer::in_frame(&mut work.records, frame_bytes);
+            if let Some(outcome) = partition.try_append(buffer, origin, *now_ms) {
+                return finish(
+                    shard,
+                    work,
+                    appended(shard, partition, epoch, outcome, began),
+                    results,
+                );
+            }
+            None
+        }
+        Ok(Err(wait)) => Some(wait),
+        Err(error) => return finish(shard, &batch.work, Err(error), results),
+    };
+    results.hold();
+    let (own, options, results) = (shard.clone(), options.clone(), results.clone());
+    let mut waiting = Box::pin(async move {
+        let appended = append_waiting(&own, &mut batch, &options, wait).await;
+        finish(&own, &batch.work, appended, &results);
+        results.release();
+    });
+    // This poll takes its place in the queues. The task polls it again, with a real waker.
+    if waiting.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+        shard.reactor.spawn(Queue::Client, waiting).detach();
     }
-    let (began, now_ms) = (shard.reactor.now(), shard.reactor.wall_clock_ms());
-    let limits = limits(&config, options, now_ms);
-    codecs::validate_inline(shard, &work.records, &limits, codec)?.ok()?.apply(&mut work.records);
-    work.is_validated = true;
-    let batch = &mut BatchBuffer::in_frame(&mut work.records, work.frame_bytes);
-    let (epoch, outcome) = (partition.leader_epoch(), partition.try_append(batch, now_ms)?);
-    shard.metrics.end_stage(ProduceStage::Queue, options.decoded_at, began);
-    Some(appended(shard, partition, epoch, outcome, began).map_err(|it| refuse(shard, work, it)))
+}
+
+fn find_writable(
+    shard: &Shard,
+    key: PartitionKey,
+    options: &AppendOptions,
+) -> Result<Rc<Partition>, ProduceResult> {
+    let partition = topics::led(shard, key, LeaderEpoch::NONE.0)?;
+    if partition.is_mirror() {
+        return Err(mirror_error(&partition));
+    }
+    if options.acks == ACKS_ALL && !partition.has_enough_in_sync() {
+        return Err(ErrorCode::NOT_ENOUGH_REPLICAS.into());
+    }
+    Ok(partition)
+}
+
+/// Returns the origin with which the batch is ready for the log, or what it has to wait for. It is
+/// called again after each wait.
+fn admit(
+    shard: &Shard,
+    batch: &mut Admission,
+    options: &AppendOptions,
+) -> Result<Result<Origin, Wait>, ProduceResult> {
+    let Admission { work, partition, config, .. } = batch;
+    let view = BatchView::parse(&work.records).ok();
+    let codec = view.and_then(|view| view.codec().ok()).unwrap_or(Codec::None);
+    // Levels do not matter where the codec is the topic's.
+    let wanted = config.compression().filter(|wanted| wanted.codec != codec);
+    if !batch.is_valid {
+        let is_recompressed_beside = wanted
+            .is_some_and(|to| !codecs::recompresses_inline(codec, work.records.len(), to.codec));
+        let is_behind = || shard.clients.compute_order.is_taken(work.key, producer_of(work));
+        if !batch.has_compute_turn && (is_recompressed_beside || is_behind()) {
+            return Ok(Err(Wait::ComputeTurn));
+        }
+        let limits = limits(config, options, batch.now_ms);
+        let Some(correction) = codecs::validate_inline(shard, &work.records, &limits, codec) else {
+            return Ok(Err(Wait::Validation));
+        };
+        correction?.apply(&mut work.records);
+        batch.is_valid = true;
+    }
+    let view = parse(work)?;
+    if !batch.has_valid_schemas && (config.key_schema_validation || config.value_schema_validation)
+    {
+        return Ok(Err(Wait::Schemas));
+    }
+    let origin = match batch.origin {
+        Some(origin) => origin,
+        None if !view.is_transactional() => Origin::Client,
+        None if shard.transactions.append_order.is_taken(work.key, view.producer_id()) => {
+            return Ok(Err(Wait::Transaction));
+        }
+        None => match verification(partition, &view, options)? {
+            Verification::Needed(_) => return Ok(Err(Wait::Transaction)),
+            _ => Origin::Client,
+        },
+    };
+    check_order(shard, partition, work, &view)?;
+    Ok(wanted.map_or(Ok(origin), |wanted| Err(Wait::Recompression(wanted))))
+}
+
+/// Does each wait that [`admit`] names, beginning with `wait`, and then waits for the log.
+async fn append_waiting(
+    shard: &Rc<Shard>,
+    batch: &mut Admission,
+    options: &AppendOptions,
+    mut wait: Option<Wait>,
+) -> Result<AppendedBatch, ProduceResult> {
+    // The producer's later batches wait for these until this one is in the log.
+    let mut turns = Vec::new();
+    let origin = loop {
+        if let Some(wait) = wait {
+            // Boxed, so that a batch which waits only for the log does not carry its state.
+            Box::pin(wait_for(shard, batch, options, wait, &mut turns)).await?;
+            batch.now_ms = shard.reactor.wall_clock_ms();
+        }
+        match admit(shard, batch, options)? {
+            Ok(origin) => break origin,
+            Err(next) => wait = Some(next),
+        }
+    };
+    let Admission { work, partition, began, now_ms, .. } = batch;
+    let (epoch, frame_bytes) = (partition.leader_epoch(), work.frame_bytes);
+    let buffer = &mut BatchBuffer::in_frame(&mut work.records, frame_bytes);
+    let outcome = partition.append_buffer(buffer, origin, *now_ms).await;
+    appended(shard, partition, epoch, outcome, *began)
+}
+
+async fn wait_for<'a>(
+    shard: &'a Rc<Shard>,
+    batch: &mut Admission,
+    options: &AppendOptions,
+    wait: Wait,
+    turns: &mut Vec<Turn<'a>>,
+) -> Result<(), ProduceResult> {
+    let Admission { work, partition, config, .. } = batch;
+    let (limits, producer) = (limits(config, options, batch.now_ms), producer_of(work));
+    if matches!(wait, Wait::ComputeTurn | Wait::Validation) && !batch.has_compute_turn {
+        turns.push(shard.clients.compute_order.take(work.key, producer).await);
+        batch.has_compute_turn = true;
+    }
+    match wait {
+        Wait::ComputeTurn => {}
+        Wait::Validation => {
+            codecs::validate_beside(shard, &work.records, &limits).await?.apply(&mut work.records);
+            batch.is_valid = true;
+        }
+        Wait::Schemas => {
+            turns.push(shard.registry.append_order.take(work.key, producer).await);
+            check_schemas(shard, partition, &parse(work)?, &limits).await?;
+            batch.has_valid_schemas = true;
+        }
+        Wait::Transaction => {
+            turns.push(shard.transactions.append_order.take(work.key, producer).await);
+            batch.origin = Some(join_transaction(shard, partition, &parse(work)?, options).await?);
+        }
+        Wait::Recompression(wanted) => {
+            work.records = codecs::recompressed(shard, &work.records, wanted, &limits).await?;
+            work.frame_bytes = work.records.capacity();
+        }
+    }
+    Ok(())
+}
+
+fn parse(work: &PartitionAppend) -> Result<BatchView<'_>, ErrorCode> {
+    BatchView::parse(&work.records).map_err(|_| ErrorCode::CORRUPT_MESSAGE)
+}
+
+fn producer_of(work: &PartitionAppend) -> ProducerId {
+    parse(work).map_or(ProducerId::NONE, |view| view.producer_id())
+}
+
+fn finish(
+    shard: &Shard,
+    work: &PartitionAppend,
+    appended: Result<AppendedBatch, ProduceResult>,
+    results: &Rc<Results>,
+) {
+    match appended {
+        Ok(batch) => results.push_appended(work.slot, batch),
+        Err(error) => _ = results.push(work.slot, refuse(shard, work, error)),
+    }
 }
 
 /// Remembers a failed batch if its producer will send it again, and returns the error to report.
@@ -128,60 +314,9 @@ fn limits(config: &TopicConfig, options: &AppendOptions, now_ms: i64) -> Limits 
     }
 }
 
-async fn try_append(
-    shard: &Rc<Shard>,
-    work: &mut PartitionAppend,
-    options: &AppendOptions,
-) -> Result<AppendedBatch, ProduceResult> {
-    let began =
-        shard.metrics.end_stage(ProduceStage::Queue, options.decoded_at, shard.reactor.now());
-    let partition = topics::led(shard, work.key, LeaderEpoch::NONE.0)?;
-    if partition.is_mirror() {
-        return Err(mirror_error(&partition));
-    }
-    let config = partition.config();
-    if options.acks == ACKS_ALL && !partition.has_enough_in_sync() {
-        return Err(ErrorCode::NOT_ENOUGH_REPLICAS.into());
-    }
-    let limits = limits(&config, options, shard.reactor.wall_clock_ms());
-    let wanted = config.compression();
-    let codec = wanted.map(|wanted| wanted.codec);
-    let validated = match work.is_validated {
-        true => None,
-        false => Some(codecs::validated(shard, work.key, &work.records, &limits, codec).await?),
-    };
-    let batch = BatchView::parse(&work.records).map_err(|_| ErrorCode::CORRUPT_MESSAGE)?;
-    let _schema_turn = if config.key_schema_validation || config.value_schema_validation {
-        Some(Box::pin(check_schemas(shard, &partition, &batch, &limits)).await?)
-    } else {
-        None
-    };
-    let (origin, _turn) = if batch.is_transactional() {
-        Box::pin(join_transaction(shard, &partition, &batch, options)).await?
-    } else {
-        (Origin::Client, None)
-    };
-    check_order(shard, &partition, work, &batch)?;
-    // Levels do not matter where the codec is the topic's.
-    let wanted = wanted.filter(|wanted| batch.codec() != Ok(wanted.codec));
-    if let Some(validated) = &validated {
-        validated.correction.apply(&mut work.records);
-    }
-    if let Some(wanted) = wanted {
-        work.records =
-            Box::pin(codecs::recompressed(shard, &work.records, wanted, &limits)).await?;
-        work.frame_bytes = work.records.capacity();
-    }
-    let now_ms = shard.reactor.wall_clock_ms();
-    let epoch = partition.leader_epoch();
-    let batch = &mut BatchBuffer::in_frame(&mut work.records, work.frame_bytes);
-    let outcome = partition.append_buffer(batch, origin, now_ms).await;
-    appended(shard, partition, epoch, outcome, began)
-}
-
 fn appended(
     shard: &Shard,
-    partition: Rc<Partition>,
+    partition: &Rc<Partition>,
     epoch: LeaderEpoch,
     outcome: Result<Appended, AppendError>,
     began: Instant,
@@ -190,24 +325,23 @@ fn appended(
         Ok(appended) => appended,
         // A retry waits for its original, which may not be durable yet.
         Err(AppendError::Duplicate(original)) => original,
-        Err(error) => return Err(append_error(&partition, &error)),
+        Err(error) => return Err(append_error(partition, &error)),
     };
     shard.metrics.batches_appended.increment();
     let appended_at = shard.metrics.end_stage(ProduceStage::Append, began, shard.reactor.now());
-    Ok(AppendedBatch { partition, epoch, appended, appended_at })
+    Ok(AppendedBatch { partition: partition.clone(), epoch, appended, appended_at })
 }
 
-/// The check may wait for the registry. The producer's later batches wait behind this one.
-async fn check_schemas<'a>(
-    shard: &'a Rc<Shard>,
+/// The check may wait for the registry.
+async fn check_schemas(
+    shard: &Rc<Shard>,
     partition: &Partition,
     batch: &BatchView<'_>,
     limits: &Limits,
-) -> Result<Turn<'a>, ProduceResult> {
-    let turn = shard.registry.append_order.take(partition.key, batch.producer_id()).await;
+) -> Result<(), ProduceResult> {
     let (config, bytes_max) = (partition.config(), limits.decompressed_bytes_max);
     match validation::check(shard, partition, &config, batch, bytes_max).await {
-        Ok(()) => Ok(turn),
+        Ok(()) => Ok(()),
         Err(validation::Failure::Invalid(rejected)) => Err(rejected.into()),
         Err(validation::Failure::Unavailable(reason)) => {
             Err(ProduceResult::error(ErrorCode::NOT_ENOUGH_REPLICAS, Some(reason)))
@@ -242,7 +376,7 @@ fn append_error(partition: &Partition, error: &AppendError) -> ProduceResult {
 }
 
 /// Returns what the connection's shard or this one recently refused of the batch's producer.
-fn refusal(shard: &Shard, work: &PartitionAppend) -> Option<RefusedBatch> {
+pub(super) fn refusal(shard: &Shard, work: &PartitionAppend) -> Option<RefusedBatch> {
     let here = shard.clients.refused_producers.precede(&shard.reactor, work.key, &work.records);
     here.max(work.follows_refusal)
 }
@@ -266,27 +400,36 @@ fn check_order(
     if would_overtake { Err(retry_in_order()) } else { Ok(()) }
 }
 
-/// Has the coordinator confirm a transaction before its first record is appended, so that no late
-/// one begins a transaction that nobody ends. The producer's later batches wait behind this one.
-async fn join_transaction<'a>(
-    shard: &'a Rc<Shard>,
+/// Returns whether the coordinator has to confirm the transaction of a transactional batch.
+fn verification(
     partition: &Partition,
     batch: &BatchView<'_>,
     options: &AppendOptions,
-) -> Result<(Origin, Option<Turn<'a>>), ProduceResult> {
-    let transactional_id = options.transactional_id.as_deref();
-    let transactional_id =
-        transactional_id.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
+) -> Result<Verification, ErrorCode> {
+    options.transactional_id.as_ref().ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
     let producer = Producer { id: batch.producer_id(), epoch: batch.producer_epoch() };
     let version =
         if options.joins_transactions { TransactionVersion::V2 } else { TransactionVersion::V1 };
-    let turn = Some(shard.transactions.append_order.take(partition.key, producer.id).await);
-    let sequence = batch.base_sequence();
-    let begun = partition.begin_verification(producer, sequence, version);
-    let Verification::Needed(guard) = begun else { return Ok((Origin::Client, turn)) };
+    Ok(partition.begin_verification(producer, batch.base_sequence(), version))
+}
+
+/// Has the coordinator confirm a transaction before its first record is appended, so that no late
+/// one begins a transaction that nobody ends.
+async fn join_transaction(
+    shard: &Rc<Shard>,
+    partition: &Partition,
+    batch: &BatchView<'_>,
+    options: &AppendOptions,
+) -> Result<Origin, ProduceResult> {
+    let (Verification::Needed(guard), Some(transactional_id)) =
+        (verification(partition, batch, options)?, options.transactional_id.as_deref())
+    else {
+        return Ok(Origin::Client);
+    };
     if !options.joins_transactions && !shard.config.transaction_partition_verification_enable {
-        return Ok((Origin::Verified(guard), turn));
+        return Ok(Origin::Verified(guard));
     }
+    let producer = Producer { id: batch.producer_id(), epoch: batch.producer_epoch() };
     let joining = Joining {
         transactional_id,
         producer,
@@ -294,9 +437,8 @@ async fn join_transaction<'a>(
         index: partition.key.1,
         adds: options.joins_transactions,
     };
-    // Boxed, because it is several times as large as what every other batch needs.
-    match Box::pin(join(shard, &joining)).await {
-        Ok(()) => Ok((Origin::Verified(guard), turn)),
+    match join(shard, &joining).await {
+        Ok(()) => Ok(Origin::Verified(guard)),
         // Older clients would not send the records again. This code does not make them look for
         // another leader either.
         Err(

@@ -3,26 +3,18 @@
 
 use bytes::{Bytes, BytesMut};
 use ringlane_batch::{
-    BatchError, BatchView, Codec, Compression, Correction, Decompressor, Limits, ProducerId,
-    recompress, validate, validate_with,
+    BatchError, BatchView, Codec, Compression, Correction, Decompressor, Limits, recompress,
+    validate, validate_with,
 };
 use ringlane_wire::ErrorCode;
 
 use super::result::ProduceResult;
-use crate::partition::PartitionKey;
-use crate::shard::{Shard, Turn};
+use crate::shard::Shard;
 
 /// Up to this size, a batch is recompressed inline with a fast codec.
 const RECOMPRESSED_INLINE_MAX: usize = 16 << 10;
 /// Compressed batches are expected to grow at least this much.
 const EXPANSION_MIN: usize = 2;
-
-/// A batch that has passed validation.
-pub(super) struct Validated<'a> {
-    pub(super) correction: Correction,
-    /// Held until the batch is appended.
-    pub(super) _turn: Option<Turn<'a>>,
-}
 
 /// Returns how many bytes the codec decompresses in a few milliseconds.
 fn decompressed_inline_max(codec: Codec) -> usize {
@@ -33,41 +25,20 @@ fn decompressed_inline_max(codec: Codec) -> usize {
     }
 }
 
-fn recompresses_inline(from: Codec, len: usize, to: Codec) -> bool {
+pub(super) fn recompresses_inline(from: Codec, len: usize, to: Codec) -> bool {
     from == Codec::None
         && len <= RECOMPRESSED_INLINE_MAX
         && matches!(to, Codec::Lz4 | Codec::Snappy)
 }
 
-/// Validates `records`, which will be stored with the codec `wanted`, if there is one. Ready at the
-/// first poll for an ordinary batch.
-pub(super) async fn validated<'a>(
-    shard: &'a Shard,
-    key: PartitionKey,
+/// Validates `records` on a compute thread.
+pub(super) async fn validate_beside(
+    shard: &Shard,
     records: &[u8],
     limits: &Limits,
-    wanted: Option<Codec>,
-) -> Result<Validated<'a>, ProduceResult> {
-    let view = BatchView::parse(records).ok();
-    let codec = view.and_then(|view| view.codec().ok()).unwrap_or(Codec::None);
-    let producer = view.map_or(ProducerId::NONE, |view| view.producer_id());
-    let inline = validate_inline(shard, records, limits, codec);
-    let is_recompressed_beside =
-        wanted.is_some_and(|to| to != codec && !recompresses_inline(codec, records.len(), to));
-    let order = &shard.clients.compute_order;
-    let mut turn = None;
-    if inline.is_none() || is_recompressed_beside || order.is_taken(key, producer) {
-        turn = Some(Box::pin(order.take(key, producer)).await);
-    }
-    let correction = match inline {
-        Some(result) => result?,
-        None => {
-            let (records, limits) = (Bytes::copy_from_slice(records), limits.clone());
-            let work = move || Ok(validate(&records, &limits)?.correction());
-            Box::pin(compute(shard, work)).await?
-        }
-    };
-    Ok(Validated { correction, _turn: turn })
+) -> Result<Correction, ProduceResult> {
+    let (records, limits) = (Bytes::copy_from_slice(records), limits.clone());
+    compute(shard, move || Ok(validate(&records, &limits)?.correction())).await
 }
 
 /// `None` if the batch may be too large for that. Only decompressing it can tell.

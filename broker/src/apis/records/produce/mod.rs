@@ -1,111 +1,159 @@
 //! Produce: record batches in, offsets out (KIP-98, KIP-467, KIP-516, KIP-896).
 //!
-//! Every batch is validated and appended on its partition's shard, in the order of the connection's
-//! requests. Then the request waits, overlapping with others, until its batches may be
-//! acknowledged. The batches are stamped inside their frame, which the log may keep.
+//! Every batch is admitted and appended on its partition's shard, in the order of the connection's
+//! requests, and then put on the partition's list of waits. The commit that completes the request
+//! wakes the connection's writer. A steady produce has no task, future or list of its own: the
+//! connection reuses the lists of an earlier one. The batches are stamped inside their frame, which
+//! the log may keep.
 
 mod acknowledgement;
 mod append;
 mod codecs;
-mod progress;
 mod response;
 mod result;
 mod routing;
 mod slicing;
 mod unacknowledged;
 
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::time::Duration;
+use std::task::{Context, Poll, ready};
 
-use ringlane_reactor::ShardId;
-use ringlane_wire::messages::produce::ProduceRequest;
+use bytes::{Buf, BytesMut};
 
-use crate::apis::{Handled, Request, Started};
+use crate::apis::scatter::ByOwner;
+use crate::apis::{Answer, Handled, Request, Started};
 use crate::quota::QuotaKind;
-use crate::shard::{Reply, Shard, detach};
-use append::{AppendOptions, PartitionAppend};
-use progress::{Appends, Results};
-use response::RequestedTopic;
+use crate::shard::{Forwarded, Reply, Shard};
+use acknowledgement::{ForwardedBatches, Results};
+use append::PartitionAppend;
+use routing::Requested;
 pub(crate) use unacknowledged::await_unacknowledged;
 
-/// The first version whose clients leave it to the broker to add partitions to their transactions.
-const JOINS_TRANSACTIONS_FROM: i16 = 12;
+/// A connection keeps the lists of this many produces, as many as a Java producer has in flight.
+const SPARE_LISTS_MAX: usize = 5;
 
-/// The first version that allows zstd (KIP-110).
-const ZSTD_FROM: i16 = 7;
+/// Lists that have grown beyond this many topics and partitions are not kept.
+const SPARE_LENGTH_MAX: usize = 32;
 
-/// The part of a request that one shard appends.
-enum Submitted {
-    /// The connection itself waits for the acknowledgements, which saves a task.
-    Inline(Appends, Results),
-    Task(Reply<Results>),
-    /// Both lists come back, so that the shard which allocated them frees them.
-    Forwarded(Reply<(Results, Vec<PartitionAppend>)>),
+/// The memory of one produce, which the next one reuses.
+pub(crate) struct Lists {
+    /// Boxed, because a connection's queue has room for a few requests of any kind.
+    requested: Box<Requested>,
+    /// Of the partitions of this shard, and of those that have no route.
+    results: Rc<Results>,
+    forwarded: Vec<Reply<ForwardedBatches>>,
+}
+
+/// A produce whose batches have all been submitted.
+pub(crate) struct Produce {
+    request: Request,
+    acks: i16,
+    lists: Lists,
 }
 
 pub(crate) async fn handle(mut request: Request) -> Handled {
-    let message: ProduceRequest = request.decode()?;
-    let options = AppendOptions {
-        decoded_at: request.shard.reactor.now(),
-        acks: message.acks,
-        transactional_id: message.transactional_id.map(Arc::from),
-        joins_transactions: request.version >= JOINS_TRANSACTIONS_FROM,
-        timeout: Duration::from_millis(message.timeout_ms.max(0) as u64),
-        allows_zstd: request.version >= ZSTD_FROM,
-    };
-    let topics: Vec<_> = message.topic_data.iter().map(RequestedTopic::of).collect();
-    let (mut results, routes) = routing::route_all(&request, &message);
-    let frame = request.take_frame();
-    let (request_bytes, acks) = (frame.len(), options.acks);
-    let mut submitted = Vec::with_capacity(1);
-    request.peer.affinity.note(&request.shard.reactor, routes.iter().map(routing::Route::traffic));
-    if acks == 0 {
-        request.peer.unacknowledged.borrow_mut().extend(routes.iter().map(routing::Route::target));
-    }
-    for (owner, batches) in routing::split_frame(&request.shard, frame, routes).into_iter() {
-        for job in slicing::jobs(batches) {
-            if !submitted.is_empty() {
-                request.shard.reactor.yield_if_due().await;
+    let spare = request.peer.spare_produces.borrow_mut().pop();
+    let mut lists = spare.unwrap_or_else(|| {
+        let (requested, results) = (Box::default(), Results::new(&request.shard));
+        Lists { requested, results, forwarded: Vec::new() }
+    });
+    let options = lists.requested.read(&request)?;
+    let mut frame = request.take_frame();
+    let (shard, results) = (&request.shard, &lists.results);
+    let (request_bytes, frame_bytes, mut position) = (frame.len(), frame.capacity(), 0);
+    let (mut elsewhere, mut job) = (ByOwner::new(), slicing::Job::default());
+    results.begin(&options, request.held.clone());
+    for (slot, partition) in lists.requested.partitions.iter().enumerate() {
+        let (owner, key) = match partition.route {
+            Ok(route) => route,
+            Err(error_code) => {
+                results.push(slot, error_code.into());
+                continue;
             }
-            submitted.push(submit(&request, owner, job, options.clone()).await);
+        };
+        // Each piece of the frame can be changed on its own, without a copy.
+        if !partition.records.is_empty() {
+            frame.advance(partition.records.start - position);
+            position = partition.records.end;
+        }
+        let records = frame.split_to(partition.records.len());
+        let mut work = PartitionAppend { slot, key, records, frame_bytes, follows_refusal: None };
+        if owner != shard.reactor.shard() {
+            work.follows_refusal = append::refusal(shard, &work);
+            elsewhere.push(owner, work);
+            continue;
+        }
+        if !job.takes(&work.records) {
+            shard.reactor.yield_if_due().await;
+        }
+        append::start(shard, work, &options, results);
+    }
+    results.release();
+    for (owner, batches) in elsewhere.into_iter() {
+        for batches in slicing::jobs(batches) {
+            if !lists.forwarded.is_empty() {
+                shard.reactor.yield_if_due().await;
+            }
+            let results = Vec::with_capacity(batches.len());
+            let job = ForwardedBatches { batches, options: options.clone(), results };
+            // The request's bytes stay counted until the job ends, even if the client has left.
+            let sent = shard.router.forward(shard, owner, job, receive, request.held.clone());
+            lists.forwarded.push(sent.await);
         }
     }
-    Ok(Started::Waiting(Box::pin(async move {
-        for part in submitted {
-            let finished = match part {
-                Submitted::Inline(appends, results) => appends.finish(results).await,
-                Submitted::Forwarded(reply) => reply.await.0,
-                Submitted::Task(reply) => reply.await,
-            };
-            finished.into_iter().for_each(|(slot, result)| results[slot] = Some(result));
-        }
-        request.charge(QuotaKind::ProducerBytes, request_bytes).await;
-        response::build(&request, acks, &topics, results)
-    })))
+    let produce = Produce { acks: options.acks, lists, request };
+    if !produce.request.is_limited(QuotaKind::ProducerBytes) {
+        return Ok(Started::Producing(produce));
+    }
+    Ok(Started::Waiting(Box::pin(produce.finish(Some(request_bytes)))))
 }
 
-/// Starts to append `batches` on their shard. The request's bytes stay counted until the last
-/// append ends, even if the client has left.
-async fn submit(
-    request: &Request,
-    owner: ShardId,
-    mut batches: Vec<PartitionAppend>,
-    options: AppendOptions,
-) -> Submitted {
-    let (shard, memory) = (&request.shard, request.held.clone());
-    let results = Vec::with_capacity(batches.len());
-    if owner != shard.reactor.shard() {
-        let job = move |shard: &Rc<Shard>| {
-            let appends = Appends::start(shard, batches.drain(..), options);
-            async move { (appends.finish(results).await, batches) }
-        };
-        return Submitted::Forwarded(shard.router.submit_keeping(shard, owner, job, memory).await);
+/// Appends the batches that another shard has forwarded. They return with their results.
+fn receive(shard: &Rc<Shard>, mut job: Forwarded<ForwardedBatches>) {
+    let (results, ForwardedBatches { batches, options, results: list }) =
+        (Results::new(shard), job.value());
+    results.begin_forwarded(options, std::mem::take(list));
+    batches.drain(..).for_each(|work| append::start(shard, work, options, &results));
+    results.return_with(job);
+}
+
+impl Produce {
+    /// Ready when every partition has its result.
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Lists { results, forwarded, .. } = &mut self.lists;
+        while let Some(reply) = forwarded.last_mut() {
+            let job = ready!(Pin::new(reply).poll(cx));
+            job.results.into_iter().for_each(|(slot, result)| _ = results.push(slot, result));
+            forwarded.pop();
+        }
+        results.poll(cx)
     }
-    let appends = Appends::start(shard, batches, options);
-    if appends.needs_task() {
-        Submitted::Task(detach(shard, appends.finish(results), memory))
-    } else {
-        Submitted::Inline(appends, results)
+
+    /// Appends the response to `buffer`, once [`Self::poll`] is ready.
+    pub(crate) fn respond(self, buffer: &mut BytesMut) -> Answer {
+        let Self { request, acks, lists } = self;
+        let answer = lists
+            .results
+            .take(|results| response::write(&request, acks, &lists.requested, results, buffer));
+        let mut spare = request.peer.spare_produces.borrow_mut();
+        if spare.len() < SPARE_LISTS_MAX && lists.requested.fits(SPARE_LENGTH_MAX) {
+            spare.push(lists);
+        }
+        answer
+    }
+
+    /// Waits for the results, and charges `request_bytes` to the client's quota.
+    pub(crate) async fn finish(mut self, request_bytes: Option<usize>) -> Answer {
+        poll_fn(|cx| self.poll(cx)).await;
+        if let Some(bytes) = request_bytes {
+            self.request.charge(QuotaKind::ProducerBytes, bytes).await;
+        }
+        let mut buffer = BytesMut::new();
+        match self.respond(&mut buffer) {
+            Answer::Buffered => Answer::Send(vec![buffer.freeze().into()]),
+            answer => answer,
+        }
     }
 }

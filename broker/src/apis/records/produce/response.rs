@@ -1,79 +1,65 @@
 //! Builds the response to a produce.
 
+use bytes::BytesMut;
+use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
-    ProduceResponse, TopicProduceData, TopicProduceResponse,
 };
-use ringlane_wire::{ErrorCode, Records, Uuid};
+use ringlane_wire::streaming::ProduceResponseWriter;
 
 use super::result::ProduceResult;
+use super::routing::Requested;
 use crate::apis::{Answer, Request, error_versions, topics, traffic};
-use crate::cluster::nodes::Hints;
+use crate::cluster::nodes::{Hint, Hints};
 
 /// From this version on a response names new leaders (KIP-951).
 const HINTS_FROM: i16 = 10;
 
-/// A topic of the request, as the response names it.
-pub(super) struct RequestedTopic {
-    name: String,
-    topic_id: Uuid,
-    /// The index of each partition, and the bytes of its batch.
-    partitions: Vec<(i32, usize)>,
-}
+/// Room for the responses to a few produces of one partition each.
+const BUFFER_BYTES_MIN: usize = 256;
 
-impl RequestedTopic {
-    pub(super) fn of(topic: &TopicProduceData) -> Self {
-        let partitions = topic.partition_data.iter().map(|partition| match &partition.records {
-            Some(Records::Borrowed(bytes)) => (partition.index, bytes.len()),
-            _ => (partition.index, 0),
-        });
-        let partitions = partitions.collect();
-        Self { name: topic.name.to_owned(), topic_id: topic.topic_id, partitions }
-    }
-}
-
-/// Returns the response, in the order of the request. With acks=0 there is none, so an error closes
-/// the connection: the only way to make such a producer look at its metadata again.
-pub(super) fn build(
+/// Appends the response to `buffer`. `results` has one for each slot. With acks=0 there is no
+/// response, so an error closes the connection: the only way to make such a producer look at its
+/// metadata again.
+pub(super) fn write(
     request: &Request,
     acks: i16,
-    asked: &[RequestedTopic],
-    slots: Vec<Option<ProduceResult>>,
+    requested: &Requested,
+    results: &[(usize, ProduceResult)],
+    buffer: &mut BytesMut,
 ) -> Answer {
-    let slots: Vec<ProduceResult> =
-        slots.into_iter().map(|slot| slot.expect("every partition has a result")).collect();
-    count_traffic(request, asked, &slots);
+    assert_eq!(results.len(), requested.partitions.len(), "every partition has a result");
+    count_traffic(request, requested, results);
     if acks == 0 {
-        let failed = slots.iter().find(|produced| produced.error_code != ErrorCode::NONE);
-        return match failed {
-            Some(produced) => {
-                Answer::Close(format!("a produce with acks=0 failed: {}", produced.error_code))
-            }
-            None => Answer::Nothing,
-        };
+        let mut codes = results.iter().map(|(_, result)| result.error_code);
+        return codes.find(|code| *code != ErrorCode::NONE).map_or(Answer::Nothing, |code| {
+            Answer::Close(format!("a produce with acks=0 failed: {code}"))
+        });
     }
-    let image = request.shard.image.borrow();
-    let gives_hints =
-        request.version >= HINTS_FROM && !request.shard.cluster.isolation.is_isolated();
+    let (image, version) = (request.shard.image.borrow(), request.version);
+    let gives_hints = version >= HINTS_FROM && !request.shard.cluster.isolation.is_isolated();
     let mut hints = Hints::new(&image, &request.listener, gives_hints);
-    let mut produced = slots.iter();
-    let mut responses = Vec::with_capacity(asked.len());
-    for topic in asked {
-        let find = || topics::named(&image, request.version, &topic.name, topic.topic_id).ok();
-        let mut partition_responses = Vec::with_capacity(topic.partitions.len());
-        for (&(index, _), produced) in topic.partitions.iter().zip(&mut produced) {
+    if buffer.capacity() == 0 {
+        *buffer = BytesMut::with_capacity(BUFFER_BYTES_MIN);
+    }
+    let topics = requested.topics();
+    let mut w = ProduceResponseWriter::new(buffer, version, request.correlation_id, topics.len());
+    for (name, topic_id, slots) in topics {
+        w.topic(name, topic_id, slots.len());
+        for slot in slots {
+            let (index, produced) = (requested.partitions[slot].index, &results[slot].1);
             let mut response = partition_response(index, produced);
-            response.error_code = error_versions::known(request, response.error_code);
-            if produced.error_code != ErrorCode::NONE
-                && let Some(hint) = hints.of(produced.error_code, find(), index)
-            {
-                response.current_leader =
-                    LeaderIdAndEpoch { leader_id: hint.leader_id, leader_epoch: hint.leader_epoch };
+            if produced.error_code != ErrorCode::NONE {
+                response.error_code = error_versions::known(request, produced.error_code);
+                let topic = topics::named(&image, version, name, topic_id).ok();
+                if let Some(Hint { leader_id, leader_epoch }) =
+                    hints.of(produced.error_code, topic, index)
+                {
+                    response.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+                }
             }
-            partition_responses.push(response);
+            w.partition(&response);
         }
-        let (name, topic_id) = (topic.name.as_str(), topic.topic_id);
-        responses.push(TopicProduceResponse { name, topic_id, partition_responses });
     }
     let node_endpoints = hints.nodes().map(|node| NodeEndpoint {
         node_id: node.id,
@@ -81,20 +67,22 @@ pub(super) fn build(
         port: i32::from(node.endpoint.port),
         rack: node.rack,
     });
-    let node_endpoints = node_endpoints.collect();
-    request.answer_later(&ProduceResponse { responses, node_endpoints, ..Default::default() })
+    let pause_ms = request.throttle_time_ms();
+    let finished = w.finish(pause_ms, node_endpoints.collect());
+    request.sent(finished.map(|errors| (Answer::Buffered, errors)), pause_ms)
 }
 
-fn count_traffic(request: &Request, asked: &[RequestedTopic], results: &[ProduceResult]) {
-    let partitions =
-        asked.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
-    for ((topic, &(index, bytes)), result) in partitions.zip(results) {
-        if let Some((key, records)) = result.appended {
-            traffic::count_produced(request, key, bytes as u64, records);
-        } else {
-            let image = request.shard.image.borrow();
-            let topic = topics::named(&image, request.version, &topic.name, topic.topic_id);
-            traffic::count_partition_error(request, topic.ok(), index);
+fn count_traffic(request: &Request, requested: &Requested, results: &[(usize, ProduceResult)]) {
+    for (name, topic_id, slots) in requested.topics() {
+        for slot in slots {
+            let partition = &requested.partitions[slot];
+            if let Some((key, records)) = results[slot].1.appended {
+                traffic::count_produced(request, key, partition.records.len() as u64, records);
+            } else {
+                let image = request.shard.image.borrow();
+                let topic = topics::named(&image, request.version, name, topic_id);
+                traffic::count_partition_error(request, topic.ok(), partition.index);
+            }
         }
     }
 }

@@ -1,93 +1,161 @@
-//! Finds the shard that leads each partition of a produce, and splits the frame into batches.
+//! Reads a produce into lists, and finds the shard that leads each of its partitions.
 
 use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::{Buf, BytesMut};
 use ringlane_batch::{BatchView, PartitionIndex};
 use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::ShardId;
-use ringlane_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use ringlane_wire::{ErrorCode, Records};
+use ringlane_wire::messages::produce::PartitionProduceData;
+use ringlane_wire::streaming::{ProduceHead, ProduceVisitor, read_produce};
+use ringlane_wire::{ErrorCode, Reader, Records, Uuid};
 
-use super::append::{ACKS_ALL, PartitionAppend};
-use super::result::ProduceResult;
-use crate::apis::scatter::ByOwner;
-use crate::apis::{Request, topics};
+use super::append::{ACKS_ALL, AppendOptions};
+use crate::apis::{Refusal, Request, topics};
 use crate::partition::PartitionKey;
 use crate::registry;
 use crate::security::{Operation, Resource};
-use crate::shard::Shard;
 
-/// Where the records of a partition are in the frame, and where they go.
-pub(super) struct Route {
-    slot: usize,
-    owner: ShardId,
-    key: PartitionKey,
-    records: Range<usize>,
+/// The first version whose clients leave it to the broker to add partitions to their transactions.
+const JOINS_TRANSACTIONS_FROM: i16 = 12;
+
+/// The first version that allows zstd (KIP-110).
+const ZSTD_FROM: i16 = 7;
+
+/// The topics and partitions of a request, in its order. A partition's index here is its slot.
+#[derive(Default)]
+pub(super) struct Requested {
+    /// The names of all topics. The frame that had them is given to the logs.
+    names: String,
+    topics: Vec<(Range<usize>, Uuid, Range<usize>)>,
+    pub(super) partitions: Vec<RequestedPartition>,
 }
 
-impl Route {
-    /// Returns the shard, and the bytes that go there.
-    pub(super) fn traffic(&self) -> (ShardId, usize) {
-        (self.owner, self.records.len())
-    }
-
-    pub(super) fn target(&self) -> (ShardId, PartitionKey) {
-        (self.owner, self.key)
-    }
+/// One partition of a request.
+pub(super) struct RequestedPartition {
+    pub(super) index: i32,
+    /// Where its records are in the frame.
+    pub(super) records: Range<usize>,
+    pub(super) route: Result<(ShardId, PartitionKey), ErrorCode>,
 }
 
-/// Returns a slot for each partition of the request, in order. A slot has an error or a route.
-pub(super) fn route_all(
-    request: &Request,
-    message: &ProduceRequest,
-) -> (Vec<Option<ProduceResult>>, Vec<Route>) {
-    let (shard, image) = (&request.shard, request.shard.image.borrow());
-    let count = message.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
-    let (mut results, mut routes) = (Vec::with_capacity(count), Vec::with_capacity(count));
-    let authorized = authorize_transaction(request, message);
-    for data in &message.topic_data {
-        let topic = authorized.and_then(|()| find_topic(request, message, data, &image));
-        for partition in &data.partition_data {
-            let routed = topic.and_then(|topic| route(request, topic, partition, results.len()));
-            let error_code = routed.map(|route| routes.push(route)).err();
-            if error_code.is_some_and(|error_code| error_code.is_retriable())
-                && let Some(Records::Borrowed(bytes)) = &partition.records
-            {
-                let target = (topic.ok().map(|topic| topic.id), PartitionIndex(partition.index));
-                shard.clients.refused_producers.insert(&shard.reactor, target, bytes);
+impl<'a> ProduceVisitor<'a> for Reading<'_> {
+    fn topic(&mut self, name: &'a str, topic_id: Uuid, partition_count: usize) {
+        let Requested { names, topics, partitions } = self.requested;
+        let (start, first) = (names.len(), partitions.len());
+        names.push_str(name);
+        topics.push((start..names.len(), topic_id, first..first + partition_count));
+    }
+
+    fn partition(&mut self, PartitionProduceData { index, records }: PartitionProduceData<'a>) {
+        let records = match records {
+            Some(Records::Borrowed(bytes)) => {
+                let start = self.request.position_of(bytes);
+                start..start + bytes.len()
             }
-            results.push(error_code.map(ProduceResult::from));
+            // Decoding yields only borrowed records.
+            Some(Records::Parts(_) | Records::Elsewhere(_)) | None => 0..0,
+        };
+        let route = Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        self.requested.partitions.push(RequestedPartition { index, records, route });
+    }
+}
+
+struct Reading<'a> {
+    request: &'a Request,
+    requested: &'a mut Requested,
+}
+
+impl Requested {
+    /// Replaces the lists with those of `request`, whose partitions get a route or an error.
+    pub(super) fn read(&mut self, request: &Request) -> Result<AppendOptions, Refusal> {
+        self.names.clear();
+        self.topics.clear();
+        self.partitions.clear();
+        let (mut body, version) = (Reader::new(request.body()), request.version);
+        let head = read_produce(&mut body, version, &mut Reading { request, requested: self })?;
+        self.route(request, &head);
+        let reactor = &request.shard.reactor;
+        let routed =
+            self.partitions.iter().filter_map(|it| Some((it.route.ok()?, it.records.len())));
+        request.peer.affinity.note(reactor, routed.clone().map(|(route, len)| (route.0, len)));
+        if head.acks == 0 {
+            request.peer.unacknowledged.borrow_mut().extend(routed.map(|(route, _)| route));
+        }
+        Ok(AppendOptions {
+            decoded_at: reactor.coarse_now(),
+            acks: head.acks,
+            transactional_id: head.transactional_id.map(Arc::from),
+            joins_transactions: version >= JOINS_TRANSACTIONS_FROM,
+            timeout: Duration::from_millis(head.timeout_ms.max(0) as u64),
+            allows_zstd: version >= ZSTD_FROM,
+        })
+    }
+
+    /// Returns the name, the id and the slots of each topic.
+    pub(super) fn topics(&self) -> impl ExactSizeIterator<Item = (&str, Uuid, Range<usize>)> {
+        self.topics.iter().map(|(name, id, slots)| (&self.names[name.clone()], *id, slots.clone()))
+    }
+
+    /// Returns whether no list has room for more than `length` topics or partitions.
+    pub(super) fn fits(&self, length: usize) -> bool {
+        self.topics.capacity().max(self.partitions.capacity()) <= length
+            && self.names.capacity() <= 64 * length
+    }
+
+    fn route(&mut self, request: &Request, head: &ProduceHead<'_>) {
+        let (shard, image) = (&request.shard, request.shard.image.borrow());
+        let authorized = self.authorize_transaction(request, head);
+        for (name, topic_id, slots) in &self.topics {
+            let name = &self.names[name.clone()];
+            let topic =
+                authorized.and_then(|()| find_topic(request, head, name, *topic_id, &image));
+            for partition in &mut self.partitions[slots.clone()] {
+                let index = PartitionIndex(partition.index);
+                partition.route = topic.and_then(|topic| {
+                    Ok((topics::owner(shard, topic, index.0)?, (topic.id, index)))
+                });
+                if partition.route.is_err_and(|error_code| error_code.is_retriable()) {
+                    let (target, records) =
+                        ((topic.ok().map(|it| it.id), index), &partition.records);
+                    let records = &request.frame[records.clone()];
+                    shard.clients.refused_producers.insert(&shard.reactor, target, records);
+                }
+            }
         }
     }
-    (results, routes)
-}
 
-/// A transactional batch needs Write on the transactional id. This is the only check before the
-/// broker adds the batch's partition to the transaction in its own name (KIP-890).
-fn authorize_transaction(request: &Request, message: &ProduceRequest) -> Result<(), ErrorCode> {
-    let is_transactional = |partition: &PartitionProduceData| {
-        let Some(Records::Borrowed(bytes)) = &partition.records else { return false };
-        BatchView::parse(bytes).is_ok_and(|batch| batch.is_transactional())
-    };
-    let mut partitions = message.topic_data.iter().flat_map(|topic| &topic.partition_data);
-    if !request.shard.authorizer.is_enabled() || !partitions.any(is_transactional) {
-        return Ok(());
+    /// A transactional batch needs Write on the transactional id. This is the only check before the
+    /// broker adds the batch's partition to the transaction in its own name (KIP-890).
+    fn authorize_transaction(
+        &self,
+        request: &Request,
+        head: &ProduceHead<'_>,
+    ) -> Result<(), ErrorCode> {
+        let is_transactional = |partition: &RequestedPartition| {
+            let batch = BatchView::parse(&request.frame[partition.records.clone()]);
+            batch.is_ok_and(|batch| batch.is_transactional())
+        };
+        if !request.shard.authorizer.is_enabled() || !self.partitions.iter().any(is_transactional) {
+            return Ok(());
+        }
+        let id = head.transactional_id.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
+        request.require(Operation::Write, Resource::transactional_id(id))
     }
-    let id = message.transactional_id.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
-    request.require(Operation::Write, Resource::transactional_id(id))
 }
 
 /// Returns the topic if the request may write to it, or the error for all its partitions.
 fn find_topic<'a>(
     request: &Request,
-    message: &ProduceRequest,
-    data: &TopicProduceData,
+    head: &ProduceHead<'_>,
+    name: &str,
+    topic_id: Uuid,
     image: &'a ClusterImage,
 ) -> Result<&'a Topic, ErrorCode> {
-    let topic = topics::named(image, request.version, data.name, data.topic_id);
-    topics::authorize(request, Operation::Write, data.name, topic)?;
-    if !(ACKS_ALL..=1).contains(&message.acks) {
+    let topic = topics::named(image, request.version, name, topic_id);
+    topics::authorize(request, Operation::Write, name, topic)?;
+    if !(ACKS_ALL..=1).contains(&head.acks) {
         return Err(ErrorCode::INVALID_REQUIRED_ACKS);
     }
     let topic = topic?;
@@ -96,47 +164,4 @@ fn find_topic<'a>(
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     Ok(topic)
-}
-
-fn route(
-    request: &Request,
-    topic: &Topic,
-    partition: &PartitionProduceData,
-    slot: usize,
-) -> Result<Route, ErrorCode> {
-    let owner = topics::owner(&request.shard, topic, partition.index)?;
-    let records = match &partition.records {
-        Some(Records::Borrowed(bytes)) => {
-            let start = request.position_of(bytes);
-            start..start + bytes.len()
-        }
-        // Decoding yields only borrowed records.
-        Some(Records::Parts(_) | Records::Elsewhere(_)) | None => 0..0,
-    };
-    Ok(Route { slot, owner, key: (topic.id, PartitionIndex(partition.index)), records })
-}
-
-/// Splits the records off their frame without a copy. Each piece can be changed on its own.
-pub(super) fn split_frame(
-    shard: &Shard,
-    mut frame: BytesMut,
-    routes: Vec<Route>,
-) -> ByOwner<PartitionAppend> {
-    let mut batches = ByOwner::with_capacity(routes.len());
-    let (mut position, frame_bytes) = (0, frame.capacity());
-    for Route { slot, owner, key, records } in routes {
-        if !records.is_empty() {
-            frame.advance(records.start - position);
-            position = records.end;
-        }
-        let records = frame.split_to(records.len());
-        let follows_refusal =
-            shard.clients.refused_producers.precede(&shard.reactor, key, &records);
-        let is_validated = false;
-        batches.push(
-            owner,
-            PartitionAppend { slot, key, records, frame_bytes, is_validated, follows_refusal },
-        );
-    }
-    batches
 }

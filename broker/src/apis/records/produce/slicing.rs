@@ -16,27 +16,34 @@ const BATCH_COST_MIN: usize = 4 << 10;
 /// Decompressing a batch costs about this many times as much as checking and copying its bytes.
 const COMPRESSED_COST_FACTOR: usize = 16;
 
+/// The cost of the batches that a job has taken.
+#[derive(Default)]
+pub(super) struct Job(usize);
+
+impl Job {
+    /// Adds a batch. Returns false if it does not fit, and so begins the next job.
+    pub(super) fn takes(&mut self, records: &[u8]) -> bool {
+        self.add(cost(records))
+    }
+
+    fn add(&mut self, cost: usize) -> bool {
+        let fits = self.0 == 0 || self.0 + cost <= JOB_COST_MAX;
+        self.0 = if fits { self.0 + cost } else { cost };
+        fits
+    }
+}
+
 /// Returns `batches` in order. The usual request is one job, which keeps the allocation.
 pub(super) fn jobs(batches: Vec<PartitionAppend>) -> impl Iterator<Item = Vec<PartitionAppend>> {
     let mut batches = VecDeque::from(batches);
     std::iter::from_fn(move || {
-        let len = job_len(batches.iter().map(|batch| cost(&batch.records)));
-        match len {
+        let mut job = Job::default();
+        match batches.iter().take_while(|batch| job.takes(&batch.records)).count() {
             0 => None,
-            _ if len == batches.len() => Some(std::mem::take(&mut batches).into()),
-            _ => Some(batches.drain(..len).collect()),
+            len if len == batches.len() => Some(std::mem::take(&mut batches).into()),
+            len => Some(batches.drain(..len).collect()),
         }
     })
-}
-
-/// Returns how many of the batches with these costs form the next job.
-fn job_len(mut costs: impl Iterator<Item = usize>) -> usize {
-    let Some(mut sum) = costs.next() else { return 0 };
-    let fitting = costs.take_while(|cost| {
-        sum += cost;
-        sum <= JOB_COST_MAX
-    });
-    1 + fitting.count()
 }
 
 fn cost(records: &[u8]) -> usize {
@@ -47,7 +54,10 @@ fn cost(records: &[u8]) -> usize {
 
 #[test]
 fn a_job_has_at_least_one_batch_and_otherwise_keeps_to_its_cost() {
-    let len = |costs: &[usize]| job_len(costs.iter().copied());
+    let len = |costs: &[usize]| {
+        let mut job = Job::default();
+        costs.iter().take_while(|cost| job.add(**cost)).count()
+    };
     assert_eq!(len(&[]), 0);
     assert_eq!(len(&[2 * JOB_COST_MAX, 1]), 1);
     assert_eq!(len(&[1, JOB_COST_MAX, 1]), 1);

@@ -1,5 +1,6 @@
 //! Sessions as clients use them, one fetch after another.
 
+use ringlane_wire::Uuid;
 use ringlane_wire::messages::fetch::{FetchPartition, FetchTopic, ForgottenTopic};
 
 use super::*;
@@ -22,8 +23,30 @@ fn request(session_id: i32, session_epoch: i32, partitions: &[i32]) -> FetchRequ
     FetchRequest { session_id, session_epoch, topics, ..Default::default() }
 }
 
+/// What a read finds in one partition.
+#[derive(Clone, Copy)]
+struct FoundPartition {
+    high_watermark: i64,
+    log_start_offset: i64,
+    has_records: bool,
+}
+
 fn found(high_watermark: i64) -> FoundPartition {
-    FoundPartition { high_watermark, log_start_offset: 0, has_records: false, is_urgent: false }
+    FoundPartition { high_watermark, log_start_offset: 0, has_records: false }
+}
+
+fn begin(
+    sessions: &mut FetchSessions,
+    request: &FetchRequest,
+    by_id: bool,
+) -> Result<(SessionUse, Box<Plan>), ErrorCode> {
+    sessions.begin(request, by_id, NOW, Box::default)
+}
+
+/// Returns the indexes of the partitions that a fetch has to examine, in order.
+fn active(plan: &mut Plan) -> Vec<i32> {
+    plan.refresh();
+    plan.active().iter().map(|slot| plan.entry(*slot).asked.partition.partition).collect()
 }
 
 /// Carries out a fetch that finds what `find` says of each partition. Returns the session's id and
@@ -34,15 +57,22 @@ fn fetch_at(
     request: &FetchRequest,
     find: impl Fn(i32) -> FoundPartition,
 ) -> Result<(i32, Vec<i32>), ErrorCode> {
-    let (session, asked) = sessions.begin(request, BY_NAME, now)?;
-    let find = |asked: AskedPartition| {
-        let found = find(asked.partition.partition);
-        (asked, found)
+    let (session, mut plan) = sessions.begin(request, BY_NAME, now, Box::default)?;
+    let (indexes, id) = (active(&mut plan), sessions.end(session, plan.len(), now, || 7)?);
+    let sent = |index: &i32| {
+        let found = find(*index);
+        ((found.high_watermark, found.log_start_offset), found.has_records)
     };
-    let partitions: Vec<_> = asked.into_iter().map(find).collect();
-    let (id, is_news) = sessions.end(session, &partitions, now, 7)?;
-    let told = partitions.iter().zip(is_news).filter(|(_, is_news)| *is_news);
-    Ok((id, told.map(|((asked, _), _)| asked.partition.partition).collect()))
+    let is_news = |(slot, index): &(&usize, &i32)| {
+        let (offsets, has_records) = sent(index);
+        plan.entry(**slot).has_news(offsets, has_records)
+    };
+    let told = plan.active().iter().zip(&indexes).filter(is_news).map(|it| *it.1).collect();
+    plan.note_response(indexes.iter().map(sent));
+    if id != 0 {
+        sessions.keep(id, plan);
+    }
+    Ok((id, told))
 }
 
 fn fetch(
@@ -74,9 +104,9 @@ fn a_client_is_told_only_what_is_new() {
         FoundPartition { log_start_offset, ..moved(index) }
     };
     assert_eq!(fetch(&mut sessions, &request(id, 3, &[]), trimmed), Ok((id, vec![2])));
-    let failed = |index: i32| FoundPartition { is_urgent: index == 0, ..trimmed(index) };
+    let served = |index: i32| FoundPartition { has_records: index == 0, ..trimmed(index) };
     for epoch in [4, 5] {
-        assert_eq!(fetch(&mut sessions, &request(id, epoch, &[]), failed), Ok((id, vec![0])));
+        assert_eq!(fetch(&mut sessions, &request(id, epoch, &[]), served), Ok((id, vec![0])));
     }
     // One that the client adds is new to it.
     assert_eq!(fetch(&mut sessions, &request(id, 6, &[3]), trimmed), Ok((id, vec![3])));
@@ -88,9 +118,8 @@ fn a_partition_that_had_records_is_read_after_the_others() {
     let id = begin_at(NOW, &mut sessions, 3);
     let records = |index: i32| FoundPartition { has_records: index == 0, ..found(5) };
     assert_eq!(fetch(&mut sessions, &request(id, 1, &[]), records), Ok((id, vec![0])));
-    let (_, asked) = sessions.begin(&request(id, 2, &[]), BY_NAME, NOW).expect("it goes on");
-    let order: Vec<i32> = asked.iter().map(|asked| asked.partition.partition).collect();
-    assert_eq!(order, [1, 2, 0]);
+    let (_, mut plan) = begin(&mut sessions, &request(id, 2, &[]), BY_NAME).expect("it goes on");
+    assert_eq!(active(&mut plan), [1, 2, 0]);
 }
 
 #[test]
@@ -99,9 +128,9 @@ fn what_a_client_asks_of_a_partition_is_kept_until_it_asks_anew() {
     let id = begin_at(NOW, &mut sessions, 1);
     let mut next = request(id, 1, &[0]);
     next.topics[0].partitions[0].fetch_offset = 42;
-    assert!(sessions.begin(&next, BY_NAME, NOW).is_ok());
-    let (_, asked) = sessions.begin(&request(id, 2, &[]), BY_NAME, NOW).expect("it goes on");
-    assert_eq!(asked[0].partition.fetch_offset, 42);
+    assert!(fetch(&mut sessions, &next, |_| found(5)).is_ok());
+    let (_, plan) = begin(&mut sessions, &request(id, 2, &[]), BY_NAME).expect("it goes on");
+    assert_eq!(plan.entry(0).asked.partition.fetch_offset, 42);
 }
 
 #[test]
@@ -118,14 +147,32 @@ fn a_client_that_lost_its_place_begins_anew() {
 }
 
 #[test]
-fn a_fetch_that_another_overtook_is_not_answered() {
+fn a_fetch_that_overtakes_another_ends_their_session() {
     let mut sessions = sessions(1);
     let id = begin_at(NOW, &mut sessions, 1);
-    let (first, _) = sessions.begin(&request(id, 1, &[]), BY_NAME, NOW).expect("the next epoch");
-    let (second, _) = sessions.begin(&request(id, 2, &[]), BY_NAME, NOW).expect("the next epoch");
-    let overtaken = Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
-    assert_eq!(sessions.end(first, &[], NOW, 0), overtaken);
-    assert_eq!(sessions.end(second, &[], NOW, 0), Ok((id, vec![])));
+    let (first, _) = begin(&mut sessions, &request(id, 1, &[]), BY_NAME).expect("the next epoch");
+    let ended = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
+    assert_eq!(begin(&mut sessions, &request(id, 2, &[]), BY_NAME).err(), Some(ended));
+    assert_eq!(sessions.end(first, 1, NOW, || 0), Err(ended));
+    assert_eq!(sessions.partition_count, 0);
+}
+
+#[test]
+fn a_full_request_reuses_the_plan_of_the_last_in_any_order() {
+    let (mut rng, mut plan) = (ringlane_reactor::Rng::new(1), Plan::default());
+    for _ in 0..300 {
+        let (count, first) = ([3, 12, 12, 300][rng.below(4) as usize], rng.below(12) as i32);
+        let mut indexes: Vec<i32> = (0..count).map(|index| (first + index) % count).collect();
+        indexes.retain(|_| rng.below(10) > 0);
+        let repeated = indexes.iter().chain(indexes.first()).copied();
+        let mut full = request(0, NO_EPOCH, &Vec::from_iter(repeated));
+        full.topics[0].partitions.iter_mut().for_each(|it| it.partition_max_bytes = count);
+        plan.replace(&full.topics);
+        let named = plan.named().iter().map(|slot| plan.entry(*slot).asked.partition.partition);
+        assert_eq!(Vec::from_iter(named), indexes);
+        assert_eq!(active(&mut plan), indexes, "none has been read");
+        assert_eq!((plan.len(), plan.max_bytes()), (indexes.len(), indexes.len() * count as usize));
+    }
 }
 
 #[test]
@@ -154,14 +201,14 @@ fn a_session_has_either_names_or_ids() {
         let topics = ids.iter().map(topic).collect();
         FetchRequest { session_id, session_epoch, topics, ..Default::default() }
     };
-    let (session, asked) = sessions.begin(&by_id(0, 0, &[1, 2]), BY_ID, NOW).expect("new");
-    let partitions: Vec<_> = asked.into_iter().map(|asked| (asked, found(5))).collect();
-    let (id, _) = sessions.end(session, &partitions, NOW, 0).expect("a new session");
+    let (session, plan) = begin(&mut sessions, &by_id(0, 0, &[1, 2]), BY_ID).expect("new");
+    let id = sessions.end(session, plan.len(), NOW, || 0).expect("a new session");
+    sessions.keep(id, plan);
     // A topic that was created again is another one.
-    let (_, asked) = sessions.begin(&by_id(id, 1, &[3]), BY_ID, NOW).expect("it goes on");
-    assert_eq!(asked.len(), 3);
-    let mixed = sessions.begin(&request(id, 2, &[]), BY_NAME, NOW);
-    assert_eq!(mixed, Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR));
+    let (_, plan) = begin(&mut sessions, &by_id(id, 1, &[3]), BY_ID).expect("it goes on");
+    assert_eq!(plan.len(), 3);
+    let mixed = begin(&mut sessions, &request(id, 2, &[]), BY_NAME);
+    assert_eq!(mixed.err(), Some(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR));
 }
 
 #[test]
@@ -200,7 +247,7 @@ fn sessions_keep_a_bounded_number_of_partitions() {
     let (first, second) = (begin_at(NOW, &mut sessions, 5), begin_at(NOW, &mut sessions, 5));
     assert!(first != 0 && second != 0);
     assert_eq!(begin_at(NOW, &mut sessions, 1), 0);
-    let grown = sessions.begin(&request(first, 1, &[5]), BY_NAME, NOW);
-    assert_eq!(grown, Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
+    let grown = begin(&mut sessions, &request(first, 1, &[5]), BY_NAME);
+    assert_eq!(grown.err(), Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
     assert_eq!(sessions.partition_count, 5);
 }

@@ -8,6 +8,7 @@ use crate::{assert_none, tree};
 const ARROWS: &[(&str, &[&str])] = &[
     ("base2histogram", &[]),
     ("ringlane-acl", &[]),
+    ("ringlane-bare-server", &[]),
     ("ringlane-tidy", &[]),
     ("ringlane-model", &[]),
     ("ringlane-batch", &[]),

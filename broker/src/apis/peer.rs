@@ -10,7 +10,7 @@ use ringlane_sorted::SortedSet;
 
 use super::affinity::Affinity;
 use super::records::fetch::KeptPlan;
-use super::records::produce::Lists;
+use super::records::produce::Produce;
 use crate::load::ClientSlot;
 use crate::partition::PartitionKey;
 use crate::security::{Operation, Principal, Session};
@@ -47,7 +47,7 @@ pub(crate) struct Peer {
     pub(super) fetch_session: Cell<i32>,
     pub(super) fetch_plan: RefCell<KeptPlan>,
     /// The lists of its last produces, for the next ones.
-    pub(super) spare_produces: RefCell<Vec<Lists>>,
+    pub(super) spare_produces: RefCell<Vec<Produce>>,
     /// Where it has produced with `acks=0` since its last request of another kind.
     pub(super) unacknowledged: RefCell<SortedSet<(ShardId, PartitionKey)>>,
 }

@@ -1,8 +1,8 @@
 //! The fetches that have read a partition, and the ready lists on which it reports its changes.
 //!
-//! The partition's shard fills the list of a fetch on any shard, its own included, before a response
-//! can reveal the change. So a fetch that follows such a response finds the partition on its list,
-//! and need not read any other.
+//! The partition's shard fills the list of a fetch on any shard, its own included, before a
+//! response can reveal the change. So a fetch that follows such a response finds the partition on
+//! its list, and need not read any other.
 
 use std::cell::{Cell, RefCell};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};

@@ -163,7 +163,7 @@ impl Router {
         reply
     }
 
-    /// Like [`Router::submit_keeping`] to another shard, where the job needs no future or task. That
+    /// Like [`Router::submit_keeping`] to another shard, for a job without a future or task. That
     /// shard calls `receive`, and later [`Router::respond`]. The reply is the value as it is then.
     pub(crate) async fn forward<T: Send + 'static>(
         &self,

@@ -8,7 +8,8 @@ use crate::{assert_none, tree};
 fn benchmark_name<'a>(path: &'a str, text: &str) -> Option<&'a str> {
     let name = &path[path.find("/benches/")? + 1..];
     let is_program = text.starts_with("#!/") || name.ends_with(".rs") && text.contains("fn main(");
-    is_program.then(|| name.trim_end_matches("/main.rs").trim_end_matches(".rs"))
+    is_program
+        .then(|| name.trim_end_matches("/main.rs").trim_end_matches("/src").trim_end_matches(".rs"))
 }
 
 fn problems(files: &[(String, String)]) -> Vec<String> {

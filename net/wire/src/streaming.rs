@@ -1,13 +1,13 @@
-//! Reads a Produce request, and writes Produce and Fetch responses, one partition at a time. A
-//! broker then needs no list of topics and partitions for each request. The bytes are those of the
-//! tables in [`crate::messages`], which the tests compare.
+//! Reads and writes Produce and Fetch one partition at a time, so that a broker needs few lists and
+//! few instructions for each request. The bytes are those of the tables in [`crate::messages`],
+//! which the tests compare.
 
 use bytes::{Bytes, BytesMut};
 
 use crate::error::{DecodeError, EncodeError};
 use crate::field::{Context, ReadField, WriteField};
 use crate::header::ResponseHeader;
-use crate::messages::fetch::{self, PartitionData};
+use crate::messages::fetch::{self, FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use crate::messages::produce::{
     self, PartitionProduceData, PartitionProduceResponse, TopicProduceData,
 };
@@ -50,26 +50,106 @@ pub fn read_produce<'a>(
     visitor: &mut impl ProduceVisitor<'a>,
 ) -> Result<ProduceHead<'a>, DecodeError> {
     let context = context(ApiKey::Produce, version);
-    let skip_tags = |r: &mut Reader<'a>| if context.flexible { tagged::skip(r) } else { Ok(()) };
     let head = ProduceHead {
         transactional_id: ReadField::read(r, Context { nullable: true, ..context })?,
         acks: ReadField::read(r, context)?,
         timeout_ms: ReadField::read(r, context)?,
     };
     for _ in 0..read_array_length::<TopicProduceData<'a>>(r, context)? {
-        let (name, topic_id) = match version {
-            ..TOPIC_IDS_FROM => (ReadField::read(r, context)?, Uuid::ZERO),
-            _ => ("", ReadField::read(r, context)?),
-        };
+        let (name, topic_id) = read_topic(r, context)?;
         let count = read_array_length::<PartitionProduceData<'a>>(r, context)?;
         visitor.topic(name, topic_id, count);
         for _ in 0..count {
             visitor.partition(ReadField::read(r, context)?);
         }
-        skip_tags(r)?;
+        skip_tags(r, context)?;
     }
-    skip_tags(r)?;
+    skip_tags(r, context)?;
     Ok(head)
+}
+
+/// Reads a Fetch request of a version that is served. Bytes after it are left in `r`. A request
+/// without a session consists mostly of partitions, which this reads faster than the table does.
+///
+/// # Errors
+/// Where [`crate::Decode::decode`] fails.
+pub fn read_fetch<'a>(r: &mut Reader<'a>, version: i16) -> Result<FetchRequest<'a>, DecodeError> {
+    let context = context(ApiKey::Fetch, version);
+    if !context.flexible {
+        return ReadField::read(r, context);
+    }
+    let mut request = FetchRequest::default();
+    if version <= 14 {
+        request.replica_id = ReadField::read(r, context)?;
+    }
+    request.max_wait_ms = ReadField::read(r, context)?;
+    request.min_bytes = ReadField::read(r, context)?;
+    request.max_bytes = ReadField::read(r, context)?;
+    request.isolation_level = ReadField::read(r, context)?;
+    request.session_id = ReadField::read(r, context)?;
+    request.session_epoch = ReadField::read(r, context)?;
+    let topic_count = read_array_length::<FetchTopic<'a>>(r, context)?;
+    request.topics = Vec::with_capacity(topic_count);
+    for _ in 0..topic_count {
+        let (topic, topic_id) = read_topic(r, context)?;
+        let partitions = read_fetch_partitions(r, context)?;
+        skip_tags(r, context)?;
+        request.topics.push(FetchTopic { topic, topic_id, partitions });
+    }
+    request.forgotten_topics_data = ReadField::read(r, context)?;
+    request.rack_id = ReadField::read(r, context)?;
+    tagged::read(r, |tag, r| {
+        match (tag, version) {
+            (0, _) => {
+                request.cluster_id = ReadField::read(r, Context { nullable: true, ..context })?
+            }
+            (1, 15..) => request.replica_state = ReadField::read(r, context)?,
+            _ => return Ok(false),
+        }
+        Ok(true)
+    })?;
+    Ok(request)
+}
+
+/// In a flexible version, a partition without tagged fields has 33 bytes, the last of them 0.
+fn read_fetch_partitions(
+    r: &mut Reader<'_>,
+    context: Context,
+) -> Result<Vec<FetchPartition>, DecodeError> {
+    fn field<const N: usize>(bytes: &[u8; 33], at: usize) -> [u8; N] {
+        *bytes[at..].first_chunk().expect("the field is within the partition")
+    }
+    let count = read_array_length::<FetchPartition>(r, context)?;
+    let mut partitions = Vec::with_capacity(count);
+    while partitions.len() < count {
+        let (before, (chunks, _)) = (partitions.len(), r.rest().as_chunks::<33>());
+        let plain = chunks.iter().take(count - before).take_while(|bytes| bytes[32] == 0);
+        partitions.extend(plain.map(|bytes| FetchPartition {
+            partition: i32::from_be_bytes(field(bytes, 0)),
+            current_leader_epoch: i32::from_be_bytes(field(bytes, 4)),
+            fetch_offset: i64::from_be_bytes(field(bytes, 8)),
+            last_fetched_epoch: i32::from_be_bytes(field(bytes, 16)),
+            log_start_offset: i64::from_be_bytes(field(bytes, 20)),
+            partition_max_bytes: i32::from_be_bytes(field(bytes, 28)),
+            ..FetchPartition::default()
+        }));
+        r.take(33 * (partitions.len() - before))?;
+        if partitions.len() < count {
+            partitions.push(ReadField::read(r, context)?);
+        }
+    }
+    Ok(partitions)
+}
+
+fn read_topic<'a>(r: &mut Reader<'a>, context: Context) -> Result<(&'a str, Uuid), DecodeError> {
+    Ok(match context.version {
+        ..TOPIC_IDS_FROM => (ReadField::read(r, context)?, Uuid::ZERO),
+        _ => ("", ReadField::read(r, context)?),
+    })
+}
+
+fn skip_tags(r: &mut Reader<'_>, context: Context) -> Result<(), DecodeError> {
+    if context.flexible { tagged::skip(r) } else { Ok(()) }
 }
 
 fn context(api_key: ApiKey, version: i16) -> Context {
@@ -254,16 +334,17 @@ impl FetchResponseWriter {
     #[inline]
     pub fn idle_partition(&mut self, idle: IdlePartition) {
         let Context { version, flexible, .. } = self.0.context;
-        let mut bytes = [0; 30];
+        let mut bytes = [0; 37];
         bytes[..4].copy_from_slice(&idle.partition_index.to_be_bytes());
         bytes[6..14].copy_from_slice(&idle.high_watermark.to_be_bytes());
         bytes[14..22].copy_from_slice(&idle.last_stable_offset.to_be_bytes());
-        bytes[22..].copy_from_slice(&idle.log_start_offset.to_be_bytes());
+        bytes[22..30].copy_from_slice(&idle.log_start_offset.to_be_bytes());
         let w = &mut self.0.w;
         // Then come the aborted transactions, the preferred replica, the records and the tags.
         if flexible {
-            w.put_slice(&bytes);
-            return w.put_slice(&[u8::from(idle.read_committed), 0xff, 0xff, 0xff, 0xff, 1, 0]);
+            let aborted = u8::from(idle.read_committed);
+            bytes[30..].copy_from_slice(&[aborted, 0xff, 0xff, 0xff, 0xff, 1, 0]);
+            return w.put_slice(&bytes);
         }
         w.put_slice(&bytes[..if version >= 5 { 30 } else { 22 }]);
         w.put_slice(&[if idle.read_committed { 0 } else { 0xff }; 4]);

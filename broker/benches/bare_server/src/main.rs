@@ -1,7 +1,7 @@
 //! The baseline of `broker/benches/instructions`: the least that a server can do for its requests.
 //!
 //! It takes one fetch (version 12) and one produce (version 9) in turn, from two connections. It
-//! parses both, verifies the checksum, copies the batch, writes it durably and sends both responses.
+//! parses both, verifies the checksum, copies the batch, writes it durably and responds to both.
 //! It has no timers, limits or error responses, and knows one topic.
 
 #![expect(clippy::disallowed_methods, reason = "a baseline must not use the reactor")]

@@ -5,12 +5,13 @@ use std::time::Duration;
 use ringlane_batch::Codec;
 use ringlane_reactor::sim::Options;
 use ringlane_reactor::{Queue, Rng};
-use ringlane_wire::ErrorCode;
+use ringlane_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
+use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::client::admin::delete_records;
 use crate::client::{
     Acks, Client, FetchLimits, FetchSession, Leader, ProduceSpec, TopicSpec, Wanted, batch_of,
-    fetch_many,
+    decode, fetch_many,
 };
 use crate::cluster::{BROKER, Cluster};
 
@@ -126,5 +127,29 @@ fn a_record_ends_the_wait_of_a_plan_whose_partition_has_long_been_idle() {
             assert!(reactor.now() - began < Duration::from_secs(1));
             all[index].offset += 1;
         }
+    });
+}
+
+#[test]
+fn a_session_that_forgets_its_last_partitions_ends_with_an_empty_response() {
+    in_every_layout(async |mut client, _, mut rng| {
+        let (topic, topic_id, count) = (TOPICS[0], Uuid::ZERO, 1 + rng.below(3) as i32);
+        let partition = |partition| FetchPartition { partition, ..Default::default() };
+        let partitions = (0..count).map(partition).collect();
+        let topics = vec![FetchTopic { topic, topic_id, partitions }];
+        let full = FetchRequest { session_epoch: 0, topics, ..Default::default() };
+        let frame = client.ask(&full).await.expect("a broker that serves");
+        let session_id = decode::<FetchRequest<'_>>(&frame).session_id;
+        assert_ne!(session_id, 0);
+        let forgotten = ForgottenTopic { topic, topic_id, partitions: (0..count).collect() };
+        let forgotten_topics_data = vec![forgotten];
+        let last = FetchRequest {
+            session_id,
+            session_epoch: 1,
+            forgotten_topics_data,
+            ..Default::default()
+        };
+        let frame = client.ask(&last).await.expect("a broker that serves");
+        assert_eq!(decode::<FetchRequest<'_>>(&frame), Default::default());
     });
 }

@@ -54,7 +54,7 @@ impl Future for Driver {
             has_slept = true;
         }
         // The sleep has just submitted everything, taken the completions and read the clock.
-        if !has_slept || shard.ring.has_submissions() {
+        if !has_slept || shard.ring.unsubmitted_count() > 0 {
             shard.ring.submit();
             shard.reap();
             shard.now();

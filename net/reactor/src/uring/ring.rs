@@ -220,9 +220,9 @@ impl Ring {
         }
     }
 
-    /// Whether operations are queued that the kernel has not seen.
-    pub(super) fn has_submissions(&self) -> bool {
-        !self.uring.borrow_mut().submission().is_empty()
+    /// Returns how many operations are queued that the kernel has not seen.
+    pub(super) fn unsubmitted_count(&self) -> usize {
+        self.uring.borrow_mut().submission().len()
     }
 
     /// Whether completions were taken and not yet handed out.

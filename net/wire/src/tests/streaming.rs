@@ -5,13 +5,14 @@ use bytes::{Bytes, BytesMut};
 use super::generate::{Generate, Generator};
 use super::{context, encode};
 use crate::frame::encode_response_with_errors;
-use crate::messages::fetch::{FetchResponse, PartitionData};
+use crate::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData};
 use crate::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
     TopicProduceData,
 };
 use crate::streaming::{
-    FetchResponseWriter, IdlePartition, ProduceResponseWriter, ProduceVisitor, read_produce,
+    FetchResponseWriter, IdlePartition, ProduceResponseWriter, ProduceVisitor, read_fetch,
+    read_produce,
 };
 use crate::{ApiKey, Decode, ErrorCode, Message, Reader, Records, Uuid};
 
@@ -56,6 +57,27 @@ fn a_produce_request_is_read_or_rejected_as_by_its_table() {
             bytes[at] = generator.next() as u8;
             let decoded = ProduceRequest::decode(&mut Reader::new(&bytes), version).ok();
             assert_eq!(streamed(&bytes, version), decoded, "version {version}");
+        }
+    }
+}
+
+#[test]
+fn a_fetch_request_is_read_or_rejected_as_by_its_table() {
+    for (version, mut request) in cases::<FetchRequest<'static>>() {
+        let partitions = request.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        for partition in partitions.filter(|partition| partition.partition % 3 != 1) {
+            let FetchPartition { replica_directory_id, high_watermark, .. } = Default::default();
+            partition.replica_directory_id = replica_directory_id;
+            partition.high_watermark = high_watermark;
+        }
+        let mut bytes = encode(&request, version).expect("it encodes");
+        assert_eq!(read_fetch(&mut Reader::new(&bytes), version), Ok(request), "{version}");
+        let mut generator = Generator::new(bytes.len() as u64);
+        for _ in 0..8 {
+            let at = generator.below(bytes.len());
+            bytes[at] = generator.next() as u8;
+            let decoded = FetchRequest::decode(&mut Reader::new(&bytes), version).ok();
+            assert_eq!(read_fetch(&mut Reader::new(&bytes), version).ok(), decoded, "{version}");
         }
     }
 }

@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use ringlane_batch::Offset;
 use ringlane_reactor::{Instant, Loan, ShardId, race};
-use ringlane_wire::ErrorCode;
-use ringlane_wire::messages::fetch::{FetchRequest, FetchResponse};
+use ringlane_wire::messages::fetch::FetchResponse;
+use ringlane_wire::streaming::read_fetch;
+use ringlane_wire::{ErrorCode, Reader};
 
 use super::reading::{PartitionRead, ReadOptions, ReadResult, read_partitions};
 use crate::apis::scatter::ByOwner;
@@ -75,7 +76,8 @@ struct Fetch {
 }
 
 pub(crate) async fn handle(request: Request) -> Handled {
-    let (shard, message) = (&request.shard, request.decode::<FetchRequest>()?);
+    let (shard, message) =
+        (&request.shard, read_fetch(&mut Reader::new(request.body()), request.version)?);
     let (now, kind) = (shard.reactor.coarse_now(), routing::kind(&request, &message));
     let last_plan = || request.peer.fetch_plan.borrow_mut().plan.take().unwrap_or_default();
     let begun =

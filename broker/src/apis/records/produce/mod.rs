@@ -38,27 +38,22 @@ const SPARE_LISTS_MAX: usize = 5;
 const SPARE_LENGTH_MAX: usize = 32;
 
 /// The memory of one produce, which the next one reuses.
-pub(crate) struct Lists {
-    /// Boxed, because a connection's queue has room for a few requests of any kind.
-    requested: Box<Requested>,
+struct Lists {
+    /// Set from the submission of its batches until its response.
+    request: Option<Request>,
+    acks: i16,
+    requested: Requested,
     /// Of the partitions of this shard, and of those that have no route.
     results: Rc<Results>,
     forwarded: Vec<Reply<ForwardedBatches>>,
 }
 
-/// A produce whose batches have all been submitted.
-pub(crate) struct Produce {
-    request: Request,
-    acks: i16,
-    lists: Lists,
-}
+/// A produce whose batches have all been submitted, or a spare one.
+pub(crate) struct Produce(Box<Lists>);
 
 pub(crate) async fn handle(mut request: Request) -> Handled {
     let spare = request.peer.spare_produces.borrow_mut().pop();
-    let mut lists = spare.unwrap_or_else(|| {
-        let (requested, results) = (Box::default(), Results::new(&request.shard));
-        Lists { requested, results, forwarded: Vec::new() }
-    });
+    let Produce(mut lists) = spare.unwrap_or_else(|| Produce::new(&request.shard));
     let options = lists.requested.read(&request)?;
     let mut frame = request.take_frame();
     let (shard, results) = (&request.shard, &lists.results);
@@ -103,11 +98,12 @@ pub(crate) async fn handle(mut request: Request) -> Handled {
             lists.forwarded.push(sent.await);
         }
     }
-    let produce = Produce { acks: options.acks, lists, request };
-    if !produce.request.is_limited(QuotaKind::ProducerBytes) {
-        return Ok(Started::Producing(produce));
-    }
-    Ok(Started::Waiting(Box::pin(produce.finish(Some(request_bytes)))))
+    let is_limited = request.is_limited(QuotaKind::ProducerBytes);
+    (lists.request, lists.acks) = (Some(request), options.acks);
+    Ok(match is_limited {
+        true => Started::Waiting(Box::pin(Produce(lists).finish(Some(request_bytes)))),
+        false => Started::Producing(Produce(lists)),
+    })
 }
 
 /// Appends the batches that another shard has forwarded. They return with their results.
@@ -120,9 +116,14 @@ fn receive(shard: &Rc<Shard>, mut job: Forwarded<ForwardedBatches>) {
 }
 
 impl Produce {
+    fn new(shard: &Rc<Shard>) -> Self {
+        let (requested, results) = (Requested::default(), Results::new(shard));
+        Self(Box::new(Lists { request: None, acks: 0, requested, results, forwarded: Vec::new() }))
+    }
+
     /// Ready when every partition has its result.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let Lists { results, forwarded, .. } = &mut self.lists;
+        let Lists { results, forwarded, .. } = &mut *self.0;
         while let Some(reply) = forwarded.last_mut() {
             let job = ready!(Pin::new(reply).poll(cx));
             job.results.into_iter().for_each(|(slot, result)| _ = results.push(slot, result));
@@ -132,14 +133,13 @@ impl Produce {
     }
 
     /// Appends the response to `buffer`, once [`Self::poll`] is ready.
-    pub(crate) fn respond(self, buffer: &mut BytesMut) -> Answer {
-        let Self { request, acks, lists } = self;
-        let answer = lists
-            .results
-            .take(|results| response::write(&request, acks, &lists.requested, results, buffer));
+    pub(crate) fn respond(mut self, buffer: &mut BytesMut) -> Answer {
+        let Lists { request, acks, requested, results, .. } = &mut *self.0;
+        let request = request.take().expect("a produce gets one response");
+        let answer = results.take(|all| response::write(&request, *acks, requested, all, buffer));
         let mut spare = request.peer.spare_produces.borrow_mut();
-        if spare.len() < SPARE_LISTS_MAX && lists.requested.fits(SPARE_LENGTH_MAX) {
-            spare.push(lists);
+        if spare.len() < SPARE_LISTS_MAX && requested.fits(SPARE_LENGTH_MAX) {
+            spare.push(self);
         }
         answer
     }
@@ -147,8 +147,8 @@ impl Produce {
     /// Waits for the results, and charges `request_bytes` to the client's quota.
     pub(crate) async fn finish(mut self, request_bytes: Option<usize>) -> Answer {
         poll_fn(|cx| self.poll(cx)).await;
-        if let Some(bytes) = request_bytes {
-            self.request.charge(QuotaKind::ProducerBytes, bytes).await;
+        if let Some((request, bytes)) = self.0.request.as_ref().zip(request_bytes) {
+            request.charge(QuotaKind::ProducerBytes, bytes).await;
         }
         let mut buffer = BytesMut::new();
         match self.respond(&mut buffer) {

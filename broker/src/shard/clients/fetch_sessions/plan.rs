@@ -1,9 +1,9 @@
 //! The plan of a consumer's fetches: its partitions, where each is read, and what is known of each.
 //! A session keeps one between fetches, and so does a connection that fetches without a session.
 //!
-//! A partition is *active* while a fetch has to examine it: the client has changed it, its shard has
-//! put it on the ready list, or it has records, an error or offsets that the client was not sent.
-//! A fetch touches no other partition of a session.
+//! A partition is *active* while a fetch has to examine it: the client has changed it, its shard
+//! has put it on the ready list, or it has records, an error or offsets that the client was not
+//! sent. A fetch touches no other partition of a session.
 
 use std::rc::Rc;
 
@@ -44,10 +44,19 @@ impl AskedPartition {
         self.partition.partition_max_bytes.max(0) as usize
     }
 
-    fn is(&self, topic: &FetchTopic<'_>, index: i32) -> bool {
-        self.partition.partition == index
-            && self.topic_id == topic.topic_id
-            && (self.topic.is_empty() && topic.topic.is_empty() || *self.topic == *topic.topic)
+    /// `name` is the name of `topic`, once that is known. Its partitions mostly share that `Rc`.
+    #[inline]
+    fn is(&self, topic: &FetchTopic<'_>, name: &mut Option<Rc<str>>, index: i32) -> bool {
+        if self.partition.partition != index || self.topic_id != topic.topic_id {
+            return false;
+        }
+        if !name.as_ref().is_some_and(|name| Rc::ptr_eq(name, &self.topic)) {
+            if *self.topic != *topic.topic {
+                return false;
+            }
+            *name = Some(self.topic.clone());
+        }
+        true
     }
 }
 
@@ -128,7 +137,7 @@ pub(crate) struct Plan {
     slots: SortedMap<Name, usize>,
     ready: ReadyList,
     active: Vec<usize>,
-    /// The slots of the last full request, in its order.
+    /// The slots of the last request in its order, if that was a full one.
     named: Vec<usize>,
     last_position: u64,
     responses: u64,
@@ -152,7 +161,7 @@ impl Plan {
         for topic in topics {
             let mut name = None;
             for partition in &topic.partitions {
-                let is_it = |entry: &Entry| entry.asked.is(topic, partition.partition);
+                let is_it = |entry: &Entry| entry.asked.is(topic, &mut name, partition.partition);
                 let guessed = expected.filter(|slot| self.entries.get(*slot).is_some_and(is_it));
                 let slot = guessed.unwrap_or_else(|| self.slot_of(topic, &mut name, partition));
                 self.update(slot, partition);
@@ -181,6 +190,7 @@ impl Plan {
         forgotten: &[ForgottenTopic<'_>],
     ) -> (usize, usize) {
         let before = self.len();
+        self.named.clear();
         for topic in topics {
             let mut name = None;
             for partition in &topic.partitions {

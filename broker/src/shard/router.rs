@@ -229,13 +229,27 @@ impl Router {
         T: Send + 'static,
         F: Future<Output = T> + 'static,
     {
-        self.broadcast(shard, &|| boxed(job.clone())).await
+        self.broadcast(shard, &|| boxed(job.clone()), Content::Broadcast).await
+    }
+
+    /// Like [`Router::call_all`], but the job begins behind those that this shard has submitted.
+    pub(crate) async fn call_all_in_order<T, F>(
+        &self,
+        shard: &Rc<Shard>,
+        job: impl Fn(&Rc<Shard>) -> F + Clone + Send + 'static,
+    ) -> Vec<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = T> + 'static,
+    {
+        self.broadcast(shard, &|| boxed(job.clone()), Content::Job).await
     }
 
     async fn broadcast<T: Send + 'static>(
         &self,
         shard: &Rc<Shard>,
         new_job: &dyn Fn() -> BoxedJob<T>,
+        content: fn(Box<dyn Job>) -> Content,
     ) -> Vec<T> {
         let mut replies = Vec::with_capacity(self.senders.len());
         for to in (0..self.senders.len()).map(|to| ShardId(to as u16)) {
@@ -244,7 +258,7 @@ impl Router {
                 continue;
             }
             let (call, reply) = self.open(new_job());
-            self.send_job(shard, to, Content::Broadcast(call)).await;
+            self.send_job(shard, to, content(call)).await;
             replies.push(reply);
         }
         let mut results = Vec::with_capacity(replies.len());

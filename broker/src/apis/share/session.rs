@@ -100,5 +100,6 @@ pub(super) async fn release(shard: &Rc<Shard>, group: Arc<str>, session: u64) {
         }
         ready(())
     };
-    shard.router.call_all(shard, job).await;
+    // The last request's acknowledgements may still wait on another shard.
+    shard.router.call_all_in_order(shard, job).await;
 }

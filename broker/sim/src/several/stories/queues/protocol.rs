@@ -135,3 +135,23 @@ fn a_fetch_keeps_to_its_limits_of_bytes() {
         assert!(client.reactor().now() >= began + SECOND);
     });
 }
+
+#[test]
+fn the_last_request_of_a_session_acknowledges_before_the_records_are_released() {
+    const FINAL_EPOCH: i32 = -1;
+    let mut brokers = start(&[], &[]);
+    let (leader, _) = leader_and_follower(&mut brokers);
+    run(&mut brokers, async |client| produce(client, (TOPIC, 0), &["a"]).await);
+    // Each connection may be accepted by the partition's shard, or by the other.
+    for round in 0..8 {
+        run(&mut brokers, async |client| reset(client, 0).await.unwrap());
+        let error = brokers.client_of(leader, async |client| {
+            let topic_id = client.library().await.topic(TOPIC).await.unwrap().id;
+            let mut session = Session { client, topic_id, epoch: 0 };
+            while session.fetch(|_| {}).await.records == 0 {}
+            session.epoch = FINAL_EPOCH;
+            session.fetch(|request| acknowledge(request, 1)).await.error
+        });
+        assert_eq!(error, None, "round {round}");
+    }
+}

@@ -43,6 +43,17 @@ pub fn check(machine: &Machine, wanted: impl Fn(&Knob) -> bool) -> Report {
 }
 
 impl Report {
+    /// Adds the readings of `other`, a check of the same knobs for another data directory.
+    #[must_use]
+    pub fn merged(mut self, other: Self) -> Self {
+        for (own, other) in self.knobs.iter_mut().zip(other.knobs) {
+            let new: Vec<_> =
+                other.rows.into_iter().filter(|row| !own.rows.contains(row)).collect();
+            own.rows.extend(new);
+        }
+        self
+    }
+
     /// Every reading with its knob.
     pub fn rows(&self) -> impl Iterator<Item = (&'static Knob, &Row)> {
         self.knobs.iter().flat_map(|checked| checked.rows.iter().map(|row| (checked.knob, row)))

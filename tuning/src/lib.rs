@@ -34,6 +34,7 @@ pub use host::{
 pub use knob::{Knob, Remedy, Row, Verdict};
 pub use knobs::KNOBS;
 pub use machine::Machine;
+pub use mounts::missing_mount;
 pub use revert::{Reverted, revert};
 pub use root::{Root, Unread};
 pub use saved::{FILE as SAVED_FILE, SavedError};

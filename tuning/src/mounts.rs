@@ -1,6 +1,8 @@
 //! What is mounted where, and how (proc_pid_mounts(5), fstab(5)).
 
-use std::path::Path;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// One mounted file system.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -31,6 +33,37 @@ pub(crate) fn of(text: &str, path: &str) -> Option<Mount> {
     let mounts = text.lines().filter_map(Mount::parse).filter(holds);
     // Of several that are equal, `max_by_key` gives the last.
     mounts.max_by_key(|mount| Path::new(&mount.point).components().count())
+}
+
+/// Returns the mount point above `directory` that `/etc/fstab` lists, if nothing is mounted there.
+pub fn missing_mount(directory: &Path) -> Option<String> {
+    let directory = std::path::absolute(directory).ok()?;
+    // A symbolic link may lead to the mount point.
+    let existing = directory.ancestors().find(|ancestor| ancestor.exists())?;
+    let real: PathBuf = existing.canonicalize().ok()?.join(directory.strip_prefix(existing).ok()?);
+    listed_but_missing(&fs::read_to_string("/etc/fstab").ok()?, &real, lacks_file_system)
+}
+
+/// `/proc/self/mounts` would not tell: systemd's sandbox binds an empty mount point onto itself.
+fn lacks_file_system(point: &Path) -> bool {
+    let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev());
+    match (device(point), point.parent().map(device)) {
+        (Ok(own), Some(Ok(parent))) => own == parent,
+        (Err(error), _) => error.kind() == io::ErrorKind::NotFound,
+        _ => false,
+    }
+}
+
+fn listed_but_missing(
+    fstab: &str,
+    path: &Path,
+    is_missing: impl Fn(&Path) -> bool,
+) -> Option<String> {
+    let lines = fstab.lines().filter(|line| !line.trim_start().starts_with('#'));
+    // A bind mount may have the device of its parent.
+    let is_expected = |it: &Mount| !["noauto", "bind", "rbind"].iter().any(|option| it.has(option));
+    let mut above = lines.filter_map(Mount::parse).filter(|mount| path.starts_with(&mount.point));
+    above.find(|mount| is_expected(mount) && is_missing(mount.point.as_ref())).map(|it| it.point)
 }
 
 /// Blanks, tabs, newlines and backslashes are written in octal.
@@ -66,6 +99,21 @@ mod tests {
         assert_eq!(device("/var/lib/ring/x").as_deref(), Some("/dev/c"));
         assert_eq!(device("/home").as_deref(), Some("/dev/a"));
         assert_eq!(of("", "/x"), None);
+    }
+
+    #[test]
+    fn only_a_listed_mount_above_the_path_can_be_missing() {
+        let fstab = "# /dev/z /old xfs defaults 0 0\n/dev/a / ext4 defaults 0 1\n\
+            UUID=1 /disk\\0401/ xfs nofail 0 0\n/dev/c /spare xfs noauto 0 0\n\
+            /srv /bound none bind 0 0\n/dev/d none swap sw 0 0\n";
+        let missing = |path: &str| listed_but_missing(fstab, path.as_ref(), |it| it != "/");
+        assert_eq!(missing("/disk 1/ringlane").as_deref(), Some("/disk 1/"));
+        for path in ["/old/x", "/disk 10/x", "/spare/x", "/bound/x"] {
+            assert_eq!(missing(path), None, "{path}");
+        }
+        assert!(!lacks_file_system("/".as_ref()) && !lacks_file_system("/proc".as_ref()));
+        assert!(lacks_file_system("/proc/sys/vm".as_ref()) || !Path::new("/proc/sys/vm").exists());
+        assert!(lacks_file_system("/no/such/place".as_ref()));
     }
 
     #[test]

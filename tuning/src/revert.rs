@@ -21,6 +21,9 @@ pub struct Reverted {
 /// When what was saved cannot be read, or what is left of it not be written.
 pub fn revert(root: &Root) -> Result<Vec<Reverted>, SavedError> {
     let mut saved = Saved::load(root)?;
+    if saved.is_empty() {
+        Saved::check_old_file(root)?;
+    }
     let mut reverted = Vec::new();
     let mut left = Vec::new();
     for entry in saved.entries.drain(..).rev() {

@@ -3,6 +3,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
 /// The longest file that is read. /proc/interrupts of a machine with 512 CPUs and thousands of interrupts is the largest.
@@ -109,6 +110,27 @@ impl Root {
         if bytes.len() as u64 > FILE_BYTES_MAX {
             return Err(Unread::Unreadable(format!("longer than {} MiB", FILE_BYTES_MAX >> 20)));
         }
+        Ok(bytes)
+    }
+
+    /// Like [`Self::bytes`], for a file in a directory that others can write. It must belong to the
+    /// owner of the root, and nobody else may be able to change it.
+    pub(crate) fn trusted_bytes(&self, path: &str) -> Result<Vec<u8>, Unread> {
+        let (place, owner) = (self.place(path), fs::metadata(&self.path)?.uid());
+        let untrusted = || Unread::Unreadable("another user could have written it".into());
+        let named = fs::symlink_metadata(&place)?;
+        if !named.is_file() {
+            return Err(untrusted());
+        }
+        // The name may have changed since, so the open file is what is checked.
+        let file = fs::File::open(place)?;
+        let opened = file.metadata()?;
+        let is_same = (opened.dev(), opened.ino()) == (named.dev(), named.ino());
+        if !is_same || opened.uid() != owner || opened.mode() & 0o022 != 0 || opened.nlink() != 1 {
+            return Err(untrusted());
+        }
+        let mut bytes = Vec::new();
+        file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
         Ok(bytes)
     }
 

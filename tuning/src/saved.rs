@@ -8,8 +8,11 @@ use serde_json::{Value, json};
 
 use crate::root::{Root, Unread};
 
-/// Where it is kept on the machine.
-pub const FILE: &str = "/var/lib/ringlane/tune.json";
+/// Where it is kept on the machine. Root writes what it lists, so only root may write here.
+pub const FILE: &str = "/var/lib/ringlane-tune/tune.json";
+
+/// Where releases before 0.5.0 kept it: in a directory of the broker's user.
+const OLD_FILE: &str = "/var/lib/ringlane/tune.json";
 
 const VERSION: u64 = 1;
 
@@ -103,14 +106,23 @@ impl Entry {
 impl Saved {
     /// What is saved; nothing where there is no file.
     pub(crate) fn load(root: &Root) -> Result<Self, SavedError> {
-        let bytes = match root.bytes(FILE) {
-            Ok(bytes) => bytes,
-            Err(Unread::Missing) => return Ok(Self::default()),
-            Err(Unread::Unreadable(why)) => return Err(broken(why)),
+        let bytes = match (root.bytes(FILE), root.trusted_bytes(OLD_FILE)) {
+            (Ok(bytes), _) | (Err(Unread::Missing), Ok(bytes)) => bytes,
+            (Err(Unread::Missing), Err(_)) => return Ok(Self::default()),
+            (Err(Unread::Unreadable(why)), _) => return Err(broken(why)),
         };
         let value: Value =
             serde_json::from_slice(&bytes).map_err(|error| broken(error.to_string()))?;
         Self::parse(&value)
+    }
+
+    /// Fails if an earlier release has left a file that [`Self::load`] does not trust.
+    pub(crate) fn check_old_file(root: &Root) -> Result<(), SavedError> {
+        let Err(Unread::Unreadable(why)) = root.trusted_bytes(OLD_FILE) else { return Ok(()) };
+        Err(SavedError::Io(io::Error::other(format!(
+            "there is none, and {OLD_FILE} is not used: {why}; read it, and if it is right, copy \
+             it here as root"
+        ))))
     }
 
     fn parse(value: &Value) -> Result<Self, SavedError> {
@@ -137,15 +149,19 @@ impl Saved {
 
     /// Makes it durable; removes the file where there is nothing left to put back.
     pub(crate) fn store(&self, root: &Root) -> Result<(), SavedError> {
-        if self.is_empty() {
-            return root.remove(FILE).map_err(SavedError::Io);
-        }
+        let was_old = !root.exists(FILE) && root.trusted_bytes(OLD_FILE).is_ok();
+        if self.is_empty() { root.remove(FILE) } else { self.write(root) }
+            .and_then(|()| if was_old { root.remove(OLD_FILE) } else { Ok(()) })
+            .map_err(SavedError::Io)
+    }
+
+    fn write(&self, root: &Root) -> io::Result<()> {
         let value = json!({
             "version": VERSION,
             "files": self.entries.iter().map(Entry::json).collect::<Vec<_>>(),
             "directories": self.directories,
         });
-        root.replace(FILE, format!("{value:#}\n").as_bytes()).map_err(SavedError::Io)
+        root.replace(FILE, format!("{value:#}\n").as_bytes())
     }
 }
 

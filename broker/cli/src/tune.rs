@@ -14,7 +14,7 @@ use scope::{HostRoot, Scope};
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane tune check
-  ringlane tune check --data /var/lib/ringlane --json
+  ringlane tune check --data /disk1/ringlane,/disk2/ringlane --json
   ringlane tune apply --dry-run
   ringlane tune apply --except cpu_idle
   ringlane tune revert
@@ -69,7 +69,7 @@ impl Tune {
 
 impl Check {
     fn run(&self) -> Result<(), Failure> {
-        let report = self.scope.check(&self.scope.machine()?)?;
+        let report = self.scope.check(&self.scope.root.open()?)?;
         if self.json {
             print_json(&report.json())?;
         } else {

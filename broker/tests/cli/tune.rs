@@ -87,6 +87,21 @@ fn check_apply_and_revert_end_as_scripts_rely_on() {
 }
 
 #[test]
+fn every_directory_of_log_dirs_is_checked() {
+    let machine = machine();
+    let mounts = "/dev/a / ext4 rw 0 0\n/dev/b /disk1 xfs rw 0 0\n/dev/c /disk2 ext4 discard 0 0\n";
+    fs::write(machine.path("proc/self/mounts"), mounts).expect("a file");
+    let check = |more: &[&str]| {
+        on(&machine, &[&["check", "--only", "mount_options"], more].concat(), b"").code
+    };
+    assert_eq!([check(&[]), check(&["--data", "/disk1/a,/disk2/a"])], [Some(0), Some(1)]);
+    fs::create_dir_all(machine.path("etc/ringlane")).expect("a folder");
+    let settings = "log.dirs=/disk1/a, \\\n  /disk2/a\n";
+    fs::write(machine.path("etc/ringlane/server.properties"), settings).expect("a file");
+    assert_eq!([check(&[]), check(&["--data", "/disk1/a"])], [Some(1), Some(0)]);
+}
+
+#[test]
 fn what_is_asked_wrongly_is_said() {
     let machine = machine();
     let unknown = on(&machine, &["check", "--only", "swapiness"], b"");

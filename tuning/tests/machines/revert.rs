@@ -2,6 +2,7 @@
 //! in between, where writes fail, and whatever the files held.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use proptest::prelude::*;
 use ringlane_tuning::{Applied, Outcome, Planned, SAVED_FILE, apply, check, plan, revert};
@@ -118,7 +119,7 @@ fn a_write_that_fails_is_told_and_the_rest_goes_on() {
 #[test]
 fn nothing_is_changed_when_nothing_can_be_saved() {
     let tree = Tree::named("bare-metal");
-    tree.write("/var/lib/ringlane/tune.json", b"{ this is not what we wrote");
+    tree.write(SAVED_FILE, b"{ this is not what we wrote");
     let before = tree.snapshot();
     let error = apply(&tree.root(), planned(&tree)).expect_err("what is saved cannot be read");
     assert!(error.to_string().contains("cannot be understood"), "{error}");
@@ -129,10 +130,32 @@ fn nothing_is_changed_when_nothing_can_be_saved() {
 #[test]
 fn nothing_is_changed_before_it_is_saved() {
     let tree = Tree::named("cloud-vm");
-    tree.write("/var/lib/ringlane", b"a file where the directory should be");
+    tree.write("/var/lib/ringlane-tune", b"a file where the directory should be");
     let before = tree.snapshot();
     assert!(apply(&tree.root(), planned(&tree)).is_err());
     assert!(tree.snapshot() == before);
+}
+
+#[test]
+fn the_file_of_an_earlier_release_counts_only_if_no_other_user_could_write_it() {
+    const OLD_FILE: &str = "/var/lib/ringlane/tune.json";
+    let saved = br#"{"version":1,"directories":[],
+        "files":[{"path":"/etc/victim","was":"before","value":"after","reads":null}]}"#;
+    let tree = Tree::empty();
+    let old = tree.path.join(&OLD_FILE[1..]);
+    let set_mode = |mode| fs::set_permissions(&old, fs::Permissions::from_mode(mode)).unwrap();
+    tree.write("/etc/victim", b"after");
+    tree.write("/elsewhere", saved);
+    tree.link(OLD_FILE, "../../../elsewhere");
+    assert!(revert(&tree.root()).is_err(), "a symbolic link");
+    fs::remove_file(&old).expect("the link");
+    tree.write(OLD_FILE, saved);
+    set_mode(0o664);
+    let error = revert(&tree.root()).expect_err("its group can write it").to_string();
+    assert!(error.contains("another user") && tree.read("/etc/victim") == "after", "{error}");
+    set_mode(0o644);
+    assert_eq!(revert_in(&tree), 1);
+    assert!(tree.read("/etc/victim") == "before" && !old.exists());
 }
 
 #[test]

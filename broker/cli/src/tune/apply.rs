@@ -34,9 +34,9 @@ pub(super) struct Revert {
 
 impl Apply {
     pub(super) fn run(&self) -> Result<(), Failure> {
-        let machine = self.scope.machine()?;
-        let report = self.scope.check(&machine)?;
-        let planned = plan(&machine.root, &report);
+        let root = self.scope.root.open()?;
+        let report = self.scope.check(&root)?;
+        let planned = plan(&root, &report);
         print(summary(&report, &planned))?;
         if planned.is_empty() || self.dry_run {
             return Ok(());
@@ -44,9 +44,9 @@ impl Apply {
         if !self.yes && !agreed(&format!("change {}", files(planned.len())))? {
             return Err(Failure::Failed("nothing was changed".into()));
         }
-        let applied = apply(&machine.root, planned)
+        let applied = apply(&root, planned)
             .map_err(|error| Failure::Failed(format!("nothing was changed: {error}")))?;
-        tell(&applied, machine.root.is_machine())
+        tell(&applied, root.is_machine())
     }
 }
 

@@ -3,9 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use ringlane_tuning::{KNOBS, Machine, Report, Root};
+use ringlane_properties::Property;
+use ringlane_tuning::{KNOBS, Machine, Report, Root, Unread};
 
 use crate::failure::Failure;
+use crate::output::tell;
+
+/// The settings and the working directory of the packaged unit.
+const PACKAGED_SETTINGS: &str = "/etc/ringlane/server.properties";
+const PACKAGED_HOME: &str = "/var/lib/ringlane";
 
 /// Where the file system is that is looked at.
 #[derive(Args)]
@@ -27,9 +33,13 @@ impl HostRoot {
 pub(super) struct Scope {
     #[command(flatten)]
     pub(super) root: HostRoot,
-    /// The broker's data directory (log.dirs), whose device and file system are looked at.
-    #[arg(long, value_name = "DIR", default_value = "/var/lib/ringlane")]
-    data: PathBuf,
+    /// The data directories, whose devices and file systems are looked at. The default is log.dirs
+    /// and metadata.log.dir of --config, or else /var/lib/ringlane.
+    #[arg(long, value_name = "DIR,...", value_delimiter = ',')]
+    data: Vec<PathBuf>,
+    /// The broker's settings [default: /etc/ringlane/server.properties, if that exists].
+    #[arg(long, value_name = "FILE", conflicts_with = "data")]
+    config: Option<PathBuf>,
     /// Only this setting, by the name that `check` shows. May be given more than once.
     #[arg(long, value_name = "KNOB", value_parser = knob_name)]
     only: Vec<String>,
@@ -47,21 +57,43 @@ fn knob_name(text: &str) -> Result<String, String> {
 }
 
 impl Scope {
-    pub(super) fn machine(&self) -> Result<Machine, Failure> {
-        let data = std::path::absolute(&self.data);
-        let data = data.as_deref().unwrap_or(Path::new("/"));
-        Ok(Machine::read(self.root.open()?, data))
+    /// Returns absolute paths on the machine, at least one.
+    fn directories(&self, root: &Root) -> Result<Vec<PathBuf>, Failure> {
+        let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| "/".into());
+        if !self.data.is_empty() {
+            return Ok(self.data.iter().map(absolute).collect());
+        }
+        let file = self.config.as_ref().map_or(PACKAGED_SETTINGS.into(), absolute);
+        let file = file.to_string_lossy();
+        let content = match root.bytes(&file) {
+            Ok(content) => content,
+            Err(Unread::Missing) if self.config.is_none() => Vec::new(),
+            Err(Unread::Unreadable(why)) if self.config.is_none() => {
+                tell(format!("note: {file}: {why}; name the directories of log.dirs with --data"));
+                Vec::new()
+            }
+            Err(Unread::Missing) => return Err(format!("--config: there is no {file}").into()),
+            Err(Unread::Unreadable(why)) => return Err(format!("--config {file}: {why}").into()),
+        };
+        let all = Property::parse_all(&file, &content).map_err(|error| error.to_string())?;
+        let last = |key: &str| all.iter().rfind(|it| it.key == key).map(|it| it.value.as_str());
+        let lists = [last("log.dirs").or(last("log.dir")), last("metadata.log.dir")];
+        let names = lists.into_iter().flatten().flat_map(|list| list.split(',')).map(str::trim);
+        let paths = names.filter(|it| !it.is_empty()).map(|it| Path::new(PACKAGED_HOME).join(it));
+        let paths: Vec<_> = paths.collect();
+        Ok(if paths.is_empty() { vec![PACKAGED_HOME.into()] } else { paths })
     }
 
-    pub(super) fn check(&self, machine: &Machine) -> Result<Report, Failure> {
+    pub(super) fn check(&self, root: &Root) -> Result<Report, Failure> {
         let wanted = |name: &str| {
             let named = |names: &[String]| names.iter().any(|known| known == name);
             (self.only.is_empty() || named(&self.only)) && !named(&self.except)
         };
-        let report = ringlane_tuning::check(machine, |knob| wanted(knob.name));
-        if report.knobs.is_empty() {
-            return Err(Failure::Usage("--only and --except leave nothing".into()));
-        }
-        Ok(report)
+        let check = |data: PathBuf| {
+            ringlane_tuning::check(&Machine::read(root.clone(), &data), |knob| wanted(knob.name))
+        };
+        let report = self.directories(root)?.into_iter().map(check).reduce(Report::merged);
+        let report = report.filter(|report| !report.knobs.is_empty());
+        report.ok_or_else(|| Failure::Usage("--only and --except leave nothing".into()))
     }
 }

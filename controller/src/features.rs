@@ -28,8 +28,10 @@ impl MetadataLevel {
     pub const V6: Self = Self(6);
     /// Adds quorum commit.
     pub const V7: Self = Self(7);
+    /// A leader that shuts down hands over, and a new one does not wait for replicas that are down.
+    pub const V8: Self = Self(8);
     /// The highest level that this release supports.
-    pub const LATEST: Self = Self::V7;
+    pub const LATEST: Self = Self::V8;
 }
 
 impl fmt::Display for MetadataLevel {

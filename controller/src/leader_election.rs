@@ -45,6 +45,9 @@ pub(crate) struct Rules {
     /// No replica is known to have every committed record, so none is elected before they have
     /// reported their log ends.
     pub(crate) needs_log_ends: bool,
+    /// A leader that is shutting down leads until it has named a successor. Below metadata level 8
+    /// its partitions become leaderless instead.
+    pub(crate) awaits_handover: bool,
 }
 
 /// Returns the state of `partition` after brokers or rules have changed, `None` when it stays.
@@ -63,16 +66,14 @@ pub(crate) fn reconsider(
 ) -> Option<Partition> {
     let mut after = partition.clone();
     let is_steady = |broker| brokers.is_eligible(broker) && !brokers.has_restarted(broker);
+    let serves = |broker| brokers.is_live(broker) && !brokers.has_restarted(broker);
+    let handing_over = partition.leader.filter(|leader| rules.awaits_handover && serves(*leader));
     if partition.isr.iter().any(|&broker| is_steady(broker)) {
-        after.isr.retain(|&broker| is_steady(broker));
+        after.isr.retain(|&broker| is_steady(broker) || handing_over == Some(broker));
     } else if partition.isr.iter().any(|&broker| has_all(brokers, rules, broker)) {
         after.isr.retain(|&broker| has_all(brokers, rules, broker));
     }
-    let keeps_leading = |leader: &BrokerId| {
-        let serves = brokers.is_live(*leader) && !brokers.has_restarted(*leader);
-        serves && after.isr.contains(leader)
-    };
-    let keeps_leading = partition.leader.filter(keeps_leading);
+    let keeps_leading = partition.leader.filter(|it| serves(*it) && after.isr.contains(it));
     let leader = keeps_leading.or_else(|| successor(partition, &after, brokers, rules));
     settle(partition, after, leader, brokers, rules)
 }

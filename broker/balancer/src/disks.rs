@@ -42,6 +42,8 @@ pub enum Reason {
     Cordon,
     /// Its volume is fuller than the limit.
     Space,
+    /// Another directory, such as a new one, has less than half of its share of the bytes.
+    Bytes,
 }
 
 /// A change of a log's directory.
@@ -102,6 +104,8 @@ pub struct Plan {
 struct Directory {
     is_online: bool,
     is_cordoned: bool,
+    /// The size of its volume, or 0 if that is unknown.
+    capacity: u64,
     /// The bytes that it may still take.
     room: u64,
     /// The bytes by which its volume is above the limit.
@@ -171,6 +175,7 @@ impl Layout {
         let directories = directories.iter().enumerate().map(|(at, directory)| Directory {
             is_online: directory.online,
             is_cordoned: directory.cordoned,
+            capacity: directory.total_bytes.unwrap_or(0),
             room: room(spaces[at], max_percent),
             surplus: surplus(spaces[at], max_percent),
             volume: volume(&spaces, at),
@@ -179,7 +184,8 @@ impl Layout {
     }
 
     /// Returns the moves that empty the cordoned directories, relieve the full ones, and bring each
-    /// count within its limit: 1.25 times the mean, or the mean rounded up if that is more.
+    /// count within its limit: 1.25 times the mean, or the mean rounded up if that is more. Within
+    /// those limits they fill a directory that has less than half of its share of the bytes.
     pub fn plan(&self) -> Plan {
         let (places, obstacles) = spread::spread(self);
         let mut loads = vec![<(Load, Load)>::default(); self.directories.len()];

@@ -41,7 +41,7 @@ impl RecentElections {
     }
 }
 
-fn in_maintenance(image: &ClusterImage) -> BTreeSet<BrokerId> {
+pub(crate) fn in_maintenance(image: &ClusterImage) -> BTreeSet<BrokerId> {
     let all = image.brokers().map(|broker| broker.id);
     all.filter(|id| BrokerMode::Maintenance.is_on(image, *id)).collect()
 }
@@ -94,7 +94,7 @@ pub(crate) fn preferred(image: &ClusterImage, is_wanted: impl Fn(BrokerId) -> bo
 }
 
 /// Returns the preferred leader of a partition that another broker leads.
-fn displaced_leader(state: &Partition) -> Option<BrokerId> {
+pub(crate) fn displaced_leader(state: &Partition) -> Option<BrokerId> {
     let preferred = state.replicas[0].broker;
     (state.leader? != preferred && !state.is_being_reassigned()).then_some(preferred)
 }

@@ -4,11 +4,12 @@
 //! function of that model. The [`Balancer`] carries plans out, a few moves at a time, and keeps in
 //! the metadata (`state`) only what its successor needs. [`change`], [`dry_run`] and [`status`]
 //! serve operators. [`disks`] plans moves between the log directories of a broker, and
-//! [`manual`] throttles the moves that operators choose.
+//! [`manual`] throttles the moves that operators choose. [`health`] judges the cluster.
 
 mod balancer;
 mod change;
 pub mod disks;
+pub mod health;
 mod leaders;
 pub mod manual;
 mod model;

@@ -111,6 +111,8 @@ pub(super) struct Choice {
     pub(super) startup_values: StartupValues,
     /// One for each key that has no effect.
     pub(super) warnings: Vec<String>,
+    /// The keys that neither Ringlane nor Kafka knows.
+    pub(super) unknown_keys: Vec<String>,
 }
 
 /// Chooses the value of each setting.
@@ -121,6 +123,7 @@ pub(super) fn choose(all: Vec<Given>) -> Result<Choice, ConfigError> {
     let (mut chosen, mut warnings) = (BTreeMap::<_, Chosen>::new(), Vec::new());
     let (mut security, mut follows_secret) = (Vec::new(), false);
     let (mut listener_limits, mut startup_values) = (Vec::new(), StartupValues::default());
+    let mut unknown_keys = Vec::new();
     for given in all {
         let Property { place, key, .. } = &given.property;
         let is_hidden = may_be_secret(&given.property, follows_secret);
@@ -160,7 +163,10 @@ pub(super) fn choose(all: Vec<Given>) -> Result<Choice, ConfigError> {
             None => {
                 warnings.push(match other_keys::reason_without_effect(key) {
                     Some(reason) => format!("{place}: {key} has no effect: {reason}"),
-                    None => format!("{place}: {key} is no setting of Ringlane; it is ignored"),
+                    None => {
+                        unknown_keys.push(key.clone());
+                        format!("{place}: {key} is no setting of Ringlane; it is ignored")
+                    }
                 });
                 continue;
             }
@@ -173,7 +179,7 @@ pub(super) fn choose(all: Vec<Given>) -> Result<Choice, ConfigError> {
     for (name, winner) in &chosen {
         startup_values.forget_overruled(name, &winner.given.property.key);
     }
-    Ok(Choice { chosen, security, listener_limits, startup_values, warnings })
+    Ok(Choice { chosen, security, listener_limits, startup_values, warnings, unknown_keys })
 }
 
 /// Returns the name under which DescribeConfigs lists `key`, security settings aside.

@@ -21,6 +21,8 @@ pub struct Loaded {
     pub config: BrokerConfig,
     /// One sentence each.
     pub warnings: Vec<String>,
+    /// The keys that neither Ringlane nor Kafka knows. Each also has a warning.
+    pub unknown_keys: Vec<String>,
     /// The values that somebody gave, by the setting.
     pub(super) given: BTreeMap<&'static str, Chosen>,
 }
@@ -89,8 +91,14 @@ pub fn load_with_environment(
 
 fn build(all: Vec<Property>, source_warnings: Vec<String>) -> Result<Loaded, ConfigError> {
     let joined: Vec<PropertyError> = all.iter().filter_map(security::joined_line).collect();
-    let Choice { chosen: mut given, security, listener_limits, startup_values, mut warnings } =
-        choose(resolve(all))?;
+    let Choice {
+        chosen: mut given,
+        security,
+        listener_limits,
+        startup_values,
+        mut warnings,
+        unknown_keys,
+    } = choose(resolve(all))?;
     let mut config = BrokerConfig { startup_values, ..BrokerConfig::defaults() };
     for (name, chosen) in &given {
         match config.set(name, &chosen.value) {
@@ -124,7 +132,7 @@ fn build(all: Vec<Property>, source_warnings: Vec<String>) -> Result<Loaded, Con
     let commit = config.commit.check(config.durable, MetadataLevel::LATEST);
     commit.map_err(|problem| fault("ringlane.commit", &problem))?;
     super::tiering::check_broker(&config, &fault)?;
-    Ok(Loaded { config, warnings, given })
+    Ok(Loaded { config, warnings, unknown_keys, given })
 }
 
 /// Fills in the security settings and returns warnings. Values that cannot be honoured or resolved

@@ -93,6 +93,13 @@ pub(super) struct Software {
     pub(super) version: String,
 }
 
+impl Software {
+    /// Returns whether it is librdkafka or one of its bindings.
+    pub(super) fn is_librdkafka(&self) -> bool {
+        self.name.contains("rdkafka") || self.name.starts_with("confluent-kafka")
+    }
+}
+
 impl Peer {
     /// Returns a client that has said nothing yet.
     pub(crate) fn new(address: SocketAddr, listener: Rc<str>) -> Self {

@@ -1,6 +1,7 @@
 //! Runs the state machine of the crate `broker/balancer`, on the lowest live broker.
 
 mod cordons;
+pub(crate) mod health;
 pub(crate) mod survey;
 
 use std::rc::Rc;

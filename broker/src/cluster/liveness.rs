@@ -3,15 +3,14 @@
 
 pub(crate) mod health;
 mod isolation;
+pub(crate) mod resignation;
 pub(crate) mod waiting;
 
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlane_controller::{
-    Broker, BrokerId, Command, ControllerError, Heartbeat, HeartbeatReply, Outcome,
-};
+use ringlane_controller::{Broker, Command, ControllerError, Heartbeat, HeartbeatReply, Outcome};
 use ringlane_reactor::race;
 
 use crate::shard::{Liveness, Shard};
@@ -21,9 +20,6 @@ const REPETITIONS_MAX: u32 = 10;
 
 /// How many heartbeats the image here may take to say what the active controller does.
 const DOUBTS_MAX: u32 = 20;
-
-/// How long a broker that stops waits until others lead what it led.
-const HANDOVER_MAX: Duration = Duration::from_secs(10);
 
 fn has_others(shard: &Shard) -> bool {
     let controller = shard.controller();
@@ -56,10 +52,9 @@ async fn send_heartbeats(shard: Rc<Shard>) {
             other => other.to_string(),
         }));
         match reply {
-            Ok(HeartbeatReply::Known { may_stop, .. }) => {
+            Ok(HeartbeatReply::Known { .. }) => {
                 liveness.is_confirmed.set(true);
                 liveness.doubts.set(0);
-                liveness.may_stop.set(may_stop);
                 // A controller that has lost its majority still accepts its own heartbeats.
                 if shard.controller().quorum().active.is_some() {
                     liveness.renewed.notify_all();
@@ -75,7 +70,6 @@ async fn send_heartbeats(shard: Rc<Shard>) {
             // There is no active controller now.
             Err(_) => {}
         }
-        liveness.answered.notify_all();
         race(news, shard.reactor.sleep(Duration::from_millis(interval))).await;
     }
 }
@@ -159,46 +153,9 @@ async fn unfenced(shard: &Shard) {
     }
 }
 
-/// Lets others lead what this broker led, before it stops.
-pub(crate) async fn hand_over(shard: &Shard) {
-    let image = shard.controller().image();
-    let is_successor = |broker: BrokerId| {
-        broker != shard.broker()
-            && image.is_live(broker)
-            && !shard.cluster.suspected.contains(broker)
-    };
-    let has_successor = image.brokers().any(|broker| is_successor(broker.id));
-    if !shard.config.is_broker() || !has_successor {
-        return shard.controller().hand_over().await;
-    }
-    if !shard.config.controlled_shutdown_enable {
-        return;
-    }
-    shard.cluster.liveness.is_stopping.set(true);
-    shard.cluster.liveness.news.notify_all();
-    let handed_over = async {
-        loop {
-            let answered = shard.cluster.liveness.answered.notified();
-            if shard.cluster.liveness.may_stop.get() {
-                return;
-            }
-            answered.await;
-        }
-    };
-    let handed_over = waiting::on_controller(shard, "to hand over leadership", handed_over);
-    if shard.reactor.timeout(HANDOVER_MAX, handed_over).await.is_err() {
-        tracing::warn!(
-            "controlled shutdown incomplete, so partitions led here are offline until the next \
-             election: {}",
-            waiting::cause(shard)
-        );
-    }
-    shard.controller().hand_over().await;
-}
-
 #[cfg(test)]
 mod tests {
-    use ringlane_controller::{BrokerRegistration, Endpoint};
+    use ringlane_controller::{BrokerId, BrokerRegistration, Endpoint};
 
     use super::*;
 

@@ -55,10 +55,15 @@ pub(crate) fn broker_of(image: &ClusterImage, node_id: i32) -> Option<BrokerId> 
     (broker.id.0 == node_id || is_core).then_some(broker.id)
 }
 
-/// Returns every node of the cluster: each live broker, then each of its cores that has an address.
-pub(crate) fn all<'a>(image: &'a ClusterImage, listener: &str) -> Vec<Node<'a>> {
+/// Returns every node of the cluster: each broker that is live or that `is_kept` selects, then each
+/// of its cores that has an address.
+pub(crate) fn all<'a>(
+    image: &'a ClusterImage,
+    listener: &str,
+    is_kept: impl Fn(BrokerId) -> bool,
+) -> Vec<Node<'a>> {
     let mut nodes = Vec::new();
-    for broker in image.brokers().filter(|broker| !broker.fenced) {
+    for broker in image.brokers().filter(|broker| !broker.fenced || is_kept(broker.id)) {
         let rack = broker.rack.as_deref();
         nodes.extend(main_node(broker, listener));
         let cores = broker.core_endpoints.iter();

@@ -46,6 +46,8 @@ pub(super) struct FollowerProgress {
     purge_limit: Option<Offset>,
     /// An earlier log end of the leader that it has not reached, and when the log ended there.
     behind: Option<(Offset, Instant)>,
+    /// How long it took to reach the log end before that one, unless it has caught up since.
+    last_lag: Duration,
     silent_since: Option<Instant>,
     /// Its log failed. It stays out of the ISR until it acknowledges this offset.
     must_reach: Option<Offset>,
@@ -70,6 +72,7 @@ impl FollowerProgress {
         is_verified: false,
         purge_limit: None,
         behind: None,
+        last_lag: Duration::ZERO,
         silent_since: None,
         must_reach: None,
         close_at: None,
@@ -177,16 +180,29 @@ impl FollowerProgress {
     pub(super) fn measure(&mut self, log_end: Offset, now: Instant) {
         self.silent_since = self.silent_since.or(Some(now)).filter(|_| !self.is_fresh);
         if self.ack.end >= log_end {
-            self.behind = None;
+            (self.behind, self.last_lag) = (None, Duration::ZERO);
         } else if self.behind.is_none_or(|(end, _)| self.ack.end >= end) {
-            self.behind = Some((log_end, now));
+            let reached = self.behind.replace((log_end, now));
+            self.last_lag = reached.map_or(Duration::ZERO, |(_, at)| now.saturating_since(at));
         }
+    }
+
+    /// Returns for how long it has been behind or silent, by the clocks that are running.
+    fn time_behind(&self, now: Instant) -> Duration {
+        let clocks = self.behind.map(|(_, since)| since).into_iter().chain(self.silent_since);
+        clocks.map(|since| now.saturating_since(since)).max().unwrap_or_default()
+    }
+
+    /// Returns about how long a record takes to reach it. A clock that has just been restarted
+    /// says nothing yet, so the last measurement counts, too.
+    pub(super) fn lag(&self, now: Instant) -> Duration {
+        self.time_behind(now).max(self.last_lag)
     }
 
     /// Returns whether it may stay in the ISR.
     pub(super) fn is_keeping_up(&self, now: Instant, lag_max: Duration) -> bool {
-        let mut clocks = self.behind.map(|(_, since)| since).into_iter().chain(self.silent_since);
-        self.must_reach.is_none() && clocks.all(|since| now.saturating_since(since) < lag_max)
+        let is_behind = self.behind.is_some() || self.silent_since.is_some();
+        self.must_reach.is_none() && !(is_behind && self.time_behind(now) >= lag_max)
     }
 
     /// Returns whether it has acknowledged `end` in its current subscription.

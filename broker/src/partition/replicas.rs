@@ -227,6 +227,7 @@ impl Replicas {
         if let Some(follower) = self.subscribed(from) {
             follower.acknowledge(ack, end, now);
             self.note_alignment();
+            self.measure_passed_followers(end, now);
         }
     }
 

@@ -184,6 +184,11 @@ impl Partition {
         self.with_replicas(|replicas| replicas.needs_check()).unwrap_or(false)
     }
 
+    /// Returns the members of the ISR that commits pass by, and by how long each lags.
+    pub(crate) fn lagging_members(&self, now: Instant) -> Vec<(BrokerId, Duration)> {
+        self.with_replicas(|replicas| replicas.lagging(now)).unwrap_or_default()
+    }
+
     /// Notes whether the controller has accepted the proposed ISR.
     pub(crate) fn isr_answered(&self, is_accepted: bool) {
         self.with_replicas(|replicas| replicas.answered(is_accepted));

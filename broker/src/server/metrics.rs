@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlane_balancer::health::{fault_of, out_of_sync};
+use ringlane_client::health::FaultKind;
 use ringlane_controller::{BrokerMode, ClusterImage, MetadataLevel, ReplicaFault};
 use ringlane_reactor::{Queue, Stalls, Task};
 use ringlane_sorted::SortedMap;
@@ -14,6 +16,7 @@ use ringlane_wire::ApiKey;
 use super::metrics_endpoint::{self, Body, Family, Page, Route};
 use super::probes::{self, Probes};
 use super::{load_metrics, share_metrics, tls_metrics, transaction_metrics};
+use crate::balancing;
 use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
 use crate::group::{Effects, GroupSummary};
@@ -44,6 +47,13 @@ async fn respond(shard: Rc<Shard>, probes: Rc<Probes>, route: Route) -> Body {
             return Ok(page(shard).await);
         }
         Route::Health => probes.healthy(&shard).map_err(line)?,
+        Route::ClusterHealth => {
+            probes.serving(&shard).map_err(line)?;
+            let faults = probes::cluster_faults(&shard).await;
+            if !faults.is_empty() {
+                return Err(faults);
+            }
+        }
         Route::Ready => probes.ready(&shard).map_err(line)?,
         Route::Live => probes::live(&shard).await,
     }
@@ -166,6 +176,7 @@ async fn page(shard: Rc<Shard>) -> String {
     let mut page = Page::new(|name| counters.get(name).copied().unwrap_or_default());
     add_requests(&mut page, &all);
     add_cluster(&mut page, &shard);
+    add_health(&mut page, &shard).await;
     load_metrics::add_memory(&mut page, &shard).await;
     add_faults(&mut page, &all);
     page.add(Family::OfflineLogs, &[], all.iter().map(|shard| shard.offline_logs).sum::<usize>());
@@ -222,16 +233,13 @@ impl Roles {
         let (own, mut roles) = (shard.broker(), Self::default());
         for topic in image.topics() {
             for partition in &topic.partitions {
-                let (replicas, in_sync) = (partition.replicas.len(), partition.isr.len());
                 roles.held += usize::from(partition.is_on(own));
                 roles.without_leader += usize::from(partition.leader.is_none());
                 if partition.leader == Some(own) {
                     roles.led += 1;
-                    // KIP-352: a replica that a move is adding was never in sync.
-                    let joining = partition.adding.iter().filter(|it| !partition.isr.contains(it));
-                    roles.out_of_sync += replicas.saturating_sub(in_sync + joining.count());
-                    let least = image.min_in_sync_of(topic, partition);
-                    roles.below_min_isr += usize::from(in_sync < least);
+                    roles.out_of_sync += out_of_sync(partition);
+                    let fault = fault_of(image, topic, partition);
+                    roles.below_min_isr += usize::from(fault == Some(FaultKind::BelowMinimum));
                 }
             }
         }
@@ -267,6 +275,14 @@ fn add_cluster(page: &mut Page, shard: &Shard) {
     let balancer = ringlane_balancer::gauges(&shard.image.current());
     page.add(Family::BalancerMoves, &[], balancer.moves);
     page.add(Family::BalancerBlocked, &[], balancer.blocked);
+}
+
+async fn add_health(page: &mut Page, shard: &Rc<Shard>) {
+    let faults = balancing::health::known_faults(shard).await;
+    for kind in FaultKind::KNOWN {
+        let count = faults.iter().filter(|fault| fault.kind == *kind).count();
+        page.add(Family::HealthFaults, &[&kind.to_string()], count);
+    }
 }
 
 /// Returns the label of each faulty replica.

@@ -28,6 +28,7 @@ const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 pub(crate) enum Route {
     Metrics,
     Health,
+    ClusterHealth,
     Live,
     Ready,
 }
@@ -63,6 +64,7 @@ fn route(request: &Request) -> Result<Route, StatusCode> {
     match request.uri().path() {
         "/metrics" => Ok(Route::Metrics),
         "/health" => Ok(Route::Health),
+        "/health/cluster" => Ok(Route::ClusterHealth),
         "/live" => Ok(Route::Live),
         "/ready" => Ok(Route::Ready),
         _ => Err(StatusCode::NOT_FOUND),

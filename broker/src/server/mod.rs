@@ -48,6 +48,7 @@ pub use crate::start_error::StartError;
 pub use deprecated::Addresses;
 
 pub use listeners::ListenerAddresses;
+pub use transport::check_security;
 
 use tasks::Stop;
 

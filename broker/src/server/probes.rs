@@ -1,11 +1,12 @@
-//! What `/live`, `/ready` and `/health` report. Runs on the controller's shard, from before the
-//! broker joins its cluster until its logs are closed.
+//! What `/live`, `/ready`, `/health` and `/health/cluster` report. Runs on the controller's shard,
+//! from before the broker joins its cluster until its logs are closed.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
 use ringlane_controller::{BrokerId, ClusterImage, Partition};
 
+use crate::balancing;
 use crate::cluster::liveness::health;
 use crate::shard::Shard;
 
@@ -23,6 +24,11 @@ pub(super) struct Probes {
 /// Returns once every shard has run a job.
 pub(super) async fn live(shard: &Rc<Shard>) {
     shard.router.call_all(shard, |_: &Rc<Shard>| std::future::ready(())).await;
+}
+
+/// Returns one line for each fault of the cluster.
+pub(super) async fn cluster_faults(shard: &Rc<Shard>) -> String {
+    balancing::health::faults(shard).await.into_iter().map(|fault| fault.text + "\n").collect()
 }
 
 impl Probes {

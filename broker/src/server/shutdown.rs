@@ -14,7 +14,7 @@ use super::listeners::stop_listeners;
 use super::probes::Probes;
 use super::startup::Started;
 use super::tasks::{self, Stop};
-use crate::cluster::liveness::{self, waiting};
+use crate::cluster::liveness::{resignation, waiting};
 use crate::logs::disks::generations;
 use crate::logs::high_watermarks;
 use crate::shard::Shard;
@@ -50,11 +50,12 @@ pub(super) async fn run(
 ) -> Result<(), StartError> {
     info!("stopping");
     probes.is_stopping.set(true);
+    let mut handed_over = Ok(());
     if ended.is_ok() {
         if let Some(directories) = &started.directories {
             generations::advance_at_shutdown(shard, &directories.identities()).await;
         }
-        liveness::hand_over(shard).await;
+        handed_over = resignation::hand_over(shard).await;
     }
     probes.is_closed.set(true);
     stop_listeners(shard).await;
@@ -80,7 +81,7 @@ pub(super) async fn run(
     };
     report_counters(shard).await;
     started.controller.stop().await;
-    ended.and(directories.close(shard, &in_order).await)
+    ended.and(directories.close(shard, &in_order).await).and(handed_over)
 }
 
 /// Sends the clients to other brokers. A request that waits for a disk would hold up the later

@@ -85,7 +85,12 @@ fn in_sync(replicas: u8, slack: u8) -> Partition {
         counts_replacement: false,
         is_quorum_mode: true,
         min_in_sync: 1,
+        is_level_8: false,
     }
+}
+
+fn level_8(partition: Partition) -> Partition {
+    Partition { is_level_8: true, ..partition }
 }
 
 fn three() -> Partition {
@@ -170,6 +175,19 @@ safe! {
         [Cancelled, MembersLackRecord(2), CommitInLaterEpoch];
     five_replicas_are_safe: in_sync(5, 2), { appends: 1, fencings: 1 },
         [MembersLackRecord(2), SecondFollowerLeads, DeposedLeaderMayCommit];
+    dropping_the_old_leader_is_safe: level_8(three()), { appends: 2, fencings: 1, crashes: 1 },
+        [FewerMembersWithSameSlack, DeposedLeaderMayCommit, CommitInLaterEpoch];
+    proposals_after_a_dropped_leader_are_safe: level_8(three()),
+        { appends: 1, proposals: 1, fencings: 2 },
+        [FewerMembersWithSameSlack, Slack(0), CommitInLaterEpoch];
+    lost_logs_after_a_dropped_leader_are_safe: level_8(three()),
+        { appends: 1, lost_logs: 1, fencings: 1 },
+        [FewerMembersWithSameSlack, CommitInLaterEpoch];
+    handovers_at_a_shutdown_are_safe: level_8(three()),
+        { appends: 1, proposals: 1, handovers: 1, fencings: 1 },
+        [FewerMembersWithSameSlack, SecondFollowerLeads, Slack(0)];
+    dropping_one_of_five_is_safe: level_8(in_sync(5, 2)), { appends: 1, fencings: 1 },
+        [MembersLackRecord(2), SecondFollowerLeads, CommitInLaterEpoch];
 }
 
 unsafe_with! {
@@ -197,6 +215,8 @@ unsafe_with! {
         { appends: 1, proposals: 1, handovers: 1 };
     lower_slack_must_empty_elr: KeepsElrWhenSlackIsLowered, three(),
         { appends: 1, proposals: 1, fencings: 2 };
+    dropped_leader_must_leave_slack: LowersSlackWhenElrIsDropped, level_8(three()),
+        { appends: 1, fencings: 2 };
     lost_log_must_keep_slack: ResetsSlackOnLostLog, three(), { appends: 1, lost_logs: 1 };
     mode_switch_must_keep_slack: ResetsSlackOnModeSwitch, three(),
         { appends: 1, mode_switches: 1, fencings: 1 };

@@ -18,6 +18,8 @@ pub(crate) struct Partition {
     pub(crate) counts_replacement: bool,
     pub(crate) is_quorum_mode: bool,
     pub(crate) min_in_sync: u8,
+    /// Whether the rules of metadata level 8 apply, or those of level 7.
+    pub(crate) is_level_8: bool,
 }
 
 impl Partition {
@@ -38,6 +40,8 @@ pub(crate) struct Proposal {
     /// `None` in an `AlterIsrs`, which leaves the slack as it is.
     pub(crate) slack: Option<u8>,
     pub(crate) successor: Option<Broker>,
+    /// The leader is shutting down when the controller applies it, and so leaves the ISR.
+    pub(crate) is_last: bool,
     /// One of its replicas has lost its log since, so the controller rejects its broker epoch.
     pub(crate) is_void: bool,
 }
@@ -98,11 +102,24 @@ impl Controller {
         leader.is_none() && members.has(broker) && (slack == 0 || no_longer.len() >= needed)
     }
 
-    pub(crate) fn elect(&mut self, broker: Broker) {
+    pub(crate) fn elect(&mut self, broker: Broker, fault: Fault) {
         self.start_epoch(Some(broker));
         let Partition { isr, slack, .. } = self.partition;
         let others = if isr.has(broker) || slack > 0 { isr } else { Set::EMPTY };
         self.set_isr(others | Set::of(broker));
+        self.drop_eligible(fault);
+    }
+
+    /// Empties the ELR under a new leader, if the ISR can commit alone.
+    fn drop_eligible(&mut self, fault: Fault) {
+        let partition = &mut self.partition;
+        let is_enough = partition.isr.len() >= partition.commit_quorum().max(partition.slack + 1);
+        if partition.is_level_8 && is_enough {
+            if fault == Fault::LowersSlackWhenElrIsDropped {
+                partition.slack = partition.slack.saturating_sub(partition.elr.len());
+            }
+            partition.elr = Set::EMPTY;
+        }
     }
 
     /// Applies a proposal whose epochs are current.
@@ -112,7 +129,12 @@ impl Controller {
         let elr = if keeps_elr { self.partition.elr - proposal.isr } else { Set::EMPTY };
         self.partition = Partition { isr: proposal.isr, elr, slack, ..self.partition };
         if proposal.successor.is_some() {
+            let old = self.partition.leader.filter(|_| proposal.is_last);
             self.start_epoch(proposal.successor);
+            if let Some(old) = old {
+                self.set_isr(proposal.isr - Set::of(old));
+                self.drop_eligible(fault);
+            }
         }
     }
 

@@ -18,6 +18,7 @@ pub(crate) enum Fault {
     ForgetsEarlierProposal,
     HandsOverToLaggingSuccessor,
     KeepsElrWhenSlackIsLowered,
+    LowersSlackWhenElrIsDropped,
     ResetsSlackOnLostLog,
     ResetsSlackOnModeSwitch,
     CompletesReassignmentAboveSlackZero,

@@ -87,7 +87,7 @@ impl Leader {
             let spare = isr.len().checked_sub(view.commit_quorum());
             let aim = spare.map(|spare| if view.is_quorum_mode { spare } else { 0 });
             let slack = aim.filter(|_| view.is_quorum_mode || view.slack > 0);
-            let plain = Proposal { isr, slack, successor: None, is_void: false };
+            let plain = Proposal { isr, slack, successor: None, is_last: false, is_void: false };
             if isr != view.isr || slack.is_some_and(|it| it != view.slack || isr != view.members())
             {
                 wanted.push(plain);
@@ -97,8 +97,13 @@ impl Leader {
                 wanted.push(Proposal { slack: Some(0), ..plain });
             }
             if hands_over && slack.is_some() {
-                let successors = (isr - Set::of(own)).iter();
-                wanted.extend(successors.map(|it| Proposal { successor: Some(it), ..plain }));
+                for successor in (isr - Set::of(own)).iter().map(Some) {
+                    wanted.push(Proposal { successor, ..plain });
+                    // Its shutdown may begin after the proposal, or before and lower the slack.
+                    let slacks = [slack, slack.map(|it| it.saturating_sub(1))];
+                    let last = |slack| Proposal { successor, slack, is_last: true, ..plain };
+                    wanted.extend(slacks.into_iter().filter(|_| view.is_level_8).map(last));
+                }
             }
         }
         wanted.retain(|&it| !self.sent.contains(&Some(it)) && self.is_ready(it, fault));

@@ -226,7 +226,7 @@ impl State {
             }
             Step::Apply(proposal) => self.controller.alter(proposal, fault),
             Step::Learn(broker) => self.learn(broker, fault),
-            Step::Elect(broker) => self.controller.elect(broker),
+            Step::Elect(broker) => self.controller.elect(broker, fault),
             Step::Fence(broker) => self.controller.fence(broker),
             Step::Crash(broker) => self.crash(broker, fault),
             Step::LoseLog(broker) => self.lose_log(broker, fault),

@@ -101,6 +101,7 @@ pub(super) fn rules(
         retains_eligible: image.metadata_level() >= MetadataLevel::V3,
         has_slack,
         needs_log_ends: has_slack,
+        awaits_handover: has_slack && image.metadata_level() >= MetadataLevel::V8,
     }
 }
 
@@ -254,6 +255,23 @@ pub(super) fn elect_by_log_ends(image: &mut ClusterImage, election: &Election) -
     let rules = Rules { needs_log_ends: false, ..rules(image, topic, id, before) };
     let electorate = Electorate { image, restart: None };
     let elected = leader_election::settle(before, after, Some(leader), &electorate, rules);
-    put(image, id, elected.expect("a leader is a change"));
+    let mut elected = elected.expect("a leader is a change");
+    drop_eligible(image, id, &mut elected, rules);
+    put(image, id, elected);
     true
+}
+
+/// From metadata level 8 on, empties the ELR of a partition that has just got a leader, if its ISR
+/// can commit alone. The leader would otherwise commit nothing until it had proposed that, because
+/// every member must acknowledge in its epoch. The slack stays, so the invariants still hold.
+pub(super) fn drop_eligible(
+    image: &ClusterImage,
+    id: PartitionId,
+    elected: &mut Partition,
+    rules: Rules,
+) {
+    let is_enough = elected.isr.len() >= rules.min_in_sync.max(slack_of(image, id) + 1);
+    if is_enough && image.metadata_level() >= MetadataLevel::V8 {
+        elected.elr.clear();
+    }
 }

@@ -27,12 +27,12 @@ pub(super) fn alter_all(
 
 fn alter(
     image: &mut ClusterImage,
-    leader: BrokerId,
+    proposer: BrokerId,
     change: &IsrChange,
 ) -> Result<IsrState, CommandError> {
     let (topic, index) = elections::find(image, change.id)?;
     let partition = &topic.partitions[index];
-    check(image, partition, leader, change)?;
+    check(image, partition, proposer, change)?;
     let isr = change.isr.iter().map(|&(broker, _)| broker).collect();
     let after = reassignment::advance(image, change.id, Partition { isr, ..partition.clone() });
     let electorate = Electorate { image, restart: None };
@@ -44,6 +44,10 @@ fn alter(
     let bump = i32::from(image.metadata_level() >= MetadataLevel::V2);
     let partition_epoch = partition.partition_epoch + bump;
     let mut state = settled.unwrap_or_else(|| Partition { partition_epoch, ..partition.clone() });
+    if image.metadata_level() >= MetadataLevel::V8 && !image.is_eligible(proposer) {
+        // A leader that is shutting down has waited for the follower that now joins.
+        state = elections::reconsider(change.id, &state, &electorate, rules).unwrap_or(state);
+    }
     reassignment::fence_removed(image, partition, &mut state);
     let answer = state_of(&state);
     elections::put(image, change.id, state);

@@ -45,6 +45,9 @@ fn alter(
     let settled = settled.unwrap_or(vouched);
     // A leader that is shutting down may have won only because it had the longest log.
     let mut state = elections::reconsider(id, &settled, &electorate, rules).unwrap_or(settled);
+    if state.leader.is_some() && state.leader != before.leader {
+        elections::drop_eligible(image, id, &mut state, rules);
+    }
     state.partition_epoch = state.partition_epoch.max(before.partition_epoch + 1);
     reassignment::fence_removed(image, &before, &mut state);
     let response = isr::state_of(&state);

@@ -40,6 +40,7 @@ impl Brokers for World {
 const RULES: Rules = Rules {
     has_slack: false,
     needs_log_ends: false,
+    awaits_handover: false,
     min_in_sync: 1,
     allow_unclean: false,
     survives_crash: true,

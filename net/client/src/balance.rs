@@ -283,6 +283,8 @@ pub struct Plan {
     pub blocked: Vec<Blocked>,
     /// What limits the plan.
     pub notes: Vec<String>,
+    /// Whether only lagging replicas block it, which may catch up by themselves.
+    pub waits_for_lag: bool,
 }
 
 /// Returns what the balancer is doing. Needs Describe on the cluster.

@@ -40,6 +40,7 @@ mod consumer;
 mod error;
 mod group;
 pub mod groups;
+pub mod health;
 pub mod load;
 pub mod log_dirs;
 pub mod manage;

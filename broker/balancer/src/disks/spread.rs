@@ -1,5 +1,6 @@
 //! Empties the cordoned directories and relieves the full ones. Then it takes the smallest logs out
-//! of the directories that are above a limit, one goal after the other.
+//! of the directories that are above a limit, one goal after the other. Last, it gives the largest
+//! logs to a directory that lacks most of its share of the bytes.
 //!
 //! A move lowers the excess of its goal and raises that of no earlier goal, so planning ends. If
 //! logs may move and there is room, it ends without an excess: a directory above a limit has more
@@ -46,6 +47,7 @@ pub(super) fn spread(layout: &Layout) -> (Vec<Place>, Vec<Obstacle>) {
     spreader.drain();
     all.clone().for_each(|volume| spreader.relieve(volume));
     while GOALS.into_iter().any(|goal| spreader.pursue(goal)) {}
+    all.clone().for_each(|to| spreader.fill(to));
     let obstacles = all.filter_map(|at| spreader.obstacle(at)).collect();
     (spreader.places, obstacles)
 }
@@ -117,6 +119,49 @@ impl<'a> Spreader<'a> {
         }
     }
 
+    /// Returns the bytes that each directory will have, and its share: in proportion to its volume.
+    fn bytes_and_shares(&self) -> (Vec<i128>, Vec<i128>) {
+        let Layout { logs, directories } = self.layout;
+        let mut bytes = vec![0; directories.len()];
+        for (log, (at, _)) in logs.iter().zip(&self.places) {
+            bytes[*at] += i128::from(log.bytes);
+        }
+        let weights =
+            directories.iter().map(|it| if it.is_cordoned { 0.0 } else { it.capacity as f64 });
+        let each = bytes.iter().sum::<i128>() as f64 / weights.clone().sum::<f64>().max(1.0);
+        (bytes, weights.map(|weight| (weight * each) as i128).collect())
+    }
+
+    /// Brings a directory close to its share of the bytes, if it has less than half of that and
+    /// lacks at least a hundredth of its volume.
+    fn fill(&mut self, to: usize) {
+        let (Layout { logs, directories }, (mut bytes, shares)) =
+            (self.layout, self.bytes_and_shares());
+        let is_starved = |bytes: &[i128]| 2 * bytes[to] < shares[to];
+        if !is_starved(&bytes) || 100 * (shares[to] - bytes[to]) < directories[to].capacity.into() {
+            return;
+        }
+        let largest_first = self.staying(|directory| !directory.is_cordoned);
+        let smallest_first = largest_first.iter().rev().map(|log| (*log, true));
+        for (log, may_overshoot) in
+            largest_first.iter().map(|it| (*it, false)).chain(smallest_first)
+        {
+            let (size, from) = (i128::from(logs[log].bytes), self.places[log].0);
+            let (surplus, deficit) = (bytes[from] - shares[from], shares[to] - bytes[to]);
+            // First neither side may end further from its share. Then, for lack of such logs, only
+            // the two together must come closer.
+            let helps = match may_overshoot {
+                false => size <= 2 * surplus.min(deficit),
+                true => is_starved(&bytes) && surplus > 0 && size < surplus + deficit,
+            };
+            let is_within_limits = !GOALS.iter().any(|goal| self.is_full(log, *goal, to));
+            if size > 0 && helps && is_within_limits && self.fits(log, to) {
+                (bytes[from], bytes[to]) = (bytes[from] - size, bytes[to] + size);
+                self.shift(log, to, Reason::Bytes);
+            }
+        }
+    }
+
     /// Moves a log to any directory that it fits in. Returns whether there is one.
     fn evict(&mut self, log: usize, reason: Reason) -> bool {
         let others = (0..self.layout.directories.len()).filter(|to| *to != self.places[log].0);
@@ -130,7 +175,7 @@ impl<'a> Spreader<'a> {
             Reason::Topic => self.topics[log],
             Reason::Leader => self.topics[log].and(Some(LEADERS)),
             Reason::Replica => Some(REPLICAS),
-            Reason::Cordon | Reason::Space => None,
+            Reason::Cordon | Reason::Space | Reason::Bytes => None,
         }
     }
 

@@ -21,6 +21,7 @@ fn layout(count: usize, logs: impl IntoIterator<Item = (usize, bool, usize, u64)
     let directory = |volume| Directory {
         is_online: true,
         is_cordoned: false,
+        capacity: 0,
         room: u64::MAX,
         surplus: 0,
         volume,
@@ -256,4 +257,29 @@ fn a_full_volume_gives_up_few_logs_and_just_enough() {
     assert_eq!(moved(&layout), [(500, Some(Reason::Space))]);
     layout.directories[1].room = 310;
     assert_eq!(moved(&layout), [(300, Some(Reason::Space))]);
+}
+
+/// Returns the bytes of each directory after a plan that leaves nothing for the next one.
+fn filled(mut layout: Layout, capacities: &[u64]) -> Vec<u64> {
+    layout.directories.iter_mut().zip(capacities).for_each(|(it, size)| it.capacity = *size);
+    let plan = layout.plan();
+    let after = carried_out(&layout, &plan);
+    assert!(is_even(&after) && after.plan().moves.is_empty());
+    plan.loads.iter().map(|(_, after)| after.size_bytes).collect()
+}
+
+#[test]
+fn a_new_disk_gets_its_share_of_the_bytes() {
+    let four_disks = |each: usize, bytes| (0..4 * each).map(move |at| (0, true, at % 4, bytes));
+    assert_eq!(filled(layout(5, four_disks(10, 100)), &[2000; 5]), [800; 5]);
+    assert_eq!(filled(layout(5, four_disks(2, 500)), &[2000; 5])[4], 500, "logs are large");
+    assert_eq!(filled(layout(5, four_disks(10, 1)), &[2000; 5])[4], 0, "too little to matter");
+    let small_last = filled(layout(5, four_disks(36, 25)), &[2000, 2000, 2000, 2000, 1000]);
+    assert_eq!(small_last, [800, 800, 800, 800, 400]);
+}
+
+#[test]
+fn disks_with_half_of_their_share_stay_as_they_are() {
+    let logs = [(0, false, 0, 70), (0, false, 0, 4), (0, false, 1, 25), (0, false, 1, 1)];
+    assert_eq!(filled(layout(2, logs), &[100; 2]), [74, 26]);
 }

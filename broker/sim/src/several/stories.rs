@@ -21,6 +21,7 @@ mod first_batch_is_refused;
 mod follower_catches_up;
 mod follower_fences_an_old_leader;
 mod groups_go_on;
+mod handover;
 mod hung_disk;
 mod internal_topics_grow;
 mod killed_while_it_founds;

@@ -1,7 +1,9 @@
 //! A client that asks for the ends of partitions, as consumers do that begin at the newest record.
 //! A new leader answers once it knows them (KIP-207), so the end never lies before what anybody
-//! saw. Now and then it also asks a broker for its rates, as `ringlane top` does.
+//! saw. Now and then it also asks a broker for its rates, as `ringlane top` does, and for the
+//! cluster's faults.
 
+use ringlane_client::health::DescribeFaults;
 use ringlane_client::load::{DescribeLoad, Load, ROWS_MAX};
 use ringlane_reactor::Rng;
 
@@ -28,6 +30,8 @@ pub(super) async fn watch(work: Work, mut client: Client, mut rng: Rng) {
             && let Ok(load) = call(&mut client, &DescribeLoad::new(ROWS_MAX)).await
         {
             check_sums(&load);
+            let faults = call(&mut client, &DescribeFaults::default()).await.unwrap_or_default();
+            assert!(faults.is_sorted_by_key(|fault| fault.kind), "health: {faults:?}");
         }
         pause(&client, &mut rng, work.poll_ms(200)).await;
     }

@@ -55,7 +55,11 @@ pub(crate) async fn handle(request: Request) -> Handled {
                 request.authorized_operations(is_requested, Resource::topic(name));
         }
     }
-    let brokers = nodes::all(&image, &request.listener);
+    let is_kept = |broker| {
+        shard.cluster.departed.contains(broker, shard.reactor.now())
+            && request.peer.software.borrow().is_librdkafka()
+    };
+    let brokers = nodes::all(&image, &request.listener, is_kept);
     let brokers = brokers.into_iter().map(|node| MetadataResponseBroker {
         node_id: node.id,
         host: &node.endpoint.host,

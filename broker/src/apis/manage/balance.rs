@@ -1,12 +1,13 @@
 //! The calls of the balancer: for operators, and between brokers.
 
 use ringlane_balancer::disks::{DescribeHomes, Homes};
+use ringlane_balancer::health::{blocked_by_lag, is_any_in_maintenance};
 use ringlane_balancer::manual::{self, Action};
 use ringlane_balancer::{ChangeError, Checkpoint, MEASURING_WINDOW, Measure, Report, Survey};
 use ringlane_batch::PartitionIndex;
 use ringlane_client::balance::{Change, Describe, DryRun, Plan, SetCore, Status};
 use ringlane_controller::{
-    BalanceStep, ClusterImage, Command, CommandError, Extension, MetadataLevel, Outcome,
+    BalanceStep, BrokerId, ClusterImage, Command, CommandError, Extension, MetadataLevel, Outcome,
     Reassignment,
 };
 use ringlane_wire::ErrorCode;
@@ -15,7 +16,7 @@ use serde_json::{Value, json};
 use super::Failure;
 use crate::apis::admin::alter_replica_log_dirs::move_throttled;
 use crate::apis::{Request, errors};
-use crate::balancing::{self, survey};
+use crate::balancing::{self, health, survey};
 use crate::cluster::{self, Mode};
 use crate::config::cordons;
 use crate::security::Resource;
@@ -102,7 +103,11 @@ pub(super) async fn plan(request: &Request, DryRun(change): DryRun) -> Result<Pl
     let shard = &request.shard;
     let (mut image, mut surveys) = (shard.image.current(), <[Survey; 2]>::default());
     ringlane_balancer::change(&image, change).map_err(failure)?;
-    if !matches!(change, Change::StartMaintenance(_)) {
+    let mut lagging = Vec::new();
+    if let Change::StartMaintenance(id) = change {
+        let conditions = health::conditions(shard, &image).await;
+        lagging = blocked_by_lag(&image, &conditions, Some(BrokerId(id)));
+    } else {
         surveys[0] = survey::take(shard, &image, false).await;
         shard.reactor.sleep(MEASURING_WINDOW).await;
         image = shard.image.current();
@@ -111,13 +116,23 @@ pub(super) async fn plan(request: &Request, DryRun(change): DryRun) -> Result<Pl
     let settings = balancing::settings(shard, &image);
     let plan = move || ringlane_balancer::dry_run(&image, &settings, &surveys, change);
     let planned = shard.reactor.compute(plan).await;
-    planned.map_err(|error| (ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string()))?.map_err(failure)
+    let planned = planned.map_err(|error| (ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string()))?;
+    let mut plan = planned.map_err(failure)?;
+    plan.waits_for_lag = plan.blocked.is_empty() && !lagging.is_empty();
+    plan.blocked.extend(lagging);
+    Ok(plan)
 }
 
 pub(super) async fn status(request: &Request, _: Describe) -> Result<Status, Failure> {
     let (shard, image) = (&request.shard, request.shard.image.current());
     let survey = survey::take(shard, &image, true).await;
-    Ok(ringlane_balancer::status(&image, &balancing::settings(shard, &image), &survey))
+    let mut status =
+        ringlane_balancer::status(&image, &balancing::settings(shard, &image), &survey);
+    if is_any_in_maintenance(&image) {
+        let conditions = health::conditions(shard, &image).await;
+        status.blocked.extend(blocked_by_lag(&image, &conditions, None));
+    }
+    Ok(status)
 }
 
 pub(super) async fn homes(request: &Request, _: DescribeHomes) -> Result<Homes, Failure> {

@@ -2,6 +2,7 @@
 //! [`Call`], and audits what it changes.
 
 mod balance;
+mod health;
 mod load;
 mod mirror;
 mod monitor;
@@ -60,6 +61,8 @@ calls! {
     balance::homes, Describe;
     balance::measure, ClusterAction;
     balance::checkpoint, ClusterAction;
+    health::condition, ClusterAction;
+    health::faults, Describe;
     load::describe, Describe;
     monitor::health, Describe;
     monitor::sample, Describe;

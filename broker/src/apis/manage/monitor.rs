@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::rc::Rc;
 
+use ringlane_client::health::FaultKind;
 use ringlane_console::monitor::{
     Broker, Core, DescribeTopicHealth, DescribeUsage, Fault, Health, Sample, TakeSample,
 };
@@ -107,16 +108,12 @@ fn count_replicas(brokers: &mut [Broker], partition: &Partition) {
     }
 }
 
-/// As in Kafka, a replica that a move is adding does not count as missing.
 fn fault(image: &ClusterImage, topic: &Topic, partition: &Partition) -> Option<Fault> {
-    let (replicas, in_sync) = (partition.replicas.len(), partition.isr.len());
-    if partition.leader.is_none() {
-        Some(Fault::Offline)
-    } else if in_sync < replicas && in_sync < image.min_in_sync_of(topic, partition) {
-        Some(Fault::BelowMinIsr)
-    } else {
-        (in_sync + partition.adding.len() < replicas).then_some(Fault::UnderReplicated)
-    }
+    Some(match ringlane_balancer::health::fault_of(image, topic, partition)? {
+        FaultKind::NoLeader => Fault::Offline,
+        FaultKind::BelowMinimum => Fault::BelowMinIsr,
+        _ => Fault::UnderReplicated,
+    })
 }
 
 pub(super) async fn sample(request: &Request, _: TakeSample) -> Result<Sample, Failure> {

@@ -42,7 +42,9 @@ pub(in crate::apis) async fn handle(request: Request) -> Handled {
     for chunk in by_user(&message).chunks(USERS_PER_COMMAND) {
         let image = request.shard.image.current();
         let plans = chunk.iter().map(|(user, alterations)| {
-            state.map_err(|code| (code, None)).and_then(|()| plan(&image, user, alterations))
+            state.map_err(|code| (code, None))?;
+            let changes = plan(&image, user, alterations)?;
+            protect_own_login(&request, user, alterations).map(|()| changes)
         });
         let plans: Vec<_> = plans.collect();
         let changes: Vec<_> = plans.iter().flatten().flatten().cloned().collect();
@@ -108,6 +110,23 @@ fn plan(
         changes.insert(hash, change);
     }
     Ok(changes.into_values().collect())
+}
+
+/// Refuses to delete the credential with which this node logs in to the others. Open connections
+/// would hide the damage until a node restarts, and tools that delete unknown users send this.
+fn protect_own_login(
+    request: &Request,
+    user: &str,
+    alterations: &[Alteration<'_>],
+) -> Result<(), Refusal> {
+    const MESSAGE: &str = "The nodes log in to each other as this user. Give them another login \
+                           in sasl.jaas.config first.";
+    let deletions = alterations.iter().filter(|one| one.upsertion.is_none());
+    let mut hashes = deletions.filter_map(|one| Hash::from_code(one.mechanism));
+    match hashes.any(|hash| request.shard.sasl.initial_users().is_own_login(user, hash)) {
+        true => Err((ErrorCode::POLICY_VIOLATION, Some(MESSAGE))),
+        false => Ok(()),
+    }
 }
 
 fn credential(hash: Hash, upsertion: &ScramCredentialUpsertion<'_>) -> Result<Credential, Refusal> {

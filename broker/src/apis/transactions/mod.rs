@@ -131,12 +131,9 @@ pub(super) async fn verify(
         });
         async move {
             let verified = verified?;
-            let fails_producer = match &verified {
-                Ok(missing) => !missing.is_empty(),
-                Err(error) => is_state_conflict(*error),
-            };
-            // The producer may have added them at a successor that this broker does not know yet.
-            if fails_producer {
+            // A successor that this broker does not know yet may have added the partitions. Or it
+            // may have ended the transaction, and no marker would ever follow the batch.
+            if verified.as_ref().err().is_none_or(|error| is_state_conflict(*error)) {
                 coordinators::confirm_leadership(&shard, &coordinator).await?;
             }
             verified.map_err(code)

@@ -21,7 +21,7 @@ pub(super) fn watch(request: &Request) {
     let reactor = request.shard.reactor.clone();
     let changed_at = request.shard.cluster.brokers_changed_at.get();
     let is_recent = changed_at.is_some_and(|at| reactor.now() < at + CACHE_LIFETIME);
-    if !is_recent || !is_librdkafka(&request.peer.software.borrow().name) {
+    if !is_recent || !request.peer.software.borrow().is_librdkafka() {
         return;
     }
     let account = request.held.account().clone();
@@ -35,9 +35,4 @@ pub(super) fn watch(request: &Request) {
 /// Stops watching: the producer has got as far as EndTxn.
 pub(super) fn cancel(request: &Request) {
     request.peer.stall_timer.replace(None);
-}
-
-/// Returns whether a `client_software_name` is that of librdkafka or one of its bindings.
-fn is_librdkafka(software: &str) -> bool {
-    software.contains("rdkafka") || software.starts_with("confluent-kafka")
 }

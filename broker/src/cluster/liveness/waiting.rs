@@ -17,6 +17,19 @@ pub(crate) async fn on_controller<T>(
     remind(shard, Box::pin(work), || warn!("waiting {step}: {}", cause(shard))).await
 }
 
+/// Awaits a handover of leadership, and logs what it waits for while that takes long.
+pub(super) async fn on_successors<T>(shard: &Shard, work: impl Future<Output = T>) -> T {
+    let log = || {
+        let is_known = shard.image.borrow().broker(shard.broker()).is_some_and(|it| it.is_stopping);
+        let cause = match is_known && shard.controller().quorum().active.is_some() {
+            true => "the followers lack committed records".to_owned(),
+            false => cause(shard),
+        };
+        warn!("waiting to hand over leadership: {cause}");
+    };
+    remind(shard, Box::pin(work), log).await
+}
+
 /// Awaits a `step` that needs only this broker's disks, and says so while that takes long.
 pub(crate) async fn on_disks<T>(shard: &Shard, step: &str, work: impl Future<Output = T>) -> T {
     remind(shard, Box::pin(work), || info!("waiting for the disks {step}")).await

@@ -10,8 +10,9 @@ use ringlane_reactor::Instant;
 use super::{Replicas, WantedIsr, is_eligible};
 use crate::partition::follower_progress::{FollowerProgress, JOIN_LAG_MAX};
 
-/// How long a follower that has not acknowledged in this leader epoch may hold up records.
-const ALIGNMENT_WAIT: Duration = Duration::from_millis(100);
+/// How long a follower that has not acknowledged in this leader epoch may hold up records. A
+/// distant one needs two round trips for that, and up to seven with a new, secured connection.
+const ALIGNMENT_WAIT: Duration = Duration::from_secs(1);
 
 /// What the cluster image says about how a partition commits. The default is Kafka's rule.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -191,6 +192,7 @@ impl Replicas {
             && target.slack == self.quorum.rule.slack
             // A proposal without the named successor declines the handover.
             && self.quorum.rule.successor.is_none()
+            && target.successor.is_none()
             && self.elr.is_empty()
             && self.asked_for.is_empty()
             && self.quorum.asked.is_empty()
@@ -212,16 +214,22 @@ impl Replicas {
         };
         let followers = self.followers.iter().filter(belongs).map(|(broker, _)| *broker);
         let mut members: Vec<_> = std::iter::once(self.own).chain(followers).collect();
-        if self.quorum.rule.is_quorum && may_lose_replicas(state, &members) {
+        let is_stopping = image.broker(self.own).is_some_and(|own| own.is_stopping);
+        if is_stopping || self.quorum.rule.is_quorum && may_lose_replicas(state, &members) {
             // The high watermark is about to wait for every member.
             let prompt = members.iter().copied().filter(|broker| self.is_prompt(*broker, now));
             if prompt.clone().count() >= self.min_in_sync {
                 members = prompt.collect();
             }
         }
+        let successor = match is_stopping {
+            true => self.successor_at_shutdown(&members, check),
+            false => self.successor(&members, check),
+        };
         let is_complete = state.is_being_reassigned()
             && state.target().iter().all(|broker| members.contains(broker));
         let is_needed = is_complete && self.quorum.rule.slack > 0
+            || is_stopping && successor.is_some()
             || self.followers.values().any(FollowerProgress::must_leave);
         if members.len() < self.min_in_sync && !is_needed {
             return None;
@@ -229,8 +237,9 @@ impl Replicas {
         let may_have_slack = self.quorum.rule.is_quorum
             && !may_lose_replicas(state, &members)
             && members.iter().all(|broker| has_synced(image, *broker, check.topic));
-        let slack = if may_have_slack { members.len().saturating_sub(self.min_in_sync) } else { 0 };
-        let successor = self.successor(&members, check);
+        // The slack must suit the members that stay, so that the successor need not change it.
+        let staying = members.len() - usize::from(is_stopping);
+        let slack = if may_have_slack { staying.saturating_sub(self.min_in_sync) } else { 0 };
         Some(Quorum { members, slack: slack.min(u8::MAX.into()), successor })
     }
 
@@ -248,15 +257,43 @@ impl Replicas {
         })
     }
 
+    /// Returns the most preferred member that stays. One that lags is better than none.
+    fn successor_at_shutdown(&self, members: &[BrokerId], check: &Check<'_>) -> Option<BrokerId> {
+        let Check { image, state, now, .. } = *check;
+        let brokers = state.replicas.iter().map(|replica| replica.broker);
+        let able = brokers
+            .filter(|it| members.contains(it) && self.is_in_sync(*it) && image.is_eligible(*it));
+        able.min_by_key(|it| (!self.is_prompt(*it, now), BrokerMode::Maintenance.is_on(image, *it)))
+    }
+
     /// Returns whether the high watermark would wait only briefly for that member.
     fn is_prompt(&self, broker: BrokerId, now: Instant) -> bool {
-        self.followers.get(&broker).is_none_or(|it| it.is_keeping_up(now, JOIN_LAG_MAX))
+        let is_prompt = |it: &FollowerProgress| {
+            it.is_keeping_up(now, JOIN_LAG_MAX) && it.lag(now) < JOIN_LAG_MAX
+        };
+        self.followers.get(&broker).is_none_or(is_prompt)
+    }
+
+    /// Measures all followers at the acknowledgement of one. Commits pass a slow one by, and it
+    /// would otherwise go unnoticed until the next check of the ISR.
+    pub(super) fn measure_passed_followers(&mut self, log_end: Offset, now: Instant) {
+        if self.quorum.rule.slack > 0 {
+            self.followers.values_mut().for_each(|follower| follower.measure(log_end, now));
+            self.quorum.measured_at = Some(now);
+        }
     }
 
     /// Returns whether commits pass `broker` by, so that its consumers would fall behind.
     pub(super) fn is_left_behind(&self, broker: BrokerId) -> bool {
         self.quorum.rule.slack > 0
             && self.quorum.measured_at.is_some_and(|at| !self.is_prompt(broker, at))
+    }
+
+    /// Returns the members of the ISR that commits pass by, and by how long each lags.
+    pub(in crate::partition) fn lagging(&self, now: Instant) -> Vec<(BrokerId, Duration)> {
+        let lags = self.followers.iter().map(|(broker, follower)| (*broker, follower.lag(now)));
+        let is_passed = |broker| self.quorum.rule.slack > 0 && self.is_in_sync(broker);
+        lags.filter(|(broker, lag)| *lag >= JOIN_LAG_MAX && is_passed(*broker)).collect()
     }
 
     /// Returns how long records have waited, although enough followers have acknowledged in this

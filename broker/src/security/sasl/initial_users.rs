@@ -30,6 +30,7 @@ pub(crate) struct InitialUsers {
     all: Credentials,
     /// This node's own login, and the initial users with `node=true`.
     nodes: Credentials,
+    own: Vec<(String, Hash)>,
     passwords: Vec<(Credential, Secret)>,
 }
 
@@ -70,8 +71,13 @@ impl InitialUsers {
                 passwords.push((entry.insert(credential).clone(), Secret::new(password)));
             }
         }
-        nodes.extend(own);
-        Ok(Self { all, nodes, passwords })
+        nodes.extend(own.clone());
+        Ok(Self { all, nodes, own: own.into_keys().collect(), passwords })
+    }
+
+    /// Returns whether this node logs in to the others with that credential.
+    pub(crate) fn is_own_login(&self, user: &str, hash: Hash) -> bool {
+        self.own.contains(&(user.to_owned(), hash))
     }
 
     /// Returns the credential of `user` if the settings name it as the login of a node.

@@ -84,6 +84,8 @@ families! {
         "Brokers in maintenance. Rebalances pause while there is one.";
     ActiveController: Gauge, "active_controller", [], "1 on the active controller, else 0.";
     Healthy: Gauge, "healthy", [], "1 while GET /health responds with 200, else 0.";
+    HealthFaults: Gauge, "health_faults", ["kind"],
+        "The faults of GET /health/cluster that this node knows without asking another.";
     Unreachable: Gauge, "brokers_unreachable", [],
         "Brokers that count as live, but that this broker cannot connect to.";
     Leaders: Gauge, "partitions_led", [], "Partitions that this broker leads.";

@@ -1,16 +1,18 @@
 //! The key store and trust store of one listener: checked at startup, and reloaded when their
 //! content changes. Comparing content also catches renames and swapped symbolic links.
 
+use std::fmt::Display;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Instant, Reactor};
 use ringlane_transport::{Properties, TlsContext, TlsRole, TlsSource};
 use tracing::{error, info, warn};
 
 use crate::config::BrokerConfig;
 use crate::config::http::TLS_LISTENER;
 use crate::shard::{Shard, TlsStatus};
+use crate::start_error::{StartError, failed};
 
 const RELOAD_INTERVAL_MS: u64 = 5000;
 
@@ -59,6 +61,23 @@ async fn build(shard: &Shard, source: &TlsSource, is_served: bool) -> Result<Tls
 
 async fn read(shard: &Shard, properties: &Properties) -> Result<TlsSource, String> {
     TlsSource::read(&shard.reactor, properties).await.map_err(|error| error.to_string())
+}
+
+/// Loads the keys of a listener as a startup would, and discards them.
+pub(super) async fn check(
+    reactor: &Reactor,
+    config: &BrokerConfig,
+    listener: &str,
+    is_served: bool,
+) -> Result<(), StartError> {
+    let of_listener = |problem: &dyn Display| failed(format!("listener {listener}: {problem}"));
+    let source = TlsSource::read(reactor, &tls_properties(config, listener)).await;
+    let role = if is_served { TlsRole::Server } else { TlsRole::Client };
+    let context = TlsContext::build(reactor, source.map_err(|it| of_listener(&it))?, role).await;
+    let context = context.map_err(|it| of_listener(&it))?;
+    let invalid = context.certificate().and_then(|it| it.validity_problem(reactor.wall_clock_ms()));
+    let is_between_nodes = config.node_listeners().iter().any(|name| name == listener);
+    invalid.filter(|_| is_between_nodes).map_or(Ok(()), |problem| Err(of_listener(&problem)))
 }
 
 impl Keys {

@@ -5,13 +5,15 @@ mod keys;
 use std::rc::Rc;
 
 use ringlane_controller::Quorum;
-use ringlane_reactor::{Queue, Task};
+use ringlane_reactor::{LocalFuture, Queue, Reactor, Task};
 use ringlane_sorted::SortedMap;
 use ringlane_transport::{Dialer, TlsContext};
 
+use crate::config::BrokerConfig;
 use crate::config::http::TLS_LISTENER;
-use crate::security::sasl::{client_properties, own_mechanism_setting};
+use crate::security::sasl::{Sasl, client_properties, own_mechanism_setting};
 use crate::shard::Shard;
+use crate::start_error::{StartError, failed};
 use keys::Keys;
 
 /// Prepares the listeners that this node serves, given with their advertised hosts, and the
@@ -21,8 +23,7 @@ pub(crate) async fn start(
     served: impl Iterator<Item = (String, String)>,
 ) -> Result<Vec<Task<()>>, String> {
     let config = &shard.config;
-    let dialed =
-        if config.quorum() == Quorum::Alone { Vec::new() } else { config.node_listeners() };
+    let dialed = dialed_listeners(config);
     let mut hosts: SortedMap<_, _> = dialed.iter().map(|name| (name.clone(), None)).collect();
     hosts.extend(served.map(|(name, host)| (name, Some(host))));
     hosts.retain(|name, _| config.security_protocol(name).is_secured());
@@ -44,6 +45,42 @@ pub(crate) async fn start(
     }
     let watch = |keys: Keys| shard.reactor.spawn(Queue::Background, keys.watch(shard.clone()));
     Ok(watched.into_iter().map(watch).collect())
+}
+
+/// Loads what the secured listeners need, as a startup would: key stores, JAAS settings and the
+/// files that they name. It opens no connection.
+///
+/// # Errors
+/// The first setting or file that would keep the node from starting.
+#[inline(never)]
+pub fn check_security<'a>(
+    reactor: &'a Reactor,
+    config: &'a BrokerConfig,
+) -> LocalFuture<'a, Result<(), StartError>> {
+    Box::pin(async move {
+        Sasl::default().load(reactor, config, false).await.map_err(failed)?;
+        let served =
+            Vec::from_iter(config.served_listeners().into_iter().map(|it| it.endpoint.name));
+        let dialed = dialed_listeners(config);
+        for name in served.iter().chain(dialed.iter().filter(|name| !served.contains(name))) {
+            let protocol = config.security_protocol(name);
+            if protocol.has_tls() {
+                keys::check(reactor, config, name, served.contains(name)).await?;
+            }
+            if protocol.has_sasl() && dialed.contains(name) {
+                let key = own_mechanism_setting(config, name);
+                let mechanism = config.security.non_empty(key).unwrap_or("GSSAPI");
+                client_properties(config, name, mechanism).map_err(|cause| {
+                    failed(format!("cannot log in to other nodes ({key}={mechanism}): {cause}"))
+                })?;
+            }
+        }
+        Ok(())
+    })
+}
+
+fn dialed_listeners(config: &BrokerConfig) -> Vec<String> {
+    if config.quorum() == Quorum::Alone { Vec::new() } else { config.node_listeners() }
 }
 
 /// Loads the keys of the HTTP services. Returns the task that loads renewed files.

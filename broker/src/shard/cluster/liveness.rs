@@ -23,14 +23,10 @@ pub(crate) struct Liveness {
     pub(crate) is_ready: Cell<bool>,
     /// Others are to take over.
     pub(crate) is_stopping: Cell<bool>,
-    /// Others have.
-    pub(crate) may_stop: Cell<bool>,
     /// Why it must end.
     pub(crate) replaced: RefCell<Option<String>>,
     /// Rings when there is something to tell at once.
     pub(crate) news: Notify,
-    /// Rings when the controller has answered.
-    pub(crate) answered: Notify,
     /// Notifies when a controller with a majority has accepted a heartbeat.
     pub(crate) renewed: Notify,
     /// Why the last heartbeat failed, if it did.

@@ -14,9 +14,9 @@ use super::ready_queue::ReadyQueue;
 use crate::partition::{Ack, Observer, PartitionKey};
 
 /// The first wait after a rejection: the leader may not know of its election yet.
-const REJECTED_BACKOFF: Duration = Duration::from_millis(20);
+const REJECTED_BACKOFF: Duration = Duration::from_millis(5);
 /// How often that wait doubles.
-const DOUBLINGS_MAX: u8 = 4;
+const DOUBLINGS_MAX: u8 = 6;
 /// The wait after the follower's own log has failed.
 const FAILED_BACKOFF: Duration = Duration::from_secs(1);
 

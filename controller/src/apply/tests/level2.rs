@@ -6,6 +6,7 @@ mod level4;
 mod level5;
 mod level6;
 mod level7;
+mod level8;
 mod recovered;
 mod settings;
 

@@ -18,7 +18,7 @@ const SETTLING: Duration = Duration::from_millis(500);
 
 /// Returns `count` brokers, and the topic's three replicas, the leader first. With five, two
 /// replicas can be down, and none is on the active controller.
-fn cluster(seed: u64, count: i32) -> (Brokers, [i32; 3]) {
+pub(super) fn cluster(seed: u64, count: i32) -> (Brokers, [i32; 3]) {
     let mut brokers = Brokers::new(Options::seed(seed), count);
     brokers.set("ringlane.commit=quorum");
     brokers.set("min.insync.replicas=1");
@@ -44,7 +44,7 @@ fn cluster(seed: u64, count: i32) -> (Brokers, [i32; 3]) {
 }
 
 /// Produces to `leader` one record after the other for `duration`. Returns the longest wait.
-fn longest_pause(brokers: &mut Brokers, leader: i32, duration: Duration) -> Duration {
+pub(super) fn longest_pause(brokers: &mut Brokers, leader: i32, duration: Duration) -> Duration {
     brokers.client_of(leader, async move |mut client| {
         let reactor = client.reactor().clone();
         let (end, mut longest) = (reactor.now() + duration, Duration::ZERO);
@@ -59,7 +59,7 @@ fn longest_pause(brokers: &mut Brokers, leader: i32, duration: Duration) -> Dura
     })
 }
 
-fn configure(
+pub(super) fn configure(
     brokers: &mut Brokers,
     settings: &'static [(&'static str, &'static str)],
 ) -> Result<(), Option<ErrorCode>> {
@@ -68,20 +68,20 @@ fn configure(
     result.map_err(|failure: Failure| failure.code())
 }
 
-fn reassign(brokers: &mut Brokers, node: i32, replicas: Vec<i32>) {
+pub(super) fn reassign(brokers: &mut Brokers, node: i32, replicas: Vec<i32>) {
     let target = [(TOPIC, 0, Some(replicas))];
     let started =
         brokers.client_of(node, async move |mut it| admin::reassign(&mut it, &target).await);
     started.expect("it reaches the controller");
 }
 
-fn elect_preferred(brokers: &mut Brokers, node: i32) {
+pub(super) fn elect_preferred(brokers: &mut Brokers, node: i32) {
     let elected =
         brokers.client_of(node, async |mut it| admin::elect_preferred_leaders(&mut it).await);
     elected.expect("it reaches the controller");
 }
 
-fn leader_known_to(brokers: &mut Brokers, node: i32) -> Option<i32> {
+pub(super) fn leader_known_to(brokers: &mut Brokers, node: i32) -> Option<i32> {
     brokers.client_of(node, async |mut client| {
         let partitions = insist(&mut client, async |client| client.partitions().await).await;
         partitions.iter().find(|partition| partition.topic == TOPIC)?.leader
@@ -89,7 +89,7 @@ fn leader_known_to(brokers: &mut Brokers, node: i32) -> Option<i32> {
 }
 
 /// Commits a record on the leader and the last replica only, while all three stay in the ISR.
-fn commit_without(brokers: &mut Brokers, leader: i32, lagging: i32) {
+pub(super) fn commit_without(brokers: &mut Brokers, leader: i32, lagging: i32) {
     brokers.cut(leader, lagging);
     assert!(longest_pause(brokers, leader, Duration::from_millis(1)) < PAUSE_MAX);
 }
@@ -168,13 +168,13 @@ fn a_preferred_leader_takes_over_only_when_it_has_caught_up() {
 }
 
 #[test]
-fn a_follower_that_is_silent_in_a_new_epoch_leaves_the_isr_soon() {
+fn a_follower_that_is_silent_in_a_new_epoch_leaves_the_isr_after_a_second() {
     let (mut brokers, [leader, silent, other]) = cluster(0, 5);
     brokers.cut(silent, other);
     reassign(&mut brokers, other, vec![other, leader, silent]);
     elect_preferred(&mut brokers, other);
     let pause = longest_pause(&mut brokers, other, Duration::from_millis(500));
-    assert!(pause < 6 * PAUSE_MAX, "{pause:?}");
+    assert!(pause < Duration::from_secs(1) + 4 * PAUSE_MAX, "{pause:?}");
 }
 
 /// The member leaves the ISR before it empties its log, and then copies the rest.

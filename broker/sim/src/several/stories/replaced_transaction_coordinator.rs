@@ -1,5 +1,5 @@
 //! A transaction coordinator has a successor, and does not know it yet. Its outdated state neither
-//! fails a producer nor acknowledges a commit.
+//! fails a producer, nor acknowledges a commit, nor admits a batch.
 
 use std::time::Duration;
 
@@ -89,4 +89,24 @@ fn it_does_not_fail_the_next_abort() {
 #[test]
 fn it_does_not_deny_a_partition_that_its_successor_has_added() {
     assert_is_retried(verify);
+}
+
+#[test]
+fn it_does_not_admit_a_batch_of_a_transaction_that_its_successor_has_aborted() {
+    for seed in SEEDS {
+        let mut brokers = Brokers::serving(seed);
+        create(&mut brokers, 3);
+        let identity = brokers.client(async |mut client| {
+            insist(&mut client, async |it| TransactionalProducer::begin(it, ID, 60_000).await).await
+        });
+        let old = begin_at_any(&mut brokers, &[1, 2, 3], identity);
+        let verify = async move |client| verify(client, identity).await;
+        brokers.client_of(old, verify).expect("it is the coordinator");
+        brokers.isolate(old);
+        let others: Vec<i32> = brokers.nodes().filter(|node| *node != old).collect();
+        let successor = begin_at_any(&mut brokers, &others, identity);
+        let abort = async move |client| producer(client, identity).end(false).await;
+        brokers.client_of(successor, abort).expect("two replicas are in sync");
+        assert!(brokers.client_of(old, verify).is_err(), "seed {seed}");
+    }
 }

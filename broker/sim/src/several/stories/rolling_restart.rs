@@ -38,6 +38,7 @@ fn producers_hardly_notice_a_rolling_restart() {
         });
         for node in brokers.nodes() {
             brokers.stop([node]);
+            assert_eq!(brokers.simulation.exit(brokers.member(node).host), Some(Ok(())));
             brokers.start();
             brokers.wait_in_sync();
         }

@@ -51,13 +51,22 @@ impl Leader {
         Self { replicas, state, image }
     }
 
+    fn stop(&mut self) {
+        let stop = Command::StopBroker { broker: BrokerId(0), epoch: 1 };
+        (self.image, _) = apply(self.image.clone(), self.image.version() + 1, &stop);
+    }
+
     fn acknowledge(&mut self, broker: i32, end: i64) {
+        self.acknowledge_at(broker, end, LOG_END, NOW);
+    }
+
+    fn acknowledge_at(&mut self, broker: i32, end: i64, log_end: Offset, now: Instant) {
         let from =
             Subscriber { broker: BrokerId(broker), broker_epoch: (broker + 1).into(), stream: 1 };
         let follower = self.replicas.followers.get_mut(&from.broker).expect("a follower");
         follower.subscribe(from, Some(Offset(end)));
         let ack = Ack { end: Offset(end), start: Some(Offset::ZERO) };
-        self.replicas.acknowledge(from, ack, LOG_END, NOW);
+        self.replicas.acknowledge(from, ack, log_end, now);
     }
 
     fn committed(&self, own_end: i64) -> Option<i64> {
@@ -195,4 +204,41 @@ fn no_consumer_is_sent_to_a_member_that_commits_pass_by() {
     leader.acknowledge(2, 100);
     leader.propose(100, NOW + JOIN_LAG_MAX);
     assert_eq!(nearest(&leader), Some(BrokerId(2)));
+}
+
+#[test]
+fn a_leader_that_shuts_down_hands_over_with_the_slack_of_those_that_stay() {
+    let mut leader = Leader::new(3, &[0, 1, 2], &[], 1);
+    leader.acknowledge(1, 80);
+    leader.acknowledge(2, 90);
+    leader.stop();
+    assert_eq!((leader.propose(90, NOW), leader.committed(100)), (None, Some(80)));
+    leader.acknowledge(1, 90);
+    assert_eq!(leader.propose(90, NOW), Some((vec![0, 1, 2], Some(0), Some(1))));
+}
+
+#[test]
+fn a_leader_that_shuts_down_gives_up_on_a_follower_that_hangs() {
+    let mut leader = Leader::new(3, &[0, 1, 2], &[], 1);
+    leader.acknowledge(1, 10);
+    leader.acknowledge(2, 100);
+    leader.stop();
+    assert_eq!(leader.propose(100, NOW), None);
+    assert_eq!(leader.propose(100, NOW + JOIN_LAG_MAX), Some((vec![0, 2], Some(0), Some(2))));
+}
+
+#[test]
+fn a_member_at_half_the_rate_stays_lagging_between_its_acknowledgements() {
+    let mut leader = Leader::new(3, &[0, 1, 2], &[], 1);
+    for tenths in 1..100 {
+        let (now, log_end) = (NOW + Duration::from_millis(100) * tenths, i64::from(tenths) * 10);
+        leader.acknowledge_at(1, log_end, Offset(log_end), now);
+        leader.acknowledge_at(2, log_end / 2, Offset(log_end), now);
+        let lagging: Vec<_> = leader.replicas.lagging(now).iter().map(|(it, _)| it.0).collect();
+        let is_left_behind = leader.replicas.is_left_behind(BrokerId(2));
+        assert!(tenths < 16 || lagging == [2] && is_left_behind, "after {tenths} tenths");
+    }
+    let later = NOW + Duration::from_secs(11);
+    leader.acknowledge_at(2, 990, Offset(990), later);
+    assert!(leader.replicas.lagging(later).is_empty());
 }

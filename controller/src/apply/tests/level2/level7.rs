@@ -5,7 +5,7 @@ use super::*;
 use crate::{QuorumChange, QuorumChanges, ReplicaRelease, slack_of, successor_of};
 
 /// Replicas 1, 2 and 3 are in sync, with a slack of 1.
-fn with_slack() -> Cluster {
+pub(super) fn with_slack() -> Cluster {
     let mut cluster = Cluster::new(&[1, 2, 3]);
     cluster.apply(Extension::finalize(MetadataLevel::V7));
     cluster.set(ConfigResource::Broker(None), "ringlane.commit", "quorum");
@@ -13,7 +13,7 @@ fn with_slack() -> Cluster {
     cluster
 }
 
-fn propose(cluster: &mut Cluster, isr: &[i32], slack: u8, successor: Option<i32>) {
+pub(super) fn propose(cluster: &mut Cluster, isr: &[i32], slack: u8, successor: Option<i32>) {
     let &Partition { leader, leader_epoch, partition_epoch, .. } = cluster.state();
     let (broker, epoch) = cluster.registered(leader.expect("it has a leader").0);
     let isr = isr.iter().map(|&broker| cluster.registered(broker)).collect();
@@ -25,7 +25,7 @@ fn propose(cluster: &mut Cluster, isr: &[i32], slack: u8, successor: Option<i32>
 }
 
 /// Reports a log end, and returns who leads then.
-fn report(cluster: &mut Cluster, broker: i32, end: i64) -> Option<i32> {
+pub(super) fn report(cluster: &mut Cluster, broker: i32, end: i64) -> Option<i32> {
     cluster.report(broker, Some((Some(0), end)), false);
     cluster.state().leader.map(|leader| leader.0)
 }

@@ -1,0 +1,96 @@
+//! What keeps a cluster from being healthy, as its brokers judge it.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::manage::{self, Call};
+use crate::metadata::NodeId;
+
+/// Asks for the cluster's faults, the worst first.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct DescribeFaults {}
+
+impl Call for DescribeFaults {
+    const NAME: &str = "health.faults";
+    type Response = Vec<Fault>;
+}
+
+/// The kinds of [`Fault`], the worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum FaultKind {
+    /// No controller is active.
+    NoController,
+    /// Partitions have no leader.
+    NoLeader,
+    /// Partitions have too few replicas in sync to commit.
+    BelowMinimum,
+    /// A registered broker is fenced.
+    BrokerDown,
+    /// A broker counts as live, but does not respond.
+    BrokerSilent,
+    /// A broker fails its own health check, for example with an offline log directory.
+    BrokerUnhealthy,
+    /// A voter does not respond to the active controller.
+    VoterDown,
+    /// Partitions have replicas that are not in sync.
+    OutOfSync,
+    /// A broker is in ISRs, but lacks records that a quorum has committed without it.
+    Lagging,
+    /// A kind that only a newer release knows.
+    #[serde(other)]
+    Other,
+}
+
+impl FaultKind {
+    /// The kinds that this release reports.
+    pub const KNOWN: &[Self] = &[
+        Self::NoController,
+        Self::NoLeader,
+        Self::BelowMinimum,
+        Self::BrokerDown,
+        Self::BrokerSilent,
+        Self::BrokerUnhealthy,
+        Self::VoterDown,
+        Self::OutOfSync,
+        Self::Lagging,
+    ];
+}
+
+impl fmt::Display for FaultKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// One reason why a cluster is not healthy.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Fault {
+    /// What kind it is.
+    pub kind: FaultKind,
+    /// The node that has it, unless it is a fault of the cluster or of partitions.
+    pub node: Option<NodeId>,
+    /// The same for people. It names no topic.
+    pub text: String,
+}
+
+impl Fault {
+    /// Returns a fault.
+    pub fn new(kind: FaultKind, node: Option<NodeId>, text: String) -> Self {
+        Self { kind, node, text }
+    }
+}
+
+/// Returns the cluster's faults, which are none if it is healthy. Needs Describe on the cluster.
+///
+/// # Errors
+/// As [`manage::call`].
+pub async fn faults(client: &Client) -> Result<Vec<Fault>, Error> {
+    manage::call(client, &DescribeFaults {}).await
+}

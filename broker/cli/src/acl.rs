@@ -3,7 +3,7 @@
 mod arguments;
 mod create;
 mod explain;
-mod requests;
+pub(crate) mod requests;
 
 use clap::{Args, Subcommand};
 use ringlane_acl::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permission};

@@ -51,6 +51,7 @@ enum Command {
 #[command(after_help = "What partitions need:
   no leader                  start the brokers that have it: nobody can use it until then
   below min.insync.replicas  start the missing brokers: writes with acks=all are refused
+  below the majority         the same; ringlane.commit=quorum needs more than half in sync
   out of sync                wait for those brokers to catch up, or start them
 
 Examples:
@@ -61,7 +62,8 @@ struct Status {
     /// Show every partition that needs attention, not just the first.
     #[arg(long)]
     all: bool,
-    /// Exit with 1 unless every broker and every voter is live, and every replica is in sync.
+    /// Exit with 1 unless every broker and voter is live and healthy, and every replica is in sync
+    /// and keeps up.
     #[arg(long)]
     check: bool,
     /// As JSON, with every partition that needs attention.

@@ -75,18 +75,17 @@ impl CommandConfig {
 }
 
 impl Destination {
-    async fn connect(
+    async fn prepare(
         &self,
         reactor: &Reactor,
         mut config: ClientConfig,
-    ) -> Result<Client, Failure> {
+    ) -> Result<(ClientConfig, Dialer), Failure> {
         let properties = &self.properties;
         if let Some(id) = properties.non_empty("client.id") {
             config.client_id = id.to_owned();
         }
         let dialer = Dialer::for_client(reactor, properties).await;
-        Ok(Client::connect_with(reactor, config, dialer.map_err(|error| error.to_string())?)
-            .await?)
+        Ok((config, dialer.map_err(|error| error.to_string())?))
     }
 }
 
@@ -173,9 +172,28 @@ impl Connect {
         run_on_shard(move |reactor| {
             let (config, command, cluster) = (config.clone(), command.clone(), cluster.clone());
             async move {
-                let client = cluster.connect(&reactor, config).await?;
+                let (config, dialer) = cluster.prepare(&reactor, config).await?;
+                let client = Client::connect_with(&reactor, config, dialer).await?;
                 let _telling = reactor.spawn(Queue::Background, tell_of_trouble(client.clone()));
                 command(client).await
+            }
+        })
+    }
+
+    /// Like [`Self::run`], for a command that is of use even if no broker responds.
+    pub(crate) fn run_unconnected<F>(
+        &self,
+        command: impl Fn(Client) -> F + Send + Clone + 'static,
+    ) -> Result<(), Failure>
+    where
+        F: Future<Output = Result<(), Failure>> + 'static,
+    {
+        let (config, cluster) = (self.config(), self.destination()?);
+        run_on_shard(move |reactor| {
+            let (config, command, cluster) = (config.clone(), command.clone(), cluster.clone());
+            async move {
+                let (config, dialer) = cluster.prepare(&reactor, config).await?;
+                command(Client::new_with(&reactor, config, dialer)).await
             }
         })
     }

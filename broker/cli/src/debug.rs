@@ -10,15 +10,17 @@ use ringlane_client::{
 };
 use ringlane_http::http::Request;
 use ringlane_properties::{HIDDEN, is_secret, is_sensitive};
-use ringlane_reactor::Queue;
+use ringlane_reactor::{Instant, LocalFuture, Queue, join_all, join_bounded};
 use serde_json::{Value, json};
 
 use crate::configs::Resource;
 use crate::connect::Connect;
 use crate::failure::Failure;
-use crate::output::{overwrite_line, print_line, tell};
+use crate::output::{overwrite_line, print, print_line, tell};
 
 const AT_ONCE: usize = 32;
+/// How long the status may take, and in an unhealthy cluster all other parts together.
+const OUTAGE_WAIT: Duration = Duration::from_secs(15);
 const METRICS_BYTES_MAX: usize = 64 << 20;
 
 /// Collect what a bug report needs.
@@ -41,9 +43,10 @@ enum Command {
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   ringlane debug bundle
+  kubectl exec ringlane-0 -- ringlane debug bundle --out - > incident.json
   ringlane debug bundle --out incident.json --metrics kafka1:9404,kafka2:9404,kafka3:9404")]
 struct Bundle {
-    /// The file. An existing one is replaced.
+    /// The file, or - for standard output. An existing file is replaced.
     #[arg(long, value_name = "FILE", default_value = "ringlane-debug.json")]
     out: PathBuf,
     /// Add the metrics from these listeners (ringlane.metrics.listener).
@@ -60,44 +63,56 @@ impl Diagnostics {
         if args.metrics.iter().any(|address| address.contains('@')) {
             return Err(Failure::Usage("--metrics takes HOST:PORT, without credentials".into()));
         }
-        args.connect.clone().run(move |client| bundle(client, args.clone()))
+        let (connect, needs_broker) = (args.connect.clone(), args.metrics.is_empty());
+        let command = move |client| bundle(client, args.clone());
+        // The metrics are worth having when no broker responds.
+        if needs_broker { connect.run(command) } else { connect.run_unconnected(command) }
     }
 }
 
 async fn bundle(client: Client, args: Bundle) -> Result<(), Failure> {
-    let (client, limit) = (&client, args.connect.timeout());
-    let mut all = json!({
-        "command_version": env!("CARGO_PKG_VERSION"),
-        "time_ms": client.reactor().wall_clock_ms(),
-        "status": part(client, "the status", limit, crate::cluster::status_json(client)).await,
-        "moves": part(client, "the moves", limit, moves(client)).await,
-        "load": part(client, "the load", limit, busiest(client)).await,
-        "topics": part(client, "the topics", limit, topics(client)).await,
-        "groups": part(client, "the groups", limit, all_groups(client)).await,
-    });
-    all["brokers"] = brokers(client, limit).await;
-    for (at, address) in args.metrics.iter().enumerate() {
-        let page = part(client, "the metrics", limit, metrics(client, address)).await;
-        all["metrics"][at.to_string()] = json!({ "address": address, "page": page });
-    }
+    let (client, timeout) = (&client, args.connect.timeout());
+    let after = |wait: Duration| client.reactor().now() + wait.min(timeout);
+    let status = crate::cluster::status_json(client);
+    let mut status = part(client, "the status", after(OUTAGE_WAIT), status).await;
+    let deadline = after(if status["healthy"] == true { timeout } else { OUTAGE_WAIT });
+    let parts: Vec<LocalFuture<'_, Value>> = vec![
+        Box::pin(part(client, "the moves", deadline, moves(client))),
+        Box::pin(part(client, "the load", deadline, busiest(client))),
+        Box::pin(part(client, "the topics", deadline, topics(client))),
+        Box::pin(part(client, "the groups", deadline, all_groups(client))),
+        Box::pin(brokers(client, deadline, &status["unreachable"])),
+        Box::pin(metrics_pages(client, deadline, &args.metrics)),
+    ];
+    let names = ["moves", "load", "topics", "groups", "brokers", "metrics"].map(String::from);
+    let parts = names.into_iter().zip(join_all(parts).await);
+    let mut all: Value = parts.filter(|(_, part)| !part.is_null()).collect();
     overwrite_line("");
-    hide_secret_racks(&mut all["status"]);
+    hide_secret_racks(&mut status);
+    all["status"] = status;
+    all["command_version"] = env!("CARGO_PKG_VERSION").into();
+    all["time_ms"] = client.reactor().wall_clock_ms().into();
     let (text, out) = (without_url_secrets(&format!("{all:#}\n")), args.out.display());
+    if ["-", "/dev/stdout"].map(PathBuf::from).contains(&args.out) {
+        return print(text);
+    }
     let path = std::path::absolute(&args.out).unwrap_or_else(|_| args.out.clone());
     let written = client.reactor().disk().replace(&path, text.as_bytes()).await;
-    written.map_err(|error| format!("cannot write {out}: {error}"))?;
+    let remedy = "name another file with --out, or - for standard output";
+    written.map_err(|error| format!("cannot write {out}: {error}; {remedy}"))?;
     print_line(format!("wrote {out}"))
 }
 
 async fn part(
     client: &Client,
     name: &str,
-    limit: Duration,
+    deadline: Instant,
     collect: impl Future<Output = Result<Value, Failure>>,
 ) -> Value {
     overwrite_line(&format!("collecting {name}"));
-    let collected = client.reactor().timeout(limit, collect).await;
-    collected.unwrap_or_else(|_| Err("--timeout has passed".to_owned().into())).unwrap_or_else(
+    let reactor = client.reactor();
+    let collected = reactor.timeout(deadline.saturating_since(reactor.now()), collect).await;
+    collected.unwrap_or_else(|_| Err("no response in time".to_owned().into())).unwrap_or_else(
         |failure| {
             tell(format!("without {name}: {failure}"));
             json!({ "error": failure.to_string() })
@@ -113,20 +128,37 @@ async fn busiest(client: &Client) -> Result<Value, Failure> {
     Ok(json!(load::describe(client, &load::DescribeLoad::new(100)).await?))
 }
 
-async fn brokers(client: &Client, limit: Duration) -> Value {
+/// `unreachable` lists the brokers that did not respond a moment ago.
+async fn brokers(client: &Client, deadline: Instant, unreachable: &Value) -> Value {
     let mut ids = Vec::new();
     let list = async {
         let brokers = cluster::describe(client).await?.brokers;
         ids.extend(brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id));
         Ok(json!({}))
     };
-    let mut all = part(client, "the brokers", limit, list).await;
-    for id in ids {
+    let mut all = part(client, "the brokers", deadline, list).await;
+    let describe = async |id: NodeId| {
+        if unreachable.as_array().is_some_and(|ids| ids.contains(&id.into())) {
+            let error = json!({ "error": "the broker is unreachable" });
+            return json!({ "settings": error, "disks": error });
+        }
         let name = |part| format!("the {part} of broker {id}");
-        all[id.to_string()] = json!({
-            "settings": part(client, &name("settings"), limit, settings(client, id)).await,
-            "disks": part(client, &name("disks"), limit, disks(client, id)).await,
-        });
+        json!({
+            "settings": part(client, &name("settings"), deadline, settings(client, id)).await,
+            "disks": part(client, &name("disks"), deadline, disks(client, id)).await,
+        })
+    };
+    let described = join_bounded(AT_ONCE, ids.iter().map(|id| Box::pin(describe(*id)))).await;
+    ids.iter().zip(described).for_each(|(id, broker)| all[id.to_string()] = broker);
+    all
+}
+
+async fn metrics_pages(client: &Client, deadline: Instant, addresses: &[String]) -> Value {
+    let page = |address| Box::pin(part(client, "the metrics", deadline, metrics(client, address)));
+    let pages = join_bounded(AT_ONCE, addresses.iter().map(String::as_str).map(page)).await;
+    let mut all = Value::Null;
+    for (at, (address, page)) in addresses.iter().zip(pages).enumerate() {
+        all[at.to_string()] = json!({ "address": address, "page": page });
     }
     all
 }

@@ -19,6 +19,8 @@ pub enum Failure {
     Lines(Vec<String>),
     /// It was asked wrongly: exit code 2.
     Usage(String),
+    /// A dry run has found changes to make: exit code 3.
+    Drift,
     /// Nobody reads the output any more: a quiet end.
     Unread,
 }
@@ -28,6 +30,7 @@ impl Failure {
     pub fn report(&self) -> ExitCode {
         match self {
             Self::Unread => ExitCode::SUCCESS,
+            Self::Drift => ExitCode::from(3),
             Self::Failed(_) => {
                 tell(format!("ringlane: {self}"));
                 ExitCode::FAILURE
@@ -51,7 +54,7 @@ impl Failure {
             _ if sentence.is_empty() => self,
             Self::Failed(first) => Self::Lines(vec![first, sentence.to_owned()]),
             Self::Lines(lines) => Self::Lines([lines, vec![sentence.to_owned()]].concat()),
-            Self::Usage(_) | Self::Unread => self,
+            Self::Usage(_) | Self::Drift | Self::Unread => self,
         }
     }
 
@@ -69,6 +72,7 @@ impl fmt::Display for Failure {
         match self {
             Self::Failed(sentence) | Self::Usage(sentence) => f.write_str(sentence),
             Self::Lines(lines) => f.write_str(&lines.join("; ")),
+            Self::Drift => f.write_str("the cluster differs from the files"),
             Self::Unread => f.write_str("nobody reads the output"),
         }
     }

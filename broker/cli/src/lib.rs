@@ -11,6 +11,7 @@ mod configs;
 #[doc(hidden)]
 pub mod connect;
 mod debug;
+mod declarative;
 mod delete;
 #[doc(hidden)]
 pub mod escape;
@@ -53,6 +54,7 @@ pub use broker::Broker;
 pub use client_metrics::ClientMetrics;
 pub use cluster::Cluster;
 pub use debug::Diagnostics;
+pub use declarative::{Apply, Export};
 pub use generate::Completion;
 pub use generate::ManPages;
 pub use group::Group;

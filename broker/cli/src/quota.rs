@@ -16,6 +16,7 @@ use crate::topic::key_value;
 
 const MATCH_EXACT: i8 = 0;
 const MATCH_DEFAULT: i8 = 1;
+const MATCH_ANY_NAME: i8 = 2;
 const SUBJECT: &str = "the quotas";
 
 /// Limit users, client ids and addresses.
@@ -166,12 +167,47 @@ async fn alter(client: &Client, entity: &Entity, ops: Vec<OpData<'_>>) -> Result
         let problem = "say whose quota it is, with --user, --client-id, --ip or a --default option";
         return Err(Failure::Usage(problem.into()));
     }
-    let entries = vec![EntryData { entity, ops }];
-    let request = AlterClientQuotasRequest { entries, validate_only: false };
+    submit(client, EntryData { entity, ops }, false).await?;
+    print("altered the quotas\n")
+}
+
+/// Returns the user, the name and the value of each quota that applies to one whole user.
+pub(crate) async fn of_users(client: &Client) -> Result<Vec<(String, String, f64)>, Failure> {
+    let components =
+        vec![ComponentData { entity_type: "user", match_type: MATCH_ANY_NAME, r#match: None }];
+    let request = DescribeClientQuotasRequest { components, strict: true };
+    let described = route::call(client, Target::Any, &request, |frame| {
+        let response = frame.decode::<DescribeClientQuotasRequest<'_>>()?;
+        frame.check(response.error_code, SUBJECT, response.error_message)?;
+        let mut all = Vec::new();
+        for entry in response.entries.iter().flatten() {
+            let Some(user) = entry.entity.first().and_then(|it| it.entity_name) else { continue };
+            all.extend(
+                entry.values.iter().map(|it| (user.to_owned(), it.key.to_owned(), it.value)),
+            );
+        }
+        Ok(all)
+    });
+    Ok(described.await?)
+}
+
+/// Sets one quota of a user, or removes it.
+pub(crate) async fn alter_user(
+    client: &Client,
+    user: &str,
+    (key, value): (&str, Option<f64>),
+    validate_only: bool,
+) -> Result<(), Failure> {
+    let entity = vec![EntityData { entity_type: "user", entity_name: Some(user) }];
+    let ops = vec![OpData { key, value: value.unwrap_or(0.0), remove: value.is_none() }];
+    submit(client, EntryData { entity, ops }, validate_only).await
+}
+
+async fn submit(client: &Client, entry: EntryData<'_>, validate_only: bool) -> Result<(), Failure> {
+    let request = AlterClientQuotasRequest { entries: vec![entry], validate_only };
     let altered = route::call(client, Target::Any, &request, |frame| {
         let results = frame.decode::<AlterClientQuotasRequest<'_>>()?.entries;
         results.iter().try_for_each(|it| frame.check(it.error_code, SUBJECT, it.error_message))
     });
-    altered.await?;
-    print("altered the quotas\n")
+    Ok(altered.await?)
 }

@@ -3,8 +3,8 @@
 mod delete_records;
 pub(crate) mod moves;
 mod placement;
-mod replicas;
-mod validate;
+pub(crate) mod replicas;
+pub(crate) mod validate;
 
 use clap::{ArgGroup, Args, Subcommand};
 use ringlane_client::{

@@ -19,7 +19,7 @@ use crate::failure::Failure;
 use crate::output::{Table, print, print_json, print_line};
 
 const PASSWORD_BYTES_MAX: u64 = 4096;
-const ITERATIONS_DEFAULT: u16 = 4096;
+pub(crate) const ITERATIONS_DEFAULT: u16 = 4096;
 
 /// List, create and delete SCRAM users, and change their passwords.
 #[derive(Args)]
@@ -117,7 +117,7 @@ fn mechanism(name: &str) -> Result<Hash, &'static str> {
     Hash::from_mechanism_name(name).ok_or("expected SCRAM-SHA-256 or SCRAM-SHA-512")
 }
 
-fn read_password(path: &Path) -> io::Result<String> {
+pub(crate) fn read_password(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     if path != Path::new("-") {
         bytes = read_small(path, PASSWORD_BYTES_MAX)?;

@@ -19,6 +19,7 @@ use ringlane_reactor::{
 use ringlane_tuning::{Root, ShardPlan, Topology};
 use tracing::{info, warn};
 
+mod checks;
 mod exposure;
 mod listening;
 mod logging;
@@ -37,6 +38,7 @@ mod supervisors;
   ringlane start
   ringlane start --config server.properties
   ringlane start --set listeners=PLAINTEXT://0.0.0.0:9092 --set log.dirs=/var/lib/ringlane
+  ringlane start --config server.properties --check
   ringlane start --list-settings")]
 pub(crate) struct Start {
     /// Settings in Kafka's server.properties format.
@@ -48,6 +50,10 @@ pub(crate) struct Start {
     /// Show every setting with its default and meaning, and end.
     #[arg(long)]
     list_settings: bool,
+    /// Check the settings, and the key stores and other files that they name, and end. Unknown
+    /// names are errors here. It touches neither the data nor a port.
+    #[arg(long, conflicts_with = "list_settings")]
+    check: bool,
 }
 
 impl Start {
@@ -55,8 +61,10 @@ impl Start {
         if self.list_settings {
             return output::print(list_settings());
         }
-        // From here on a request to end is kept until the broker can follow it.
-        let _ = termination_requested();
+        if !self.check {
+            // From here on a request to end is kept until the broker can follow it.
+            let _ = termination_requested();
+        }
         let (last_lines, log_filter) = logging::log_to_stderr()?;
         // Each invalid setting has a line of its own.
         logging::finish(last_lines, self.serve(log_filter))
@@ -64,7 +72,12 @@ impl Start {
     }
 
     fn serve(&self, log_filter: LogFilter) -> Result<(), String> {
-        let mut config = self.load()?;
+        let loaded = self.load()?;
+        if self.check {
+            return checks::settings(loaded).map_err(|failure| failure.to_string());
+        }
+        let mut config = loaded.config;
+        checks::mounts(&config).map_err(|failure| failure.to_string())?;
         // Not fatal: some platforms give a container another user id at each start.
         if let Err(warning) = ringlane_cli::owner::keep(&config.metadata_directory()) {
             warn!("{warning}");
@@ -106,7 +119,7 @@ impl Start {
         outcome.map_err(|error| error.to_string())
     }
 
-    fn load(&self) -> Result<BrokerConfig, String> {
+    fn load(&self) -> Result<Loaded, String> {
         let mut loaded = sources::load(self.config.as_deref(), &self.settings)?;
         let java_options = ringlane_transport::JavaOptions::from_environment();
         loaded.apply_java_options(&java_options).map_err(|error| error.to_string())?;
@@ -115,7 +128,7 @@ impl Start {
         for warning in &loaded.warnings {
             warn!("{warning}");
         }
-        Ok(loaded.config)
+        Ok(loaded)
     }
 }
 

@@ -20,5 +20,8 @@ fn a_bundle_has_the_state_and_neither_secrets_nor_records() {
     assert_eq!(bundle["status"]["healthy"], true);
     assert_eq!(bundle["topics"]["t"]["settings"]["retention.ms"], "77777");
     assert_eq!(bundle["groups"][0]["partitions"][0]["lag"], 1);
+    let piped: Value =
+        serde_json::from_str(&run(&broker, &["debug", "bundle", "--out", "-"])).unwrap();
+    assert_eq!((&piped["topics"], piped.get("metrics")), (&bundle["topics"], None));
     assert!(bundle["metrics"]["0"]["page"]["error"].is_string(), "{}", bundle["metrics"]);
 }

@@ -1,5 +1,6 @@
 //! The command line against the real broker: what goes in comes out, ends have their exit codes, and errors say what to do.
 
+mod apply;
 mod cluster;
 mod debug;
 mod disks;

@@ -58,4 +58,9 @@ fn a_rolling_restart_stops_at_a_doubt_and_is_resumed() {
     assert!(restart.wait().expect("our child").success());
     let (is_healthy, status) = run("cluster status --check");
     assert!(is_healthy && !status.contains("maintenance"), "{status}");
+
+    signal(&brokers[2], "KILL");
+    wait_until("it is fenced", || run("cluster status").1.contains("fenced").then_some(()));
+    fails("cluster restart --command false", "broker 3 is fenced");
+    fails("cluster restart --command false --dead-first --nodes 1,3", "resume with --nodes 3,1");
 }

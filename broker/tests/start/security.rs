@@ -112,3 +112,17 @@ fn init_writes_private_files_and_overwrites_nothing() {
     assert_fails(&init("localhost"), "never overwritten");
     assert_eq!(fs::read(out.join("ca.key")).expect("the key"), key);
 }
+
+#[test]
+fn a_check_refuses_what_would_stop_a_start_and_touches_no_data() {
+    let directory = Directory::new();
+    let data = format!("--set=log.dirs={}", directory.path("data").display());
+    let check = |more: &[&str]| ringlane(&[&["start", "--check", &data], more].concat());
+    let valid = check(&["--set=num.io.threads=8"]);
+    assert!(valid.status.success(), "{}", String::from_utf8_lossy(&valid.stderr));
+    assert_fails(&check(&["--set=log.retention.hours=72h"]), "72h");
+    assert_fails(&check(&["--set=log.retention.hour=72"]), "unknown settings");
+    let key_store = format!("--set=ssl.keystore.location={}", directory.path("absent").display());
+    assert_fails(&check(&["--set=listeners=SSL://127.0.0.1:0", &key_store]), "absent");
+    assert!(!directory.path("data").exists());
+}

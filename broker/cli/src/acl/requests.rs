@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use ringlane_acl::{Acl, AclFilter};
 use ringlane_client::{AclBinding, Acls, Client, Connection, NodeId};
+use ringlane_wire::ErrorCode;
 
 use crate::failure::Failure;
 
@@ -16,7 +17,7 @@ pub(super) async fn connection(client: &Client) -> Result<Connection, Failure> {
     Ok(client.connection(broker(client)?).await?)
 }
 
-pub(super) async fn create(client: &Client, acls: &[Acl]) -> Result<(), Failure> {
+pub(crate) async fn create(client: &Client, acls: &[Acl]) -> Result<(), Failure> {
     let bindings: Vec<_> = acls.iter().map(AclBinding::from).collect();
     Ok(Acls::new(&connection(client).await?).create(&bindings).await?)
 }
@@ -32,8 +33,16 @@ pub(super) async fn describe(
     decode(found)
 }
 
+/// Returns all ACLs, or `None` if the cluster has no authorizer.
+pub(crate) async fn all(client: &Client) -> Result<Option<Vec<Acl>>, Failure> {
+    match Acls::new(&connection(client).await?).describe(&AclFilter::default()).await {
+        Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => Ok(None),
+        found => decode(found?).map(Some),
+    }
+}
+
 /// Returns the ACLs that were deleted.
-pub(super) async fn delete(
+pub(crate) async fn delete(
     client: &Client,
     filters: &[AclFilter<'_>],
 ) -> Result<Vec<Acl>, Failure> {

@@ -1,6 +1,7 @@
 //! `ringlane cluster restart`: the rolling restart. It keeps no state: the list of the remaining
 //! nodes resumes it.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
 
@@ -19,15 +20,17 @@ use crate::failure::Failure;
 use crate::output::{Table, list, print, print_line, tell};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const LAG_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A timeout closes the connection, too, so it must outlast any `--wait`.
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// Restart every node in turn, without an outage.
 ///
-/// Before each node the cluster must be healthy. A broker then enters maintenance, your command
-/// restarts it, and it leads again once it is in sync. Controller-only nodes come first, and the
-/// active controller last among its kind. At the first doubt this stops, and says how to resume.
+/// It starts only in a healthy cluster, and waits for that again before each node. A broker then
+/// enters maintenance, your command restarts it, and it leads again once it is in sync.
+/// Controller-only nodes come first, and the active controller last among its kind. If a step fails
+/// or outlasts --wait, this stops and says how to resume.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   ringlane cluster restart --dry-run
@@ -41,7 +44,11 @@ pub(super) struct Restart {
     /// Only these nodes, in this order. The first may be in maintenance already, which then ends.
     #[arg(long, value_name = "ID,...", value_delimiter = ',')]
     nodes: Vec<NodeId>,
-    /// How long a node may take from the end of the command until it is in sync, in seconds.
+    /// Accept a cluster with nodes that are down or in maintenance, and restart those first. The
+    /// others follow once it is healthy.
+    #[arg(long)]
+    dead_first: bool,
+    /// How long each step may wait, such as a node until it is in sync again, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     wait: u64,
@@ -62,6 +69,33 @@ struct Node {
     host: String,
     /// `None` for a controller-only node.
     broker: Option<BrokerDescription>,
+    /// With `--dead-first`, whether it is down.
+    is_dead: bool,
+}
+
+/// Why a node cannot be stopped now.
+struct Obstacle {
+    failure: Failure,
+    /// Replicas only have to catch up.
+    is_lag: bool,
+}
+
+impl From<Failure> for Obstacle {
+    fn from(failure: Failure) -> Self {
+        Self { failure, is_lag: false }
+    }
+}
+
+impl From<ringlane_client::Error> for Obstacle {
+    fn from(error: ringlane_client::Error) -> Self {
+        Failure::from(error).into()
+    }
+}
+
+impl From<String> for Obstacle {
+    fn from(reason: String) -> Self {
+        Failure::from(reason).into()
+    }
 }
 
 impl Restart {
@@ -72,14 +106,22 @@ impl Restart {
 
 async fn run(client: Client, args: Restart) -> Result<(), Failure> {
     let brokers = cluster::describe(&client).await?.brokers;
-    let nodes = order(brokers, &quorum::describe(&client).await?, &args.nodes)?;
-    // An obstacle of a later node must not show only when half of the cluster is upgraded.
-    check_healthy(&client, args.nodes.first().copied()).await?;
-    let status = balance::status(&client).await.map_err(explain)?;
-    if status.brokers.iter().all(|broker| broker.state != BrokerState::Maintenance) {
-        for node in &nodes {
-            check_dispensable(&client, node, args.allow_outage).await?;
-        }
+    let mut nodes = order(brokers, &quorum::describe(&client).await?, &args.nodes)?;
+    let (mut resumed, patience) = (args.nodes.first().copied(), Duration::from_secs(args.wait));
+    let mut in_maintenance = BTreeSet::new();
+    if args.dead_first {
+        let state = survey::survey_with_modes(&client).await?;
+        nodes.iter_mut().for_each(|node| node.is_dead = state.is_dead(node.id));
+        in_maintenance = state.in_maintenance;
+        nodes.sort_by_key(|node| (!node.is_dead, !in_maintenance.contains(&node.id)));
+        resumed = nodes.first().map(|node| node.id);
+    }
+    let dead_count = nodes.iter().take_while(|node| node.is_dead).count();
+    if dead_count == 0 {
+        // An obstacle of a later node must not show only when half of the cluster is upgraded.
+        let check = async || check_all(&client, &nodes, resumed, args.allow_outage).await;
+        let is_awaited = |it: &Obstacle| !args.dry_run && it.is_lag;
+        wait_for(&client, patience, is_awaited, check).await?;
     }
     let Some(command) = args.command.as_deref().filter(|_| !args.dry_run) else {
         return print(plan(&nodes));
@@ -94,8 +136,18 @@ async fn run(client: Client, args: Restart) -> Result<(), Failure> {
         ));
         let resume =
             format!("stopped at node {}; once it runs, resume with --nodes {left}", node.id);
-        restart(&client, node, command, &args).await.map_err(|failure| failure.and(&resume))?;
-        tell(format!("node {}: back in service", node.id));
+        if !node.is_dead {
+            restart(&client, node, command, &args).await.map_err(|failure| failure.and(&resume))?;
+            tell(format!("node {}: back in service", node.id));
+            continue;
+        }
+        execute(&client, node, command).await.map_err(|failure| failure.and(&resume))?;
+        // One of them may need the others to come back.
+        if at + 1 == dead_count {
+            let ids = nodes[..dead_count].iter().map(|node| node.id);
+            let away: Vec<_> = ids.filter(|id| in_maintenance.contains(id)).collect();
+            revive(&client, &away, patience).await.map_err(|failure| failure.and(&resume))?;
+        }
     }
     print_line(format!(
         "restarted the nodes {}",
@@ -111,13 +163,14 @@ fn order(
 ) -> Result<Vec<Node>, Failure> {
     let of_broker = |broker: BrokerDescription| {
         let host = broker.address.rsplit_once(':').map_or(&*broker.address, |(host, _)| host);
-        Node { id: broker.id, host: host.trim_matches(['[', ']']).to_owned(), broker: Some(broker) }
+        let host = host.trim_matches(['[', ']']).to_owned();
+        Node { id: broker.id, host, broker: Some(broker), is_dead: false }
     };
     let mut all: Vec<Node> = brokers.into_iter().map(of_broker).collect();
     for id in quorum.voters.iter().map(|voter| voter.replica_id) {
         if all.iter().all(|node| node.id != id) {
             let host = quorum.hosts.get(&id).cloned().unwrap_or_default();
-            all.push(Node { id, host, broker: None });
+            all.push(Node { id, host, broker: None, is_dead: false });
         }
     }
     all.sort_by_key(|node| (node.broker.is_some(), quorum.active == Some(node.id), node.id));
@@ -137,18 +190,35 @@ fn plan(nodes: &[Node]) -> String {
     table.text() + "\ndry run: the nodes would restart in this order\n"
 }
 
-/// Only the broker `except` may be in maintenance.
-async fn check_healthy(client: &Client, except: Option<NodeId>) -> Result<(), Failure> {
-    let state = survey::survey_with_modes(client).await?;
-    let others = state.in_maintenance.iter().filter(|id| Some(**id) != except);
-    let others = others.map(|id| format!("broker {id} is in maintenance"));
-    match Vec::from_iter(state.faults().into_iter().chain(others)).join(", ") {
-        faults if faults.is_empty() => Ok(()),
-        faults => {
-            Err(format!("the cluster is not healthy: {faults}; see `ringlane cluster status`")
-                .into())
+/// Checks that the cluster is healthy, and that each of `nodes` could be stopped.
+async fn check_all(
+    client: &Client,
+    nodes: &[Node],
+    resumed: Option<NodeId>,
+    allows_outage: bool,
+) -> Result<(), Obstacle> {
+    check_healthy(client, resumed).await?;
+    let status = balance::status(client).await.map_err(explain)?;
+    if status.brokers.iter().all(|broker| broker.state != BrokerState::Maintenance) {
+        for node in nodes {
+            check_dispensable(client, node, allows_outage).await?;
         }
     }
+    Ok(())
+}
+
+/// Only the broker `except` may be in maintenance.
+async fn check_healthy(client: &Client, except: Option<NodeId>) -> Result<(), Obstacle> {
+    let state = survey::survey_with_modes(client).await?;
+    let others = state.in_maintenance.iter().filter(|id| Some(**id) != except);
+    let others: Vec<_> = others.map(|id| format!("broker {id} is in maintenance")).collect();
+    let is_lag = state.has_only_lag() && others.is_empty();
+    let faults = [state.faults(), others].concat().join(", ");
+    if faults.is_empty() {
+        return Ok(());
+    }
+    let failure = format!("the cluster is not healthy: {faults}; see `ringlane cluster status`");
+    Err(Obstacle { failure: failure.into(), is_lag })
 }
 
 /// Checks, without a change, that neither a partition nor the quorum needs the node.
@@ -156,18 +226,18 @@ async fn check_dispensable(
     client: &Client,
     node: &Node,
     allows_outage: bool,
-) -> Result<(), Failure> {
+) -> Result<(), Obstacle> {
     let id = node.id;
     if node.broker.is_some() && !allows_outage {
         let plan = balance::plan(client, Change::StartMaintenance(id)).await.map_err(explain)?;
         if let Some(first) = plan.blocked.first() {
-            return Err(format!(
+            let failure = format!(
                 "broker {id} cannot be stopped without an outage of {}-{}: {}; `ringlane cluster \
                  maintenance {id} --dry-run` lists all such partitions, and --allow-outage \
                  restarts it anyway",
                 first.topic, first.partition, first.reason
-            )
-            .into());
+            );
+            return Err(Obstacle { failure: failure.into(), is_lag: plan.waits_for_lag });
         }
     }
     let brokers = balance::status(client).await?.brokers;
@@ -182,8 +252,11 @@ async fn restart(
     args: &Restart,
 ) -> Result<(), Failure> {
     let (reactor, id, patience) = (client.reactor(), node.id, Duration::from_secs(args.wait));
-    check_healthy(client, Some(id)).await?;
-    check_dispensable(client, node, args.allow_outage).await?;
+    let may_stop = async || {
+        check_healthy(client, Some(id)).await?;
+        check_dispensable(client, node, args.allow_outage).await
+    };
+    wait_for(client, patience, |_| true, may_stop).await?;
     let Some(broker) = &node.broker else {
         execute(client, node, command).await?;
         return wait_until_healthy(client, patience).await;
@@ -194,14 +267,16 @@ async fn restart(
         if args.allow_outage {
             hand_over_what_can_move(client, id).await?;
             // The flag accepts outages that settings cause, not those of a new fault.
-            check_healthy(client, Some(id)).await?;
+            wait_for(client, patience, |_| true, may_stop).await?;
         } else {
-            watch::apply(client, Change::StartMaintenance(id)).await?;
+            watch::apply(client, Change::StartMaintenance(id), patience).await?;
         }
         // The end of this connection shows that the process has ended, whatever its release.
         let config = survey::probe_config(broker);
-        let witness =
-            Connection::open_with(reactor, &broker.address, &config, client.dialer()).await?;
+        let open = async || {
+            Ok(Connection::open_with(reactor, &broker.address, &config, client.dialer()).await?)
+        };
+        let witness = wait_for(client, patience, |_| true, open).await?;
         let _busy = reactor.spawn(Queue::Client, keep_busy(reactor.clone(), witness.clone()));
         execute(client, node, command).await?;
         let deadline = reactor.now() + patience;
@@ -216,7 +291,16 @@ async fn restart(
         wait_until_healthy(client, deadline.saturating_since(reactor.now())).await
     };
     in_maintenance.await.map_err(|failure: Failure| failure.and(&stays))?;
-    watch::apply(client, Change::EndMaintenance(id)).await
+    watch::apply(client, Change::EndMaintenance(id), patience).await
+}
+
+/// Waits for the dead nodes that were restarted, and ends the maintenance of those that are `away`.
+async fn revive(client: &Client, away: &[NodeId], patience: Duration) -> Result<(), Failure> {
+    wait_until_healthy(client, patience).await?;
+    for id in away {
+        watch::apply(client, Change::EndMaintenance(*id), patience).await?;
+    }
+    Ok(())
 }
 
 /// Starts the maintenance, and waits briefly until the broker leads only what needs it.
@@ -257,25 +341,40 @@ async fn execute(client: &Client, node: &Node, command: &str) -> Result<(), Fail
     }
 }
 
-/// Tells each obstacle once while it waits.
 async fn wait_until_healthy(client: &Client, patience: Duration) -> Result<(), Failure> {
-    let (deadline, mut told) = (client.reactor().now() + patience, String::new());
+    let check = async || match survey::survey(client).await?.faults().join(", ") {
+        faults if faults.is_empty() => Ok(()),
+        faults => Err(format!("the cluster is not healthy: {faults}").into()),
+    };
+    wait_for(client, patience, |_| true, check).await
+}
+
+/// Repeats `check` while its obstacle is one to wait for, and tells the obstacles as they change.
+async fn wait_for<T>(
+    client: &Client,
+    patience: Duration,
+    is_awaited: impl Fn(&Obstacle) -> bool,
+    check: impl AsyncFn() -> Result<T, Obstacle>,
+) -> Result<T, Failure> {
+    let reactor = client.reactor();
+    let (deadline, mut told) = (reactor.now() + patience, String::new());
     loop {
-        let obstacle = match survey::survey(client).await {
-            Ok(state) => state.faults().join(", "),
-            Err(error) => error.to_string(),
+        let obstacle = match check().await {
+            Ok(value) => return Ok(value),
+            Err(obstacle) if !is_awaited(&obstacle) => return Err(obstacle.failure),
+            Err(obstacle) => obstacle,
         };
-        if obstacle.is_empty() {
-            return Ok(());
+        let text = obstacle.failure.to_string();
+        if reactor.now() >= deadline {
+            return Err(format!("after --wait, {text}").into());
         }
-        if client.reactor().now() >= deadline {
-            return Err(format!("the cluster is not healthy after --wait: {obstacle}").into());
+        // The text of a lag changes with every measurement.
+        let pause = if obstacle.is_lag { LAG_INTERVAL } else { POLL_INTERVAL };
+        if text != told {
+            tell(format!("waiting: {text}"));
+            told = text;
         }
-        if obstacle != told {
-            tell(format!("waiting: {obstacle}"));
-            told = obstacle;
-        }
-        client.reactor().sleep(POLL_INTERVAL).await;
+        reactor.sleep(pause).await;
     }
 }
 

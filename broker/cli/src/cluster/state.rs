@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ringlane_client::cluster::{
     ClusterDescription, ControllerDescription, QuorumDescription, Reassignment,
 };
+use ringlane_client::health::{Fault, FaultKind};
 use ringlane_client::{NodeId, PartitionInfo};
 use serde_json::{Value, json};
 
@@ -29,6 +30,8 @@ pub(super) struct State {
     /// Brokers that count as live, but did not respond to this command.
     pub(super) unreachable: BTreeSet<NodeId>,
     pub(super) in_maintenance: BTreeSet<NodeId>,
+    /// The brokers' own judgement. Kafka and older releases have none.
+    pub(super) reported: Vec<Fault>,
     /// The release of each broker that reports one.
     pub(super) versions: BTreeMap<NodeId, ringlane_client::cluster::Build>,
 }
@@ -38,6 +41,7 @@ pub(super) struct State {
 enum Problem {
     NoLeader,
     BelowMinIsr,
+    BelowMajority,
     OutOfSync,
 }
 
@@ -46,6 +50,7 @@ impl Problem {
         match self {
             Self::NoLeader => "no leader",
             Self::BelowMinIsr => "below min.insync.replicas",
+            Self::BelowMajority => "below the majority (ringlane.commit)",
             Self::OutOfSync => "out of sync",
         }
     }
@@ -104,7 +109,38 @@ impl State {
             self.voters.iter().filter(|_| !self.lacks_controller()).filter_map(Voter::fault);
         let cases = self.cases().len();
         let partitions = (cases > 0).then(|| format!("{} degraded", count(cases, "partition")));
-        controller.into_iter().chain(brokers).chain(voters).chain(partitions).collect()
+        let hidden = self.hidden_faults().map(|fault| fault.text.clone());
+        controller
+            .into_iter()
+            .chain(brokers)
+            .chain(voters)
+            .chain(partitions)
+            .chain(hidden)
+            .collect()
+    }
+
+    /// Returns the reported faults that Kafka's APIs do not reveal.
+    fn hidden_faults(&self) -> impl Iterator<Item = &Fault> {
+        self.reported.iter().filter(|fault| match fault.kind {
+            FaultKind::BrokerUnhealthy | FaultKind::Lagging | FaultKind::Other => true,
+            FaultKind::BrokerSilent => fault.node.is_none_or(|id| !self.unreachable.contains(&id)),
+            _ => false,
+        })
+    }
+
+    /// Returns whether lagging replicas are the only fault. They may catch up by themselves.
+    pub(super) fn has_only_lag(&self) -> bool {
+        let lagging = self.hidden_faults().filter(|fault| fault.kind == FaultKind::Lagging);
+        (1..).contains(&self.faults().len()) && lagging.count() == self.faults().len()
+    }
+
+    /// Returns whether a restart of the node can cause no outage, because it serves nobody.
+    pub(super) fn is_dead(&self, id: NodeId) -> bool {
+        match self.cluster.brokers.iter().find(|broker| broker.id == id) {
+            // Without a controller, nobody fences a dead broker.
+            Some(it) => it.is_fenced || self.lacks_controller() && self.unreachable.contains(&id),
+            None => self.voters.iter().any(|it| it.id == id && it.state == VoterState::Down),
+        }
     }
 
     /// The replicas that a move replaces do not raise the minimum, and those that it adds are not
@@ -122,11 +158,12 @@ impl State {
         let least = self.min_in_sync.get(topic).copied().unwrap_or(1);
         let assigned = replicas.saturating_sub(replaced);
         let needs_majority = self.by_majority.iter().any(|other| other == topic);
-        let least = least.min(assigned).max(if needs_majority { assigned / 2 + 1 } else { 0 });
         if info.leader.is_none() {
             Some(Problem::NoLeader)
-        } else if in_sync < least {
+        } else if in_sync < least.min(assigned) {
             Some(Problem::BelowMinIsr)
+        } else if needs_majority && in_sync <= assigned / 2 {
+            Some(Problem::BelowMajority)
         } else {
             (in_sync + joining < replicas).then_some(Problem::OutOfSync)
         }
@@ -199,8 +236,12 @@ impl State {
             text.push_str(&format!("\n{}", moving(&self.moving)));
         }
         let cases = self.cases();
-        if !cases.is_empty() || !self.lacks_controller() {
+        let hidden: String = self.hidden_faults().map(|it| escape::line(&it.text) + "\n").collect();
+        if !cases.is_empty() || !self.lacks_controller() && hidden.is_empty() {
             text.push_str(&format!("\n{}", attention(&cases, all)));
+        }
+        if !hidden.is_empty() {
+            text.push_str(&format!("\n{hidden}"));
         }
         if self.lacks_controller() {
             text.push_str("\nthe state of the replicas is unknown: the tables may be outdated\n");
@@ -248,6 +289,7 @@ impl State {
         json!({
             "cluster": self.cluster.id,
             "healthy": self.faults().is_empty(),
+            "faults": self.reported,
             "unreachable": self.unreachable,
             "in_maintenance": self.in_maintenance,
             "brokers": brokers.collect::<Vec<_>>(),
@@ -255,7 +297,7 @@ impl State {
             "partitions": {
                 "count": self.partitions.len(),
                 "without_leader": with(Problem::NoLeader),
-                "below_min_isr": with(Problem::BelowMinIsr),
+                "below_min_isr": ([Problem::BelowMinIsr, Problem::BelowMajority].map(with).concat()),
                 "out_of_sync": with(Problem::OutOfSync),
             },
             "moving": moving.collect::<Vec<_>>(),
@@ -363,6 +405,7 @@ mod tests {
             moving: Vec::new(),
             unreachable: BTreeSet::new(),
             in_maintenance: BTreeSet::new(),
+            reported: Vec::new(),
             versions: BTreeMap::new(),
         }
     }
@@ -427,6 +470,27 @@ mod tests {
         state.moving = vec![adds_3(0), adds_3(1)];
         assert_eq!(Vec::from_iter(state.cases().iter().map(|case| case.partition)), [1]);
         assert_eq!([2, 3].map(|id| state.loads()[&id].out_of_sync), [1, 0]);
+    }
+
+    #[test]
+    fn a_missing_majority_is_not_blamed_on_min_insync_replicas() {
+        let two_of_four =
+            PartitionInfo { replicas: vec![1, 2, 3, 4], ..partition(Some(1), &[1, 3]) };
+        let mut state = state(vec![two_of_four]);
+        state.by_majority.push("t".to_owned());
+        assert!(state.text(false).contains("t-0        below the majority"));
+        assert_eq!(state.json()["partitions"]["below_min_isr"][0]["partition"], 0);
+    }
+
+    #[test]
+    fn a_lagging_broker_is_a_fault_although_it_is_in_every_isr() {
+        let mut state = state(Vec::new());
+        state.cluster.brokers.pop();
+        state.reported.push(Fault::new(FaultKind::Lagging, Some(1), "broker 1 lags".to_owned()));
+        assert!(state.faults() == ["broker 1 lags"] && state.has_only_lag());
+        assert!(state.text(false).ends_with("\nbroker 1 lags\n"));
+        state.unreachable.insert(1);
+        assert!(!state.has_only_lag() && !state.is_dead(1));
     }
 
     #[test]

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use ringlane_client::balance::{self, BrokerState};
 use ringlane_client::cluster::{self, BrokerDescription};
-use ringlane_client::{Client, ClientConfig, Connection, Error, NodeId, remote};
+use ringlane_client::{Client, ClientConfig, Connection, Error, NodeId, health, remote};
 use ringlane_reactor::{Queue, join_bounded};
+use ringlane_wire::ErrorCode;
 
 use super::quorum;
 use super::state::State;
@@ -91,6 +92,8 @@ async fn look(client: &Client) -> Result<State, Error> {
     let moving = known(cluster::reassignments(client).await)?.unwrap_or_default();
     let unreachable = unreachable(client, &cluster.brokers).await;
     let in_maintenance = BTreeSet::new();
+    let has_controller = quorum.as_ref().is_some_and(|quorum| quorum.active.is_some());
+    let reported = if has_controller { reported_faults(client).await? } else { Vec::new() };
     Ok(State {
         cluster,
         partitions,
@@ -101,8 +104,16 @@ async fn look(client: &Client) -> Result<State, Error> {
         moving,
         unreachable,
         in_maintenance,
+        reported,
         versions: BTreeMap::new(),
     })
+}
+
+async fn reported_faults(client: &Client) -> Result<Vec<health::Fault>, Error> {
+    match known(health::faults(client).await) {
+        Err(error) if error.code() == Some(ErrorCode::UNSUPPORTED_VERSION) => Ok(Vec::new()),
+        faults => faults.map(Option::unwrap_or_default),
+    }
 }
 
 fn known<T>(response: Result<T, Error>) -> Result<Option<T>, Error> {

@@ -26,7 +26,7 @@ const UNTHROTTLED: &str = "note: the broker lacks Ringlane's throttle for such m
 const CORDONED: &str = "the directory is cordoned; choose another, or change cordoned.log.dirs";
 
 /// A topic, a partition, and its new replicas.
-pub(super) type Assignment = (String, i32, Vec<NodeId>);
+pub(crate) type Assignment = (String, i32, Vec<NodeId>);
 
 /// Returns `None` if the broker lacks the action.
 async fn act(

@@ -56,7 +56,11 @@ pub(super) async fn reassign(client: Client, args: Reassign) -> Result<(), Failu
 }
 
 /// Starts the reassignments, and warns of those that producers must wait for.
-async fn start(client: &Client, plan: &[Assignment], minimum: Option<usize>) -> Result<(), Error> {
+pub(crate) async fn start(
+    client: &Client,
+    plan: &[Assignment],
+    minimum: Option<usize>,
+) -> Result<(), Error> {
     // Moving replicas does not need the permission to read settings.
     let blocked = blocked_topics(client, plan, minimum).await.unwrap_or_default();
     moves::reassign(client, plan).await?;
@@ -121,7 +125,7 @@ async fn check_moving(client: &Client, topic: &str, indexes: &[i32]) -> Result<(
 
 /// Returns the `min.insync.replicas` of a topic after these changes, if they decide it. It is 0 if
 /// the user may not read the default.
-pub(super) async fn new_minimum(
+pub(crate) async fn new_minimum(
     client: &Client,
     set: &[(String, String)],
     unset: &[String],
@@ -157,7 +161,7 @@ pub(super) async fn set_factor(
 }
 
 /// Returns those reassignments. `minimum` is the result of [`new_minimum`].
-pub(super) async fn plan_factor(
+pub(crate) async fn plan_factor(
     client: &Client,
     topics: &[String],
     factor: usize,

@@ -5,7 +5,9 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use ringlane_client::Client;
-use ringlane_client::balance::{self, BrokerState, BrokerStatus, Change, Move, Reason, Status};
+use ringlane_client::balance::{
+    self, Blocked, BrokerState, BrokerStatus, Change, Move, Reason, Status,
+};
 use ringlane_reactor::Instant;
 use serde_json::json;
 
@@ -34,7 +36,7 @@ pub(super) async fn until_done(
     version: u64,
     json: bool,
 ) -> Result<(), Failure> {
-    let (status, result) = follow(client, change, version).await?;
+    let (status, result) = follow(client, change, version, PATIENCE).await?;
     if json { print_json(&json!(status)) } else { print(text::tables(&status)) }?;
     let mut summary = result?;
     if let Some(change) = change {
@@ -43,12 +45,24 @@ pub(super) async fn until_done(
     if json { Ok(()) } else { print(summary + "\n") }
 }
 
-/// Makes `change` and waits for its end, without output but the progress.
-pub(in crate::cluster) async fn apply(client: &Client, change: Change) -> Result<(), Failure> {
-    let version = balance::change(client, change).await?;
-    let (status, result) = follow(client, Some(change), version).await?;
-    result?;
-    conclude(client, &status, change).await.map(drop)
+/// Makes `change` and waits for its end, without output but the progress. An obstacle may last for
+/// `patience`.
+pub(in crate::cluster) async fn apply(
+    client: &Client,
+    change: Change,
+    patience: Duration,
+) -> Result<(), Failure> {
+    let (version, reactor) = (balance::change(client, change).await?, client.reactor());
+    let deadline = reactor.now() + patience;
+    loop {
+        let (status, result) = follow(client, Some(change), version, patience).await?;
+        result?;
+        match conclude(client, &status, change).await {
+            // A voter of a busy host may lag for a moment.
+            Err(_) if reactor.now() < deadline => reactor.sleep(POLL_INTERVAL).await,
+            concluded => return concluded.map(drop),
+        }
+    }
 }
 
 /// Returns the last status, and the summary or the obstacle.
@@ -56,6 +70,7 @@ async fn follow(
     client: &Client,
     change: Option<Change>,
     version: u64,
+    patience: Duration,
 ) -> Result<(Status, Result<String, String>), Failure> {
     let (reactor, mut progress) = (client.reactor(), Progress::default());
     let (mut unblocked_at, mut is_first) = (reactor.now(), true);
@@ -63,7 +78,7 @@ async fn follow(
         let status = balance::status(client).await?;
         match if status.version < version { Verdict::Going } else { judge(&status, change) } {
             Verdict::Going => unblocked_at = reactor.now(),
-            Verdict::Blocked(_) if reactor.now() < unblocked_at + PATIENCE => {}
+            Verdict::Blocked(_) if reactor.now() < unblocked_at + patience => {}
             Verdict::Blocked(why) | Verdict::Failed(why) => break (status, Err(why)),
             Verdict::Done(summary) => break (status, Ok(summary)),
         }
@@ -152,8 +167,14 @@ fn judge_return(status: &Status, id: i32) -> Verdict {
         return Verdict::Failed(format!("broker {id} was unregistered"));
     };
     let mut off = status.moves.iter().filter(|it| it.from.contains(&id) && !it.to.contains(&id));
+    let lagging = status.blocked.iter().find(|blocked| blocked.broker == id);
     match broker.state {
-        BrokerState::Returning if broker.live => Verdict::Going,
+        BrokerState::Returning if broker.live => match lagging {
+            Some(Blocked { topic, partition, reason, .. }) => {
+                Verdict::Blocked(format!("broker {id} does not lead {topic}-{partition}: {reason}"))
+            }
+            None => Verdict::Going,
+        },
         BrokerState::Returning => {
             Verdict::Blocked(format!("broker {id} is down; it leads again once it is started"))
         }
@@ -205,7 +226,9 @@ impl Progress {
         let stuck = status.moves.iter().filter_map(|it| {
             Some(format!("{}-{} is stuck: {}", it.topic, it.partition, it.stuck.as_ref()?))
         });
-        let before = std::mem::replace(&mut self.obstacles, stuck.collect());
+        let blocked =
+            status.blocked.first().map(|it| format!("partitions need broker {}", it.broker));
+        let before = std::mem::replace(&mut self.obstacles, stuck.chain(blocked).collect());
         self.obstacles.difference(&before).for_each(tell);
         if io::stderr().is_terminal() {
             overwrite_line(&text::progress(status));

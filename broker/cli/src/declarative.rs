@@ -1,0 +1,163 @@
+//! `ringlane apply` and `ringlane export`: topics and users as Strimzi's `KafkaTopic` and
+//! `KafkaUser` resources. There is no state file: the files are compared with the cluster.
+
+mod execute;
+mod export;
+mod files;
+mod model;
+mod passwords;
+mod plan;
+mod resources;
+mod survey;
+mod yaml;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use ringlane_client::Client;
+use serde_json::{Value, json};
+
+use crate::connect::Connect;
+use crate::failure::Failure;
+use crate::output::{Table, print, print_json, print_line, tell};
+use model::Declared;
+use plan::Step;
+
+/// Make topics, users, ACLs and quotas what files say. The files are Strimzi's KafkaTopic and
+/// KafkaUser resources.
+///
+/// It prints the plan, has the cluster validate it, and carries it out. A topic or user in the
+/// files loses the settings, ACLs and quotas that they lack. Other topics and users stay, unless
+/// --prune selects them.
+#[derive(Args, Clone)]
+#[command(after_help = "Examples:
+  ringlane export > cluster.yaml
+  ringlane apply -f cluster.yaml --dry-run            exit code 3 if anything would change
+  ringlane apply -f kafka/ --secrets /run/secrets
+  ringlane apply -f shop/ --prune shop.               also deletes other topics named shop.*
+
+A SCRAM user's password is the first of:
+  the variable RINGLANE_PASSWORD_NAME   the user's name in capitals, with _ for other characters
+  a Secret among the files              the one of secretKeyRef; by default NAME, key `password`
+  the file DIR/SECRET/KEY of --secrets  the same Secret, as Kubernetes mounts it
+Without any, an existing user keeps the password.")]
+pub struct Apply {
+    /// A YAML or JSON file, a directory with such files, or - for standard input. May be given more
+    /// than once.
+    #[arg(long = "file", short, value_name = "PATH", required = true)]
+    files: Vec<PathBuf>,
+    /// Show and validate the plan, and change nothing. The exit code is 3 if it is not empty.
+    #[arg(long)]
+    dry_run: bool,
+    /// Delete the topics and users whose names begin with this and that the files lack, with all
+    /// their records. Only kinds that occur in the files are deleted. May be given more than once.
+    #[arg(long, value_name = "PREFIX", value_parser = NonEmptyStringValueParser::new())]
+    prune: Vec<String>,
+    /// A directory with one directory for each Secret, and in it one file for each key.
+    #[arg(long, value_name = "DIR")]
+    secrets: Option<PathBuf>,
+    /// Take only the resources whose label strimzi.io/cluster has this value, or that lack it.
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+    /// Print the plan as JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+/// Print the topics, users, ACLs and quotas as files for `ringlane apply` or Strimzi's operators.
+///
+/// Passwords cannot be read, and are left out. So are internal topics, and the quotas of client
+/// ids, of addresses and of the default user.
+#[derive(Args, Clone)]
+#[command(after_help = "Examples:
+  ringlane export > cluster.yaml
+  ringlane export --only topics --prefix shop. --cluster my-cluster")]
+pub struct Export {
+    /// Only this kind.
+    #[arg(long, value_name = "KIND", value_parser = ["topics", "users"])]
+    only: Option<String>,
+    /// Only names that begin with this.
+    #[arg(long, default_value = "", hide_default_value = true)]
+    prefix: String,
+    /// Add the label strimzi.io/cluster with this value, by which Strimzi's operators select.
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+    /// As one JSON document of the kind List.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+impl Apply {
+    /// Runs the command.
+    pub fn run(self) -> Result<(), Failure> {
+        let documents = files::read(&self.files)?;
+        let (mut declared, secrets) = resources::parse(&documents, self.cluster.as_deref())?;
+        passwords::resolve(&mut declared, &secrets, self.secrets.as_deref())?;
+        declared.notes.iter().for_each(|note| tell(format!("note: {note}")));
+        self.connect.clone().run(move |client| apply(client, declared.clone(), self.clone()))
+    }
+}
+
+async fn apply(client: Client, declared: Declared, args: Apply) -> Result<(), Failure> {
+    let found = survey::compare(&client, &declared, !args.prune.is_empty()).await?;
+    let steps = plan::plan(&declared, &found, &args.prune)?;
+    print_plan(&steps, args.json)?;
+    execute::validate(&client, &steps).await.map_err(|it| it.and("nothing was changed"))?;
+    let count = steps.iter().filter(|step| step.is_drift()).count();
+    let changes = format!("{count} change{}", if count == 1 { "" } else { "s" });
+    let summary = match count {
+        0 => "the cluster matches the files".to_owned(),
+        _ if args.dry_run => format!("dry run: {changes} to make"),
+        _ => format!("made {changes}"),
+    };
+    if !args.dry_run {
+        execute::carry_out(&client, &steps).await?;
+    }
+    if !args.json {
+        print_line(summary)?;
+    }
+    if args.dry_run && count > 0 { Err(Failure::Drift) } else { Ok(()) }
+}
+
+fn print_plan(steps: &[Step], is_json: bool) -> Result<(), Failure> {
+    let rows = steps.iter().flat_map(Step::rows);
+    if is_json {
+        let keys = ["action", "kind", "name", "change"];
+        let object = |row: [String; 4]| keys.into_iter().zip(row).collect::<Value>();
+        return print_json(&rows.map(object).collect());
+    }
+    let mut table = Table::new(&["ACTION", "KIND", "NAME", "CHANGE"]);
+    rows.for_each(|row| table.row(row.into()));
+    if steps.is_empty() { Ok(()) } else { print(table.text() + "\n") }
+}
+
+impl Export {
+    /// Runs the command.
+    pub fn run(self) -> Result<(), Failure> {
+        self.connect.clone().run(move |client| export(client, self.clone()))
+    }
+}
+
+async fn export(client: Client, args: Export) -> Result<(), Failure> {
+    let (mut items, cluster) = (Vec::new(), args.cluster.as_deref());
+    if args.only.as_deref() != Some("users") {
+        let is_wanted =
+            |name: &str| name.starts_with(&args.prefix) && name != ringlane_registry::TOPIC;
+        let topics = survey::topics(&client, &is_wanted).await?.0;
+        items.extend(topics.iter().map(|(name, topic)| export::topic(name, topic, cluster)));
+    }
+    if args.only.as_deref() != Some("topics") {
+        let users = survey::users(&client).await?.0;
+        let wanted = users.iter().filter(|(name, _)| model::has_prefix(name, &args.prefix));
+        items.extend(wanted.map(|(name, user)| export::user(name, user, cluster)));
+    }
+    if args.json {
+        return print_json(&json!({ "apiVersion": "v1", "kind": "List", "items": items }));
+    }
+    print(items.iter().map(yaml::write).collect::<String>())
+}

@@ -1,0 +1,66 @@
+//! Finds and reads the files that `ringlane apply` is given.
+
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use ringlane_properties::Utf16;
+use ringlane_reactor::{host_files, read_small};
+
+use super::yaml::{self, Document};
+use crate::failure::Failure;
+
+const FILE_BYTES_MAX: u64 = 64 << 20;
+
+/// Symbolic links can make a loop of directories.
+const DEPTH_MAX: usize = 16;
+
+/// Returns the documents of files, of the YAML and JSON files below directories, and of `-`.
+pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Document>, Failure> {
+    let mut documents = Vec::new();
+    paths.iter().try_for_each(|path| add(path, 0, &mut documents))?;
+    Ok(documents)
+}
+
+fn add(path: &Path, depth: usize, documents: &mut Vec<Document>) -> Result<(), Failure> {
+    let name = path.display().to_string();
+    let failed = |error: io::Error| Failure::from(format!("cannot read {name}: {error}"));
+    if !path.is_dir() {
+        let text = decode(&bytes_of(path).map_err(failed)?);
+        let text = text.ok_or_else(|| format!("{name} is not text: save it as UTF-8"))?;
+        documents.extend(yaml::read(&name, &text)?);
+        return Ok(());
+    }
+    if depth == DEPTH_MAX {
+        return Err(format!("{name} is nested too deeply; is there a loop of links?").into());
+    }
+    // Hidden names include .git, and the second copy in a mounted ConfigMap.
+    for name in host_files::list(path).map_err(failed)?.iter().filter(|it| !it.starts_with('.')) {
+        let (inner, name) = (path.join(name), name.to_ascii_lowercase());
+        if inner.is_dir() || [".yaml", ".yml", ".json"].iter().any(|end| name.ends_with(end)) {
+            add(&inner, depth + 1, documents)?;
+        }
+    }
+    Ok(())
+}
+
+fn bytes_of(path: &Path) -> io::Result<Vec<u8>> {
+    if path != Path::new("-") {
+        return read_small(path, FILE_BYTES_MAX);
+    }
+    let mut bytes = Vec::new();
+    match io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 {
+        ..=FILE_BYTES_MAX => Ok(bytes),
+        _ => Err(io::ErrorKind::FileTooLarge.into()),
+    }
+}
+
+/// Takes UTF-8 and UTF-16, with or without a byte order mark.
+fn decode(bytes: &[u8]) -> Option<String> {
+    let utf16 = Utf16::marked(bytes).or_else(|| Some((Utf16::unmarked(bytes)?, bytes)));
+    let text = match utf16.map(|(order, rest)| order.decode(rest)) {
+        Some((text, rest)) => rest.is_empty().then_some(text)?,
+        None => String::from_utf8(bytes.to_vec()).ok()?,
+    };
+    // Files that were joined with `cat` have a mark each. The parser would end at a zero.
+    (!text.contains('\0')).then(|| text.replace('\u{feff}', ""))
+}

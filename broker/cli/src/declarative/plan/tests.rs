@@ -1,0 +1,132 @@
+//! Plans for files, against clusters that other files describe.
+
+use super::*;
+use crate::declarative::{export, resources, yaml};
+
+fn parse(text: &str) -> Result<Declared, Failure> {
+    Ok(resources::parse(&yaml::read("f", text)?, None)?.0)
+}
+
+fn resource(kind: &str, name: &str, spec: &str) -> String {
+    let head = format!("apiVersion: kafka.strimzi.io/v1\nkind: {kind}");
+    format!("---\n{head}\nmetadata: {{name: {name}}}\nspec: {spec}\n")
+}
+
+fn topic(name: &str, spec: &str) -> String {
+    resource("KafkaTopic", name, spec)
+}
+
+fn user(name: &str, rules: &str) -> String {
+    resource("KafkaUser", name, &format!("{{authorization: {{type: simple, acls: [{rules}]}}}}"))
+}
+
+fn cluster(text: &str) -> Found {
+    let Declared { topics, users, .. } = parse(text).unwrap();
+    let names = topics.keys().map(|name| (name.clone(), false)).collect();
+    Found { topics, names, users, has_authorizer: true, ..Found::default() }
+}
+
+fn rows(files: &str, found: &Found, prefix: Option<&str>) -> Vec<String> {
+    let prefixes = Vec::from_iter(prefix.map(String::from));
+    let steps = plan(&parse(files).unwrap(), found, &prefixes).unwrap();
+    steps.iter().flat_map(Step::rows).map(|row| row.join(" ")).collect()
+}
+
+#[test]
+fn only_real_differences_are_planned() {
+    let found = cluster(&topic(
+        "a",
+        "{partitions: 2, replicas: 1, config: {r: 0.5, l: 'x,y', o: 1, b: true}}",
+    ));
+    let same = topic("a", "{config: {r: 0.50, l: [x, y], o: 1, b: True, absent: null}}");
+    assert_eq!(rows(&same, &found, None), [""; 0]);
+    let changed =
+        topic("k8s-name", "{topicName: a, partitions: 3, config: {r: 0.5, l: x, b: true}}");
+    let expected = ["partitions: 2 -> 3", "l: x,y -> x", "o: 1 -> unset"];
+    assert_eq!(rows(&changed, &found, None), expected.map(|it| format!("alter topic a {it}")));
+    let fewer = plan(&parse(&topic("a", "{partitions: 1}")).unwrap(), &found, &[]);
+    assert!(fewer.unwrap_err().to_string().contains("cannot have fewer"));
+    assert!(!is_same("9223372036854775807", "9223372036854775806"));
+}
+
+#[test]
+fn a_user_never_has_more_access_than_before_or_afterwards() {
+    let rule = |kind, name| {
+        format!("{{type: {kind}, resource: {{type: topic, name: {name}}}, operation: Read}}")
+    };
+    let found = cluster(&user("u", &[rule("deny", "a"), rule("allow", "b")].join(",")));
+    let files = user("u", &[rule("allow", "c"), rule("deny", "d")].join(","));
+    let expected = [
+        "create acl u Deny Read on Topic d",
+        "create acl u Allow Read on Topic c",
+        "delete acl u Allow Read on Topic b",
+        "delete acl u Deny Read on Topic a",
+    ];
+    assert_eq!(rows(&files, &found, None), expected);
+}
+
+#[test]
+fn a_prune_takes_only_its_prefix_and_spares_paused_resources_nodes_and_super_users() {
+    let read = "{resource: {type: group, name: g}, operations: [Read]}";
+    let node = "{resource: {type: cluster}, operations: [ClusterAction]}";
+    let topics = ["s-kept", "s-paused", "s-old", "other"].map(|name| topic(name, "{}")).concat();
+    let users = [("s-kept", read), ("s-old", read), ("s-admin", read), ("s-node", node)];
+    let mut found = cluster(&(topics + &users.map(|(name, rule)| user(name, rule)).concat()));
+    found.super_users.insert("s-admin".into());
+    found.names.insert("s-internal".into(), true);
+    let paused = topic("s-paused, annotations: {strimzi.io/managed: 'false'}", "{partitions: 9}");
+    let files = [topic("s-kept", "{}"), paused, user("s-kept", read)].concat();
+    assert_eq!(rows(&files, &found, None), [""; 0]);
+    let expected =
+        ["delete acl s-old Allow Read on Group g", "delete topic s-old with all its records"];
+    assert_eq!(rows(&files, &found, Some("s-")), expected);
+}
+
+#[test]
+fn mistakes_in_a_file_are_named_with_their_place() {
+    let labelled =
+        |cluster| topic(&format!("{cluster}, labels: {{strimzi.io/cluster: {cluster}}}"), "{}");
+    for (text, expected) in [
+        (topic("a", "{partition: 3}"), "f:2: spec.partition is unknown"),
+        (topic("a", "{replicas: 0}"), "spec.replicas must be a number above 0"),
+        (topic("a", "{config: {retention: {ms: 1}}}"), "spec.config.retention must be one value"),
+        (topic("a", "{}") + &topic("b", "{topicName: a}"), "the topic a is in f:2 already"),
+        (resource("KafkaTopics", "a", "{}"), "kind must be KafkaTopic or KafkaUser"),
+        (resource("Kafka", "a", "{}"), "no KafkaTopic and no KafkaUser"),
+        (
+            user("u", "{resource: {type: topic}, operation: Read}"),
+            "acls[0].resource.name is missing",
+        ),
+        (user("u", "{resource: {type: cluster}, operation: Fly}"), "operation is invalid"),
+        (labelled("east") + &labelled("west"), "choose one with --cluster"),
+    ] {
+        let error = parse(&text).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn an_export_declares_what_the_cluster_has() {
+    let rules = "{resource: {type: topic, name: '*'}, operations: [Read, Write], host: 10.0.0.1},
+        {type: deny, resource: {type: transactionalId, name: x, patternType: prefix}, operation: All},
+        {resource: {type: cluster}, operation: Describe}";
+    let quotas = "quotas: {producerByteRate: 1000, controllerMutationRate: 0.5}";
+    let found = cluster(
+        &[
+            topic("Odd_Name", "{partitions: 2, replicas: 3, config: {retention.ms: -1}}"),
+            user("'CN=a,O=b'", rules),
+            resource("KafkaUser", "t", &format!("{{authentication: {{type: tls}}, {quotas}}}")),
+            resource("KafkaUser", "s", "{authentication: {type: scram-sha-512}}"),
+        ]
+        .concat(),
+    );
+    let topics = found.topics.iter().map(|(name, it)| export::topic(name, it, Some("c")));
+    let users = found.users.iter().map(|(name, it)| export::user(name, it, None));
+    let text: String = topics.chain(users).map(|resource| yaml::write(&resource)).collect();
+    let again = cluster(&text);
+    assert_eq!((again.topics, again.users), (found.topics, found.users), "{text}");
+    assert!(
+        text.contains("name: odd-name-") && text.contains("producerByteRate: 1000\n"),
+        "{text}"
+    );
+}

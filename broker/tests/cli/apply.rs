@@ -1,0 +1,130 @@
+//! `ringlane apply` and `ringlane export`, against a broker with logins and ACLs.
+
+use std::fs;
+
+use crate::support::broker::{Broker, Directory};
+use crate::support::command::{Ended, command, end};
+
+const FILES: &str = "\
+apiVersion: kafka.strimzi.io/v1beta2
+kind: KafkaTopic
+metadata: {name: shop-orders, labels: {strimzi.io/cluster: east}}
+spec:
+  partitions: 2
+  config: {retention.ms: 7200000, cleanup.policy: [compact, delete]}
+---
+apiVersion: kafka.strimzi.io/v1
+kind: KafkaUser
+metadata: {name: shop-app}
+spec:
+  authentication: {type: scram-sha-512}
+  authorization:
+    type: simple
+    acls:
+      - resource: {type: topic, name: shop-, patternType: prefix}
+        operations: [Describe, Write]
+  quotas: {producerByteRate: 1048576}
+";
+
+fn login(user: &str, password: &str) -> String {
+    format!(
+        "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
+         username=\"{user}\" password=\"{password}\";"
+    )
+}
+
+struct Secured {
+    broker: Broker,
+    directory: Directory,
+}
+
+impl Secured {
+    fn start() -> Self {
+        let broker = Broker::start(&[
+            "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",
+            "sasl.enabled.mechanisms=SCRAM-SHA-512",
+            "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512",
+            &login("node", "one"),
+            "ringlane.sasl.scram.initial.users=SCRAM-SHA-512=[name=shop-admin,password=two]",
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users=User:shop-admin",
+        ]);
+        Self { broker, directory: Directory::new() }
+    }
+
+    fn run_as(&self, login: &str, line: &str, input: &[u8], password: Option<&str>) -> Ended {
+        let file = self.directory.path("client.properties");
+        let protocol = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512";
+        fs::write(&file, format!("{protocol}\n{login}\n")).expect("a file");
+        let mut command = command(&self.broker, &Vec::from_iter(line.split(' ')));
+        command.arg("--command-config").arg(file);
+        command.envs(password.map(|password| ("RINGLANE_PASSWORD_SHOP_APP", password)));
+        end(command, input)
+    }
+
+    /// Returns the output, after checking the exit code.
+    #[track_caller]
+    fn admin(&self, code: i32, line: &str, input: &str, password: Option<&str>) -> String {
+        let ended = self.run_as(&login("shop-admin", "two"), line, input.as_bytes(), password);
+        let text = String::from_utf8_lossy(&ended.stdout).into_owned() + &ended.stderr;
+        assert_eq!(ended.code, Some(code), "{line}: {text}");
+        text
+    }
+
+    fn may_list(&self, password: &str) -> bool {
+        let listed = self.run_as(&login("shop-app", password), "topic list", b"", None);
+        String::from_utf8_lossy(&listed.stdout).contains("shop-orders")
+    }
+}
+
+#[test]
+fn files_become_the_cluster_and_its_export_matches_it() {
+    let it = Secured::start();
+    assert!(it.admin(1, "apply -f -", FILES, None).contains("RINGLANE_PASSWORD_SHOP_APP"));
+    assert!(it.admin(3, "apply -f - --dry-run", FILES, Some("first")).contains("5 changes"));
+    let invalid = FILES.replace("7200000", "2h");
+    assert!(it.admin(1, "apply -f -", &invalid, Some("first")).contains("nothing was changed"));
+    assert!(!it.admin(0, "export", "", None).contains("shop-app"));
+
+    it.admin(0, "apply -f -", FILES, Some("first"));
+    assert!(it.may_list("first"));
+    for password in [None, Some("first")] {
+        assert_eq!(
+            it.admin(0, "apply -f - --dry-run", FILES, password),
+            "the cluster matches the files\n"
+        );
+    }
+    for export in ["export", "export --json"] {
+        it.admin(0, "apply -f - --dry-run --prune s", &it.admin(0, export, "", None), None);
+    }
+
+    fs::create_dir_all(it.directory.path("secrets/shop-app")).expect("a folder");
+    fs::write(it.directory.path("secrets/shop-app/password"), "second\n").expect("a file");
+    let changed =
+        FILES.replace("partitions: 2", "partitions: 3").replace("retention.ms: 7200000,", "");
+    let line = format!("apply -f - --secrets {}", it.directory.path("secrets").display());
+    let plan = it.admin(0, &line, &changed, None);
+    assert!(plan.contains("retention.ms: 7200000 -> unset") && plan.contains("password"), "{plan}");
+    assert!(it.may_list("second") && !it.may_list("first"));
+    it.admin(0, &format!("{line} --dry-run"), &changed, None);
+    assert!(it.admin(1, "apply -f -", FILES, None).contains("cannot have fewer"));
+}
+
+#[test]
+fn only_a_prune_deletes_and_never_a_super_user_or_the_login_of_the_nodes() {
+    let it = Secured::start();
+    it.admin(0, "topic create shop-old other", "", None);
+    it.admin(0, "user create shop-old", "", None);
+    let windows = format!("\u{feff}{}", FILES.replace('\n', "\r\n"));
+    let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::create_dir_all(it.directory.path("git/team")).expect("a folder");
+    fs::write(it.directory.path("git/team/shop.yaml"), utf16).expect("a file");
+    let apply = format!("apply -f {}", it.directory.path("git").display());
+    assert!(!it.admin(0, &apply, "", Some("first")).contains("shop-old"));
+    it.admin(0, &format!("{apply} --prune shop-"), "", None);
+    let left = it.admin(0, "topic list", "", None) + &it.admin(0, "user list", "", None);
+    assert!(!left.contains("shop-old") && left.contains("other") && left.contains("shop-admin"));
+    for line in [&format!("{apply} --prune node"), "user delete node"] {
+        assert!(it.admin(1, line, "", None).contains("log in to each other as this user"));
+    }
+}

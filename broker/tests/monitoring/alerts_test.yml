@@ -379,3 +379,71 @@ tests:
             exp_annotations:
               summary: "Brokers have been in maintenance for 6 hours."
               description: "Rebalances are paused. `ringlane cluster status` names the brokers."
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_brokers{job="ringlane",instance="a",state="fenced"}
+        values: 2+0x40
+      - series: ringlane_brokers{job="ringlane-ok",instance="a",state="fenced"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneBrokersMissing, eval_time: 4m }
+      - alertname: RinglaneBrokersMissing
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ringlane }
+            exp_annotations:
+              summary: "2 registered brokers are down."
+              description: >-
+                Start them, or run `ringlane cluster decommission` for those that are gone.
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_healthy{job="ringlane",instance="a"}
+        values: 1+0x5 stale
+      - series: ringlane_healthy{job="ringlane-ok",instance="a"}
+        values: 1+0x40
+    alert_rule_test:
+      - { alertname: RinglaneClusterMissing, eval_time: 9m }
+      - alertname: RinglaneClusterMissing
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ringlane }
+            exp_annotations:
+              summary: "No broker of ringlane serves metrics."
+              description: >-
+                Start the brokers. This alert ends a day after their last metrics.
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_health_faults{job="ringlane",instance="a",kind="voter_down"}
+        values: 2+0x40
+      - series: ringlane_health_faults{job="ringlane-ok",instance="a",kind="voter_down"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneVotersDown, eval_time: 4m }
+      - alertname: RinglaneVotersDown
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane }
+            exp_annotations:
+              summary: "2 voters of the controller quorum are down."
+              description: >-
+                Another failure may end the majority. `ringlane cluster status` names them.
+
+  - interval: 1m
+    input_series:
+      - series: ringlane_health_faults{job="ringlane",instance="a",kind="lagging"}
+        values: 2+0x40
+      - series: ringlane_health_faults{job="ringlane-ok",instance="a",kind="lagging"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglaneFollowersLag, eval_time: 14m }
+      - alertname: RinglaneFollowersLag
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane }
+            exp_annotations:
+              summary: "Replicas on 2 brokers lag behind the commits."
+              description: >-
+                A restart must wait for them. `ringlane cluster status` names the brokers.

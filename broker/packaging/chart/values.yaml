@@ -15,20 +15,32 @@ clusterId: ""
 # Before lowering `replicas`, run `ringlane cluster decommission ID` and list the ids here.
 decommissioned: []
 
-# Pinned threads per broker. Request as many CPUs.
-shards: 2
+# Pinned threads per broker. The default is the whole CPUs of the request. 0 gives one for each core.
+shards: null
 resources:
   requests: {cpu: 2, memory: 2Gi}
   limits: {memory: 2Gi}
 
 # Fixed at installation. The volumes outlive the release.
 storage:
+  # How many volumes each broker has. Each is a log directory, of the size below.
+  volumes: 1
   size: 100Gi
   className: ""
 
 # Further broker settings, such as `log.retention.hours: 72`. They go into a ConfigMap, so refer to
 # secrets as ${env:NAME}, with extraEnv.
 config: {}
+
+# Topics and users by name, each with the `spec` of Strimzi's KafkaTopic or KafkaUser. A Job runs
+# `ringlane apply` with them after each installation and upgrade. For example:
+#   topics: {orders: {partitions: 12, config: {retention.ms: 86400000}}}
+topics: {}
+# A SCRAM user's password is in the Secret of its secretKeyRef: by default the user's name, with the
+# key `password`.
+users: {}
+# Name prefixes. Topics and users that have one and are not listed above are deleted.
+prune: []
 
 rack:
   # Take broker.rack from a label of the pod's node. This adds a ClusterRole that may get nodes.
@@ -61,9 +73,15 @@ external:
   allowAnonymous: false
 
 upgrade:
-  # Refuse `helm upgrade` unless all brokers and voters are live and all replicas in sync.
+  # Refuse `helm upgrade` unless the new settings are valid, the cluster is healthy, and the brokers
+  # that it removes are empty.
   check: true
-  # How long a ready pod delays its shutdown while that is not so.
+  # With OnDelete, a Job replaces the pods through `ringlane cluster restart`, dead ones first. With
+  # RollingUpdate, and with one voter, the StatefulSet replaces them from the highest ordinal down.
+  strategy: OnDelete
+  # If false, that Job refuses to stop a broker that a partition needs, such as its only replica.
+  allowOutage: true
+  # How long a ready pod delays its shutdown while the cluster is not healthy.
   waitSeconds: 120
 
 # Admit only the brokers to the controller and inter-broker ports.
@@ -73,12 +91,19 @@ networkPolicy: true
 podMonitor:
   enabled: false
   labels: {}
+# The alerts. They cover every cluster of a Prometheus, so enable them in one release.
+prometheusRule:
+  enabled: false
+  labels: {}
 
 # Never put two brokers on one node. If false, the scheduler only avoids it.
 onePerNode: true
+# Of the brokers. The rule of onePerNode is added to it.
+affinity: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+podLabels: {}
 podAnnotations: {}
 serviceAccountAnnotations: {}
 clusterDomain: cluster.local

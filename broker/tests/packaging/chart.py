@@ -22,13 +22,48 @@ class Release:
     def __init__(self, name, values):
         self.name, self.values, self.pods = name, values, []
 
-    def apply(self, values="", **options):
-        # No controller runs the hook's Job, so `unhealthy` does.
-        sources = ["-f", WORK / "values.json", "--set", self.values, "--set", values]
+    def apply(self, values="", *more, **options):
+        # No controller runs Jobs, so `hook` and `roll` do.
+        sources = ["-f", WORK / "values.json", *more, "--set", self.values, "--set", values]
         return run("helm", "upgrade", "--install", "--no-hooks", self.name, CHART, *sources, **options)
 
     def template(self):
         return get("statefulset", self.name)["spec"]["template"]
+
+    def hook(self, name):
+        """Returns the pod of a hook's Job and its command. The hook's ConfigMap is applied."""
+        hooks = yaml.safe_load_all(run("helm", "get", "hooks", self.name))
+        own = {it["kind"]: it for it in hooks if it and it["metadata"]["name"] == f"{self.name}-{name}"}
+        if "ConfigMap" in own:
+            run("kubectl", "apply", "-f", "-", stdin=json.dumps(own["ConfigMap"]))
+        pod = Pod(name)
+        return pod, pod.prepare(own["Job"]["spec"]["template"]["spec"])
+
+    def roll(self, uids, **variables):
+        """Runs the roll's Job, restarts the pods that it deletes, and returns their numbers and its exit code."""
+        selector = f"app.kubernetes.io/component=roll,app.kubernetes.io/instance={self.name}"
+        jobs = json.loads(run("kubectl", "get", "jobs", "-l", selector, "-o", "json"))["items"]
+        (spec,) = [it["spec"]["template"]["spec"] for it in jobs if "deletionTimestamp" not in it["metadata"]]
+        job, order = Pod("roll"), []
+        command = job.prepare(spec)
+        job.variables |= variables
+        job.start(*command)
+
+        def step():
+            has_ended = job.process.poll() is not None
+            for number, pod in enumerate(self.pods):
+                stored = get("pod", pod.name)
+                if stored["metadata"]["uid"] != uids[number]:
+                    order.append(number)
+                    if pod.process.poll() is None:
+                        pod.run(*pod.pre_stop())
+                        pod.stop()
+                    pod.start(*pod.prepare(self.template()["spec"]))
+                    uids[number] = pod.report(True)
+            return has_ended
+
+        until(step, 300)
+        return order, job.process.returncode
 
     def add_pod(self):
         number, spec = len(self.pods), get("statefulset", self.name)["spec"]
@@ -66,8 +101,11 @@ def prepare():
 def install(release):
     release.apply()
     spec = release.template()["spec"]
-    spec["volumes"].append({"name": "data", "emptyDir": {}})
+    claims = get("statefulset", release.name)["spec"]["volumeClaimTemplates"]
+    spec["volumes"] += [{"name": claim["metadata"]["name"], "emptyDir": {}} for claim in claims]
     create("Pod", {"name": "admitted"}, "--dry-run=server", spec=spec)
+    job, hook = release.hook("check")
+    assert "no broker runs" in job.run(*hook), "Argo CD runs the hook before the first installation"
     first = release.add_pod()
     until(lambda: first.probe("liveness"))
     assert not first.probe("readiness"), "it has no quorum"
@@ -89,25 +127,59 @@ def from_outside(release):
 
 def upgrade(release):
     before, file = release.template(), CHART / "Chart.yaml"
+    (old_settings,) = [it["configMap"]["name"] for it in before["spec"]["volumes"] if it["name"] == "config"]
+    release.pods[1].stop()
+    release.pods[0].ringlane("produce", "orders", stdin="more\n" * 100)
+    uids = [pod.report(number != 1) for number, pod in enumerate(release.pods)]
     file.write_text(re.sub(r"(?m)^(version|appVersion): .*", r"\1: 99.0.0", file.read_text()))
     release.values += ",tls.keystoreKey=both.pem"
     release.apply()
-    after = release.template()
-    assert before["metadata"]["annotations"] != after["metadata"]["annotations"]
-    for number, pod in reversed(list(enumerate(release.pods))):
-        pod.run(*pod.pre_stop())
-        pod.stop()
-        release.pods[number - 1].ringlane("produce", "orders", stdin="more\n" * 100)
-        pod.start(*pod.prepare(after["spec"]))
-        pod.wait_until_ready()
-        partitions = json.loads(pod.ringlane("topic", "describe", "orders", "--json"))["partitions"]
-        assert all(number in partition["isr"] for partition in partitions)
-    assert release.pods[0].ringlane("consume", "orders", "-e").count("more") == 300
+    assert "both.pem" not in get("configmap", old_settings)["data"]["server.properties"]
+    assert release.roll(uids) == ([1, 2, 0], 0)
+    assert release.status()["in_maintenance"] == []
+    assert release.pods[0].ringlane("consume", "orders", "-e").count("more") == 100
+    release.apply()
+    assert release.roll(uids) == ([], 0)
+    assert old_settings not in run("kubectl", "get", "configmaps")
+
+
+def roll_without_the_cluster(release):
+    release.pods[0].stop()
+    uids = [pod.report(number != 0) for number, pod in enumerate(release.pods)]
+    release.values += ",podLabels.team=data"
+    release.apply()
+    order, code = release.roll(uids, RINGLANE_PROFILE="absent")
+    assert order == [0] and code != 0, "it deletes only pods that are not ready"
+    until(release.status)
+
+
+def invalid_settings(release):
+    for values, error in {r"config.log\.retention\.hours=72h": "72h", r"config.num\.partition=3": "num.partition"}.items():
+        release.apply(values)
+        job, hook = release.hook("check")
+        assert error in job.run(*hook, fails=True)
+    release.apply()
+
+
+def topics_and_users(release):
+    create("Secret", {"name": "billing"}, stringData={"password": "secret"})
+    acls = [{"resource": {"type": "topic", "name": "shop.", "patternType": "prefix"}, "operations": ["Read"]}]
+    user = {"authentication": {"type": "scram-sha-512"}, "authorization": {"type": "simple", "acls": acls}}
+    topics = {"shop.orders": {"partitions": 2, "config": {"retention.bytes": 10**12}}}
+    values = {"topics": topics, "users": {"billing": user}, "prune": ["shop.", "admin", "node"]}
+    ringlane = release.pods[0].ringlane
+    ringlane("topic", "create", "shop.old")
+    release.apply("", "-f", write(WORK / "declared.json", json.dumps(values)))
+    job, hook = release.hook("apply")
+    job.run(*hook)
+    assert "the cluster matches the files" in job.run(*hook)
+    exported = {it["metadata"]["name"]: it["spec"] for it in json.loads(ringlane("export", "--json"))["items"]}
+    assert sorted(exported) == ["admin", "billing", "node", "orders", "shop.orders"], exported
+    assert str(exported["shop.orders"]["config"]["retention.bytes"]) == str(10**12)
 
 
 def unhealthy(release):
-    job, (first, _, last) = Pod("check"), release.pods
-    hook = job.prepare(yaml.safe_load(run("helm", "get", "hooks", release.name))["spec"]["template"]["spec"])
+    (job, hook), (first, _, last) = release.hook("check"), release.pods
     first.stop()
     waiting = subprocess.Popen(last.command(last.pre_stop()), stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
     assert "not healthy" in job.run(*hook, fails=True)
@@ -131,8 +203,13 @@ def scale(release):
     after = until(lambda: len((status := release.status())["brokers"]) == 4 and status)
     assert after["cluster"] == before["cluster"] and len(after["quorum"]["voters"]) == 3
     assert "decommission 3" in release.apply(fails=True)
-    release.pods[0].ringlane("cluster", "decommission", 3)
+    release.pods[0].ringlane("topic", "create", "everywhere", "-r", 4)
     release.apply("decommissioned={3}")
+    job, hook = release.hook("check")
+    assert "would remove broker 3" in job.run(*hook, fails=True)
+    release.pods[0].ringlane("topic", "delete", "everywhere")
+    release.pods[0].ringlane("cluster", "decommission", 3)
+    until(lambda: job.run(*hook))
     release.pods.pop().stop()
     until(lambda: release.pods[0].ringlane("broker", "unregister", 3))
     until(release.status)
@@ -142,6 +219,7 @@ def refusals(release):
     for values, error in {
         "voters=1": "fixed at installation",
         "clusterId=other": "fixed at installation",
+        "storage.volumes=2": "fixed at installation",
         "replicas=2": "at least voters",
         "replicas=4,decommissioned={3}": "take it out of decommissioned",
         "replicaCount=5": "replicaCount",
@@ -156,6 +234,21 @@ def refusals(release):
     release.apply("external.type=LoadBalancer,external.host=kafka-{id}.test,onePerNode=false")
 
 
+def rendering():
+    def render(values):
+        text = run("helm", "template", "r", CHART, "--set", f"image.repository=r,{values}")
+        return {it["kind"]: it for it in yaml.safe_load_all(text) if it}
+
+    for cpu, shards in {"16": 16, "3500m": 3, "1.5": 1, "100m": 1}.items():
+        settings = render(f"resources.requests.cpu={cpu}")["ConfigMap"]["data"]["server.properties"]
+        assert f"ringlane.shards={shards}\n" in settings, cpu
+    rule = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"
+    objects = render(f"{rule}[0].topologyKey=row,prometheusRule.enabled=true")
+    (rules,) = objects["StatefulSet"]["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"].values()
+    assert [it["topologyKey"] for it in rules] == ["row", "kubernetes.io/hostname"]
+    assert objects["PrometheusRule"]["spec"] == yaml.safe_load((PACKAGING / "../monitoring/alerts.yml").read_text())
+
+
 def console_with_tls_alone():
     release = Release("tls-ringlane", "tls.secretName=alone,replicas=1,voters=1")
     keys = certificate(WORK / "alone", "DNS:*.tls-ringlane-pods.default.svc.cluster.local")
@@ -168,14 +261,18 @@ def console_with_tls_alone():
 def checks():
     servers = start_api_server()
     check("helm lint", prepare)
-    check("three brokers with default values", install, Release("plain-ringlane", "clusterId=chosen"))
+    check("shards, affinity and alerts", rendering)
+    check("three brokers with two volumes", install, Release("plain-ringlane", "clusterId=chosen,storage.volumes=2"))
     remove_hosts()
     check("the console with TLS and without logins", console_with_tls_alone)
     remove_hosts()
     release = Release("ringlane", SECURED)
     check("three brokers with TLS, logins and racks", install, release)
     check("racks and external access", from_outside, release)
-    check("a rolling upgrade to a new chart version", upgrade, release)
+    check("a rolling upgrade to a new chart version takes the dead pod first", upgrade, release)
+    check("a roll that cannot ask the cluster", roll_without_the_cluster, release)
+    check("the hook refuses invalid settings", invalid_settings, release)
+    check("topics and users from values", topics_and_users, release)
     check("the hook and the next pod wait for a missing broker", unhealthy, release)
     check("scaling retains the cluster id and the voters", scale, release)
     remove_hosts()

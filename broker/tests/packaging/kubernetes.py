@@ -1,4 +1,4 @@
-"""A real kube-apiserver, and a stand-in for the kubelet that runs pods as sandbox hosts."""
+"""A real kube-apiserver and StatefulSet controller, and a stand-in for the kubelet that runs pods as sandbox hosts."""
 
 import base64
 import json
@@ -38,7 +38,10 @@ def start_api_server():
     probe = ["curl", "-fsS", "--cacert", KEYS / "ca.crt", f"https://{GATEWAY}:{PORT}/readyz"]
     until(lambda: processes[1].poll() or run(*probe), 300)
     assert processes[1].poll() is None, (KEYS / "log").read_text()[-2000:]
-    return processes
+    controller = f"""kube-controller-manager --kubeconfig={WORK}/.kube/config --leader-elect=false --secure-port=0
+        --controllers=statefulset"""
+    with (KEYS / "controller.log").open("w") as log:
+        return [*processes, subprocess.Popen(controller.split(), stderr=log)]
 
 
 def get(kind, name):
@@ -85,7 +88,7 @@ class Pod(Host):
             self.variables[variable["name"]] = value
         self.mounts = {mount["mountPath"]: self.volumes / mount["name"] for mount in container["volumeMounts"]}
         run("install", "-d", "-m", "777", *self.mounts.values())
-        return container["command"]
+        return container["command"] + container.get("args", [])
 
     def probe(self, kind):
         request = self.container[f"{kind}Probe"]["httpGet"]
@@ -99,3 +102,9 @@ class Pod(Host):
 
     def pre_stop(self):
         return self.container["lifecycle"]["preStop"]["exec"]["command"]
+
+    def report(self, is_ready):
+        """Sets the pod's condition, as its kubelet would, and returns the pod's uid."""
+        status = json.dumps({"status": {"conditions": [{"type": "Ready", "status": str(is_ready)}]}})
+        until(lambda: run("kubectl", "patch", "pod", self.name, "--subresource=status", "-p", status))
+        return get("pod", self.name)["metadata"]["uid"]

@@ -1,7 +1,6 @@
 #!/bin/bash
 # pre-stop.sh SECONDS: delays a broker's shutdown while another broker or a voter is down or out of
-# sync. A StatefulSet's rolling update ignores the disruption budget, and pods that it has yet to
-# update.
+# sync. Neither `kubectl delete pod` nor a StatefulSet's rolling update heeds the disruption budget.
 id=${POD_NAME##*-}
 
 probe() { curl --fail --silent --max-time 5 "http://127.0.0.1:9404/$1"; }

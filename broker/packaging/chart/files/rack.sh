@@ -1,13 +1,7 @@
 #!/bin/bash
 # Copies a label of the pod's node to /run/rack/name. The downward API has no node labels.
 set -euo pipefail
-host=$KUBERNETES_SERVICE_HOST
-[[ $host != *:* ]] || host=[$host]
-
-# The header goes through a pipe, so that the token is in no process's arguments.
-node=$(echo "Authorization: Bearer $(</run/api/token)" |
-  curl --fail --silent --show-error --max-time 30 --cacert /run/api/ca.crt --header @- \
-    "https://$host:$KUBERNETES_SERVICE_PORT/api/v1/nodes/$NODE_NAME?pretty=false")
+node=$(bash /etc/ringlane/api.sh GET "/api/v1/nodes/$NODE_NAME")
 labels=${node#*'"labels":{'}
 labels=${labels%%\}*}
 if [[ ! $labels =~ \""$NODE_LABEL"\":\"([^\"]+)\" ]]; then

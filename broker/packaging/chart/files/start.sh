@@ -1,5 +1,5 @@
 #!/bin/bash
-# Starts a broker with the settings that depend on its pod.
+# start.sh [OPTION]...: starts a broker with the settings that depend on its pod.
 set -eu
 id=${POD_NAME##*-}
 host=$POD_NAME.$POD_DOMAIN
@@ -22,4 +22,4 @@ fi
 settings=("node.id=$id" "process.roles=$roles" "listeners=$listeners")
 settings+=("advertised.listeners=$advertised")
 [[ ! -e /run/rack/name ]] || settings+=("broker.rack=$(</run/rack/name)")
-exec ringlane start --config /etc/ringlane/server.properties "${settings[@]/#/--set=}"
+exec ringlane start --config /etc/ringlane/server.properties "${settings[@]/#/--set=}" "$@"

@@ -2,6 +2,7 @@
 {{- define "ringlane.fixed" -}}
 voters={{ .Values.voters }} clusterId={{ .Values.clusterId }} protocol={{ include "ringlane.protocol" . }}
 {{- "" }} storage={{ .Values.storage.size }},{{ .Values.storage.className }}
+{{- if gt (int .Values.storage.volumes) 1 }} volumes={{ .Values.storage.volumes }}{{ end }}
 {{- end }}
 
 {{/* Refuses values that would break or expose the cluster, before anything is applied. */}}

@@ -72,19 +72,65 @@ tolerations: {{ toJson .Values.tolerations }}
 {{- end }}
 {{- end }}
 
+{{/* Takes the root, the name and the data of a ConfigMap, and whether the Secrets may be absent. */}}
 {{- define "ringlane.volumes" -}}
+{{- $root := first . -}}
 - name: config
   configMap:
-    name: {{ include "ringlane.name" . }}
+    name: {{ index . 1 }}
     items:
-      - {key: client.properties, path: profiles/cluster.properties}
-      {{- range list "server.properties" "start.sh" "rack.sh" "pre-stop.sh" }}
-      - {key: {{ . }}, path: {{ . }}}
+      {{- range index . 2 | fromYaml | keys | sortAlpha }}
+      - {key: {{ . }}, path: {{ eq . "client.properties" | ternary "profiles/cluster.properties" . }}}
       {{- end }}
 {{- range $name := list "tls" "auth" }}
-{{- with (get $.Values $name).secretName }}
+{{- with (get $root.Values $name).secretName }}
 - name: {{ $name }}
-  secret: {secretName: {{ quote . }}, defaultMode: 0440}
+  secret: {secretName: {{ quote . }}, defaultMode: 0440{{ if last $ }}, optional: true{{ end }}}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- define "ringlane.apiVolume" -}}
+- name: api
+  projected:
+    sources:
+      - serviceAccountToken: {path: token}
+      - configMap: {name: kube-root-ca.crt}
+{{- end }}
+
+{{/* The names of a broker's volume claims, separated by spaces. */}}
+{{- define "ringlane.claims" -}}
+data{{ range untilStep 1 (int (.Values.storage.volumes | default 1)) 1 }} data-{{ . }}{{ end }}
+{{- end }}
+
+{{/* `cluster restart` never stops the only voter, so that cluster needs the StatefulSet's own. */}}
+{{- define "ringlane.strategy" -}}
+{{ eq (int .Values.voters) 1 | ternary "RollingUpdate" (.Values.upgrade.strategy | default "OnDelete") }}
+{{- end }}
+
+{{/* The value `affinity`, and the chart's rule that keeps brokers apart. */}}
+{{- define "ringlane.affinity" -}}
+{{- $labels := include "ringlane.selector" . | fromYaml }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $labels) }}
+{{- $affinity := .Values.affinity | default dict | deepCopy }}
+{{- $apart := $affinity.podAntiAffinity | default dict }}
+{{- $key := print (ternary "required" "preferred" .Values.onePerNode) "DuringSchedulingIgnoredDuringExecution" }}
+{{- $rule := ternary $term (dict "weight" 100 "podAffinityTerm" $term) .Values.onePerNode }}
+{{- $_ := append (get $apart $key | default list) $rule | set $apart $key }}
+{{- set $affinity "podAntiAffinity" $apart | toJson }}
+{{- end }}
+
+{{/* Takes the root and the name of a script. The start of a Job's container, up to its variables. */}}
+{{- define "ringlane.jobContainer" -}}
+{{- $root := first . -}}
+name: {{ last . }}
+{{ include "ringlane.container" $root }}
+command: [bash, /etc/ringlane/{{ last . }}.sh]
+resources:
+  requests: {cpu: 100m, memory: 64Mi}
+  limits: {memory: 512Mi}
+env:
+  - {name: STATEFUL_SET, value: {{ include "ringlane.name" $root }}}
+  - {name: REPLICAS, value: {{ quote $root.Values.replicas }}}
+  {{- include "ringlane.profileEnv" $root | nindent 2 }}
 {{- end }}

@@ -4,6 +4,17 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
   username="{{ . }}" password="${directory:/run/auth:{{ . }}-password}";
 {{- end }}
 
+{{/* Without the value `shards`, the whole CPUs of the request. */}}
+{{- define "ringlane.shards" -}}
+{{- if kindIs "invalid" .Values.shards }}
+{{- $resources := .Values.resources | default dict }}
+{{- $cpu := dig "requests" "cpu" (dig "limits" "cpu" 2 $resources) $resources | toString }}
+{{- divf (trimSuffix "m" $cpu) (hasSuffix "m" $cpu | ternary 1000 1) | floor | max 1 }}
+{{- else }}
+{{- .Values.shards }}
+{{- end }}
+{{- end }}
+
 {{/* The same for three brokers or more, so that scaling restarts none. */}}
 {{- define "ringlane.server" -}}
 {{- $protocol := include "ringlane.protocol" . }}
@@ -15,11 +26,11 @@ controller.quorum.voters={{ join "," $voters }}
 controller.listener.names=CONTROLLER
 inter.broker.listener.name=INTERNAL
 listener.security.protocol.map={{ "CLIENT:*,CONTROLLER:*,INTERNAL:*,EXTERNAL:*" | replace "*" $protocol }}
-log.dirs=/var/lib/kafka/data/logs
+log.dirs=/var/lib/kafka/{{ include "ringlane.claims" . | replace " " "/logs,/var/lib/kafka/" }}/logs
 default.replication.factor={{ min 3 .Values.replicas }}
 min.insync.replicas={{ ternary 2 1 (ge (int .Values.replicas) 3) }}
 ringlane.cluster.id={{ .Values.clusterId }}
-ringlane.shards={{ .Values.shards }}
+ringlane.shards={{ include "ringlane.shards" . }}
 ringlane.metrics.listener=:9404
 {{- if .Values.tls.secretName }}
 ssl.truststore.location=/run/tls/ca.crt
@@ -72,4 +83,30 @@ ssl.keystore.certificate.chain=${directory:/run/tls:tls.crt}
 sasl.mechanism=SCRAM-SHA-512
 {{ include "ringlane.login" "admin" }}
 {{- end }}
+{{- end }}
+
+{{/* What a broker's pod mounts. A change of it replaces the pods. */}}
+{{- define "ringlane.brokerFiles" -}}
+server.properties: |
+  {{- include "ringlane.server" . | nindent 2 }}
+client.properties: |
+  {{- include "ringlane.client" . | nindent 2 }}
+{{ (.Files.Glob "files/{start,pre-stop,rack,api}.sh").AsConfig }}
+{{- end }}
+
+{{- define "ringlane.brokerFilesName" -}}
+{{ include "ringlane.name" . }}-{{ include "ringlane.brokerFiles" . | sha256sum | trunc 10 }}
+{{- end }}
+
+{{/* What the Jobs mount. */}}
+{{- define "ringlane.jobFiles" -}}
+{{ include "ringlane.brokerFiles" . }}
+{{ (.Files.Glob "files/{check,roll,apply}.sh").AsConfig }}
+{{- $items := list }}
+{{- range $kind, $specs := dict "KafkaTopic" .Values.topics "KafkaUser" .Values.users }}
+{{- range $name, $spec := $specs }}
+{{- $items = dict "apiVersion" "kafka.strimzi.io/v1" "kind" $kind "metadata" (dict "name" $name) "spec" $spec | append $items }}
+{{- end }}
+{{- end }}
+resources.json: {{ dict "apiVersion" "v1" "kind" "List" "items" $items | toJson | toJson }}
 {{- end }}

@@ -7,17 +7,16 @@ metadata: {{- include "ringlane.metadata" (list . "") | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "ringlane.name" . }}-pods
-  # No voter becomes ready without the others. Updates still replace one pod at a time.
+  # No voter becomes ready without the others.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  updateStrategy: {type: {{ include "ringlane.strategy" . }}}
   minReadySeconds: 10
   selector:
     matchLabels: {{- include "ringlane.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "ringlane.selector" . | nindent 8 }}
+      labels: {{ merge (include "ringlane.selector" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
       annotations:
-        checksum/config: {{ print (include "ringlane.server" .) (.Files.Get "files/start.sh") | sha256sum | quote }}
         kubectl.kubernetes.io/default-container: broker
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
@@ -25,21 +24,7 @@ spec:
       serviceAccountName: {{ include "ringlane.name" . }}
       priorityClassName: {{ quote .Values.priorityClassName }}
       terminationGracePeriodSeconds: {{ add .Values.upgrade.waitSeconds 120 }}
-      affinity:
-        podAntiAffinity:
-          {{- if .Values.onePerNode }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "ringlane.selector" . | nindent 18 }}
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{- include "ringlane.selector" . | nindent 20 }}
-          {{- end }}
+      affinity: {{ include "ringlane.affinity" . }}
       {{- if .Values.rack.enabled }}
       topologySpreadConstraints:
         - topologyKey: {{ quote .Values.rack.nodeLabel }}
@@ -92,7 +77,7 @@ spec:
             httpGet: {path: /live, port: metrics}
             timeoutSeconds: 5
             failureThreshold: 6
-          # /ready waits until the broker's replicas are back in sync, which paces an update.
+          # /ready waits until the broker's replicas are back in sync, which paces node drains.
           readinessProbe:
             httpGet: {path: /ready, port: metrics}
             periodSeconds: 5
@@ -102,30 +87,29 @@ spec:
               exec:
                 command: [bash, /etc/ringlane/pre-stop.sh, {{ quote .Values.upgrade.waitSeconds }}]
           volumeMounts:
-            - {name: data, mountPath: /var/lib/kafka/data}
+            {{- range include "ringlane.claims" . | splitList " " }}
+            - {name: {{ . }}, mountPath: /var/lib/kafka/{{ . }}}
+            {{- end }}
             - {name: rack, mountPath: /run/rack, readOnly: true}
             {{- include "ringlane.mounts" . | nindent 12 }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - {name: rack, emptyDir: {}}
-        {{- if .Values.rack.enabled }}
-        - name: api
-          projected:
-            sources:
-              - serviceAccountToken: {path: token}
-              - configMap: {name: kube-root-ca.crt}
-        {{- end }}
-        {{- include "ringlane.volumes" . | nindent 8 }}
+        {{- if .Values.rack.enabled }}{{ include "ringlane.apiVolume" . | nindent 8 }}{{ end }}
+        {{- $files := list . (include "ringlane.brokerFilesName" .) (include "ringlane.brokerFiles" .) false }}
+        {{- include "ringlane.volumes" $files | nindent 8 }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
+    {{- range include "ringlane.claims" . | splitList " " }}
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
-        name: data
+        name: {{ . }}
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
+        {{- with $.Values.storage.className }}
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
-          requests: {storage: {{ quote .Values.storage.size }}}
+          requests: {storage: {{ quote $.Values.storage.size }}}
+    {{- end }}

@@ -1,0 +1,42 @@
+#!/bin/bash
+# Runs before an upgrade, with the new image and the new settings. Fails if a broker could not start
+# with them, or if the cluster is not ready for the change.
+set -euo pipefail
+
+# Argo CD also runs this before the first installation, which may create the Secrets.
+has_secrets() {
+  [[ ! -d /run/tls || -e /run/tls/ca.crt ]] && [[ ! -d /run/auth || -e /run/auth/node-password ]]
+}
+
+is_running() {
+  local id
+  for ((id = 0; id < VOTER_COUNT; id++)); do
+    timeout 5 bash -c "</dev/tcp/$STATEFUL_SET-$id.$POD_DOMAIN/9092" 2>/dev/null && return
+  done
+  return 1
+}
+
+if ! is_running && ! has_secrets; then
+  echo "no broker runs, and the Secrets do not exist yet: nothing to check"
+  exit
+fi
+# An older image cannot check settings.
+if [[ $(ringlane start --help) == *--check* ]]; then
+  POD_NAME=$STATEFUL_SET-0 bash /etc/ringlane/start.sh --check
+fi
+if ! is_running; then
+  echo "no broker runs, so the upgrade can interrupt nothing"
+  exit
+fi
+
+brokers=$(ringlane cluster status --json | tr -d ' \n' | tr '{' '\n' | grep '"leaders":')
+while read -r broker; do
+  [[ $broker =~ \"id\":([0-9]+) ]] && id=${BASH_REMATCH[1]}
+  [[ $broker =~ \"replicas\":([0-9]+) ]] && count=${BASH_REMATCH[1]}
+  if ((id >= REPLICAS && count > 0)); then
+    echo "replicas=$REPLICAS would remove broker $id, which has $count replicas:" \
+      "run \`ringlane cluster decommission $id\` to its end first" >&2
+    exit 1
+  fi
+done <<<"$brokers"
+exec ringlane cluster status --check

@@ -70,7 +70,7 @@ pub struct Apply {
 /// Print the topics, users, ACLs and quotas as files for `ringlane apply` or Strimzi's operators.
 ///
 /// Passwords cannot be read, and are left out. So are internal topics, and the quotas of client
-/// ids, of addresses and of the default user.
+/// ids, of addresses and of the default user, and logins with only SCRAM-SHA-256.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   ringlane export > cluster.yaml
@@ -108,7 +108,7 @@ async fn apply(client: Client, declared: Declared, args: Apply) -> Result<(), Fa
     let steps = plan::plan(&declared, &found, &args.prune)?;
     print_plan(&steps, args.json)?;
     execute::validate(&client, &steps).await.map_err(|it| it.and("nothing was changed"))?;
-    let count = steps.iter().filter(|step| step.is_drift()).count();
+    let count = steps.iter().filter(|step| step.is_drift()).flat_map(Step::rows).count();
     let changes = format!("{count} change{}", if count == 1 { "" } else { "s" });
     let summary = match count {
         0 => "the cluster matches the files".to_owned(),

@@ -2,7 +2,6 @@
 
 use ringlane_acl::Acl;
 use ringlane_client::{Admin, Client, ConfigChange, ConfigResource, ScramUsers};
-use ringlane_sasl::scram::Hash;
 
 use super::plan::{Step, TopicChange};
 use crate::failure::Failure;
@@ -76,8 +75,8 @@ async fn take(client: &Client, batch: &[Step]) -> Result<(), Failure> {
         Step::Revoke(_) => {
             acl::requests::delete(client, &Vec::from_iter(acls.map(Acl::filter))).await?;
         }
-        Step::SetPassword { user, password, .. } => {
-            users.set(user, Hash::Sha512, password.expose(), ITERATIONS_DEFAULT).await?;
+        Step::SetPassword { user, hash, password, .. } => {
+            users.set(user, *hash, password.expose(), ITERATIONS_DEFAULT).await?;
         }
         Step::SetQuota { user, key, after, .. } => {
             quota::alter_user(client, user, (key, *after), false).await?;

@@ -42,6 +42,8 @@ pub(super) struct User {
 pub(super) struct Password {
     /// The name of a Kubernetes Secret, and a key in it.
     pub(super) source: (String, String),
+    /// That of the KafkaUser, if it has one.
+    pub(super) namespace: Option<String>,
     /// `None` if neither that nor a variable has it.
     pub(super) value: Option<Secret>,
 }
@@ -56,6 +58,25 @@ pub(super) struct Declared {
     pub(super) paused_topics: BTreeSet<String>,
     pub(super) paused_users: BTreeSet<String>,
     pub(super) notes: Vec<String>,
+}
+
+impl Declared {
+    pub(super) fn has_user(&self, principal: &str) -> bool {
+        self.users.contains_key(principal) || self.paused_users.contains(principal)
+    }
+
+    /// Returns whether `principal` is what a declared user would be with another authentication.
+    pub(super) fn replaces(&self, principal: &str) -> bool {
+        let certified = format!("{CERTIFICATE_PREFIX}{principal}");
+        let other = principal.strip_prefix(CERTIFICATE_PREFIX).unwrap_or(&certified);
+        self.users.contains_key(other) && !self.has_user(principal)
+    }
+
+    /// Returns whether `existing` has Strimzi's SCRAM login, and is declared without it.
+    pub(super) fn loses_password(&self, principal: &str, existing: &User) -> bool {
+        self.users.get(principal).is_some_and(|wanted| wanted.mechanisms.is_empty())
+            && existing.mechanisms.contains(&Hash::Sha512)
+    }
 }
 
 /// What a login with a declared password has shown.
@@ -76,7 +97,7 @@ pub(super) struct Found {
     pub(super) names: BTreeMap<String, bool>,
     pub(super) users: BTreeMap<String, User>,
     pub(super) has_authorizer: bool,
-    /// Known only for a prune.
+    /// Known only if a user may be deleted.
     pub(super) super_users: BTreeSet<String>,
     pub(super) logins: BTreeMap<String, Login>,
 }

@@ -5,7 +5,7 @@ use std::path::{Component, Path};
 
 use ringlane_properties::Secret;
 
-use super::model::Declared;
+use super::model::{Declared, Password};
 use super::resources::Secrets;
 use crate::failure::Failure;
 use crate::user::read_password;
@@ -34,16 +34,33 @@ pub(super) fn resolve(
             let problem = format!("{name} would be the password of both {user} and {other}");
             return Err(format!("{problem}; use --secrets instead").into());
         }
-        password.value = match (given.or_else(|| secrets.get(&password.source).cloned()), directory)
-        {
-            (None, Some(directory)) => from_file(directory, &password.source)?,
-            (value, _) => value,
-        };
+        password.value = if given.is_some() { given } else { from_secrets(secrets, password)? };
+        if let Some(directory) = directory.filter(|_| password.value.is_none()) {
+            password.value = from_file(directory, &password.source)?;
+            let (secret, key) = &password.source;
+            let note = format!("--secrets has no {secret}/{key}, so {user} gets no new password");
+            declared.notes.extend(password.value.is_none().then_some(note));
+        }
         if password.value.as_ref().is_some_and(|value| value.expose().is_empty()) {
             return Err(format!("the password of {user} is empty").into());
         }
     }
     Ok(())
+}
+
+fn from_secrets(secrets: &Secrets, password: &Password) -> Result<Option<Secret>, Failure> {
+    let is_elsewhere = |namespace: &Option<String>| {
+        namespace.as_ref().zip(password.namespace.as_ref()).is_some_and(|(a, b)| a != b)
+    };
+    let all = secrets.get(&password.source).into_iter().flatten();
+    let mut values = all.filter(|(namespace, _)| !is_elsewhere(namespace)).map(|(_, value)| value);
+    let Some(first) = values.next() else { return Ok(None) };
+    if values.any(|other| other.expose() != first.expose()) {
+        let (name, key) = &password.source;
+        let remedy = "remove one, or give them and their users a metadata.namespace";
+        return Err(format!("two Secrets named {name} differ in {key}: {remedy}").into());
+    }
+    Ok(Some(first.clone()))
 }
 
 fn from_file(directory: &Path, (name, key): &(String, String)) -> Result<Option<Secret>, Failure> {

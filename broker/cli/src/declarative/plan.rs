@@ -21,6 +21,7 @@ pub(super) enum Step {
     /// `login` is `None` for a new credential.
     SetPassword {
         user: String,
+        hash: Hash,
         password: Secret,
         login: Option<Login>,
     },
@@ -77,17 +78,18 @@ pub(super) fn plan(
             );
         }
         let user = found.users.get(name).unwrap_or(&nobody);
-        steps.extend(password_step(name, user, declared, found)?);
+        steps.extend(password_steps(name, user, declared, found)?);
+        if declared.loses_password(name, user) && !is_protected(name, user, found) {
+            steps.extend(deletions(name, user));
+        }
         steps.extend(access_steps(name, user, wanted));
     }
     for (name, user) in found.users.iter().filter(|(name, user)| {
-        let is_declared =
-            declared.users.contains_key(*name) || declared.paused_users.contains(*name);
         let is_selected = prefixes.iter().any(|prefix| has_prefix(name, prefix));
-        is_selected && !is_declared && !is_protected(name, user, found)
+        (is_selected && !declared.has_user(name) || declared.replaces(name))
+            && !is_protected(name, user, found)
     }) {
-        let delete = |hash: &Hash| Step::DeleteCredential { user: name.clone(), hash: *hash };
-        steps.extend(user.mechanisms.iter().map(delete));
+        steps.extend(deletions(name, user));
         steps.extend(access_steps(name, user, &nobody));
     }
     let pruned = found.names.keys().filter(|name| {
@@ -102,6 +104,11 @@ pub(super) fn plan(
     steps.extend(pruned.cloned().map(Step::DeleteTopic));
     steps.sort_by_key(Step::phase);
     Ok(steps)
+}
+
+fn deletions(name: &str, user: &User) -> Vec<Step> {
+    let delete = |hash: &Hash| Step::DeleteCredential { user: name.to_owned(), hash: *hash };
+    user.mechanisms.iter().map(delete).collect()
 }
 
 fn is_internal(name: &str, found: &Found) -> bool {
@@ -124,6 +131,19 @@ fn alteration(name: &str, topic: &Topic, wanted: &Topic) -> Result<Option<TopicC
     {
         return Err(format!(
             "{name} has {has} partitions, and cannot have fewer: set spec.partitions to {has}"
+        )
+        .into());
+    }
+    let minimum =
+        |topic: &Topic| topic.config.get("min.insync.replicas")?.trim().parse::<i16>().ok();
+    if let Some((has, needed)) = topic.replicas.zip(minimum(wanted))
+        && needed > has
+        && wanted.replicas > topic.replicas
+        && minimum(wanted) > minimum(topic)
+    {
+        return Err(format!(
+            "{name} would take no writes until its new replicas are in sync: apply spec.replicas \
+             first, and min.insync.replicas={needed} once `ringlane cluster moves` shows no move"
         )
         .into());
     }
@@ -152,18 +172,28 @@ fn is_same(a: &str, b: &str) -> bool {
     a.len() == b.len() && a.into_iter().zip(b).all(is_same_item)
 }
 
-fn password_step(
+/// The old password must not stay valid with another mechanism. SCRAM-SHA-512 comes last, because
+/// the next run compares only that.
+fn password_steps(
     name: &str,
     user: &User,
     declared: &Declared,
     found: &Found,
-) -> Result<Option<Step>, Failure> {
-    let Some(password) = declared.passwords.get(name) else { return Ok(None) };
+) -> Result<Vec<Step>, Failure> {
+    let Some(password) = declared.passwords.get(name) else { return Ok(Vec::new()) };
     let (login, (secret, key)) = (found.logins.get(name).copied(), &password.source);
     match &password.value {
-        Some(_) if login == Some(Login::Accepted) => Ok(None),
-        Some(it) => Ok(Some(Step::SetPassword { user: name.into(), password: it.clone(), login })),
-        None if user.mechanisms.contains(&Hash::Sha512) => Ok(None),
+        Some(_) if login == Some(Login::Accepted) => Ok(Vec::new()),
+        Some(password) => {
+            let others = user.mechanisms.iter().copied().filter(|hash| *hash != Hash::Sha512);
+            let set = |hash| {
+                let existing = user.mechanisms.contains(&hash).then_some(Login::Refused);
+                let (user, password) = (name.to_owned(), password.clone());
+                Step::SetPassword { user, hash, password, login: login.or(existing) }
+            };
+            Ok(others.chain([Hash::Sha512]).map(set).collect())
+        }
+        None if user.mechanisms.contains(&Hash::Sha512) => Ok(Vec::new()),
         None => Err(format!(
             "the new user {name} needs a password: set {}, or put it into DIR/{secret}/{key} and \
              add --secrets DIR",
@@ -255,11 +285,11 @@ impl Step {
             }
             Self::Grant(acl) => of_acl("create", acl),
             Self::Revoke(acl) => of_acl("delete", acl),
-            Self::SetPassword { user, login: None, .. } => {
-                row("create", "user", user, Hash::Sha512.mechanism_name().into())
+            Self::SetPassword { user, hash, login: None, .. } => {
+                row("create", "user", user, hash.mechanism_name().into())
             }
-            Self::SetPassword { user, .. } if self.is_drift() => {
-                row("alter", "user", user, "password".into())
+            Self::SetPassword { user, hash, .. } if self.is_drift() => {
+                row("alter", "user", user, format!("password for {}", hash.mechanism_name()))
             }
             Self::SetPassword { user, .. } => {
                 row("set", "user", user, "password, which this listener cannot compare".into())

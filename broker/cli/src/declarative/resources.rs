@@ -17,8 +17,8 @@ use crate::failure::Failure;
 
 const VERSIONS: [&str; 4] = ["v1", "v1beta2", "v1beta1", "v1alpha1"];
 
-/// The values of the Secrets among the files, by name and key.
-pub(super) type Secrets = BTreeMap<(String, String), Secret>;
+/// The values of the Secrets among the files, by name and key, each with its namespace.
+pub(super) type Secrets = BTreeMap<(String, String), Vec<(Option<String>, Secret)>>;
 
 /// A value, and where it stands.
 #[derive(Clone)]
@@ -95,6 +95,8 @@ struct Reader {
     secrets: Secrets,
     /// The values of the cluster label that have occurred.
     clusters: BTreeSet<String>,
+    /// Those of the resources that `--cluster` has left out.
+    other_clusters: BTreeSet<String>,
     /// Where each kind and name was declared.
     places: BTreeMap<(&'static str, String), String>,
 }
@@ -107,6 +109,13 @@ pub(super) fn parse(
     let mut reader = Reader::default();
     for Document { place, value } in documents {
         reader.resource(&Field { place, path: String::new(), value }, cluster)?;
+    }
+    // With --prune, a mistyped name would delete every topic that has the label.
+    if let Some(wanted) = cluster.filter(|_| reader.clusters.is_empty())
+        && let Some(other) = reader.other_clusters.first()
+    {
+        let problem = format!("--cluster: no resource has the label {CLUSTER_LABEL}={wanted}");
+        return Err(format!("{problem}; some have {other}").into());
     }
     if reader.places.is_empty() {
         return Err("the files have no KafkaTopic and no KafkaUser to apply".to_owned().into());
@@ -125,7 +134,7 @@ impl Reader {
                 let items = resource.get("items").items()?;
                 return items.iter().try_for_each(|item| self.resource(item, cluster));
             }
-            Some("Secret") => return self.secret(resource),
+            Some("Secret") => return self.secret(resource, cluster),
             Some("KafkaTopic" | "KafkaUser")
                 if strimzi.is_some_and(|it| VERSIONS.contains(&it)) => {}
             Some("KafkaTopic" | "KafkaUser") => {
@@ -145,6 +154,7 @@ impl Reader {
         }
         if let Some(label) = metadata.get("labels").get(CLUSTER_LABEL).text()? {
             if cluster.is_some_and(|wanted| wanted != label) {
+                self.other_clusters.insert(label.to_owned());
                 return Ok(());
             }
             if self.clusters.insert(label.to_owned()) && self.clusters.len() > 1 {
@@ -164,7 +174,7 @@ impl Reader {
         if kind == Some("KafkaTopic") {
             self.topic(name, &spec, is_paused)
         } else {
-            self.user(name, &spec, is_paused)
+            self.user(name, metadata.get("namespace").text()?, &spec, is_paused)
         }
     }
 
@@ -175,18 +185,33 @@ impl Reader {
         }
     }
 
-    fn secret(&mut self, resource: &Field<'_>) -> Result<(), Failure> {
-        let Some(name) = resource.get("metadata").get("name").text()? else { return Ok(()) };
+    fn secret(&mut self, resource: &Field<'_>, cluster: Option<&str>) -> Result<(), Failure> {
+        let metadata = resource.get("metadata");
+        let label = metadata.get("labels").get(CLUSTER_LABEL).text()?;
+        let is_for_another = cluster.zip(label).is_some_and(|(wanted, label)| wanted != label);
+        let Some(name) = metadata.get("name").text()?.filter(|_| !is_for_another) else {
+            return Ok(());
+        };
+        // Its ciphertext, which anybody can read in git, would become the password.
+        if !resource.get("sops").value.is_null() {
+            self.declared
+                .notes
+                .push(format!("{}: {name} is encrypted, and skipped", resource.place));
+            return Ok(());
+        }
+        let mut values = BTreeMap::new();
         for (key, field) in resource.get("data").entries()? {
             // Other keys may hold anything, such as a key store.
             let bytes = STANDARD.decode(field.text()?.unwrap_or_default().trim()).ok();
-            if let Some(text) = bytes.and_then(|bytes| String::from_utf8(bytes).ok()) {
-                self.secrets.insert((name.into(), key.into()), Secret::new(text));
-            }
+            values.extend(bytes.and_then(|it| String::from_utf8(it).ok()).map(|text| (key, text)));
         }
         for (key, field) in resource.get("stringData").entries()? {
-            let text = field.text()?.unwrap_or_default();
-            self.secrets.insert((name.into(), key.into()), Secret::new(text));
+            values.insert(key, field.text()?.unwrap_or_default().to_owned());
+        }
+        let namespace = metadata.get("namespace").text()?.map(str::to_owned);
+        for (key, text) in values {
+            let all = self.secrets.entry((name.into(), key.into())).or_default();
+            all.push((namespace.clone(), Secret::new(text)));
         }
         Ok(())
     }
@@ -216,7 +241,13 @@ impl Reader {
         Ok(())
     }
 
-    fn user(&mut self, name: &str, spec: &Field<'_>, is_paused: bool) -> Result<(), Failure> {
+    fn user(
+        &mut self,
+        name: &str,
+        namespace: Option<&str>,
+        spec: &Field<'_>,
+        is_paused: bool,
+    ) -> Result<(), Failure> {
         let [authentication, authorization, quotas, template] =
             spec.fields(["authentication", "authorization", "quotas", "template"])?;
         let [kind, password, ..] =
@@ -261,8 +292,10 @@ impl Reader {
         if !template.value.is_null() {
             notes.push(format!("{}: spec.template is skipped, as no Secret is made", spec.place));
         }
-        passwords
-            .extend(source.map(|source| (principal.clone(), Password { source, value: None })));
+        if let Some(source) = source {
+            let namespace = namespace.map(str::to_owned);
+            passwords.insert(principal.clone(), Password { source, namespace, value: None });
+        }
         users.insert(principal, user);
         Ok(())
     }

@@ -36,7 +36,10 @@ pub(super) async fn compare(
         return Ok(found);
     }
     (found.users, found.has_authorizer) = users(client).await?;
-    if prunes {
+    let mut existing = found.users.iter();
+    if prunes
+        || existing.any(|(name, it)| declared.replaces(name) || declared.loses_password(name, it))
+    {
         found.super_users = super_users(client).await?;
     }
     for (name, password) in &declared.passwords {

@@ -193,7 +193,7 @@ async fn check_factor(
     if let Some((topic, minimum)) = minimums.iter().find(|(_, minimum)| **minimum > factor) {
         return Err(Failure::Failed(format!(
             "{topic} has min.insync.replicas={minimum}, above the new replication factor; \
-             add --set min.insync.replicas={factor}"
+             also set min.insync.replicas={factor}"
         )));
     }
     Ok(())

@@ -83,6 +83,61 @@ fn a_prune_takes_only_its_prefix_and_spares_paused_resources_nodes_and_super_use
 }
 
 #[test]
+fn another_authentication_revokes_the_former_identity() {
+    let access =
+        "authorization: {type: simple, acls: [{resource: {type: cluster}, operation: Alter}]}";
+    let with = |login: &str| resource("KafkaUser", "u", &format!("{{{login}{access}}}"));
+    let [scram, tls] =
+        ["scram-sha-512", "tls"].map(|it| with(&format!("authentication: {{type: {it}}}, ")));
+    let mut found = cluster(&scram);
+    let expected = [
+        "create acl CN=u Allow Alter on Cluster kafka-cluster",
+        "delete user u SCRAM-SHA-512",
+        "delete acl u Allow Alter on Cluster kafka-cluster",
+    ];
+    assert_eq!(rows(&tls, &found, None), expected);
+    assert_eq!(rows(&with(""), &found, None), [expected[1]]);
+    assert_eq!(rows(&(tls.clone() + &scram), &found, None), [expected[0]]);
+    found.super_users.insert("u".into());
+    assert_eq!(rows(&tls, &found, None), [expected[0]]);
+}
+
+#[test]
+fn a_password_comes_from_the_secret_of_its_namespace_and_replaces_every_mechanism() {
+    let user = resource("KafkaUser", "u, namespace: a", "{authentication: {type: scram-sha-512}}");
+    let secret = |namespace: &str, value: &str| {
+        let metadata = format!("metadata: {{name: u, namespace: {namespace}}}");
+        format!("---\nkind: Secret\n{metadata}\nstringData: {{password: {value}}}\n")
+    };
+    let resolve = |secrets: &[String]| {
+        let documents = yaml::read("f", &(user.clone() + &secrets.concat()))?;
+        let (mut declared, secrets) = resources::parse(&documents, None)?;
+        passwords::resolve(&mut declared, &secrets, None).map(|()| declared)
+    };
+    let declared = resolve(&[secret("a", "own"), secret("b", "other")]).unwrap();
+    assert_eq!(declared.passwords["u"].value.as_ref().map(Secret::expose), Some("own"));
+    assert!(resolve(&[secret("a", "one"), secret("a", "two")]).is_err());
+    let encrypted = resolve(&[secret("a", "ENC") + "sops: {version: 3}\n"]).unwrap();
+    assert!(encrypted.passwords["u"].value.is_none());
+
+    let mut found = cluster(&user);
+    found.users.get_mut("u").unwrap().mechanisms.insert(Hash::Sha256);
+    let changes = plan(&declared, &found, &[]).unwrap().into_iter().flat_map(|it| it.rows());
+    let expected = ["password for SCRAM-SHA-256", "password for SCRAM-SHA-512"];
+    assert_eq!(Vec::from_iter(changes.map(|[.., change]| change)), expected);
+}
+
+#[test]
+fn a_mistyped_cluster_and_a_change_that_would_block_producers_are_refused() {
+    let files = topic("a, labels: {strimzi.io/cluster: prod}", "{}") + &topic("b", "{}");
+    let error = resources::parse(&yaml::read("f", &files).unwrap(), Some("prd")).unwrap_err();
+    assert!(error.to_string().contains("some have prod"), "{error}");
+    let both = parse(&topic("a", "{replicas: 3, config: {min.insync.replicas: 2}}")).unwrap();
+    assert!(plan(&both, &cluster(&topic("a", "{replicas: 1}")), &[]).is_err());
+    assert!(plan(&both, &cluster(&topic("a", "{replicas: 2}")), &[]).is_ok());
+}
+
+#[test]
 fn mistakes_in_a_file_are_named_with_their_place() {
     let labelled =
         |cluster| topic(&format!("{cluster}, labels: {{strimzi.io/cluster: {cluster}}}"), "{}");
@@ -108,7 +163,8 @@ fn mistakes_in_a_file_are_named_with_their_place() {
 #[test]
 fn an_export_declares_what_the_cluster_has() {
     let rules = "{resource: {type: topic, name: '*'}, operations: [Read, Write], host: 10.0.0.1},
-        {type: deny, resource: {type: transactionalId, name: x, patternType: prefix}, operation: All},
+        {type: deny, resource: {type: transactionalId, name: x, patternType: prefix},
+         operation: All},
         {resource: {type: cluster}, operation: Describe}";
     let quotas = "quotas: {producerByteRate: 1000, controllerMutationRate: 0.5}";
     let found = cluster(

@@ -33,6 +33,8 @@ pub struct Condition {
     pub problem: Option<String>,
     /// The followers of its partitions that commits pass by.
     pub lags: Vec<Lag>,
+    /// Whether it is shutting down. Without a controller, the image cannot say so.
+    pub is_stopping: bool,
 }
 
 /// A member of an ISR that lacks committed records.

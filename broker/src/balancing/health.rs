@@ -81,8 +81,11 @@ async fn ask(shard: &Rc<Shard>, broker: BrokerId) -> (BrokerId, Option<Condition
 /// Returns this broker's condition.
 pub(crate) async fn condition(shard: &Rc<Shard>) -> Condition {
     let mut condition = Condition::default();
-    let problem = |shard: &Rc<Shard>| ready(liveness::health::problem(shard));
-    condition.problem = shard.router.call(shard, CONTROLLER_SHARD, problem).await;
+    let own = |shard: &Rc<Shard>| {
+        ready((liveness::health::problem(shard), shard.cluster.liveness.is_stopping.get()))
+    };
+    (condition.problem, condition.is_stopping) =
+        shard.router.call(shard, CONTROLLER_SHARD, own).await;
     let of_shard = |shard: &Rc<Shard>| ready(lags(shard));
     condition.lags = shard.router.call_all(shard, of_shard).await.concat();
     condition

@@ -1,13 +1,18 @@
 //! The controlled shutdown: a broker stays until other brokers lead its partitions.
 
+use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_balancer::health::DescribeCondition;
 use ringlane_batch::PartitionIndex;
-use ringlane_controller::{BrokerId, ClusterImage, Partition, PartitionId, ReplicaFault, slack_of};
-use ringlane_reactor::race;
+use ringlane_controller::{
+    BrokerId, ClusterImage, MetadataLevel, Partition, PartitionId, ReplicaFault, slack_of,
+};
+use ringlane_reactor::{join_all, race};
 use tracing::warn;
 
 use super::waiting;
+use crate::cluster::calls;
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
 
@@ -19,6 +24,10 @@ const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Nothing announces that another broker has exited while no controller is active.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How often a broker that still waits asks the others whether they stop, too, and how long they
+/// may take. Signals to a whole cluster do not arrive at once.
+const ASK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a former leader goes on responding. A client that is refused learns the new leader and
 /// retries at once, whereas one that loses its connection backs off first.
@@ -54,6 +63,9 @@ impl Duties {
                     duties.unreplicated += 1;
                     continue;
                 }
+                if is_left_to_fencing(image, id, state, own, stays) {
+                    continue;
+                }
                 if duties.led == 0 {
                     duties.example = format!("{}-{index}", topic.name);
                 }
@@ -64,6 +76,21 @@ impl Duties {
         }
         duties
     }
+}
+
+/// Below metadata level 8, a follower that joins the ISR after the announcement of the shutdown is
+/// elected only once `own` has exited.
+fn is_left_to_fencing(
+    image: &ClusterImage,
+    id: PartitionId,
+    state: &Partition,
+    own: BrokerId,
+    stays: &dyn Fn(BrokerId) -> bool,
+) -> bool {
+    image.metadata_level() < MetadataLevel::V8
+        && !image.is_eligible(own)
+        && slack_of(image, id) == 0
+        && state.isr.iter().any(|broker| stays(*broker))
 }
 
 /// Returns whether a quorum election is open that can elect a broker which stays, but perhaps not
@@ -93,11 +120,23 @@ fn stays(shard: &Shard, image: &ClusterImage, broker: BrokerId) -> bool {
         && !shard.cluster.suspected.contains(broker)
 }
 
+/// Returns the brokers that say they are shutting down. The image lacks those that began after the
+/// controllers had stopped.
+async fn also_stopping(shard: &Rc<Shard>, image: &ClusterImage) -> Vec<BrokerId> {
+    let ask = async |broker| {
+        let call = DescribeCondition::default();
+        let condition = shard.reactor.timeout(ASK_INTERVAL, calls::call(shard, broker, &call));
+        condition.await.ok()?.ok()?.is_stopping.then_some(broker)
+    };
+    let others = image.brokers().map(|broker| broker.id).filter(|it| stays(shard, image, *it));
+    join_all(others.map(|it| Box::pin(ask(it))).collect()).await.into_iter().flatten().collect()
+}
+
 /// Lets other nodes take over this one's partitions, and its role as the active controller.
 ///
 /// # Errors
 /// Other brokers go on running, and a replicated partition is left without a leader.
-pub(crate) async fn hand_over(shard: &Shard) -> Result<(), StartError> {
+pub(crate) async fn hand_over(shard: &Rc<Shard>) -> Result<(), StartError> {
     let (image, own) = (shard.controller().image(), shard.broker());
     let is_running = |id| id != own && image.is_live(id) && !shard.cluster.suspected.contains(id);
     if !shard.config.is_broker() || !image.brokers().any(|broker| is_running(broker.id)) {
@@ -117,12 +156,17 @@ pub(crate) async fn hand_over(shard: &Shard) -> Result<(), StartError> {
     result
 }
 
-async fn wait_for_successors(shard: &Shard) -> Result<(), StartError> {
+async fn wait_for_successors(shard: &Rc<Shard>) -> Result<(), StartError> {
     let (own, began) = (shard.broker(), shard.reactor.now());
+    let (mut stopping, mut asked_at) = (Vec::new(), began);
     loop {
+        if shard.reactor.now() >= asked_at + ASK_INTERVAL {
+            stopping.extend(also_stopping(shard, &shard.image.current()).await);
+            asked_at = shard.reactor.now();
+        }
         // The shard's image, not the controller's: requests are refused by the roles that it gives.
         let (changed, image) = (shard.image.changed(), shard.image.current());
-        let stays = |broker| stays(shard, &image, broker);
+        let stays = |broker| stays(shard, &image, broker) && !stopping.contains(&broker);
         let duties = Duties::of(&image, own, &stays);
         let is_known = image.broker(own).is_none_or(|it| it.is_stopping);
         let others_stay = image.brokers().any(|broker| stays(broker.id));
@@ -131,7 +175,7 @@ async fn wait_for_successors(shard: &Shard) -> Result<(), StartError> {
         let cause = if !others_stay {
             // The whole cluster is shutting down.
             return Ok(());
-        } else if is_known && !duties.is_worth_waiting {
+        } else if is_known && !duties.is_worth_waiting && (duties.led == 0 || asked_at > began) {
             "no other replica is running and healthy; start those brokers first".to_owned()
         } else if !has_controller && waited >= CONTROLLER_WAIT_MAX {
             waiting::cause(shard)

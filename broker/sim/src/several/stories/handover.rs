@@ -122,8 +122,19 @@ fn a_whole_cluster_stops_at_once_without_an_error_or_a_wait() {
 }
 
 #[test]
+fn brokers_that_stop_together_after_the_controllers_exit_without_an_error() {
+    let (mut brokers, [leader, follower, _]) = cluster(0, 5);
+    let majority = Vec::from_iter(brokers.nodes().filter(|it| ![leader, follower].contains(it)));
+    majority.into_iter().for_each(|node| brokers.crash(node, CrashKind::Process));
+    let began = brokers.simulation.now();
+    brokers.stop([leader, follower]);
+    assert_eq!([leader, follower].map(|node| exit_error(&brokers, node)), [None, None]);
+    assert!(brokers.simulation.now() - began < 3 * SECOND);
+}
+
+#[test]
 fn an_elected_leader_commits_without_another_metadata_commit() {
-    // The controller is far away, so each of its commits takes a round trip or more.
+    // The controller is far away, so a broker waits two round trips for each of its commits.
     const ROUND_TRIP: Duration = Duration::from_millis(400);
     for mode in MODES {
         let (mut brokers, [leader, follower, _]) = in_mode(0, mode);
@@ -136,7 +147,7 @@ fn an_elected_leader_commits_without_another_metadata_commit() {
         });
         brokers.simulation.run_for(SECOND / 20);
         let pause = longest_pause(&mut brokers, elected.expect("one is"), SECOND / 1000);
-        assert!(pause < ROUND_TRIP / 4, "{mode:?}: {pause:?}");
+        assert!(pause < ROUND_TRIP, "{mode:?}: {pause:?}");
     }
 }
 

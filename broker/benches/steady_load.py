@@ -4,24 +4,26 @@ import math
 import threading
 import time
 from collections import defaultdict
+from collections.abc import Mapping
 from typing import Any
 
 PARTITIONS = 6
 RECORDS_A_SECOND = 300
 # What the last acknowledgements may take, and then reading all records.
 READ_S = 10
+SHORT_TIMERS = {
+    "linger.ms": 1, "socket.timeout.ms": 1000, "retry.backoff.ms": 50, "retry.backoff.max.ms": 50, "reconnect.backoff.ms": 50,
+    "reconnect.backoff.max.ms": 50}
 
 
 class Load:
     """The producer, on a thread of its own, and what it was told."""
 
-    def __init__(self, bootstrap: str, topic: str) -> None:
+    def __init__(self, bootstrap: str, topic: str, timers: Mapping[str, int] = SHORT_TIMERS) -> None:
         import confluent_kafka
         self.topic = topic
         self.producer = confluent_kafka.Producer({
-            "bootstrap.servers": bootstrap, "enable.idempotence": True, "acks": "all", "linger.ms": 1, "socket.timeout.ms": 1000,
-            "retry.backoff.ms": 50, "retry.backoff.max.ms": 50, "reconnect.backoff.ms": 50, "reconnect.backoff.max.ms": 50,
-            "log_level": 0})
+            "bootstrap.servers": bootstrap, "enable.idempotence": True, "acks": "all", "log_level": 0, **timers})
         # By the number of the record: when it was sent, and where it is.
         self.under_way: dict[int, float] = {}
         self.acknowledged: dict[int, tuple[int, int]] = {}

@@ -166,6 +166,9 @@ class RinglaneCluster(Cluster):
         brokers = json.loads(self.run("cluster", "moves", "--json"))["brokers"]
         return any(broker["id"] == node and broker["live"] for broker in brokers)
 
+    def settings_of(self, node: int) -> Sequence[str]:
+        return self.settings
+
     def launch(self, node: int) -> int:
         """A node beyond NODES is only a broker."""
         controllers = [f"{other}@127.0.0.1:{self.port(other) + 1}" for other in NODES]
@@ -179,7 +182,7 @@ class RinglaneCluster(Cluster):
             "default.replication.factor=3",
             "min.insync.replicas=2",
             "ringlane.metrics.listener=",
-            *self.settings,
+            *self.settings_of(node),
             *many_shards(self.folder / str(node)),
         ]
         if node not in NODES:

@@ -71,14 +71,13 @@ mod tests {
         panic!("never reached: {unreached:?}");
     }
 
-    /// A cluster's seed takes ten times as long, so those need not repeat the rare steps. One
-    /// change of route is reached only by them.
+    /// A cluster's seed takes ten times as long, so those need not repeat the rare steps. Two
+    /// changes of route take a hundred such seeds, and are left to the storage's crash tests.
     #[test]
     fn the_seeds_bypass_the_journal_and_recover_from_that() {
-        const IN_CLUSTERS: &str = "route direct>plain";
-        run_until(|seed| _ = crate::seeds::run(seed), |step| step != IN_CLUSTERS);
+        const LEFT_OUT: [&str; 2] = ["route direct>plain", "route cached>plain"];
+        run_until(|seed| _ = crate::seeds::run(seed), |step| !LEFT_OUT.contains(&step));
         let is_rare = |step: &str| step.starts_with("route") || step == "remainder-recovered";
-        let wanted = |step: &str| step == IN_CLUSTERS || !is_rare(step);
-        run_until(|seed| _ = crate::several::seeds::run(seed, 3), wanted);
+        run_until(|seed| _ = crate::several::seeds::run(seed, 3), |step| !is_rare(step));
     }
 }

@@ -684,6 +684,10 @@ impl AcknowledgeableListener for Partition {
             self.tell_observers();
         }
     }
+
+    fn start_moved(&self) {
+        self.tell_readers();
+    }
 }
 
 #[cfg(test)]

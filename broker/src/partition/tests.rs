@@ -67,6 +67,24 @@ fn a_waiting_fetch_sees_no_growth_until_the_high_watermark_moves() {
 }
 
 #[test]
+fn a_reader_is_told_of_a_new_log_start_as_soon_as_it_is_visible() {
+    run(|reactor| async move {
+        let (partition, end) = with_a_record_in_flight(&reactor).await;
+        partition.acknowledged(end, LeaderEpoch(0), Acks::All).await.expect("durable");
+        let list = ringlane_reactor::ReadyList::default();
+        let watch = Watch::new(list.clone(), 7);
+        partition.readers.insert(&watch, ReadPoint::new(&partition, end, false));
+        let (log, high_watermark) = (partition.log.clone(), partition.high_watermark());
+        let delete = async move { log.delete_records_before(end, high_watermark).await };
+        let _deleting = reactor.spawn(Queue::Client, delete);
+        while partition.log.log_start().offset() < end {
+            reactor.sleep(std::time::Duration::from_micros(10)).await;
+        }
+        assert_eq!(Vec::from_iter(list.drain()), [7]);
+    });
+}
+
+#[test]
 fn a_deleted_topic_is_not_a_failed_disk() {
     run(|reactor| async move {
         let (partition, end) = with_a_record_in_flight(&reactor).await;

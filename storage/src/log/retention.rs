@@ -379,6 +379,7 @@ async fn journal_start(log: &Log, start: Offset) -> Result<Removed, StorageError
         (head.log_sequence, move_start(&mut state, start))
     };
     mark_dirty(log);
+    log.0.notify_start();
     wait_until_journaled(log, sequence).await?;
     Ok(removed)
 }

@@ -15,6 +15,10 @@ use crate::manager::LogManager;
 pub trait AcknowledgeableListener {
     /// [`Log::acknowledgeable_end`] or [`Log::is_offline`] may answer something else now.
     fn acknowledgeable_end_moved(&self);
+
+    /// [`Log::log_start`] has risen, and perhaps the last stable offset with it. That is visible at
+    /// once, though not yet durable.
+    fn start_moved(&self) {}
 }
 
 /// The log of one partition, on the shard that owns it. Clones are handles of the same log.
@@ -85,6 +89,14 @@ impl LogShared {
         let listener = self.listener.borrow().as_ref().and_then(Weak::upgrade);
         if let Some(listener) = listener {
             listener.acknowledgeable_end_moved();
+        }
+    }
+
+    /// Tells the listener that the log start has risen.
+    pub(crate) fn notify_start(&self) {
+        let listener = self.listener.borrow().as_ref().and_then(Weak::upgrade);
+        if let Some(listener) = listener {
+            listener.start_moved();
         }
     }
 

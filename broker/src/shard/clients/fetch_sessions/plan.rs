@@ -412,7 +412,7 @@ impl Plan {
                 panic!("a partition with records or an error is active");
             };
             let known = (point.high_watermark, point.last_stable);
-            assert!(current(route).is_none_or(|it| it == known), "a change is on the ready list");
+            assert_eq!(current(route).unwrap_or(known), known, "a change is on the ready list");
         }
     }
 

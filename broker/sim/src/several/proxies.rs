@@ -34,7 +34,8 @@ pub(super) fn start(brokers: &mut Brokers) {
 async fn serve(reactor: Reactor, front: SocketAddr, node: i32) -> io::Result<()> {
     let listener = reactor.listen(&AddressReservation::simulated(front), 100)?;
     loop {
-        let client = listener.accept().await?;
+        // The network injects errors of `accept` on every host.
+        let Ok(client) = listener.accept().await else { continue };
         reactor.spawn(Queue::Client, relay(reactor.clone(), client, node, front.port())).detach();
     }
 }

@@ -71,6 +71,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Quotas and metrics", "quota. controller.quota. telemetry. ringlane.metrics."),
     ("Console", "ringlane.console. ringlane.http."),
     ("Schema registry", "ringlane.registry. confluent."),
+    ("REST proxy", "ringlane.rest."),
     ("Shards", "ringlane.shards ringlane.reactor ringlane.core. ringlane.spin. ringlane.receive."),
     ("Memory", "ringlane.memory. ringlane.log.buffer."),
     ("Accepted for compatibility", "preallocate internal. max.decompressed. message."),

@@ -60,12 +60,16 @@ pub struct CommandConfig {
     /// Kafka client properties for a secured listener: security.protocol, ssl.* and sasl.*.
     #[arg(long, value_name = "FILE", global = true, help_heading = "Connection")]
     command_config: Option<PathBuf>,
+    /// Stands in for the file.
+    #[arg(skip)]
+    default: Option<Properties>,
 }
 
 impl CommandConfig {
     fn read(&self) -> Result<Properties, String> {
         let read = self.command_config.as_deref().map(Properties::read).transpose();
-        Ok(read.map_err(|error| format!("--command-config: {error}"))?.unwrap_or_default())
+        let read = read.map_err(|error| format!("--command-config: {error}"))?;
+        Ok(read.or_else(|| self.default.clone()).unwrap_or_default())
     }
 
     /// Loads the file's stores and credentials. Without a file, connections are plaintext.
@@ -94,6 +98,11 @@ fn read_profile(name: &str) -> Result<Properties, String> {
 }
 
 impl Connect {
+    /// Uses `properties` in place of a --command-config that was not given.
+    pub fn default_to(&mut self, properties: Properties) {
+        self.security.default = Some(properties);
+    }
+
     fn destination(&self) -> Result<Destination, String> {
         self.chosen.get_or_init(|| self.choose()).clone()
     }
@@ -116,9 +125,10 @@ impl Connect {
         let addresses = addresses.as_deref().unwrap_or(DEFAULT_BOOTSTRAP);
         profile::check_bootstrap(addresses)?;
         let addresses = addresses.split(',');
+        let has_file = self.security.command_config.is_some() || self.security.default.is_some();
         Ok(Destination {
             bootstrap: addresses.map(|address| address.trim().to_owned()).collect(),
-            properties: profile.filter(|_| self.security.command_config.is_none()).unwrap_or(file),
+            properties: profile.filter(|_| !has_file).unwrap_or(file),
         })
     }
 

@@ -331,14 +331,26 @@ settings! {
         super::schemas::level,
         "The compatibility level of all subjects, until the registry's API sets one: BACKWARD, \
          FORWARD or FULL, one of these with _TRANSITIVE, or NONE.";
+    fixed rest_listener: String = String::new(), "ringlane.rest.listener", http::listener,
+        "Address of the REST proxy, such as 127.0.0.1:8082, or :8082 for all interfaces. With \
+         https:// in front, it uses the ssl.* settings. Empty disables it.";
+    fixed rest_body_max_bytes: i32 = 8 * MIB, "ringlane.rest.body.max.bytes", within(1024, 256 * MIB),
+        "The longest body of a produce request to the REST proxy, or the longest record in a \
+         stream. A longer one gets 413.";
+    fixed rest_consumers_max: i32 = 128, "ringlane.rest.consumers.max", within(0, 65_536),
+        "The most consumer instances of the REST proxy on this broker. A further one gets 429.";
+    fixed rest_readers_max: i32 = 128, "ringlane.rest.readers.max", within(0, 65_536),
+        "The most reads without a consumer instance that the REST proxy serves at a time, event \
+         streams included. A further one gets 429.";
     fixed http_allowed_hosts: String = String::new(), "ringlane.http.allowed.hosts", http::hosts,
-        "Comma-separated host names of the console and the schema registry, besides IP addresses, \
-         localhost and the advertised hosts. *.example.com allows a domain, and * any name.";
+        "Comma-separated host names of the console, the schema registry and the REST proxy, \
+         besides IP addresses, localhost and the advertised hosts. *.example.com allows a domain, \
+         and * any name.";
     fixed http_broker_listener_name: String = String::new(), "ringlane.http.broker.listener.name",
         any,
-        "The listener that the console and the schema registry log their users in to. Empty \
-         selects one with SCRAM, PLAIN or OAUTHBEARER or, if no listener authenticates clients, \
-         the inter-broker listener.";
+        "The listener that the console, the schema registry and the REST proxy log their users in \
+         to. Empty selects one with SCRAM, PLAIN or OAUTHBEARER or, if no listener authenticates \
+         clients, the inter-broker listener.";
     dynamic producer_id_expiration_ms: i32 = 86_400_000, "producer.id.expiration.ms", within(1, i32::MAX),
         "How long a partition keeps the sequence numbers of an inactive idempotent producer.";
     dynamic log_message_timestamp_type: TimestampType = TimestampType::CreateTime, "log.message.timestamp.type", any,

@@ -66,7 +66,8 @@ fn check_entries(entries: &[&str]) -> Result<(), String> {
 /// a listener, they use one for clients only if it has SASL.
 fn own_address_warning(config: &BrokerConfig, served: &Served) -> Option<String> {
     let name = &served.endpoint.name;
-    let has_service = !config.console_listener.is_empty() || !config.registry_listener.is_empty();
+    let services = [&config.console_listener, &config.registry_listener, &config.rest_listener];
+    let has_service = services.iter().any(|listener| !listener.is_empty());
     let may_be_used = match config.http_broker_listener_name.trim() {
         "" => config.security_protocol(name).has_sasl(),
         named => named.eq_ignore_ascii_case(name),

@@ -10,6 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use ringlane_http::http::{self, Method, header};
+use ringlane_http::{Request, Response};
 use ringlane_reactor::LocalFuture;
 use ringlane_schemas::framing::SchemaId;
 use ringlane_schemas::{MAX_REFERENCES, Reference, Schema, SchemaError, SchemaType};
@@ -97,8 +98,16 @@ pub struct Client {
 }
 
 #[derive(Clone)]
+enum Transport {
+    Http(ringlane_http::Client),
+    InProcess(Handler),
+}
+
+type Handler = Rc<dyn Fn(Request) -> LocalFuture<'static, Response>>;
+
+#[derive(Clone)]
 struct Server {
-    http: ringlane_http::Client,
+    transport: Transport,
     url: String,
     authorization: Option<String>,
 }
@@ -118,11 +127,19 @@ impl Client {
         let (scheme, rest) = split.unwrap_or(("http", url.trim()));
         let (user_info, rest) = rest.rsplit_once('@').map_or((None, rest), |it| (Some(it.0), it.1));
         let url = format!("{scheme}://{}", rest.trim_end_matches('/'));
-        let servers = vec![Server { http, url, authorization: None }];
+        let servers = vec![Server { transport: Transport::Http(http), url, authorization: None }];
         let client = Self { servers, current: Rc::default() };
         match user_info {
             Some(info) => client.with_password(&percent_decode_str(info).decode_utf8_lossy()),
             None => client,
+        }
+    }
+
+    pub(crate) fn in_process(handler: Handler) -> Self {
+        let (transport, url) = (Transport::InProcess(handler), "http://localhost".to_owned());
+        Self {
+            servers: vec![Server { transport, url, authorization: None }],
+            current: Rc::default(),
         }
     }
 
@@ -311,7 +328,10 @@ impl Server {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let request = request.body(body.into());
         let request = request.map_err(|error| Error::Invalid(format!("{url}: {error}")))?;
-        let response = self.http.send(request).await;
+        let response = match &self.transport {
+            Transport::Http(http) => http.send(request).await,
+            Transport::InProcess(handle) => Ok(handle(request).await),
+        };
         let response = response.map_err(|source| Error::Http { url: url.clone(), source })?;
         let (status, json) = (response.status(), serde_json::from_slice::<Value>(response.body()));
         if status == http::StatusCode::NO_CONTENT {

@@ -2,12 +2,13 @@
 //!
 //! [`Schema::parse`] compiles a schema, [`check_compatibility`] compares two, and
 //! [`Schema::encode`] and [`Schema::decode`] convert between JSON and payloads, which [`framing`]
-//! prefixes with a schema id.
+//! prefixes with a schema id. A [`RowReader`] reads payloads as the [`columns`] of a table.
 //!
 //! Every input is untrusted. `limits` bounds the stack, memory and time of each call, but a large
 //! schema still takes some hundred milliseconds to parse or compare, so do both off the shards.
 
 mod avro;
+pub mod columns;
 mod comparison;
 mod datum;
 pub mod encoding;
@@ -18,6 +19,7 @@ mod json_text;
 mod limits;
 mod protobuf;
 mod reference;
+mod row_reader;
 mod schema;
 mod varint;
 
@@ -27,6 +29,7 @@ pub use error::SchemaError;
 pub use limits::{MAX_PAYLOAD_BYTES, MAX_REFERENCES, MAX_SCHEMA_BYTES};
 pub use protobuf::Numbering;
 pub use reference::Reference;
+pub use row_reader::RowReader;
 pub use schema::{Schema, SchemaType, check_compatibility, check_compatibility_with};
 
 #[cfg(test)]

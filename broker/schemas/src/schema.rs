@@ -52,7 +52,7 @@ impl FromStr for SchemaType {
     }
 }
 
-enum Compiled {
+pub(crate) enum Compiled {
     Avro(Avro),
     Protobuf(Protobuf),
     Json(Box<JsonSchema>),
@@ -60,7 +60,7 @@ enum Compiled {
 
 /// A compiled schema. It is `Send + Sync`.
 pub struct Schema {
-    compiled: Compiled,
+    pub(crate) compiled: Compiled,
     text: String,
     normalized: String,
 }
@@ -151,6 +151,18 @@ impl Schema {
         match &self.compiled {
             Compiled::Protobuf(protobuf) => protobuf.serialized(),
             _ => self.text.clone(),
+        }
+    }
+
+    /// The name that Confluent's `RecordNameStrategy` gives it: the full name of its type or of its
+    /// first message, or its title.
+    pub fn record_name(&self) -> Option<String> {
+        match &self.compiled {
+            Compiled::Avro(avro) => avro.name(),
+            Compiled::Protobuf(protobuf) => {
+                Some(protobuf.message(None).ok()?.full_name().to_owned())
+            }
+            Compiled::Json(json) => json.title(),
         }
     }
 
@@ -269,7 +281,7 @@ fn check_size(text: &str, references: &[Reference]) -> Result<()> {
 }
 
 /// Turns a library's panic into an error: the libraries are written for trusted schemas.
-fn contained<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+pub(crate) fn contained<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work))
         .unwrap_or_else(|_| Err(invalid!("the schema library failed on this input")))
 }

@@ -86,6 +86,10 @@ impl Credentials {
         }
     }
 
+    pub(crate) fn expiry_ms(&self) -> Option<i64> {
+        if let Self::Token(token) = self { oauth::unverified_expiry_ms(token) } else { None }
+    }
+
     /// SASL messages separate their fields with the bytes 0 and 1.
     fn is_well_formed(&self) -> bool {
         let is_field =

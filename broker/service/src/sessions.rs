@@ -33,6 +33,10 @@ const SESSION_IDLE_MAX: Duration = Duration::from_secs(3600);
 const CONCURRENT_LOGINS_MAX: usize = 8;
 const CONCURRENT_LOGINS_PER_ADDRESS_MAX: usize = 4;
 
+/// How long a request waits while too many logins are in progress, and how often it tries.
+const LOGIN_WAIT: Duration = Duration::from_secs(5);
+const LOGIN_BACKOFF: Duration = Duration::from_millis(20);
+
 /// A client is dropped at this age, with its connections and metadata. The next request logs in
 /// again, which also ends the session of a changed password or an expired token.
 const CLIENT_AGE_MAX: Duration = Duration::from_secs(120);
@@ -58,6 +62,8 @@ struct Entry {
     /// With the time of its login.
     client: RefCell<Option<(Instant, Client)>>,
     started_at: Instant,
+    /// That of its token, by the wall clock.
+    expires_ms: Option<i64>,
     used_at: Cell<Instant>,
 }
 
@@ -112,7 +118,9 @@ impl Sessions {
     pub async fn authenticate(&self, request: &Request) -> Result<Session, LoginError> {
         let id = self.id_of(request);
         let entry = self.table.borrow().get(&id).cloned();
-        let Some(entry) = entry else {
+        // Only the broker decides whether an expired token is still accepted.
+        let has_expired = |at| at <= self.cluster.reactor.wall_clock_ms();
+        let Some(entry) = entry.filter(|entry| !entry.expires_ms.is_some_and(has_expired)) else {
             let credentials = self.credentials_of(request).ok_or(LoginError::Required)?;
             return self.start(id, request, &credentials).await;
         };
@@ -125,6 +133,23 @@ impl Sessions {
             client: resumed?,
             principal: entry.principal.clone(),
         })
+    }
+
+    /// Like [`Self::authenticate`], but waits a while if too many logins are in progress. The
+    /// clients of an application start together, and many do not retry.
+    ///
+    /// # Errors
+    /// As [`Self::authenticate`].
+    pub async fn authenticate_in_turn(&self, request: &Request) -> Result<Session, LoginError> {
+        let reactor = &self.cluster.reactor;
+        let deadline = reactor.now() + LOGIN_WAIT;
+        loop {
+            match self.authenticate(request).await {
+                Err(LoginError::Busy) if reactor.now() < deadline => {}
+                result => return result,
+            }
+            reactor.sleep(LOGIN_BACKOFF).await;
+        }
     }
 
     fn digest(&self, secret: &[u8]) -> Vec<u8> {
@@ -182,6 +207,7 @@ impl Sessions {
             dialer: client.dialer().clone(),
             client: RefCell::new(Some((now, client.clone()))),
             started_at: now,
+            expires_ms: credentials.expiry_ms(),
             used_at: Cell::new(now),
         };
         self.make_room(user.as_deref());

@@ -30,7 +30,8 @@ const COUNTING_SHARD: ShardId = ShardId(0);
 pub(super) const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The HTTP services connect for callers, who count by their own addresses.
-const INTERNAL_CLIENT_IDS: [&str; 3] = [NODE_CLIENT_ID, "ringlane-console", "ringlane-registry"];
+const INTERNAL_CLIENT_IDS: [&str; 4] =
+    [NODE_CLIENT_ID, "ringlane-console", "ringlane-registry", "ringlane-rest"];
 
 /// A connection's place within the limits, until it is dropped.
 pub(crate) struct Ticket {

@@ -4,6 +4,7 @@
 mod admission;
 mod authentication;
 mod closing;
+pub(crate) mod delegation;
 pub(crate) mod limits;
 pub(crate) mod listener;
 mod logins;
@@ -161,7 +162,19 @@ async fn run(
     let Some(inbound) = first_inbound(&shard, &client, limits, received) else {
         return stream.shutdown();
     };
-    let mut next = serve(shard.clone(), stream, client, login, Some(ticket.clone()), inbound).await;
+    serve_everywhere(shard, stream, client, login, Some(ticket), inbound).await;
+}
+
+/// Serves a connection until it ends, on whichever shards it moves to. Its ticket stays here.
+async fn serve_everywhere(
+    shard: Rc<Shard>,
+    stream: Stream,
+    client: Rc<Peer>,
+    login: Option<Login>,
+    ticket: Option<Rc<Ticket>>,
+    inbound: Inbound,
+) {
+    let mut next = serve(shard.clone(), stream, client, login, ticket.clone(), inbound).await;
     while let Some(migration) = next {
         let to = migration.to;
         let resume = move |shard: &Rc<Shard>| resume(shard.clone(), *migration);
@@ -376,6 +389,15 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
                     return End::Peer(frame, Box::new(link), sasl);
                 }
                 shard.lifecycle.serving_gate.pass().await;
+                if let Some((id, body)) = delegation::request_in(&frame) {
+                    // The node's own login is over, and with it the need to renew that.
+                    sasl = None;
+                    if let Err(error) = Box::pin(delegation::accept(connection, id, body)).await {
+                        return End::Refused(error.to_string());
+                    }
+                    drop(account.take_inbound(LENGTH_BYTES + frame.len()));
+                    continue;
+                }
             }
             if let Err(reason) = begin(connection, frame).await {
                 return End::Refused(reason);

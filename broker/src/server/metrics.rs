@@ -190,6 +190,7 @@ async fn page(shard: Rc<Shard>) -> String {
     add_partitions(&mut page, &shard, &all).await;
     transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;
     super::registry_metrics::add(&mut page, &shard).await;
+    super::rest_metrics::add(&mut page, &shard).await;
     share_metrics::add(&mut page, &shard, ROWS_AT_ONCE).await;
     add_group_sizes(&mut page, &shard, &all).await;
     add_clients(&mut page, &shard, &all).await;

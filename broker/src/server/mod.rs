@@ -34,6 +34,7 @@ mod mirror_metrics;
 mod probes;
 mod registry_metrics;
 mod remote_metrics;
+mod rest_metrics;
 mod services;
 mod share_metrics;
 mod shutdown;

@@ -2,6 +2,7 @@
 //! a client, and nothing of the shard. A taken port costs the service, never the broker.
 
 mod access;
+mod rest;
 
 use std::any::Any;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -52,12 +53,21 @@ pub(super) async fn start(
         access::choose(&shard.config).map_err(|it| format!("ringlane.registry.listener: {it}"))?;
         tasks.push(registry.spawn(serve_registry));
     }
+    if let Some(proxy) = service("rest", &shard.config.rest_listener) {
+        tasks.extend(proxy.prepare().await?);
+        if !rest::takes_certificates(&shard.config) {
+            let or = "for certificates, use https and set listener.name.https.ssl.client.auth";
+            let chosen = access::choose(&shard.config);
+            chosen.map_err(|problem| format!("ringlane.rest.listener: {problem}; {or}"))?;
+        }
+        tasks.push(proxy.spawn(rest::serve));
+    }
     Ok(tasks)
 }
 
 async fn serve_console(service: Service) -> Result<(), String> {
     let cluster = service.cluster()?;
-    let (listener, mut config) = service.listen(&cluster).await?;
+    let (listener, mut config) = service.listen(cluster.needs_login()).await?;
     config.connections_max = 48;
     let is_writable = service.shard.config.console_writable;
     let mut console = Console::new(cluster, service.guard(), is_writable);
@@ -71,7 +81,7 @@ async fn serve_console(service: Service) -> Result<(), String> {
 }
 
 async fn serve_registry(service: Service) -> Result<(), String> {
-    let (listener, mut config) = service.listen(&service.cluster()?).await?;
+    let (listener, mut config) = service.listen(service.cluster()?.needs_login()).await?;
     // Every serializer keeps a connection. A body holds a schema of 1 MiB with its escapes.
     (config.connections_max, config.body_bytes_max) = (256, 2 << 20);
     let (shard, registry) = (service.shard.clone(), service.registry()?);
@@ -112,9 +122,9 @@ impl Service {
         transport::start_https(&self.shard).await.map(Some).map_err(|problem| failed(&problem))
     }
 
-    fn spawn<F>(self, serve: fn(Self) -> F) -> Task<()>
+    fn spawn<F, E: std::fmt::Display>(self, serve: fn(Self) -> F) -> Task<()>
     where
-        F: Future<Output = Result<(), String>> + 'static,
+        F: Future<Output = Result<(), E>> + 'static,
     {
         let (name, shard, reactor) = (self.name, self.shard.clone(), self.shard.reactor.clone());
         let closing = shard.lifecycle.closing.notified();
@@ -136,14 +146,12 @@ impl Service {
         let own = self.listeners.iter().find(|listener| listener.name == access.listener);
         let own = own.ok_or_else(|| format!("the listener {} is not open", access.listener))?;
         let (host, port) = (&own.advertised_host, own.advertised_port);
-        let address =
-            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         let config = ClientConfig {
             client_id: format!("ringlane-{}", self.name),
             connect_timeout: Duration::from_secs(2),
             request_timeout: Duration::from_secs(20),
             retry_timeout: Duration::from_secs(5),
-            ..ClientConfig::new([address])
+            ..ClientConfig::new([join_address(host, port)])
         };
         let mut cluster = Cluster::new(&self.shard.reactor, config);
         let cores = own.cores.iter().map(|core| (core.address().port(), core.address()));
@@ -170,7 +178,7 @@ impl Service {
         Guard::new(advertised.chain(allowed).map(str::to_owned))
     }
 
-    async fn listen(&self, cluster: &Cluster) -> Result<(Listener, ServerConfig), String> {
+    async fn listen(&self, needs_login: bool) -> Result<(Listener, ServerConfig), String> {
         let (name, HttpListener { address, has_tls }) = (self.name, self.at);
         let setting = format!("ringlane.{name}.listener");
         let listening = ringlane_http::listen(&self.shard.reactor, address).await;
@@ -181,7 +189,7 @@ impl Service {
         })?;
         info!("{name}: {}://{}/", if has_tls { "https" } else { "http" }, reachable(address));
         let is_exposed = !address.ip().to_canonical().is_loopback();
-        if is_exposed && !cluster.needs_login() {
+        if is_exposed && !needs_login {
             warn!("anyone who reaches {address} can use the {name} without a login; see {setting}");
         } else if is_exposed && !has_tls {
             warn!("passwords reach the {name} unencrypted; set {setting}=https://{address}");
@@ -199,6 +207,10 @@ impl Service {
         }));
         Ok((listener, config))
     }
+}
+
+fn join_address(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Returns an address at which this host reaches a socket that is bound to `bound`.

@@ -26,7 +26,8 @@ pub(crate) mod tiering;
 mod transactions;
 mod transport;
 
-use std::rc::Rc;
+use std::cell::RefCell;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use ringlane_controller::{BrokerId, ClusterImage, Controller, Topic};
@@ -110,6 +111,8 @@ pub(crate) struct Shard {
     pub(crate) replication: ReplicationState,
     pub(crate) mirrors: mirrors::Mirrors,
     pub(crate) registry: registry::RegistryState,
+    /// On the controller's shard, if it is on. Its task owns it, because it refers to the shard.
+    pub(crate) rest: RefCell<Weak<ringlane_rest::Proxy>>,
     pub(crate) tiering: TieringState,
     /// One group coordinator for each partition of `__consumer_offsets` that the shard leads.
     pub(crate) groups: Coordinators<Groups>,
@@ -153,6 +156,7 @@ impl Shard {
             replication: ReplicationState::default(),
             mirrors: mirrors::Mirrors::default(),
             registry: registry::RegistryState::default(),
+            rest: RefCell::default(),
             tiering: TieringState::new(reactor, &config, pools.tiering),
             groups: Coordinators::default(),
             share: ShareState::default(),

@@ -82,6 +82,38 @@ struct Waiting {
     answer: OneshotSender<Bytes>,
 }
 
+async fn dial(
+    reactor: &Reactor,
+    name: &Rc<str>,
+    config: &ClientConfig,
+    dialer: &Dialer,
+) -> Result<Stream, Error> {
+    let (host, port) = split_address(name)?;
+    let failed = |reason: String| Error::Connect { address: name.clone(), reason };
+    // A resolver takes seconds to fall back to its second name server.
+    let timeout = config.connect_timeout.max(config.request_timeout);
+    let unresolved = |reason: String| Error::Resolve { address: name.clone(), reason };
+    let socket_addresses = reactor
+        .timeout(timeout, dialer.resolve(reactor, host, port))
+        .await
+        .map_err(|_| unresolved(format!("no answer from the name server within {timeout:?}")))?
+        .map_err(|error| unresolved(error.to_string()))?;
+    // `localhost` may have one for IPv6, where a broker listens on that for IPv4 alone.
+    let mut connected = Err(failed("the name has no address".into()));
+    for socket_address in socket_addresses {
+        let connect = reactor.connect(socket_address);
+        connected = match reactor.timeout(config.connect_timeout, connect).await {
+            Err(_) => Err(failed(format!("no answer within {:?}", config.connect_timeout))),
+            Ok(connected) => connected.map_err(|error| failed(error.to_string())),
+        };
+        if connected.is_ok() {
+            break;
+        }
+    }
+    let stream = dialer.secure(reactor, connected?, host, timeout).await;
+    stream.map_err(|error| security::convert(name, error))
+}
+
 impl Connection {
     /// Connects to `address` (`host:port`) and agrees on versions.
     ///
@@ -107,29 +139,12 @@ impl Connection {
     ) -> Result<Self, Error> {
         let name: Rc<str> = address.into();
         let (host, port) = split_address(address)?;
-        let failed = |reason: String| Error::Connect { address: name.clone(), reason };
-        // A resolver takes seconds to fall back to its second name server.
-        let timeout = config.connect_timeout.max(config.request_timeout);
-        let unresolved = |reason: String| Error::Resolve { address: name.clone(), reason };
-        let socket_addresses = reactor
-            .timeout(timeout, dialer.resolve(reactor, host, port))
-            .await
-            .map_err(|_| unresolved(format!("no answer from the name server within {timeout:?}")))?
-            .map_err(|error| unresolved(error.to_string()))?;
-        // `localhost` may have one for IPv6, where a broker listens on that for IPv4 alone.
-        let mut connected = Err(failed("the name has no address".into()));
-        for socket_address in socket_addresses {
-            let connect = reactor.connect(socket_address);
-            connected = match reactor.timeout(config.connect_timeout, connect).await {
-                Err(_) => Err(failed(format!("no answer within {:?}", config.connect_timeout))),
-                Ok(connected) => connected.map_err(|error| failed(error.to_string())),
-            };
-            if connected.is_ok() {
-                break;
+        let stream = match dialer.connector() {
+            Some(open) => {
+                open(host, port).await.map_err(|error| security::convert(&name, error))?
             }
-        }
-        let stream = dialer.secure(reactor, connected?, host, timeout).await;
-        let stream = stream.map_err(|error| security::convert(&name, error))?;
+            None => dial(reactor, &name, config, dialer).await?,
+        };
         let shared = Rc::new(Shared {
             reactor: reactor.clone(),
             address: name,

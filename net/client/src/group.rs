@@ -7,25 +7,26 @@
 mod assignor;
 mod committed;
 mod membership;
+mod session;
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Either, Instant, Notify, Queue, Task, race};
+use ringlane_reactor::{Either, Instant, race};
 use ringlane_wire::ErrorCode;
-use ringlane_wire::messages::leave_group::MemberIdentity;
-use ringlane_wire::messages::{HeartbeatRequest, LeaveGroupRequest};
 
 use crate::client::Client;
 use crate::consumer::{Consumer, ConsumerConfig, Fetched};
 use crate::error::Error;
 use crate::offsets::Position;
 use committed::Offsets;
-use membership::Membership;
+use session::Verdict;
 
+pub use assignor::Assignor;
+pub use committed::{CommittedOffset, Committer};
 pub(crate) use committed::{commit, fetch_offsets};
+pub use session::GroupSession;
 
 /// The settings of a group's member. Kafka's name of each stands beside it.
 #[derive(Clone, Debug)]
@@ -69,10 +70,7 @@ pub struct GroupConsumer {
     client: Client,
     config: Rc<GroupConfig>,
     consumer: Consumer,
-    pulse: Rc<Pulse>,
-    member: Option<Member>,
-    /// Its id from an earlier generation: it keeps its place with it.
-    member_id: String,
+    session: GroupSession,
     /// The end of what was handed out last: used once the next is asked for.
     handed_out: Option<((String, i32), i64)>,
     /// What was used since the last commit.
@@ -86,40 +84,14 @@ pub struct GroupConsumer {
     partition_count: Option<usize>,
 }
 
-struct Member {
-    membership: Membership,
-    _heartbeat: Task<()>,
-}
-
-/// What the heartbeats found.
-#[derive(Default)]
-struct Pulse {
-    verdict: RefCell<Verdict>,
-    bell: Notify,
-}
-
-#[derive(Clone, Default, PartialEq, Eq, Debug)]
-enum Verdict {
-    #[default]
-    Stays,
-    /// The group changes: join again.
-    Rebalances,
-    /// The coordinator does not know the member any more: join as a new one.
-    Lost,
-    /// It cannot go on.
-    Failed(Error),
-}
-
 impl GroupConsumer {
     /// A member on `client`; it joins with the first [`Self::poll`].
     pub fn new(client: &Client, config: GroupConfig) -> Self {
         Self {
             client: client.clone(),
             consumer: Consumer::new(client, config.consumer.clone()),
+            session: GroupSession::new(client, config.clone(), Assignor::Range),
             config: Rc::new(config),
-            pulse: Rc::default(),
-            member: None,
-            member_id: String::new(),
             handed_out: None,
             used: Offsets::new(),
             untouched: BTreeSet::new(),
@@ -155,8 +127,7 @@ impl GroupConsumer {
             self.keep_membership().await?;
             self.commit_in_time().await?;
             self.count_partitions().await;
-            let bell = self.pulse.bell.notified();
-            if *self.pulse.verdict.borrow() != Verdict::Stays {
+            if !self.session.is_current() {
                 continue;
             }
             let now = reactor.now();
@@ -165,7 +136,7 @@ impl GroupConsumer {
             let wait = due.map_or(patience, |due| patience.min(due - now));
             let wait = wait.min(self.count_at - now);
             let gives_up = wait == patience;
-            let interrupted = reactor.timeout(wait, bell);
+            let interrupted = reactor.timeout(wait, self.session.outdated());
             match race(self.consumer.poll(), interrupted).await {
                 Either::First(fetched) => {
                     let fetched = fetched?;
@@ -205,8 +176,7 @@ impl GroupConsumer {
     }
 
     async fn commit_used(&mut self) -> Result<(), Error> {
-        let Some(member) = &self.member else { return Ok(()) };
-        let who = (member.membership.generation, member.membership.member_id.as_str());
+        let Some(committer) = self.session.committer() else { return Ok(()) };
         let positions = self.consumer.positions().into_iter();
         let starts = positions.filter_map(|(topic, partition, position)| {
             let place = (topic.to_string(), partition);
@@ -214,7 +184,7 @@ impl GroupConsumer {
         });
         let starts: Offsets = starts.collect();
         let offsets = starts.iter().chain(&self.used).map(|(place, at)| (place.clone(), *at));
-        committed::commit(&self.client, &self.config.group, who, &offsets.collect()).await?;
+        committer.commit(&committed::entries(&offsets.collect())).await?;
         self.untouched.retain(|place| !starts.contains_key(place));
         self.used.clear();
         let now = self.client.reactor().now();
@@ -229,7 +199,7 @@ impl GroupConsumer {
         }
         match self.commit_used().await {
             Err(error) if moved_on(&error) => {
-                *self.pulse.verdict.borrow_mut() = Verdict::Rebalances;
+                self.session.request_rebalance();
                 Ok(())
             }
             outcome => outcome,
@@ -250,7 +220,7 @@ impl GroupConsumer {
         let known = topics.iter().filter_map(|topic| self.client.known_topic(topic));
         let count = known.map(|topic| topic.partitions.len()).sum();
         if self.partition_count.replace(count).is_some_and(|before| before < count) {
-            *self.pulse.verdict.borrow_mut() = Verdict::Rebalances;
+            self.session.request_rebalance();
         }
     }
 
@@ -263,34 +233,14 @@ impl GroupConsumer {
             Some(_) => self.commit().await,
             None => Ok(()),
         };
-        // Also in the middle of joining: the coordinator knows it from the moment it has an id.
-        self.member = None;
-        if self.member_id.is_empty() {
-            return outcome;
-        }
-        let member_id = self.member_id.as_str();
-        let request = LeaveGroupRequest {
-            group_id: &self.config.group,
-            members: vec![MemberIdentity { member_id, ..Default::default() }],
-            ..Default::default()
-        };
-        let left = self.client.call_coordinator(&self.config.group, &request, |answer| {
-            let response = answer.decode::<LeaveGroupRequest<'_>>()?;
-            let code = response.members.first().map_or(ErrorCode::NONE, |member| member.error_code);
-            let code = if response.error_code.is_none() { code } else { response.error_code };
-            // The coordinator has put it out already.
-            let code = if code == ErrorCode::UNKNOWN_MEMBER_ID { ErrorCode::NONE } else { code };
-            answer.check(code, &self.config.group, None)
-        });
-        outcome.and(left.await)
+        outcome.and(self.session.leave().await)
     }
 
     /// Joins if it is no member, or no longer.
     async fn keep_membership(&mut self) -> Result<(), Error> {
-        let verdict = self.pulse.verdict.borrow().clone();
-        match verdict {
-            Verdict::Stays if self.member.is_some() => return Ok(()),
-            Verdict::Stays => {}
+        match self.session.verdict() {
+            Verdict::Stays if self.session.is_current() => return Ok(()),
+            Verdict::Stays | Verdict::Lost => {}
             Verdict::Failed(error) => return Err(error),
             Verdict::Rebalances => {
                 // While it still is a member; what comes too late is read again by whoever gets the partition.
@@ -300,21 +250,9 @@ impl GroupConsumer {
                     return Err(error);
                 }
             }
-            Verdict::Lost => self.member_id.clear(),
         }
-        self.member = None;
         self.used.clear();
-        let (membership, assigned) =
-            membership::join(&self.client, &self.config, &mut self.member_id).await?;
-        *self.pulse.verdict.borrow_mut() = Verdict::Stays;
-        let beat = heartbeat(
-            self.client.clone(),
-            self.config.clone(),
-            membership.clone(),
-            self.pulse.clone(),
-        );
-        let heartbeat = self.client.reactor().spawn(Queue::Client, beat);
-        self.member = Some(Member { membership, _heartbeat: heartbeat });
+        let assigned = self.session.join().await?;
         let now = self.client.reactor().now();
         self.commit_at = self.config.commit_interval.map(|interval| now + interval);
         self.start(&assigned).await
@@ -351,36 +289,4 @@ fn moved_on(error: &Error) -> bool {
                 | ErrorCode::UNKNOWN_MEMBER_ID
         )
     )
-}
-
-/// Tells the coordinator that the member lives, until that finds that it has to join again.
-async fn heartbeat(
-    client: Client,
-    config: Rc<GroupConfig>,
-    membership: Membership,
-    pulse: Rc<Pulse>,
-) {
-    loop {
-        client.reactor().sleep(config.heartbeat_interval).await;
-        let request = HeartbeatRequest {
-            group_id: &config.group,
-            generation_id: membership.generation,
-            member_id: &membership.member_id,
-            group_instance_id: None,
-        };
-        let beat = client.call_coordinator(&config.group, &request, |answer| {
-            let response = answer.decode::<HeartbeatRequest<'_>>()?;
-            answer.check(response.error_code, &config.group, None)
-        });
-        let Err(error) = beat.await else { continue };
-        let verdict = match error.code() {
-            Some(ErrorCode::REBALANCE_IN_PROGRESS) => Verdict::Rebalances,
-            Some(ErrorCode::ILLEGAL_GENERATION | ErrorCode::UNKNOWN_MEMBER_ID) => Verdict::Lost,
-            _ if error.is_retriable() => continue,
-            _ => Verdict::Failed(error),
-        };
-        *pulse.verdict.borrow_mut() = verdict;
-        pulse.bell.notify_all();
-        return;
-    }
 }

@@ -68,7 +68,7 @@ pub use config::ClientConfig;
 pub use connection::{Connection, Pending, Sent};
 pub use consumer::{Consumer, ConsumerConfig, Extent, Fetched, Isolation, OffsetReset, fetch_once};
 pub use error::{Error, RecordFault, Refusal};
-pub use group::{GroupConfig, GroupConsumer};
+pub use group::{Assignor, CommittedOffset, Committer, GroupConfig, GroupConsumer, GroupSession};
 pub use metadata::{BrokerInfo, NodeId, PartitionInfo, TopicInfo};
 pub use offsets::{OffsetAt, Position};
 pub use producer::{

@@ -157,7 +157,9 @@ impl Producer {
     ) -> Result<Delivery, Error> {
         let shared = &self.shared;
         shared.wait_for_room().await;
-        if !shared.state.borrow().knows(topic) || shared.client.is_stale(topic) {
+        // The caller may have learned of a new partition from the client.
+        let is_known = partition.unwrap_or(0) < shared.state.borrow().partition_count(topic) as i32;
+        if !is_known || shared.client.is_stale(topic) {
             let known = shared.client.topic(topic).await?;
             shared.state.borrow_mut().learn(&known);
         }

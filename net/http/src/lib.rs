@@ -1,9 +1,10 @@
 //! HTTP/1 on the reactor, plain or over TLS: a server ([`serve`]) and a keep-alive [`Client`].
 //!
 //! hyper implements the protocol. It sees only the reactor's bytes, and has no timer, so both sides
-//! run in the simulation. Bodies are held in memory whole. Everything that a peer decides has a
-//! limit: bytes, time and connections.
+//! run in the simulation. Bodies are held in memory whole, except by [`serve_streaming`].
+//! Everything that a peer decides has a limit: bytes, time and connections.
 
+mod body;
 mod client;
 mod progress;
 mod server;
@@ -12,9 +13,12 @@ mod target;
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header};
 
+pub use body::{RequestBody, ResponseBody};
 pub use client::{Client, ClientConfig, Download, Error};
 pub use http;
-pub use server::{Abort, Admission, Peer, ServerConfig, listen, serve};
+pub use server::{
+    Abort, Admission, Peer, ServerConfig, StreamingHandler, listen, serve, serve_streaming,
+};
 pub use target::{Query, path_segments};
 
 /// A request with its whole body.

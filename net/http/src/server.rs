@@ -1,4 +1,4 @@
-//! Accepts connections, and passes each complete request to a handler.
+//! Accepts connections, and passes each request to a handler.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -8,18 +8,17 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::select;
 use http::{StatusCode, header};
-use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use ringlane_reactor::{Instant, Listener, Queue, Reactor, Stream as Socket, Task};
-use ringlane_transport::http1::{Io, discard_body, read_body};
+use ringlane_transport::http1::Io;
 use ringlane_transport::{Acceptor, Stream};
 use tracing::debug;
 
+use crate::body::{Outgoing, Phase, RequestBody, ResponseBody};
 use crate::{Request, Response, TEXT, response};
 
 const BACKLOG: u32 = 128;
@@ -27,9 +26,6 @@ const BACKLOG: u32 = 128;
 /// How long to wait for a port, which a killed process may hold for some milliseconds more.
 const RELEASE_WAIT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-
-/// Closing with unread bytes resets the connection, and the client would not see its 413.
-const DISCARD_BYTES_MAX: usize = 16 << 20;
 
 /// A connection that has waited this long for its client gives way to a new one.
 const EVICTION_IDLE_MIN: Duration = Duration::from_secs(1);
@@ -56,6 +52,8 @@ pub struct ServerConfig {
     pub idle_timeout: Duration,
     /// The time for a request's body and its handler. Then the handler is cancelled, with 503.
     pub request_timeout: Duration,
+    /// The time for a streamed response to produce a piece, and for its client to take that.
+    pub stream_timeout: Duration,
     /// Whether a connection serves more than one request.
     pub keep_alive: bool,
     /// Where connections and handlers run.
@@ -72,6 +70,7 @@ impl Default for ServerConfig {
             body_bytes_max: 1 << 20,
             idle_timeout: Duration::from_secs(30),
             request_timeout: Duration::from_secs(60),
+            stream_timeout: Duration::from_secs(300),
             keep_alive: true,
             queue: Queue::Background,
         }
@@ -122,25 +121,54 @@ pub async fn serve<F: Future<Output = Response> + 'static>(
     config: ServerConfig,
     handler: impl Fn(Request) -> F + 'static,
 ) {
-    let handler = Box::new(move |request| Box::pin(handler(request)) as Boxed<Response>);
-    Server { reactor: reactor.clone(), config, handler }.run(listener).await;
+    let handler: Rc<Handler<Request, Response>> =
+        Rc::new(move |request| Box::pin(handler(request)));
+    serve_streaming(reactor, listener, config.clone(), buffering(handler, config.body_bytes_max))
+        .await;
+}
+
+/// Like [`serve`], for a handler that reads bodies by itself, and may respond with a stream. It has
+/// to bound them by itself, too.
+#[inline(never)]
+pub fn serve_streaming(
+    reactor: &Reactor,
+    listener: Listener,
+    config: ServerConfig,
+    handler: Box<StreamingHandler>,
+) -> Boxed<()> {
+    // Boxed, so that hyper's generic code is compiled once, in this crate.
+    Box::pin(Rc::new(Server { reactor: reactor.clone(), config, handler }).accept(listener))
+}
+
+type Handler<Request, Response> = dyn Fn(Request) -> Boxed<Response>;
+
+/// The handler of [`serve_streaming`].
+pub type StreamingHandler = Handler<http::Request<RequestBody>, http::Response<ResponseBody>>;
+
+/// Passes a request on once its body is complete.
+#[inline(never)]
+fn buffering(handler: Rc<Handler<Request, Response>>, bytes_max: usize) -> Box<StreamingHandler> {
+    Box::new(move |request| {
+        let (handler, (head, mut body)) = (handler.clone(), request.into_parts());
+        Box::pin(async move {
+            let response = match body.whole(bytes_max).await {
+                Ok(Some(body)) => handler(Request::from_parts(head, body)).await,
+                Ok(None) => {
+                    body.discard().await;
+                    let text = format!("the request body exceeds {bytes_max} bytes\n");
+                    response(StatusCode::PAYLOAD_TOO_LARGE, TEXT, text)
+                }
+                Err(error) => response(StatusCode::BAD_REQUEST, TEXT, format!("{error}\n")),
+            };
+            response.map(ResponseBody::Whole)
+        })
+    })
 }
 
 struct Server {
     reactor: Reactor,
     config: ServerConfig,
-    handler: Box<dyn Fn(Request) -> Boxed<Response>>,
-}
-
-/// What a connection is doing.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    Accepted(Instant),
-    /// It has the head of a request, and waits for the body.
-    Receiving(Instant),
-    Handling,
-    Responded(Instant),
-    Closed,
+    handler: Box<StreamingHandler>,
 }
 
 struct Connection {
@@ -149,12 +177,6 @@ struct Connection {
 }
 
 impl Server {
-    /// Boxed, so that hyper's generic code is compiled once, in this crate.
-    #[inline(never)]
-    fn run(self, listener: Listener) -> Boxed<()> {
-        Box::pin(Rc::new(self).accept(listener))
-    }
-
     async fn accept(self: Rc<Self>, listener: Listener) {
         let mut connections = Vec::<Connection>::new();
         loop {
@@ -216,14 +238,16 @@ impl Server {
     async fn idle_timeout(&self, phase: &Cell<Phase>) {
         loop {
             let now = self.reactor.now();
-            let since = match phase.get() {
-                Phase::Accepted(since) | Phase::Responded(since) => since,
-                Phase::Receiving(_) | Phase::Handling | Phase::Closed => now,
+            let ServerConfig { idle_timeout, stream_timeout, .. } = self.config;
+            let deadline = match phase.get() {
+                Phase::Accepted(since) | Phase::Responded(since) => since + idle_timeout,
+                Phase::Streaming(since) => since + stream_timeout,
+                Phase::Receiving(_) | Phase::Handling | Phase::Closed => now + idle_timeout,
             };
-            if now >= since + self.config.idle_timeout {
+            if now >= deadline {
                 return;
             }
-            self.reactor.sleep_until(since + self.config.idle_timeout).await;
+            self.reactor.sleep_until(deadline.min(now + idle_timeout)).await;
         }
     }
 
@@ -231,38 +255,27 @@ impl Server {
         &self,
         mut request: http::Request<Incoming>,
         peer: &Peer,
-        phase: &Cell<Phase>,
-    ) -> Result<http::Response<Full<Bytes>>, Abort> {
+        phase: &Rc<Cell<Phase>>,
+    ) -> Result<http::Response<Outgoing>, Abort> {
         phase.set(Phase::Receiving(self.reactor.now()));
         request.extensions_mut().insert(peer.clone());
-        let timed_out = || response(StatusCode::SERVICE_UNAVAILABLE, TEXT, "request timed out\n");
-        let handling = self.handle(request, phase);
-        let handled = self.reactor.timeout(self.config.request_timeout, handling).await;
-        let response = handled.unwrap_or_else(|_| timed_out());
-        phase.set(Phase::Responded(self.reactor.now()));
+        let is_withheld = request.headers().contains_key(header::EXPECT);
+        let request =
+            request.map(|incoming| RequestBody::new(incoming, phase.clone(), is_withheld));
+        let handled = self.reactor.timeout(self.config.request_timeout, (self.handler)(request));
+        let response = handled.await.unwrap_or_else(|_| {
+            let timed_out = response(StatusCode::SERVICE_UNAVAILABLE, TEXT, "request timed out\n");
+            timed_out.map(ResponseBody::Whole)
+        });
+        phase.set(match response.body() {
+            ResponseBody::Whole(_) => Phase::Responded(self.reactor.now()),
+            ResponseBody::Stream(_) => Phase::Streaming(self.reactor.now()),
+        });
         if response.extensions().get::<Abort>().is_some() {
             return Err(Abort);
         }
-        Ok(response.map(Full::new))
-    }
-
-    async fn handle(&self, request: http::Request<Incoming>, phase: &Cell<Phase>) -> Response {
-        let (head, mut incoming) = request.into_parts();
-        let bytes_max = self.config.body_bytes_max;
-        match read_body(&mut incoming, bytes_max).await {
-            Ok(Some(body)) => {
-                phase.set(Phase::Handling);
-                (self.handler)(Request::from_parts(head, body)).await
-            }
-            Ok(None) => {
-                if !head.headers.contains_key(header::EXPECT) {
-                    discard_body(&mut incoming, DISCARD_BYTES_MAX).await;
-                }
-                let text = format!("the request body exceeds {bytes_max} bytes\n");
-                response(StatusCode::PAYLOAD_TOO_LARGE, TEXT, text)
-            }
-            Err(error) => response(StatusCode::BAD_REQUEST, TEXT, format!("{error}\n")),
-        }
+        let (phase, reactor) = (phase.clone(), self.reactor.clone());
+        Ok(response.map(|body| Outgoing { body, phase, reactor }))
     }
 }
 
@@ -273,7 +286,7 @@ fn longest_idle(connections: &[Connection], now: Instant) -> Option<usize> {
         let (has_request, since) = match connection.phase.get() {
             Phase::Accepted(since) | Phase::Responded(since) => (false, since),
             Phase::Receiving(since) => (true, since),
-            Phase::Handling | Phase::Closed => return None,
+            Phase::Handling | Phase::Streaming(_) | Phase::Closed => return None,
         };
         (since + EVICTION_IDLE_MIN <= now).then_some((has_request, since, index))
     });

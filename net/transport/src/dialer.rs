@@ -27,7 +27,11 @@ pub struct Dialer {
     credentials: Option<Rc<Credentials>>,
     routes: Rc<[(String, u16, SocketAddr)]>,
     client_id: Option<Rc<str>>,
+    connector: Option<Connector>,
 }
+
+/// Returns a connection to a host and a port that is ready for requests.
+pub type Connector = Rc<dyn Fn(&str, u16) -> LocalFuture<'static, Result<Stream, Error>>>;
 
 impl Dialer {
     /// Loads Kafka's client properties: `security.protocol`, `ssl.*` and `sasl.*`.
@@ -111,6 +115,17 @@ impl Dialer {
     pub fn with_route(self, host: &str, port: u16, address: SocketAddr) -> Self {
         let routes = self.routes.iter().cloned().chain([(host.to_owned(), port, address)]);
         Self { routes: routes.collect(), ..self }
+    }
+
+    /// Leaves a Kafka client's connections to `connector`, in place of all other settings.
+    #[must_use]
+    pub fn with_connector(self, connector: Connector) -> Self {
+        Self { connector: Some(connector), ..self }
+    }
+
+    /// Returns what [`Dialer::with_connector`] has set.
+    pub fn connector(&self) -> Option<&Connector> {
+        self.connector.as_ref()
     }
 
     /// Returns the route for `host` and `port`, or else looks the name up.
@@ -204,6 +219,28 @@ impl Dialer {
                 Ok(stream)
             });
             crate::tcp::within(reactor, timeout, "authentication", secure).await
+        })
+    }
+
+    /// Connects like [`Dialer::connect`], and sends a `request` after which the broker serves
+    /// another principal. So the login is never renewed. Returns the response without its length.
+    ///
+    /// # Errors
+    /// As [`Dialer::connect`].
+    #[inline(never)]
+    pub fn connect_for<'a>(
+        &'a self,
+        reactor: &'a Reactor,
+        (host, port): (&'a str, u16),
+        timeout: Duration,
+        request: Vec<Bytes>,
+    ) -> LocalFuture<'a, Result<(Stream, Bytes), Error>> {
+        Box::pin(async move {
+            let mut stream = self.connect(reactor, host, port, timeout).await?;
+            stream.reauthenticate_at = None;
+            let exchange = login::round_trip(&stream, request);
+            let response = crate::tcp::within(reactor, timeout, "the handshake", exchange).await?;
+            Ok((stream, response))
         })
     }
 

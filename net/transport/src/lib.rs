@@ -29,7 +29,7 @@ pub mod tcp;
 mod tls;
 
 pub use certificate::CertificateSummary;
-pub use dialer::Dialer;
+pub use dialer::{Connector, Dialer};
 pub use error::Error;
 pub use java_options::JavaOptions;
 pub use login::{LOGIN_CORRELATION_ID, explain_frame_error};

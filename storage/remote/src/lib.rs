@@ -31,7 +31,7 @@ pub use head::Head;
 pub use pools::TieringPools;
 pub use reader::{ReadRequest, Reader, Records};
 pub use store::{
-    Addressing, Checksum, Encryption, Listing, Location, Store, StoreConfig, StoreMetrics,
+    Addressing, Checksum, Encryption, Listing, Location, Signer, Store, StoreConfig, StoreMetrics,
     check_endpoint,
 };
 pub use sweep::delete_topic;

@@ -13,7 +13,6 @@ mod subjects;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
-use std::time::Duration;
 
 use ringlane_client::manage;
 use ringlane_http::http::{HeaderValue, StatusCode, header};
@@ -24,7 +23,7 @@ use ringlane_service::{Guard, LoginError, Session, Sessions};
 use serde_json::json;
 
 use crate::access::{Access, Caller, WhoAmI};
-use crate::client::{CONTENT_TYPE, Resolved};
+use crate::client::{CONTENT_TYPE, Client, Resolved};
 use crate::compiler::{self, Compiler};
 use crate::error::{self, Error, Result};
 use crate::locate::Hint;
@@ -38,10 +37,6 @@ pub use reader::{Reader, SubjectDescription, SubjectSummary, VersionDescription,
 const JSON: &str = "application/json";
 const MEDIA_TYPES: [&str; 4] =
     [CONTENT_TYPE, "application/vnd.schemaregistry+json", JSON, "application/octet-stream"];
-
-/// How long a request waits while too many logins are in progress, and how often it tries.
-const LOGIN_WAIT: Duration = Duration::from_secs(5);
-const LOGIN_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The registry of one broker.
 pub struct Registry {
@@ -69,14 +64,30 @@ impl Registry {
     }
 
     /// Serves one request.
-    #[inline(never)]
     pub fn handle(self: Rc<Self>, request: Request) -> LocalFuture<'static, Response> {
+        self.respond(request, None)
+    }
+
+    /// Returns a client for another service of this broker, which has authenticated its caller.
+    pub fn client_for(self: Rc<Self>, principal: String, address: SocketAddr) -> Client {
+        let caller = Caller { principal, address };
+        Client::in_process(Rc::new(move |request| {
+            self.clone().respond(request, Some(caller.clone()))
+        }))
+    }
+
+    #[inline(never)]
+    fn respond(
+        self: Rc<Self>,
+        request: Request,
+        caller: Option<Caller>,
+    ) -> LocalFuture<'static, Response> {
         Box::pin(async move {
             let accepted = request.headers().get(header::ACCEPT).and_then(|it| it.to_str().ok());
             let wants_json =
                 accepted.is_some_and(|it| it.contains(JSON) && !it.contains(CONTENT_TYPE));
             let media_type = if wants_json { JSON } else { CONTENT_TYPE };
-            let error = match Box::pin(self.serve(&request)).await {
+            let error = match Box::pin(self.serve(&request, caller)).await {
                 Ok(Body(body)) => {
                     let status =
                         if body.is_empty() { StatusCode::NO_CONTENT } else { StatusCode::OK };
@@ -146,14 +157,21 @@ impl Registry {
         })
     }
 
-    async fn serve(&self, request: &Request) -> Result<Body> {
+    async fn authenticate(&self, request: &Request) -> Result<Caller> {
         self.guard.check(request).map_err(|rejection| Error::new(error::FORBIDDEN, rejection))?;
         let session = if self.sessions.cluster().needs_login() {
-            Some(self.authenticate(request).await?)
+            Some(self.sessions.authenticate_in_turn(request).await.map_err(login_error)?)
         } else {
             None
         };
-        let caller = self.caller(session.as_ref(), request).await?;
+        self.caller(session.as_ref(), request).await
+    }
+
+    async fn serve(&self, request: &Request, known: Option<Caller>) -> Result<Body> {
+        let caller = match known {
+            Some(caller) => caller,
+            None => self.authenticate(request).await?,
+        };
         check_media_type(request)?;
         let (segments, query) = (path_segments(request.uri()), Query::of(request.uri()));
         let segments: Vec<_> = segments.iter().map(String::as_str).collect();
@@ -165,19 +183,6 @@ impl Registry {
         match (request.method().as_str(), path, &context.prefix) {
             ("DELETE", [], Some(name)) => contexts::delete(&context, name).await,
             (method, ..) => route(&context, method, path).await,
-        }
-    }
-
-    /// The serializers of an application start together, and many do not retry.
-    async fn authenticate(&self, request: &Request) -> Result<Session> {
-        let reactor = &self.sessions.cluster().reactor;
-        let deadline = reactor.now() + LOGIN_WAIT;
-        loop {
-            match self.sessions.authenticate(request).await {
-                Err(LoginError::Busy) if reactor.now() < deadline => {}
-                result => return result.map_err(login_error),
-            }
-            reactor.sleep(LOGIN_BACKOFF).await;
         }
     }
 

@@ -6,7 +6,7 @@
 use super::logical::{Logical, LogicalTypes, Underlying};
 use super::model::{Model, NodeId, Record, Type};
 use crate::error::{Result, invalid};
-use crate::limits::{Output, deeper};
+use crate::limits::{MAX_PAYLOAD_BYTES, Output, deeper};
 use crate::varint::{read_zigzag, take};
 
 /// The logical type of each node, and which of them to apply.
@@ -24,6 +24,21 @@ pub(super) fn decode(
         0 => Ok(()),
         extra => Err(invalid!("the payload has {extra} bytes after its value")),
     }
+}
+
+/// Returns the JSON of the value at the start of `input`, which has the type `id`.
+pub(super) fn part(
+    model: &Model,
+    logical: Annotations<'_>,
+    id: NodeId,
+    input: &mut &[u8],
+) -> Result<String> {
+    let mut out = Output::new(MAX_PAYLOAD_BYTES);
+    let mut decoder = Decoder { model, logical, input, out: &mut out };
+    decoder.value(id, 0)?;
+    let used = input.len() - decoder.input.len();
+    *input = &input[used..];
+    out.finish()
 }
 
 struct Decoder<'a> {

@@ -206,7 +206,7 @@ fn quoted_decimal(decimal: Decimal, text: &str) -> Result<Option<Underlying<Vec<
     ))
 }
 
-fn uuid(text: &[u8]) -> Result<Vec<u8>> {
+pub(super) fn uuid(text: &[u8]) -> Result<Vec<u8>> {
     let is_shaped = text.split(|it| *it == b'-').map(<[u8]>::len).eq([8, 4, 4, 4, 12]);
     let digits = text.iter().filter(|it| **it != b'-').map(|it| char::from(*it).to_digit(16));
     match digits.collect::<Option<Vec<_>>>().filter(|_| is_shaped) {

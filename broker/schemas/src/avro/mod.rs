@@ -4,6 +4,7 @@
 //! Confluent's registry stores, and copies a type once for each alias. So everything works on
 //! `model`, and only the tests use that crate, as a second opinion.
 
+pub(crate) mod cells;
 mod compatibility;
 mod decimal;
 mod decode;
@@ -37,6 +38,10 @@ impl Avro {
         validate::validate(&model)?;
         let logical = model.nodes.iter().map(Logical::of).collect();
         Ok(Self(model, logical))
+    }
+
+    pub(crate) fn name(&self) -> Option<String> {
+        Some(self.0.nodes[self.0.root].name.clone()).filter(|name| !name.is_empty())
     }
 
     pub(crate) fn text(&self) -> String {

@@ -6,6 +6,7 @@
 
 mod alphabet;
 mod assertions;
+pub(crate) mod cells;
 mod compatibility;
 mod dialect;
 mod graph;
@@ -37,6 +38,10 @@ pub(crate) struct JsonSchema {
 impl JsonSchema {
     pub(crate) fn parse(text: &str, references: &[Reference]) -> Result<Self> {
         Ok(Self { graph: resolve::resolve(text, references)?, validator: OnceLock::new() })
+    }
+
+    pub(crate) fn title(&self) -> Option<String> {
+        self.graph.document["title"].as_str().map(str::to_owned)
     }
 
     pub(crate) fn normalized(&self) -> String {

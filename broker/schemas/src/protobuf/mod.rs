@@ -3,6 +3,7 @@
 //! A descriptor is printed as text first, so the libraries only link what they parsed themselves.
 
 mod builtin;
+pub(crate) mod cells;
 mod clashes;
 mod compatibility;
 mod complete;

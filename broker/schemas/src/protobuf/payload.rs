@@ -66,6 +66,10 @@ pub(super) fn decode(
     if is_checked {
         complete::check(&message)?;
     }
+    write_json(&message, out)
+}
+
+pub(super) fn write_json(message: &DynamicMessage, out: &mut Output) -> Result<()> {
     let mut serializer = serde_json::Serializer::with_formatter(out, Shallow { depth: 0 });
     message.serialize(&mut serializer).map_err(SchemaError::new)
 }
@@ -79,7 +83,7 @@ pub(super) fn read_indexes(payload: &mut &[u8]) -> Result<Vec<usize>> {
     }
 }
 
-fn no_message() -> SchemaError {
+pub(super) fn no_message() -> SchemaError {
     invalid!("the payload's message indexes name no message of the schema")
 }
 

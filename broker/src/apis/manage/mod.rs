@@ -8,6 +8,7 @@ mod mirror;
 mod monitor;
 mod registry;
 mod remote;
+mod rest;
 mod share;
 
 use ringlane_client::manage::Call;
@@ -75,6 +76,7 @@ calls! {
     remote::producers, ClusterAction;
     remote::restore, Alter;
     remote::take_over, Alter;
+    rest::consumer, ClusterAction;
 }
 
 pub(crate) async fn handle(request: Request) -> Handled {

@@ -224,6 +224,14 @@ families! {
         "Members of a group. On the group's coordinator.";
     GroupOffset: Gauge, "group_offset", ["group", "topic", "partition"], "Offset that a group has committed. On the group's coordinator.";
     GroupLag: Gauge, "group_lag_records", ["group", "topic", "partition"], "Retained records after that offset, where the coordinator has a replica of the partition.";
+    RestCallers: Gauge, "rest_callers", [],
+        "Callers of the REST proxy for which it keeps connections to the brokers.";
+    RestConsumers: Gauge, "rest_consumers", [], "Consumer instances of the REST proxy.";
+    RestReaders: Gauge, "rest_readers", [], "Reads and event streams that the REST proxy serves.";
+    RestBuffered: Gauge, "rest_buffered_bytes", [],
+        "Memory that the REST proxy holds for bodies and records.";
+    RestResponses: Counter, "rest_responses_total", ["status"],
+        "HTTP responses of the REST proxy.";
     RegistryAvailable: Gauge, "registry_available", [],
         "1 if the schema registry's last read of _schemas succeeded, else 0.";
     RegistrySubjects: Gauge, "registry_subjects", [], "Subjects, soft-deleted ones included.";

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use ringlane_batch::{BatchError, Record, batches};
+use ringlane_batch::{BatchError, BatchView, Record, batches};
 use ringlane_reactor::Instant;
 
 use super::aborted::{AbortedTransactions, Walk};
@@ -109,6 +109,14 @@ impl Fetched {
         self.next_offset
     }
 
+    /// Returns the batches for the reader: no control batches, and for a reader of committed
+    /// records no aborted ones. The first may begin before [`Self::from_offset`].
+    pub fn readable(&self) -> impl Iterator<Item = BatchView<'_>> {
+        let mut walk = Walk::new(&self.aborted);
+        let checked = batches(&self.batches).map(|batch| batch.expect("`new` has parsed it"));
+        checked.filter(move |batch| walk.is_for_reader(batch) && batch.last_offset().0 >= self.from)
+    }
+
     /// Hands each record to `use_record`, in order, until that gives false. Control batches are passed over, and for a
     /// reader of committed records what was aborted.
     ///
@@ -119,12 +127,7 @@ impl Fetched {
         mut use_record: impl FnMut(&Record<'_>) -> bool,
     ) -> Result<(), Error> {
         let damaged = |error: BatchError| damaged(&self.topic, self.partition, &error);
-        let mut walk = Walk::new(&self.aborted);
-        for batch in batches(&self.batches) {
-            let batch = batch.map_err(damaged)?;
-            if !walk.is_for_reader(&batch) || batch.last_offset().0 < self.from {
-                continue;
-            }
+        for batch in self.readable() {
             let records = batch.records(self.decompressed_bytes_max).map_err(damaged)?;
             for record in records.iter() {
                 let record = record.map_err(damaged)?;

@@ -11,14 +11,14 @@ use ringlane_wire::messages::join_group::JoinGroupRequestProtocol;
 use ringlane_wire::messages::sync_group::SyncGroupRequestAssignment;
 use ringlane_wire::messages::{JoinGroupRequest, SyncGroupRequest};
 
-use super::{GroupConfig, assignor};
+use super::GroupConfig;
+use super::assignor::Assignor;
 use crate::answer::Answer;
 use crate::client::Client;
 use crate::error::Error;
 
-const ASSIGNOR: &str = "range";
 const PROTOCOL_TYPE: &str = "consumer";
-/// The subscription's version: owned partitions, generations and racks, which later ones add, mean nothing to `range`.
+/// The subscription's version: owned partitions, generations and racks, which later ones add, mean nothing to our assignors.
 const SUBSCRIPTION_VERSION: i16 = 0;
 
 /// Who a member is in a generation.
@@ -39,13 +39,14 @@ enum Joined {
 pub(super) async fn join(
     client: &Client,
     config: &GroupConfig,
+    assignor: Assignor,
     member_id: &mut String,
 ) -> Result<(Membership, BTreeMap<String, Vec<i32>>), Error> {
     let mut retry = client.retry(client.config().retry_timeout + config.rebalance_timeout);
     // A coordinator that is not there is no group that takes its time.
     let mut reach = client.call_retry();
     loop {
-        let error = match attempt(client, config, member_id).await {
+        let error = match attempt(client, config, assignor, member_id).await {
             Ok(joined) => return Ok(joined),
             Err(error) => error,
         };
@@ -67,20 +68,24 @@ pub(super) async fn join(
 async fn attempt(
     client: &Client,
     config: &GroupConfig,
+    assignor: Assignor,
     member_id: &mut String,
 ) -> Result<(Membership, BTreeMap<String, Vec<i32>>), Error> {
-    let answer = send_join(client, config, member_id).await?;
+    let answer = send_join(client, config, assignor, member_id).await?;
     let (membership, assignments) = match read_join(&answer, config, member_id)? {
         Joined::Follower(membership) => (membership, Vec::new()),
-        Joined::Leader(membership, members) => (membership, assign(client, &members).await?),
+        Joined::Leader(membership, members) => {
+            (membership, assign(client, assignor, &members).await?)
+        }
     };
-    let assignment = sync(client, config, &membership, &assignments).await?;
+    let assignment = sync(client, config, assignor, &membership, &assignments).await?;
     Ok((membership, assignment))
 }
 
 async fn send_join(
     client: &Client,
     config: &GroupConfig,
+    assignor: Assignor,
     member_id: &str,
 ) -> Result<Answer, Error> {
     let topics = config.topics.iter().map(String::as_str).collect();
@@ -92,7 +97,7 @@ async fn send_join(
         rebalance_timeout_ms: config.rebalance_timeout.as_millis() as i32,
         member_id,
         protocol_type: PROTOCOL_TYPE,
-        protocols: vec![JoinGroupRequestProtocol { name: ASSIGNOR, metadata: &metadata }],
+        protocols: vec![JoinGroupRequestProtocol { name: assignor.name(), metadata: &metadata }],
         ..Default::default()
     };
     let coordinator = client.group_coordinator(&config.group).await?;
@@ -131,18 +136,22 @@ fn read_join(
 /// What each member gets, encoded. A topic that does not exist has no partitions.
 async fn assign(
     client: &Client,
+    assignor: Assignor,
     members: &BTreeMap<String, Vec<String>>,
 ) -> Result<Vec<(String, Bytes)>, Error> {
     let mut counts = BTreeMap::new();
-    for topic in members.values().flatten().collect::<BTreeSet<_>>() {
+    let topics = BTreeSet::from_iter(members.values().flatten().map(String::as_str));
+    // Another member may have joined again because it saw new partitions. Errors recur below.
+    let _ = client.refresh(&Vec::from_iter(topics.iter().copied())).await;
+    for topic in topics {
         match client.topic(topic).await {
-            Ok(known) => drop(counts.insert(topic.clone(), known.partitions.len())),
+            Ok(known) => drop(counts.insert(topic.to_owned(), known.partitions.len())),
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}
             Err(error) => return Err(error),
         }
     }
     let mut encoded_assignments = Vec::new();
-    for (member, topics) in assignor::range(members, &counts) {
+    for (member, topics) in assignor.assign(members, &counts) {
         let partitions = topics.iter();
         let partitions = partitions
             .map(|(topic, partitions)| TopicPartition { topic, partitions: partitions.clone() });
@@ -162,6 +171,7 @@ fn encoded(bytes: Result<Bytes, ringlane_wire::EncodeError>) -> Result<Bytes, Er
 async fn sync(
     client: &Client,
     config: &GroupConfig,
+    assignor: Assignor,
     membership: &Membership,
     assignments: &[(String, Bytes)],
 ) -> Result<BTreeMap<String, Vec<i32>>, Error> {
@@ -173,7 +183,7 @@ async fn sync(
         generation_id: membership.generation,
         member_id: &membership.member_id,
         protocol_type: Some(PROTOCOL_TYPE),
-        protocol_name: Some(ASSIGNOR),
+        protocol_name: Some(assignor.name()),
         assignments: assignments.collect(),
         ..Default::default()
     };

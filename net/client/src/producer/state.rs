@@ -67,10 +67,6 @@ impl State {
         Self { transaction, ..Self::default() }
     }
 
-    pub(super) fn knows(&self, topic: &str) -> bool {
-        self.topics.contains_key(topic)
-    }
-
     /// Has a queue for each partition of a topic. A topic that was created anew with fewer keeps those it had.
     pub(super) fn learn(&mut self, topic: &TopicInfo) {
         let known = self

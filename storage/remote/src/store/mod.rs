@@ -8,6 +8,7 @@ mod file;
 mod parts;
 mod response;
 mod s3;
+mod signer;
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -25,6 +26,7 @@ use file::FileStore;
 pub(crate) use parts::Parts;
 pub use response::Listing;
 use s3::S3Store;
+pub use signer::Signer;
 
 const ATTEMPTS_MAX: u32 = 4;
 const FIRST_BACKOFF_MS: u64 = 50;

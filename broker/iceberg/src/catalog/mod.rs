@@ -1,0 +1,255 @@
+//! A client of Iceberg's REST catalog API.
+
+mod login;
+
+use std::cell::OnceCell;
+use std::time::Duration;
+
+use bytes::Bytes;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use ringlane_http::http::{self, Method, StatusCode};
+use ringlane_http::{Client, ClientConfig, Response};
+use ringlane_reactor::{Queue, Reactor};
+use ringlane_transport::{TlsContext, TlsRole, TlsSource};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::error::Error;
+use crate::files;
+use crate::format::metadata::{Metadata, Properties};
+use crate::settings::{Settings, TableName};
+use login::Login;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+pub(crate) struct Catalog {
+    http: Client,
+    login: Login,
+    /// The user's.
+    properties: Properties,
+    /// Those, with the catalog's defaults and overrides.
+    configured: OnceCell<Properties>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Loaded {
+    pub(crate) metadata: Metadata,
+    config: Option<Properties>,
+    storage_credentials: Option<Vec<Credential>>,
+}
+
+#[derive(Deserialize)]
+struct Credential {
+    prefix: String,
+    config: Properties,
+}
+
+#[derive(Deserialize)]
+struct Config {
+    defaults: Option<Properties>,
+    overrides: Option<Properties>,
+}
+
+/// The result of a commit that the catalog has responded to. After an error it is unknown.
+pub(crate) enum Outcome {
+    Committed(Box<Metadata>),
+    /// A requirement has failed. A proxy that repeats a successful commit gets this, too.
+    Conflict,
+    Invalid(String),
+}
+
+impl Catalog {
+    /// Sends no request.
+    pub(crate) async fn new(reactor: &Reactor, settings: &Settings) -> Result<Self, Error> {
+        let properties = settings.catalog.clone();
+        let mut config = ClientConfig::default();
+        (config.request_timeout, config.queue) = (TIMEOUT, Queue::Client);
+        config.proxy = files::proxy(&properties)?;
+        if properties.keys().any(|key| key.starts_with("ssl.")) {
+            let invalid = |error| Error::Stopped(format!("the catalog's TLS settings: {error}"));
+            let source = TlsSource::read(reactor, &properties.iter().collect()).await;
+            let context = TlsContext::build(reactor, source.map_err(invalid)?, TlsRole::Client);
+            config.tls = Some(context.await.map_err(invalid)?);
+        }
+        let http = Client::new(reactor, config);
+        let login = Login::new(reactor, &http, settings).await?;
+        Ok(Self { http, login, properties, configured: OnceCell::new() })
+    }
+
+    pub(crate) async fn load(&self, table: &TableName) -> Result<Option<Loaded>, Error> {
+        let response = self.call(Method::GET, &self.table_url(table).await?, &Value::Null).await?;
+        match response.status() {
+            StatusCode::NOT_FOUND => Ok(None),
+            _ => parse(&response, &format!("load {table}")).map(Some),
+        }
+    }
+
+    /// Creates a table and its namespace, unless another writer has done so.
+    pub(crate) async fn create(&self, table: &TableName, mut body: Value) -> Result<(), Error> {
+        body["name"] = table.name.clone().into();
+        let url = format!("{}/tables", self.namespace_url(&table.namespace).await?);
+        let mut response = self.call(Method::POST, &url, &body).await?;
+        if response.status() == StatusCode::NOT_FOUND {
+            let namespaces = format!("{}/namespaces", self.base_url().await?);
+            for depth in 1..=table.namespace.len() {
+                let namespace = json!({ "namespace": table.namespace[..depth], "properties": {} });
+                // If it fails, so does the table.
+                self.call(Method::POST, &namespaces, &namespace).await?;
+            }
+            response = self.call(Method::POST, &url, &body).await?;
+        }
+        match response.status() {
+            StatusCode::CONFLICT => Ok(()),
+            _ => parse::<Loaded>(&response, &format!("create {table}")).map(drop),
+        }
+    }
+
+    pub(crate) async fn commit(
+        &self,
+        table: &TableName,
+        requirements: Vec<Value>,
+        updates: Vec<Value>,
+    ) -> Result<Outcome, Error> {
+        let identifier = json!({ "namespace": table.namespace, "name": table.name });
+        let body =
+            json!({ "identifier": identifier, "requirements": requirements, "updates": updates });
+        let response = self.call(Method::POST, &self.table_url(table).await?, &body).await?;
+        match response.status().as_u16() {
+            404 | 409 => Ok(Outcome::Conflict),
+            400 | 422 => Ok(Outcome::Invalid(message(&response))),
+            _ => parse::<Loaded>(&response, &format!("commit to {table}"))
+                .map(|committed| Outcome::Committed(committed.metadata.into())),
+        }
+    }
+
+    /// Returns how to reach a table's files. Vended credentials override those of the user.
+    pub(crate) fn storage_properties(&self, loaded: &Loaded) -> Properties {
+        let mut properties = self.configured.get().unwrap_or(&self.properties).clone();
+        let directory = format!("{}/", loaded.metadata.location);
+        let vended = loaded.storage_credentials.iter().flatten();
+        let vended = vended.filter(|credential| directory.starts_with(&credential.prefix));
+        let vended = vended.max_by_key(|credential| credential.prefix.len());
+        for config in loaded.config.iter().chain(vended.map(|credential| &credential.config)) {
+            if config.contains_key("s3.access-key-id") {
+                properties.remove("s3.session-token");
+            }
+            properties.extend(config.clone());
+        }
+        // Only the user decides whether this host's role is used, and through which proxy.
+        for key in ["s3.instance-role", "proxy", "proxy.bypass"] {
+            properties.remove(key);
+            properties
+                .extend(self.properties.get(key).map(|value| (key.to_owned(), value.clone())));
+        }
+        properties
+    }
+
+    async fn configured(&self) -> Result<&Properties, Error> {
+        if let Some(configured) = self.configured.get() {
+            return Ok(configured);
+        }
+        let warehouse = self.properties.get("warehouse");
+        let query =
+            warehouse.map(|name| format!("?warehouse={}", escape(name))).unwrap_or_default();
+        let url = format!("{}/v1/config{query}", self.properties["uri"].trim_end_matches('/'));
+        let response = self.call(Method::GET, &url, &Value::Null).await?;
+        let config: Config =
+            parse(&response, "configure the client (check its URL and warehouse)")?;
+        let layers = [config.defaults, Some(self.properties.clone()), config.overrides];
+        Ok(self.configured.get_or_init(|| layers.into_iter().flatten().flatten().collect()))
+    }
+
+    async fn base_url(&self) -> Result<String, Error> {
+        let configured = self.configured().await?;
+        let prefix = configured.get("prefix").map_or("", |prefix| prefix.trim_matches('/'));
+        let url = format!("{}/v1/{prefix}", configured["uri"].trim_end_matches('/'));
+        // Nessie's prefixes have this character, which a URL cannot hold.
+        Ok(url.trim_end_matches('/').replace('|', "%7C"))
+    }
+
+    async fn namespace_url(&self, namespace: &[String]) -> Result<String, Error> {
+        let separator = self.configured().await?.get("namespace-separator");
+        let parts = Vec::from_iter(namespace.iter().map(|part| escape(part)));
+        let name = parts.join(separator.map_or("%1F", String::as_str));
+        Ok(format!("{}/namespaces/{name}", self.base_url().await?))
+    }
+
+    async fn table_url(&self, table: &TableName) -> Result<String, Error> {
+        Ok(format!(
+            "{}/tables/{}",
+            self.namespace_url(&table.namespace).await?,
+            escape(&table.name)
+        ))
+    }
+
+    /// Logs in again, once, if the catalog does not accept the token any more.
+    async fn call(&self, method: Method, url: &str, body: &Value) -> Result<Response, Error> {
+        let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
+        let response = self.send(method.clone(), url, body.clone()).await?;
+        if matches!(response.status().as_u16(), 401 | 419) && self.login.forget_token() {
+            return self.send(method, url, body).await;
+        }
+        Ok(response)
+    }
+
+    async fn send(&self, method: Method, url: &str, body: Bytes) -> Result<Response, Error> {
+        let mut request = http::Request::builder().method(method).uri(url);
+        let own = [
+            ("content-type", "application/json"),
+            ("accept", "application/json"),
+            ("user-agent", concat!("ringlane-iceberg/", env!("CARGO_PKG_VERSION"))),
+            ("x-iceberg-access-delegation", "vended-credentials"),
+        ];
+        let given = self.properties.iter();
+        let given = given.filter_map(|(key, value)| Some((key.strip_prefix("header.")?, &**value)));
+        let is_given =
+            |name: &str| given.clone().any(|(other, _)| other.eq_ignore_ascii_case(name));
+        for (name, value) in
+            own.into_iter().filter(|(name, _)| !is_given(name)).chain(given.clone())
+        {
+            request = request.header(name, value);
+        }
+        let invalid =
+            |error| Error::Stopped(format!("cannot build a request to the catalog: {error}"));
+        let mut request = request.body(body).map_err(invalid)?;
+        self.login.authorize(&mut request).await?;
+        let response = self.http.send(request).await;
+        response.map_err(|error| unreachable("the catalog", &self.properties["uri"], &error))
+    }
+}
+
+fn escape(text: &str) -> String {
+    utf8_percent_encode(text, RESERVED).to_string()
+}
+
+fn unreachable(server: &str, url: &str, error: &ringlane_http::Error) -> Error {
+    let sentence = format!("no response from {server} at {url}: {error}");
+    if error.is_transient() { Error::Unavailable(sentence) } else { Error::Stopped(sentence) }
+}
+
+fn message(response: &Response) -> String {
+    let json: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+    let texts = [&json["error"]["message"], &json["error_description"], &json["message"]];
+    let text = texts.into_iter().find_map(Value::as_str).map(str::to_owned);
+    let text = text.unwrap_or_else(|| String::from_utf8_lossy(response.body()).trim().to_owned());
+    format!("{text:.300} (HTTP {})", response.status().as_u16())
+}
+
+fn parse<T: DeserializeOwned>(response: &Response, action: &str) -> Result<T, Error> {
+    let failed = || format!("the catalog did not {action}: {}", message(response));
+    match response.status().as_u16() {
+        200..=299 => serde_json::from_slice(response.body()).map_err(|error| {
+            Error::Unavailable(format!("the catalog's response to {action} is malformed: {error}"))
+        }),
+        401 | 403 | 419 => Err(Error::Stopped(format!(
+            "{}; check catalog.token, catalog.credential or catalog.rest.sigv4-enabled, and what \
+             they are granted",
+            failed()
+        ))),
+        408 | 429 | 500.. => Err(Error::Unavailable(failed())),
+        _ => Err(Error::Stopped(failed())),
+    }
+}

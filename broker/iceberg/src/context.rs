@@ -1,0 +1,48 @@
+//! What all tables of a worker share.
+
+use std::rc::Rc;
+
+use ringlane_reactor::{Notify, Reactor, Semaphore};
+
+use crate::catalog::Catalog;
+use crate::error::Error;
+use crate::job::Job;
+use crate::memory::Memory;
+use crate::settings::Settings;
+
+const UPLOADS_AT_ONCE: u32 = 8;
+/// Each holds a table's whole metadata for a moment.
+const TABLES_AT_ONCE: u32 = 16;
+
+pub(crate) struct Context {
+    pub(crate) reactor: Reactor,
+    pub(crate) settings: Settings,
+    pub(crate) catalog: Catalog,
+    pub(crate) memory: Rc<Memory>,
+    pub(crate) uploads: Semaphore,
+    /// Bounds the tables that are being opened or committed to.
+    pub(crate) tables: Semaphore,
+    pub(crate) upkeep: Semaphore,
+    /// Notified when a job or an upload ends.
+    pub(crate) wake: Rc<Notify>,
+}
+
+impl Context {
+    pub(crate) async fn new(reactor: &Reactor, settings: Settings) -> Result<Rc<Self>, Error> {
+        let wake = Rc::new(Notify::new());
+        Ok(Rc::new(Self {
+            reactor: reactor.clone(),
+            catalog: Catalog::new(reactor, &settings).await?,
+            memory: Memory::new(settings.memory_bytes, wake.clone()),
+            settings,
+            uploads: Semaphore::new(UPLOADS_AT_ONCE),
+            tables: Semaphore::new(TABLES_AT_ONCE),
+            upkeep: Semaphore::new(1),
+            wake,
+        }))
+    }
+
+    pub(crate) fn start<T: 'static>(&self, work: impl Future<Output = T> + 'static) -> Job<T> {
+        Job::start(&self.reactor, &self.wake, work)
+    }
+}

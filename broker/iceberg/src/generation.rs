@@ -1,0 +1,326 @@
+//! A worker's tables between two rebalances. One consumer reads for all of them, and a table with
+//! a problem waits without holding up the others.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ringlane_client::{Client, Consumer, ConsumerConfig, Fetched, Isolation, Position as Place};
+use ringlane_reactor::{Backoff, Either, Instant, join_all, race};
+use ringlane_wire::ErrorCode;
+use tracing::{error, info, warn};
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::gaps::BATCH_BYTES_MAX;
+use crate::job::Job;
+use crate::loader::{Loader, Share};
+use crate::memory::eviction_threshold;
+
+/// What the responses of all leaders may take together.
+const FETCH_BYTES: usize = 32 << 20;
+/// A new assignment drops the fetches in flight, so tables that open together share one.
+const ASSIGN_INTERVAL: Duration = Duration::from_millis(500);
+/// An operator may have helped a stopped table by then.
+const STOPPED_PAUSE: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(30));
+
+pub(crate) struct Generation<'a> {
+    context: &'a Context,
+    consumer: Consumer,
+    /// By topic.
+    slots: BTreeMap<String, Slot>,
+    assigned_at: Option<Instant>,
+    is_assignment_stale: bool,
+}
+
+struct Slot {
+    share: Share,
+    state: State,
+    backoff: Backoff,
+    /// Since when it has failed without a commit, and how many commits it had then.
+    failing: Option<(Instant, u64)>,
+}
+
+enum State {
+    Waiting(Instant),
+    Opening(Job<Result<Loader, Error>>),
+    /// With whether the consumer reads from its offsets.
+    Loading(Box<Loader>, bool),
+    /// It commits what it had read before this problem.
+    Closing(Job<Result<(), Error>>, Error),
+}
+
+impl<'a> Generation<'a> {
+    pub(crate) fn new(context: &'a Context, client: &Client, shares: Vec<Share>) -> Self {
+        let max_bytes = (FETCH_BYTES / client.brokers().len().max(2) / 2).max(128 << 10) as i32;
+        let config = ConsumerConfig {
+            max_bytes,
+            partition_max_bytes: max_bytes.min(1 << 20),
+            isolation: Isolation::ReadCommitted,
+            decompressed_bytes_max: BATCH_BYTES_MAX,
+            ..ConsumerConfig::default()
+        };
+        let slot = |share: Share| {
+            let state = State::Waiting(Instant::default());
+            (share.settings.topic.clone(), Slot { share, state, backoff: BACKOFF, failing: None })
+        };
+        let (consumer, slots) =
+            (Consumer::new(client, config), shares.into_iter().map(slot).collect());
+        Self { context, consumer, slots, assigned_at: None, is_assignment_stale: false }
+    }
+
+    /// Loads until the worker's work has ended. It may be cancelled, and then closed.
+    pub(crate) async fn run(&mut self, timeout: Duration) -> Result<(), Error> {
+        let reactor = &self.context.reactor;
+        loop {
+            let woken = self.context.wake.notified();
+            let pause = self.advance();
+            if let Some(end) = self.end(timeout) {
+                return end;
+            }
+            match reactor.timeout(pause, race(woken, self.consumer.poll())).await {
+                Ok(Either::Second(Ok(piece))) => self.load(&piece).await,
+                Ok(Either::Second(Err(error))) => self.blame(error),
+                Ok(Either::First(())) | Err(_) => {}
+            }
+            reactor.yield_if_due().await;
+        }
+    }
+
+    /// Returns how the worker ends, if no table is left to wait for.
+    fn end(&self, timeout: Duration) -> Option<Result<(), Error>> {
+        let (settings, now) = (&self.context.settings, self.context.reactor.now());
+        // Other topics may come to match a pattern, or belong to another worker for now.
+        let has_all = settings.pattern.is_none() && settings.topics.len() == self.slots.len();
+        let mut problems = Vec::new();
+        for Slot { share, state, failing, .. } in self.slots.values() {
+            let (progress, is_waiting) =
+                (share.progress.borrow(), matches!(state, State::Waiting(_)));
+            let has_given_up =
+                settings.until_end && failing.is_some_and(|(since, _)| now - since > timeout);
+            match &progress.problem {
+                Some(problem)
+                    if is_waiting
+                        && (has_given_up || progress.is_stopped())
+                        && failing.is_some() =>
+                {
+                    problems.push(format!("{}: {problem}", share.settings.name));
+                }
+                _ if settings.until_end
+                    && matches!(state, State::Loading(..))
+                    && progress.has_committed_goal() => {}
+                _ => return None,
+            }
+        }
+        match problems.is_empty() {
+            true => settings.until_end.then_some(Ok(())),
+            false => {
+                (settings.until_end || has_all).then(|| Err(Error::Stopped(problems.join("; "))))
+            }
+        }
+    }
+
+    /// Moves every table on. Returns the time until one has to be moved again.
+    fn advance(&mut self) -> Duration {
+        let now = self.context.reactor.now();
+        let mut next = now + STOPPED_PAUSE;
+        for slot in self.slots.values_mut() {
+            let was_read = matches!(slot.state, State::Loading(_, true));
+            next = slot.advance(now).map_or(next, |due| due.min(next));
+            self.is_assignment_stale |= match slot.state {
+                State::Loading(_, is_read) => !is_read,
+                _ => was_read,
+            };
+        }
+        match self.assigned_at.map(|at| at + ASSIGN_INTERVAL) {
+            _ if !self.is_assignment_stale => {}
+            Some(allowed) if now < allowed => next = next.min(allowed),
+            _ => self.assign(now),
+        }
+        next.max(now) - now
+    }
+
+    fn assign(&mut self, now: Instant) {
+        let mut places = Vec::new();
+        for (topic, slot) in &mut self.slots {
+            if let State::Loading(loader, is_read) = &mut slot.state {
+                *is_read = true;
+                let place =
+                    |(partition, offset)| (topic.as_str(), partition, Place::Offset(offset));
+                places.extend(loader.offsets().map(place));
+            }
+        }
+        self.consumer.assign(places);
+        (self.assigned_at, self.is_assignment_stale) = (Some(now), false);
+    }
+
+    async fn load(&mut self, piece: &Fetched) {
+        let Context { reactor, memory, wake, .. } = self.context;
+        loop {
+            let (woken, slot) = (wake.notified(), self.slots.get_mut(&*piece.topic));
+            let Some(slot) = slot else { return };
+            let State::Loading(loader, true) = &mut slot.state else { return };
+            if memory.is_held_by_open_files() {
+                self.evict();
+            } else if memory.is_exhausted() || loader.is_full() {
+                _ = reactor.timeout(ASSIGN_INTERVAL, woken).await;
+            } else {
+                match loader.load(piece).await {
+                    Ok(true) => return,
+                    Ok(false) => {}
+                    Err(error) => {
+                        self.is_assignment_stale = true;
+                        return slot.close(error);
+                    }
+                }
+            }
+            self.advance();
+        }
+    }
+
+    /// Closes the largest files of all tables, before they have reached their size.
+    fn evict(&mut self) {
+        let (mut sizes, now) = (Vec::new(), self.context.reactor.now());
+        for loader in self.slots.values_mut().filter_map(Slot::loader) {
+            loader.converter.sinks().for_each(|sink| sizes.extend(sink.open_sizes()));
+        }
+        // A table that is closing still holds its files, and they are not among these.
+        let bytes_max = (self.context.memory.budget_bytes.min(sizes.iter().sum()) / 4) * 3;
+        let threshold = eviction_threshold(sizes, bytes_max);
+        for slot in self.slots.values_mut() {
+            let close = |loader: &mut Loader| {
+                loader.converter.sinks().try_for_each(|of| of.close_from(threshold))
+            };
+            if let Some(Err(error)) = slot.loader().map(close) {
+                self.is_assignment_stale = true;
+                slot.fail(error, now);
+            }
+        }
+    }
+
+    /// Opens the table that an error of the consumer is about again, which also explains a gap.
+    fn blame(&mut self, error: ringlane_client::Error) {
+        let subject = match &error {
+            ringlane_client::Error::Refused(refusal) => refusal.subject.clone(),
+            ringlane_client::Error::Data { place, .. } => place.clone(),
+            _ => String::new(),
+        };
+        let is_about_topic = matches!(&error, ringlane_client::Error::Refused(of) if of.api_key == ringlane_wire::ApiKey::Metadata);
+        let topic = if is_about_topic {
+            Some(&*subject)
+        } else {
+            subject.rsplit_once('-').map(|(topic, _)| topic)
+        };
+        let error = match error.code() {
+            Some(ErrorCode::OFFSET_OUT_OF_RANGE) => {
+                Error::Outdated(format!("{subject} lacks the next offset"))
+            }
+            _ => error.into(),
+        };
+        match topic.and_then(|topic| self.slots.get_mut(topic)) {
+            Some(slot) if matches!(slot.state, State::Loading(_, true)) => slot.close(error),
+            Some(_) => {}
+            None if self.context.settings.until_end => {
+                self.slots.values_mut().for_each(|slot| slot.close(error.clone()))
+            }
+            None => return warn!("cannot fetch: {error}"),
+        }
+        self.is_assignment_stale = true;
+    }
+
+    /// Commits what all tables have read.
+    pub(crate) async fn close(self) {
+        drop(self.consumer);
+        let close = async |Slot { share, state, .. }| {
+            let closed = match state {
+                State::Loading(loader, _) => loader.close().await,
+                State::Closing(job, _) => job.finish().await,
+                State::Waiting(_) | State::Opening(_) => Ok(()),
+            };
+            if let Err(error) = closed {
+                warn!("the last records for {} will be read again: {error}", share.settings.name);
+            }
+        };
+        join_all(self.slots.into_values().map(|slot| Box::pin(close(slot))).collect()).await;
+    }
+}
+
+impl Slot {
+    fn loader(&mut self) -> Option<&mut Loader> {
+        if let State::Loading(loader, _) = &mut self.state { Some(loader) } else { None }
+    }
+
+    /// Returns when it is due next, unless it waits for a job.
+    fn advance(&mut self, now: Instant) -> Option<Instant> {
+        match &mut self.state {
+            State::Waiting(until) if now < *until => return Some(*until),
+            State::Waiting(_) => {
+                self.state = State::Opening(self.share.context.start(self.share.clone().open()))
+            }
+            State::Opening(job) => match job.take()? {
+                Ok(loader) => {
+                    // With records to load, only a commit shows that the problem has passed.
+                    let mut progress = self.share.progress.borrow_mut();
+                    if progress.backlog() == 0 || progress.is_stopped() {
+                        progress.problem = None;
+                    }
+                    self.state = State::Loading(loader.into(), false);
+                }
+                Err(error) => self.fail(error, now),
+            },
+            State::Loading(loader, _) => match loader.advance(now) {
+                Ok(_) if loader.is_outdated() => {
+                    self.close(Error::Outdated("its schema or partition spec has changed".into()))
+                }
+                Ok(due) => return due,
+                Err(error) => self.fail(error, now),
+            },
+            State::Closing(job, cause) => {
+                let error = job.take()?.err().unwrap_or_else(|| cause.clone());
+                self.fail(error, now);
+            }
+        }
+        self.advance(now)
+    }
+
+    /// Commits what was read before `cause`, and then waits.
+    fn close(&mut self, cause: Error) {
+        self.state = match std::mem::replace(&mut self.state, State::Waiting(Instant::default())) {
+            State::Loading(mut loader, _) => {
+                // Only a table that is loading can be asked to free its memory.
+                let closed = loader.converter.sinks().try_for_each(|sink| sink.close_from(0));
+                let closing = async move {
+                    closed?;
+                    loader.close().await
+                };
+                State::Closing(self.share.context.start(closing), cause)
+            }
+            other => other,
+        };
+    }
+
+    /// Drops what was read, and waits.
+    fn fail(&mut self, error: Error, now: Instant) {
+        let (mut progress, table) = (self.share.progress.borrow_mut(), &self.share.settings.name);
+        if self.failing.is_none_or(|(_, commits)| commits != progress.counts.commits) {
+            self.backoff.reset();
+            self.failing = Some((now, progress.counts.commits));
+        }
+        let is_new = progress.problem.as_ref() != Some(&error);
+        let mut pause = self.backoff.next_delay();
+        match &error {
+            Error::Outdated(cause) => info!("opening {table} again: {cause}"),
+            Error::Unavailable(cause) if is_new => warn!("{table} waits: {cause}"),
+            Error::Stopped(cause) if is_new => error!("{table} has stopped: {cause}"),
+            _ => {}
+        }
+        if matches!(error, Error::Stopped(_)) {
+            pause = STOPPED_PAUSE;
+        }
+        if !matches!(error, Error::Outdated(_)) {
+            progress.counts.errors += 1;
+            progress.problem = Some(error);
+        }
+        self.state = State::Waiting(now + pause);
+    }
+}

@@ -1,0 +1,5 @@
+//! The `ringlane-iceberg` binary.
+
+fn main() -> std::process::ExitCode {
+    ringlane_iceberg::main()
+}

@@ -1,0 +1,106 @@
+//! A Parquet file in memory: its finished row groups, and the rows of the next one.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use parquet::basic::{Compression, ZstdLevel};
+use parquet::errors::ParquetError;
+use parquet::file::properties::{EnabledStatistics, WriterProperties};
+use parquet::file::writer::SerializedFileWriter;
+
+use super::column::ColumnBuffer;
+use super::evolve::Binding;
+use super::layout::{Layout, Row};
+use super::statistics;
+use crate::envelope;
+use crate::format::manifest::DataFile;
+
+/// The size of a row group before it is encoded.
+const ROW_GROUP_BYTES: usize = 24 << 20;
+/// Building a dictionary that is then given up costs a hash for each value.
+const DICTIONARY_BYTES_MAX: usize = 256 << 10;
+/// What a column takes beside its values: its vectors, and its statistics once it is written.
+const COLUMN_OVERHEAD_BYTES: usize = 512;
+
+pub(crate) struct OpenFile {
+    layout: Rc<Layout>,
+    buffers: Vec<ColumnBuffer>,
+    buffered_bytes: usize,
+    /// Most files of a backfill over many hours never fill a row group.
+    writer: Option<Box<SerializedFileWriter<Vec<u8>>>>,
+}
+
+impl OpenFile {
+    pub(crate) fn new(layout: Rc<Layout>) -> Self {
+        Self { buffers: layout.buffers(), layout, buffered_bytes: 0, writer: None }
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.encoded_bytes() + self.buffered_bytes + self.buffers.len() * COLUMN_OVERHEAD_BYTES
+    }
+
+    pub(crate) fn encoded_bytes(&self) -> usize {
+        self.writer.as_ref().map_or(0, |writer| writer.bytes_written())
+    }
+
+    /// Appends a row that has passed [`Layout::check`], to a file of about `target_bytes`.
+    pub(crate) fn append(
+        &mut self,
+        bindings: &[Binding],
+        row: Row<'_>,
+        target_bytes: usize,
+    ) -> Result<(), ParquetError> {
+        self.buffered_bytes += self.layout.append(bindings, row, &mut self.buffers);
+        if self.buffered_bytes >= ROW_GROUP_BYTES.min(target_bytes) {
+            self.write_row_group()?;
+        }
+        Ok(())
+    }
+
+    fn write_row_group(&mut self) -> Result<(), ParquetError> {
+        let writer = match &mut self.writer {
+            Some(writer) => writer,
+            none => {
+                let schema = self.layout.parquet.root_schema_ptr();
+                none.insert(SerializedFileWriter::new(Vec::new(), schema, properties())?.into())
+            }
+        };
+        let mut group = writer.next_row_group()?;
+        for buffer in std::mem::replace(&mut self.buffers, self.layout.buffers()) {
+            let mut column = group.next_column()?.expect("each buffer has a column");
+            buffer.write(&mut column)?;
+            column.close()?;
+        }
+        self.buffered_bytes = 0;
+        group.close().map(drop)
+    }
+
+    /// Returns the file, and its description without a path and a partition.
+    pub(crate) fn close(mut self) -> Result<(Vec<u8>, DataFile), ParquetError> {
+        if self.buffered_bytes > 0 {
+            self.write_row_group()?;
+        }
+        let mut writer = self.writer.expect("a file has a row");
+        let metadata = writer.finish()?;
+        let (bytes, groups) = (std::mem::take(writer.inner_mut()), metadata.row_groups());
+        let file = DataFile {
+            rows: metadata.file_metadata().num_rows(),
+            bytes: bytes.len() as i64,
+            columns: statistics::of_columns(&self.layout.leaves, groups),
+            split_offsets: groups.iter().map(|of| of.column(0).byte_range().0 as i64).collect(),
+            ..DataFile::default()
+        };
+        Ok((bytes, file))
+    }
+}
+
+/// Only encodings of Parquet's first version, which every engine reads.
+fn properties() -> Arc<WriterProperties> {
+    let builder = WriterProperties::builder()
+        .set_compression(Compression::ZSTD(ZstdLevel::default()))
+        .set_dictionary_page_size_limit(DICTIONARY_BYTES_MAX)
+        .set_column_dictionary_enabled(envelope::OFFSET.into(), false)
+        .set_statistics_enabled(EnabledStatistics::Chunk)
+        .set_statistics_truncate_length(Some(statistics::BOUND_BYTES_MAX));
+    Arc::new(builder.build())
+}

@@ -1,0 +1,10 @@
+//! From typed values to Parquet files, without I/O.
+
+pub(crate) mod column;
+pub(crate) mod evolve;
+pub(crate) mod file;
+pub(crate) mod layout;
+mod statistics;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,273 @@
+//! Expires our snapshots, and deletes our files that no snapshot refers to.
+//!
+//! Such a file may still be on its way into a commit, from a worker that is frozen. So before
+//! anything is deleted, an empty snapshot records the time before which no file may be committed
+//! any more. That holds whatever the clocks of the workers say.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ringlane_reactor::{Reactor, join_bounded};
+use serde_json::json;
+use tracing::info;
+
+use crate::catalog::Outcome;
+use crate::context::Context;
+use crate::error::Error;
+use crate::files::{Directory, Files, created_ms, malformed};
+use crate::format::manifest;
+use crate::format::metadata::{Metadata, POSITION, Snapshot};
+use crate::position::{Advance, Source};
+use crate::settings::{Settings, TableName};
+use crate::table::Table;
+use crate::{dead_letters, round};
+
+/// Java's default.
+const SNAPSHOT_AGE_MAX_MS: i64 = 5 * 86_400_000;
+/// Each pass holds this many names, and reads all manifests.
+const NAMES_PER_PASS: usize = 100_000;
+const EXPIRED_AT_ONCE: usize = 10_000;
+const EXPIRY_ATTEMPTS: usize = 5;
+const REQUESTS_AT_ONCE: usize = 8;
+
+/// Looks after `table` and its dead letters. Returns the number of files that it has deleted.
+pub(crate) async fn run(table: &Table, source: &Source) -> Result<usize, Error> {
+    let Context { reactor, settings, upkeep, .. } = &*table.context;
+    let _turn = upkeep.acquire().await;
+    let grace: Duration = settings.upkeep_interval.max(10 * settings.commit_interval);
+    let before_ms = reactor.wall_clock_ms() - grace.as_millis() as i64;
+    let fence = Advance { sweeps_before_ms: Some(before_ms), ..Advance::within(source) };
+    let dead_letters = Table::load(&table.context, &dead_letters::name_for(&table.name)).await?;
+    let (mut deleted, mut is_fenced) = (0, false);
+    for target in [table].into_iter().chain(dead_letters.as_deref()) {
+        // Another table may share its files, as after Spark's `snapshot` procedure.
+        if target.reload().await?.property("gc.enabled") == Some(false) {
+            continue;
+        }
+        expire(target).await?;
+        let mut listing =
+            Listing { directories: vec![Directory::Data, Directory::Metadata], token: None };
+        while let Some(mut sweep) = listing.next_pass(target, before_ms).await? {
+            sweep.spare_referenced(target).await?;
+            if !sweep.names.is_empty() && !std::mem::replace(&mut is_fenced, true) {
+                // This also publishes the dead letters that were decided on before it.
+                Box::pin(round::commit(table, &fence, None)).await?;
+                sweep.spare_referenced(target).await?;
+            }
+            deleted += sweep.delete(target).await?;
+        }
+    }
+    Ok(deleted)
+}
+
+/// Returns those of our snapshots that the specification's retention policy does not keep. The
+/// snapshots of other engines are theirs to expire, together with the files that they replaced.
+pub(crate) fn expired(metadata: &Metadata, now_ms: i64) -> Vec<i64> {
+    let age_max =
+        metadata.property("history.expire.max-snapshot-age-ms").unwrap_or(SNAPSHOT_AGE_MAX_MS);
+    let count_min = metadata.property("history.expire.min-snapshots-to-keep").unwrap_or(1);
+    let is_young = |of: &Snapshot, age_max: i64| now_ms.saturating_sub(of.timestamp_ms) <= age_max;
+    let mut kept = BTreeSet::from_iter(metadata.head_id());
+    let mut on_branches = BTreeSet::new();
+    for reference in metadata.refs.values() {
+        kept.insert(reference.snapshot_id);
+        let ancestry = metadata.ancestry(Some(reference.snapshot_id)).enumerate();
+        for (index, snapshot) in ancestry.filter(|_| reference.kind == "branch") {
+            on_branches.insert(snapshot.snapshot_id);
+            if index < reference.min_snapshots_to_keep.unwrap_or(count_min)
+                || is_young(snapshot, reference.max_snapshot_age_ms.unwrap_or(age_max))
+            {
+                kept.insert(snapshot.snapshot_id);
+            }
+        }
+    }
+    let is_expired = |of: &&Snapshot| {
+        of.summary.contains_key(POSITION)
+            && !kept.contains(&of.snapshot_id)
+            && (on_branches.contains(&of.snapshot_id) || !is_young(of, age_max))
+    };
+    metadata
+        .snapshots
+        .iter()
+        .filter(is_expired)
+        .map(|of| of.snapshot_id)
+        .take(EXPIRED_AT_ONCE)
+        .collect()
+}
+
+async fn expire(table: &Table) -> Result<(), Error> {
+    for _ in 0..EXPIRY_ATTEMPTS {
+        let metadata = table.history().await?;
+        let ids = expired(&metadata, table.context.reactor.wall_clock_ms());
+        if ids.is_empty() {
+            break;
+        }
+        // A rollback in between could make one of them the current snapshot.
+        let unmoved = metadata.refs.iter().map(|(name, reference)| {
+            json!({ "type": "assert-ref-snapshot-id", "ref": name, "snapshot-id": reference.snapshot_id })
+        });
+        let update = json!({ "action": "remove-snapshots", "snapshot-ids": ids });
+        match table.commit(unmoved.collect(), vec![update]).await? {
+            Outcome::Conflict => {}
+            Outcome::Committed(_) => {
+                info!("expired {} snapshots of {}", ids.len(), table.name);
+                break;
+            }
+            Outcome::Invalid(reason) => {
+                return Err(Error::Stopped(format!(
+                    "the catalog does not expire snapshots: {reason}"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Goes through our directories.
+struct Listing {
+    directories: Vec<Directory>,
+    token: Option<String>,
+}
+
+/// Old files that no snapshot seen so far refers to.
+struct Sweep {
+    directory: Directory,
+    names: BTreeSet<String>,
+    /// The manifest lists and manifests that were read.
+    seen: BTreeSet<String>,
+}
+
+impl Listing {
+    async fn next_pass(&mut self, table: &Table, before_ms: i64) -> Result<Option<Sweep>, Error> {
+        let Some(&directory) = self.directories.last() else { return Ok(None) };
+        let mut names = BTreeSet::new();
+        while names.len() < NAMES_PER_PASS {
+            let files = table.files().await?;
+            let part = files.store.list(&files.directory(directory), self.token.as_deref()).await?;
+            let is_old = |name: &String| created_ms(name).is_some_and(|ms| ms < before_ms);
+            names.extend(part.objects.into_iter().filter(is_old));
+            self.token = part.next;
+            if self.token.is_none() {
+                self.directories.pop();
+                break;
+            }
+        }
+        Ok(Some(Sweep { directory, names, seen: BTreeSet::new() }))
+    }
+}
+
+impl Sweep {
+    /// Any file that cannot be read ends the sweep, since it may refer to one of the names.
+    async fn spare_referenced(&mut self, table: &Table) -> Result<(), Error> {
+        if self.names.is_empty() {
+            return Ok(());
+        }
+        let mut snapshots = table.history().await?.snapshots;
+        snapshots.retain(|snapshot| self.seen.insert(snapshot.manifest_list.clone()));
+        // Most files are in the newest one.
+        snapshots.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.sequence_number));
+        for some in snapshots.chunks(REQUESTS_AT_ONCE) {
+            let files = table.files().await?;
+            some.iter().for_each(|snapshot| self.spare(&files, &snapshot.manifest_list));
+            let lists = some.iter().map(|snapshot| Box::pin(files.manifests(snapshot)));
+            for list in join_bounded(REQUESTS_AT_ONCE, lists).await {
+                for manifest in list? {
+                    self.spare(&files, &manifest.path);
+                    let is_due = self.directory == Directory::Data && manifest.content == 0;
+                    if is_due && !self.names.is_empty() && self.seen.insert(manifest.path.clone()) {
+                        let bytes = table.files().await?.read(&manifest.path).await?;
+                        let spared =
+                            manifest::for_each_live(&bytes, |path| self.spare(&files, path));
+                        spared.map_err(|error| malformed(&manifest.path, &error))?;
+                    }
+                }
+            }
+            if self.names.is_empty() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn spare(&mut self, files: &Files, path: &str) {
+        if let Some(name) = files.own_name(path) {
+            self.names.remove(name);
+        }
+    }
+
+    async fn delete(self, table: &Table) -> Result<usize, Error> {
+        for some in Vec::from_iter(&self.names).chunks(100 * REQUESTS_AT_ONCE) {
+            let files = table.files().await?;
+            let keys =
+                Vec::from_iter(some.iter().map(|name| files.directory(self.directory) + name));
+            let deletions = keys.iter().map(|key| files.store.delete(key));
+            join_bounded(REQUESTS_AT_ONCE, deletions)
+                .await
+                .into_iter()
+                .collect::<Result<(), _>>()?;
+        }
+        Ok(self.names.len())
+    }
+}
+
+/// A table as a reader finds it.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct Contents {
+    /// The Parquet files of its current snapshot.
+    pub data_files: Vec<Bytes>,
+    /// The number of manifests that list them.
+    pub manifests: usize,
+}
+
+/// Reads a whole table into memory, for tests. One that does not exist is empty.
+///
+/// # Errors
+/// The catalog or the store fails, or a file is missing.
+pub async fn contents(
+    reactor: &Reactor,
+    settings: &Settings,
+    table: &str,
+) -> Result<Contents, Error> {
+    let name =
+        TableName::parse(table).ok_or_else(|| Error::Stopped(format!("{table} is no table")))?;
+    let table = Table::load(&Context::new(reactor, settings.clone()).await?, &name).await?;
+    let head = table.as_ref().and_then(|table| table.metadata().head().cloned());
+    let Some((table, head)) = table.zip(head) else { return Ok(Contents::default()) };
+    let (files, mut contents, mut paths) = (table.files().await?, Contents::default(), Vec::new());
+    for manifest in files.manifests(&head).await? {
+        let listed = manifest::for_each_live(&files.read(&manifest.path).await?, |path| {
+            paths.push(path.to_owned())
+        });
+        listed.map_err(|error| malformed(&manifest.path, &error))?;
+        contents.manifests += 1;
+    }
+    for path in paths {
+        contents.data_files.push(files.read(&path).await?);
+    }
+    Ok(contents)
+}
+
+#[test]
+fn expiry_keeps_what_references_retain_and_what_other_engines_wrote() {
+    let snapshot = |id: i64| {
+        let summary = if id == 2 { json!({}) } else { json!({ POSITION: "" }) };
+        json!({ "snapshot-id": id, "parent-snapshot-id": id - 1, "timestamp-ms": id * 10, "summary": summary })
+    };
+    let expired_with = |main: serde_json::Value| {
+        let table = json!({
+            "snapshots": Vec::from_iter((1..=8).map(snapshot)),
+            "properties": { "history.expire.max-snapshot-age-ms": "35" },
+            "refs": { "main": main, "audit": { "type": "tag", "snapshot-id": 3 } },
+        });
+        expired(&serde_json::from_value(table).unwrap(), 100)
+    };
+    assert_eq!(expired_with(json!({ "type": "branch", "snapshot-id": 8 })), [1, 4, 5, 6]);
+    assert_eq!(
+        expired_with(json!({ "type": "branch", "snapshot-id": 8, "min-snapshots-to-keep": 4 })),
+        [1, 4]
+    );
+    // After a rollback, the abandoned snapshots stay for as long as they are young.
+    assert_eq!(expired_with(json!({ "type": "branch", "snapshot-id": 5 })), [1, 4, 6]);
+}

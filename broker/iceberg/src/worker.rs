@@ -1,0 +1,215 @@
+//! A member of the consumer group that shares the topics' partitions.
+//!
+//! The group only divides the work, and shows its lag. No commit to a table depends on it.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ringlane_client::{Assignor, Client, Committer, GroupConfig, GroupSession};
+use ringlane_reactor::{Either, Queue, race};
+use ringlane_registry::client::Client as Registry;
+use ringlane_wire::{ErrorCode, Uuid};
+use tracing::{debug, info, warn};
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::generation::Generation;
+use crate::loader::Share;
+use crate::metrics;
+use crate::progress::{Board, Offsets};
+use crate::settings::Settings;
+
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// For the last commits before a rebalance or the exit. Kubernetes waits 30 s by default.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
+const FAREWELL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The id and the number of partitions of each selected topic that exists.
+type Topics = BTreeMap<String, (Uuid, usize)>;
+
+struct Worker {
+    context: Rc<Context>,
+    client: Client,
+    registry: Registry,
+    board: Rc<Board>,
+}
+
+/// Loads the topics of `settings` until `stop` is ready, and then commits what it has read.
+///
+/// # Errors
+/// No table can go on without an operator.
+pub async fn run(
+    client: Client,
+    registry: Registry,
+    settings: Settings,
+    stop: impl Future<Output = ()>,
+) -> Result<(), Error> {
+    let context = Context::new(client.reactor(), settings).await?;
+    let (board, settings) = (Rc::<Board>::default(), &context.settings);
+    let _server = metrics::serve(&context, &board).await?;
+    let _display =
+        context.reactor.spawn(Queue::Client, metrics::display(context.clone(), board.clone()));
+    let config = GroupConfig {
+        session_timeout: settings.session_timeout,
+        heartbeat_interval: Duration::from_secs(3).min(settings.session_timeout / 4),
+        ..GroupConfig::new(&settings.group, &settings.topics)
+    };
+    let mut session = GroupSession::new(&client, config, Assignor::RoundRobin);
+    let worker = Worker { context: context.clone(), client, registry, board };
+    let result = Box::pin(worker.take_part(&mut session, stop)).await;
+    _ = context.reactor.timeout(FAREWELL_TIMEOUT, session.leave()).await;
+    result
+}
+
+impl Worker {
+    async fn take_part(
+        &self,
+        session: &mut GroupSession,
+        stop: impl Future<Output = ()>,
+    ) -> Result<(), Error> {
+        let (reactor, mut stop, mut is_first) = (&self.context.reactor, pin!(stop), true);
+        loop {
+            let joined =
+                race(stop.as_mut(), self.join(session, std::mem::take(&mut is_first))).await;
+            let Either::Second(joined) = joined else { return Ok(()) };
+            let (topics, shares) = joined?;
+            let committer = session.committer().expect("it has joined");
+            let mut generation = Generation::new(&self.context, &self.client, shares.clone());
+            let changes = race(session.outdated(), self.watch(&topics, &shares));
+            let interruptions = race(stop.as_mut(), race(changes, self.keep_reporting(&committer)));
+            let end = match race(interruptions, generation.run(self.client.config().retry_timeout))
+                .await
+            {
+                Either::First(Either::First(())) => Some(Ok(())),
+                Either::First(Either::Second(_)) => None,
+                Either::Second(end) => Some(end),
+            };
+            if reactor.timeout(CLOSE_TIMEOUT, generation.close()).await.is_err() {
+                warn!("the last commits take too long, so their records may be read again");
+            }
+            _ = reactor.timeout(FAREWELL_TIMEOUT, committer.commit(&self.group_offsets())).await;
+            if let Some(end) = end {
+                return end;
+            }
+        }
+    }
+
+    /// Retries for as long as that may help. A topic that is missing at first is a typing error.
+    async fn join(
+        &self,
+        session: &mut GroupSession,
+        is_first: bool,
+    ) -> Result<(Topics, Vec<Share>), Error> {
+        let settings = &self.context.settings;
+        self.board.borrow().values().for_each(|progress| progress.borrow_mut().partitions.clear());
+        loop {
+            let attempt = async {
+                for topic in settings.topics.iter().filter(|_| is_first) {
+                    self.client.topic(topic).await?;
+                }
+                let topics = self.discover().await?;
+                session.subscribe(topics.keys().cloned().collect());
+                Ok::<_, ringlane_client::Error>((topics, session.join().await?))
+            };
+            match attempt.await {
+                Ok((topics, assigned)) => {
+                    let count: usize = assigned.values().map(Vec::len).sum();
+                    info!("joined the group {} with {count} partitions", settings.group);
+                    self.board.borrow_mut().retain(|topic, _| topics.contains_key(topic));
+                    let shares = assigned
+                        .into_iter()
+                        .map(|(topic, partitions)| self.share(topic, partitions));
+                    return Ok((topics, shares.collect::<Result<_, _>>()?));
+                }
+                Err(error) => {
+                    let is_missing = error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+                    match Error::from(error) {
+                        Error::Unavailable(cause) if !is_missing && !settings.until_end => {
+                            warn!("{cause}")
+                        }
+                        error => return Err(error),
+                    }
+                }
+            }
+            self.context.reactor.sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    fn share(&self, topic: String, partitions: Vec<i32>) -> Result<Share, Error> {
+        let settings = self.context.settings.table(&topic);
+        let settings = Rc::new(settings.map_err(|error| Error::Stopped(error.to_string()))?);
+        let progress = self.board.borrow_mut().entry(topic).or_default().clone();
+        let offsets = partitions.iter().map(|partition| (*partition, Offsets::default()));
+        progress.borrow_mut().partitions = offsets.collect();
+        progress.borrow_mut().report.table = settings.name.to_string();
+        let (context, client, registry) =
+            (self.context.clone(), self.client.clone(), self.registry.clone());
+        Ok(Share { context, client, registry, settings, partitions, progress })
+    }
+
+    async fn discover(&self) -> Result<Topics, ringlane_client::Error> {
+        let settings = &self.context.settings;
+        let known = if settings.pattern.is_some() {
+            self.client.all_topics().await?
+        } else {
+            let names = Vec::from_iter(settings.topics.iter().map(String::as_str));
+            match self.client.refresh(&names).await {
+                Err(error) if error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+                    return Err(error);
+                }
+                _ => names.iter().filter_map(|name| self.client.known_topic(name)).collect(),
+            }
+        };
+        let selected = known.iter().filter(|topic| settings.selects(&topic.name));
+        Ok(selected
+            .map(|topic| (topic.name.to_string(), (topic.id, topic.partitions.len())))
+            .collect())
+    }
+
+    /// Returns once a topic or a partition was added or removed. Meanwhile it keeps the lag of the
+    /// tables current that read nothing.
+    async fn watch(&self, topics: &Topics, shares: &[Share]) {
+        let reactor = &self.context.reactor;
+        loop {
+            reactor.sleep(DISCOVERY_INTERVAL).await;
+            if self.discover().await.is_ok_and(|now| now != *topics) {
+                return;
+            }
+            for share in shares.iter().filter(|share| share.progress.borrow().problem.is_some()) {
+                _ = reactor.timeout(DISCOVERY_INTERVAL, share.find_ends()).await;
+            }
+        }
+    }
+
+    fn group_offsets(&self) -> Vec<ringlane_client::CommittedOffset> {
+        let board = self.board.borrow();
+        board.iter().flat_map(|(topic, progress)| progress.borrow().group_offsets(topic)).collect()
+    }
+
+    /// Copies the tables' offsets to the group whenever they have changed. Never returns.
+    async fn keep_reporting(&self, committer: &Committer) {
+        let mut reported = Vec::new();
+        loop {
+            self.context.reactor.sleep(REPORT_INTERVAL).await;
+            let offsets = self.group_offsets();
+            let changed = offsets
+                .iter()
+                .enumerate()
+                .filter(|(at, offset)| reported.get(*at) != Some(*offset));
+            match committer.commit(&Vec::from_iter(changed.map(|(_, offset)| offset.clone()))).await
+            {
+                Ok(()) => reported = offsets,
+                Err(error) if error.code() == Some(ErrorCode::GROUP_AUTHORIZATION_FAILED) => {
+                    warn!("the group will not show the lag: {error}");
+                    return pending().await;
+                }
+                Err(error) => debug!("cannot commit the group's offsets: {error}"),
+            }
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! The consumer instances of this broker, and the way to those of the others.
+//!
+//! A generated name says which broker has the instance. A caller's own name has to stay as it is,
+//! so all brokers are asked for it once.
+
+pub(crate) mod forward;
+mod instance;
+mod options;
+mod reader;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use ringlane_reactor::join_all;
+
+use crate::caller::Caller;
+use crate::error::{self, Error, Result};
+use crate::service::Service;
+use forward::{Forwarded, Operation, Peers, Reply};
+use instance::Instance;
+use options::Options;
+
+/// Confluent's names begin so, too.
+const GENERATED_PREFIX: &str = "rest-consumer-";
+const NAME_BYTES_MAX: usize = 255;
+const LOCATIONS_MAX: usize = 4096;
+
+/// The principal, the group and the name. Nobody reaches the instance of another principal.
+type Key = (String, String, String);
+
+pub(crate) struct Instances {
+    service: Rc<Service>,
+    own: RefCell<BTreeMap<Key, Rc<Instance>>>,
+    /// The brokers at which callers' own names were last found.
+    locations: RefCell<BTreeMap<Key, i32>>,
+    peers: Peers,
+}
+
+fn not_found() -> Error {
+    Error::new(error::NO_INSTANCE, "Consumer instance not found.")
+}
+
+/// Returns the broker in a generated name.
+fn broker_of(name: &str) -> Option<i32> {
+    let (broker, random) = name.strip_prefix(GENERATED_PREFIX)?.split_once('-')?;
+    broker.parse().ok().filter(|_| random.len() == 32 && u128::from_str_radix(random, 16).is_ok())
+}
+
+impl Instances {
+    pub(crate) fn new(service: Rc<Service>) -> Self {
+        let (own, locations, peers) = Default::default();
+        Self { service, own, locations, peers }
+    }
+
+    /// Forgets the instances that have ended, and returns the number of the others.
+    pub(crate) fn sweep(&self) -> usize {
+        self.own.borrow_mut().retain(|_, instance| !instance.has_ended());
+        self.own.borrow().len()
+    }
+
+    /// Returns the name of the new instance.
+    pub(crate) async fn create(&self, caller: &Caller, group: &str, body: &[u8]) -> Result<String> {
+        let (Service { reactor, config, .. }, options) = (&*self.service, Options::parse(body)?);
+        let random = || format!("{:016x}{:016x}", reactor.random_u64(), reactor.random_u64());
+        let name = options
+            .name
+            .clone()
+            .unwrap_or_else(|| format!("{GENERATED_PREFIX}{}-{}", config.broker_id, random()));
+        if name.is_empty() || name.len().max(group.len()) > NAME_BYTES_MAX {
+            let problem =
+                format!("The names of an instance and its group have 1 to {NAME_BYTES_MAX} bytes.");
+            return Err(Error::new(error::CONSUMER_CONFIG, problem));
+        }
+        let key = (caller.identity.principal.clone(), group.to_owned(), name.clone());
+        let is_elsewhere = options.name.is_some() && self.search(&key).await.is_some();
+        let count = self.sweep();
+        if is_elsewhere || self.own.borrow().contains_key(&key) {
+            return Err(Error::new(
+                error::NAME_TAKEN,
+                "The group has a consumer instance of that name.",
+            ));
+        }
+        if count >= config.consumers_max {
+            let problem = format!(
+                "This broker has {count} consumer instances: see ringlane.rest.consumers.max."
+            );
+            return Err(Error::new(error::TOO_MANY, problem));
+        }
+        let instance = Instance::start(self.service.clone(), caller, group, options);
+        self.own.borrow_mut().insert(key, instance.into());
+        Ok(name)
+    }
+
+    /// Carries `operation` out, on whichever broker has the instance.
+    pub(crate) async fn call(&self, key: Key, operation: Operation) -> Result<Reply> {
+        if let Some(instance) = self.find(&key) {
+            return instance.call(operation).await.ok_or_else(not_found);
+        }
+        let (call, brokers) =
+            (Forwarded::new(&key, Some(operation)), self.service.host.other_brokers());
+        let remembered = self.locations.borrow_mut().remove(&key);
+        let known = broker_of(&key.2).or(remembered);
+        for is_search in [false, true] {
+            let broker = if is_search {
+                self.search(&key).await.filter(|of| Some(*of) != known)
+            } else {
+                known
+            };
+            let Some((broker, address)) = brokers.iter().find(|(id, _)| Some(*id) == broker) else {
+                continue;
+            };
+            if let Some(reply) = self.peers.call(&self.service, address, &call).await? {
+                let mut locations = self.locations.borrow_mut();
+                if locations.len() >= LOCATIONS_MAX {
+                    locations.clear();
+                }
+                locations.insert(key, *broker);
+                return Ok(reply);
+            }
+        }
+        Err(not_found())
+    }
+
+    /// Serves what another broker has forwarded. Returns `None` if the instance is not here.
+    pub(crate) async fn serve(&self, call: Forwarded) -> Option<Reply> {
+        let instance = self.find(&(call.principal, call.group, call.name))?;
+        match call.operation {
+            Some(operation) => instance.call(operation).await,
+            None => Some(Reply::empty()),
+        }
+    }
+
+    fn find(&self, key: &Key) -> Option<Rc<Instance>> {
+        self.own.borrow().get(key).filter(|instance| !instance.has_ended()).cloned()
+    }
+
+    /// Returns the other broker that has the instance, of those that respond.
+    async fn search(&self, key: &Key) -> Option<i32> {
+        let (call, brokers) = (Forwarded::new(key, None), self.service.host.other_brokers());
+        let ask = async |(id, address): &(i32, String)| {
+            self.peers.call(&self.service, address, &call).await.ok().flatten().map(|_| *id)
+        };
+        join_all(brokers.iter().map(|broker| Box::pin(ask(broker))).collect())
+            .await
+            .into_iter()
+            .flatten()
+            .next()
+    }
+}
+
+#[test]
+fn only_a_generated_name_has_a_broker() {
+    assert_eq!(broker_of(&format!("rest-consumer-12-{}", "0a".repeat(16))), Some(12));
+    assert_eq!(["rest-consumer-12-a", "mine"].map(broker_of), [None; 2]);
+}

@@ -1,0 +1,181 @@
+//! Turns JSON into records, and hands them to the caller's producer, which waits for `acks=all`.
+
+mod splitter;
+pub(crate) mod v2;
+pub(crate) mod v3;
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use ringlane_batch::Header;
+use ringlane_client::{Acknowledged, Delivery, Producer, ProducerRecord, TopicInfo, murmur2};
+use ringlane_reactor::LocalFuture;
+use ringlane_schemas::framing::{self, SchemaId};
+use ringlane_wire::ErrorCode;
+use serde_json::value::RawValue;
+
+use crate::caller::{self, Caller};
+use crate::error::{self, Error, Result};
+use crate::json;
+use crate::media::Format;
+use crate::schemas::Registered;
+
+/// How the JSON of a key or a value becomes bytes.
+#[derive(Clone)]
+enum Encoding {
+    Binary,
+    Json,
+    String,
+    Schema(Arc<Registered>),
+    /// The format needs a schema, and the request names none.
+    Missing {
+        is_key: bool,
+    },
+}
+
+#[derive(Default)]
+struct Outgoing {
+    partition: Option<i32>,
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+    headers: Vec<(String, Option<Vec<u8>>)>,
+    timestamp: Option<i64>,
+}
+
+impl Encoding {
+    /// Returns `None` for a format with schemas.
+    fn plain(format: Format) -> Option<Self> {
+        match format {
+            Format::Binary => Some(Self::Binary),
+            Format::Json => Some(Self::Json),
+            Format::String => Some(Self::String),
+            Format::Schema(_) => None,
+        }
+    }
+
+    /// JSON's null is a null key or a tombstone, in every format.
+    fn encode(&self, data: Option<&RawValue>) -> Result<Option<Vec<u8>>> {
+        let Some(data) = data.map(RawValue::get) else { return Ok(None) };
+        let string = |what: &str| {
+            let wrong = |_| {
+                Error::new(
+                    error::BAD_REQUEST,
+                    format!("Bad Request: data={data:.80} is not {what}."),
+                )
+            };
+            serde_json::from_str::<String>(data).map_err(wrong)
+        };
+        Ok(Some(match self {
+            Self::Binary => json::decode_base64(&string("a base64 string")?)?,
+            Self::String => string("a string")?.into_bytes(),
+            Self::Json => {
+                let mut bytes = Vec::with_capacity(data.len());
+                json::push_compact(&mut bytes, data.as_bytes());
+                bytes
+            }
+            Self::Schema(registered) => {
+                let failed = |error| {
+                    Error::new(
+                        error::CONVERSION,
+                        format!("Conversion of JSON to Object failed: {error}"),
+                    )
+                };
+                framing::frame(
+                    SchemaId::Id(registered.id),
+                    &registered.schema.encode(data, None).map_err(failed)?,
+                )
+            }
+            Self::Missing { is_key } => {
+                let (code, part) = if *is_key {
+                    (error::NO_KEY_SCHEMA, "key")
+                } else {
+                    (error::NO_VALUE_SCHEMA, "value")
+                };
+                return Err(Error::new(
+                    code,
+                    format!("The request has {part}s, but no {part}_schema or {part}_schema_id."),
+                ));
+            }
+        }))
+    }
+}
+
+impl Outgoing {
+    fn len_bytes(&self) -> usize {
+        let headers = self
+            .headers
+            .iter()
+            .map(|(name, value)| name.len() + value.as_ref().map_or(0, Vec::len));
+        [&self.key, &self.value].into_iter().flatten().map(Vec::len).chain(headers).sum()
+    }
+
+    async fn hand_to(
+        &self,
+        producer: &Producer,
+        topic: &str,
+    ) -> std::result::Result<Delivery, ringlane_client::Error> {
+        let headers = self
+            .headers
+            .iter()
+            .map(|(name, value)| Header { key: name.as_bytes(), value: value.as_deref() });
+        let (key, value, headers) =
+            (self.key.as_deref(), self.value.as_deref(), Vec::from_iter(headers));
+        let record = ProducerRecord { key, value, headers: &headers, timestamp: self.timestamp };
+        producer.send(topic, self.partition, &record).await
+    }
+}
+
+/// Returns the topic, which is created if the broker does that for producers.
+async fn topic_for(caller: &Caller, topic: &str) -> Result<Rc<TopicInfo>> {
+    caller::check_topic_name(topic)?;
+    Ok(caller.writer.topic(topic).await?)
+}
+
+/// Queues `record` after the caller's earlier ones. The result waits for its acknowledgement.
+///
+/// A broker rejects a whole batch for one invalid record, which may be another request's. So a
+/// record that `is_alone` in its request, and thus has no order to keep, is then sent by itself.
+async fn send(
+    caller: &Rc<Caller>,
+    mut topic: Rc<TopicInfo>,
+    mut record: Outgoing,
+    is_alone: bool,
+) -> Result<LocalFuture<'static, Result<Acknowledged>>> {
+    match (record.partition, &record.key) {
+        (Some(partition), _) if caller::check_partition(&topic, partition).is_err() => {
+            topic = Box::pin(caller::current_topic(&caller.writer, &topic.name)).await?;
+            caller::check_partition(&topic, partition)?;
+        }
+        // The producer would still count the partitions of a topic that was created again.
+        (None, Some(key)) => {
+            record.partition =
+                Some(((murmur2(key) & 0x7fff_ffff) as usize % topic.partitions.len()) as i32);
+        }
+        _ => {}
+    }
+    let (caller, producer) = (caller.clone(), caller.producer());
+    let delivery = record.hand_to(&producer, &topic.name).await;
+    let delivery = delivery.inspect_err(|_| caller.replace_producer(&producer))?;
+    let record = is_alone.then_some(record);
+    Ok(Box::pin(async move {
+        let error = match delivery.await {
+            Ok(acknowledged) => return Ok(acknowledged),
+            Err(error) => error,
+        };
+        let is_rejected = matches!(error, ringlane_client::Error::Refused(_));
+        match (error.code(), record) {
+            (Some(ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP), Some(record))
+                if is_rejected =>
+            {
+                let producer = caller.lone_producer();
+                return Ok(Box::pin(record.hand_to(&producer, &topic.name)).await?.await?);
+            }
+            // It has got no producer id, and would never ask again.
+            (Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED), _) => {
+                caller.replace_producer(&producer)
+            }
+            _ => {}
+        }
+        Err(error.into())
+    }))
+}

@@ -1,0 +1,404 @@
+//! `POST /v3/clusters/ID/topics/TOPIC/records`: any number of records, and a report for each, in
+//! their order. Both flow for as long as the caller keeps the request open.
+
+use std::collections::VecDeque;
+use std::future::{pending, ready};
+use std::io::Write;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use futures_util::{FutureExt, stream};
+use ringlane_client::Acknowledged;
+use ringlane_http::{Request, RequestBody, ResponseBody};
+use ringlane_reactor::{Either, LocalFuture, race};
+use serde::Deserialize;
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::splitter::Splitter;
+use super::{Encoding, Outgoing};
+use crate::body;
+use crate::budget::Charge;
+use crate::caller::Caller;
+use crate::error::{self, Error, Result};
+use crate::json::{self, List, Number};
+use crate::login::Recheck;
+use crate::media::Format;
+use crate::schemas::{Choice, Naming, Wanted};
+use crate::service::Service;
+
+/// So many records of one request may wait for their acknowledgement, with so many bytes.
+const PENDING_MAX: usize = 2000;
+const PENDING_BYTES_MAX: usize = 2 << 20;
+/// What a record takes beside its bytes, until it is reported.
+const RECORD_OVERHEAD_BYTES: usize = 512;
+/// A body of a known length up to this gets all its reports at once, with their length.
+const WHOLE_BYTES_MAX: u64 = 16 << 10;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Record {
+    partition_id: Option<Number<i32>>,
+    #[serde(default)]
+    headers: List<Header>,
+    key: Option<Part>,
+    value: Option<Part>,
+    timestamp: Option<Box<RawValue>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Header {
+    name: String,
+    value: Option<String>,
+}
+
+/// A key or a value.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Part {
+    #[serde(rename = "type")]
+    format: Option<String>,
+    subject: Option<String>,
+    subject_name_strategy: Option<String>,
+    schema_id: Option<Number<i32>>,
+    schema_version: Option<Number<i32>>,
+    schema: Option<String>,
+    data: Option<Box<RawValue>>,
+}
+
+/// A report, once its record is acknowledged.
+type Report = LocalFuture<'static, Vec<u8>>;
+
+struct Producing {
+    service: Rc<Service>,
+    caller: Rc<Caller>,
+    recheck: Recheck,
+    topic: String,
+    /// `None` at its end, and after an error that ends the stream.
+    body: Option<RequestBody>,
+    splitter: Splitter,
+    /// For the bytes of the chunk and of the object that is not complete.
+    unparsed: Charge,
+    /// With the size of each record.
+    reports: VecDeque<(Report, usize)>,
+    pending_bytes: usize,
+    is_first: bool,
+    /// The schemas of the last key and value, until the next chunk.
+    recent: [Option<(Wanted, Encoding)>; 2],
+}
+
+/// Once a record was read, the status is 200, and only the reports tell what became of them.
+pub(crate) async fn produce(
+    (service, caller): (Rc<Service>, Rc<Caller>),
+    (request, body): (Request, RequestBody),
+    topic: String,
+) -> Result<ResponseBody> {
+    let is_small = body.remaining().is_some_and(|bytes| bytes <= WHOLE_BYTES_MAX);
+    let (recheck, unparsed) = (Recheck::new(&service, request), service.bytes.take(0)?);
+    let (splitter, reports, pending_bytes, recent) = Default::default();
+    let mut producing = Producing {
+        service,
+        caller,
+        recheck,
+        topic,
+        body: Some(body),
+        splitter,
+        unparsed,
+        reports,
+        pending_bytes,
+        is_first: true,
+        recent,
+    };
+    // Reading asks a client that has sent `Expect: 100-continue` for its body.
+    if is_small || producing.body.as_ref().is_some_and(RequestBody::is_withheld) {
+        let chunk = body::next_chunk(producing.body.as_mut().expect("it is new")).await;
+        producing.take_chunk(chunk).await;
+    }
+    if !is_small {
+        let next = |mut producing: Box<Producing>| async {
+            let reports = producing.next_reports().await?;
+            Some((producing.service.bytes.hold(reports), producing))
+        };
+        return Ok(ResponseBody::Stream(Box::pin(stream::unfold(Box::new(producing), next))));
+    }
+    let empty = || Error::new(error::EMPTY_PAYLOAD, "Payload error. The body is empty.");
+    let mut all = producing.next_reports().await.ok_or_else(empty)?;
+    while let Some(reports) = producing.next_reports().await {
+        all.extend(reports);
+    }
+    Ok(ResponseBody::Whole(all.into()))
+}
+
+impl Producing {
+    /// Reads and sends records until a report is ready. Returns all that are, or `None` at the end.
+    async fn next_reports(&mut self) -> Option<Vec<u8>> {
+        let mut all = loop {
+            let has_room =
+                self.reports.len() < PENDING_MAX && self.pending_bytes < PENDING_BYTES_MAX;
+            if has_room && self.send_next().await {
+                continue;
+            }
+            let body = self.body.as_mut().filter(|_| has_room);
+            if body.is_none() && self.reports.is_empty() {
+                return None;
+            }
+            let report = async {
+                match self.reports.front_mut() {
+                    Some((report, _)) => report.await,
+                    None => pending().await,
+                }
+            };
+            let chunk = async {
+                match body {
+                    Some(body) => body::next_chunk(body).await,
+                    None => pending().await,
+                }
+            };
+            match race(report, chunk).await {
+                Either::First(report) => break report,
+                Either::Second(chunk) => self.take_chunk(chunk).await,
+            }
+        };
+        self.pop_report();
+        while let Some(report) =
+            self.reports.front_mut().and_then(|(report, _)| report.now_or_never())
+        {
+            all.extend(report);
+            self.pop_report();
+        }
+        Some(all)
+    }
+
+    fn pop_report(&mut self) {
+        self.pending_bytes -= self.reports.pop_front().expect("it was ready").1;
+    }
+
+    async fn take_chunk(&mut self, chunk: Result<Option<Bytes>>) {
+        self.recent = Default::default();
+        self.unparsed = self.service.bytes.force(0);
+        let taken = async {
+            let Some(chunk) = chunk? else {
+                self.body = None;
+                let cut = || Error::new(error::BAD_REQUEST, "The body ends inside a record.");
+                return self.splitter.is_empty().then_some(()).ok_or_else(cut);
+            };
+            self.recheck.check(&self.service).await?;
+            self.unparsed = self.service.bytes.take(self.splitter.partial_bytes() + chunk.len())?;
+            self.splitter.push(chunk);
+            Ok(())
+        };
+        if let Err(error) = taken.await {
+            self.end_with(error);
+        }
+    }
+
+    /// Reports `error` after the records before it, and takes no more.
+    fn end_with(&mut self, error: Error) {
+        let (service, body) = (self.service.clone(), self.body.take());
+        self.splitter = Splitter::default();
+        self.reports.push_back((
+            Box::pin(async move {
+                if let Some(mut body) = body {
+                    body::discard(&service, &mut body).await;
+                }
+                failure(error)
+            }),
+            0,
+        ));
+    }
+
+    /// Sends the next complete object, and returns whether there was one.
+    async fn send_next(&mut self) -> bool {
+        let (next, bytes_max) = (self.splitter.next(), self.service.config.body_bytes_max);
+        let len_bytes =
+            next.iter().flatten().map(Vec::len).sum::<usize>() + self.splitter.partial_bytes();
+        let object = match next {
+            _ if len_bytes > bytes_max => Err(body::too_large(bytes_max)),
+            Ok(None) => return false,
+            Ok(Some(object)) => Ok(object),
+            Err(error) => Err(error),
+        };
+        match object {
+            Ok(object) => {
+                let (report, len_bytes) = self
+                    .send(object)
+                    .await
+                    .unwrap_or_else(|error| (Box::pin(ready(failure(error))), 0));
+                self.pending_bytes += len_bytes;
+                self.reports.push_back((report, len_bytes));
+                self.service.reactor.yield_if_due().await;
+            }
+            Err(error) => self.end_with(error),
+        }
+        true
+    }
+
+    async fn send(&mut self, object: Vec<u8>) -> Result<(Report, usize)> {
+        let has_ended = self.body.as_ref().is_none_or(|body| body.remaining() == Some(0));
+        let is_alone = std::mem::take(&mut self.is_first) && has_ended && self.splitter.is_empty();
+        let (service, len_bytes) = (self.service.clone(), object.len());
+        let record = service.convert(len_bytes, move || json::parse::<Record>(&object)).await?;
+        let mut record = record.map_err(|error| Error { code: error::BAD_REQUEST, ..error })?;
+        let topic = super::topic_for(&self.caller, &self.topic).await?;
+        let encodings = [
+            self.encoding(record.key.as_mut(), true).await?,
+            self.encoding(record.value.as_mut(), false).await?,
+        ];
+        let (own, now_ms) = (encodings.clone(), service.reactor.wall_clock_ms());
+        let outgoing = service.convert(len_bytes, move || record.encode(&own, now_ms)).await??;
+        let len_bytes = outgoing.len_bytes() + RECORD_OVERHEAD_BYTES;
+        let charge = service.bytes.take(len_bytes)?;
+        let mut report = self.report_head(&outgoing, &encodings);
+        let delivery = super::send(&self.caller, topic, outgoing, is_alone).await?;
+        let report = async move {
+            let (delivered, _charge) = (delivery.await, charge);
+            delivered.map_or_else(failure, |Acknowledged { partition, offset }| {
+                _ = write!(report, "\"partition_id\":{partition},\"offset\":{offset}}}\r\n");
+                report
+            })
+        };
+        Ok((Box::pin(report), len_bytes))
+    }
+
+    async fn encoding(
+        &mut self,
+        part: Option<&mut Part>,
+        is_key: bool,
+    ) -> Result<Option<Encoding>> {
+        let Some(part) = part else { return Ok(None) };
+        let wanted = match part.source(&self.topic, is_key)? {
+            Either::First(plain) => return Ok(Some(plain)),
+            Either::Second(wanted) => wanted,
+        };
+        let recent = &mut self.recent[usize::from(is_key)];
+        if recent.as_ref().is_none_or(|(last, _)| *last != wanted) {
+            let registered =
+                Box::pin(self.service.schemas.find(&self.caller.identity, wanted.clone())).await?;
+            *recent = Some((wanted, Encoding::Schema(registered)));
+        }
+        Ok(recent.as_ref().map(|(_, encoding)| encoding.clone()))
+    }
+
+    /// Returns a report of success, up to its partition and offset.
+    fn report_head(&self, record: &Outgoing, encodings: &[Option<Encoding>; 2]) -> Vec<u8> {
+        let (mut json, topic) = (Vec::with_capacity(320), &self.topic);
+        json.extend_from_slice(b"{\"error_code\":200,\"cluster_id\":");
+        json::push_string(&mut json, &self.caller.writer.cluster_id().unwrap_or_default());
+        _ = write!(json, ",\"topic_name\":\"{topic}\",");
+        if let Some(Ok(time)) = record.timestamp.map(jiff::Timestamp::from_millisecond) {
+            _ = write!(json, "\"timestamp\":\"{time}\",");
+        }
+        for ((name, bytes), encoding) in
+            [("key", &record.key), ("value", &record.value)].into_iter().zip(encodings)
+        {
+            let format = match encoding {
+                None | Some(Encoding::Missing { .. }) => continue,
+                Some(Encoding::Binary) => Format::Binary,
+                Some(Encoding::Json) => Format::Json,
+                Some(Encoding::String) => Format::String,
+                Some(Encoding::Schema(registered)) => {
+                    Format::Schema(registered.schema.schema_type())
+                }
+            };
+            _ = write!(json, "\"{name}\":{{\"type\":\"{}\",", format.name());
+            if let Some(Encoding::Schema(registered)) = encoding
+                && let Some((subject, version)) = &registered.subject_version
+            {
+                _ = write!(
+                    json,
+                    "\"schema_id\":{},\"schema_version\":{version},\"subject\":",
+                    registered.id
+                );
+                json::push_string(&mut json, subject);
+                json.push(b',');
+            }
+            _ = write!(json, "\"size\":{}}},", bytes.as_ref().map_or(0, Vec::len));
+        }
+        json
+    }
+}
+
+fn failure(mut error: Error) -> Vec<u8> {
+    if error.code == error::CONVERSION {
+        error.code = error::BAD_REQUEST;
+    }
+    (error.to_json() + "\r\n").into_bytes()
+}
+
+impl Record {
+    fn encode(self, [keys, values]: &[Option<Encoding>; 2], now_ms: i64) -> Result<Outgoing> {
+        let encode =
+            |part: Option<Part>, encoding: &Option<Encoding>| match part.zip(encoding.as_ref()) {
+                Some((part, encoding)) => encoding.encode(part.data.as_deref()),
+                None => Ok(None),
+            };
+        let header = |Header { name, value }| {
+            Ok((name, value.as_deref().map(json::decode_base64).transpose()?))
+        };
+        let time = |raw: Box<RawValue>| {
+            // No time is this long, and a `Value` takes many times its text.
+            let short = Some(raw.get()).filter(|text| text.len() < 100);
+            json::time_of(
+                &short
+                    .and_then(|text| serde_json::from_str::<Value>(text).ok())
+                    .unwrap_or_default(),
+            )
+        };
+        Ok(Outgoing {
+            partition: self.partition_id.map(|number| number.0),
+            key: encode(self.key, keys)?,
+            value: encode(self.value, values)?,
+            headers: self.headers.0.into_iter().map(header).collect::<Result<_>>()?,
+            timestamp: Some(self.timestamp.map(time).transpose()?.unwrap_or(now_ms)),
+        })
+    }
+}
+
+impl Part {
+    /// Returns its encoding, or the schema to look for. The rules are those of Confluent's API.
+    fn source(&mut self, topic: &str, is_key: bool) -> Result<Either<Encoding, Wanted>> {
+        let wrong =
+            |problem: &str| Err(Error::new(error::BAD_REQUEST, format!("Bad Request: {problem}")));
+        let naming = match (self.subject.take(), self.subject_name_strategy.as_deref()) {
+            (None, None) => None,
+            (Some(subject), None) => Some(Naming::Subject(subject)),
+            (None, Some("TOPIC_NAME")) => Some(Naming::Topic),
+            (None, Some("RECORD_NAME")) => Some(Naming::Record),
+            (None, Some("TOPIC_RECORD_NAME")) => Some(Naming::TopicAndRecord),
+            _ => {
+                return wrong(
+                    "give a subject, or the strategy TOPIC_NAME, RECORD_NAME or TOPIC_RECORD_NAME.",
+                );
+            }
+        };
+        let format = self.format.as_deref().map(Format::parse);
+        let choice = match (format, self.schema_id, self.schema_version, self.schema.take()) {
+            (Some(None), ..) => {
+                return wrong("the type is BINARY, JSON, STRING, AVRO, JSONSCHEMA or PROTOBUF.");
+            }
+            (Some(Some(Format::Schema(schema_type))), None, None, Some(text)) => {
+                Choice::Text(schema_type, text)
+            }
+            (Some(Some(Format::Schema(_))), ..) => {
+                return wrong(
+                    "this type needs a schema. For a schema_id, a schema_version or the latest, omit the type.",
+                );
+            }
+            (Some(Some(plain)), None, None, None) if naming.is_none() => {
+                return Ok(Either::First(Encoding::plain(plain).expect("it has no schema")));
+            }
+            (Some(_), ..) => return wrong("this type has neither a schema nor a subject."),
+            (None, Some(Number(id)), None, None) => Choice::Id(id),
+            (None, None, Some(Number(version)), None) => Choice::Version(version),
+            (None, None, None, None) => Choice::Latest,
+            (None, ..) => {
+                return wrong(
+                    "give only one of schema_id, schema_version, and schema with its type.",
+                );
+            }
+        };
+        let (topic, naming) = (topic.to_owned(), naming.unwrap_or(Naming::Topic));
+        Ok(Either::Second(Wanted { topic, is_key, naming, choice }))
+    }
+}

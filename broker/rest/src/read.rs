@@ -1,0 +1,281 @@
+//! `GET /topics/TOPIC/partitions/N/records`: a read that keeps no state, as one response or as
+//! server-sent events. The caller holds the offset, so any broker can serve its next request.
+
+use std::io::Write;
+use std::rc::Rc;
+use std::str::FromStr;
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use ringlane_client::{Client, ConsumerConfig, Isolation, Position, fetch_once};
+use ringlane_http::{Query, Request, ResponseBody};
+use ringlane_wire::Uuid;
+
+use crate::budget::Charge;
+use crate::caller::{self, Caller};
+use crate::error::{self, Error, Result};
+use crate::json::{self, ITEMS_MAX};
+use crate::login::Recheck;
+use crate::media::Format;
+use crate::render::{Output, Page, Style};
+use crate::service::Service;
+
+const PARAMETERS: [&str; 7] =
+    ["offset", "timestamp", "count", "max_bytes", "timeout", "format", "isolation_level"];
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(30);
+/// A stream sends a comment this often. That keeps proxies from closing it, and shows that its
+/// client is gone.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
+const FETCH_BYTES: usize = 256 << 10;
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+struct Reading {
+    service: Rc<Service>,
+    caller: Rc<Caller>,
+    client: Client,
+    topic: String,
+    topic_id: Uuid,
+    partition: i32,
+    isolation: Isolation,
+    format: Option<Format>,
+    next: i64,
+    _place: Charge,
+}
+
+pub(crate) fn parameter<T: FromStr>(value: Option<&str>, name: &str) -> Result<Option<T>> {
+    let invalid =
+        |_| Error::new(error::BAD_REQUEST, format!("{name} is not a number, or is out of range."));
+    value.map(|text| text.trim().parse().map_err(invalid)).transpose()
+}
+
+pub(crate) fn isolation(name: &str) -> Option<Isolation> {
+    match name.to_ascii_lowercase().as_str() {
+        "read_committed" => Some(Isolation::ReadCommitted),
+        "read_uncommitted" => Some(Isolation::ReadUncommitted),
+        _ => None,
+    }
+}
+
+fn start(request: &Request, query: &Query) -> Result<Position> {
+    // A browser that reconnects sends the first URL again, with this header.
+    let resumed = request.headers().get("last-event-id").and_then(|value| value.to_str().ok());
+    if let Some(last) = parameter::<i64>(resumed.filter(|id| !id.is_empty()), "Last-Event-ID")? {
+        return Ok(Position::Offset(last.saturating_add(1)));
+    }
+    match (query.get("offset"), query.get("timestamp")) {
+        (Some(_), Some(_)) => {
+            Err(Error::new(error::BAD_REQUEST, "Give an offset or a timestamp, not both."))
+        }
+        // A plus sign that was not escaped arrives as a space.
+        (None, Some(time)) => json::parse_time(&time.replace(' ', "+")).map(Position::Timestamp),
+        (None | Some("earliest"), None) => Ok(Position::Earliest),
+        (Some("latest"), None) => Ok(Position::Latest),
+        (offset, None) => Ok(Position::Offset(parameter(offset, "offset")?.unwrap_or(0))),
+    }
+}
+
+pub(crate) async fn read(
+    (service, caller): (Rc<Service>, Rc<Caller>),
+    request: Request,
+    (topic, partition): (String, i32),
+    as_events: bool,
+) -> Result<ResponseBody> {
+    let (query, wrong) =
+        (Query::of(request.uri()), |problem: String| Error::new(error::BAD_REQUEST, problem));
+    if let Some((name, _)) = query.iter().find(|(name, _)| !PARAMETERS.contains(name)) {
+        return Err(wrong(format!("{name:.80} is not one of {}.", PARAMETERS.join(", "))));
+    }
+    let format = query.get("format").filter(|name| *name != "auto").map(Format::parse);
+    let format = format.map(|format| {
+        format.ok_or_else(|| {
+            wrong("The format is auto, binary, json, string or that of a schema.".into())
+        })
+    });
+    let isolation = isolation(query.get("isolation_level").unwrap_or("read_committed"));
+    let isolation = isolation
+        .ok_or_else(|| wrong("isolation_level is read_committed or read_uncommitted.".into()))?;
+    let count_max = parameter::<usize>(query.get("count"), "count")?;
+    let bytes_max = parameter(query.get("max_bytes"), "max_bytes")?.unwrap_or(1 << 20);
+    let wait =
+        parameter(query.get("timeout"), "timeout")?.map_or(Duration::ZERO, Duration::from_millis);
+    let (format, start) = (format.transpose()?, start(&request, &query)?);
+
+    let (_place, client) = (service.readers.take(1)?, caller.lease());
+    service.bytes.take(FETCH_BYTES)?;
+    let info = caller::current_topic(&client, &topic).await?;
+    caller::check_partition(&info, partition)?;
+    let mut reading = Reading {
+        service,
+        caller,
+        client,
+        topic,
+        topic_id: info.id,
+        partition,
+        isolation,
+        format,
+        next: 0,
+        _place,
+    };
+    let end = reading.seek(start).await?;
+    if as_events {
+        return reading.into_events(request, count_max.unwrap_or(usize::MAX)).await;
+    }
+    let output = Output::new(count_max.unwrap_or(100).min(ITEMS_MAX), bytes_max);
+    let json = reading.read_once(output, end, wait.min(WAIT_MAX)).await?;
+    reading.caller.give_back(reading.client);
+    Ok(ResponseBody::Whole(reading.service.bytes.hold(json)))
+}
+
+impl Reading {
+    async fn offset(&self, isolation: Isolation, position: Position) -> Result<i64> {
+        let found = self
+            .client
+            .list_offsets_as(isolation, &self.topic, &[(self.partition, position)])
+            .await?;
+        Ok(found[0].offset)
+    }
+
+    /// Returns where the partition ends for this reader.
+    async fn seek(&mut self, start: Position) -> Result<i64> {
+        let end = self.offset(self.isolation, Position::Latest).await?;
+        self.next = match start {
+            Position::Latest => end,
+            start => self.offset(self.isolation, start).await?,
+        };
+        if let Position::Offset(offset) = start {
+            let first = self.offset(self.isolation, Position::Earliest).await?;
+            if offset < first
+                || (offset > end
+                    && offset > self.offset(Isolation::ReadUncommitted, Position::Latest).await?)
+            {
+                let (topic, partition) = (&self.topic, self.partition);
+                let problem = format!(
+                    "{topic}-{partition} has the offsets from {first} to before {end}, not {offset}."
+                );
+                return Err(Error::new(error::OUT_OF_RANGE, problem));
+            }
+        }
+        Ok(end)
+    }
+
+    /// Fetches once, and follows a leader that has moved.
+    async fn fetch(&self, max_wait: Duration) -> Result<Page> {
+        let partition_max_bytes = FETCH_BYTES as i32;
+        let config = ConsumerConfig {
+            max_wait,
+            partition_max_bytes,
+            isolation: self.isolation,
+            ..Default::default()
+        };
+        let (reactor, place) = (&self.service.reactor, (self.topic.as_str(), self.partition));
+        let deadline = reactor.now() + self.client.config().retry_timeout;
+        loop {
+            let fetched = fetch_once(&self.client, &config, place, self.next).await;
+            if self.client.known_topic(&self.topic).is_some_and(|topic| topic.id != self.topic_id) {
+                return Err(Error::new(
+                    error::NO_TOPIC,
+                    format!("Topic {} was deleted.", self.topic),
+                ));
+            }
+            match fetched {
+                Ok(extent) => return Ok(Page::of_extent(place, self.next, extent)),
+                Err(error) if !error.is_retriable() || reactor.now() >= deadline => {
+                    return Err(error.into());
+                }
+                Err(_) => reactor.sleep(RETRY_PAUSE).await,
+            }
+            caller::current_topic(&self.client, &self.topic).await?;
+        }
+    }
+
+    async fn render(
+        &mut self,
+        page: &mut Page,
+        as_events: bool,
+        output: &mut Output,
+    ) -> Result<()> {
+        let style = Style::Full { format: self.format, as_events };
+        let rendered = page.render((&self.service, &self.caller.identity), style, output).await;
+        self.next = page.next;
+        rendered
+    }
+
+    /// Reads what is there, or waits for a first record.
+    async fn read_once(&mut self, mut output: Output, end: i64, wait: Duration) -> Result<Vec<u8>> {
+        let reactor = self.service.reactor.clone();
+        // Aborted records, or a quota, may keep even a partition with a backlog from responding.
+        let (deadline, last_deadline) =
+            (reactor.now() + wait, reactor.now() + wait.max(self.client.config().retry_timeout));
+        loop {
+            // The first fetch is sent in any case, so that the brokers decide whether it is allowed.
+            let left = if self.next < end {
+                RETRY_PAUSE
+            } else {
+                deadline.max(reactor.now()) - reactor.now()
+            };
+            let step = async {
+                let mut page = self.fetch(left).await?;
+                self.render(&mut page, false, &mut output).await
+            };
+            match step.await {
+                Err(error) if output.count == 0 => return Err(error),
+                // The next request gets the error.
+                Err(_) => break,
+                Ok(()) if output.is_full() || reactor.now() >= last_deadline => break,
+                Ok(()) if self.next >= end && (output.count > 0 || reactor.now() >= deadline) => {
+                    break;
+                }
+                Ok(()) => {}
+            }
+        }
+        let mut json = [b"{\"records\":[", &output.json[..]].concat();
+        _ = write!(json, r#"],"next_offset":{},"end_offset":{}}}"#, self.next, end.max(self.next));
+        Ok(json)
+    }
+
+    /// An event's id is its record's offset. An error is a last event, of the type `error`.
+    async fn into_events(self, request: Request, count_max: usize) -> Result<ResponseBody> {
+        // An id without data is no event, but lets a client resume here before any record has come.
+        let first = format!("retry: 1000\nid: {}\n\n", self.next - 1);
+        // A denial is then a status, which ends a browser's attempts.
+        let page = self.fetch(Duration::ZERO).await?;
+        let events = Events {
+            recheck: Recheck::new(&self.service, request),
+            reading: self,
+            page,
+            count_max,
+        };
+        let next = |events: Option<Box<Events>>| async {
+            let mut events = events.filter(|events| events.count_max > 0)?;
+            let mut output = Output::new(events.count_max, FETCH_BYTES);
+            let result = events.fill(&mut output).await;
+            match &result {
+                Err(error) => {
+                    _ = write!(output.json, "event: error\ndata: {}\n\n", error.to_json())
+                }
+                Ok(()) if output.count == 0 => output.json.extend_from_slice(b":\n\n"),
+                Ok(()) => events.count_max -= output.count,
+            }
+            Some((events.reading.service.bytes.hold(output.json), result.ok().map(|()| events)))
+        };
+        let events = stream::unfold(Some(Box::new(events)), next);
+        Ok(ResponseBody::Stream(Box::pin(stream::iter([first.into()]).chain(events))))
+    }
+}
+
+struct Events {
+    reading: Reading,
+    recheck: Recheck,
+    page: Page,
+    count_max: usize,
+}
+
+impl Events {
+    async fn fill(&mut self, output: &mut Output) -> Result<()> {
+        if self.page.is_done() {
+            self.page = self.reading.fetch(KEEPALIVE_INTERVAL).await?;
+        }
+        self.recheck.check(&self.reading.service).await?;
+        self.reading.render(&mut self.page, true, output).await
+    }
+}

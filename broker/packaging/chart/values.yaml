@@ -84,6 +84,19 @@ upgrade:
   # How long a ready pod delays its shutdown while the cluster is not healthy.
   waitSeconds: 120
 
+# Workers that load topics into Iceberg tables. They run if `config` has settings, which are those
+# of `ringlane-iceberg run --config`.
+iceberg:
+  config: {}
+  replicas: 1
+  resources:
+    requests: {cpu: 500m, memory: 256Mi}
+    limits: {memory: 512Mi}
+  # For secrets, which `config` can name through a config provider, and for AWS_* variables.
+  envFrom: []
+  # For example one that has a role of the cloud.
+  serviceAccountName: ""
+
 # Admit only the brokers to the controller and inter-broker ports.
 networkPolicy: true
 

@@ -178,6 +178,19 @@ def topics_and_users(release):
     assert str(exported["shop.orders"]["config"]["retention.bytes"]) == str(10**12)
 
 
+def iceberg_workers(release):
+    """No catalog listens, so the worker joins its group and then waits for one."""
+    config = {"topics": "shop.orders", "namespace": "raw", "catalog.uri": "http://127.0.0.1:1", "file.bytes": 10**8}
+    release.apply("", "-f", write(WORK / "lake.json", json.dumps({"iceberg": {"config": config}})))
+    spec = get("deployment", f"{release.name}-iceberg")["spec"]["template"]["spec"]
+    create("Pod", {"name": "admitted"}, "--dry-run=server", spec=spec)
+    pod = Pod("iceberg")
+    pod.start(*pod.prepare(spec))
+    until(lambda: pod.run("curl", "-fsS", "http://127.0.0.1:9404/live"))
+    until(lambda: "iceberg-raw-" in release.pods[0].ringlane("group", "list"))
+    pod.stop()
+
+
 def unhealthy(release):
     (job, hook), (first, _, last) = release.hook("check"), release.pods
     first.stop()
@@ -273,6 +286,7 @@ def checks():
     check("a roll that cannot ask the cluster", roll_without_the_cluster, release)
     check("the hook refuses invalid settings", invalid_settings, release)
     check("topics and users from values", topics_and_users, release)
+    check("a worker for Iceberg tables logs in", iceberg_workers, release)
     check("the hook and the next pod wait for a missing broker", unhealthy, release)
     check("scaling retains the cluster id and the voters", scale, release)
     remove_hosts()

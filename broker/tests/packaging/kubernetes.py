@@ -83,7 +83,7 @@ class Pod(Host):
 
     def enter(self, container):
         self.container, self.read_only = container, container["securityContext"]["readOnlyRootFilesystem"]
-        for variable in container["env"]:
+        for variable in container.get("env", []):
             value = variable.get("value") or self.fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
             self.variables[variable["name"]] = value
         self.mounts = {mount["mountPath"]: self.volumes / mount["name"] for mount in container["volumeMounts"]}

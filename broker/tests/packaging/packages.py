@@ -54,6 +54,7 @@ def install(host, deb):
     host.ringlane("produce", "large", stdin=("x" * 99_999 + "\n") * 10)
     host.ringlane("consume", "large", "-e")
     host.run("ringlane-bench", "--version")
+    host.run("ringlane-iceberg", "--version")
     host.stop()
     assert manager.recv(256).startswith(b"STOPPING=1\n")
 

@@ -110,3 +110,13 @@ client.properties: |
 {{- end }}
 resources.json: {{ dict "apiVersion" "v1" "kind" "List" "items" $items | toJson | toJson }}
 {{- end }}
+
+{{/* What the workers of Iceberg tables mount. A later line overrides an earlier one. */}}
+{{- define "ringlane.icebergFiles" -}}
+tables.properties: |
+  {{- include "ringlane.client" . | nindent 2 }}
+  metrics.listener=0.0.0.0:9404
+  {{- range $key, $value := .Values.iceberg.config }}
+  {{ $key }}={{ include "ringlane.scalar" $value | replace "\\" "\\\\" | replace "\n" "\\n" }}
+  {{- end }}
+{{- end }}

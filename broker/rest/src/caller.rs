@@ -17,6 +17,10 @@ const CALLER_IDLE_MAX: Duration = Duration::from_secs(300);
 const IDLE_CLIENTS_MAX: usize = 2;
 /// Less than the server's time for a request, so that the caller learns of each record.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Java's producer sends so much to one partition before it moves on.
+const STICKY_BYTES: u64 = 16 << 10;
+/// What a record takes in its batch beside its key, value and headers, roughly.
+const RECORD_OVERHEAD_BYTES: u64 = 16;
 /// Kafka's limit.
 const TOPIC_BYTES_MAX: usize = 249;
 
@@ -32,6 +36,8 @@ pub(crate) struct Caller {
     /// For all else. One request has one at a time.
     idle: RefCell<Vec<Client>>,
     used_at: Cell<Instant>,
+    /// Counts the bytes of records without a key, from a random start.
+    keyless_bytes: Cell<u64>,
 }
 
 impl Callers {
@@ -87,7 +93,17 @@ impl Caller {
         };
         let (writer, (producer, idle)) =
             (Client::new_with(reactor, client, dialer), Default::default());
-        Self { identity, writer, producer, idle, used_at: Cell::new(reactor.now()) }
+        let keyless_bytes = Cell::new((reactor.random_u64() >> 32) * STICKY_BYTES);
+        Self { identity, writer, producer, idle, used_at: Cell::new(reactor.now()), keyless_bytes }
+    }
+
+    /// Returns a partition with a leader for a record without a key. The producer would stay on one
+    /// for a whole batch, and its batches are larger than Java's.
+    pub(crate) fn sticky_partition(&self, topic: &TopicInfo, len_bytes: usize) -> Option<i32> {
+        let (before, count) = (self.keyless_bytes.get(), topic.partitions.len());
+        self.keyless_bytes.set(before + len_bytes as u64 + RECORD_OVERHEAD_BYTES);
+        let mut order = (0..count).map(|step| ((before / STICKY_BYTES) as usize + step) % count);
+        order.find(|index| topic.partitions[*index].leader.is_some()).map(|index| index as i32)
     }
 
     /// Returns the producer that the caller's requests share.

@@ -15,9 +15,8 @@ pub(crate) async fn get(client: &Client, base: &str, path: &[&str]) -> Result<Va
     match path {
         ["brokers"] => {
             client.refresh(&[]).await?;
-            Ok(
-                json!({ "brokers": Vec::from_iter(client.brokers().iter().map(|broker| broker.id)) }),
-            )
+            let ids = Vec::from_iter(client.brokers().iter().map(|broker| broker.id));
+            Ok(json!({ "brokers": ids }))
         }
         ["topics"] => {
             let topics = client.all_topics().await?;
@@ -46,9 +45,8 @@ pub(crate) async fn get(client: &Client, base: &str, path: &[&str]) -> Result<Va
         }
         ["v3", "clusters"] => {
             let metadata = json!({ "self": format!("{base}/v3/clusters"), "next": null });
-            Ok(
-                json!({ "kind": "KafkaClusterList", "metadata": metadata, "data": [cluster(client, base).await?] }),
-            )
+            let own = cluster(client, base).await?;
+            Ok(json!({ "kind": "KafkaClusterList", "metadata": metadata, "data": [own] }))
         }
         ["v3", "clusters", id] => Some(cluster(client, base).await?)
             .filter(|of| of["cluster_id"] == *id)

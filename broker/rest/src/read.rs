@@ -74,7 +74,28 @@ fn start(request: &Request, query: &Query) -> Result<Position> {
     }
 }
 
+/// A browser never reconnects after a status of failure, so a stream that is resumed reports a
+/// passing fault as an event.
 pub(crate) async fn read(
+    parties: (Rc<Service>, Rc<Caller>),
+    request: Request,
+    place: (String, i32),
+    as_events: bool,
+) -> Result<ResponseBody> {
+    let is_resumed = as_events && request.headers().contains_key("last-event-id");
+    match Box::pin(open(parties, request, place, as_events)).await {
+        Err(error) if is_resumed && matches!(error.code, error::TOO_MANY | error::RETRIABLE) => {
+            Ok(ResponseBody::Whole(error_event(&error).into()))
+        }
+        result => result,
+    }
+}
+
+fn error_event(error: &Error) -> String {
+    format!("event: error\ndata: {}\n\n", error.to_json())
+}
+
+async fn open(
     (service, caller): (Rc<Service>, Rc<Caller>),
     request: Request,
     (topic, partition): (String, i32),
@@ -101,7 +122,6 @@ pub(crate) async fn read(
     let (format, start) = (format.transpose()?, start(&request, &query)?);
 
     let (_place, client) = (service.readers.take(1)?, caller.lease());
-    service.bytes.take(FETCH_BYTES)?;
     let info = caller::current_topic(&client, &topic).await?;
     caller::check_partition(&info, partition)?;
     let mut reading = Reading {
@@ -123,7 +143,7 @@ pub(crate) async fn read(
     let output = Output::new(count_max.unwrap_or(100).min(ITEMS_MAX), bytes_max);
     let json = reading.read_once(output, end, wait.min(WAIT_MAX)).await?;
     reading.caller.give_back(reading.client);
-    Ok(ResponseBody::Whole(reading.service.bytes.hold(json)))
+    Ok(ResponseBody::Whole(reading.service.pages.hold(json)))
 }
 
 impl Reading {
@@ -150,7 +170,8 @@ impl Reading {
             {
                 let (topic, partition) = (&self.topic, self.partition);
                 let problem = format!(
-                    "{topic}-{partition} has the offsets from {first} to before {end}, not {offset}."
+                    "{topic}-{partition} has the offsets from {first} to before {end}, \
+                     not {offset}."
                 );
                 return Err(Error::new(error::OUT_OF_RANGE, problem));
             }
@@ -207,7 +228,7 @@ impl Reading {
         let (deadline, last_deadline) =
             (reactor.now() + wait, reactor.now() + wait.max(self.client.config().retry_timeout));
         loop {
-            // The first fetch is sent in any case, so that the brokers decide whether it is allowed.
+            // The first fetch is sent in any case, so that the brokers check the ACLs.
             let left = if self.next < end {
                 RETRY_PAUSE
             } else {
@@ -250,13 +271,11 @@ impl Reading {
             let mut output = Output::new(events.count_max, FETCH_BYTES);
             let result = events.fill(&mut output).await;
             match &result {
-                Err(error) => {
-                    _ = write!(output.json, "event: error\ndata: {}\n\n", error.to_json())
-                }
+                Err(error) => output.json.extend(error_event(error).bytes()),
                 Ok(()) if output.count == 0 => output.json.extend_from_slice(b":\n\n"),
                 Ok(()) => events.count_max -= output.count,
             }
-            Some((events.reading.service.bytes.hold(output.json), result.ok().map(|()| events)))
+            Some((events.reading.service.pages.hold(output.json), result.ok().map(|()| events)))
         };
         let events = stream::unfold(Some(Box::new(events)), next);
         Ok(ResponseBody::Stream(Box::pin(stream::iter([first.into()]).chain(events))))
@@ -276,6 +295,12 @@ impl Events {
             self.page = self.reading.fetch(KEEPALIVE_INTERVAL).await?;
         }
         self.recheck.check(&self.reading.service).await?;
-        self.reading.render(&mut self.page, true, output).await
+        match self.reading.render(&mut self.page, true, output).await {
+            Err(error) if error.code == error::TOO_MANY => {
+                self.reading.service.reactor.sleep(RETRY_PAUSE).await;
+                Ok(())
+            }
+            result => result,
+        }
     }
 }

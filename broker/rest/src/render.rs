@@ -121,11 +121,17 @@ impl Page {
                 .batches
                 .iter()
                 .map(|of| if is_compressed(of) { JSON_BYTES_MAX } else { of.len() });
-            let (weight, mut page, schemas) = (weights.sum(), self.clone(), known.clone());
+            // A few bytes with a schema may stand for much JSON.
+            let weight =
+                if known.values().any(Result::is_ok) { JSON_BYTES_MAX } else { weights.sum() };
+            let (turn, mut page, schemas) =
+                (service.rendering.acquire().await, self.clone(), known.clone());
+            service.pages.take(0)?;
             let mut own = Output { json: Vec::new(), ..*output };
             let limit = JSON_BYTES_MAX.saturating_sub(output.json.len());
             let work = move || (page.advance(style, &schemas, &mut own, limit), page, own);
             let (result, page, mut own) = service.convert(weight, work).await?;
+            drop(turn);
             output.json.append(&mut own.json);
             (*self, *output) = (page, Output { json: std::mem::take(&mut output.json), ..own });
             let (is_key, id) = match result {
@@ -287,7 +293,8 @@ impl Row<'_> {
             &**found.as_ref().map_err(|error| self.undecodable(is_key, error))?;
         // A few bytes may stand for much JSON.
         let bytes_max = ((256 << 10) + 64 * payload.len()).min(MAX_PAYLOAD_BYTES);
-        let json = schema.decode_within(&payload, bytes_max).map_err(|error| unfit(&error))?;
+        let json =
+            schema.decode_with_defaults(&payload, bytes_max).map_err(|error| unfit(&error))?;
         Ok((
             json.into_bytes(),
             Format::Schema(schema.schema_type()),
@@ -302,8 +309,8 @@ impl Row<'_> {
         Stop::Failed(Error::new(
             code,
             format!(
-                "The {part} at offset {offset} of {topic}-{partition} cannot be decoded: {cause}. Seek \
-             past it, or read it as binary."
+                "The {part} at offset {offset} of {topic}-{partition} cannot be decoded: \
+                 {cause}. Seek past it, or read it as binary."
             ),
         ))
     }

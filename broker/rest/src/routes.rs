@@ -75,7 +75,7 @@ impl Proxy {
             callers: self.service.callers.len(),
             consumers: self.instances.sweep(),
             readers: self.service.readers.used(),
-            buffered_bytes: self.service.bytes.used(),
+            buffered_bytes: self.service.bytes.used() + self.service.pages.used(),
         }
     }
 
@@ -170,7 +170,7 @@ impl Proxy {
                 Ok(respond(
                     status,
                     own.unwrap_or(media_type),
-                    ResponseBody::Whole(service.bytes.hold(body.into_bytes())),
+                    ResponseBody::Whole(service.pages.hold(body.into_bytes())),
                 ))
             }
             ("GET", path) => {
@@ -187,11 +187,11 @@ impl Proxy {
     async fn consumers(
         &self,
         caller: &Caller,
-        (request, body): (&Request, &mut RequestBody),
+        (request, incoming): (&Request, &mut RequestBody),
         group: &str,
         path: &[&str],
     ) -> Result<Reply> {
-        let (body, _charge) = body::read(&self.service, body, CONSUMER_BODY_BYTES_MAX).await?;
+        let (body, _charge) = body::read(&self.service, incoming, CONSUMER_BODY_BYTES_MAX).await?;
         if !body.is_empty() {
             media::content_format(request)?;
         }
@@ -211,6 +211,9 @@ impl Proxy {
                 let query = Query::of(request.uri());
                 let formats = media::accepted(request).filter_map(Format::of_media_type);
                 let operation = Operation {
+                    id: self.service.reactor.random_u64(),
+                    abandons: false,
+                    address: caller.identity.address,
                     method: method.to_owned(),
                     path: rest.join("/"),
                     timeout_ms: read::parameter(query.get("timeout"), "timeout")?,
@@ -220,6 +223,9 @@ impl Proxy {
                         .map_err(|_| Error::new(error::BAD_REQUEST, "The body is not UTF-8."))?,
                 };
                 let key = (caller.identity.principal.clone(), group.to_owned(), (*name).to_owned());
+                if rest == ["records"] {
+                    return self.instances.poll(key, operation, incoming.hangup()).await;
+                }
                 self.instances.call(key, operation).await
             }
             (_, []) => Err(Error::wrong_method()),

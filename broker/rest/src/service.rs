@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use ringlane_reactor::Reactor;
+use ringlane_reactor::{Reactor, Semaphore};
 
 use crate::budget::Budget;
 use crate::caller::{Caller, Callers};
@@ -10,7 +10,8 @@ use crate::error::{self, Error, Result};
 use crate::host::{Config, Host, Identity};
 use crate::schemas::Schemas;
 
-/// The bodies of all requests and responses together, unless one may be larger than half of that.
+/// For the bodies of all requests, unless one may be larger than a quarter of it. Records that wait
+/// for their readers may take as much again.
 const BUFFERED_BYTES_MAX: usize = 128 << 20;
 /// Converting this much takes some tens of microseconds.
 const INLINE_BYTES_MAX: usize = 8 << 10;
@@ -22,6 +23,10 @@ pub(crate) struct Service {
     pub(crate) callers: Callers,
     pub(crate) schemas: Schemas,
     pub(crate) bytes: Budget,
+    /// For rendered records. It is separate, so that stalled readers do not stop producers.
+    pub(crate) pages: Budget,
+    /// A batch's size as JSON is known only afterwards, so few are rendered at a time.
+    pub(crate) rendering: Semaphore,
     pub(crate) readers: Budget,
 }
 
@@ -38,6 +43,11 @@ impl Service {
                 bytes_max,
                 format!("This broker holds {mebibytes} MiB of bodies. Try again."),
             ),
+            pages: Budget::new(
+                BUFFERED_BYTES_MAX,
+                "Other readers are slow to take their records. Try again.".into(),
+            ),
+            rendering: Semaphore::new(2),
             readers: Budget::new(
                 readers_max,
                 format!("This broker has {readers_max} readers: see ringlane.rest.readers.max."),

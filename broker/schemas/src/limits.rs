@@ -71,11 +71,13 @@ pub(crate) fn check_payload_size(bytes: usize) -> Result<()> {
 pub(crate) struct Output {
     bytes: Vec<u8>,
     max_bytes: usize,
+    /// Whether a Protobuf field is written even if it has its default value.
+    pub(crate) has_defaults: bool,
 }
 
 impl Output {
     pub(crate) fn new(max_bytes: usize) -> Self {
-        Self { bytes: Vec::new(), max_bytes }
+        Self { bytes: Vec::new(), max_bytes, has_defaults: false }
     }
 
     pub(crate) fn max_bytes(&self) -> usize {

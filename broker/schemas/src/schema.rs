@@ -207,12 +207,21 @@ impl Schema {
     /// Like [`Self::decode`], but fails once the JSON exceeds `max_bytes`. This also bounds the
     /// time, which a small payload with many empty values could otherwise prolong.
     pub fn decode_within(&self, payload: &[u8], max_bytes: usize) -> Result<String> {
-        self.convert(payload, max_bytes, None)
+        self.convert(payload, limits::Output::new(max_bytes), None)
+    }
+
+    /// Like [`Self::decode_within`], but with the Protobuf fields that have their default value, as
+    /// Confluent's tools print them.
+    pub fn decode_with_defaults(&self, payload: &[u8], max_bytes: usize) -> Result<String> {
+        let mut out = limits::Output::new(max_bytes);
+        out.has_defaults = true;
+        self.convert(payload, out, None)
     }
 
     /// Like [`Self::decode`], but fails if the schema forbids the value, and applies `logical`.
     pub fn decode_checked(&self, payload: &[u8], logical: LogicalTypes) -> Result<String> {
-        let json = self.convert(payload, limits::MAX_PAYLOAD_BYTES, Some(logical))?;
+        let json =
+            self.convert(payload, limits::Output::new(limits::MAX_PAYLOAD_BYTES), Some(logical))?;
         if let Compiled::Json(schema) = &self.compiled {
             contained(|| schema.check(&json))?;
         }
@@ -222,11 +231,10 @@ impl Schema {
     fn convert(
         &self,
         payload: &[u8],
-        max_bytes: usize,
+        mut out: limits::Output,
         checked: Option<LogicalTypes>,
     ) -> Result<String> {
         limits::check_payload_size(payload.len())?;
-        let mut out = limits::Output::new(max_bytes);
         let logical = checked.unwrap_or(LogicalTypes::None);
         contained(|| match &self.compiled {
             Compiled::Avro(avro) => avro.decode(payload, logical, &mut out),

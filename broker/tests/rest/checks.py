@@ -8,7 +8,7 @@ from harness import finish
 from proxy import Lone
 
 ON_ONE_BROKER = {part.__name__: part for part in [
-    forms.version_2, forms.version_3, forms.consumers, forms.reads, forms.refusals]}
+    forms.version_2, forms.version_3, forms.consumers, forms.rebalances, forms.shared_batches, forms.reads, forms.refusals]}
 WITH_A_CLUSTER = {part.__name__: part for part in [clusters.kills, clusters.secured]}
 
 names = sys.argv[1:] or [*ON_ONE_BROKER, *WITH_A_CLUSTER]

@@ -77,6 +77,11 @@ def kills():
             read += [(record["value"], (record["partition"], record["offset"])) for record in records]
         check(f"all {len(acknowledged)} acknowledged records survive kill -9, once and at their offsets",
               acknowledged.items() <= set(read) and len(dict(read)) == len(read))
+    for title, proxy in ("its own broker", one), ("another broker", two):
+        proxy.text(f"{instance}/records?timeout=20000", "-m", 1)
+        one.produce("ledger", [{"value": title}])
+        same(f"a poll whose client has left {title} consumes nothing",
+             [record["value"] for record in three.poll(instance, query="timeout=5000")], [title])
     same("a name is taken on every broker", three.code("/consumers/group1", body={"name": "chosen"}), 40902)
     cluster.end(min(NODES), signal.SIGKILL, 30)
     wait_until("the instance is gone with its broker", lambda: two.code(f"{instance}/subscription") == 40403, 60, 0.2)
@@ -122,8 +127,8 @@ def secured():
                     "-addext", "basicConstraints=CA:FALSE"], cwd=keys, check=True, capture_output=True)
     admin("acl", "allow", "shop", "--producer", "--topic", "orders", "--host", "127.0.0.7")
     admin("acl", "allow", "User:CN=till", "--producer", "--topic", "orders")
-    for user in logins:
-        admin("acl", "allow", user, "--consumer", "--topic", "orders", "--group", "billing")
+    admin("acl", "allow", "shop", "--consumer", "--topic", "orders", "--group", "billing", "--host", "127.0.0.7")
+    admin("acl", "allow", "other", "--consumer", "--topic", "orders", "--group", "billing")
     shop, till = proxy(*logins["shop"], "--ipv4", "--interface", "127.0.0.7"), proxy("--cert", keys / "till.pem")
     wait_until("the ACLs apply", lambda: stored(till) == 3, 30, 0.2)
     same("a password and a certificate log in", (stored(shop), stored(till)), (3, 3))
@@ -131,8 +136,10 @@ def secured():
     same("ACLs see the caller's name and address", [stored(proxy(*login)) for login in logins.values()], [403, 403])
     same("reading needs its own ACL", [till.read("orders", partition=partition)[0] for partition in range(3)], [403] * 3)
     instance = shop.consumer("billing", "orders")
-    same("an instance is forwarded only for its principal",
-         [proxy(*login, index=1).call(f"{instance}/records")[0] for login in logins.values()], [200, 404])
+    callers = [proxy(*login, "--ipv4", "--interface", host, index=1) for host in ("127.0.0.7", "127.0.0.8") for login in logins.values()]
+    same("an instance is forwarded only for its principal, and reads from the poll's address",
+         [caller.call(f"{instance}/records?max_bytes=1")[0] for caller in callers], [200, 404, 403, 404])
+    same("an instance needs an ACL for its group", till.code("/consumers/billing", body={}), 40301)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         report = pool.submit(admin, "top", "--json", "--count", 1)
         while not report.done():

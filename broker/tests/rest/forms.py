@@ -1,4 +1,5 @@
 """The requests that Confluent's manual describes, our own reads, and bad input, on one broker."""
+import concurrent.futures
 import contextlib
 import http.client
 import json
@@ -12,7 +13,7 @@ SCHEMAS = {
     "jsonschema": json.dumps({"type": "object", "properties": {"label": {"type": "string"}}}),
     "protobuf": 'syntax = "proto3"; message Item { string label = 1; }',
 }
-VALUES = {"binary": "AP8=", "json": {"id": 2**63 + 1}, "string": "Grüße"} | dict.fromkeys(SCHEMAS, {"label": "tea"})
+VALUES = {"binary": "AP8=", "json": {"id": 2**63 + 1}, "string": "Grüße"} | {name: {"label": "tea"} for name in SCHEMAS}
 
 
 def values(records):
@@ -34,6 +35,9 @@ def version_2(proxy):
     same("another client decodes the records",
          proxy.run("consume", "avro", "--until-end", "--decode", "--registry", proxy.registry).split("\n")[0], '{"label":"tea"}')
 
+    proxy.produce("protobuf", [{"value": {}}], "protobuf", value_schema=SCHEMAS["protobuf"])
+    same("Protobuf's default values are shown", data(proxy.read("protobuf", "offset=3")[1]), [{"label": ""}])
+
     proxy.create("keyed", 7)
     keys = [f"key-{number}" for number in range(20)]
     offsets = proxy.produce("keyed", [{"key": key, "value": "v"} for key in keys], "string")[1]["offsets"]
@@ -44,6 +48,9 @@ def version_2(proxy):
     same("keys choose the partitions of Java's partitioner",
          set(stored.stdout.splitlines()), {f"{key} {row['partition']}" for key, row in zip(keys, offsets, strict=True)})
     same("the path names a partition", proxy.produce("keyed/partitions/5", [{"value": 1}])[1]["offsets"][0]["partition"], 5)
+
+    spread = proxy.produce("keyed", [{"value": "x" * 8000}] * 16, "string")[1]["offsets"]
+    same("records without a key move on every 16 KiB", {row["partition"] for row in spread}, set(range(7)))
 
     partition = {"partition": 0, "leader": 1, "replicas": [{"broker": 1, "leader": True, "in_sync": True}]}
     topic = proxy.call("/topics/json")[1]
@@ -98,6 +105,8 @@ def consumers(proxy):
          place | {"offset": 0, "key": None, "value": 0, "timestamp": 0, "headers": []})
     same("the subscription and the assignment are shown", [proxy.call(f"{first}/{part}")[1] for part in ("subscription", "assignments")],
          [{"topics": ["read"]}, {"partitions": [place]}])
+    proxy.call(f"{first}/offsets", body={"offsets": []})
+    same("an empty list commits nothing", proxy.call(f"{first}/offsets")[1], {"offsets": []})
     proxy.call(f"{first}/offsets", body={"offsets": [place | {"offset": 2}]})
     same("the group stores the offset after the committed one",
          proxy.call(f"{first}/offsets", "-X", "GET", body={"partitions": [place]})[1], {"offsets": [place | {"offset": 3, "metadata": ""}]})
@@ -109,14 +118,48 @@ def consumers(proxy):
     proxy.call(f"{second}/subscription", "-X", "DELETE")
     proxy.call(f"{second}/assignments", body={"partitions": [place]})
     found = []
-    for part, body in [("", {"offsets": [place | {"offset": 4}]}), ("/beginning", {"partitions": [place]}), ("/end", {"partitions": [place]})]:
+    for part, body in [("", {"offsets": [place | {"offset": 4}]}), ("/beginning", {"partitions": []}), ("/end", {"partitions": [place]})]:
         proxy.call(f"{second}/positions{part}", body=body)
         found.append(values(proxy.poll(second, query="timeout=100")))
     same("an instance seeks", found, [[4], [0, 1, 2, 3, 4], []])
+    proxy.call(f"{second}/positions", body={"offsets": [place | {"offset": 20}]})
+    proxy.poll(second, query="max_bytes=1")
+    proxy.call(f"{second}/offsets", "-X", "POST")
+    same("an offset beyond the log is reset, not committed", proxy.call(f"{second}/offsets")[1]["offsets"][0]["offset"], 1)
     instances = [second, *(proxy.consumer("group") for _ in range(3))]
     same("one instance too many is refused", proxy.code("/consumers/group", body={}), 429)
     for instance in instances:
         proxy.call(instance, "-X", "DELETE")
+
+
+def rebalances(proxy):
+    proxy.create("shared", 2)
+    proxy.produce("shared", [{"value": partition, "partition": partition} for partition in range(2)])
+    first, second = (proxy.consumer("pair", "shared", **{"auto.commit.enable": "false"}) for _ in range(2))
+    polled = values(proxy.poll(first))
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        joining = pool.submit(proxy.poll, second)
+        # The first is still processing, for some of its heartbeats.
+        concurrent.futures.wait([joining], timeout=4)
+        status = proxy.code(f"{first}/offsets", "-X", "POST")
+        same("a rebalance waits for the commit of the last poll", (sorted(polled), status, joining.result()), ([0, 1], 200, []))
+    (lost,) = proxy.call(f"{second}/assignments")[1]["partitions"]
+    same("a partition that was lost takes no commit", proxy.code(f"{first}/offsets", body={"offsets": [lost | {"offset": -1}]}), 40903)
+    for instance in first, second:
+        proxy.call(instance, "-X", "DELETE")
+
+
+def shared_batches(proxy):
+    proxy.run("topic", "create", "compacted", "--partitions", 1, "--config", "cleanup.policy=compact")
+
+    def produce(number):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", proxy.port, timeout=30)) as connection:
+            records = [{"key": "k" if number % 2 else None, "value": number}] * 2
+            connection.request("POST", "/topics/compacted", json.dumps({"records": records}), {"Content-Type": media("json")})
+            return [row["error_code"] for row in json.load(connection.getresponse())["offsets"]]
+
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        same("a record without a key fails no other request", list(pool.map(produce, range(200))), [[50002] * 2, [None] * 2] * 100)
 
 
 @contextlib.contextmanager
@@ -147,6 +190,8 @@ def reads(proxy):
         proxy.produce("log", [{"value": "new\nline"}])
         same("and gets new records", next(resumed), "new\nline")
         same("one reader too many is refused", proxy.read("log")[0], 429)
+        status, text = proxy.text("/topics/log/partitions/0/records", "-H", "Accept: text/event-stream", "-H", "Last-Event-ID: 1")
+        same("a browser that resumes is told to come again", (status, text.split("\n")[0]), (200, "event: error"))
 
 
 def refusals(proxy):

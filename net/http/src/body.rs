@@ -12,7 +12,7 @@ use futures_util::Stream;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use ringlane_reactor::{Instant, Reactor};
-use ringlane_transport::http1::{discard_body, read_body};
+use ringlane_transport::http1::{Hangup, discard_body, read_body};
 
 /// Closing with unread bytes resets the connection, and the client would not see its error.
 const DISCARD_BYTES_MAX: usize = 16 << 20;
@@ -36,6 +36,7 @@ pub struct RequestBody {
     phase: Rc<Cell<Phase>>,
     /// The client sends it only once it is read.
     is_withheld: bool,
+    hangup: Hangup,
 }
 
 /// The body of a response.
@@ -48,8 +49,13 @@ pub enum ResponseBody {
 }
 
 impl RequestBody {
-    pub(crate) fn new(incoming: Incoming, phase: Rc<Cell<Phase>>, is_withheld: bool) -> Self {
-        let body = Self { incoming, phase, is_withheld };
+    pub(crate) fn new(
+        incoming: Incoming,
+        phase: Rc<Cell<Phase>>,
+        is_withheld: bool,
+        hangup: Hangup,
+    ) -> Self {
+        let body = Self { incoming, phase, is_withheld, hangup };
         if body.incoming.is_end_stream() {
             body.note_end();
         }
@@ -88,6 +94,11 @@ impl RequestBody {
         }
         self.note_end();
         Ok(None)
+    }
+
+    /// Returns once the client has closed its side of the connection. Call it after the body's end.
+    pub async fn hangup(&self) {
+        self.hangup.wait().await;
     }
 
     /// Returns all of it, or `None` if it is longer than `bytes_max`.

@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use ringlane_reactor::{Instant, Listener, Queue, Reactor, Stream as Socket, Task};
-use ringlane_transport::http1::Io;
+use ringlane_transport::http1::{Hangup, Io};
 use ringlane_transport::{Acceptor, Stream};
 use tracing::debug;
 
@@ -208,7 +208,10 @@ impl Server {
         if permit.is_none() {
             socket.shutdown();
         } else if let Some((stream, peer)) = self.secure(socket).await {
-            let service = service_fn(|request| self.respond(request, &peer, &phase));
+            let io = Io::new(stream.clone());
+            let hangup = io.hangup();
+            let service =
+                service_fn(|request| self.respond(request, &peer, &phase, hangup.clone()));
             let connection = http1::Builder::new()
                 .auto_date_header(false)
                 .header_read_timeout(None)
@@ -216,7 +219,7 @@ impl Server {
                 .half_close(true)
                 .keep_alive(self.config.keep_alive)
                 .max_header_size(self.config.head_bytes_max)
-                .serve_connection(Io::new(stream.clone()), service);
+                .serve_connection(io, service);
             select(pin!(connection), pin!(self.idle_timeout(&phase))).await;
             stream.close(&self.reactor).await;
         }
@@ -256,12 +259,13 @@ impl Server {
         mut request: http::Request<Incoming>,
         peer: &Peer,
         phase: &Rc<Cell<Phase>>,
+        hangup: Hangup,
     ) -> Result<http::Response<Outgoing>, Abort> {
         phase.set(Phase::Receiving(self.reactor.now()));
         request.extensions_mut().insert(peer.clone());
         let is_withheld = request.headers().contains_key(header::EXPECT);
         let request =
-            request.map(|incoming| RequestBody::new(incoming, phase.clone(), is_withheld));
+            request.map(|incoming| RequestBody::new(incoming, phase.clone(), is_withheld, hangup));
         let handled = self.reactor.timeout(self.config.request_timeout, (self.handler)(request));
         let response = handled.await.unwrap_or_else(|_| {
             let timed_out = response(StatusCode::SERVICE_UNAVAILABLE, TEXT, "request timed out\n");

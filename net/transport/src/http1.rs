@@ -13,7 +13,7 @@ use hyper::client::conn::http1::Builder;
 use ringlane_reactor::{Either, race};
 
 pub use body::{discard_body, read_body};
-pub use io::{Io, Traffic};
+pub use io::{Hangup, Io, Traffic};
 
 use crate::stream::Stream;
 

@@ -1,6 +1,7 @@
 //! A request to a consumer instance as a value, and how it reaches another broker.
 
 use std::cell::RefCell;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use ringlane_client::manage::{self, Call};
@@ -20,6 +21,11 @@ const IDLE_CONNECTIONS_MAX: usize = 32;
 /// What a request asks of an instance.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Operation {
+    pub(crate) id: u64,
+    /// Whether it only says that the caller of the poll with this id has gone.
+    pub(crate) abandons: bool,
+    /// Where the request came from.
+    pub(crate) address: SocketAddr,
     pub(crate) method: String,
     /// What follows the instance's name.
     pub(crate) path: String,

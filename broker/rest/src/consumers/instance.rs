@@ -34,6 +34,8 @@ struct Mailbox {
     waiting: RefCell<VecDeque<(Operation, OneshotSender<Reply>)>>,
     arrived: Notify,
     has_ended: Cell<bool>,
+    /// The ids of the last polls whose callers have gone.
+    abandoned: RefCell<VecDeque<u64>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -42,7 +44,7 @@ struct Body {
     topics: Option<List<String>>,
     topic_pattern: Option<String>,
     partitions: List<Entry>,
-    offsets: List<Entry>,
+    offsets: Option<List<Entry>>,
     timestamps: List<Entry>,
 }
 
@@ -77,6 +79,12 @@ impl Instance {
 
     /// Returns `None` if the instance has ended first.
     pub(super) async fn call(&self, operation: Operation) -> Option<Reply> {
+        if operation.abandons {
+            let mut abandoned = self.mailbox.abandoned.borrow_mut();
+            abandoned.push_front(operation.id);
+            abandoned.truncate(WAITING_MAX + 1);
+            return Some(Reply::empty());
+        }
         if self.mailbox.waiting.borrow().len() >= WAITING_MAX {
             return Some(
                 Error::new(error::TOO_MANY, "The instance serves one request at a time.").into(),
@@ -97,7 +105,7 @@ async fn run(mailbox: Rc<Mailbox>, mut reader: Reader) {
         let Some((operation, sender)) = next else {
             match race(
                 mailbox.arrived.notified(),
-                race(reactor.sleep_until(expires_at), reader.outdated()),
+                race(reactor.sleep_until(expires_at), reader.may_rejoin()),
             )
             .await
             {
@@ -110,13 +118,14 @@ async fn run(mailbox: Rc<Mailbox>, mut reader: Reader) {
         if (operation.method.as_str(), operation.path.as_str()) == ("DELETE", "") {
             break Some(sender);
         }
-        // Its request has timed out, so the records of a poll would reach nobody.
-        if sender.is_closed() {
+        // The records of such a poll would reach nobody.
+        let is_abandoned = || mailbox.abandoned.borrow().contains(&operation.id);
+        if sender.is_closed() || is_abandoned() {
             continue;
         }
         let before = reader.positions();
         let reply = Box::pin(serve(&mut reader, &operation)).await.unwrap_or_else(Reply::from);
-        if sender.send(reply).is_err() && operation.path == "records" {
+        if (is_abandoned() || sender.send(reply).is_err()) && operation.path == "records" {
             reader.take_back(before);
         }
         expires_at = reactor.now() + IDLE_MAX;
@@ -135,9 +144,7 @@ async fn serve(reader: &mut Reader, operation: &Operation) -> Result<Reply> {
         json::parse(operation.body.as_bytes()).map_err(unprocessable)?
     };
     let places = || body.partitions.0.iter().map(Entry::place).collect::<Result<Vec<_>>>();
-    let to = |position| {
-        Ok::<_, Error>(places()?.into_iter().map(move |place| (place, position)).collect())
-    };
+    reader.act_from(operation.address);
     match (operation.method.as_str(), operation.path.as_str()) {
         ("GET", "records") => return reader.poll(operation).await,
         ("GET", "subscription") => {
@@ -153,13 +160,17 @@ async fn serve(reader: &mut Reader, operation: &Operation) -> Result<Reply> {
         }
         ("POST", "assignments") => reader.assign(places()?).await?,
         ("POST", "positions") => reader.seek(body.positions()?).await?,
-        ("POST", "positions/beginning") => reader.seek(to(Position::Earliest)?).await?,
-        ("POST", "positions/end") => reader.seek(to(Position::Latest)?).await?,
+        ("POST", "positions/beginning") => reader.seek_all(places()?, Position::Earliest).await?,
+        ("POST", "positions/end") => reader.seek_all(places()?, Position::Latest).await?,
         ("POST", "offsets") => {
             return reader.commit(body.commits()?).await.map(|()| Reply::json("[]"));
         }
         ("GET", "offsets") => {
-            let entry = |CommittedOffset { topic, partition, offset, metadata, .. }| json!({ "topic": topic, "partition": partition, "offset": offset, "metadata": metadata });
+            let entry = |CommittedOffset { topic, partition, offset, metadata, .. }| {
+                json!({
+                    "topic": topic, "partition": partition, "offset": offset, "metadata": metadata,
+                })
+            };
             let offsets = reader.committed(places()?).await?.into_iter().map(entry);
             return Ok(Reply::json(json!({ "offsets": Vec::from_iter(offsets) })));
         }
@@ -228,8 +239,8 @@ impl Body {
     fn positions(&self) -> Result<Vec<(Place, Position)>> {
         let by_offset = self
             .offsets
-            .0
             .iter()
+            .flat_map(|list| &list.0)
             .map(|entry| Ok((entry.place()?, Position::Offset(entry.offset(0)?))));
         let by_time = self.timestamps.0.iter().map(|entry| {
             let ms = json::time_of(entry.timestamp.as_ref().unwrap_or(&Value::Null))?;
@@ -239,13 +250,13 @@ impl Body {
     }
 
     /// A request names the last record that was processed, and a group stores the next one.
-    fn commits(&self) -> Result<Vec<CommittedOffset>> {
+    fn commits(&self) -> Result<Option<Vec<CommittedOffset>>> {
         let commit = |entry: &Entry| {
             let (topic, partition) = entry.place()?;
             let mut commit = CommittedOffset::new(topic, partition, entry.offset(-1)? + 1);
             commit.metadata = entry.metadata.clone().unwrap_or_default();
             Ok(commit)
         };
-        self.offsets.0.iter().map(commit).collect()
+        self.offsets.as_ref().map(|list| list.0.iter().map(commit).collect()).transpose()
     }
 }

@@ -11,8 +11,10 @@ mod reader;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
-use ringlane_reactor::join_all;
+use ringlane_client::Committer;
+use ringlane_reactor::{Either, join_all, race};
 
 use crate::caller::Caller;
 use crate::error::{self, Error, Result};
@@ -24,6 +26,7 @@ use options::Options;
 /// Confluent's names begin so, too.
 const GENERATED_PREFIX: &str = "rest-consumer-";
 const NAME_BYTES_MAX: usize = 255;
+const ACCESS_TIMEOUT: Duration = Duration::from_secs(2);
 const LOCATIONS_MAX: usize = 4096;
 
 /// The principal, the group and the name. Nobody reaches the instance of another principal.
@@ -72,6 +75,7 @@ impl Instances {
                 format!("The names of an instance and its group have 1 to {NAME_BYTES_MAX} bytes.");
             return Err(Error::new(error::CONSUMER_CONFIG, problem));
         }
+        self.check_access(caller, group).await?;
         let key = (caller.identity.principal.clone(), group.to_owned(), name.clone());
         let is_elsewhere = options.name.is_some() && self.search(&key).await.is_some();
         let count = self.sweep();
@@ -90,6 +94,39 @@ impl Instances {
         let instance = Instance::start(self.service.clone(), caller, group, options);
         self.own.borrow_mut().insert(key, instance.into());
         Ok(name)
+    }
+
+    /// Keeps a user without ACLs from using up the instances. Polls report all other faults.
+    async fn check_access(&self, caller: &Caller, group: &str) -> Result<()> {
+        let client = caller.lease();
+        let committer = Committer::new(&client, group);
+        let Ok(result) = self.service.reactor.timeout(ACCESS_TIMEOUT, committer.fetch(None)).await
+        else {
+            return Ok(());
+        };
+        caller.give_back(client);
+        result
+            .err()
+            .map(Error::from)
+            .filter(|error| error.code == error::FORBIDDEN)
+            .map_or(Ok(()), Err)
+    }
+
+    /// Like [`Self::call`]. If the caller hangs up first, the poll's records are left for the next.
+    pub(crate) async fn poll(
+        &self,
+        key: Key,
+        poll: Operation,
+        hangup: impl Future<Output = ()>,
+    ) -> Result<Reply> {
+        let farewell = Operation { abandons: true, ..poll.clone() };
+        match race(Box::pin(self.call(key.clone(), poll)), hangup).await {
+            Either::First(reply) => reply,
+            Either::Second(()) => {
+                self.call(key, farewell).await?;
+                Err(Error::new(error::BAD_REQUEST, "Keep the connection open until the response."))
+            }
+        }
     }
 
     /// Carries `operation` out, on whichever broker has the instance.

@@ -1,7 +1,8 @@
 //! What a consumer instance reads, and where it is. It behaves as Kafka's Java consumer does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -35,6 +36,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 /// An instance ends with its broker, and its partitions then wait this long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(15);
+/// A rebalance waits this long after a poll, so that its records can be processed and committed.
+const PROCESSING_GRACE: Duration = Duration::from_secs(10);
 /// What the responses of all leaders may take together.
 const FETCH_BYTES: usize = 1 << 20;
 
@@ -54,6 +57,8 @@ struct Subscription {
     look_at: Instant,
     /// Whether `partitions` is what the last join has assigned.
     is_assigned: bool,
+    /// The partitions that it has lost to other members.
+    revoked: BTreeSet<Place>,
 }
 
 #[derive(Clone, Copy)]
@@ -79,6 +84,7 @@ pub(super) struct Reader {
     /// What is left of the last fetch.
     page: Option<Page>,
     commit_at: Instant,
+    polled_at: Instant,
 }
 
 fn illegal(problem: impl std::fmt::Display) -> Error {
@@ -99,7 +105,7 @@ impl Reader {
         options: Options,
     ) -> Self {
         let (identity, client, group) = (caller.identity.clone(), caller.lease(), group.to_owned());
-        let (subscription, partitions, consumer, page, commit_at) = Default::default();
+        let (subscription, partitions, consumer, page, commit_at, polled_at) = Default::default();
         Self {
             service,
             identity,
@@ -111,6 +117,16 @@ impl Reader {
             consumer,
             page,
             commit_at,
+            polled_at,
+        }
+    }
+
+    /// Fetches as the caller at `address` from now on, because ACLs may name hosts.
+    pub(super) fn act_from(&mut self, address: SocketAddr) {
+        if address.ip() != self.identity.address.ip() {
+            self.identity.address = address;
+            self.client = self.service.caller(self.identity.clone(), None).lease();
+            (self.consumer, self.page) = (None, None);
         }
     }
 
@@ -158,9 +174,9 @@ impl Reader {
                     ..GroupConfig::new(&self.group, [""; 0])
                 };
                 let session = GroupSession::new(&self.client, config, Assignor::Range);
-                let (known, look_at, is_assigned) = Default::default();
+                let (known, look_at, is_assigned, revoked) = Default::default();
                 self.subscription =
-                    Some(Subscription { topics, session, known, look_at, is_assigned });
+                    Some(Subscription { topics, session, known, look_at, is_assigned, revoked });
             }
         }
         Ok(())
@@ -192,10 +208,19 @@ impl Reader {
     }
 
     /// Returns once a member has to join again.
-    pub(super) async fn outdated(&self) {
+    async fn outdated(&self) {
         match self.subscription.as_ref().filter(|subscription| subscription.is_assigned) {
             Some(subscription) => subscription.session.outdated().await,
             None => pending().await,
+        }
+    }
+
+    /// Returns once it has to join again, and its caller has had time for the last poll's records.
+    pub(super) async fn may_rejoin(&self) {
+        self.outdated().await;
+        let is_open = |at: &Cursor| at.next != at.processed && at.committed != Some(at.next);
+        if self.partitions.values().any(is_open) {
+            self.service.reactor.sleep_until(self.polled_at + PROCESSING_GRACE).await;
         }
     }
 
@@ -226,9 +251,12 @@ impl Reader {
         let assigned =
             reactor.timeout(START_TIMEOUT, subscription.session.join()).await.map_err(slow)??;
         // It must not commit for partitions that are another member's now.
-        self.partitions.retain(|(topic, partition), _| {
+        let is_own = |(topic, partition): &Place| {
             assigned.get(topic).is_some_and(|own| own.contains(partition))
-        });
+        };
+        subscription.revoked.extend(self.partitions.keys().cloned());
+        subscription.revoked.retain(|place| !is_own(place));
+        self.partitions.retain(|place, _| is_own(place));
         self.consumer = None;
         self.adopt(assigned).await?;
         self.subscription.as_mut().expect("it is subscribed").is_assigned = true;
@@ -299,6 +327,19 @@ impl Reader {
         Ok(())
     }
 
+    /// As in Kafka's consumer, no places mean all of its partitions.
+    pub(super) async fn seek_all(
+        &mut self,
+        mut places: Vec<Place>,
+        position: Position,
+    ) -> Result<()> {
+        if places.is_empty() {
+            self.keep_membership().await?;
+            places.extend(self.partitions.keys().cloned());
+        }
+        self.seek(places.into_iter().map(|place| (place, position)).collect()).await
+    }
+
     fn committer(&self) -> Committer {
         let member =
             self.subscription.as_ref().and_then(|subscription| subscription.session.committer());
@@ -311,9 +352,16 @@ impl Reader {
     }
 
     /// Without `offsets`, commits all that polls have returned.
-    pub(super) async fn commit(&mut self, mut offsets: Vec<CommittedOffset>) -> Result<()> {
-        if offsets.is_empty() {
-            offsets = self.uncommitted(|cursor| cursor.next);
+    pub(super) async fn commit(&mut self, offsets: Option<Vec<CommittedOffset>>) -> Result<()> {
+        let returned = |((topic, partition), next)| CommittedOffset::new(topic, partition, next);
+        let offsets =
+            offsets.unwrap_or_else(|| self.positions().into_iter().map(returned).collect());
+        let is_revoked = |offset: &CommittedOffset| {
+            let place = (offset.topic.clone(), offset.partition);
+            self.subscription.as_ref().is_some_and(|of| of.revoked.contains(&place))
+        };
+        if offsets.iter().any(is_revoked) {
+            return Err(illegal("the group has given a partition to another member. Poll again."));
         }
         self.committer().commit(&offsets).await.map_err(|error| match error.code() {
             Some(
@@ -352,7 +400,7 @@ impl Reader {
         let offsets = self.uncommitted(offset);
         if self.options.commits_automatically
             && !offsets.is_empty()
-            && let Err(error) = self.commit(offsets).await
+            && let Err(error) = self.commit(Some(offsets)).await
         {
             debug!(group = self.group, "a consumer instance has not committed: {}", error.message);
         }
@@ -364,7 +412,10 @@ impl Reader {
             self.partitions.keys().map(|place| (place.clone(), Position::Latest)).collect(),
         );
         // A partition without a leader must not keep the others from being read.
-        let ends = self.service.reactor.timeout(WAIT, ends).await.ok().and_then(Result::ok);
+        let ends = match self.service.reactor.timeout(WAIT, ends).await {
+            Ok(Err(error)) if error.code == error::FORBIDDEN => return Err(error),
+            ends => ends.ok().and_then(Result::ok),
+        };
         let has_backlog = ends
             .is_some_and(|ends| ends.iter().any(|(place, end)| self.partitions[place].next < *end));
         let max_bytes = (FETCH_BYTES / self.client.brokers().len().max(1)).max(64 << 10) as i32;
@@ -399,7 +450,6 @@ impl Reader {
         if self.subscription.is_none() && self.partitions.is_empty() {
             return Err(illegal("it has neither a subscription nor partitions."));
         }
-        self.service.bytes.take(FETCH_BYTES)?;
         self.partitions.values_mut().for_each(|cursor| cursor.processed = cursor.next);
         if reactor.now() >= self.commit_at {
             self.commit_automatically(|cursor| cursor.processed).await;
@@ -420,8 +470,21 @@ impl Reader {
             }
             self.consumer = None;
         }
+        self.follow_resets();
+        self.polled_at = reactor.now();
         let body = format!("[{}]", String::from_utf8_lossy(&output.json));
         Ok(Reply { status: 200, media_type: Some(media_type.to_owned()), body })
+    }
+
+    /// Moves each cursor to where `auto.offset.reset` has put the consumer, if it was out of range.
+    fn follow_resets(&mut self) {
+        let has_returned_all = self.page.as_ref().is_none_or(Page::is_done);
+        let Some(consumer) = self.consumer.as_ref().filter(|_| has_returned_all) else { return };
+        for ((topic, partition), cursor) in &mut self.partitions {
+            if let Some(next) = consumer.position(topic, *partition) {
+                (cursor.next, cursor.processed) = (next, cursor.processed.min(next));
+            }
+        }
     }
 
     async fn fill(&mut self, output: &mut Output, wait: Duration) -> Result<()> {

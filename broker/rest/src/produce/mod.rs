@@ -4,12 +4,12 @@ mod splitter;
 pub(crate) mod v2;
 pub(crate) mod v3;
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_batch::Header;
 use ringlane_client::{Acknowledged, Delivery, Producer, ProducerRecord, TopicInfo, murmur2};
-use ringlane_reactor::LocalFuture;
 use ringlane_schemas::framing::{self, SchemaId};
 use ringlane_wire::ErrorCode;
 use serde_json::value::RawValue;
@@ -51,6 +51,11 @@ impl Encoding {
             Format::String => Some(Self::String),
             Format::Schema(_) => None,
         }
+    }
+
+    /// Returns the bytes that the defaults of a schema may add to a record, roughly.
+    fn added_bytes(&self) -> usize {
+        if let Self::Schema(registered) = self { registered.schema.text().len() } else { 0 }
     }
 
     /// JSON's null is a null key or a tombstone, in every format.
@@ -131,16 +136,26 @@ async fn topic_for(caller: &Caller, topic: &str) -> Result<Rc<TopicInfo>> {
     Ok(caller.writer.topic(topic).await?)
 }
 
+/// What became of a record.
+struct Sent {
+    result: Result<Acknowledged>,
+    /// The record, if a broker has rejected its batch for an invalid record. That may be one of
+    /// another request.
+    suspect: Option<Outgoing>,
+}
+
+impl From<Error> for Sent {
+    fn from(error: Error) -> Self {
+        Self { result: Err(error), suspect: None }
+    }
+}
+
 /// Queues `record` after the caller's earlier ones. The result waits for its acknowledgement.
-///
-/// A broker rejects a whole batch for one invalid record, which may be another request's. So a
-/// record that `is_alone` in its request, and thus has no order to keep, is then sent by itself.
 async fn send(
     caller: &Rc<Caller>,
     mut topic: Rc<TopicInfo>,
     mut record: Outgoing,
-    is_alone: bool,
-) -> Result<LocalFuture<'static, Result<Acknowledged>>> {
+) -> Result<impl Future<Output = Sent> + use<>> {
     match (record.partition, &record.key) {
         (Some(partition), _) if caller::check_partition(&topic, partition).is_err() => {
             topic = Box::pin(caller::current_topic(&caller.writer, &topic.name)).await?;
@@ -151,31 +166,42 @@ async fn send(
             record.partition =
                 Some(((murmur2(key) & 0x7fff_ffff) as usize % topic.partitions.len()) as i32);
         }
+        (None, None) => record.partition = caller.sticky_partition(&topic, record.len_bytes()),
         _ => {}
     }
     let (caller, producer) = (caller.clone(), caller.producer());
     let delivery = record.hand_to(&producer, &topic.name).await;
     let delivery = delivery.inspect_err(|_| caller.replace_producer(&producer))?;
-    let record = is_alone.then_some(record);
-    Ok(Box::pin(async move {
-        let error = match delivery.await {
-            Ok(acknowledged) => return Ok(acknowledged),
-            Err(error) => error,
-        };
-        let is_rejected = matches!(error, ringlane_client::Error::Refused(_));
-        match (error.code(), record) {
-            (Some(ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP), Some(record))
-                if is_rejected =>
-            {
-                let producer = caller.lone_producer();
-                return Ok(Box::pin(record.hand_to(&producer, &topic.name)).await?.await?);
-            }
-            // It has got no producer id, and would never ask again.
-            (Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED), _) => {
-                caller.replace_producer(&producer)
-            }
-            _ => {}
+    Ok(async move {
+        let result = delivery.await;
+        let code = result.as_ref().err().and_then(ringlane_client::Error::code);
+        // It has got no producer id, and would never ask again.
+        if code == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) {
+            caller.replace_producer(&producer);
         }
-        Err(error.into())
-    }))
+        let is_suspect = matches!(result, Err(ringlane_client::Error::Refused(_)))
+            && matches!(code, Some(ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP));
+        Sent { result: result.map_err(Error::from), suspect: is_suspect.then_some(record) }
+    })
+}
+
+/// Returns the results of one request. Each suspect is sent again in a batch of its own, unless
+/// that would put it after a later record of its partition.
+async fn settle(caller: &Caller, topic: &str, mut all: Vec<Sent>) -> Vec<Result<Acknowledged>> {
+    if all.iter().any(|sent| sent.suspect.is_some()) {
+        let stored = all.iter().enumerate();
+        let stored =
+            stored.filter_map(|(at, sent)| Some((sent.result.as_ref().ok()?.partition, at)));
+        let (last_stored, producer) = (BTreeMap::from_iter(stored), caller.lone_producer());
+        for (index, sent) in all.iter_mut().enumerate() {
+            let is_overtaken = |record: &Outgoing| {
+                record.partition.and_then(|of| last_stored.get(&of)).is_some_and(|at| *at > index)
+            };
+            if let Some(record) = sent.suspect.take().filter(|record| !is_overtaken(record)) {
+                let again = async { record.hand_to(&producer, topic).await?.await };
+                sent.result = Box::pin(again).await.map_err(Error::from);
+            }
+        }
+    }
+    all.into_iter().map(|sent| sent.result).collect()
 }

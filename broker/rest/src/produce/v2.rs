@@ -56,6 +56,7 @@ pub(crate) async fn produce(
     let values =
         encoding(place(false), format, produce.value_schema_id, produce.value_schema).await?;
     let (records, encodings) = (produce.records.0, [keys.clone(), values.clone()]);
+    let len_bytes = len_bytes + records.len() * (keys.added_bytes() + values.added_bytes());
     let encode = move || encode(records, &encodings, partition, bytes_max);
     let records = service.convert(len_bytes, encode).await??;
     // The defaults of a schema make a record larger than its JSON.
@@ -68,15 +69,19 @@ pub(crate) async fn produce(
             partition,
         )?;
     }
-    let (is_alone, mut deliveries) = (records.len() == 1, Vec::with_capacity(records.len()));
+    let mut deliveries = Vec::with_capacity(records.len());
     for record in records {
-        deliveries.push(super::send(caller, info.clone(), record, is_alone).await);
+        deliveries.push(super::send(caller, info.clone(), record).await);
         service.reactor.yield_if_due().await;
     }
-    let mut results = Vec::with_capacity(deliveries.len());
+    let mut sent = Vec::with_capacity(deliveries.len());
     for delivery in deliveries {
-        results.push(async { delivery?.await }.await);
+        sent.push(match delivery {
+            Ok(delivery) => delivery.await,
+            Err(error) => error.into(),
+        });
     }
+    let results = super::settle(caller, topic, sent).await;
     Ok(respond(&results, [&keys, &values]))
 }
 

@@ -32,8 +32,6 @@ const PENDING_MAX: usize = 2000;
 const PENDING_BYTES_MAX: usize = 2 << 20;
 /// What a record takes beside its bytes, until it is reported.
 const RECORD_OVERHEAD_BYTES: usize = 512;
-/// A body of a known length up to this gets all its reports at once, with their length.
-const WHOLE_BYTES_MAX: u64 = 16 << 10;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -86,6 +84,8 @@ struct Producing {
     is_first: bool,
     /// The schemas of the last key and value, until the next chunk.
     recent: [Option<(Wanted, Encoding)>; 2],
+    /// Why the topic was not found, until the next chunk. Each lookup waits for it a while.
+    unavailable: Option<Error>,
 }
 
 /// Once a record was read, the status is 200, and only the reports tell what became of them.
@@ -94,9 +94,11 @@ pub(crate) async fn produce(
     (request, body): (Request, RequestBody),
     topic: String,
 ) -> Result<ResponseBody> {
-    let is_small = body.remaining().is_some_and(|bytes| bytes <= WHOLE_BYTES_MAX);
+    // Such a body gets all its reports at once, because its client may not read before it has sent.
+    let is_small =
+        body.remaining().is_some_and(|bytes| bytes <= service.config.body_bytes_max as u64);
     let (recheck, unparsed) = (Recheck::new(&service, request), service.bytes.take(0)?);
-    let (splitter, reports, pending_bytes, recent) = Default::default();
+    let (splitter, reports, pending_bytes, recent, unavailable) = Default::default();
     let mut producing = Producing {
         service,
         caller,
@@ -109,6 +111,7 @@ pub(crate) async fn produce(
         pending_bytes,
         is_first: true,
         recent,
+        unavailable,
     };
     // Reading asks a client that has sent `Expect: 100-continue` for its body.
     if is_small || producing.body.as_ref().is_some_and(RequestBody::is_withheld) {
@@ -124,10 +127,16 @@ pub(crate) async fn produce(
     }
     let empty = || Error::new(error::EMPTY_PAYLOAD, "Payload error. The body is empty.");
     let mut all = producing.next_reports().await.ok_or_else(empty)?;
+    let (service, mut charge) = (producing.service.clone(), producing.service.bytes.force(0));
     while let Some(reports) = producing.next_reports().await {
+        if let Err(error) = service.bytes.grow(&mut charge, reports.len())
+            && !(producing.body.is_none() && producing.splitter.is_empty())
+        {
+            producing.end_with(error);
+        }
         all.extend(reports);
     }
-    Ok(ResponseBody::Whole(all.into()))
+    Ok(ResponseBody::Whole(service.bytes.hold(all)))
 }
 
 impl Producing {
@@ -175,7 +184,7 @@ impl Producing {
     }
 
     async fn take_chunk(&mut self, chunk: Result<Option<Bytes>>) {
-        self.recent = Default::default();
+        (self.recent, self.unavailable) = Default::default();
         self.unparsed = self.service.bytes.force(0);
         let taken = async {
             let Some(chunk) = chunk? else {
@@ -240,19 +249,28 @@ impl Producing {
         let (service, len_bytes) = (self.service.clone(), object.len());
         let record = service.convert(len_bytes, move || json::parse::<Record>(&object)).await?;
         let mut record = record.map_err(|error| Error { code: error::BAD_REQUEST, ..error })?;
-        let topic = super::topic_for(&self.caller, &self.topic).await?;
+        self.unavailable.clone().map_or(Ok(()), Err)?;
+        let topic = super::topic_for(&self.caller, &self.topic).await;
+        let topic = topic.inspect_err(|error| self.unavailable = Some(error.clone()))?;
         let encodings = [
             self.encoding(record.key.as_mut(), true).await?,
             self.encoding(record.value.as_mut(), false).await?,
         ];
         let (own, now_ms) = (encodings.clone(), service.reactor.wall_clock_ms());
+        let len_bytes = len_bytes + own.iter().flatten().map(Encoding::added_bytes).sum::<usize>();
         let outgoing = service.convert(len_bytes, move || record.encode(&own, now_ms)).await??;
         let len_bytes = outgoing.len_bytes() + RECORD_OVERHEAD_BYTES;
         let charge = service.bytes.take(len_bytes)?;
         let mut report = self.report_head(&outgoing, &encodings);
-        let delivery = super::send(&self.caller, topic, outgoing, is_alone).await?;
+        let (caller, delivery) =
+            (self.caller.clone(), super::send(&self.caller, topic.clone(), outgoing).await?);
         let report = async move {
-            let (delivered, _charge) = (delivery.await, charge);
+            let (sent, _charge) = (delivery.await, charge);
+            // The later records of a stream may be stored already.
+            let delivered = match is_alone && sent.suspect.is_some() {
+                true => Box::pin(super::settle(&caller, &topic.name, vec![sent])).await.remove(0),
+                false => sent.result,
+            };
             delivered.map_or_else(failure, |Acknowledged { partition, offset }| {
                 _ = write!(report, "\"partition_id\":{partition},\"offset\":{offset}}}\r\n");
                 report
@@ -382,7 +400,8 @@ impl Part {
             }
             (Some(Some(Format::Schema(_))), ..) => {
                 return wrong(
-                    "this type needs a schema. For a schema_id, a schema_version or the latest, omit the type.",
+                    "this type needs a schema. For a schema_id, a schema_version or the \
+                     latest, omit the type.",
                 );
             }
             (Some(Some(plain)), None, None, None) if naming.is_none() => {

@@ -4,7 +4,6 @@ use std::io;
 
 use prost_reflect::prost::Message;
 use prost_reflect::{DynamicMessage, MessageDescriptor};
-use serde::Serialize;
 use serde_json::ser::Formatter;
 
 use super::{clashes, complete};
@@ -70,8 +69,9 @@ pub(super) fn decode(
 }
 
 pub(super) fn write_json(message: &DynamicMessage, out: &mut Output) -> Result<()> {
+    let options = prost_reflect::SerializeOptions::new().skip_default_fields(!out.has_defaults);
     let mut serializer = serde_json::Serializer::with_formatter(out, Shallow { depth: 0 });
-    message.serialize(&mut serializer).map_err(SchemaError::new)
+    message.serialize_with_options(&mut serializer, &options).map_err(SchemaError::new)
 }
 
 pub(super) fn read_indexes(payload: &mut &[u8]) -> Result<Vec<usize>> {

@@ -1,6 +1,7 @@
 //! Adapts a stream, whose operations own their buffers, to the polling interface of hyper.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::rc::Rc;
@@ -29,22 +30,59 @@ pub struct Traffic {
 /// A stream that hyper can read and write.
 pub struct Io {
     stream: Stream,
-    received: Bytes,
-    reading: Operation<Bytes>,
+    inbound: Rc<RefCell<Inbound>>,
     writing: Operation<()>,
     traffic: Rc<Traffic>,
+}
+
+struct Inbound {
+    stream: Stream,
+    received: Bytes,
+    reading: Operation<Bytes>,
+}
+
+/// Watches for the end of an [`Io`]'s input while hyper does not read. Only the task that polls the
+/// connection may use it.
+#[derive(Clone)]
+pub struct Hangup(Rc<RefCell<Inbound>>);
+
+impl Hangup {
+    /// Returns once the peer has closed its side, unless it has sent more before that.
+    pub async fn wait(&self) {
+        poll_fn(|context| {
+            let mut inbound = self.0.borrow_mut();
+            let has_more =
+                ready!(inbound.poll_fill(context)).is_ok() && !inbound.received.is_empty();
+            if has_more { Poll::Pending } else { Poll::Ready(()) }
+        })
+        .await;
+    }
+}
+
+impl Inbound {
+    /// Leaves `received` empty only at the end of the input.
+    fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.received.is_empty() {
+            let reading =
+                self.reading.get_or_insert_with(|| Box::pin(receive(self.stream.clone())));
+            let received = ready!(reading.as_mut().poll(context));
+            self.reading = None;
+            self.received = received?;
+        }
+        Poll::Ready(Ok(()))
+    }
 }
 
 impl Io {
     /// Takes over `stream`.
     pub fn new(stream: Stream) -> Self {
-        Self {
-            stream,
-            received: Bytes::new(),
-            reading: None,
-            writing: None,
-            traffic: Rc::default(),
-        }
+        let inbound = Inbound { stream: stream.clone(), received: Bytes::new(), reading: None };
+        Self { stream, inbound: Rc::new(inbound.into()), writing: None, traffic: Rc::default() }
+    }
+
+    /// Returns a watcher for the end of its input.
+    pub fn hangup(&self) -> Hangup {
+        Hangup(self.inbound.clone())
     }
 
     /// Returns its counters, which outlive it.
@@ -65,16 +103,11 @@ impl Read for Io {
         context: &mut Context<'_>,
         mut buffer: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
-        let io = self.get_mut();
-        if io.received.is_empty() {
-            let reading = io.reading.get_or_insert_with(|| Box::pin(receive(io.stream.clone())));
-            let received = ready!(reading.as_mut().poll(context));
-            io.reading = None;
-            io.received = received?;
-            io.traffic.received.update(|bytes| bytes + io.received.len() as u64);
-        }
-        let len = buffer.remaining().min(io.received.len());
-        buffer.put_slice(&io.received.split_to(len));
+        let mut inbound = self.inbound.borrow_mut();
+        ready!(inbound.poll_fill(context))?;
+        let len = buffer.remaining().min(inbound.received.len());
+        buffer.put_slice(&inbound.received.split_to(len));
+        self.traffic.received.update(|bytes| bytes + len as u64);
         Poll::Ready(Ok(()))
     }
 }

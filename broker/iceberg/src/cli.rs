@@ -86,7 +86,8 @@ struct Run {
     partition_by: Option<String>,
     /// auto: values that name a schema become columns, and others stay bytes. schema: others are
     /// dead letters. bytes: all stay bytes (values) [default: auto]
-    #[arg(long, value_name = "MODE", value_parser = ["auto", "schema", "bytes"], hide_possible_values = true)]
+    #[arg(long, value_name = "MODE", value_parser = ["auto", "schema", "bytes"])]
+    #[arg(hide_possible_values = true)]
     values: Option<String>,
     /// How long a record may wait for its commit (commit.interval.ms) [default: 60]
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]

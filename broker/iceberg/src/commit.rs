@@ -16,7 +16,9 @@ use crate::catalog::Outcome;
 use crate::error::Error;
 use crate::files::Directory;
 use crate::format::manifest_list::{self, ManifestFile};
-use crate::format::metadata::{MAIN, Metadata, POSITION, Properties, Reference, Snapshot};
+use crate::format::metadata::{
+    MAIN, Metadata, POSITION, POSITION_SEQUENCE, Properties, Reference, Snapshot,
+};
 use crate::merge::merge;
 use crate::table::Table;
 
@@ -94,6 +96,7 @@ async fn try_append(
     stamp.summary.extend(counts(base.head(), added));
     stamp.summary.insert(POSITION.into(), stamp.position.clone());
     stamp.properties.insert(POSITION.into(), stamp.position);
+    stamp.properties.insert(POSITION_SEQUENCE.into(), (base.last_sequence_number + 1).to_string());
     let mut snapshot = Snapshot {
         snapshot_id: added.map_or_else(|| new_snapshot_id(reactor), |of| of.manifest.snapshot_id),
         parent_snapshot_id: base.head_id(),

@@ -295,7 +295,8 @@ fn registry_error(error: &RegistryError) -> Error {
     match error {
         RegistryError::Api { code, .. } if matches!(status(*code), 401 | 403) => {
             Error::Stopped(format!(
-                "the schema registry: {error}; set basic.auth.user.info to a user who may read the schema"
+                "the schema registry: {error}; set basic.auth.user.info to a user who may \
+                 read the schema"
             ))
         }
         _ => Error::Unavailable(format!(

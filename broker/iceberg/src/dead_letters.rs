@@ -14,7 +14,7 @@ use tracing::warn;
 use crate::commit::{self, Stamp};
 use crate::envelope;
 use crate::error::Error;
-use crate::format::metadata::Metadata;
+use crate::format::metadata::{Metadata, POSITION};
 use crate::format::partition::Term;
 use crate::format::transform::Transform;
 use crate::position::Position;
@@ -51,7 +51,13 @@ pub(crate) async fn open(main: &Table) -> Result<Rc<Table>, Error> {
 fn published(table: &Table, metadata: &Metadata) -> Result<Option<Published>, Error> {
     let taken =
         |_| Error::Stopped(format!("{} holds a topic, so it cannot hold dead letters", table.name));
-    metadata.position().map(serde_json::from_str).transpose().map_err(taken)
+    // Not the summary: a manifest cannot be added again after a rollback.
+    metadata
+        .properties
+        .get(POSITION)
+        .map(|json| serde_json::from_str(json))
+        .transpose()
+        .map_err(taken)
 }
 
 /// Makes sure that the dead-letter table has what `metadata` of `main` has decided on.

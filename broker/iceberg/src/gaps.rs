@@ -8,6 +8,7 @@ use ringlane_client::{Client, ConsumerConfig, Position as Place, TopicInfo, fetc
 use tracing::{info, warn};
 
 use crate::error::Error;
+use crate::format::metadata::POSITION;
 use crate::position::{Advance, Mark, Position, Source};
 use crate::round;
 use crate::settings::TableSettings;
@@ -83,7 +84,8 @@ impl Check<'_> {
             let more =
                 if more > 0 { format!("; and {more} more partitions") } else { String::new() };
             return Err(Error::Stopped(format!(
-                "{}{more}. To go on nevertheless, pass --accept-gaps or set topic.{}.accept.gaps=true",
+                "{}{more}. To go on nevertheless, pass --accept-gaps or set \
+                 topic.{}.accept.gaps=true",
                 gaps[..gaps.len().min(GAPS_NAMED_MAX)].join("; "),
                 self.settings.topic
             )));
@@ -107,7 +109,14 @@ impl Check<'_> {
     async fn begin(&self, source: &Source) -> Result<Advance, Error> {
         let starts = self.offsets(&self.all_partitions(), Place::Earliest).await?;
         let ranges = starts.into_iter().map(|(partition, start)| (partition, [0, start])).collect();
-        Ok(Advance { source: source.clone(), ranges, ..Advance::default() })
+        let mut advance = Advance { source: source.clone(), ranges, ..Advance::default() };
+        if self.table.metadata().properties.contains_key(POSITION) {
+            let rollback = "the table was rolled back to a snapshot whose offsets are unknown";
+            advance
+                .gaps
+                .push(format!("{rollback}, so {} would be loaded from its start", source.topic));
+        }
+        Ok(advance)
     }
 
     /// The topic or its cluster has another id. A mirror has the same records at the same offsets.
@@ -218,7 +227,8 @@ impl Check<'_> {
             if offset < start {
                 advance.ranges.insert(partition, [offset, start]);
                 advance.gaps.push(format!(
-                    "offsets {offset} to {} of {topic}-{partition} were removed before they were loaded",
+                    "offsets {offset} to {} of {topic}-{partition} were removed before they \
+                     were loaded",
                     start - 1
                 ));
             } else if offset > end {

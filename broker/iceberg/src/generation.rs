@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ringlane_client::{Client, Consumer, ConsumerConfig, Fetched, Isolation, Position as Place};
+use ringlane_client::{
+    Client, Consumer, ConsumerConfig, Error as ClientError, Fetched, Isolation, Position as Place,
+};
 use ringlane_reactor::{Backoff, Either, Instant, join_all, race};
-use ringlane_wire::ErrorCode;
+use ringlane_wire::{ApiKey, ErrorCode};
 use tracing::{error, info, warn};
 
 use crate::context::Context;
@@ -107,7 +109,7 @@ impl<'a> Generation<'a> {
                     problems.push(format!("{}: {problem}", share.settings.name));
                 }
                 _ if settings.until_end
-                    && matches!(state, State::Loading(..))
+                    && matches!(state, State::Loading(loader, _) if !loader.is_in_upkeep())
                     && progress.has_committed_goal() => {}
                 _ => return None,
             }
@@ -199,13 +201,14 @@ impl<'a> Generation<'a> {
     }
 
     /// Opens the table that an error of the consumer is about again, which also explains a gap.
-    fn blame(&mut self, error: ringlane_client::Error) {
+    fn blame(&mut self, error: ClientError) {
         let subject = match &error {
-            ringlane_client::Error::Refused(refusal) => refusal.subject.clone(),
-            ringlane_client::Error::Data { place, .. } => place.clone(),
+            ClientError::Refused(refusal) => refusal.subject.clone(),
+            ClientError::Data { place, .. } => place.clone(),
             _ => String::new(),
         };
-        let is_about_topic = matches!(&error, ringlane_client::Error::Refused(of) if of.api_key == ringlane_wire::ApiKey::Metadata);
+        let is_about_topic =
+            matches!(&error, ClientError::Refused(of) if of.api_key == ApiKey::Metadata);
         let topic = if is_about_topic {
             Some(&*subject)
         } else {

@@ -15,6 +15,7 @@ mod converter;
 mod dead_letters;
 mod envelope;
 mod error;
+mod expiry;
 mod files;
 mod format;
 mod gaps;

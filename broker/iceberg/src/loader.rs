@@ -28,6 +28,8 @@ use crate::{dead_letters, upkeep};
 const CLOSED_FILES_MAX: usize = 1000;
 /// A worker that is restarted often must still get to its upkeep.
 const FIRST_UPKEEP_MAX: Duration = Duration::from_secs(600);
+/// A table without new records is checked for a rollback each commit interval, but no more often.
+const LOOK_INTERVAL_MIN: Duration = Duration::from_secs(5);
 
 /// A worker's share of one topic.
 #[derive(Clone)]
@@ -50,7 +52,9 @@ pub(crate) struct Loader {
     due: Option<Instant>,
     /// The first commit does not wait for its interval once the backlog is read.
     has_backlog: bool,
-    commit: Option<Job<Result<Committed, Error>>>,
+    /// A commit, or in its place a look at a table that has had none for a while.
+    commit: Option<Job<Result<Option<Committed>, Error>>>,
+    look_at: Instant,
     upkeep: Option<Job<()>>,
 }
 
@@ -137,15 +141,26 @@ impl Loader {
                 Cursor { sealed: offsets.read, next: offsets.read, mark: None },
             );
         }
-        progress
-            .next_upkeep
-            .get_or_insert(reactor.now() + settings.upkeep_interval.min(FIRST_UPKEEP_MAX));
+        let delay = if settings.until_end { Duration::ZERO } else { FIRST_UPKEEP_MAX };
+        progress.next_upkeep.get_or_insert(reactor.now() + settings.upkeep_interval.min(delay));
+        let look_at = reactor.now() + settings.commit_interval.max(LOOK_INTERVAL_MIN);
         let (has_backlog, backlog) = (progress.backlog() > 0, progress.backlog());
         let (topic, table, count) = (&share.settings.topic, &share.settings.name, cursors.len());
         info!("loading {count} partitions of {topic} into {table}, {backlog} offsets behind");
         drop(progress);
         let (source, (due, commit, upkeep)) = (position.source, Default::default());
-        Self { share, topic_id, source, converter, cursors, due, has_backlog, commit, upkeep }
+        Self {
+            share,
+            topic_id,
+            source,
+            converter,
+            cursors,
+            due,
+            has_backlog,
+            commit,
+            look_at,
+            upkeep,
+        }
     }
 
     /// Returns the next offset of each partition.
@@ -221,17 +236,41 @@ impl Loader {
     pub(crate) fn advance(&mut self, now: Instant) -> Result<Option<Instant>, Error> {
         if let Some(result) = self.commit.as_mut().and_then(Job::take) {
             self.commit = None;
-            self.count(&result?);
+            self.look_at = now + self.share.context.settings.commit_interval.max(LOOK_INTERVAL_MIN);
+            result?.inspect(|committed| self.count(committed));
+            self.check_offsets()?;
         }
         if self.commit.is_none() {
             let has_caught_up = self.has_backlog && self.share.progress.borrow().backlog() == 0;
             if self.due.is_some_and(|due| due <= now || has_caught_up) || self.is_full() {
                 self.has_backlog &= !has_caught_up;
-                self.commit = self.seal()?.map(|round| self.share.context.start(round.commit()));
+                let commit = async |round: Round| round.commit().await.map(Some);
+                self.commit = self.seal()?.map(|round| self.share.context.start(commit(round)));
+            } else if self.due.is_none() && self.look_at <= now {
+                let table = self.converter.rows.table.clone();
+                self.commit = Some(self.share.context.start(async move {
+                    let _turn = table.context.tables.acquire().await;
+                    table.reload().await.map(|_| None)
+                }));
             }
         }
-        let due = self.due.filter(|_| self.commit.is_none());
+        let due = self.commit.is_none().then(|| self.due.unwrap_or(self.look_at));
         Ok(due.into_iter().chain(self.advance_upkeep(now)).min())
+    }
+
+    /// A commit compares only the offsets of the partitions that have new records.
+    fn check_offsets(&self) -> Result<(), Error> {
+        let position = Position::of(&self.converter.rows.table.metadata())?.unwrap_or_default();
+        match self.cursors.iter().all(|(partition, of)| position.offset(*partition) == of.sealed) {
+            true => Ok(()),
+            false => {
+                Err(Error::Outdated("another worker or a rollback has moved its offsets".into()))
+            }
+        }
+    }
+
+    pub(crate) fn is_in_upkeep(&self) -> bool {
+        self.upkeep.is_some()
     }
 
     /// Whether the table has to be opened again, after what was read is committed.
@@ -310,7 +349,7 @@ impl Loader {
     pub(crate) async fn close(mut self) -> Result<(), Error> {
         self.upkeep = None;
         if let Some(commit) = self.commit.take() {
-            self.count(&commit.finish().await?);
+            commit.finish().await?.inspect(|committed| self.count(committed));
         }
         if let Some(round) = self.seal()? {
             self.count(&round.commit().await?);

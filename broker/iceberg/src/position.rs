@@ -188,15 +188,20 @@ mod tests {
     #[test]
     fn a_rollback_takes_the_offsets_back_and_an_expiry_does_not() {
         let snapshots = json!([
-            { "snapshot-id": 1, "summary": { POSITION: "first" } },
-            { "snapshot-id": 2, "parent-snapshot-id": 1 },
-            { "snapshot-id": 4, "parent-snapshot-id": 3 },
+            { "snapshot-id": 1, "sequence-number": 1, "summary": { POSITION: "first" } },
+            { "snapshot-id": 2, "sequence-number": 2, "parent-snapshot-id": 1 },
+            { "snapshot-id": 4, "sequence-number": 4, "parent-snapshot-id": 3 },
+            { "snapshot-id": 6, "sequence-number": 6, "parent-snapshot-id": 5 },
+            { "snapshot-id": 7, "sequence-number": 7, "parent-snapshot-id": 4 },
         ]);
         let position = |head: i64| {
-            let table = json!({ "current-snapshot-id": head, "snapshots": snapshots, "properties": { POSITION: "last" } });
+            let properties = json!({ POSITION: "last", "ringlane.sequence-number": "5" });
+            let table = json!({
+                "current-snapshot-id": head, "snapshots": snapshots, "properties": properties,
+            });
             let table: Metadata = serde_json::from_value(table).unwrap();
-            table.without_history().position().unwrap().to_owned()
+            table.without_history().position().unwrap_or("unknown").to_owned()
         };
-        assert_eq!([1, 2, 4].map(position), ["first", "first", "last"]);
+        assert_eq!([1, 2, 4, 6, 7].map(position), ["first", "first", "unknown", "last", "unknown"]);
     }
 }

@@ -12,6 +12,7 @@ use tracing::info;
 use crate::catalog::{Loaded, Outcome};
 use crate::context::Context;
 use crate::error::{Error, Unconvertible};
+use crate::expiry;
 use crate::files::Files;
 use crate::format::metadata::Metadata;
 use crate::format::partition::{Spec, Term};
@@ -67,7 +68,7 @@ impl Table {
             "properties": {
                 "format-version": "2",
                 // Java's defaults are for a few commits a day, and this table may get 1,440.
-                "history.expire.max-snapshot-age-ms": "86400000",
+                expiry::OWN_AGE_MAX: "86400000",
                 "write.metadata.delete-after-commit.enabled": "true",
             },
         });
@@ -167,8 +168,14 @@ impl Table {
         let ids = base.schemas.iter().filter_map(|schema| schema["schema-id"].as_i64());
         evolved.schema.id = ids.max().unwrap_or(0) as i32 + 1;
         let requirements = vec![
-            json!({ "type": "assert-current-schema-id", "current-schema-id": base.current_schema_id }),
-            json!({ "type": "assert-last-assigned-field-id", "last-assigned-field-id": base.last_column_id }),
+            json!({
+                "type": "assert-current-schema-id",
+                "current-schema-id": base.current_schema_id,
+            }),
+            json!({
+                "type": "assert-last-assigned-field-id",
+                "last-assigned-field-id": base.last_column_id,
+            }),
         ];
         let (schema, last_column_id) = (evolved.schema.to_json(), evolved.last_column_id);
         let updates = vec![

@@ -1,4 +1,4 @@
-//! Expires our snapshots, and deletes our files that no snapshot refers to.
+//! Expires snapshots, and deletes our files that no snapshot refers to.
 //!
 //! Such a file may still be on its way into a commit, from a worker that is frozen. So before
 //! anything is deleted, an empty snapshot records the time before which no file may be committed
@@ -15,19 +15,16 @@ use tracing::info;
 use crate::catalog::Outcome;
 use crate::context::Context;
 use crate::error::Error;
+use crate::expiry::expired;
 use crate::files::{Directory, Files, created_ms, malformed};
 use crate::format::manifest;
-use crate::format::metadata::{Metadata, POSITION, Snapshot};
 use crate::position::{Advance, Source};
 use crate::settings::{Settings, TableName};
 use crate::table::Table;
 use crate::{dead_letters, round};
 
-/// Java's default.
-const SNAPSHOT_AGE_MAX_MS: i64 = 5 * 86_400_000;
 /// Each pass holds this many names, and reads all manifests.
 const NAMES_PER_PASS: usize = 100_000;
-const EXPIRED_AT_ONCE: usize = 10_000;
 const EXPIRY_ATTEMPTS: usize = 5;
 const REQUESTS_AT_ONCE: usize = 8;
 
@@ -61,41 +58,6 @@ pub(crate) async fn run(table: &Table, source: &Source) -> Result<usize, Error> 
     Ok(deleted)
 }
 
-/// Returns those of our snapshots that the specification's retention policy does not keep. The
-/// snapshots of other engines are theirs to expire, together with the files that they replaced.
-pub(crate) fn expired(metadata: &Metadata, now_ms: i64) -> Vec<i64> {
-    let age_max =
-        metadata.property("history.expire.max-snapshot-age-ms").unwrap_or(SNAPSHOT_AGE_MAX_MS);
-    let count_min = metadata.property("history.expire.min-snapshots-to-keep").unwrap_or(1);
-    let is_young = |of: &Snapshot, age_max: i64| now_ms.saturating_sub(of.timestamp_ms) <= age_max;
-    let mut kept = BTreeSet::from_iter(metadata.head_id());
-    let mut on_branches = BTreeSet::new();
-    for reference in metadata.refs.values() {
-        kept.insert(reference.snapshot_id);
-        let ancestry = metadata.ancestry(Some(reference.snapshot_id)).enumerate();
-        for (index, snapshot) in ancestry.filter(|_| reference.kind == "branch") {
-            on_branches.insert(snapshot.snapshot_id);
-            if index < reference.min_snapshots_to_keep.unwrap_or(count_min)
-                || is_young(snapshot, reference.max_snapshot_age_ms.unwrap_or(age_max))
-            {
-                kept.insert(snapshot.snapshot_id);
-            }
-        }
-    }
-    let is_expired = |of: &&Snapshot| {
-        of.summary.contains_key(POSITION)
-            && !kept.contains(&of.snapshot_id)
-            && (on_branches.contains(&of.snapshot_id) || !is_young(of, age_max))
-    };
-    metadata
-        .snapshots
-        .iter()
-        .filter(is_expired)
-        .map(|of| of.snapshot_id)
-        .take(EXPIRED_AT_ONCE)
-        .collect()
-}
-
 async fn expire(table: &Table) -> Result<(), Error> {
     for _ in 0..EXPIRY_ATTEMPTS {
         let metadata = table.history().await?;
@@ -105,7 +67,8 @@ async fn expire(table: &Table) -> Result<(), Error> {
         }
         // A rollback in between could make one of them the current snapshot.
         let unmoved = metadata.refs.iter().map(|(name, reference)| {
-            json!({ "type": "assert-ref-snapshot-id", "ref": name, "snapshot-id": reference.snapshot_id })
+            let id = reference.snapshot_id;
+            json!({ "type": "assert-ref-snapshot-id", "ref": name, "snapshot-id": id })
         });
         let update = json!({ "action": "remove-snapshots", "snapshot-ids": ids });
         match table.commit(unmoved.collect(), vec![update]).await? {
@@ -247,27 +210,4 @@ pub async fn contents(
         contents.data_files.push(files.read(&path).await?);
     }
     Ok(contents)
-}
-
-#[test]
-fn expiry_keeps_what_references_retain_and_what_other_engines_wrote() {
-    let snapshot = |id: i64| {
-        let summary = if id == 2 { json!({}) } else { json!({ POSITION: "" }) };
-        json!({ "snapshot-id": id, "parent-snapshot-id": id - 1, "timestamp-ms": id * 10, "summary": summary })
-    };
-    let expired_with = |main: serde_json::Value| {
-        let table = json!({
-            "snapshots": Vec::from_iter((1..=8).map(snapshot)),
-            "properties": { "history.expire.max-snapshot-age-ms": "35" },
-            "refs": { "main": main, "audit": { "type": "tag", "snapshot-id": 3 } },
-        });
-        expired(&serde_json::from_value(table).unwrap(), 100)
-    };
-    assert_eq!(expired_with(json!({ "type": "branch", "snapshot-id": 8 })), [1, 4, 5, 6]);
-    assert_eq!(
-        expired_with(json!({ "type": "branch", "snapshot-id": 8, "min-snapshots-to-keep": 4 })),
-        [1, 4]
-    );
-    // After a rollback, the abandoned snapshots stay for as long as they are young.
-    assert_eq!(expired_with(json!({ "type": "branch", "snapshot-id": 5 })), [1, 4, 6]);
 }

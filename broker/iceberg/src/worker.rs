@@ -2,23 +2,28 @@
 //!
 //! The group only divides the work, and shows its lag. No commit to a table depends on it.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_client::{Assignor, Client, Committer, GroupConfig, GroupSession};
+use ringlane_client::{
+    Assignor, Client, Committer, GroupConfig, GroupSession, Isolation, Position as Place,
+};
 use ringlane_reactor::{Either, Queue, race};
 use ringlane_registry::client::Client as Registry;
 use ringlane_wire::{ErrorCode, Uuid};
 use tracing::{debug, info, warn};
 
+use crate::catalog::Loaded;
 use crate::context::Context;
 use crate::error::Error;
 use crate::generation::Generation;
 use crate::loader::Share;
 use crate::metrics;
+use crate::position::Position;
 use crate::progress::{Board, Offsets};
 use crate::settings::Settings;
 
@@ -37,6 +42,8 @@ struct Worker {
     client: Client,
     registry: Registry,
     board: Rc<Board>,
+    /// The offsets at which `until.end` ends, by topic and partition.
+    goals: RefCell<BTreeMap<String, BTreeMap<i32, i64>>>,
 }
 
 /// Loads the topics of `settings` until `stop` is ready, and then commits what it has read.
@@ -60,7 +67,8 @@ pub async fn run(
         ..GroupConfig::new(&settings.group, &settings.topics)
     };
     let mut session = GroupSession::new(&client, config, Assignor::RoundRobin);
-    let worker = Worker { context: context.clone(), client, registry, board };
+    let worker =
+        Worker { context: context.clone(), client, registry, board, goals: RefCell::default() };
     let result = Box::pin(worker.take_part(&mut session, stop)).await;
     _ = context.reactor.timeout(FAREWELL_TIMEOUT, session.leave()).await;
     result
@@ -82,9 +90,12 @@ impl Worker {
             let mut generation = Generation::new(&self.context, &self.client, shares.clone());
             let changes = race(session.outdated(), self.watch(&topics, &shares));
             let interruptions = race(stop.as_mut(), race(changes, self.keep_reporting(&committer)));
-            let end = match race(interruptions, generation.run(self.client.config().retry_timeout))
-                .await
-            {
+            let loading = async {
+                self.lower_goals(&topics).await?;
+                generation.run(self.client.config().retry_timeout).await?;
+                self.await_other_workers(&topics, &shares).await
+            };
+            let end = match race(interruptions, Box::pin(loading)).await {
                 Either::First(Either::First(())) => Some(Ok(())),
                 Either::First(Either::Second(_)) => None,
                 Either::Second(end) => Some(end),
@@ -97,6 +108,43 @@ impl Worker {
                 return end;
             }
         }
+    }
+
+    /// With `until.end`, notes where each partition ends, unless it has ended earlier before.
+    async fn lower_goals(&self, topics: &Topics) -> Result<(), Error> {
+        for (topic, (_, count)) in topics.iter().filter(|_| self.context.settings.until_end) {
+            let wanted = Vec::from_iter((0..*count as i32).map(|of| (of, Place::Latest)));
+            for end in self.client.list_offsets_as(Isolation::ReadCommitted, topic, &wanted).await?
+            {
+                let mut goals = self.goals.borrow_mut();
+                let goal = goals.entry(topic.clone()).or_default().entry(end.partition);
+                goal.and_modify(|goal| *goal = end.offset.min(*goal)).or_insert(end.offset);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns once the tables have reached the goals in the partitions of other workers, too.
+    async fn await_other_workers(&self, topics: &Topics, shares: &[Share]) -> Result<(), Error> {
+        let Context { reactor, settings, catalog, .. } = &*self.context;
+        for (topic, (id, count)) in topics {
+            if shares.iter().any(|of| of.settings.topic == *topic && of.partitions.len() == *count)
+            {
+                continue;
+            }
+            let table = settings.table(topic).map_err(|error| Error::Stopped(error.to_string()))?;
+            let has_all = |position: Position| {
+                let is_reached =
+                    |(partition, goal): (&i32, &i64)| position.offset(*partition) >= *goal;
+                position.source.topic_id == id.to_string()
+                    && self.goals.borrow().get(topic).into_iter().flatten().all(is_reached)
+            };
+            let position = |loaded: Loaded| Position::of(&loaded.metadata).ok()?;
+            while !catalog.load(&table.name).await?.and_then(position).is_some_and(has_all) {
+                reactor.sleep(RETRY_PAUSE).await;
+            }
+        }
+        Ok(())
     }
 
     /// Retries for as long as that may help. A topic that is missing at first is a typing error.

@@ -107,7 +107,19 @@ pub enum Cell<'a> {
     Items(Vec<Cell<'a>>),
 }
 
+impl ColumnType {
+    /// Returns the type of a record without fields. A struct needs one, and more may follow later.
+    pub(crate) fn empty_record() -> Self {
+        Self::Struct(vec![Column::new("_present", Primitive::Boolean)])
+    }
+}
+
 impl Cell<'_> {
+    /// Returns a value of [`ColumnType::empty_record`].
+    pub(crate) fn empty_record() -> Self {
+        Self::Items(vec![Self::Boolean(true)])
+    }
+
     pub(crate) fn text(text: impl Into<String>) -> Self {
         Self::Bytes(text.into().into_bytes().into())
     }

@@ -69,3 +69,36 @@ impl RowReader {
         }
     }
 }
+
+#[test]
+fn each_language_gives_the_same_columns_and_cells() {
+    use crate::SchemaType;
+    use crate::columns::{Column, Primitive};
+
+    let avro = r#"{"type": "record", "name": "R", "fields": [
+        {"name": "id", "type": "long"}, {"name": "note", "type": ["null", "string"]}]}"#;
+    let protobuf = r#"syntax = "proto3"; message R { int64 id = 1; optional string note = 2; }"#;
+    let json = r#"{"type": "object", "additionalProperties": false,
+        "properties": {"id": {"type": "integer"}, "note": {"type": "string"}}}"#;
+    let columns = [Column::new("id", Primitive::Long), Column::new("note", Primitive::String)];
+    for (language, text) in
+        [(SchemaType::Avro, avro), (SchemaType::Protobuf, protobuf), (SchemaType::Json, json)]
+    {
+        let schema = Arc::new(Schema::parse(language, text, &[]).unwrap());
+        let payload = schema.encode(r#"{"id": 9007199254740993, "note": "tea"}"#, None).unwrap();
+        let (indexes, payload) = schema.split_indexes(&payload).unwrap();
+        let reader = RowReader::new(schema.clone(), indexes).unwrap();
+        assert_eq!(*reader.column_type(), ColumnType::Struct(columns.to_vec()), "{language}");
+        let cells = vec![Cell::Long(9_007_199_254_740_993), Cell::text("tea")];
+        assert_eq!(reader.read(payload).unwrap(), Cell::Items(cells), "{language}");
+        assert!(reader.read(&payload[..payload.len() - 1]).is_err(), "{language}");
+    }
+}
+
+#[test]
+fn a_repeated_key_of_a_map_has_its_last_value() {
+    let schema = Schema::parse(crate::SchemaType::Avro, r#"{"type": "map", "values": "int"}"#, &[]);
+    let reader = RowReader::new(Arc::new(schema.unwrap()), &[]).unwrap();
+    let cells = vec![Cell::text("b"), Cell::Long(2), Cell::text("a"), Cell::Long(3)];
+    assert_eq!(reader.read(b"\x06\x02a\x02\x02b\x04\x02a\x06\x00").unwrap(), Cell::Items(cells));
+}

@@ -10,7 +10,7 @@ from topics import Source
 
 PARTS = {part.__name__: part for part in [
     columns.avro_types, columns.other_languages, columns.evolution, columns.partitions,
-    columns.upkeep, surroundings.gaps, surroundings.move, surroundings.tiered,
+    columns.upkeep, surroundings.gaps, surroundings.rollback, surroundings.location, surroundings.move, surroundings.tiered,
     surroundings.many_topics, surroundings.memory, surroundings.stock_kafka,
     surroundings.vended_credentials, surroundings.signatures]}
 

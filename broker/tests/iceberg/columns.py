@@ -185,8 +185,13 @@ def upkeep(source):
     quick = {"history.expire.max-snapshot-age-ms": "1", "commit.manifest.min-count-to-merge": "3"}
     table.transaction().set_properties(quick).commit_transaction()
     send(5)
-    check("its own orphan and the files that another engine has replaced are deleted",
-          eventually(lambda: not any(path.exists() for path in [orphan, *replaced]), 30), worker.log)
+    check("its own orphan is deleted, and the other engine's snapshots stay with their files",
+          eventually(lambda: not orphan.exists(), 30) and all(path.exists() for path in replaced), worker.log)
+    table = source.catalog.table("shop.logs")
+    compaction = [snapshot.snapshot_id for snapshot in table.snapshots() if not snapshot.summary["ringlane.position"]]
+    table.maintenance.expire_snapshots().by_ids(compaction).commit()
+    check("once it has expired them, the files that it replaced are deleted",
+          eventually(lambda: not any(path.exists() for path in replaced), 30), worker.log)
     worker.stop()
     table = source.catalog.table("shop.logs")
     offsets = [row["_kafka_offset"] for row in source.catalog.rows("shop.logs")]

@@ -178,5 +178,6 @@ def verify(catalog, orders):
     check(f"each of {len(orders.bad)} bad records is a dead letter once", dead == sorted(orders.bad))
     table = catalog.table(TABLE)
     commits, manifests = table.metadata.last_sequence_number, table.current_snapshot().manifests(table.io)
-    check(f"of {commits} commits, {len(table.snapshots())} snapshots and {len(manifests)} manifests remain",
-          len(table.snapshots()) < commits / 2 and len(manifests) < commits / 2)
+    are_own = [bool(it.summary["ringlane.position"]) for it in sorted(table.snapshots(), key=lambda it: it.sequence_number)]
+    check(f"of {commits} commits, the snapshots from the foreign one's parent on and {len(manifests)} manifests remain",
+          are_own[:2] == [True, False] and len(manifests) < commits / 2)

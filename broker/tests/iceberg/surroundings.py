@@ -45,6 +45,39 @@ def gaps(source):
     check("and is then loaded from its start", sorted(values(source, "gaps")) == list("abetuvwxyz"))
 
 
+def rollback(source):
+    source.create("undone", 2)
+    worker = source.worker("undone", "--table", "shop.undone", "--commit-interval", 1)
+    for partition in range(2):
+        source.send("undone", [{"value": str(partition), "partition": partition}])
+        assert eventually(lambda count=partition + 1: source.catalog.count("shop.undone") == count), worker.log
+    table = source.catalog.table("shop.undone")
+    table.manage_snapshots().rollback_to_snapshot(table.current_snapshot().parent_snapshot_id).commit()
+    check("an idle worker loads again what a rollback has taken",
+          eventually(lambda: values(source, "undone") == ["0", "1"], 30), worker.log)
+    worker.stop()
+
+    source.send("undone", [{"value": "2", "partition": number % 2} for number in range(50_000)])
+    copies = [source.worker("undone", "--table", "shop.undone", "--until-end") for _ in range(3)]
+    eventually(lambda: any(copy.process.poll() is not None for copy in copies))
+    check("with --until-end, the first of three copies ends when the table is complete",
+          source.catalog.count("shop.undone") == 50_002 and [copy.wait() for copy in copies] == [0] * 3, copies[0].log)
+
+
+def location(source):
+    """Glue's catalog wants a location for each new table."""
+    def handle(request, forward):
+        is_refused = request.path.endswith("/tables") and "location" not in json.loads(request.body)
+        return (400, b"{}") if is_refused else forward()
+
+    source.catalog.client().create_namespace("placed", {"location": f"file://{FOLDER}/placed"})
+    source.create("placed")
+    source.send("placed", "a")
+    worker = source.worker("placed", "--namespace", "placed", "--until-end", catalog=Gateway(source.catalog, handle).url)
+    check("a table goes below its namespace if the catalog chooses no location",
+          worker.wait() == 0 and any((FOLDER / "placed/placed").rglob("*.parquet")), worker.log)
+
+
 def move(source):
     source.create("moved", 2)
     source.send("moved", [{"value": f"a{n}", "partition": n % 2} for n in range(10)])

@@ -3,7 +3,8 @@
 use crate::source::{Source, line_of, words};
 use crate::{assert_none, tree};
 
-const COMMANDS: [&str; 3] = ["broker/src/cli/", "broker/cli/src/", "broker/record-tools/src/"];
+const COMMANDS: [&str; 4] =
+    ["broker/src/cli/", "broker/cli/src/", "broker/record-tools/src/", "broker/iceberg/src/"];
 const WRITER: &str = "broker/cli/src/output.rs";
 
 fn problems(source: &Source) -> Vec<String> {

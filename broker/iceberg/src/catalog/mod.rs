@@ -101,10 +101,25 @@ impl Catalog {
             }
             response = self.call(Method::POST, &url, &body).await?;
         }
+        // Glue chooses no location.
+        if response.status() == StatusCode::BAD_REQUEST
+            && let Some(directory) = self.location_of(&table.namespace).await?
+        {
+            body["location"] = format!("{}/{}", directory.trim_end_matches('/'), table.name).into();
+            response = self.call(Method::POST, &url, &body).await?;
+        }
         match response.status() {
             StatusCode::CONFLICT => Ok(()),
             _ => parse::<Loaded>(&response, &format!("create {table}")).map(drop),
         }
+    }
+
+    async fn location_of(&self, namespace: &[String]) -> Result<Option<String>, Error> {
+        let response =
+            self.call(Method::GET, &self.namespace_url(namespace).await?, &Value::Null).await?;
+        let described: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+        let location = |key| described["properties"][key].as_str().map(str::to_owned);
+        Ok(location("location").or_else(|| location("locationUri")))
     }
 
     pub(crate) async fn commit(

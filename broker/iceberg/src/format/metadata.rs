@@ -13,6 +13,9 @@ pub(crate) const MAIN: &str = "main";
 /// The summary of each snapshot that this program adds has this key, and so does the table.
 pub(crate) const POSITION: &str = "ringlane.position";
 
+/// The property with the sequence number of the commit that has set the property [`POSITION`].
+pub(crate) const POSITION_SEQUENCE: &str = "ringlane.sequence-number";
+
 pub(crate) type Properties = BTreeMap<String, String>;
 
 #[derive(Debug, Default, Deserialize)]
@@ -34,7 +37,7 @@ pub(crate) struct Metadata {
     pub(crate) refs: BTreeMap<String, Reference>,
     /// What [`Self::position`] was before the history was dropped.
     #[serde(skip)]
-    position: Option<String>,
+    position: Option<Option<String>>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -84,16 +87,24 @@ impl Metadata {
     }
 
     /// The summary comes first, so that a rollback also takes the offsets back. The property
-    /// outlives the expiry of snapshots.
+    /// outlives the expiry of snapshots, but is wrong for a table that was rolled back before it.
     pub(crate) fn position(&self) -> Option<&str> {
-        let in_summary = || self.ancestry(self.head_id()).find_map(|of| of.summary.get(POSITION));
-        let found = self.position.as_ref().or_else(in_summary).or(self.properties.get(POSITION));
-        found.map(String::as_str)
+        if let Some(position) = &self.position {
+            return position.as_deref();
+        }
+        let ancestry = || self.ancestry(self.head_id());
+        let in_property = || {
+            let set_at = self.property(POSITION_SEQUENCE).unwrap_or(0);
+            self.properties
+                .get(POSITION)
+                .filter(|_| ancestry().all(|of| of.sequence_number > set_at))
+        };
+        ancestry().find_map(|of| of.summary.get(POSITION)).or_else(in_property).map(String::as_str)
     }
 
     /// Keeps only the current snapshot. A day of commits takes megabytes.
     pub(crate) fn without_history(mut self) -> Self {
-        self.position = self.position().map(str::to_owned);
+        self.position = Some(self.position().map(str::to_owned));
         self.snapshots = Vec::from_iter(self.head().cloned());
         self
     }

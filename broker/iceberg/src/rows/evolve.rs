@@ -9,6 +9,9 @@ use crate::error::Unconvertible;
 use crate::format::metadata::Metadata;
 use crate::format::schema::{Field, Kind, Schema};
 
+/// Ends the name of a column that would differ from another one only in its case.
+const CASED: &str = "_cased";
+
 /// Where a field of the table gets its value from.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Binding {
@@ -34,12 +37,32 @@ pub(crate) fn evolve(
 ) -> Result<Evolved, Unconvertible> {
     let last_id = metadata.last_column_id;
     let mut evolution = Evolution { last_id, former_names: metadata.former_names() };
+    let before = schema.clone();
     let bindings = evolution.of_struct(&mut schema.fields, columns, "")?;
+    if schema != before {
+        check_paths(&schema.fields, "", &mut BTreeSet::new())?;
+    }
     let count: usize = schema.fields.iter().map(|field| field.flatten().len()).sum();
     if evolution.last_id > last_id && count > 2 * MAX_COLUMNS {
         return Err(Unconvertible(format!("the table would have {count} columns")));
     }
     Ok(Evolved { schema, last_column_id: evolution.last_id, bindings })
+}
+
+/// Catalogs find a column by its path, so a name with a dot must not equal that of a nested one.
+fn check_paths(
+    fields: &[Field],
+    prefix: &str,
+    seen: &mut BTreeSet<String>,
+) -> Result<(), Unconvertible> {
+    for field in fields {
+        let path = format!("{prefix}{}", field.name);
+        if !seen.insert(path.to_lowercase()) {
+            return Err(Unconvertible(format!("two columns would have the name {path}")));
+        }
+        check_paths(&field.children, &format!("{path}."), seen)?;
+    }
+    Ok(())
 }
 
 /// Whether a field of the table holds a column of the record.
@@ -62,7 +85,12 @@ impl Evolution {
             if sources.contains(&Some(index)) {
                 continue;
             }
-            if name.is_empty() || fields.iter().any(|field| field.name == *name) {
+            // Engines ignore the case of names, and fail on a table where two differ only in that.
+            let is_taken = |name: &str| fields.iter().any(|of| lower(&of.name).eq(lower(name)));
+            let is_same = fields.iter().any(|field| field.name == *name);
+            let name =
+                &if is_taken(name) && !is_same { format!("{name}{CASED}") } else { name.clone() };
+            if name.is_empty() || is_taken(name) {
                 return Err(Unconvertible(format!(
                     "the name \"{prefix}{name}\" is empty or taken"
                 )));
@@ -76,6 +104,13 @@ impl Evolution {
         }
         let bind = |(field, source): (&mut Field, Option<usize>)| {
             let Some(index) = source else { return Ok(Binding::default()) };
+            let Column { name, aliases, .. } = &columns[index];
+            // Older records then find the field by its former name.
+            if aliases.contains(&field.name)
+                && !self.former_names.contains(&(field.id, name.clone()))
+            {
+                field.name.clone_from(name);
+            }
             let name = format!("{prefix}{}", field.name);
             Ok(Binding { source, children: self.of_field(field, &columns[index].ty, &name)? })
         };
@@ -85,8 +120,9 @@ impl Evolution {
     /// Returns each field's column. A field that was renamed in the table keeps its column, and so
     /// does one whose name a catalog has put into lower case.
     fn sources(&self, fields: &[Field], columns: &[Column]) -> Vec<Option<usize>> {
-        let rules: [Rule<'_>; 4] = [
+        let rules: [Rule<'_>; 5] = [
             &|field, column| field.name == column.name,
+            &|field, column| field.name.strip_suffix(CASED) == Some(&column.name),
             &|field, column| self.former_names.contains(&(field.id, column.name.clone())),
             &|field, column| column.aliases.contains(&field.name),
             &|field, column| field.name.eq_ignore_ascii_case(&column.name),
@@ -144,6 +180,10 @@ impl Evolution {
         };
         Field::new(id, name, kind_of(ty), children)
     }
+}
+
+fn lower(name: &str) -> impl Iterator<Item = char> {
+    name.chars().flat_map(char::to_lowercase)
 }
 
 fn kind_of(ty: &ColumnType) -> Kind {

@@ -66,6 +66,9 @@ impl Planner<'_> {
         }
         self.expansion.parents.push(id);
         let planned = match &self.avro.0.nodes[id].ty {
+            Type::Record(record) if record.fields.is_empty() => {
+                (ColumnType::empty_record(), Plan::Present)
+            }
             Type::Record(record) => self.record(record)?,
             Type::Union(branches) => self.union(branches)?,
             Type::Array(items) => {
@@ -96,7 +99,6 @@ impl Planner<'_> {
             Type::Fixed(0) => (Primitive::Binary, Plan::Fixed(0)),
             Type::Fixed(size) => (Primitive::Fixed(*size), Plan::Fixed(*size)),
             Type::Enum(choices) => (Primitive::String, Plan::Enum(choices.symbols.clone())),
-            Type::Record(record) if record.fields.is_empty() => (Primitive::Boolean, Plan::Present),
             Type::Array(_) | Type::Map(_) | Type::Union(_) | Type::Record(_) => return None,
         })
     }
@@ -182,7 +184,7 @@ impl<'a> Reader<'_, 'a> {
     fn value(&mut self, plan: &'a Plan) -> Result<Cell<'a>> {
         Ok(match plan {
             Plan::Null => Cell::Null,
-            Plan::Present => Cell::Boolean(true),
+            Plan::Present => Cell::empty_record(),
             Plan::Boolean => match self.array()? {
                 [byte @ (0 | 1)] => Cell::Boolean(byte == 1),
                 [byte] => return Err(invalid!("the payload has {byte} for a boolean")),
@@ -267,7 +269,7 @@ impl<'a> Reader<'_, 'a> {
         loop {
             let count = read_zigzag(&mut self.input)?;
             if count == 0 {
-                return Ok(Cell::Items(cells));
+                return Ok(Cell::Items(if is_map { with_unique_keys(cells) } else { cells }));
             }
             self.cells.add(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX))?;
             if count < 0 {
@@ -282,6 +284,19 @@ impl<'a> Reader<'_, 'a> {
             }
         }
     }
+}
+
+/// Of the pairs with one key, keeps the last, as Avro's own readers do.
+fn with_unique_keys(mut cells: Vec<Cell<'_>>) -> Vec<Cell<'_>> {
+    let mut seen = std::collections::BTreeSet::new();
+    let mut are_last = Vec::new();
+    for key in cells.iter().step_by(2).rev() {
+        are_last.push(matches!(key, Cell::Bytes(key) if seen.insert(&**key)));
+    }
+    are_last.reverse();
+    let mut are_kept = are_last.into_iter().flat_map(|is_last| [is_last; 2]);
+    cells.retain(|_| are_kept.next() == Some(true));
+    cells
 }
 
 /// Reads big-endian two's complement of any length.

@@ -54,7 +54,9 @@ fn plan_message(message: &MessageDescriptor, expansion: &mut Expansion<String>) 
                 return Ok((primitive.into(), Shape::Wrapper(field)));
             }
         }
-        _ if message.fields().len() == 0 => return Ok((Primitive::Boolean.into(), Shape::Present)),
+        _ if message.fields().len() == 0 => {
+            return Ok((ColumnType::empty_record(), Shape::Present));
+        }
         _ => {}
     }
     if expansion.is_opaque(&name) {
@@ -129,7 +131,7 @@ fn of_message(
         }
         Shape::Timestamp => timestamp(message),
         Shape::Wrapper(field) => of_value(&message.get_field(field), field, &Shape::Scalar, count),
-        Shape::Present => Ok(Cell::Boolean(true)),
+        Shape::Present => Ok(Cell::empty_record()),
         Shape::Json | Shape::Scalar => {
             let mut out = Output::new(MAX_PAYLOAD_BYTES);
             payload::write_json(message, &mut out)?;

@@ -23,12 +23,14 @@ mod operator;
 mod proxies;
 mod queues;
 mod replicas_are_equal;
+mod rest;
 mod schemas;
 mod secured;
 pub mod seeds;
 #[cfg(test)]
 mod stories;
 mod streams;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod watcher;

@@ -65,8 +65,8 @@ fn is_without_ipv6(error: &io::Error) -> bool {
 impl AddressReservation {
     /// Reserves `address` at once, or says why not.
     pub(crate) fn take(side: &Side, address: SocketAddr) -> io::Result<Self> {
-        if let Side::Sim(_) = side {
-            return Ok(Self::simulated(address));
+        if let Side::Sim(shard) = side {
+            return Ok(Self::simulated(sim::Listener::with_port(shard, address)));
         }
         let reserved = match ReservedSocket::bind(address) {
             Err(error) if address.ip() == Ipv6Addr::UNSPECIFIED && is_without_ipv6(&error) => {

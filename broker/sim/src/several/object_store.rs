@@ -50,8 +50,7 @@ impl ObjectStore {
     }
 
     fn attach_at(self: &Rc<Self>, brokers: &mut Brokers, name: &str, address: SocketAddr) {
-        let (host, store) = (brokers.simulation.host(name, address.ip(), 1), self.clone());
-        brokers.simulation.start(host, move |reactor| store.clone().serve(reactor, address));
+        self.start(brokers, name, address);
         for setting in [
             "remote.log.storage.system.enable=true",
             "remote.log.manager.task.interval.ms=1000",
@@ -64,6 +63,12 @@ impl ObjectStore {
         ] {
             brokers.set(setting);
         }
+    }
+
+    /// Starts the server on a host of its own.
+    pub(super) fn start(self: &Rc<Self>, brokers: &mut Brokers, name: &str, address: SocketAddr) {
+        let (host, store) = (brokers.simulation.host(name, address.ip(), 1), self.clone());
+        brokers.simulation.start(host, move |reactor| store.clone().serve(reactor, address));
     }
 
     async fn serve(self: Rc<Self>, reactor: Reactor, address: SocketAddr) -> std::io::Result<()> {
@@ -174,7 +179,7 @@ fn error(status: u16, code: &str) -> Response {
     respond(status, format!("<Error><Code>{code}</Code></Error>"))
 }
 
-fn lost() -> Response {
+pub(super) fn lost() -> Response {
     let mut response = respond(500, "");
     response.extensions_mut().insert(Abort);
     response

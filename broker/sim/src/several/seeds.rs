@@ -19,6 +19,7 @@ use super::balancing::draining;
 use super::guarded::{self, Guarded};
 use super::logins::{self, Logins};
 use super::queues::Queues;
+use super::rest::Posted;
 use super::schemas::Schemas;
 use super::secured::{self, Security};
 use super::{
@@ -67,6 +68,7 @@ struct Clients {
     logins: Logins,
     queues: Queues,
     schemas: Schemas,
+    posted: Posted,
 }
 
 /// Runs `seed` with `count` brokers; on failure prints how to replay it.
@@ -187,8 +189,8 @@ fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -
 impl Clients {
     /// The workloads that every run has.
     fn new(work: Work, shop: Option<Shop>) -> Self {
-        let (cleaned, guarded, logins, queues, schemas) = Default::default();
-        Self { work, shop, cleaned, guarded, logins, queues, schemas }
+        let (cleaned, guarded, logins, queues, schemas, posted) = Default::default();
+        Self { work, shop, cleaned, guarded, logins, queues, schemas, posted }
     }
 
     fn start(brokers: &mut Brokers, faults: &[Fault], can_miss_one: bool, rng: &mut Rng) -> Self {
@@ -240,7 +242,9 @@ impl Clients {
         let logins = Logins::start(brokers, &work);
         let queues = Queues::start(brokers, &work, replicas);
         let schemas = Schemas::start(brokers, &work);
-        Self { work, shop, cleaned, guarded, logins, queues, schemas }
+        let posted = Posted::start(brokers, &work, replicas);
+        super::tables::start(brokers, &work, replicas, shop.is_some());
+        Self { work, shop, cleaned, guarded, logins, queues, schemas, posted }
     }
 
     async fn audit(self, mut client: Client) -> Result<(), Violation> {
@@ -251,6 +255,7 @@ impl Clients {
         self.guarded.audit(&mut client).await;
         Box::pin(self.queues.audit(&mut client)).await;
         Box::pin(self.schemas.audit(&mut client)).await;
+        Box::pin(self.posted.audit(&mut client)).await;
         for topic in &self.cleaned {
             cleanup::audit(topic, &mut client).await;
         }

@@ -16,6 +16,14 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
+    /// Returns `address` with a free port in place of 0.
+    pub(crate) fn with_port(shard: &Shard, mut address: SocketAddr) -> SocketAddr {
+        if address.port() == 0 {
+            address.set_port(shard.world().with_host(shard.host(), |host| host.ephemeral_port()));
+        }
+        address
+    }
+
     pub(crate) fn open(shard: &Rc<Shard>, address: SocketAddr, backlog: u32) -> io::Result<Self> {
         let world = shard.world();
         let own = world.with_host(shard.host(), |host| host.ip);

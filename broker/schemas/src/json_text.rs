@@ -29,16 +29,20 @@ pub(crate) fn without_mark(text: &str) -> &str {
 /// Removes the whitespace between tokens. Numbers keep every digit.
 pub(crate) fn compact(text: &str) -> Result<String> {
     parse::<IgnoredAny>(text)?;
-    let kept = characters(text).filter(|(c, is_quoted)| *is_quoted || !c.is_ascii_whitespace());
-    Ok(kept.map(|(c, _)| c).collect())
+    let kept = bytes(text).filter(|(byte, is_quoted)| *is_quoted || !byte.is_ascii_whitespace());
+    Ok(String::from_utf8(kept.map(|(byte, _)| byte).collect()).expect("only ASCII was removed"))
 }
 
 pub(crate) fn check_depth(text: &str) -> Result<()> {
+    // Most records have too few brackets, and counting those is far quicker than finding strings.
+    if text.bytes().filter(|byte| matches!(byte, b'[' | b'{')).count() <= MAX_DEPTH {
+        return Ok(());
+    }
     let mut depth = 0_usize;
-    for character in characters(text) {
-        match character {
-            ('[' | '{', false) => depth += 1,
-            (']' | '}', false) => depth = depth.saturating_sub(1),
+    for byte in bytes(text) {
+        match byte {
+            (b'[' | b'{', false) => depth += 1,
+            (b']' | b'}', false) => depth = depth.saturating_sub(1),
             _ => {}
         }
         if depth > MAX_DEPTH {
@@ -61,21 +65,21 @@ pub(crate) fn has_exact_numbers(text: &str) -> bool {
 
 /// The text of each number.
 pub(crate) fn numbers(text: &str) -> impl Iterator<Item = &str> {
-    let mut bare = text.char_indices().zip(characters(text)).filter(|it| !it.1.1).map(|it| it.0);
+    let mut bare = bytes(text).enumerate().filter(|it| !it.1.1).map(|(at, (byte, _))| (at, byte));
     std::iter::from_fn(move || {
-        let (start, _) = bare.find(|(_, c)| c.is_ascii_digit() || *c == '-')?;
-        let end = bare.find(|(_, c)| !c.is_ascii_digit() && !"+-.eE".contains(*c));
+        let (start, _) = bare.find(|(_, byte)| byte.is_ascii_digit() || *byte == b'-')?;
+        let end = bare.find(|(_, byte)| !byte.is_ascii_digit() && !b"+-.eE".contains(byte));
         Some(&text[start..end.map_or(text.len(), |(end, _)| end)])
     })
 }
 
-/// Each character, and whether it is inside a string.
-fn characters(text: &str) -> impl Iterator<Item = (char, bool)> {
+/// Each byte, and whether it is inside a string.
+fn bytes(text: &str) -> impl Iterator<Item = (u8, bool)> {
     let (mut is_quoted, mut is_escaped) = (false, false);
-    text.chars().map(move |c| {
-        is_quoted ^= c == '"' && !is_escaped;
-        is_escaped = is_quoted && c == '\\' && !is_escaped;
-        (c, is_quoted)
+    text.bytes().map(move |byte| {
+        is_quoted ^= byte == b'"' && !is_escaped;
+        is_escaped = is_quoted && byte == b'\\' && !is_escaped;
+        (byte, is_quoted)
     })
 }
 

@@ -60,12 +60,15 @@ fn partitions(all: &[PartitionInfo]) -> Value {
 }
 
 fn partition(number: usize, info: &PartitionInfo) -> Value {
-    let replica = |id: &i32| json!({ "broker": id, "leader": info.leader == Some(*id), "in_sync": info.isr.contains(id) });
+    let replica = |id: &i32| {
+        let (is_leader, is_in_sync) = (info.leader == Some(*id), info.isr.contains(id));
+        json!({ "broker": id, "leader": is_leader, "in_sync": is_in_sync })
+    };
     let replicas = Vec::from_iter(info.replicas.iter().map(replica));
     json!({ "partition": number, "leader": info.leader.unwrap_or(-1), "replicas": replicas })
 }
 
-/// Clients of v3 find the cluster's id here. Its schema requires the links, whose routes are absent.
+/// Clients of v3 find the cluster's id here. The schema requires links, whose routes are absent.
 async fn cluster(client: &Client, base: &str) -> Result<Value> {
     client.refresh(&[]).await?;
     let id = client.cluster_id().unwrap_or_default();

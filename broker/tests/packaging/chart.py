@@ -183,6 +183,8 @@ def iceberg_workers(release):
     config = {"topics": "shop.orders", "namespace": "raw", "catalog.uri": "http://127.0.0.1:1", "file.bytes": 10**8}
     release.apply("", "-f", write(WORK / "lake.json", json.dumps({"iceberg": {"config": config}})))
     spec = get("deployment", f"{release.name}-iceberg")["spec"]["template"]["spec"]
+    # No controller creates it here.
+    create("ServiceAccount", {"name": "default"})
     create("Pod", {"name": "admitted"}, "--dry-run=server", spec=spec)
     pod = Pod("iceberg")
     pod.start(*pod.prepare(spec))

@@ -155,6 +155,12 @@ def faults(catalog):
 
     check("status shows both workers, all rows and no lag", eventually(is_done),
           json.dumps(status(brokers.bootstrap)))
+
+    def has_expired():
+        oldest = sorted(catalog.table(TABLE).snapshots(), key=lambda snapshot: snapshot.sequence_number)[:2]
+        return [bool(snapshot.summary["ringlane.position"]) for snapshot in oldest] == [True, False]
+
+    check("the snapshots before the foreign one's parent expire", eventually(has_expired), "\n".join(worker.log for worker in workers))
     check("both workers end cleanly", [worker.stop() for worker in workers] == [0, 0])
     verify(catalog, orders)
     check(f"responses were lost: {dict(unreliable.seen)}",
@@ -178,6 +184,4 @@ def verify(catalog, orders):
     check(f"each of {len(orders.bad)} bad records is a dead letter once", dead == sorted(orders.bad))
     table = catalog.table(TABLE)
     commits, manifests = table.metadata.last_sequence_number, table.current_snapshot().manifests(table.io)
-    are_own = [bool(it.summary["ringlane.position"]) for it in sorted(table.snapshots(), key=lambda it: it.sequence_number)]
-    check(f"of {commits} commits, the snapshots from the foreign one's parent on and {len(manifests)} manifests remain",
-          are_own[:2] == [True, False] and len(manifests) < commits / 2)
+    check(f"of {commits} commits, {len(manifests)} manifests remain", len(manifests) < commits / 2)

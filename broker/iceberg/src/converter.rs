@@ -236,6 +236,7 @@ impl Converter {
             Some(open) => open,
             none => {
                 let mut sink = Sink::new(dead_letters::open(&self.rows.table).await?)?;
+                sink.main = self.rows.table.clone();
                 let bindings = sink.bind(&dead_letters::columns()).await?.map_err(unfit)?;
                 let (topic, offset, table) =
                     (&self.settings.topic, record.offset.0, &sink.table.name);

@@ -24,6 +24,8 @@ type Upload = Task<Result<DataFile, Error>>;
 
 pub(crate) struct Sink {
     pub(crate) table: Rc<Table>,
+    /// The table whose commit decides on the files, and whose last sweep they must not precede.
+    pub(crate) main: Rc<Table>,
     /// Bindings are valid for as long as the id of its schema stays the same.
     pub(crate) layout: Rc<Layout>,
     spec: BoundSpec,
@@ -49,7 +51,7 @@ impl Sink {
             (table.metadata(), Default::default());
         let layout = Rc::new(Layout::new(metadata.schema()?)?);
         let spec = metadata.default_spec()?.bind(&layout.schema)?;
-        Ok(Self { table, layout, spec, open, tuple, uploads, oldest_file_ms })
+        Ok(Self { main: table.clone(), table, layout, spec, open, tuple, uploads, oldest_file_ms })
     }
 
     /// Returns where the table's fields find their values among `columns`, and changes the table's
@@ -121,7 +123,7 @@ impl Sink {
         let (partition, (file, _charge)) = self.open.remove_entry(tuple).expect("it is open");
         let (mut bytes, file) = file.close()?;
         bytes.shrink_to_fit();
-        let (table, created_ms) = (self.table.clone(), self.table.now_ms());
+        let (table, created_ms) = (self.table.clone(), self.main.now_ms());
         self.oldest_file_ms = Some(self.oldest_file_ms.map_or(created_ms, |ms| ms.min(created_ms)));
         let charge = table.context.memory.for_upload(bytes.len() + UPLOAD_OVERHEAD_BYTES);
         self.uploads.push(self.table.context.reactor.spawn(Queue::Client, async move {

@@ -18,7 +18,8 @@ use crate::client::Client;
 use crate::error::Error;
 
 const PROTOCOL_TYPE: &str = "consumer";
-/// The subscription's version: owned partitions, generations and racks, which later ones add, mean nothing to our assignors.
+/// The subscription's version: owned partitions, generations and racks, which later ones add, mean
+/// nothing to our assignors.
 const SUBSCRIPTION_VERSION: i16 = 0;
 
 /// Who a member is in a generation.

@@ -32,8 +32,9 @@ use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 
 use ringlane_batch::{
-    DurableEndOffset, HighWatermark, LastStableOffset, LeaderEpoch, LogEndOffset, LogStartOffset,
-    Offset, ProducerEpoch, ProducerId, RecoveryPoint, Sequence, TimestampMs, TopicId,
+    BatchView, DurableEndOffset, HighWatermark, LastStableOffset, LeaderEpoch, LogEndOffset,
+    LogStartOffset, Offset, ProducerEpoch, ProducerId, RecoveryPoint, Sequence, TimestampMs,
+    TopicId,
 };
 use ringlane_reactor::Notified;
 
@@ -222,6 +223,12 @@ impl Log {
     ) -> Verification {
         let (id, epoch) = (producer_id, producer_epoch);
         transactions::begin_verification(self, id, epoch, first_sequence, version)
+    }
+
+    /// Returns whether `batch` gets [`AppendError::OutOfOrderSequence`] because its producer uses
+    /// the sequences of an aborted transaction again. It needs a new epoch.
+    pub fn has_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
+        self.0.state.borrow().producers.has_reused_sequence(batch)
     }
 
     /// Returns the settings in force.

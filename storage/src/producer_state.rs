@@ -41,6 +41,17 @@ impl SeenBatch {
     }
 }
 
+/// Whether a producer may have dropped batches that the log has, and use their sequences for other
+/// records. librdkafka does that when it aborts with a retry pending, and keeps its epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SequenceReuse {
+    /// Its last transaction with records in this epoch, if any, has committed.
+    Impossible,
+    /// A transaction was aborted since then, by a marker with this timestamp. It is `NONE` if the
+    /// outcome of the last transaction is unknown, as snapshots do not have it.
+    PossibleSince(TimestampMs),
+}
+
 /// One producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Producer {
@@ -55,6 +66,7 @@ pub(crate) struct Producer {
     pub(crate) coordinator_epoch: i32,
     /// Where the open transaction began.
     pub(crate) transaction_start: Option<Offset>,
+    pub(crate) sequence_reuse: SequenceReuse,
 }
 
 impl Producer {
@@ -65,6 +77,7 @@ impl Producer {
         last_seen_ms: 0,
         coordinator_epoch: -1,
         transaction_start: None,
+        sequence_reuse: SequenceReuse::Impossible,
     };
 
     fn last_sequence(&self) -> Sequence {
@@ -84,6 +97,43 @@ impl Producer {
             // Without a batch of this epoch only the first is expected; its predecessor is NONE,
             // -1.
             i64::from(first.0) == i64::from(last.0) + 1 || (last.0 == i32::MAX && first.0 == 0)
+        }
+    }
+
+    /// Returns whether `batch` may hold new records under sequences that the log has already. No
+    /// true retry needs a success once its transaction has been aborted.
+    fn has_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
+        let SequenceReuse::PossibleSince(aborted_at) = self.sequence_reuse else { return false };
+        let (first, last) = (batch.base_sequence(), self.last_sequence());
+        // Sequences wrap around, so the nearer direction counts.
+        let goes_back = first != Sequence::NONE
+            && last != Sequence::NONE
+            && last.0.wrapping_sub(first.0) & i32::MAX <= i32::MAX / 2;
+        if !batch.is_transactional() || batch.producer_epoch() != self.epoch || !goes_back {
+            return false;
+        }
+        let is_original = |seen: SeenBatch| {
+            let is_open = self.transaction_start.is_some_and(|start| start <= seen.last_offset);
+            // A delayed batch of the aborted transaction can land in the next one. Other
+            // timestamps alone prove nothing, because some clients renew them in a retry.
+            let was_delayed =
+                seen.max_timestamp < aborted_at && seen.max_timestamp != batch.max_timestamp();
+            is_open && !was_delayed
+        };
+        !find_duplicate(self, batch).is_some_and(is_original)
+    }
+
+    /// Notes the marker in `batch`, before the transaction that it ends is forgotten.
+    fn observe_marker(&mut self, batch: &BatchView<'_>, has_bumped_epoch: bool) {
+        // Compaction empties a marker when nothing is left of its transaction.
+        let marker = EndMarker::decode(batch).ok();
+        if let Some(marker) = marker {
+            self.coordinator_epoch = marker.coordinator_epoch;
+        }
+        if !marker.is_some_and(|marker| marker.committed) && !has_bumped_epoch {
+            self.sequence_reuse = SequenceReuse::PossibleSince(batch.max_timestamp());
+        } else if self.transaction_start.is_some() {
+            self.sequence_reuse = SequenceReuse::Impossible;
         }
     }
 }
@@ -149,6 +199,9 @@ impl ProducerState {
         let producer = self.producers.get(&batch.producer_id()).map(Box::as_ref);
         if let Some(producer) = producer {
             assert!(batch.producer_id().is_some(), "only a producer with an id is remembered");
+            if producer.has_reused_sequence(batch) {
+                return Verdict::OutOfOrder(producer.last_sequence());
+            }
             if let Some(seen) = find_duplicate(producer, batch) {
                 return Verdict::Duplicate(seen);
             }
@@ -171,6 +224,12 @@ impl ProducerState {
         }
     }
 
+    /// Returns whether `batch` is out of order because it goes back into an aborted transaction.
+    pub(crate) fn has_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
+        let producer = self.producers.get(&batch.producer_id());
+        producer.is_some_and(|producer| producer.has_reused_sequence(batch))
+    }
+
     /// Returns why the transactional `batch` of `producer` must not begin a transaction. `None` if
     /// it may, or if one is open.
     fn refuse_to_begin(
@@ -189,14 +248,14 @@ impl ProducerState {
         let pending = transactions.and_then(|all| all.verifications.verified(id, epoch, guard));
         let Some(pending) = pending else { return Some(Verdict::NotInTransaction) };
         // The batches before it are on their way. An unknown producer could begin anywhere, and
-        // they would never fit in.
-        let is_new = producer.is_none_or(|producer| producer.batches.is_empty());
+        // they would never fit in. For a known one, the log's last sequence decides: the lowest
+        // one may be that of a late copy from an earlier transaction.
         let least = match pending.version {
-            TransactionVersion::V2 if is_new => Sequence(0),
+            TransactionVersion::V2 => Sequence(0),
             _ => pending.lowest_sequence,
         };
-        let last = producer.map_or(Sequence::NONE, Producer::last_sequence);
-        (batch.base_sequence() > least).then_some(Verdict::OutOfOrder(last))
+        let overtakes = producer.is_none() && batch.base_sequence() > least;
+        overtakes.then_some(Verdict::OutOfOrder(Sequence::NONE))
     }
 
     /// Judges a `marker` that a coordinator sends in `batch` (`ProducerAppendInfo`).
@@ -229,17 +288,17 @@ impl ProducerState {
         }
         let id = batch.producer_id();
         let producer = self.producers.entry(id).or_insert_with(|| Box::new(Producer::NEW));
+        let has_bumped_epoch =
+            ![ProducerEpoch::NONE, batch.producer_epoch()].contains(&producer.epoch);
         if producer.epoch != batch.producer_epoch() {
             producer.batches.clear();
+            producer.sequence_reuse = SequenceReuse::Impossible;
             producer.epoch = batch.producer_epoch();
         }
         producer.last_timestamp = batch.max_timestamp();
         producer.last_seen_ms = now_ms;
         if batch.is_control() {
-            // Compaction empties a marker when nothing is left of its transaction.
-            if let Ok(marker) = EndMarker::decode(batch) {
-                producer.coordinator_epoch = marker.coordinator_epoch;
-            }
+            producer.observe_marker(batch, has_bumped_epoch);
             let first = producer.transaction_start.take();
             if let Some(transactions) = &mut self.transactions {
                 transactions.verifications.marked(id, batch.producer_epoch());

@@ -41,6 +41,7 @@ pub(crate) enum Event {
     TombstoneRemoved,
     AbortedRecordRemoved,
     AclCheckedThroughProxy,
+    ReusedSequenceRefused,
 }
 
 /// One row of the table.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use ringlane_batch::{HighWatermark, LeaderEpoch, Offset, ProducerId, TimestampMs};
+use ringlane_batch::{BatchView, HighWatermark, LeaderEpoch, Offset, ProducerId, TimestampMs};
 use ringlane_reactor::FileRange;
 use ringlane_remote::{ConsumerId, Head, ReadRequest};
 use ringlane_storage::{AbortedTransaction, ProducerEntry, ReadError, TimestampedOffset};
@@ -450,6 +450,11 @@ impl Partition {
     /// Returns whether the partition has state for that producer.
     pub(crate) fn knows_producer(&self, producer: ProducerId) -> bool {
         self.log.knows_producer(producer)
+    }
+
+    /// Returns whether `batch` is out of order because it goes back into an aborted transaction.
+    pub(crate) fn has_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
+        self.log.has_reused_sequence(batch)
     }
 
     /// Returns the entry of `log.dirs` that holds this replica.

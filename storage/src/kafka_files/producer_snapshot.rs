@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use ringlane_batch::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
-use crate::producer_state::{BATCHES_MAX, Producer, ProducerState, SeenBatch};
+use crate::producer_state::{BATCHES_MAX, Producer, ProducerState, SeenBatch, SequenceReuse};
 
 const VERSION: i16 = 1;
 const CRC_AT: usize = 2;
@@ -142,6 +142,11 @@ fn decode_producer(
     let last =
         SeenBatch { last_sequence, last_offset, offset_delta, max_timestamp: last_timestamp };
     let batches: VecDeque<_> = (last_offset >= Offset::ZERO).then_some(last).into_iter().collect();
+    let sequence_reuse = match coordinator_epoch {
+        // It has had no marker.
+        ..0 => SequenceReuse::Impossible,
+        _ => SequenceReuse::PossibleSince(TimestampMs::NONE),
+    };
     Ok((
         id,
         Producer {
@@ -151,6 +156,7 @@ fn decode_producer(
             last_seen_ms,
             coordinator_epoch,
             transaction_start,
+            sequence_reuse,
         },
     ))
 }

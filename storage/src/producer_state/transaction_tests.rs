@@ -182,3 +182,94 @@ fn a_snapshot_and_silence_keep_the_open_transaction() {
     restored.expire(i64::MAX, 100);
     assert_eq!(restored, ProducerState::default(), "nothing is left");
 }
+
+/// Returns a transactional batch of epoch 0 with these sequences, at offset 20.
+fn records(sequences: std::ops::Range<i32>, timestamp: i64) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(Codec::None);
+    for _ in sequences.clone() {
+        builder.append(TimestampMs(timestamp), None, Some(b"v"), &[]);
+    }
+    let bytes = builder.finish(&BatchFields {
+        base_offset: Offset(20),
+        producer: Some((ProducerId(ID), ProducerEpoch(0), Sequence(sequences.start))),
+        is_transactional: true,
+        ..BatchFields::default()
+    });
+    bytes.into()
+}
+
+fn commit(state: &mut ProducerState, at: i64) {
+    let marker = EndMarker { committed: true, coordinator_epoch: 3 };
+    let mut bytes = marker.encode(ProducerId(ID), ProducerEpoch(0), TimestampMs(1000));
+    ringlane_batch::stamp(&mut bytes, Offset(at), ringlane_batch::LeaderEpoch(0));
+    state.observe(&view(&bytes), 1000);
+}
+
+fn is_refused_as_reused(state: &ProducerState, batch: &[u8]) -> bool {
+    let verdict = state.judge(&view(batch), None);
+    matches!(verdict, Verdict::OutOfOrder(_)) && state.has_reused_sequence(&view(batch))
+}
+
+#[test]
+fn sequences_of_an_aborted_transaction_are_never_acknowledged_again() {
+    let mut state = ProducerState::default();
+    write(&mut state, 0, 0, 10);
+    write(&mut state, 0, 1, 11);
+    end(&mut state, 0, 3, 12);
+    // A transaction without records in this log does not bring the two sides together again.
+    commit(&mut state, 13);
+    let restarted = decode(&encode(&state), 0).unwrap();
+    for mut state in [state, restarted] {
+        for sequences in [0..1, 1..2, 0..2, 1..4] {
+            assert!(is_refused_as_reused(&state, &records(sequences, 1000)));
+        }
+        assert!(!state.has_reused_sequence(&view(&records(3..4, 1000))), "a gap");
+        // A later batch in flight happens to follow, and opens the next transaction.
+        state.observe(&view(&records(2..3, 1000)), 1000);
+        assert!(is_refused_as_reused(&state, &records(1..2, 1000)));
+        assert!(matches!(judge(&state, 0, 2, None), Verdict::Duplicate(_)), "a true retry");
+    }
+}
+
+#[test]
+fn reused_sequences_are_found_across_the_wraparound() {
+    let mut state = ProducerState::default();
+    write(&mut state, 0, i32::MAX, 10);
+    write(&mut state, 0, 0, 11);
+    end(&mut state, 0, 3, 12);
+    assert!(is_refused_as_reused(&state, &batch(0, i32::MAX, 0, true)));
+    assert!(!state.has_reused_sequence(&view(&batch(0, 1, 0, true))));
+}
+
+#[test]
+fn a_retry_of_a_committed_batch_is_a_duplicate_as_in_kafka() {
+    let mut state = ProducerState::default();
+    write(&mut state, 0, 0, 10);
+    end(&mut state, 0, 3, 11);
+    write(&mut state, 0, 1, 12);
+    commit(&mut state, 13);
+    assert!(matches!(judge(&state, 0, 1, None), Verdict::Duplicate(_)));
+}
+
+#[test]
+fn a_batch_that_was_delayed_past_its_abort_is_not_the_original_of_the_next() {
+    let mut state = ProducerState::default();
+    end(&mut state, 0, 3, 10);
+    state.observe(&view(&records(0..1, 900)), 1000);
+    assert!(is_refused_as_reused(&state, &records(0..1, 1100)));
+    assert!(!is_refused_as_reused(&state, &records(0..1, 900)), "a retry of old records");
+    state.observe(&view(&records(1..2, 1100)), 1000);
+    assert!(!is_refused_as_reused(&state, &records(1..2, 1200)), "a retry with a new timestamp");
+}
+
+#[test]
+fn a_late_copy_does_not_hold_up_the_next_transaction() {
+    let mut state = ProducerState::default();
+    write(&mut state, 0, 0, 10);
+    commit(&mut state, 11);
+    // The coordinator does not confirm it, so its verification stays pending.
+    verify(&mut state, 0, 0, V1);
+    let guard = guard(verify(&mut state, 0, 1, V1));
+    assert_eq!(judge(&state, 0, 1, guard), Verdict::Next);
+    assert_eq!(judge(&state, 0, 2, guard), Verdict::OutOfOrder(Sequence(0)));
+}

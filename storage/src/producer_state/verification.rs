@@ -31,7 +31,7 @@ pub enum Verification {
 pub(crate) struct Pending {
     pub(crate) guard: VerificationGuard,
     pub(crate) epoch: ProducerEpoch,
-    /// The lowest sequence that was to be appended. No higher one may come first.
+    /// The lowest sequence that was to be appended. An unknown producer begins at no higher one.
     pub(crate) lowest_sequence: Sequence,
     pub(crate) version: TransactionVersion,
     pub(crate) since_ms: i64,

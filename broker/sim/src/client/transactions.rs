@@ -178,6 +178,13 @@ impl TransactionalProducer {
         fields
     }
 
+    /// Takes back the sequences of the last `records` records of a partition, as librdkafka does
+    /// when an abort purges batches that wait for a retry.
+    pub fn reuse_sequences(&mut self, topic: &str, partition: i32, records: usize) {
+        let sequence = self.next_sequences.entry((topic.to_owned(), partition)).or_default();
+        *sequence -= records as i32;
+    }
+
     /// Produces batches to a partition in the transaction, all in flight at the same time. Returns
     /// the base offset of each, or why it was refused, as far as there are answers.
     ///

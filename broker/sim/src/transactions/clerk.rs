@@ -1,6 +1,7 @@
 //! A transactional producer that works off orders, from where the last instance has stopped. Its
 //! process is killed at any await, and comes back. Another clerk may have the same transactional
-//! id.
+//! id. In the old dialect it sometimes aborts as librdkafka does after lost responses, and uses the
+//! sequences of its last batches again.
 
 use std::fmt;
 use std::ops::Range;
@@ -13,6 +14,7 @@ use ringlane_wire::ErrorCode;
 use super::Shop;
 use super::facts::Outcome;
 use crate::client::{Client, Dialect, Failure, TransactionalProducer};
+use crate::coverage::{self, Event};
 use crate::oracle::RecordId;
 use crate::workload::{Work, passes, pause};
 
@@ -40,6 +42,8 @@ struct Instance<'a> {
     rng: &'a mut Rng,
     /// The next order.
     position: i64,
+    /// It has taken back sequences that a log has.
+    reuses_sequences: bool,
 }
 
 impl Clerk {
@@ -61,6 +65,10 @@ impl Clerk {
             *left -= 1;
             let commits = !instance.rng.one_in(5);
             if let Err(refused) = instance.transaction(commits).await {
+                if instance.reuses_sequences && refused.1 == ErrorCode::UNKNOWN_PRODUCER_ID {
+                    // The next instance aborts the transaction, and has a new epoch.
+                    return coverage::count(Event::ReusedSequenceRefused);
+                }
                 assert!(refused.is_fenced(), "{}: {refused}", self.transactional_id);
                 return;
             }
@@ -101,7 +109,7 @@ impl Clerk {
             client.back_off().await;
         };
         let producer = TransactionalProducer::new(client, id, self.dialect, identity);
-        Instance { clerk: self, producer, rng, position }
+        Instance { clerk: self, producer, rng, position, reuses_sequences: false }
     }
 }
 
@@ -141,11 +149,12 @@ impl Instance<'_> {
         let end = self.position + counts.iter().sum::<i64>();
         let offset_comes_at = self.rng.below(writes + 1) as usize;
         let mut next = self.position;
+        let mut last_write = (0, 0);
         for (index, count) in counts.iter().enumerate() {
             if index == offset_comes_at {
                 self.commit_offset(end).await?;
             }
-            self.write(transaction, next..next + count).await?;
+            last_write = (self.write(transaction, next..next + count).await?, *count);
             next += count;
         }
         if offset_comes_at == counts.len() {
@@ -154,12 +163,22 @@ impl Instance<'_> {
         self.end(transaction, commits).await?;
         if commits {
             self.position = end;
+        } else if self.clerk.dialect == Dialect::Old && self.rng.one_in(2) {
+            self.forget_responses(last_write);
         }
         Ok(())
     }
 
-    /// Writes receipts for `orders` to any partition, each in a batch of its own.
-    async fn write(&mut self, transaction: usize, orders: Range<i64>) -> Result<(), Refused> {
+    /// Acts as if the responses to the last of its `batches` to `partition` had been lost.
+    fn forget_responses(&mut self, (partition, batches): (i32, i64)) {
+        let lost = 1 + self.rng.below(batches as u64) as usize;
+        self.producer.reuse_sequences(&self.clerk.shop.topic.name, partition, lost);
+        self.reuses_sequences = true;
+    }
+
+    /// Writes receipts for `orders` to any partition, each in a batch of its own. Returns the
+    /// partition.
+    async fn write(&mut self, transaction: usize, orders: Range<i64>) -> Result<i32, Refused> {
         let shop = &self.clerk.shop;
         let topic = shop.topic.name.as_str();
         let partition = self.rng.below(shop.topic.partitions as u64) as i32;
@@ -177,7 +196,7 @@ impl Instance<'_> {
             let answers = self.insist(WRITING, produce).await?;
             unacknowledged = self.take(unacknowledged, answers)?;
             if unacknowledged.is_empty() {
-                return Ok(());
+                return Ok(partition);
             }
             self.producer.client.back_off().await;
         }

@@ -7,9 +7,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::sim::{CrashKind, Simulation};
+use ringlane_wire::ErrorCode;
 
 use super::Shop;
-use crate::client::{Client, Dialect};
+use crate::client::{Client, Dialect, TransactionalProducer};
 use crate::cluster::{Cluster, World, run_process};
 use crate::several::Brokers;
 
@@ -109,4 +110,47 @@ fn a_transaction_of_an_older_client_is_whole_after_a_power_cut_at_any_turn() {
 #[test]
 fn a_transaction_is_whole_after_one_of_three_brokers_dies_at_any_turn() {
     at_any_turn(199, one_of_three_dies);
+}
+
+#[test]
+fn a_batch_with_the_sequences_of_an_aborted_one_is_refused_also_after_a_power_cut() {
+    for (records, restarts) in [(1, false), (2, false), (1, true)] {
+        let mut cluster = Cluster::serving(1);
+        let shop = Shop::new(1, 1);
+        let own = shop.clone();
+        cluster.client(move |client| open(own, client, Dialect::Old));
+        let identity = cluster.client(async |mut client| {
+            let identity = TransactionalProducer::begin(&mut client, "other", 60_000).await;
+            let identity = identity.expect("the coordinator is loaded");
+            let mut producer = TransactionalProducer::new(client, "other", Dialect::Old, identity);
+            produce(&mut producer, 1).await.expect("the first batch");
+            producer.end(false).await.expect("the transaction is open");
+            identity
+        });
+        if restarts {
+            // After a checkpoint, the startup does not read the marker.
+            cluster.simulation.run_for(Duration::from_secs(70));
+            cluster.restart(CrashKind::Power);
+        }
+        let result = cluster.client(async move |client| {
+            let mut producer = TransactionalProducer::new(client, "other", Dialect::Old, identity);
+            produce(&mut producer, records).await
+        });
+        assert_eq!(result, Err(ErrorCode::UNKNOWN_PRODUCER_ID), "{records} records, {restarts}");
+    }
+}
+
+/// Sends the next batch until its result is final.
+async fn produce(producer: &mut TransactionalProducer, records: usize) -> Result<i64, ErrorCode> {
+    let batches = [producer.batch("receipts", 0, &vec![b"paid".to_vec(); records])];
+    loop {
+        if producer.add_partition("receipts", 0).await.is_ok()
+            && let Ok(results) = producer.produce("receipts", 0, &batches).await
+            && let Some(result) = results.first()
+            && !result.is_err_and(ErrorCode::is_retriable)
+        {
+            return *result;
+        }
+        producer.client.back_off().await;
+    }
 }

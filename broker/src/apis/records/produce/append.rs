@@ -122,7 +122,7 @@ pub(super) fn start(
                 return finish(
                     shard,
                     work,
-                    appended(shard, partition, epoch, outcome, began),
+                    appended(shard, partition, work, epoch, outcome, began),
                     results,
                 );
             }
@@ -229,7 +229,7 @@ async fn append_waiting(
     let (epoch, frame_bytes) = (partition.leader_epoch(), work.frame_bytes);
     let buffer = &mut BatchBuffer::in_frame(&mut work.records, frame_bytes);
     let outcome = partition.append_buffer(buffer, origin, *now_ms).await;
-    appended(shard, partition, epoch, outcome, *began)
+    appended(shard, partition, work, epoch, outcome, *began)
 }
 
 async fn wait_for<'a>(
@@ -317,6 +317,7 @@ fn limits(config: &TopicConfig, options: &AppendOptions, now_ms: i64) -> Limits 
 fn appended(
     shard: &Shard,
     partition: &Rc<Partition>,
+    work: &PartitionAppend,
     epoch: LeaderEpoch,
     outcome: Result<Appended, AppendError>,
     began: Instant,
@@ -325,6 +326,11 @@ fn appended(
         Ok(appended) => appended,
         // A retry waits for its original, which may not be durable yet.
         Err(AppendError::Duplicate(original)) => original,
+        Err(AppendError::OutOfOrderSequence { .. })
+            if partition.has_reused_sequence(&parse(work)?) =>
+        {
+            return Err(reused_sequence_error());
+        }
         Err(error) => return Err(append_error(partition, &error)),
     };
     shard.metrics.batches_appended.increment();
@@ -357,6 +363,15 @@ fn mirror_error(partition: &Partition) -> ProduceResult {
         (ErrorCode::POLICY_VIOLATION, topics::READ_ONLY_MIRROR)
     };
     ProduceResult::error(code, Some(message.to_owned()))
+}
+
+/// Clients abort and bump their epoch after this error (KIP-360). OUT_OF_ORDER_SEQUENCE_NUMBER
+/// would be fatal to librdkafka.
+#[cold]
+fn reused_sequence_error() -> ProduceResult {
+    let message = "The batch reuses sequence numbers of an aborted transaction. Abort this \
+                   transaction, and bump the producer epoch.";
+    ProduceResult::error(ErrorCode::UNKNOWN_PRODUCER_ID, Some(message.into()))
 }
 
 fn append_error(partition: &Partition, error: &AppendError) -> ProduceResult {

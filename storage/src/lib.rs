@@ -26,6 +26,7 @@ mod scrub;
 mod segment;
 mod types;
 mod unfinished;
+mod volumes;
 mod write_buffer;
 
 pub use checkpoint::rounds::RoundStats;

@@ -248,7 +248,11 @@ impl LogDirectory {
             if partition.topic == "__cluster_metadata" && !matches!(topic_id, Ok(Some(_))) {
                 continue;
             }
+            // A link may lead to an empty mount point, or to a volume that has failed.
+            let is_doubtful = !matches!(topic_id, Ok(Some(_)))
+                && self.disk.file_id(&partition.path).await.is_ok_and(|found| found.is_link);
             match topic_id {
+                _ if is_doubtful => found.unnamed.push((partition.topic, partition.partition)),
                 Err(StorageError::Corrupt { .. }) => {
                     found.unnamed.push((partition.topic, partition.partition));
                 }
@@ -332,10 +336,18 @@ impl LogDirectory {
         self.disk.replace(&marker, content).await.map_err(StorageError::io("write", &marker))
     }
 
+    /// Returns the names of the directories in it, and of the links that lead to one.
     async fn directories(&self) -> Result<Vec<String>, StorageError> {
         let entries = self.disk.list(&self.path).await;
         let entries = entries.map_err(StorageError::io("list", &self.path))?;
-        Ok(entries.into_iter().filter(|entry| entry.is_dir).map(|entry| entry.name).collect())
+        let mut names = Vec::new();
+        for entry in entries {
+            let target = async || self.disk.metadata(&self.path.join(&entry.name)).await;
+            if entry.is_dir || entry.is_link && target().await.is_ok_and(|found| found.is_dir) {
+                names.push(entry.name);
+            }
+        }
+        Ok(names)
     }
 }
 

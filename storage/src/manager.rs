@@ -12,9 +12,11 @@ mod failed_batches;
 pub(crate) mod faults;
 pub(crate) mod file_clock;
 pub(crate) mod opening;
+pub(crate) mod presence;
 pub(crate) mod removals;
 pub(crate) mod reserve;
 mod shared;
+mod upkeep;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -95,6 +97,7 @@ impl LogManager {
             writer: Writer::new(reactor, &config, write_once),
             batch_caches: CacheBudget::new(config.batch_cache_bytes_max),
             directory: directory.to_path_buf(),
+            directory_id: OnceCell::new(),
             shard,
             config,
             recovered,
@@ -121,7 +124,10 @@ impl LogManager {
     /// # Errors
     /// The disk's.
     pub async fn open_journal(&self) -> Result<(), StorageError> {
-        opening::open_journal(self).await
+        presence::original_directory(self).await?;
+        opening::open_journal(self).await?;
+        upkeep::start(self);
+        Ok(())
     }
 
     /// Sets how the logs use their device. Call it before [`LogManager::open_journal`].
@@ -335,6 +341,7 @@ impl LogManager {
 
     /// Lets go of a log that lives in another directory from now on.
     pub(crate) fn release(&self, log: &Log) {
+        self.0.disk.unwatch_file_system(&log.directory());
         self.leave_rounds(log);
         self.forget_buffer_of(log);
         self.0.file_clock.forget(log);

@@ -37,7 +37,7 @@ pub(crate) use reader::{
 pub use scan::{Damage, Found, SegmentScan};
 pub(crate) use time_index::{TimeEntry, below as timestamps_below, older_than};
 pub(crate) use transaction_index::TransactionIndex;
-pub(crate) use writer::{DirectWrite, RollLimits, Writeback};
+pub(crate) use writer::{DirectWrite, IndexWrite, RollLimits, Writeback};
 
 /// The open files of a segment. Clones share the descriptors.
 #[derive(Clone)]
@@ -60,6 +60,10 @@ impl Files {
             offset_index: disk.open(&FileKind::OffsetIndex.path(dir, base), options).await?,
             time_index: disk.open(&FileKind::TimeIndex.path(dir, base), options).await?,
         })
+    }
+
+    pub(crate) fn into_array(self) -> [File; 3] {
+        [self.log, self.offset_index, self.time_index]
     }
 }
 

@@ -25,5 +25,9 @@ pub async fn remove_unfinished(disk: &Disk, dir: &Path) -> Result<(), StorageErr
             other.name
         )));
     }
-    disk.remove_dir_all(dir).await.map_err(StorageError::io("remove", dir))
+    match disk.remove_dir_all(dir).await {
+        // A mount point stays, empty.
+        Err(error) if error.kind() == ErrorKind::ResourceBusy => Ok(()),
+        removed => removed.map_err(StorageError::io("remove", dir)),
+    }
 }

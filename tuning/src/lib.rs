@@ -9,6 +9,7 @@ mod change;
 mod check;
 mod cpu_set;
 pub mod disk;
+mod fast_commit;
 mod group;
 mod host;
 mod knob;
@@ -27,6 +28,7 @@ pub use apply::{Applied, Outcome, Planned, apply, plan};
 pub use change::Change;
 pub use check::{Checked, Report, check};
 pub use cpu_set::CpuSet;
+pub use fast_commit::fast_commit_warning;
 pub use host::{
     Core, Host, Interrupt, InterruptPlace, Nic, Node, Nvme, Placement, ShardPlace, ShardPlan,
     Topology,

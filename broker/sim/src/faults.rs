@@ -73,6 +73,10 @@ pub enum Fault {
     HungDisk,
     /// Topics change `ringlane.commit` and `min.insync.replicas` back and forth.
     CommitChange,
+    /// Some logs of a stopped broker move to other volumes, behind links.
+    LinkedLogs,
+    /// A log directory is removed under its running broker.
+    RemovedDirectory,
 }
 
 /// The name on the command line.
@@ -85,7 +89,10 @@ impl fmt::Display for Fault {
 impl Fault {
     /// Whether records survive it only on other replicas.
     pub(crate) fn destroys_a_replica(self) -> bool {
-        matches!(self, Self::LostDisk | Self::Restore | Self::Damage | Self::Unmount)
+        matches!(
+            self,
+            Self::LostDisk | Self::Restore | Self::Damage | Self::Unmount | Self::RemovedDirectory
+        )
     }
 
     /// Whether it goes on during the whole run, rather than being injected at one moment.
@@ -108,7 +115,7 @@ impl Fault {
     fn rarity(self) -> u64 {
         match self {
             Self::Kill | Self::PowerCut | Self::Stop | Self::DeleteRecords | Self::Compaction => 2,
-            Self::Balancing | Self::UncleanElection => 4,
+            Self::Balancing | Self::UncleanElection | Self::RemovedDirectory => 4,
             _ => 3,
         }
     }

@@ -106,7 +106,10 @@ impl Start {
         let descriptors = Descriptors::within(open_files_max());
         let on_ready = {
             let config = config.clone();
-            move |address| tell_ready(listening::shown(address, &config), config.node_id)
+            move |address| {
+                checks::warn_of_fast_commit(&config);
+                tell_ready(listening::shown(address, &config), config.node_id);
+            }
         };
         let broker = Broker::new(config, listeners, shards, descriptors, on_ready)
             .with_log_filter(log_filter)

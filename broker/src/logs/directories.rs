@@ -23,7 +23,7 @@ use super::disks::{missing, state_of};
 use super::misnamed::{is_missing, logs_in, take_misnamed};
 use super::misplaced::moved;
 use super::recovery::{FoundDirectory, OpenDirectory, everywhere};
-use super::{duplicates, journal_size};
+use super::{duplicates, journal_size, links};
 use crate::config::cordons;
 use crate::config::write_once_config;
 use crate::shard::log_dirs::LogDirs;
@@ -241,6 +241,7 @@ impl LogDirectories {
             }
         }
         self.leave_failed(shard);
+        links::ignore_aliases(&shard.reactor.disk(), &mut self.open).await;
         self.end_moves(shard, image).await;
         self.refuse_misnamed(shard, image);
         if !shard.logs.dirs.borrow().are_all_there() {

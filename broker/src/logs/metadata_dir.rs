@@ -1,10 +1,11 @@
 //! Finds the controller's data. A start does not create it anew if there are signs of older data.
 //! Without that data the cluster has no topics, and every log would be set aside as a stray. Causes
 //! are a new order of `log.dirs`, a missing mount or removed files. Nothing is written before this
-//! check.
+//! check. A node whose controller's data disappears later exits.
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::{ClusterImage, Controller, DIRECTORY_NAME, Options};
@@ -16,6 +17,8 @@ use crate::start_error::{StartError, failed};
 
 /// How often a starting broker checks whether its controller is open.
 const CONTROLLER_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a running node checks that the controller's data is still there.
+const PRESENCE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Refuses to begin the controller's data in `metadata` beside the log directories `paths` of a
 /// broker that has run before.
@@ -157,6 +160,21 @@ pub(crate) async fn exclusion(shard: &Shard) -> StartError {
     }
 }
 
+/// Ends the node if the controller's data is removed. Writes to its open files would go on, and
+/// changes of the cluster would be acknowledged and lost.
+pub(crate) async fn watch(shard: Rc<Shard>) {
+    let path = shard.config.metadata_directory().join(DIRECTORY_NAME);
+    while !is_missing(&shard.reactor.disk(), &path).await {
+        shard.reactor.sleep(PRESENCE_INTERVAL).await;
+    }
+    shard.lifecycle.fault.replace(Some(format!(
+        "{}, the controller's data, was removed while the node was running; stop the node before \
+         you remove, move or unmount its data",
+        path.display()
+    )));
+    shard.lifecycle.failed.notify_all();
+}
+
 /// Returns the command that writes `meta.properties` anew, after what the controller's data says of
 /// the cluster.
 async fn command_to_write_it(shard: &Shard, metadata: &Path) -> Option<String> {
@@ -190,7 +208,10 @@ pub(crate) async fn is_empty(disk: &Disk, path: &Path) -> bool {
 async fn first_log(disk: &Disk, path: &Path) -> Option<PathBuf> {
     let entries = disk.list(path).await.ok()?;
     let is_aside = |name: &str| name.ends_with("-stray") || name.ends_with("-delete");
-    for entry in entries.into_iter().filter(|entry| entry.is_dir && !is_aside(&entry.name)) {
+    for entry in entries
+        .into_iter()
+        .filter(|entry| (entry.is_dir || entry.is_link) && !is_aside(&entry.name))
+    {
         let log = path.join(&entry.name);
         if disk.metadata(&log.join("partition.metadata")).await.is_ok() {
             return Some(log);

@@ -1,7 +1,7 @@
 //! The life of the logs on this broker's disks.
 //!
-//! - Startup: `directories` locks `log.dirs`; `metadata_dir`, `misnamed` and `misplaced` check what
-//!   is in them; `recovery` replays the journals.
+//! - Startup: `directories` locks `log.dirs`; `metadata_dir`, `links`, `misnamed` and `misplaced`
+//!   check what is in them; `recovery` replays the journals.
 //! - Maintenance: `retention`, `compaction`, `high_watermarks`, and `relocation` between disks,
 //!   which `requested_moves` resumes.
 //! - Faults: `scrub` finds damage, `disks` reports and repairs it, `full_disk` logs lack of space.
@@ -13,6 +13,7 @@ mod duplicates;
 pub(crate) mod full_disk;
 pub(crate) mod high_watermarks;
 mod journal_size;
+mod links;
 pub(crate) mod metadata_dir;
 pub mod misnamed;
 mod misplaced;

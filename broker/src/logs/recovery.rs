@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -264,6 +265,11 @@ impl OpenDirectory {
             let free = names.find(|name| !taken.contains(name)).expect("there are many numbers");
             warn!("{said} as {free}");
             let renamed = disk.rename(&found.path, &parent.join(&free)).await;
+            if renamed.as_ref().is_err_and(|error| error.kind() == ErrorKind::ResourceBusy) {
+                let path = found.path.display();
+                error!("{path} is a mount point, and keeps its name: unmount it, and remove it");
+                continue;
+            }
             renamed.map_err(io("rename", &found.path))?;
             taken.insert(free);
         }

@@ -128,7 +128,7 @@ async fn copy(disk: &Disk, log: &Log, offsets: Range<Offset>, directory: &Path) 
             let read = log.read(next, READ_BYTES, offsets.end, true).await;
             let read = read.map_err(|error| io::Error::other(error.to_string()))?;
             for bytes in &read.batches {
-                file.write_at(bytes, position)?;
+                file.write_behind(bytes.to_vec().into(), position).await?;
                 position += bytes.len() as u64;
             }
             file.sync_data().await?;

@@ -29,6 +29,7 @@ pub(super) async fn requested(shard: &Rc<Shard>) -> Result<(), StartError> {
         loop {
             let has_failed = shard.lifecycle.failed.notified();
             let failed = shard.logs.dirs.borrow().fatal();
+            let failed = failed.or_else(|| shard.lifecycle.fault.borrow().clone());
             if let Some(reason) = failed.or_else(|| shard.cluster.liveness.fatal()) {
                 return reason;
             }

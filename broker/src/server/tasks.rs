@@ -13,7 +13,8 @@ use crate::connection::{limits, listener};
 use crate::logs::disks::missing::end_report_when_in_sync;
 use crate::logs::disks::{self, generations};
 use crate::logs::{
-    compaction, full_disk, high_watermarks, relocation, requested_moves, retention, scrub,
+    compaction, full_disk, high_watermarks, metadata_dir, relocation, requested_moves, retention,
+    scrub,
 };
 use crate::markers::effects;
 use crate::shard::{CONTROLLER_SHARD, Shard};
@@ -74,6 +75,7 @@ tasks! {
     "credentials"         Shard0 Background  Joined    AfterHandover credentials::maintain;
     "feature upgrade"     Shard0 Controller  Joined    AfterHandover features::finish_upgrade;
     "preferred leaders"   Shard0 Background  Joined    AfterHandover preferred_leaders::keep;
+    "metadata directory"  Shard0 Background  Joined    AfterHandover metadata_dir::watch;
     "publish images"      Shard0 Controller  Recovered AfterHandover cluster::publish;
     "idle connections"    Every  Background  Listening AtExit        listener::close_idle;
     "request memory"      Every  Client      Listening AtExit        listener::repay_memory;

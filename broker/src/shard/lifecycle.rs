@@ -13,6 +13,8 @@ pub(crate) struct Lifecycle {
     pub(crate) serving_gate: Gate,
     /// On the controller's shard: notified of a fault that must stop the broker.
     pub(crate) failed: Notify,
+    /// Such a fault, if neither the log directories nor the registration has it.
+    pub(crate) fault: RefCell<Option<String>>,
     /// Notified when the shard is to accept no more connections.
     pub(crate) closing: Notify,
     /// Notified when the shard is to exit.

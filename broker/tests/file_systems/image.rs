@@ -50,7 +50,8 @@ impl Image {
         Self::mounted_with(Kind::Ext4, &["-N", &count.to_string()])
     }
 
-    fn mounted_with(kind: Kind, options: &[&str]) -> Option<Self> {
+    /// The same with these options of mkfs.
+    pub(crate) fn mounted_with(kind: Kind, options: &[&str]) -> Option<Self> {
         match Self::try_mounted(kind, options) {
             Ok(image) => Some(image),
             Err(reason) => {
@@ -107,6 +108,11 @@ impl Image {
         }
     }
 
+    /// Drops what XFS has not made durable, as a power cut does. It must then be mounted again.
+    pub(crate) fn lose_power(&self) {
+        assert!(self.kind == Kind::Xfs && self.break_down(), "xfs_io shuts it down");
+    }
+
     /// A file that leaves `free_bytes` to others; as much is free again when it is removed.
     pub(crate) fn add_ballast(&self, free_bytes: u64) -> PathBuf {
         let mut df = Command::new("df");
@@ -138,7 +144,7 @@ impl Image {
         self.mount_point().join("data")
     }
 
-    fn mount_point(&self) -> PathBuf {
+    pub(crate) fn mount_point(&self) -> PathBuf {
         self.directory.path("mounted")
     }
 

@@ -6,6 +6,7 @@ mod image;
 mod places;
 mod read_only;
 mod records;
+mod volumes;
 
 use std::process::Command;
 

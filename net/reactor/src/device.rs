@@ -306,9 +306,10 @@ impl Device {
         self.0.scheduler.checkpoint_clock.fetch_add(1, Relaxed);
     }
 
-    /// Returns whether [`Device::sync_file_system`] is known to sync file by file on this host.
+    /// Returns whether [`Device::sync_file_system`] is known to sync file by file.
     pub fn syncs_each_file(&self) -> bool {
-        !matches!(self.0.reactor.0, Side::Sim(_)) && crate::linux::FileSystems::syncs_each_file()
+        !matches!(self.0.reactor.0, Side::Sim(_))
+            && crate::linux::FileSystems::syncs_each_file(&self.0.directory)
     }
 
     /// Waits until the budget allows a background write of `bytes`.

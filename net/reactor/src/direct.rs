@@ -1,7 +1,9 @@
 //! Files whose writes go past the page cache.
 
+use std::cell::OnceCell;
 use std::io;
 use std::path::Path;
+use std::rc::Rc;
 
 use crate::aligned;
 use crate::buffer::DirectBuffer;
@@ -17,7 +19,7 @@ impl Disk {
     pub async fn open_direct(&self, path: &Path, options: OpenOptions) -> io::Result<DirectFile> {
         let file = self.open(path, options).await?;
         let is_direct = file.bypass_page_cache()?;
-        Ok(DirectFile { file, is_direct })
+        Ok(DirectFile { file, is_direct, needs_sync: Rc::default() })
     }
 
     /// Opens a file whose writes go through the page cache by way of the ring, which gives them to a kernel worker where
@@ -26,7 +28,8 @@ impl Disk {
     /// # Errors
     /// As open(2).
     pub async fn open_cached(&self, path: &Path, options: OpenOptions) -> io::Result<DirectFile> {
-        Ok(DirectFile { file: self.open(path, options).await?, is_direct: false })
+        let file = self.open(path, options).await?;
+        Ok(DirectFile { file, is_direct: false, needs_sync: Rc::default() })
     }
 }
 
@@ -41,6 +44,8 @@ impl Disk {
 pub struct DirectFile {
     file: File,
     is_direct: bool,
+    /// Whether a durable write takes a sync of its own. The first one asks the file system.
+    needs_sync: Rc<OnceCell<bool>>,
 }
 
 impl DirectFile {
@@ -76,7 +81,7 @@ impl DirectFile {
         self.file.try_lock()
     }
 
-    /// Writes `buffer[..len]` at `offset` and answers once it is durable (RWF_DSYNC), the length needed to read it
+    /// Writes `buffer[..len]` at `offset` and answers once it is durable, the length needed to read it
     /// included; gives the buffer back. After an error what the range holds is unknown. Begins with the first poll, before
     /// that returns.
     ///
@@ -91,7 +96,11 @@ impl DirectFile {
         len: usize,
         offset: u64,
     ) -> (io::Result<()>, DirectBuffer) {
-        self.write_blocks(buffer, len, offset, true).await
+        let needs_sync = *self.needs_sync.get_or_init(|| self.file.needs_sync_after_write());
+        match self.write_blocks(buffer, len, offset, !needs_sync).await {
+            (Ok(()), buffer) if needs_sync => (self.file.sync_data().await, buffer),
+            written => written,
+        }
     }
 
     /// The same without the durability, which then [`Self::sync_data`] gives: to fill a file with zeros.

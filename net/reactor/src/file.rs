@@ -13,15 +13,12 @@ use std::sync::Arc;
 use crate::buffer::DirectBuffer;
 use crate::combine::LocalFuture;
 use crate::host::Space;
-use crate::linux::{OpenFile, has_other_descriptors, shrink};
-use crate::metadata::{DirEntry, Metadata, OpenOptions, Unread};
+use crate::linux::{OpenFile, has_other_descriptors, needs_file_syncs, shrink};
+use crate::metadata::{DirEntry, FileId, Metadata, OpenOptions, Unread};
 use crate::part::FileRange;
 use crate::side::Side;
 use crate::workers::{FILES, FILES_THREADS_MAX};
 use crate::{epoll, sim, uring};
-
-/// [`Disk::replace`] leaves larger writes to a worker.
-const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// The file systems that a shard sees.
 #[derive(Clone)]
@@ -89,7 +86,8 @@ impl Disk {
         Box::pin(async move { either!(&self.0, Side, shard => shard.remove_file(path).await) })
     }
 
-    /// Removes a directory and all in it.
+    /// Removes a directory and all in it. Of a symbolic link to a directory, it removes the link and
+    /// the files in that directory.
     ///
     /// # Errors
     /// As rmdir(2) and unlink(2).
@@ -116,6 +114,15 @@ impl Disk {
         Box::pin(async move { either!(&self.0, Side, shard => shard.metadata(path).await) })
     }
 
+    /// Returns which file or directory `path` names.
+    ///
+    /// # Errors
+    /// As lstat(2).
+    #[inline(never)]
+    pub fn file_id<'a>(&'a self, path: &'a Path) -> LocalFuture<'a, io::Result<FileId>> {
+        Box::pin(async move { either!(&self.0, Side, shard => shard.file_id(path).await) })
+    }
+
     /// Makes the names in a directory durable.
     ///
     /// # Errors
@@ -140,6 +147,27 @@ impl Disk {
     /// As open(2).
     pub async fn watch_file_system(&self, path: &Path) -> io::Result<()> {
         either!(&self.0, Side, shard => shard.watch_file_system(path).await)
+    }
+
+    /// Closes what this shard keeps open for the syncs of `path`, so that its file system can be
+    /// unmounted, or `path` can lead to another one.
+    pub fn unwatch_file_system(&self, path: &Path) {
+        match &self.0 {
+            Side::Uring(shard) => shard.file_systems.forget(path),
+            Side::Epoll(shard) => shard.file_systems.forget(path),
+            Side::Sim(_) => {}
+        }
+    }
+
+    /// Closes `files` on a worker. The last close of a file may wait for its file system, which
+    /// frees blocks then.
+    pub async fn close_all(&self, files: Vec<File>) {
+        let descriptors: Vec<OpenFile> = files.iter().filter_map(File::descriptor).collect();
+        drop(files);
+        if !descriptors.is_empty() {
+            // Without a thread, they are closed here.
+            let _ = FILES.run(FILES_THREADS_MAX, move || drop(descriptors)).await;
+        }
     }
 
     /// Makes everything of the file system that holds the directory `path` durable: every write and every change of a name
@@ -227,10 +255,7 @@ impl Disk {
         Box::pin(async move {
             let temporary = temporary(path);
             let file = self.open(&temporary, OpenOptions::CREATE_EMPTY).await?;
-            match content.len() {
-                ..=INLINE_BYTES_MAX => file.write_at(content, 0)?,
-                _ => file.write_behind(Arc::new(content.to_vec()), 0).await?,
-            }
+            file.write_behind(Arc::new(content.to_vec()), 0).await?;
             file.sync_data().await?;
             drop(file);
             self.rename(&temporary, path).await?;
@@ -393,6 +418,26 @@ impl File {
         either!(&self.0, FileSide, file => file.set_len(len))
     }
 
+    /// Like [`Self::set_len`], on a worker. Ordered only by awaiting it, like
+    /// [`Self::write_behind`].
+    ///
+    /// # Errors
+    /// As ftruncate(2).
+    pub async fn set_len_behind(&self, len: u64) -> io::Result<()> {
+        let file = match &self.0 {
+            FileSide::Uring(file) => OpenFile::clone(file),
+            FileSide::Epoll(file) => OpenFile::clone(file),
+            FileSide::Sim(file) => return file.set_len_behind(len).await,
+        };
+        let result = FILES.run(FILES_THREADS_MAX, move || file.set_len(len)).await;
+        result.unwrap_or_else(|_no_thread| self.set_len(len))
+    }
+
+    /// Returns whether the file has lost its last name. Some file systems cannot tell.
+    pub fn is_unlinked(&self) -> bool {
+        either!(&self.0, FileSide, file => file.is_unlinked())
+    }
+
     /// Reserves space up to `len` bytes without changing the length (FALLOC_FL_KEEP_SIZE). A file system that cannot is
     /// no error.
     ///
@@ -439,16 +484,18 @@ impl File {
         FILES.run(FILES_THREADS_MAX, move || shrink(&file, len)).await?
     }
 
-    /// Closes the file on a worker: the last close of a file without a name frees its blocks.
-    pub(crate) async fn close_beside(self) {
-        let file = match &self.0 {
-            FileSide::Uring(file) => OpenFile::clone(file),
-            FileSide::Epoll(file) => OpenFile::clone(file),
-            FileSide::Sim(_) => return,
-        };
-        drop(self);
-        // Without a thread, the file is closed here.
-        let _ = FILES.run(FILES_THREADS_MAX, move || drop(file)).await;
+    /// Returns the kernel's file. A simulated one has none.
+    fn descriptor(&self) -> Option<OpenFile> {
+        match &self.0 {
+            FileSide::Uring(file) => Some(OpenFile::clone(file)),
+            FileSide::Epoll(file) => Some(OpenFile::clone(file)),
+            FileSide::Sim(_) => None,
+        }
+    }
+
+    /// Returns whether a write with `RWF_DSYNC` may not be durable on this file system.
+    pub(crate) fn needs_sync_after_write(&self) -> bool {
+        self.descriptor().is_some_and(|file| needs_file_syncs(&file.fd))
     }
 
     /// From now on [`Self::write_direct`] and [`Self::read_direct`] bypass the page cache, if the answer is true.

@@ -79,11 +79,11 @@ pub use host::{
     Space, hostname, is_out_of_descriptors, is_out_of_threads, open_files_max, read_small,
     read_to_string, resolve, resolve_all, resolve_to_listen, space,
 };
-pub use linux::termination_requested;
+pub use linux::{ext4_compatible_features, termination_requested};
 pub use listener::{AddressReservation, Listener, reserve_address, reserve_port};
 pub use log_output::{LogEnd, LogOutput};
 pub use mailbox::{Mailbox, Mesh, Sender};
-pub use metadata::{DirEntry, Metadata, OpenOptions, Unread};
+pub use metadata::{DirEntry, FileId, Metadata, OpenOptions, Unread};
 pub use part::{FileRange, Part};
 pub use preflight::{Finding, Severity, choose_driver, preflight, shards_fitting};
 pub use private_files::write_private_files;

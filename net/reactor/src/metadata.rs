@@ -49,6 +49,18 @@ pub struct Metadata {
     pub is_dir: bool,
 }
 
+/// What a path names, without following a symbolic link at its end.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct FileId {
+    /// The number of the mounted file system.
+    pub volume: u64,
+    /// The number of the file in there. FUSE and network file systems may change it.
+    pub inode: u64,
+    /// Whether it is a symbolic link.
+    pub is_link: bool,
+}
+
 /// What was written to a pipe and not read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Unread {

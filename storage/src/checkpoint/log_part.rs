@@ -187,6 +187,10 @@ pub(crate) async fn plan_checkpoint(
     log: &Log,
     begun: Option<BegunCheckpoint>,
 ) -> Result<Option<CheckpointPlan>, StorageError> {
+    let begun = match begun {
+        None => begin_with_workers(log).await,
+        begun => begun,
+    };
     if let Some(begun) = begun
         && wait_until_written(log, &begun.plan).await
     {
@@ -214,6 +218,14 @@ pub(crate) async fn plan_checkpoint(
             Err(StorageError::io("complete a segment of a log in", &dir)(error))
         }
     }
+}
+
+/// Like [`begin_checkpoint`], for a log whose buffer had to wait for an earlier writeback.
+async fn begin_with_workers(log: &Log) -> Option<BegunCheckpoint> {
+    log.wait_for_writeback().await;
+    log.0.manager().start_writeback_now(log);
+    start_background_write(log, false);
+    begin_checkpoint(log)
 }
 
 /// Returns whether the file has all of `plan`, once no write in the background can add to that.
@@ -281,7 +293,9 @@ async fn write_snapshots(
 async fn put(log: &Log, path: &std::path::Path, content: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("snapshot.tmp");
     let disk = &log.0.disk;
-    disk.open(&temporary, OpenOptions::CREATE_EMPTY).await?.write_at(content, 0)?;
+    let file = disk.open(&temporary, OpenOptions::CREATE_EMPTY).await?;
+    file.write_behind(content.to_vec().into(), 0).await?;
+    disk.close_all(vec![file]).await;
     disk.rename(&temporary, path).await
 }
 

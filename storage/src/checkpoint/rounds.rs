@@ -13,8 +13,8 @@ use ringlane_reactor::{BackgroundWork, Lane, OneshotSender, Semaphore, oneshot};
 use super::log_part::{CheckpointPlan, finish_checkpoint, mark_clean, mark_dirty, plan_checkpoint};
 use super::shard_file::path;
 use super::unwritable::{
-    is_unwritable, needs_whole_journal, salvage_unwritable, take_unwritable_offline,
-    wait_for_entries_to_salvage,
+    is_unwritable, needs_whole_journal, salvage_unwritable, take_offline_and_salvage,
+    take_unwritable_offline, wait_for_entries_to_salvage,
 };
 use super::writeout::{Writeout, write_out_paced};
 use crate::error::{StorageError, is_not_begun};
@@ -24,8 +24,9 @@ use crate::log::write::write_buffers::WorkSlice;
 use crate::manager::departed::{has_departed, remove_departed, take_forgotten};
 use crate::manager::reserve::{release_reserve, restore_reserve};
 use crate::manager::{LogManager, ManagerShared};
+use crate::volumes;
 
-/// How often idle logs are looked for.
+/// How often unused memory is given back.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to wait after a failed round, if the journal waits for one.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -175,10 +176,6 @@ impl LogManager {
                     None => true,
                 };
                 let Some(inner) = weak.upgrade() else { return };
-                // Closing a log's files writes its indexes inline.
-                if !inner.device.is_stuck(reactor.now()) {
-                    inner.file_clock.close_idle(&reactor).await;
-                }
                 if reactor.now() >= next_renewal {
                     next_renewal = reactor.now() + IDLE_INTERVAL;
                     inner.writer.renew_memory();
@@ -298,7 +295,13 @@ impl LogManager {
             self.begin_checkpoints(&dirty[n..], &mut begun).await;
             let begun = begun.pop_front().flatten();
             let bytes = if begun.is_some() { 0 } else { log.buffered_bytes() };
-            let plan = plan_checkpoint(log, begun).await;
+            let mut plan = plan_checkpoint(log, begun).await;
+            if matches!(plan, Ok(Some(_))) && log.0.state.borrow().is_separate {
+                plan = self
+                    .sync_separate(log)
+                    .await
+                    .and_then(|is_synced| Ok(plan?.filter(|_| is_synced)));
+            }
             if !self.knows(log) {
                 // It was deleted, or has moved to another directory, which has its own rounds.
                 continue;
@@ -323,6 +326,25 @@ impl LogManager {
             }
         }
         Ok(plans)
+    }
+
+    /// Syncs a log that the round's sync does not cover. Returns false if it has no part in the
+    /// round any more. A volume that fails takes only its own logs offline.
+    async fn sync_separate(&self, log: &Log) -> Result<bool, StorageError> {
+        let dir = log.directory();
+        let Err(error) = volumes::sync(&self.0.disk, &dir).await else { return Ok(true) };
+        let is_begun = !is_not_begun(&error);
+        let error = StorageError::io("sync the file system of", &dir)(error);
+        // A move to another log directory renames the log before this manager forgets it.
+        log.0.settled_in_directory().await;
+        if !self.knows(log) || log.0.is_closed() {
+            return Ok(false);
+        }
+        if is_begun {
+            take_offline_and_salvage(self, log, &error.to_string(), "repair its volume");
+            return Ok(false);
+        }
+        Err(error)
     }
 
     async fn finish_round(

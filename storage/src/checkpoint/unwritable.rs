@@ -1,5 +1,5 @@
 //! Logs whose own files cannot be written while the device works. Their files were made immutable
-//! or lost the write permission. Such a log goes offline, and the others go on.
+//! or lost the write permission, were removed, or are on another volume that has failed. Such a log goes offline, and the others go on.
 //!
 //! No round includes the log any more, so its record stays as it was. Its later journal entries are
 //! still needed. The rounds trim nothing until those are in a salvage file (`recovery/salvage.rs`),
@@ -36,9 +36,19 @@ struct UnwritableLog {
 /// Takes `log` offline because its files cannot be written, for `reason`. The rounds leave it out
 /// from now on.
 pub(crate) fn take_unwritable_offline(manager: &LogManager, log: &Log, reason: &str) {
-    log.go_offline(&format!(
-        "{reason}: its own files cannot be written; see who may write to them (owner, mode, lsattr), undo it, and start the broker again"
-    ));
+    let remedy = "its own files cannot be written; see who may write to them (owner, mode, \
+                  lsattr), undo it";
+    take_offline_and_salvage(manager, log, reason, remedy);
+}
+
+/// Does the same for any other `reason` why the log's files must not be relied on.
+pub(crate) fn take_offline_and_salvage(
+    manager: &LogManager,
+    log: &Log,
+    reason: &str,
+    remedy: &str,
+) {
+    log.go_offline(&format!("{reason}: {remedy}, and start the broker again"));
     // Before the journal is open, older journals hold the entries. The start salvages those of
     // offline logs.
     let is_salvaged = manager.0.journal.get().is_none();
@@ -136,6 +146,6 @@ fn to_salvage(manager: &LogManager) -> Vec<SalvageRequest> {
 fn tell(salvaged: &SalvagedLog) {
     let ((id, partition), file) = (salvaged.key, salvaged.path.display());
     tracing::error!(
-        "what the journal held of partition {partition} of topic {id}, which is offline, is kept in {file}: see who may write to the log's files (owner, mode, lsattr), undo it, and start the broker again, which puts them back"
+        "what the journal held of partition {partition} of topic {id}, which is offline, is kept in {file}: a start that can write to the log's files puts them back"
     );
 }

@@ -293,7 +293,7 @@ impl Round<'_> {
             }
         }
         self.write_out(&mut output).await?;
-        output.segment.flush_indexes()?;
+        output.write_indexes(true).await?;
         for file in [&files.log, &files.offset_index, &files.time_index] {
             file.sync_data().await?;
         }
@@ -402,7 +402,15 @@ impl Output {
         self.unsynced_bytes += len;
         self.waiting = Arc::into_inner(bytes).unwrap_or_default();
         self.waiting.clear();
-        self.segment.flush_indexes_if_long()
+        self.write_indexes(false).await
+    }
+
+    async fn write_indexes(&mut self, all: bool) -> io::Result<()> {
+        if let Some(write) = self.segment.begin_index_write(all) {
+            write.write().await?;
+            self.segment.end_index_write(&write);
+        }
+        Ok(())
     }
 }
 

@@ -57,7 +57,7 @@ impl Target {
         }
         let partitions: Vec<PartitionPath> = names
             .iter()
-            .filter(|entry| entry.is_dir)
+            .filter(|entry| entry.is_dir || entry.is_link)
             .filter(|entry| parse_partition_directory(&entry.name).is_some_and(is_brokers))
             .map(|entry| PartitionPath::of(&path.join(&entry.name)))
             .collect();

@@ -66,7 +66,7 @@ pub async fn remove_journal(disk: &Disk, dir: &Path, shard: u16) -> Result<(), S
 }
 
 /// `shard-<shard>-<file>.journal` in `dir`.
-pub(super) fn file_path(dir: &Path, shard: u16, file: u32) -> PathBuf {
+pub(crate) fn file_path(dir: &Path, shard: u16, file: u32) -> PathBuf {
     dir.join(format!("shard-{shard}-{file}.journal"))
 }
 

@@ -35,9 +35,11 @@ pub(crate) async fn prepare(
     topic_id: TopicId,
 ) -> Result<(), StorageError> {
     let path = temporary_path(dir);
-    let opened = disk.open(&path, OpenOptions::CREATE_EMPTY).await;
-    let written = opened.and_then(|file| file.write_at(encode(topic_id).as_bytes(), 0));
-    written.map_err(StorageError::io("write", &path))
+    let written = async {
+        let file = disk.open(&path, OpenOptions::CREATE_EMPTY).await?;
+        file.write_behind(encode(topic_id).into_bytes().into(), 0).await
+    };
+    written.await.map_err(StorageError::io("write", &path))
 }
 
 /// Gives the prepared file its final name, not durably. The file is on disk by now.

@@ -8,13 +8,14 @@ use ringlane_batch::{
     BatchView, EndMarker, LeaderEpoch, Offset, TimestampMs, TimestampType, stamp,
     stamp_log_append_time,
 };
-use ringlane_reactor::{Either, File, OpenOptions, race};
+use ringlane_reactor::{Either, File, OpenOptions, Queue, race};
 
 use super::aborted::{note_entry, open_index, write_entry};
 use super::batch_cache::cache;
 use super::state::LogState;
 use super::write::buffering::add_to_segment;
 use super::write::direct::wait_for_direct_write;
+use super::write::indexes;
 use super::write::route::{Route, prepare_route, try_route};
 use super::write::sync::{arm_flush_timer, register_if_wanted};
 use super::write::{count_bypass, queue_changed, wrote_inline};
@@ -374,6 +375,7 @@ fn commit(
         }
     }
     mark_dirty(log);
+    indexes::write_if_many(log);
     manager.appended(len, !is_queued);
     if bypasses {
         count_bypass(manager, len);
@@ -396,8 +398,9 @@ fn takes_buffer(log: &Log, manager: &LogManager, len: usize) -> bool {
     takes
 }
 
-/// Lets workers write what a roll would otherwise write inline.
+/// Waits for the writes that a roll needs, as far as a hung disk may interrupt that.
 async fn finish_writes(log: &Log) {
+    log.wait_for_workers().await;
     wait_for_direct_write(log).await;
     log.0.manager().wait_for_buffer_space(log, u64::MAX).await;
 }
@@ -463,6 +466,7 @@ async fn reserve(log: &Log, len: usize) -> Result<Reservation, AppendError> {
 
 /// Completes the active segment and opens the next at the log's end.
 pub(crate) async fn roll(log: &Log, now_ms: i64) -> Result<(), AppendError> {
+    indexes::finish_active_segment(log).await;
     wait_for_direct_write(log).await;
     log.flush_buffer().map_err(|error| failed_flush(log, &error))?;
     let (dir, base) = {
@@ -476,7 +480,13 @@ pub(crate) async fn roll(log: &Log, now_ms: i64) -> Result<(), AppendError> {
         Ok(files) => files,
         Err(error) => return Err(undo_roll(log, base, &error).await),
     };
+    let old_files = log.0.state.borrow().active().files.clone();
     let rolled = log.0.state.borrow_mut().install(base, files, now_ms);
+    if let Some(files) = old_files {
+        let disk = log.0.disk.clone();
+        let close = async move { disk.close_all(files.into_array().into()).await };
+        log.0.reactor.spawn(Queue::Journal, close).detach();
+    }
     log.0.state.borrow_mut().active_mut().roll_jitter_seed = log.0.reactor.random_u64();
     if let Err(error) = rolled {
         let reason = format!("cannot write the indexes of a complete segment: {error}");
@@ -673,10 +683,6 @@ impl LogState {
         let view = parse(batch.bytes())?;
         self.note_appended(&view, now_ms);
         let head = self.journal_head(&view, segment_base, position, bypasses);
-        self.active_mut()
-            .flush_indexes_if_long()
-            .or_else(ignore_full)
-            .map_err(|error| AppendError::Offline(format!("cannot write to an index: {error}")))?;
         let (base_offset, last_offset) = (view.base_offset(), view.last_offset());
         Ok((Appended { base_offset, last_offset, log_append_time_ms }, head))
     }

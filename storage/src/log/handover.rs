@@ -14,6 +14,7 @@ use std::time::Duration;
 use super::Log;
 use super::read::span_bounds::SpanBounds;
 use super::state::LogState;
+use super::write::indexes::finish_active_segment;
 use super::write::sync::without_sync_entries;
 use crate::checkpoint::log_part::checkpoint_log;
 use crate::checkpoint::shard_file::CheckpointRecord;
@@ -22,9 +23,11 @@ use crate::error::StorageError;
 use crate::manager::LogManager;
 use crate::manager::departed::forget_departing;
 use crate::manager::opening::require_journal;
+use crate::manager::presence::original_directory;
 use crate::recovery::load::load;
 use crate::recovery::recovered::FoundLog;
 use crate::types::LogKey;
+use crate::volumes;
 
 /// How long other work on the log may take to end. On a full disk it waits indefinitely.
 const BUSY_MAX: Duration = Duration::from_secs(2);
@@ -65,10 +68,11 @@ impl Handover {
         let _guards = log.0.reactor.timeout(BUSY_MAX, idle).await.map_err(|_| busy())?;
         let (manager, key) = (log.0.manager(), log.key());
         manager.0.journal.get().ok_or_else(busy)?;
+        finish_active_segment(log).await;
         log.0.state.borrow_mut().checkpoint.close();
         let record = async {
             checkpoint_log(log).await?;
-            log.wait_for_writeback().await;
+            log.wait_for_workers().await;
             log.0.state.borrow().takes_entries()?;
             let record = manager.0.checkpoint.borrow().records.get(&key).cloned();
             let record = record.filter(|record| covers(record, log)).ok_or_else(busy)?;
@@ -101,6 +105,8 @@ impl Handover {
             return Err(StorageError::Offline(reason));
         }
         require_journal(manager).await?;
+        let root = original_directory(manager).await?;
+        let is_separate = volumes::is_separate(&manager.0.disk, root, &self.dir).await?;
         let (reactor, config, record) = (&manager.0.reactor, config.into(), &self.record);
         let found = FoundLog::of(Some(record), record.log_sequence, None, None);
         let now_ms = reactor.wall_clock_ms();
@@ -115,6 +121,7 @@ impl Handover {
             return Err(error);
         }
         let mut state = LogState::new(self.dir.clone(), self.key, config, loaded);
+        state.is_separate = is_separate;
         state.checkpoint.found_record(record);
         // Sockets may still refer to pages that the old shard has sent without a copy.
         state.spans = self.spans.clone();

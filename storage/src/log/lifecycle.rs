@@ -9,6 +9,7 @@ use ringlane_batch::Offset;
 use ringlane_reactor::{Notify, OpenOptions, Queue, Semaphore};
 
 use super::state::{Loaded, LogState};
+use super::write::indexes::finish_active_segment;
 use super::{Log, LogShared};
 use crate::checkpoint::log_part::{checkpoint_log, mark_dirty};
 use crate::config::LogConfig;
@@ -19,6 +20,7 @@ use crate::log_directory::is_missing;
 use crate::manager::LogManager;
 use crate::manager::departed::{forget_departing, last_entries};
 use crate::manager::opening::require_journal;
+use crate::manager::presence::{check_directory, original_directory};
 use crate::manager::removals::{remove_later, remove_salvaged};
 use crate::manager::reserve::release_reserve;
 use crate::recovery::load::{RecoveryReport, load};
@@ -26,6 +28,7 @@ use crate::recovery::recovered::Basis;
 use crate::segment::Files;
 use crate::types::LogKey;
 use crate::unfinished::remove_unfinished;
+use crate::volumes;
 
 impl Log {
     /// Opens the log `key` in `dir`, and recovers it after an unclean stop. The journals were
@@ -74,12 +77,14 @@ impl Log {
             }
             None => return Err(partition_metadata::missing(dir)),
         }
+        let is_separate = is_separate(manager, dir).await?;
         let found = manager.0.recovered.log(key);
         let now_ms = reactor.wall_clock_ms();
         let (loaded, report) = load(reactor, dir, &config, now_ms, &found).await?;
         check(&report).await.map_err(|reason| StorageError::corrupt(dir, reason))?;
         report.log_if_notable(dir);
         let log = Self::of(manager, LogState::new(dir.to_path_buf(), key, config, loaded));
+        log.0.state.borrow_mut().is_separate = is_separate;
         if let Basis::Record(record) = &found.basis {
             let mut state = log.0.state.borrow_mut();
             state.checkpoint.found_record(record);
@@ -136,6 +141,7 @@ impl Log {
     pub async fn close(&self) -> Result<Offset, StorageError> {
         let _files_guard = self.0.files_mutex.acquire().await;
         let _append_guard = self.0.append_mutex.acquire().await;
+        finish_active_segment(self).await;
         // The last record must cover every entry of the log.
         self.0.state.borrow_mut().durability.is_paused = true;
         self.0.state.borrow_mut().checkpoint.close();
@@ -154,7 +160,7 @@ impl Log {
             let dir = self.directory();
             self.0.manager().take_offline(&format!("cannot close {}: {error}", dir.display()));
         }
-        self.wait_for_writeback().await;
+        self.wait_for_workers().await;
         self.change(LogState::close);
         self.0.notify_durable();
         match offline {
@@ -214,6 +220,7 @@ impl Log {
 async fn remove(manager: &LogManager, dir: &Path, key: LogKey) -> Result<(), StorageError> {
     // First: a salvage file that outlived its log would keep the next log of that key offline.
     remove_salvaged(manager, key).await;
+    manager.0.disk.unwatch_file_system(dir);
     let deleted = give_up_name(manager, dir).await?;
     remove_later(manager, deleted);
     Ok(())
@@ -271,6 +278,7 @@ impl Log {
         config: impl Into<Rc<LogConfig>>,
     ) -> Result<Self, StorageError> {
         let new = NewLog { directory: dir.to_path_buf(), key, config: config.into() };
+        check_directory(manager).await;
         create_alone(manager.clone(), new).await
     }
 
@@ -279,36 +287,53 @@ impl Log {
         manager: &LogManager,
         new: Vec<NewLog>,
     ) -> Vec<Result<Self, StorageError>> {
+        if !new.is_empty() {
+            // A log directory that was removed must not be created again.
+            check_directory(manager).await;
+        }
         if new.len() < TOGETHER_MIN {
             return for_each(manager, new, create_alone).await;
         }
         let begun = for_each(manager, new, begin).await;
         // The contents must be on disk before the files get their final names.
         let begun = synced(manager, begun).await;
-        let earlier = match end_earlier(manager, begun.iter().flatten()).await {
-            Ok(earlier) => earlier,
-            Err(error) => return all_failed(begun, &error),
-        };
+        let earlier =
+            match end_earlier(manager, begun.iter().flatten().map(|begun| &begun.new)).await {
+                Ok(earlier) => earlier,
+                Err(error) => return all_failed(begun, &error),
+            };
         let named = for_each(manager, begun, put_in_place).await;
         let named = synced(manager, named).await;
         named.into_iter().map(|named| Ok(created(manager, named?, &earlier))).collect()
     }
 }
 
+/// A log whose files exist.
+struct Begun {
+    new: NewLog,
+    /// An operator has prepared its directory as a link or a mount point.
+    is_separate: bool,
+}
+
+async fn is_separate(manager: &LogManager, dir: &Path) -> Result<bool, StorageError> {
+    volumes::is_separate(&manager.0.disk, original_directory(manager).await?, dir).await
+}
+
 async fn create_alone(manager: LogManager, new: NewLog) -> Result<Log, StorageError> {
-    let new = begin(manager.clone(), new).await?;
+    let begun = begin(manager.clone(), new).await?;
+    let new = &begun.new;
     let (disk, directory) = (&manager.0.disk, &new.directory);
     let parent = directory.parent().unwrap_or(Path::new("."));
     disk.sync_dir(parent).await.map_err(StorageError::io("sync", parent))?;
-    let earlier = end_earlier(&manager, [&new]).await?;
+    let earlier = end_earlier(&manager, [new]).await?;
     // Last, and with it the other names in the directory become durable.
     partition_metadata::write(disk, directory, new.key.0).await?;
-    Ok(created(&manager, new, &earlier))
+    Ok(created(&manager, begun, &earlier))
 }
 
 /// Makes the directory, the first segment's files, and the topic id under a name that does not
 /// count yet.
-async fn begin(manager: LogManager, new: NewLog) -> Result<NewLog, StorageError> {
+async fn begin(manager: LogManager, new: NewLog) -> Result<Begun, StorageError> {
     if let Some(reason) = manager.is_offline() {
         return Err(StorageError::Offline(reason));
     }
@@ -321,7 +346,13 @@ async fn begin(manager: LogManager, new: NewLog) -> Result<NewLog, StorageError>
         manager.adopt(new.key);
         return Err(StorageError::Salvaged(salvaged.path.clone()));
     }
-    disk.create_dir_all(dir).await.map_err(StorageError::io("create", dir))?;
+    if let Err(error) = disk.create_dir_all(dir).await {
+        if disk.file_id(dir).await.is_ok_and(|found| found.is_link) {
+            // The link's volume may return, with a log that continues from its record.
+            manager.adopt(new.key);
+        }
+        return Err(StorageError::io("create", dir)(error));
+    }
     let names = disk.list(dir).await.map_err(StorageError::io("list", dir))?;
     if names.iter().any(|entry| entry.name == partition_metadata::NAME) {
         return Err(StorageError::Exists(new.directory));
@@ -330,7 +361,8 @@ async fn begin(manager: LogManager, new: NewLog) -> Result<NewLog, StorageError>
     let opened = Files::open(disk, dir, Offset::ZERO, OpenOptions::CREATE_EMPTY).await;
     opened.map_err(StorageError::io("create a segment in", dir))?;
     partition_metadata::prepare(disk, dir, new.key.0).await?;
-    Ok(new)
+    let is_separate = is_separate(&manager, dir).await?;
+    Ok(Begun { new, is_separate })
 }
 
 /// Ends the earlier lives of those `new` logs that have lived here before. A start may find entries
@@ -359,17 +391,22 @@ async fn end_earlier(
 
 async fn put_in_place(
     manager: LogManager,
-    begun: Result<NewLog, StorageError>,
-) -> Result<NewLog, StorageError> {
-    let new = begun?;
-    partition_metadata::put_in_place(&manager.0.disk, &new.directory).await?;
-    Ok(new)
+    begun: Result<Begun, StorageError>,
+) -> Result<Begun, StorageError> {
+    let begun = begun?;
+    let (disk, new) = (&manager.0.disk, &begun.new);
+    match begun.is_separate {
+        true => partition_metadata::write(disk, &new.directory, new.key.0).await?,
+        false => partition_metadata::put_in_place(disk, &new.directory).await?,
+    }
+    Ok(begun)
 }
 
 /// Returns the new log, whose files are durable now. `earlier` is what [`end_earlier`] gave.
-fn created(manager: &LogManager, new: NewLog, earlier: &BTreeMap<LogKey, u64>) -> Log {
-    let last_entry = earlier.get(&new.key).copied().unwrap_or(0);
-    let mut state = empty(manager, new, last_entry);
+fn created(manager: &LogManager, begun: Begun, earlier: &BTreeMap<LogKey, u64>) -> Log {
+    let last_entry = earlier.get(&begun.new.key).copied().unwrap_or(0);
+    let mut state = empty(manager, begun.new, last_entry);
+    state.is_separate = begun.is_separate;
     state.durability.names_synced(state.durability.names_changed());
     Log::of(manager, state)
 }
@@ -382,8 +419,8 @@ fn empty(manager: &LogManager, new: NewLog, last_entry: u64) -> LogState {
 /// Makes the successful steps durable. All of them fail when that does.
 async fn synced(
     manager: &LogManager,
-    done: Vec<Result<NewLog, StorageError>>,
-) -> Vec<Result<NewLog, StorageError>> {
+    done: Vec<Result<Begun, StorageError>>,
+) -> Vec<Result<Begun, StorageError>> {
     match manager.sync_file_system().await {
         Ok(()) => done,
         Err(error) => all_failed(done, &error),
@@ -392,7 +429,7 @@ async fn synced(
 
 /// Returns the errors of `done`, and `error` for the others.
 fn all_failed<T>(
-    done: Vec<Result<NewLog, StorageError>>,
+    done: Vec<Result<Begun, StorageError>>,
     error: &StorageError,
 ) -> Vec<Result<T, StorageError>> {
     done.into_iter().map(|done| Err(done.err().unwrap_or_else(|| error.of_another()))).collect()

@@ -81,7 +81,7 @@ impl Patch {
         };
         let written = async {
             let file = log.0.disk.open(&path, OpenOptions::WRITE).await?;
-            file.write_at(&records[..len], position)?;
+            file.write_behind(records[..len].to_vec().into(), position).await?;
             file.sync_data().await
         };
         let written = written.await;

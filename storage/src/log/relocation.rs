@@ -23,6 +23,7 @@ use super::lifecycle::give_up_name;
 use super::replace::{pause_cleaning, sync_names};
 use super::state::LogState;
 use super::truncate::copy_bytes;
+use super::write::indexes::finish_active_segment;
 use super::write::sync::without_sync_entries;
 use crate::checkpoint::log_part::{
     UnwrittenSnapshots, checkpoint_log, last_sequence, mark_clean, mark_dirty, whole_record,
@@ -351,7 +352,8 @@ impl Relocation {
         let last_entry = last_sequence(log);
         wait_until_journaled(log, last_entry).await?;
         let _shape_guard = log.0.shape_mutex.acquire().await;
-        log.wait_for_writeback().await;
+        finish_active_segment(log).await;
+        log.wait_for_workers().await;
         let old = log.directory();
         log.flush_buffer().map_err(StorageError::io("write to a log in", &old))?;
         let (record, snapshots) =
@@ -520,6 +522,7 @@ fn continue_in(
     snapshots: UnwrittenSnapshots,
 ) {
     state.dir = dir;
+    state.is_separate = false;
     state.open_files.forget();
     state.open_files.unwatch();
     state.segments.iter_mut().for_each(|segment| segment.files = None);

@@ -105,7 +105,7 @@ async fn replace_with_empty(log: &Log, offset: Offset) -> Result<(), StorageErro
 async fn prepare(log: &Log, offset: Offset) -> Result<(), StorageError> {
     let last_entry = log.0.state.borrow().durability.last_entry();
     wait_until_journaled(log, last_entry).await?;
-    log.wait_for_writeback().await;
+    log.wait_for_workers().await;
     let dir = log.directory();
     log.flush_buffer().map_err(StorageError::io("write to a log in", &dir))?;
     let created = Files::open(&log.0.disk, &dir, offset, OpenOptions::CREATE_EMPTY).await;

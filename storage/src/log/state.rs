@@ -92,6 +92,8 @@ impl Loaded {
 /// The state of one log. Each part owns the fields that only it changes.
 pub(crate) struct LogState {
     pub(crate) dir: PathBuf,
+    /// The sync of the log directory does not cover `dir`: see `volumes.rs`.
+    pub(crate) is_separate: bool,
     pub(crate) key: LogKey,
     /// Shared by the logs of a topic.
     pub(crate) config: Rc<LogConfig>,
@@ -124,6 +126,7 @@ impl LogState {
     pub(crate) fn new(dir: PathBuf, key: LogKey, config: Rc<LogConfig>, loaded: Loaded) -> Self {
         let mut state = Self {
             dir,
+            is_separate: false,
             key,
             config,
             segments: Vec::new(),

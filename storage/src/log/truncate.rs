@@ -86,7 +86,7 @@ async fn truncate_locked(log: &Log, offset: Offset) -> Result<LogEndOffset, Stor
 /// Returns where to cut, and the new file if clients were sent more of the segment than stays.
 /// Nothing is removed yet.
 async fn prepare_cut(log: &Log, offset: Offset) -> Result<(Cut, Option<PathBuf>), StorageError> {
-    log.wait_for_writeback().await;
+    log.wait_for_workers().await;
     let dir = log.directory();
     log.flush_buffer().map_err(StorageError::io("write to a log in", &dir))?;
     let cut = find_cut(log, offset).await?;
@@ -229,7 +229,7 @@ async fn cut_segment(
 ) -> Result<(), StorageError> {
     let outcome = match prefix {
         Some(prefix) => log.0.disk.rename(prefix, &FileKind::Segment.path(dir, cut.base)).await,
-        None => cut.files.log.set_len(cut.position),
+        None => cut.files.log.set_len_behind(cut.position).await,
     };
     outcome.map_err(StorageError::io("truncate a segment in", dir))
 }

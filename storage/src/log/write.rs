@@ -4,13 +4,14 @@
 //! needs. It reaches the segment at once, through a write buffer (`buffering.rs`,
 //! `write_buffers.rs`) or by a direct write (`direct.rs`, `queue_writer.rs`). Batches that are in
 //! no journal are synced (`sync.rs`, `group_sync.rs`, `remainder.rs`). `durability.rs` says what
-//! each step proves.
+//! each step proves. Index entries follow later (`indexes.rs`).
 
 pub(super) mod buffering;
 mod choice;
 mod congestion;
 pub(crate) mod direct;
 mod group_sync;
+pub(crate) mod indexes;
 mod memory;
 mod queue_writer;
 mod remainder;

@@ -6,10 +6,11 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 
-use ringlane_reactor::{Permit, Reactor, Semaphore};
+use ringlane_reactor::{File, Permit, Reactor, Semaphore};
 
 use crate::checkpoint::log_part::{close_files_if_unused, watch_files};
 use crate::log::{Log, LogShared};
+use crate::segment::Files;
 
 /// How many logs are looked at before other tasks run.
 const LOOKS_PER_TURN: usize = 32;
@@ -40,12 +41,15 @@ impl OpenLogs {
     }
 
     /// Moves the hand past one log, and closes its files if it is unused and `may_close` agrees.
-    fn pass(&self, may_close: impl Fn(&LogShared) -> bool) {
-        let next = self.logs.borrow_mut().pop_front();
-        let Some(log) = next.and_then(|log| log.upgrade()) else { return };
-        if !may_close(&log) || !close_files_if_unused(&Log(log.clone())) {
-            self.logs.borrow_mut().push_back(Rc::downgrade(&log));
+    /// Returns the last references to those of its active segment.
+    fn pass(&self, may_close: impl Fn(&LogShared) -> bool) -> Option<Files> {
+        let log = self.logs.borrow_mut().pop_front()?.upgrade()?;
+        let files = log.state.borrow().active().files.clone();
+        if may_close(&log) && close_files_if_unused(&Log(log.clone())) {
+            return files;
         }
+        self.logs.borrow_mut().push_back(Rc::downgrade(&log));
+        None
     }
 }
 
@@ -100,14 +104,33 @@ impl FileClock {
         self.lanes[lane].acquire().await
     }
 
-    /// Passes the hand over every log of this directory once. Other tasks run in between.
+    /// Returns the logs of this directory that have open files.
+    pub(crate) fn own_logs(&self) -> Vec<Weak<LogShared>> {
+        let open = self.open();
+        let is_own = |log: &&Weak<LogShared>| log.upgrade().is_some_and(|log| self.is_own(&log));
+        open.logs.borrow().iter().filter(is_own).cloned().collect()
+    }
+
+    /// Passes the hand over every log of this directory once. It skips an idle log whose files
+    /// still need a write. Other tasks run in between.
     pub(crate) async fn close_idle(&self, reactor: &Reactor) {
         let open = self.open();
-        for look in 1..=open.len() {
-            open.pass(|log| self.is_own(log));
-            if look % LOOKS_PER_TURN == 0 {
-                reactor.yield_now().await;
-            }
+        let takes_no_write = |log: &LogShared| {
+            let state = log.state.borrow();
+            // Workers leave an offline log alone, and a round may need what it has buffered.
+            let is_offline = state.offline_reason().is_some();
+            state.open_files.was_used()
+                || state.active().is_finished()
+                || is_offline && !is_on_stuck_device(log)
+        };
+        let count = open.len();
+        for first in (0..count).step_by(LOOKS_PER_TURN) {
+            let looks = first..count.min(first + LOOKS_PER_TURN);
+            let closed =
+                looks.filter_map(|_| open.pass(|log| self.is_own(log) && takes_no_write(log)));
+            let closed: Vec<File> = closed.flat_map(Files::into_array).collect();
+            reactor.disk().close_all(closed).await;
+            reactor.yield_now().await;
         }
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use ringlane_reactor::{Device, Disk, Notify, Reactor};
+use ringlane_reactor::{Device, Disk, FileId, Notify, Reactor};
 
 use super::departed::Departed;
 use super::failed_batches::FailedBatches;
@@ -42,6 +42,8 @@ pub(crate) struct ManagerShared {
     pub(crate) interrupted: Notify,
     pub(crate) recovered: Arc<Recovered>,
     pub(crate) directory: PathBuf,
+    /// What `directory` led to when it was first looked at.
+    pub(super) directory_id: OnceCell<FileId>,
     pub(crate) shard: u16,
     pub(crate) journal: OnceCell<Journal>,
     /// Rings when the journal is open, or will never be.

@@ -4,6 +4,7 @@
 //! log, which is read most, is found without the file.
 
 use std::io;
+use std::sync::Arc;
 
 use ringlane_batch::Offset;
 use ringlane_reactor::File;
@@ -33,6 +34,22 @@ pub(crate) struct Index<E> {
     flushed: u32,
     /// The entries behind them.
     tail: Vec<E>,
+}
+
+/// Waiting entries of an index, which a worker is to write.
+pub(crate) struct EntriesWrite {
+    file: File,
+    bytes: Arc<Vec<u8>>,
+    position: u64,
+    /// How many entries the file had, and how many are added.
+    flushed: u32,
+    count: usize,
+}
+
+impl EntriesWrite {
+    pub(crate) async fn write(&self) -> io::Result<()> {
+        self.file.write_behind(self.bytes.clone(), self.position).await
+    }
 }
 
 impl<E: IndexEntry> Index<E> {
@@ -85,22 +102,43 @@ impl<E: IndexEntry> Index<E> {
         self.tail.len() >= TAIL_MAX
     }
 
-    /// Writes waiting entries to the file: the older half, or `all`. On an error they stay in
-    /// memory.
-    pub(crate) fn flush(&mut self, file: &File, base: i64, all: bool) -> io::Result<()> {
-        let count = if all { self.tail.len() } else { self.tail.len() / 2 };
+    /// Returns the write of `all` waiting entries, or else of the older half if many wait. They
+    /// stay in memory until [`Index::end_write`].
+    pub(crate) fn begin_write(&self, file: &File, base: i64, all: bool) -> Option<EntriesWrite> {
+        let count = match all {
+            true => self.tail.len(),
+            false if self.wants_flush() => self.tail.len() / 2,
+            false => 0,
+        };
         if count == 0 {
-            return Ok(());
+            return None;
         }
         let mut bytes = Vec::with_capacity(count * E::LEN);
         self.tail[..count].iter().for_each(|entry| entry.encode(base, &mut bytes));
         assert_eq!(bytes.len(), count * E::LEN, "entries are fixed-size");
-        file.write_at(&bytes, u64::from(self.flushed) * E::LEN as u64)?;
-        match all {
-            true => self.tail = Vec::new(),
-            false => _ = self.tail.drain(..count),
+        let position = u64::from(self.flushed) * E::LEN as u64;
+        let (file, flushed) = (file.clone(), self.flushed);
+        Some(EntriesWrite { file, bytes: Arc::new(bytes), position, flushed, count })
+    }
+
+    /// Notes that `write` has succeeded, unless [`Index::flush`] has written its entries, too.
+    pub(crate) fn end_write(&mut self, write: &EntriesWrite) {
+        if self.flushed != write.flushed || self.tail.len() < write.count {
+            return;
         }
-        self.flushed += count as u32;
+        match write.count == self.tail.len() {
+            true => self.tail = Vec::new(),
+            false => _ = self.tail.drain(..write.count),
+        }
+        self.flushed += write.count as u32;
+    }
+
+    /// Writes all waiting entries inline. On an error they stay in memory.
+    pub(crate) fn flush(&mut self, file: &File, base: i64) -> io::Result<()> {
+        if let Some(write) = self.begin_write(file, base, true) {
+            file.write_at(&write.bytes, write.position)?;
+            self.end_write(&write);
+        }
         Ok(())
     }
 }

@@ -65,7 +65,7 @@ pub(crate) async fn create_cleaned_index(
 ) -> io::Result<File> {
     let path = path(dir, FileKind::TransactionIndex, base, CLEANED);
     let file = disk.open(&path, OpenOptions::CREATE_EMPTY).await?;
-    file.write_at(&AbortedTransaction::encode_all(entries), 0)?;
+    file.write_behind(AbortedTransaction::encode_all(entries).into(), 0).await?;
     file.sync_data().await?;
     Ok(file)
 }

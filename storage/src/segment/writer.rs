@@ -9,6 +9,7 @@ use bytes::Bytes;
 use ringlane_batch::{BatchView, Offset, TimestampMs};
 use ringlane_reactor::{DirectFile, File};
 
+use super::index::EntriesWrite;
 use super::offset_index::can_hold;
 use super::{DirectQueue, Located, OffsetEntry, Segment, TimeEntry};
 use crate::config::LogConfig;
@@ -64,6 +65,21 @@ impl Writeback {
             self.file.reserve_from(self.position, len).await?;
         }
         self.file.write_behind(self.bytes, self.position).await
+    }
+}
+
+/// The entries of a segment's two indexes that workers are to write.
+pub(crate) struct IndexWrite {
+    offsets: Option<EntriesWrite>,
+    times: Option<EntriesWrite>,
+}
+
+impl IndexWrite {
+    pub(crate) async fn write(&self) -> io::Result<()> {
+        for entries in self.offsets.iter().chain(&self.times) {
+            entries.write().await?;
+        }
+        Ok(())
     }
 }
 
@@ -318,16 +334,40 @@ impl Segment {
         end - start
     }
 
-    /// Writes some of the waiting index entries if there are many.
-    pub(crate) fn flush_indexes_if_long(&mut self) -> io::Result<()> {
-        let files = self.files.as_ref().expect("the active segment's files are open");
-        if self.offset_index.wants_flush() {
-            self.offset_index.flush(&files.offset_index, self.base.0, false)?;
+    /// Returns the write of `all` waiting index entries, with the largest timestamp among them, or
+    /// else of some if there are many. `None` if there is nothing to write.
+    pub(crate) fn begin_index_write(&mut self, all: bool) -> Option<IndexWrite> {
+        if all {
+            self.index_max_timestamp();
         }
-        if self.time_index.wants_flush() {
-            self.time_index.flush(&files.time_index, self.base.0, false)?;
-        }
-        Ok(())
+        let files = self.files.as_ref()?;
+        let offsets = self.offset_index.begin_write(&files.offset_index, self.base.0, all);
+        let times = self.time_index.begin_write(&files.time_index, self.base.0, all);
+        (offsets.is_some() || times.is_some()).then_some(IndexWrite { offsets, times })
+    }
+
+    /// Notes that `write` has succeeded.
+    pub(crate) fn end_index_write(&mut self, write: &IndexWrite) {
+        write.offsets.iter().for_each(|entries| self.offset_index.end_write(entries));
+        write.times.iter().for_each(|entries| self.time_index.end_write(entries));
+    }
+
+    /// Returns whether [`Segment::finish`] and closing the files would write nothing.
+    pub(crate) fn is_finished(&self) -> bool {
+        let timestamp = |entry: Option<TimeEntry>| entry.map(|entry| entry.timestamp);
+        let is_indexed = timestamp(self.max_timestamp) <= timestamp(self.time_index_end)
+            && !self.index_entries_wait();
+        self.files.is_none() || self.is_written() && is_indexed && self.unused_space().is_none()
+    }
+
+    /// Returns the file, if it has reserved space after its last batch.
+    pub(crate) fn unused_space(&self) -> Option<&File> {
+        self.files.as_ref().filter(|_| self.reserved > self.len).map(|files| &files.log)
+    }
+
+    /// Notes that the file was truncated to its batches.
+    pub(crate) fn space_released(&mut self) {
+        self.reserved = 0;
     }
 
     /// Returns whether index entries wait in memory.
@@ -345,10 +385,10 @@ impl Segment {
     /// Frees reserved space that was not needed. The buffer is empty.
     fn release_reserved_space(&mut self) -> io::Result<()> {
         assert!(self.is_written(), "what is held needs its space still");
-        if let Some(files) = self.files.as_ref().filter(|_| self.reserved > self.len) {
-            files.log.set_len(self.len)?;
+        if let Some(file) = self.unused_space() {
+            file.set_len(self.len)?;
         }
-        self.reserved = 0;
+        self.space_released();
         Ok(())
     }
 
@@ -368,8 +408,8 @@ impl Segment {
             assert!(!waiting, "a segment's files are closed after its indexes are written");
             return Ok(());
         };
-        self.offset_index.flush(&files.offset_index, self.base.0, true)?;
-        self.time_index.flush(&files.time_index, self.base.0, true)
+        self.offset_index.flush(&files.offset_index, self.base.0)?;
+        self.time_index.flush(&files.time_index, self.base.0)
     }
 }
 

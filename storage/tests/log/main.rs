@@ -29,6 +29,7 @@ mod stop;
 mod transaction_stories;
 mod transactions;
 mod unwritable;
+mod volumes;
 mod write_buffer;
 mod write_once;
 mod wrong_indexes;

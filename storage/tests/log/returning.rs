@@ -112,6 +112,8 @@ impl Process {
         }
         let disk = self.reactor.disk();
         recovered.remove_salvaged(&disk, &[].into()).await.expect("a good disk");
+        self.turn().await;
+        self.told.set(Told { is_changing: false, ..self.told.get() });
     }
 
     /// Appends to the log, and has it leave and return.
@@ -192,7 +194,9 @@ async fn check(log: &Log, told: Told) -> Told {
     assert_eq!(found.collect::<Vec<_>>(), own, "{told:?}");
     // An empty log may be a new one.
     let life = told.life + i64::from(end == 0);
-    Told { life, durable: told.durable.min(end), is_changing: false }
+    // A killed process may have left a new log's name in the page cache, until the startup's sync.
+    let is_changing = told.is_changing && end == 0;
+    Told { life, durable: told.durable.min(end), is_changing }
 }
 
 #[test]

@@ -7,6 +7,7 @@ use crate::common::*;
 use ringlane_batch::Offset;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
 use ringlane_reactor::{Lane, OpenOptions, Reactor, first_of};
+use ringlane_storage::inspect::verify_log;
 use ringlane_storage::{AppendError, IoConfig, Log, LogConfig, LogManager, Origin};
 
 async fn create_with(
@@ -134,5 +135,33 @@ fn an_interruption_releases_an_append_that_waits_for_a_hung_journal() {
         log.set_interrupted(false);
         append(&log, batch(3)).await;
         durable(&log).await;
+    });
+}
+
+#[test]
+fn workers_make_every_write_of_indexes_rolls_checkpoints_and_idle_logs() {
+    let (mut simulation, host) = world(Options::seed(1));
+    let written = simulation.block_on(host, |reactor| async move {
+        let config =
+            LogConfig { index_interval_bytes: 0, segment_bytes: 30_000, ..LogConfig::default() };
+        let (manager, log) = create_with(&reactor, config, |io| io.avoids_blocking = true).await;
+        for n in 0..500 {
+            append(&log, batch(n)).await;
+            durable(&log).await;
+        }
+        assert!(log.segment_end(Offset(0)) < Offset(500), "it has rolled");
+        reactor.sleep(Duration::from_secs(70)).await;
+        assert_eq!(manager.open_log_count(), 0);
+        append(&log, batch(500)).await;
+        let written = read_all(&log).await;
+        log.close().await.unwrap();
+        written
+    });
+    assert_eq!(simulation.inline_writes(host), 0);
+    simulation.crash(host, CrashKind::Power);
+    simulation.block_on(host, |reactor| async move {
+        let report = verify_log(&reactor.disk(), &dir(), None, &|_| ()).await;
+        assert_eq!(report.problems, []);
+        assert_eq!(read_all(&open(&reactor, LogConfig::default()).await).await, written);
     });
 }

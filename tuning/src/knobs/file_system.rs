@@ -1,12 +1,13 @@
 //! The file system of the data directory.
 
+use crate::fast_commit;
 use crate::knob::{Knob, Row};
 use crate::machine::Machine;
 
 pub(super) const KNOB: Knob = Knob {
     name: "file_system",
     title: "file system of the data",
-    wanted: "ext4 or XFS",
+    wanted: "ext4 without `fast_commit`, or XFS",
     why: "the journal overwrites blocks in place with direct writes. A copy-on-write file system moves them, and changes its own metadata, with each write; one over the network or in memory keeps no promise of durability",
     source: "decision 8 (docs/decisions.md); Apache Kafka documentation, Filesystem Selection",
     read,
@@ -26,6 +27,13 @@ fn read(machine: &Machine) -> Vec<Row> {
     let name = mount.file_system.as_str();
     let person = |sentence: &str| Row::person(data, &is, "ext4 or XFS", sentence);
     let row = match name {
+        // Only advice: a host that passes the check of an earlier release must still pass.
+        "ext4" if fast_commit::is_enabled(&machine.root, &mount) => Row::advice(
+            data,
+            "ext4 with fast_commit",
+            "no fast_commit",
+            fast_commit::remedy(&mount),
+        ),
         "ext4" | "xfs" => Row::well(data, is),
         _ if COPY_ON_WRITE.contains(&name) => {
             person("it writes each block to another place: mount an ext4 or XFS file system there")
@@ -33,9 +41,10 @@ fn read(machine: &Machine) -> Vec<Row> {
         _ if NOT_ON_DISK.contains(&name) => person(
             "it is not a disk: mount an ext4 or XFS file system there (in a container: a volume)",
         ),
-        _ if ELSEWHERE.contains(&name.split('.').next().unwrap_or(name)) => {
-            person("it is on another host: mount an ext4 or XFS file system of a local disk there")
-        }
+        _ if ELSEWHERE.contains(&name.split('.').next().unwrap_or(name)) => person(
+            "it is served by another host or program: mount an ext4 or XFS file system of a local \
+             disk there",
+        ),
         _ => Row::unknown(data, is),
     };
     vec![row]

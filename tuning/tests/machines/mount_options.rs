@@ -1,4 +1,4 @@
-//! What `check` says of `lazytime` and `discard`.
+//! What `check` says of `lazytime`, `discard` and `fast_commit`.
 
 use ringlane_tuning::{Report, check};
 
@@ -34,5 +34,18 @@ fn discard_gives_way_to_fstrim_and_xfs_needs_a_new_mount_for_that() {
         let remedies: Vec<&str> = report.left_to_people().map(|(_, _, text)| text).collect();
         assert_eq!(remedies.len(), 1, "{report}");
         assert!(remedies[0].contains(step) && remedies[0].contains("fstrim.timer"), "{report}");
+    }
+}
+
+#[test]
+fn fast_commit_is_found_by_its_counters() {
+    for (counters, is_enabled) in
+        [("0 commits\n0 ineligible", false), ("0 commits\n3 ineligible", true)]
+    {
+        let tree = Tree::empty();
+        tree.write("/proc/self/mounts", b"/dev/sda1 /var/lib/ringlane ext4 rw 0 0\n");
+        tree.write("/proc/fs/ext4/sda1/fc_info", format!("fc stats:\n{counters}\n").as_bytes());
+        let report = check(&tree.machine(), |knob| knob.name == "file_system").to_string();
+        assert_eq!(report.contains("^fast_commit /dev/sda1"), is_enabled, "{report}");
     }
 }

@@ -42,3 +42,16 @@ pub(super) fn mounts(config: &BrokerConfig) -> Result<(), Failure> {
     config.log_directories().iter().filter_map(|it| problem(it)).for_each(|it| warn!("{it}"));
     Ok(())
 }
+
+/// Call it once the startup has synced its files, because older kernels show the feature only then.
+pub(super) fn warn_of_fast_commit(config: &BrokerConfig) {
+    let mut directories = config.log_directories();
+    if !directories.contains(&config.metadata_directory()) {
+        directories.push(config.metadata_directory());
+    }
+    for directory in directories {
+        if let Some(warning) = ringlane_tuning::fast_commit_warning(&directory) {
+            warn!("{warning}");
+        }
+    }
+}

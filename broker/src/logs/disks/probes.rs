@@ -62,7 +62,7 @@ pub(crate) async fn is_writable(shard: &Shard, directory: &Path) -> bool {
     }
     let path = directory.join(format!(".probe-{}", shard.reactor.shard().0));
     let Ok(file) = disk.open(&path, OpenOptions::CREATE_EMPTY).await else { return false };
-    let written = file.write_at(&vec![0; WRITE_BYTES], 0);
+    let written = file.write_behind(vec![0; WRITE_BYTES].into(), 0).await;
     // The next probe reuses a file that stays.
     let _ = disk.remove_file(&path).await;
     written.is_ok()

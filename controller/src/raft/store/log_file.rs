@@ -114,7 +114,7 @@ impl LogFile {
         file.sync_data().await?;
         self.end.set(self.end.get() + frame.len() as u64);
         // The group is durable without it.
-        let _ = file.write_at(&empty_frame(), self.end.get());
+        let _ = file.write_behind(Arc::new(empty_frame()), self.end.get()).await;
         self.reserve(&file).await;
         Ok(())
     }

@@ -59,7 +59,7 @@ impl VoteFile {
     /// Overwrites in place. All votes have the same length.
     async fn write_spare(&self, bytes: &[u8]) -> io::Result<()> {
         let file = self.space.disk().open(&self.spare, OpenOptions::CREATE).await?;
-        file.write_at(bytes, 0)?;
+        file.write_behind(bytes.to_vec().into(), 0).await?;
         file.sync_data().await
     }
 }

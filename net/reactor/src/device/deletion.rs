@@ -47,7 +47,7 @@ impl Device {
         if disk.sync_dir(path.parent().unwrap_or(Path::new("."))).await.is_ok() {
             self.shrink(&file).await;
         }
-        file.close_beside().await;
+        disk.close_all(vec![file]).await;
         Ok(())
     }
 
@@ -81,7 +81,7 @@ impl Device {
                 let _permit = this.0.deleting.acquire().await;
                 this.shrink(&file).await;
             }
-            file.close_beside().await;
+            this.0.reactor.disk().close_all(vec![file]).await;
         };
         self.0.reactor.spawn(Queue::Background, free).detach();
     }

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,8 +11,11 @@ use std::sync::Arc;
 use rustix::fs::OFlags;
 
 use super::Shard;
-use crate::linux::{FileSystems, OpenFile, broken_link, directory, read_names};
-use crate::metadata::{DirEntry, Metadata};
+use crate::linux::{
+    FileSystems, OpenFile, broken_link, directory, needs_file_syncs, read_names, remove_tree,
+    sync_files_in,
+};
+use crate::metadata::{DirEntry, FileId, Metadata};
 use crate::{Space, space};
 
 const DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY);
@@ -47,7 +51,7 @@ impl Shard {
     }
 
     pub(crate) async fn remove_dir_all(self: &Rc<Self>, path: &Path) -> io::Result<()> {
-        self.on_path(path, fs::remove_dir_all).await
+        self.on_path(path, |path| remove_tree(&path)).await
     }
 
     pub(crate) async fn list(self: &Rc<Self>, path: &Path) -> io::Result<Vec<DirEntry>> {
@@ -59,8 +63,18 @@ impl Shard {
         Ok(Metadata { len: found.len(), is_dir: found.is_dir() })
     }
 
+    pub(crate) async fn file_id(self: &Rc<Self>, path: &Path) -> io::Result<FileId> {
+        let found = self.on_path(path, fs::symlink_metadata).await?;
+        Ok(FileId { volume: found.dev(), inode: found.ino(), is_link: found.is_symlink() })
+    }
+
     pub(crate) async fn sync_dir(self: &Rc<Self>, path: &Path) -> io::Result<()> {
-        self.on_path(directory(path), |path| OpenFile::open(&path, DIRECTORY)?.sync()).await
+        let sync = |path: PathBuf| {
+            let opened = OpenFile::open(&path, DIRECTORY)?;
+            opened.sync()?;
+            if needs_file_syncs(&opened.fd) { sync_files_in(&path) } else { Ok(()) }
+        };
+        self.on_path(directory(path), sync).await
     }
 
     pub(crate) async fn sync_file_system(self: &Rc<Self>, path: &Path) -> io::Result<()> {

@@ -33,7 +33,7 @@ pub(crate) struct Shard {
     pub(super) poll_began: Cell<Instant>,
     pub(super) buffers: Buffers,
     pub(super) threads: Threads,
-    pub(super) file_systems: FileSystems,
+    pub(crate) file_systems: FileSystems,
     rng: RefCell<Rng>,
     last_now: Cell<Instant>,
 }

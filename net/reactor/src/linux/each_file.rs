@@ -1,8 +1,9 @@
-//! Syncs a directory file by file, on hosts where syncfs(2) is refused or reports no errors.
+//! Syncs a directory file by file, where syncfs(2) is refused, reports no errors or does nothing.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs::{DirEntry, File};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
@@ -13,6 +14,7 @@ static DIRECTORIES: Mutex<BTreeMap<PathBuf, Arc<Walks>>> = Mutex::new(BTreeMap::
 /// The walks over one directory.
 #[derive(Default)]
 struct Walks {
+    announced: OnceLock<()>,
     /// Each walk holds it for reading.
     running: RwLock<()>,
     /// The error code of the first sync that failed.
@@ -20,13 +22,43 @@ struct Walks {
 }
 
 /// Syncs every file and directory from `path` downwards. After a sync has failed there, this fails
-/// for the rest of the process.
-pub(super) fn sync(path: &Path) -> io::Result<()> {
+/// for the rest of the process. Calls `announce` before the first walk of `path`.
+pub(super) fn sync(path: &Path, announce: impl FnOnce()) -> io::Result<()> {
     let walks = {
         let mut all = DIRECTORIES.lock().unwrap_or_else(PoisonError::into_inner);
         all.entry(path.to_path_buf()).or_default().clone()
     };
+    walks.announced.get_or_init(announce);
     walks.run(path, File::sync_all)
+}
+
+/// Returns whether [`sync`] was called for `path`.
+pub(super) fn is_walked(path: &Path) -> bool {
+    DIRECTORIES.lock().unwrap_or_else(PoisonError::into_inner).contains_key(path)
+}
+
+/// Syncs the files directly in `path`, for a file system that may ignore the sync of a directory.
+/// The journaling file systems below such a one commit a file's new name with the file.
+pub(crate) fn sync_files_in(path: &Path) -> io::Result<()> {
+    for entry in std::fs::read_dir(path)? {
+        let entry = entry?;
+        if entry.file_type()?.is_file() {
+            ignore_if_not_ours(&entry, File::open(entry.path()).and_then(|file| file.sync_all()))?;
+        }
+    }
+    Ok(())
+}
+
+/// Ignores the error of an entry that was removed since it was listed, or that belongs to another
+/// user and is closed to this one, like `lost+found`.
+fn ignore_if_not_ours(entry: &DirEntry, synced: io::Result<()>) -> io::Result<()> {
+    let is_foreign =
+        || entry.metadata().is_ok_and(|found| found.uid() != rustix::process::geteuid().as_raw());
+    match synced {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && is_foreign() => Ok(()),
+        synced => synced,
+    }
 }
 
 impl Walks {
@@ -53,11 +85,7 @@ fn walk(path: &Path, sync: &impl Fn(&File) -> io::Result<()>) -> io::Result<()> 
             false if kind.is_file() => File::open(entry.path()).and_then(|file| sync(&file)),
             false => Ok(()),
         };
-        match synced {
-            // Removed since it was listed.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            synced => synced?,
-        }
+        ignore_if_not_ours(&entry, synced)?;
     }
     sync(&File::open(path)?)
 }

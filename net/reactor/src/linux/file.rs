@@ -150,6 +150,10 @@ impl OpenFile {
         Ok(Unread { bytes: bytes as usize, is_abandoned })
     }
 
+    pub(crate) fn is_unlinked(&self) -> bool {
+        self.stat().is_ok_and(|stat| stat.st_nlink == 0)
+    }
+
     pub(super) fn stat(&self) -> io::Result<Stat> {
         uninterrupted(|| fs::fstat(&self.fd))
     }
@@ -188,6 +192,19 @@ pub(crate) fn broken_link(path: &Path) -> Option<io::Error> {
     let target = std::fs::read_link(path).ok()?;
     let sentence = format!("it is a link to {}, which is not there", target.display());
     Some(io::Error::new(io::ErrorKind::AlreadyExists, sentence))
+}
+
+/// See [`crate::Disk::remove_dir_all`]. May wait for the device.
+pub(crate) fn remove_tree(path: &Path) -> io::Result<()> {
+    if path.is_symlink() && path.is_dir() {
+        for entry in std::fs::read_dir(path)? {
+            let entry = entry?;
+            if entry.file_type()?.is_file() {
+                std::fs::remove_file(entry.path())?;
+            }
+        }
+    }
+    std::fs::remove_dir_all(path)
 }
 
 /// The names in a directory, in order. May wait for the device.

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, Once};
+use std::sync::{Arc, LazyLock};
 
 use super::each_file;
 use super::file::{is_any, uninterrupted};
+use super::file_system_type::needs_file_syncs;
 use crate::requirements::is_older_than;
 
 /// A descriptor for each directory whose file system was synced, kept because syncfs(2) tells a descriptor of the
@@ -17,9 +18,14 @@ use crate::requirements::is_older_than;
 pub(crate) struct FileSystems(RefCell<BTreeMap<PathBuf, Arc<OwnedFd>>>);
 
 impl FileSystems {
-    /// Returns whether a sync has had to walk a directory.
-    pub(crate) fn syncs_each_file() -> bool {
-        WARNED.is_completed()
+    /// Returns whether a sync has had to walk the directory `path`.
+    pub(crate) fn syncs_each_file(path: &Path) -> bool {
+        each_file::is_walked(directory(path))
+    }
+
+    /// Closes the descriptor of `path`.
+    pub(crate) fn forget(&self, path: &Path) {
+        self.0.borrow_mut().remove(path);
     }
 
     /// The descriptor of `path`, where there is one.
@@ -36,6 +42,10 @@ impl FileSystems {
     /// Syncs the file system of the `descriptor` of `path`, or at least all that is below `path`.
     /// Waits for the device.
     pub(crate) fn sync(descriptor: &OwnedFd, path: &Path) -> io::Result<()> {
+        if needs_file_syncs(descriptor) {
+            let cause = "syncfs is not reliable on this type of file system";
+            return sync_each_file(path, cause, "use ext4 or XFS");
+        }
         match uninterrupted(|| rustix::fs::syncfs(descriptor)) {
             Err(error) if is_any(&error, REFUSED) => {
                 sync_each_file(path, "syncfs is refused", "allow it in the seccomp profile")
@@ -57,16 +67,14 @@ static HIDES_ERRORS: LazyLock<bool> = LazyLock::new(|| {
     is_older_than(&release, (5, 8))
 });
 
-static WARNED: Once = Once::new();
-
 fn sync_each_file(path: &Path, cause: &str, remedy: &str) -> io::Result<()> {
-    WARNED.call_once(|| {
+    each_file::sync(directory(path), || {
         tracing::warn!(
+            directory = %path.display(),
             "{cause}, so checkpoints sync each file. That is slower, and can miss a disk error. \
              To avoid it, {remedy}"
         );
-    });
-    each_file::sync(directory(path))
+    })
 }
 
 /// The parent of a plain name is the current directory.

@@ -3,7 +3,9 @@
 
 mod block_device;
 mod each_file;
+mod ext4;
 mod file;
+mod file_system_type;
 mod file_systems;
 mod give_way;
 mod huge_pages;
@@ -17,10 +19,13 @@ mod unlinked;
 mod waiting;
 
 pub(crate) use block_device::{BlockCounters, BlockDevice};
+pub(crate) use each_file::sync_files_in;
+pub use ext4::ext4_compatible_features;
 pub(crate) use file::{
-    OpenFile, broken_link, c_path, is_any, is_ready, open_flags, position, read_names, send_file,
-    uninterrupted,
+    OpenFile, broken_link, c_path, is_any, is_ready, open_flags, position, read_names, remove_tree,
+    send_file, uninterrupted,
 };
+pub(crate) use file_system_type::needs_file_syncs;
 pub(crate) use file_systems::{FileSystems, directory};
 pub(crate) use give_way::give_way;
 pub(crate) use huge_pages::allow_huge_pages_outside_heap;

@@ -15,8 +15,9 @@
 //!   any write. While it is on its way, both kinds of crash leave each of its sectors new or old by itself (the end of a
 //!   process in the cache, not yet safe), and pages beside its range as they are. One whose future is dropped lands later
 //!   all the same, in part perhaps, and is not safe.
-//! - `sync_file_system` covers, of all files and names of the host, what `sync_data` and `sync_dir`
-//!   would. If it fails, so does the next `sync_data` of each open file that it covered.
+//! - `sync_file_system` covers, of all names of the host and all files of its volume
+//!   (`Simulation::link_to_volume`), what `sync_data` and `sync_dir` would.
+//!   If it fails, so does the next `sync_data` of each open file that it covered.
 //! - A crash cut falls on one operation that writes or syncs: it has not happened, has happened in part (a prefix of a
 //!   write, some sectors of a direct one, some pages of a sync, some names of a recursive remove) or wholly; nothing that the process does after it counts.
 //! - Faults (`DiskFaults`): a write fails with EIO, a prefix of it done (of a direct one, some sectors); a sync fails with EIO, after which its pages count
@@ -153,6 +154,10 @@ pub(super) struct Disk {
     /// next sync, too.
     unreported_errors: BTreeSet<InodeId>,
     removals: u64,
+    /// Directories that are each on a file system of their own.
+    volumes: BTreeSet<InodeId>,
+    /// Writes and truncations that a shard made itself, and that could have blocked it.
+    pub(super) inline_writes: u64,
 }
 
 /// A sync of a file on its way.
@@ -183,6 +188,8 @@ impl Disk {
             open: BTreeMap::new(),
             unreported_errors: BTreeSet::new(),
             removals: 0,
+            volumes: BTreeSet::new(),
+            inline_writes: 0,
         };
         disk.set_faults(faults);
         disk

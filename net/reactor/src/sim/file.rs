@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::disk::{Disk, InodeId};
 use super::shard::Shard;
 use super::trace::Kind;
-use crate::metadata::{DirEntry, Metadata, OpenOptions};
+use crate::metadata::{DirEntry, FileId, Metadata, OpenOptions};
 use crate::part::{FileRange, SharedFile};
 
 /// How often an operation checks whether its hung device has resumed.
@@ -106,6 +106,10 @@ impl Shard {
         self.device(Op::Names, [6, 0, 0], |disk| disk.metadata(path)).await
     }
 
+    pub(crate) async fn file_id(self: &Rc<Self>, path: &Path) -> io::Result<FileId> {
+        self.device(Op::Names, [7, 0, 0], |disk| disk.file_id(path)).await
+    }
+
     /// The changes that it covers are those before it began, whatever is renamed while it runs.
     pub(crate) async fn sync_dir(self: &Rc<Self>, path: &Path) -> io::Result<()> {
         self.alive().await;
@@ -185,7 +189,10 @@ impl File {
     pub(crate) fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.may_write()?;
         let values = [offset, bytes.len() as u64];
-        self.disk(Op::Write, values, |disk| disk.write(self.0.inode, offset, bytes))
+        self.disk(Op::Write, values, |disk| {
+            disk.inline_writes += 1;
+            disk.write(self.0.inode, offset, bytes)
+        })
     }
 
     pub(crate) async fn read_at(&self, mut buffer: Vec<u8>, offset: u64) -> io::Result<Vec<u8>> {
@@ -236,7 +243,21 @@ impl File {
 
     pub(crate) fn set_len(&self, len: u64) -> io::Result<()> {
         self.may_write()?;
-        self.disk(Op::SetLen, [len, 0], |disk| disk.set_len(self.0.inode, len))
+        self.disk(Op::SetLen, [len, 0], |disk| {
+            disk.inline_writes += 1;
+            disk.set_len(self.0.inode, len)
+        })
+    }
+
+    pub(crate) async fn set_len_behind(&self, len: u64) -> io::Result<()> {
+        self.may_write()?;
+        let (shard, inode) = (&self.0.shard, self.0.inode);
+        shard.responds(inode).await;
+        shard.device(Op::SetLen, [inode, len, 4], |disk| disk.set_len(inode, len)).await
+    }
+
+    pub(crate) fn is_unlinked(&self) -> bool {
+        self.disk(Op::Read, [0, 2], |disk| disk.is_unlinked(self.0.inode))
     }
 
     /// Simulated files have no holes that could lack space, so the start does not matter.

@@ -2,7 +2,7 @@
 
 use std::ffi::CString;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -13,8 +13,10 @@ use rustix::fs::OFlags;
 
 use super::Shard;
 use super::file::{open, sync};
-use crate::linux::{broken_link, c_path, directory, read_names};
-use crate::metadata::{DirEntry, Metadata};
+use crate::linux::{
+    broken_link, c_path, directory, needs_file_syncs, read_names, remove_tree, sync_files_in,
+};
+use crate::metadata::{DirEntry, FileId, Metadata};
 use crate::workers::{FILES, FILES_THREADS_MAX};
 
 const HERE: Fd = Fd(libc::AT_FDCWD);
@@ -63,35 +65,13 @@ impl Shard {
     }
 
     pub(crate) async fn remove_file(self: &Rc<Self>, path: &Path) -> io::Result<()> {
-        self.unlink(path, 0).await
+        let name = c_path(path)?;
+        let unlink = opcode::UnlinkAt::new(HERE, name.as_ptr()).build();
+        self.on_paths(unlink, [name]).await
     }
 
     pub(crate) async fn remove_dir_all(self: &Rc<Self>, path: &Path) -> io::Result<()> {
-        // Each directory is looked at twice: to remove the files and find the directories in it, and, those being gone, to
-        // be removed itself.
-        let mut left: Vec<(PathBuf, bool)> = vec![(path.to_path_buf(), false)];
-        while let Some((directory, emptied)) = left.pop() {
-            if emptied {
-                self.unlink(&directory, libc::AT_REMOVEDIR).await?;
-                continue;
-            }
-            left.push((directory.clone(), true));
-            for entry in std::fs::read_dir(&directory)? {
-                let entry = entry?;
-                if entry.file_type()?.is_dir() {
-                    left.push((entry.path(), false));
-                } else {
-                    self.unlink(&entry.path(), 0).await?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    async fn unlink(self: &Rc<Self>, path: &Path, flags: i32) -> io::Result<()> {
-        let name = c_path(path)?;
-        let unlink = opcode::UnlinkAt::new(HERE, name.as_ptr()).flags(flags).build();
-        self.on_paths(unlink, [name]).await
+        on_thread(path, remove_tree).await
     }
 
     /// Runs an operation that points to `paths` and to nothing else.
@@ -105,28 +85,54 @@ impl Shard {
     }
 
     pub(crate) async fn list(self: &Rc<Self>, path: &Path) -> io::Result<Vec<DirEntry>> {
-        // readdir(3) has no operation in the ring.
-        let owned = path.to_owned();
-        let listed = FILES.run(FILES_THREADS_MAX, move || read_names(&owned)).await;
-        listed.unwrap_or_else(|_no_thread| read_names(path))
+        on_thread(path, read_names).await
     }
 
     pub(crate) async fn metadata(self: &Rc<Self>, path: &Path) -> io::Result<Metadata> {
-        let name = c_path(path)?;
-        // SAFETY: a statx of zeros is a value of that type, to be overwritten.
-        let mut stat: Box<libc::statx> = Box::new(unsafe { std::mem::zeroed() });
-        let target = (&raw mut *stat).cast::<types::statx>();
-        let statx = opcode::Statx::new(HERE, name.as_ptr(), target);
-        let statx = statx.mask(libc::STATX_TYPE | libc::STATX_SIZE).build();
-        // SAFETY: the path and the boxed answer belong to the operation.
-        let (found, (_, stat)) = unsafe { self.start(statx, (name, stat)) }.await;
-        found?;
+        let stat = self.statx(path, 0).await?;
         let is_dir = u32::from(stat.stx_mode) & libc::S_IFMT == libc::S_IFDIR;
         Ok(Metadata { len: stat.stx_size, is_dir })
     }
 
-    pub(crate) async fn sync_dir(self: &Rc<Self>, path: &Path) -> io::Result<()> {
-        let directory = open(self, directory(path), OFlags::RDONLY | OFlags::DIRECTORY).await?;
-        sync(self, Arc::new(directory), FsyncFlags::empty()).await
+    pub(crate) async fn file_id(self: &Rc<Self>, path: &Path) -> io::Result<FileId> {
+        let stat = self.statx(path, libc::AT_SYMLINK_NOFOLLOW).await?;
+        Ok(FileId {
+            volume: rustix::fs::makedev(stat.stx_dev_major, stat.stx_dev_minor),
+            inode: stat.stx_ino,
+            is_link: u32::from(stat.stx_mode) & libc::S_IFMT == libc::S_IFLNK,
+        })
     }
+
+    async fn statx(self: &Rc<Self>, path: &Path, flags: i32) -> io::Result<Box<libc::statx>> {
+        let name = c_path(path)?;
+        // SAFETY: a statx of zeros is a value of that type, to be overwritten.
+        let mut stat: Box<libc::statx> = Box::new(unsafe { std::mem::zeroed() });
+        let target = (&raw mut *stat).cast::<types::statx>();
+        let statx = opcode::Statx::new(HERE, name.as_ptr(), target).flags(flags);
+        let statx = statx.mask(libc::STATX_TYPE | libc::STATX_SIZE | libc::STATX_INO).build();
+        // SAFETY: the path and the boxed answer belong to the operation.
+        let (found, (_, stat)) = unsafe { self.start(statx, (name, stat)) }.await;
+        found.map(|_| stat)
+    }
+
+    pub(crate) async fn sync_dir(self: &Rc<Self>, path: &Path) -> io::Result<()> {
+        let path = directory(path);
+        let opened = Arc::new(open(self, path, OFlags::RDONLY | OFlags::DIRECTORY).await?);
+        sync(self, opened.clone(), FsyncFlags::empty()).await?;
+        if !needs_file_syncs(&opened) {
+            return Ok(());
+        }
+        drop(opened);
+        on_thread(path, sync_files_in).await
+    }
+}
+
+/// Runs a `call` that reads a directory, for which the ring has no operation.
+async fn on_thread<T: Send + 'static>(
+    path: &Path,
+    call: fn(&Path) -> io::Result<T>,
+) -> io::Result<T> {
+    let owned = path.to_owned();
+    let result = FILES.run(FILES_THREADS_MAX, move || call(&owned)).await;
+    result.unwrap_or_else(|_no_thread| call(path))
 }

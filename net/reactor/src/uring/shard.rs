@@ -30,7 +30,7 @@ pub(crate) struct Shard {
     pub(super) timers: Timers,
     pub(super) queues: Queues,
     pub(super) loop_state: LoopState,
-    pub(super) file_systems: FileSystems,
+    pub(crate) file_systems: FileSystems,
     pub(super) pipes: Pipes,
     rng: RefCell<Rng>,
     last_now: Cell<Instant>,

@@ -40,6 +40,11 @@ impl OpenFiles {
         self.is_watched = false;
     }
 
+    /// Returns whether the files were used since the clock of open files came by.
+    pub(crate) fn was_used(&self) -> bool {
+        self.was_used
+    }
+
     /// Returns whether the files were used since the last call.
     pub(crate) fn take_used(&mut self) -> bool {
         std::mem::take(&mut self.was_used)

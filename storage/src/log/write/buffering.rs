@@ -26,7 +26,9 @@ pub(crate) struct Buffering {
     is_queued_for_flush: bool,
     /// A kernel worker writes the buffer, or the direct writer its queue.
     has_writeback: bool,
-    /// How many tasks wait for that write. No background write starts before their turn.
+    /// A worker writes index entries of the active segment.
+    pub(super) has_index_write: bool,
+    /// How many tasks wait for a writeback. No background write starts before their turn.
     writeback_waiters: u16,
     /// How many more bytes avoid the direct writer, because a reader lagged.
     cached_bytes: u32,
@@ -269,8 +271,16 @@ impl Log {
         }
     }
 
-    /// Waits until no worker writes to the log's files. After that only the log's own calls change
-    /// them.
+    /// Waits until no worker writes to the log's files. The caller holds `append_mutex`. After that
+    /// only the log's own calls change them.
+    pub(crate) async fn wait_for_workers(&self) {
+        while self.0.state.borrow().buffering.has_index_write {
+            self.0.manager().writeback_ended().await;
+        }
+        self.wait_for_writeback().await;
+    }
+
+    /// Waits until no worker writes batches to the active segment.
     pub(crate) async fn wait_for_writeback(&self) {
         self.0.state.borrow_mut().buffering.writeback_waiters += 1;
         let _waiter = WritebackWaiter(self);

@@ -24,7 +24,7 @@ pub(crate) fn wrote_inline(manager: &LogManager, began: Instant) {
 }
 
 /// Returns whether the device has made writes wait lately, or does so now.
-fn is_congested(manager: &LogManager) -> bool {
+pub(super) fn is_congested(manager: &LogManager) -> bool {
     manager.io().avoids_blocking && {
         let now = manager.0.reactor.now();
         now < manager.0.writer.congested_until.get() || manager.0.device.is_stuck(now)

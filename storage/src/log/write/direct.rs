@@ -13,6 +13,7 @@ use std::sync::Arc;
 use ringlane_reactor::{DirectFile, Lane, OpenOptions, Queue};
 
 use super::check_invariants;
+use super::congestion::is_congested;
 use super::queue_writer::{queue_changed, queued_bytes_max, start_due_writes};
 use super::stats::TRACE;
 use super::sync::write_failed;
@@ -73,8 +74,8 @@ pub(crate) fn start_background_write(log: &Log, retry: bool) -> bool {
 
 #[derive(Clone, Copy)]
 enum Urgency {
-    /// An acknowledgement waits, so the shard writes the partial blocks itself. The last
-    /// `remainder` bytes stay queued.
+    /// An acknowledgement waits, so the shard writes the partial blocks itself unless the device is
+    /// congested. The last `remainder` bytes stay queued.
     Awaited {
         remainder: u64,
     },
@@ -204,8 +205,10 @@ async fn write_cached(
     let bytes = write.batches.gather(from as usize, len as usize);
     match urgency {
         _ if bytes.is_empty() => Ok(()),
-        Urgency::Awaited { .. } => write.file.write_at(&bytes, range.start),
-        Urgency::Background => {
+        Urgency::Awaited { .. } if !is_congested(&log.0.manager()) => {
+            write.file.write_at(&bytes, range.start)
+        }
+        _ => {
             let manager = log.0.manager();
             let _operation = manager.0.device.begin(Lane::Write);
             write.file.write_behind(Arc::new(bytes), range.start).await

@@ -113,6 +113,7 @@ impl GroupSync {
         group.len() >= config.shared_sync_logs_min
             && bytes.is_some_and(|bytes| bytes / (group.len() as u64) < LARGE_BYTES)
             && self.0.reactor.now() >= self.0.syncs_files_until.get()
+            && !group.iter().any(Written::is_separate)
             && !manager.device.syncs_each_file()
     }
 

@@ -180,6 +180,13 @@ pub(super) struct Written {
     pub(super) bytes: Option<u64>,
 }
 
+impl Written {
+    /// Returns whether a sync of the log directory would leave the log out.
+    pub(super) fn is_separate(&self) -> bool {
+        self.log.0.state.borrow().is_separate
+    }
+}
+
 /// Begins a sync of the log, and writes the batches that it covers.
 pub(super) async fn write_for_sync(log: Log) -> Option<Written> {
     wait_for_direct_write(&log).await;

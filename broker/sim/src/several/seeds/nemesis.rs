@@ -117,6 +117,8 @@ impl Nemesis {
             Fault::Restore => self.restore(node),
             Fault::ForeignDirectory => self.boot_on_foreign_directory(node),
             Fault::LostDisk => self.lose_disk(node),
+            Fault::RemovedDirectory => self.remove_directory(node),
+            Fault::LinkedLogs => self.link_logs(node),
             Fault::HungDisk => self.hang_disk(node),
             Fault::Unmount => self.unmount(node),
             Fault::FullDisk | Fault::NoDescriptors | Fault::IoError => self.fail_disk(node, fault),

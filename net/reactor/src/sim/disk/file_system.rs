@@ -1,4 +1,4 @@
-//! The sync of everything: all files and all names of the disk.
+//! The sync of everything: all files of a volume, and all names of the disk.
 
 use std::io;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use super::Disk;
 use super::content::{Landing, Snapshot};
 use super::names::{InodeId, Tree};
-use crate::Rng;
+use crate::{FileId, Rng};
 
 /// A sync of everything on its way: what it covers.
 pub(in crate::sim) struct FileSystemSync {
@@ -16,6 +16,40 @@ pub(in crate::sim) struct FileSystemSync {
 }
 
 impl Disk {
+    pub(in crate::sim) fn make_volume(&mut self, path: &Path) -> io::Result<()> {
+        let directory = self.tree.find(path)?;
+        self.volumes.insert(directory);
+        Ok(())
+    }
+
+    /// Returns the directory at which the volume of `path` begins; `None` for the host's first.
+    fn volume_of(&mut self, path: &Path) -> Option<InodeId> {
+        if self.volumes.is_empty() {
+            return None;
+        }
+        let mut ancestors = path.ancestors().filter_map(|path| self.tree.find(path).ok());
+        ancestors.find(|directory| self.volumes.contains(directory))
+    }
+
+    /// Drops the `files` that are on another volume than `path`.
+    fn keep_volume_of(&mut self, path: &Path, files: &mut Vec<(InodeId, Snapshot)>) {
+        let own = self.volume_of(path);
+        for volume in &self.volumes {
+            let below = self.tree.below(*volume);
+            files.retain(|(inode, _)| below.contains(inode) == (own == Some(*volume)));
+        }
+    }
+
+    pub(in crate::sim) fn file_id(&mut self, path: &Path) -> io::Result<FileId> {
+        self.check_path(path)?;
+        let inode = self.tree.find(path)?;
+        Ok(FileId { volume: self.volume_of(path).unwrap_or(0), inode, is_link: false })
+    }
+
+    pub(in crate::sim) fn is_unlinked(&self, file: InodeId) -> bool {
+        !self.tree.has_name(file)
+    }
+
     /// Begins a sync of everything. `None`: the crash cut fell on it.
     pub(in crate::sim) fn start_sync_file_system(
         &mut self,
@@ -31,6 +65,7 @@ impl Disk {
         }
         let (mut files, names) = (self.tree.unsynced_files(), self.tree.snapshot());
         files.retain(|(inode, _)| self.check(*inode).is_ok());
+        self.keep_volume_of(path, &mut files);
         if !self.cut_is_next() {
             self.operations += 1;
             return Ok(Some(FileSystemSync { directory, files, names }));

@@ -241,6 +241,13 @@ impl Tree {
         places.into_iter().rev().take(limit as usize).try_for_each(|at| self.remove(at))
     }
 
+    pub(super) fn has_name(&self, file: InodeId) -> bool {
+        self.inodes.values().any(|inode| match inode {
+            Inode::Directory(directory) => directory.cached.values().any(|child| *child == file),
+            Inode::File(_) => false,
+        })
+    }
+
     /// A directory and everything in it.
     pub(super) fn below(&self, directory: InodeId) -> Vec<InodeId> {
         let mut found = vec![directory];

@@ -35,6 +35,12 @@ impl Disk {
         Ok(())
     }
 
+    pub(in crate::sim) fn remove_tree(&mut self, path: &Path) -> io::Result<()> {
+        self.tree.remove_all(path, u64::MAX)?;
+        self.tree.sync_all_names();
+        Ok(())
+    }
+
     pub(in crate::sim) fn decay(&mut self, path: &Path, offset: u64) -> io::Result<()> {
         let id = self.tree.find(path)?;
         let bit = self.rng.below(8) as u32;

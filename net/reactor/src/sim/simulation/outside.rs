@@ -111,6 +111,21 @@ impl Simulation {
         self.world.with_host(host, |host| host.disk.seal(path.as_ref()))
     }
 
+    /// Moves `directory`, which has no directories in it, to a file system of its own, as if behind
+    /// a symbolic link. A sync of the rest no longer covers its files.
+    ///
+    /// # Errors
+    /// `NotFound`.
+    pub fn link_to_volume(&self, host: HostId, directory: impl AsRef<Path>) -> io::Result<()> {
+        self.world.with_host(host, |host| host.disk.make_volume(directory.as_ref()))
+    }
+
+    /// Returns how many writes and truncations the shards of `host` have made themselves. On a real
+    /// host each may wait for the file system.
+    pub fn inline_writes(&self, host: HostId) -> u64 {
+        self.world.with_host(host, |host| host.disk.inline_writes)
+    }
+
     /// All devices of `host` work again, and everything may be changed.
     pub fn mend_directories(&mut self, host: HostId) {
         self.world.with_host(host, |host| host.disk.mend());
@@ -182,6 +197,14 @@ impl Simulation {
     /// `NotFound`, `IsADirectory`.
     pub fn remove_file(&mut self, host: HostId, path: impl AsRef<Path>) -> io::Result<()> {
         self.world.with_host(host, |host| host.disk.remove(path.as_ref()))
+    }
+
+    /// Removes a directory with all that is in it, durably. Open files stay usable.
+    ///
+    /// # Errors
+    /// `NotFound`, `NotADirectory`.
+    pub fn remove_dir_all(&mut self, host: HostId, path: impl AsRef<Path>) -> io::Result<()> {
+        self.world.with_host(host, |host| host.disk.remove_tree(path.as_ref()))
     }
 
     /// Flips one bit of the byte at `offset`, in the cache and on the device.

@@ -16,6 +16,8 @@ use crate::several::backups::Backup;
 
 /// The scrubber has found damage by then, and the replica has left the ISR or is repaired.
 const SCRUB_MAX: Duration = Duration::from_secs(10);
+/// A broker notices within 5 s that its directory is gone, and then shuts down.
+const EXIT_AFTER_REMOVAL_MAX: Duration = Duration::from_secs(15);
 /// Where the CRC of a batch begins. Nothing protects the offset and the epoch before it.
 const CRC_POSITION: usize = 17;
 /// In the version of a transaction index's first entry. As in Kafka, a fetch cannot tell that
@@ -46,6 +48,36 @@ impl Nemesis {
             this.brokers.lose_disk(node);
             this.brokers.wait_without(node);
         });
+    }
+
+    /// Removes the first log directory under the broker, which must exit by itself.
+    pub(super) fn remove_directory(&mut self, node: i32) {
+        self.with_redundancy(|this| {
+            let member = this.brokers.member_mut(node);
+            member.may_fail = true;
+            let (host, data) = (member.host, member.data.clone());
+            tracing::info!(node, data, "removing the directory");
+            this.lose_page_cache();
+            this.brokers.simulation.remove_dir_all(host, data).expect("the broker has started");
+            this.brokers.simulation.run_for(EXIT_AFTER_REMOVAL_MAX);
+            assert!(!this.brokers.is_running(node), "{node} goes on without its directory");
+            this.brokers.lose_disk(node);
+            this.brokers.wait_without(node);
+        });
+    }
+
+    /// Ends a broker's process, and moves some of its logs to volumes of their own.
+    pub(super) fn link_logs(&mut self, node: i32) {
+        self.end_process(node);
+        let member = self.brokers.member(node);
+        for path in self.brokers.simulation.files(member.host) {
+            if let Some(log) = path.strip_suffix("/partition.metadata")
+                && self.rng.one_in(2)
+            {
+                tracing::info!(node, log, "linking a log to another volume");
+                self.brokers.simulation.link_to_volume(member.host, log).expect("it was listed");
+            }
+        }
     }
 
     /// Restores the broker's first backup of this run.

@@ -5,6 +5,8 @@
 //! a completed [`Disk::sync_dir`] of their directory; both, before a completed [`Disk::sync_file_system`]; bytes of a
 //! completed [`crate::DirectFile::write_durable`]. The simulation takes everything else away, in part or whole.
 
+mod pipe;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;

@@ -109,6 +109,10 @@ impl File {
         self.beside(read).await
     }
 
+    pub(crate) async fn writable(&self) -> io::Result<()> {
+        ready(self.fd.clone(), PollFlags::OUT).await
+    }
+
     /// A pipe that can be written to takes [`libc::PIPE_BUF`] bytes without a wait.
     pub(crate) async fn write_next(&self, bytes: Rc<Vec<u8>>, from: usize) -> io::Result<usize> {
         ready(self.fd.clone(), PollFlags::OUT).await?;

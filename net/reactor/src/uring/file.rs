@@ -115,6 +115,10 @@ impl File {
         }
     }
 
+    pub(crate) async fn writable(&self) -> io::Result<()> {
+        self.shard.ready(self.fd.clone(), libc::POLLOUT).await
+    }
+
     /// The file of a range, on the shard that is to send it.
     pub(super) fn of_range(shard: &Rc<Shard>, fd: &Arc<OwnedFd>) -> Self {
         Self { shard: shard.clone(), file: OpenFile { fd: fd.clone() }, seekable: true }

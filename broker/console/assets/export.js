@@ -14,23 +14,27 @@ export const defect = ({ error, is_truncated }) =>
 /** @type {(name: string, payload: Payload | null) => string} */
 function jsonField(name, payload) {
   if (!payload) return `"${name}":null`;
-  const { format, content, schema, is_truncated } = payload;
+  const { format, content, underlying, schema, is_truncated } = payload;
   if (format === "binary") return `"${name}_base64":"${content}"`;
   if (!schema || is_truncated) return `"${name}":${JSON.stringify(content)}`;
   const id = schema.slice(schema.lastIndexOf(" ") + 1);
-  return `"${name}":${content},"${name}_schema_id":${/^-?\d+$/.test(id) ? id : JSON.stringify(id)}`;
+  const idJson = /^-?\d+$/.test(id) ? id : JSON.stringify(id);
+  return `"${name}":${underlying ?? content},"${name}_schema_id":${idJson}`;
 }
 
-/** @param {Payload} name of a header, which Kafka defines as UTF-8 */
+/** @param {Payload} name of a header. If it is not UTF-8, only base64 holds it exactly. */
 function headerName({ format, content }) {
-  if (format === "text") return content;
-  return new TextDecoder().decode(Uint8Array.from(atob(content), (it) => it.charCodeAt(0)));
+  if (format === "text") return `"key":${JSON.stringify(content)}`;
+  const bytes = Uint8Array.from(atob(content), (character) => character.charCodeAt(0));
+  const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
+  const isExact = new TextEncoder().encode(text).join() === bytes.join();
+  return `"key":${JSON.stringify(text)}${isExact ? "" : `,"key_base64":"${content}"`}`;
 }
 
 /** @param {KafkaRecord} record */
 function jsonHeaders({ headers }) {
   const objects = headers.map(
-    ([name, value]) => `{"key":${JSON.stringify(headerName(name))},${jsonField("value", value)}}`,
+    ([name, value]) => `{${headerName(name)},${jsonField("value", value)}}`,
   );
   return `[${objects.join(",")}]`;
 }
@@ -55,7 +59,7 @@ function jsonLine(topic, record) {
 
 /** A spreadsheet would run the first as a formula, and round the second to 15 digits. */
 const FORMULA = /^[\t\r\n]|^\s*[=+\-@＝＋－＠]/;
-const LONG_NUMBER = /^\s*\d{16,}\s*$/;
+const LONG_NUMBER = /^\s*(?=(?:\.?\d){16})\d*(?:\.\d*)?\s*$/;
 
 /** @param {string} text */
 function csvCell(text) {

@@ -207,6 +207,7 @@ interface Setting {
 interface Payload {
   format: "text" | "binary";
   content: string;
+  underlying?: string;
   bytes: number;
   is_truncated: boolean;
   schema?: string;

@@ -7,6 +7,7 @@
 mod condition;
 mod decode;
 mod filter;
+mod operand;
 mod page;
 mod payload;
 mod scan;

@@ -29,8 +29,13 @@ pub(crate) fn without_mark(text: &str) -> &str {
 /// Removes the whitespace between tokens. Numbers keep every digit.
 pub(crate) fn compact(text: &str) -> Result<String> {
     parse::<IgnoredAny>(text)?;
+    Ok(without_whitespace(text))
+}
+
+/// Removes the whitespace between the tokens of valid JSON, and changes nothing else.
+pub fn without_whitespace(text: &str) -> String {
     let kept = bytes(text).filter(|(byte, is_quoted)| *is_quoted || !byte.is_ascii_whitespace());
-    Ok(String::from_utf8(kept.map(|(byte, _)| byte).collect()).expect("only ASCII was removed"))
+    String::from_utf8(kept.map(|(byte, _)| byte).collect()).expect("only ASCII was removed")
 }
 
 pub(crate) fn check_depth(text: &str) -> Result<()> {

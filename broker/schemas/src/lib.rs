@@ -26,6 +26,7 @@ mod varint;
 pub use avro::LogicalTypes;
 pub use comparison::{Incompatibility, Policy};
 pub use error::SchemaError;
+pub use json_text::without_whitespace;
 pub use limits::{MAX_PAYLOAD_BYTES, MAX_REFERENCES, MAX_SCHEMA_BYTES};
 pub use protobuf::Numbering;
 pub use reference::Reference;

@@ -73,11 +73,13 @@ pub(crate) struct Output {
     max_bytes: usize,
     /// Whether a Protobuf field is written even if it has its default value.
     pub(crate) has_defaults: bool,
+    /// Whether a value that its logical type forbids is written as the underlying type.
+    pub(crate) is_lenient: bool,
 }
 
 impl Output {
     pub(crate) fn new(max_bytes: usize) -> Self {
-        Self { bytes: Vec::new(), max_bytes, has_defaults: false }
+        Self { bytes: Vec::new(), max_bytes, has_defaults: false, is_lenient: false }
     }
 
     pub(crate) fn max_bytes(&self) -> usize {

@@ -210,6 +210,20 @@ impl Schema {
         self.convert(payload, limits::Output::new(max_bytes), None)
     }
 
+    /// Like [`Self::decode_within`], but applies `logical`. A value that its logical type forbids
+    /// appears as the underlying type.
+    pub fn decode_logical(
+        &self,
+        payload: &[u8],
+        max_bytes: usize,
+        logical: LogicalTypes,
+    ) -> Result<String> {
+        let logical = matches!(self.compiled, Compiled::Avro(_)).then_some(logical);
+        let mut out = limits::Output::new(max_bytes);
+        out.is_lenient = true;
+        self.convert(payload, out, logical)
+    }
+
     /// Like [`Self::decode_within`], but with the Protobuf fields that have their default value, as
     /// Confluent's tools print them.
     pub fn decode_with_defaults(&self, payload: &[u8], max_bytes: usize) -> Result<String> {

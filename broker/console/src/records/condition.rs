@@ -2,13 +2,16 @@
 //! once and builds no tree of it.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::fmt;
 
+use ringlane_schemas::LogicalTypes;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor,
 };
 use serde_json::value::RawValue;
 
+use super::operand::Operand;
 use crate::error::ApiError;
 
 const TEXT_BYTES_MAX: usize = 1000;
@@ -33,8 +36,8 @@ pub(super) struct Condition {
     operator: Operator,
     /// In lower case for [`Operator::Contains`].
     operand: String,
-    /// Absent if the operand is in quotes.
-    number: Option<Number>,
+    /// Text if the operand is in quotes.
+    meaning: Operand,
 }
 
 /// The part of a record that has the field.
@@ -63,27 +66,6 @@ enum Operator {
     Contains,
 }
 
-/// Integers are compared exactly: ids often exceed the 53 bits of a float.
-#[derive(Clone, Copy)]
-struct Number {
-    integer: Option<i128>,
-    float: f64,
-}
-
-impl Number {
-    fn parse(text: &str) -> Option<Self> {
-        let float = text.parse().ok().filter(|float: &f64| float.is_finite())?;
-        Some(Self { integer: text.parse().ok(), float })
-    }
-
-    fn compare(self, other: Self) -> Option<Ordering> {
-        match (self.integer, other.integer) {
-            (Some(own), Some(other)) => Some(own.cmp(&other)),
-            _ => self.float.partial_cmp(&other.float),
-        }
-    }
-}
-
 impl Condition {
     /// Returns `None` for a blank `text`.
     pub(super) fn new(text: &str) -> Result<Option<Self>, ApiError> {
@@ -108,15 +90,27 @@ impl Condition {
         let rest = rest.trim_start();
         let (operator, operand) =
             OPERATORS.iter().find_map(|(sign, it)| Some((*it, rest.strip_prefix(sign)?.trim())))?;
-        let (mut operand, number) = match operand.chars().next()? {
-            '"' => (serde_json::from_str::<String>(operand).ok()?, None),
+        let (mut operand, meaning) = match operand.chars().next()? {
+            '"' => (serde_json::from_str::<String>(operand).ok()?, Operand::Text),
             '=' | '<' | '>' | '~' => return None,
-            _ => (operand.to_owned(), Number::parse(operand)),
+            _ => (operand.to_owned(), Operand::parse(operand)),
         };
         if operator == Operator::Contains {
             operand = operand.to_lowercase();
         }
-        Some(Self { source, steps, operator, operand, number })
+        Some(Self { source, steps, operator, operand, meaning })
+    }
+
+    /// Which of Avro's logical types the condition wants converted. A number is compared with the
+    /// days or milliseconds of a time, and anything else with its text.
+    pub(super) fn logical_types(&self) -> LogicalTypes {
+        let is_in_duration = matches!(
+            self.steps.last(),
+            Some(Step::Name(name)) if ["months", "days", "milliseconds"].contains(&name.as_str())
+        );
+        let is_numeric =
+            matches!(self.meaning, Operand::Number(_)) && self.operator != Operator::Contains;
+        if is_numeric && !is_in_duration { LogicalTypes::Decimals } else { LogicalTypes::All }
     }
 
     /// Content that lacks the field never matches, whatever the operator.
@@ -124,8 +118,18 @@ impl Condition {
         if self.steps.is_empty() {
             return self.holds_for(&String::from_utf8_lossy(content));
         }
-        let mut json = serde_json::Deserializer::from_slice(content);
-        Walk { condition: self, steps: &self.steps }.deserialize(&mut json).unwrap_or(false)
+        self.walk(content.strip_prefix("\u{feff}".as_bytes()).unwrap_or(content), false)
+    }
+
+    /// Like [`Self::matches`], for the JSON of an Avro value.
+    pub(super) fn matches_avro(&self, json: &[u8]) -> bool {
+        self.walk(json, true)
+    }
+
+    fn walk(&self, json: &[u8], is_avro: bool) -> bool {
+        let mut json = serde_json::Deserializer::from_slice(json);
+        let walk = Walk { condition: self, steps: &self.steps, is_avro };
+        walk.deserialize(&mut json).unwrap_or(false)
     }
 
     /// A number in a string counts as one, because Protobuf's JSON has 64-bit integers in strings.
@@ -133,10 +137,7 @@ impl Condition {
         let unquoted = json.starts_with('"').then(|| serde_json::from_str::<String>(json).ok());
         let unquoted = unquoted.flatten();
         let text = unquoted.as_deref().unwrap_or(json);
-        let order = || match self.number {
-            Some(operand) => Number::parse(text)?.compare(operand),
-            None => Some(text.cmp(self.operand.as_str())),
-        };
+        let order = || self.meaning.order_of(text, &self.operand);
         // Otherwise `null` would sort after every date.
         let rank = || order().filter(|_| json != "null");
         match self.operator {
@@ -201,6 +202,13 @@ fn take_source(steps: &mut Vec<Step>) -> Option<Source> {
 struct Walk<'a> {
     condition: &'a Condition,
     steps: &'a [Step],
+    is_avro: bool,
+}
+
+/// Returns the value of an Avro union, such as an optional field, whose JSON names its branch.
+fn union_branch(json: &str) -> Option<&str> {
+    let members: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
+    members.values().copied().next().filter(|_| members.len() == 1).map(RawValue::get)
 }
 
 impl Walk<'_> {
@@ -214,7 +222,10 @@ impl<'de> DeserializeSeed<'de> for Walk<'_> {
 
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<bool, D::Error> {
         if self.steps.is_empty() {
-            return Ok(self.condition.holds_for(<&RawValue>::deserialize(json)?.get()));
+            let field = <&RawValue>::deserialize(json)?.get();
+            let is_unwrapped = self.is_avro && self.condition.operator != Operator::Contains;
+            let branch = is_unwrapped.then(|| union_branch(field)).flatten();
+            return Ok(self.condition.holds_for(branch.unwrap_or(field)));
         }
         json.deserialize_any(self)
     }

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use ringlane_batch::{Record, batches};
+use ringlane_schemas::LogicalTypes;
 use serde::Serialize;
 
 use super::condition::{Condition, Source};
@@ -152,7 +153,8 @@ impl Job {
         }
         let Some(filter) = &self.selection.filter else { return true };
         let headers = record.headers.clone().flat_map(|header| [Some(header.key), header.value]);
-        let parts = [Part::Key, Part::Value].into_iter().filter_map(|it| reader.read(it, record));
+        let parts = [Part::Key, Part::Value].into_iter();
+        let parts = parts.filter_map(|part| reader.read(part, record, LogicalTypes::All));
         parts.chain(headers.flatten().map(decode)).any(|field| filter.matches(&field.content))
     }
 
@@ -171,9 +173,26 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn read<'r>(&mut self, part: Part, record: &Record<'r>) -> Option<Decoded<'r>> {
-        let typed = self.schemas.and_then(|it| it.decode(part, record, &mut self.budget_bytes));
+    fn read<'r>(
+        &mut self,
+        part: Part,
+        record: &Record<'r>,
+        logical: LogicalTypes,
+    ) -> Option<Decoded<'r>> {
+        let budget_bytes = &mut self.budget_bytes;
+        let typed =
+            self.schemas.and_then(|schemas| schemas.decode(part, record, logical, budget_bytes));
         Some(decode(part.of(record)?).with_schema(typed))
+    }
+
+    /// Reads a part for a row.
+    fn show<'r>(&mut self, part: Part, record: &Record<'r>, detail: Detail) -> Option<Decoded<'r>> {
+        let mut field = self.read(part, record, LogicalTypes::All)?;
+        if field.is_avro && detail.is_exported {
+            let plain = self.read(part, record, LogicalTypes::None).filter(|plain| plain.is_avro);
+            field.underlying = plain.map(|plain| plain.content);
+        }
+        Some(field)
     }
 }
 
@@ -186,7 +205,11 @@ fn satisfies(record: &Record<'_>, condition: &Condition, reader: &mut Reader<'_>
             return named.filter_map(|header| header.value).any(|value| condition.matches(value));
         }
     };
-    reader.read(part, record).is_some_and(|field| condition.matches(&field.content))
+    match reader.read(part, record, condition.logical_types()) {
+        Some(field) if field.is_avro => condition.matches_avro(&field.content),
+        Some(field) => condition.matches(&field.content),
+        None => false,
+    }
 }
 
 fn row(partition: i32, record: &Record<'_>, detail: Detail, reader: &mut Reader<'_>) -> Row {
@@ -196,8 +219,9 @@ fn row(partition: i32, record: &Record<'_>, detail: Detail, reader: &mut Reader<
         is_truncated |= payload.is_truncated;
         payload
     };
-    let key = reader.read(Part::Key, record).map(|key| render(key, detail.bytes_max));
-    let value = reader.read(Part::Value, record).map(|value| render(value, detail.bytes_max));
+    let key = reader.show(Part::Key, record, detail).map(|key| render(key, detail.bytes_max));
+    let value =
+        reader.show(Part::Value, record, detail).map(|value| render(value, detail.bytes_max));
     let headers = record.headers.clone().take(detail.headers_max).map(|header| {
         let bytes_max = detail.header_bytes_max;
         (

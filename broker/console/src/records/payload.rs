@@ -16,15 +16,22 @@ pub(super) struct Detail {
     pub(super) bytes_max: usize,
     pub(super) headers_max: usize,
     pub(super) header_bytes_max: usize,
+    /// Whether the record may go into an export, which needs [`Payload::underlying`].
+    pub(super) is_exported: bool,
 }
 
 impl Detail {
     pub(super) const PREVIEW: Self =
-        Self { bytes_max: 4 << 10, headers_max: 16, header_bytes_max: 256 };
+        Self { bytes_max: 4 << 10, headers_max: 16, header_bytes_max: 256, is_exported: false };
     /// An export reads a larger record again, by itself.
-    pub(super) const EXPORT: Self = Self { bytes_max: 16 << 10, ..Self::PREVIEW };
-    pub(super) const WHOLE: Self =
-        Self { bytes_max: 4 << 20, headers_max: 128, header_bytes_max: 16 << 10 };
+    pub(super) const EXPORT: Self =
+        Self { bytes_max: 16 << 10, is_exported: true, ..Self::PREVIEW };
+    pub(super) const WHOLE: Self = Self {
+        bytes_max: 4 << 20,
+        headers_max: 128,
+        header_bytes_max: 16 << 10,
+        is_exported: true,
+    };
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
@@ -39,6 +46,10 @@ pub(super) struct Decoded<'a> {
     format: Format,
     /// UTF-8, unless the format is binary.
     pub(super) content: Cow<'a, [u8]>,
+    /// Whether the content is the JSON of an Avro value.
+    pub(super) is_avro: bool,
+    /// That JSON without logical types.
+    pub(super) underlying: Option<Cow<'a, [u8]>>,
     stored_bytes: usize,
     schema: Option<String>,
     schema_error: Option<String>,
@@ -50,6 +61,9 @@ pub(super) struct Payload {
     format: Format,
     /// Base64 if the format is binary. JSON is never parsed, so its numbers stay exact.
     content: String,
+    /// The content as `consume --json` prints it, if logical types make it differ.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    underlying: Option<String>,
     bytes: usize,
     pub(super) is_truncated: bool,
     /// The schema that the content was decoded with.
@@ -68,6 +82,8 @@ pub(super) fn decode(bytes: &[u8]) -> Decoded<'_> {
     Decoded {
         format,
         content: bytes.into(),
+        is_avro: false,
+        underlying: None,
         stored_bytes: bytes.len(),
         schema: None,
         schema_error: None,
@@ -77,11 +93,11 @@ pub(super) fn decode(bytes: &[u8]) -> Decoded<'_> {
 impl Decoded<'_> {
     pub(super) fn with_schema(self, typed: Option<Typed>) -> Self {
         match typed {
-            Some(Typed { schema, json: Ok(json) }) => {
+            Some(Typed { schema, json: Ok(json), is_avro }) => {
                 let content = json.into_bytes().into();
-                Self { format: Format::Text, content, schema: Some(schema), ..self }
+                Self { format: Format::Text, content, is_avro, schema: Some(schema), ..self }
             }
-            Some(Typed { schema, json: Err(why) }) => {
+            Some(Typed { schema, json: Err(why), .. }) => {
                 Self { schema_error: Some(format!("Not decoded with {schema}: {why}")), ..self }
             }
             None => self,
@@ -94,10 +110,13 @@ impl Decoded<'_> {
             Format::Binary => STANDARD.encode(shown),
             Format::Text => shown.utf8_chunks().map(|chunk| chunk.valid()).collect(),
         };
-        let is_truncated = shown.len() < self.content.len();
+        let underlying = self.underlying.as_deref().filter(|json| **json != *self.content);
+        let is_truncated = self.content.len().max(underlying.map_or(0, <[u8]>::len)) > bytes_max;
+        let underlying = underlying.filter(|_| !is_truncated);
+        let underlying = underlying.map(|json| String::from_utf8_lossy(json).into_owned());
         let (schema, schema_error) = (self.schema.clone(), self.schema_error.clone());
         let (format, bytes) = (self.format, self.stored_bytes);
-        Payload { format, content, bytes, is_truncated, schema, schema_error }
+        Payload { format, content, underlying, bytes, is_truncated, schema, schema_error }
     }
 }
 

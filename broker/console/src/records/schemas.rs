@@ -10,8 +10,8 @@ use std::sync::Arc;
 use ringlane_batch::Record;
 use ringlane_http::Request;
 use ringlane_registry::{Reader, Registry};
-use ringlane_schemas::Schema;
 use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
+use ringlane_schemas::{LogicalTypes, Schema, SchemaType};
 use ringlane_service::Session;
 
 /// The most ids that a request looks up. Binary keys can look like many, so keys get only half.
@@ -106,6 +106,7 @@ pub(super) struct Typed {
     /// Such as `AVRO schema 7`.
     pub(super) schema: String,
     pub(super) json: Result<String, String>,
+    pub(super) is_avro: bool,
 }
 
 impl Schemas {
@@ -128,6 +129,7 @@ impl Schemas {
         &self,
         part: Part,
         record: &Record<'_>,
+        logical: LogicalTypes,
         budget_bytes: &mut usize,
     ) -> Option<Typed> {
         let (id, payload) = part.framed(record)?;
@@ -136,13 +138,19 @@ impl Schemas {
             other => {
                 let why = other.and_then(|failed| failed.as_ref().err().cloned());
                 let why = why.unwrap_or_else(|| TOO_MANY.to_owned());
-                return Some(Typed { schema: format!("schema {id}"), json: Err(why) });
+                return Some(Typed {
+                    schema: format!("schema {id}"),
+                    json: Err(why),
+                    is_avro: false,
+                });
             }
         };
         let bytes_max = (JSON_BYTES_MIN + payload.len() * EXPANSION_MAX).min(JSON_BYTES_MAX);
+        let is_avro = schema.schema_type() == SchemaType::Avro;
         let bytes_max = bytes_max.min(*budget_bytes);
-        let json = schema.decode_within(&payload, bytes_max).map_err(|error| error.to_string());
+        let json = schema.decode_logical(&payload, bytes_max, logical);
+        let json = json.map_err(|error| error.to_string());
         *budget_bytes -= json.as_ref().map_or(bytes_max, String::len);
-        Some(Typed { schema: format!("{} schema {id}", schema.schema_type()), json })
+        Some(Typed { schema: format!("{} schema {id}", schema.schema_type()), json, is_avro })
     }
 }

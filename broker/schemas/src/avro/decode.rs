@@ -79,8 +79,10 @@ impl<'a> Decoder<'a> {
         {
             return Err(invalid!("the payload has {number} for an int"));
         }
+        let is_lenient = self.out.is_lenient;
+        let forbidden = |error| if is_lenient { Ok(None) } else { Err(error) };
         if let Some(logical) = types[id].filter(|_| shown != LogicalTypes::None)
-            && let Some(json) = logical.json(&value)?
+            && let Some(json) = logical.json(&value).or_else(forbidden)?
             && (shown == LogicalTypes::All || matches!(logical, Logical::Decimal(_)))
         {
             return self.out.push(json);

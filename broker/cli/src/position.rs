@@ -1,6 +1,30 @@
 //! A place in a topic's partitions, as it is written on the command line, and the offsets that it means.
 
+mod last;
+
+use clap::ValueEnum;
 use ringlane_client::{Client, Error, Isolation, OffsetAt, Position};
+
+/// The values of Kafka's `isolation.level`.
+#[derive(ValueEnum, Clone, Copy)]
+#[value(rename_all = "snake_case")]
+pub enum IsolationLevel {
+    /// All records, including those of open and aborted transactions.
+    #[value(alias = "read-uncommitted")]
+    ReadUncommitted,
+    /// Skip aborted transactions. A partition ends where its first open transaction begins.
+    #[value(alias = "read-committed")]
+    ReadCommitted,
+}
+
+impl From<IsolationLevel> for Isolation {
+    fn from(level: IsolationLevel) -> Self {
+        match level {
+            IsolationLevel::ReadUncommitted => Self::ReadUncommitted,
+            IsolationLevel::ReadCommitted => Self::ReadCommitted,
+        }
+    }
+}
 
 /// A place in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,23 +101,36 @@ impl Place {
         topic: &str,
         partitions: &[i32],
     ) -> Result<Vec<OffsetAt>, Error> {
-        let at = |position| partitions.iter().map(move |&p| (p, position)).collect::<Vec<_>>();
-        let count = match self {
-            Self::At(position) => {
-                return client.list_offsets_as(isolation, topic, &at(position)).await;
-            }
-            Self::Ago(ms) => {
-                let wanted = at(Self::time_before(client, ms));
-                return client.list_offsets_as(isolation, topic, &wanted).await;
-            }
-            Self::Last(count) => count,
+        let position = match self {
+            Self::At(position) => position,
+            Self::Ago(ms) => Self::time_before(client, ms),
+            Self::Last(_) => Position::Latest,
         };
-        let starts = client.list_offsets_as(isolation, topic, &at(Position::Earliest)).await?;
-        let mut found = client.list_offsets_as(isolation, topic, &at(Position::Latest)).await?;
-        for (end, start) in found.iter_mut().zip(starts) {
-            end.offset = (end.offset - count).max(start.offset);
+        let wanted = Vec::from_iter(partitions.iter().map(|partition| (*partition, position)));
+        let found = client.list_offsets_as(isolation, topic, &wanted).await?;
+        match self {
+            Self::Last(count) => last::find(isolation, client, topic, &found, count).await,
+            _ => Ok(found),
         }
-        Ok(found)
+    }
+
+    /// Like [`Self::find_as`], in the partitions of `ends`. The last records are those before
+    /// `ends`, whatever was produced since.
+    pub async fn find_before(
+        self,
+        isolation: Isolation,
+        client: &Client,
+        topic: &str,
+        ends: &[OffsetAt],
+    ) -> Result<Vec<OffsetAt>, Error> {
+        match self {
+            Self::Last(count) => last::find(isolation, client, topic, ends, count).await,
+            Self::At(Position::Latest) => Ok(ends.to_vec()),
+            _ => {
+                let partitions = Vec::from_iter(ends.iter().map(|end| end.partition));
+                self.find_as(isolation, client, topic, &partitions).await
+            }
+        }
     }
 }
 

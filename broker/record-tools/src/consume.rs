@@ -4,6 +4,7 @@ mod decode;
 mod files;
 pub(super) mod format;
 mod lines;
+mod pipe;
 mod source;
 mod written;
 
@@ -11,10 +12,12 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
+use ringlane_batch::{EndMarker, batches};
 use ringlane_cli::connect::Connect;
 use ringlane_cli::failure::Failure;
-use ringlane_cli::position::{self, Place};
+use ringlane_cli::output::tell;
+use ringlane_cli::position::{self, IsolationLevel, Place};
 use ringlane_cli::progress::Progress;
 use ringlane_cli::registry::RegistryUrl;
 use ringlane_cli::selection::Topics;
@@ -83,9 +86,10 @@ pub struct Consume {
     /// Read as a member of this group: share the partitions with its other members, and commit what was read.
     #[arg(long, short)]
     group: Option<String>,
-    /// Which records of transactions to read.
-    #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", ignore_case = true)]
-    isolation_level: IsolationLevel,
+    /// Which records of transactions to read. The default is `read_uncommitted`, and a copy of a
+    /// topic needs `read_committed`.
+    #[arg(long, value_name = "LEVEL", ignore_case = true)]
+    isolation_level: Option<IsolationLevel>,
     /// End after this many records.
     #[arg(long, short = 'n', value_name = "COUNT")]
     max_messages: Option<u64>,
@@ -126,27 +130,6 @@ pub struct Consume {
     connect: Connect,
 }
 
-/// The values of Kafka's `isolation.level`.
-#[derive(ValueEnum, Clone, Copy)]
-#[value(rename_all = "snake_case")]
-enum IsolationLevel {
-    /// All records, including those of open and aborted transactions.
-    #[value(alias = "read-uncommitted")]
-    ReadUncommitted,
-    /// Skip aborted transactions. A partition ends where its first open transaction begins.
-    #[value(alias = "read-committed")]
-    ReadCommitted,
-}
-
-impl From<IsolationLevel> for Isolation {
-    fn from(level: IsolationLevel) -> Self {
-        match level {
-            IsolationLevel::ReadUncommitted => Self::ReadUncommitted,
-            IsolationLevel::ReadCommitted => Self::ReadCommitted,
-        }
-    }
-}
-
 impl Consume {
     /// Runs the command.
     pub fn run(mut self) -> Result<(), Failure> {
@@ -158,6 +141,10 @@ impl Consume {
             |config| config.metadata_max_age = METADATA_MAX_AGE,
             move |client| consume(client, self.clone()),
         )
+    }
+
+    fn isolation(&self) -> Isolation {
+        self.isolation_level.map(Isolation::from).unwrap_or_default()
     }
 }
 
@@ -181,13 +168,17 @@ async fn consume(client: Client, mut args: Consume) -> Result<(), Failure> {
     let topics = Topics { names, regex: args.regex }.resolve(&client).await?;
     let mut source = Source::open(&client, &topics, &args).await?;
     let mut outcome = Ok(());
+    // `produce --json` would turn aborted records into ones that every consumer reads.
+    let mut warns_of_aborts = args.json && args.isolation_level.is_none() && !args.quiet;
     while outcome.is_ok() && args.max_messages.is_none_or(|max| progress.records() < max) {
-        let next = match race(source.next(), reactor.terminated()).await {
+        let next = match race(source.next(), race(reactor.terminated(), output.abandoned())).await {
             Either::First(next) => next,
-            Either::Second(()) => break,
+            Either::Second(Either::First(())) => break,
+            Either::Second(Either::Second(failure)) => Err(failure),
         };
         match next {
             Ok(Some(fetched)) => {
+                warns_of_aborts = warns_of_aborts && !warn_of_abort(&fetched);
                 let to = (&mut output, decoder.as_mut());
                 outcome = use_piece(&args, &fetched, &progress, &mut source, to).await;
             }
@@ -209,6 +200,21 @@ async fn consume(client: Client, mut args: Consume) -> Result<(), Failure> {
         progress.end("consumed", &format!("from {}", topics.join(", ")));
     }
     Ok(())
+}
+
+/// Warns if a transaction is aborted in `fetched`, and returns whether it did.
+fn warn_of_abort(fetched: &Fetched) -> bool {
+    let mut markers =
+        batches(fetched.batches()).flatten().filter_map(|batch| EndMarker::decode(&batch).ok());
+    let has_abort = markers.any(|marker| !marker.committed);
+    if has_abort {
+        tell(format!(
+            "ringlane: {} has aborted transactions, whose records are printed like any other; \
+             --isolation-level read_committed skips them",
+            fetched.topic
+        ));
+    }
+    has_abort
 }
 
 /// What stands behind the reason of an early end.
@@ -235,7 +241,7 @@ async fn use_piece(
         Some(decoder) => decoder.prepare(fetched).await,
         None => Ok(()),
     };
-    let end = args.to.and_then(|_| source.end_of(fetched)).unwrap_or(i64::MAX);
+    let end = source.end_of(fetched).unwrap_or(i64::MAX);
     let read = fetched.for_each_while(|record| {
         if outcome.is_err() || taken.len() as u64 == left || record.offset.0 >= end {
             return false;

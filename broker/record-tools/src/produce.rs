@@ -5,6 +5,7 @@ mod files;
 mod json;
 mod line_numbers;
 mod lines;
+mod splitter;
 mod unwritten;
 
 use std::cell::{Cell, RefCell};
@@ -39,7 +40,8 @@ const SIGNAL_GRACE: Duration = Duration::from_secs(1);
   ringlane produce orders --key-separator : < orders.txt     each line is KEY:VALUE
   ringlane produce logs --compression zstd < access.log
   ringlane produce files --file report.pdf picture.png --key-is-path
-  ringlane consume orders --until-end --json | ringlane produce copy --json
+  ringlane produce notes --text < notes.txt                  lines from Windows or a spreadsheet
+  ringlane consume orders -e --isolation-level read_committed --json | ringlane produce copy --json
   ringlane produce tree --file src/ --key-is-path            every file below src/
   ringlane produce orders --schema orders-value < orders.jsonl   JSON becomes Avro or Protobuf
   ringlane produce orders --header source=import --acks 1 < orders.txt")]
@@ -58,6 +60,13 @@ pub struct Produce {
     /// Each line is a record in JSON, as `ringlane consume --json` prints it: key, value, headers, timestamp.
     #[arg(long, conflicts_with_all = ["files", "key_separator"])]
     json: bool,
+    /// The input is text: convert UTF-16, and remove byte order marks and the CR of CR LF. This is
+    /// the default with --json or a schema, and with --key-separator for lines that look like text.
+    #[arg(long, conflicts_with = "files")]
+    text: bool,
+    /// The input is bytes: a line ends at LF, and keeps all others.
+    #[arg(long, conflicts_with_all = ["files", "text", "json"])]
+    binary: bool,
     /// A header of each record. May be given more than once.
     #[arg(long = "header", short = 'H', value_name = "KEY=VALUE", value_parser = key_value)]
     headers: Vec<(String, String)>,

@@ -1,6 +1,10 @@
 //! `ringlane produce` and `ringlane consume` with registered schemas.
 
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use serde_json::{Value, json};
 
 use crate::support::broker::{Broker, Directory, wait_until};
 use crate::support::command::{Ended, command, end, run};
@@ -18,7 +22,10 @@ struct Setup {
 impl Setup {
     /// Registers each file under its name as the subject, with the ids 1, 2 and so on.
     fn new(files: &[(&str, &str)]) -> Self {
-        let broker = Broker::start(&["ringlane.registry.listener=127.0.0.1:0"]);
+        let broker = Broker::start(&[
+            "ringlane.registry.listener=127.0.0.1:0",
+            "ringlane.console.listener=127.0.0.1:0",
+        ]);
         let url = wait_until("the registry listens", || {
             let log = broker.log();
             Some(format!("http:{}", log.split_once(" registry: http:")?.1.split_once('\n')?.0))
@@ -45,6 +52,28 @@ impl Setup {
         let ended = self.end(arguments, input);
         assert_eq!(ended.code, Some(0), "{arguments}: {}", ended.stderr);
         String::from_utf8_lossy(&ended.stdout).into_owned()
+    }
+
+    /// Returns the rows that the console finds in a topic.
+    fn search(&self, topic: &str, search: &Value) -> Vec<Value> {
+        let address = wait_until("the console listens", || {
+            let log = self.broker.log();
+            let rest = log.split_once(" console: http://")?.1.split_once('\n')?.0;
+            Some(rest.trim_end_matches('/').to_owned())
+        });
+        let body = search.to_string();
+        let request = format!(
+            "POST /api/search?topic={topic} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\
+             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        let mut stream = TcpStream::connect(address).expect("it listens");
+        stream.write_all(request.as_bytes()).expect("it reads");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).expect("text");
+        let body = response.split_once("\r\n\r\n").expect("a body").1;
+        let page: Value = serde_json::from_str(body).expect(&response);
+        page["rows"].as_array().expect(&response).clone()
     }
 }
 
@@ -170,4 +199,47 @@ fn an_id_is_decoded_in_the_context_of_its_topic_or_not_at_all() {
     // The broker's own port is no registry.
     let servers = format!("{},{}", setup.broker.address, setup.url);
     assert!(setup.run(&format!("schema contexts --registry {servers}"), "").contains(".eu"));
+}
+
+#[test]
+fn a_decoded_null_does_not_become_a_tombstone() {
+    let setup = Setup::new(&[("n.avsc", r#"["null","int"]"#)]);
+    setup.run("produce a --schema 1", "null");
+    setup.run("produce b --json --schema 1", &setup.run("consume a -e --decode --json", ""));
+    assert_eq!(setup.run("consume b -e -f %v", ""), "\0\0\0\0\x01\0");
+}
+
+#[test]
+fn the_console_shows_and_compares_what_logical_types_mean() {
+    let decimal = r#"{"type":"bytes","logicalType":"decimal","precision":30,"scale":2}"#;
+    let pay = format!(
+        r#"{{"type":"record","name":"Pay","fields":[
+        {{"name":"sum","type":{decimal}}},{{"name":"fee","type":["null",{decimal}]}},
+        {{"name":"at","type":{{"type":"long","logicalType":"timestamp-millis"}}}}]}}"#
+    );
+    let setup = Setup::new(&[("p.avsc", &pay)]);
+    let line =
+        r#"{"sum":10000000000000000000.01,"fee":{"bytes":0.50},"at":"1970-01-01T00:00:01.5Z"}"#;
+    setup.run("produce a --schema 1", line);
+    assert_eq!(setup.search("a", &json!({}))[0]["value"]["content"], line);
+    for (field, count) in [
+        ("sum > 10000000000000000000", 1),
+        ("sum = 10000000000000000000.02", 0),
+        ("fee = 0.5", 1),
+        ("fee != 0.5", 0),
+        ("fee.bytes < 1", 1),
+        ("at > 1970-01-01T01:00:01+01:00", 1),
+        ("at = 1500", 1),
+        ("at ~ 1970", 1),
+    ] {
+        assert_eq!(setup.search("a", &json!({ "field": field })).len(), count, "{field}");
+    }
+    let exported = setup.search("a", &json!({ "is_export": true }));
+    let underlying = setup.run("consume a -e --decode --logical-types none -f %v", "");
+    assert_eq!(exported[0]["value"]["underlying"], underlying);
+
+    // No bytes are no decimal, and the rest of the record is still worth seeing.
+    setup.run("produce b", "\0\0\0\0\x01\0\0\x02");
+    let content = &setup.search("b", &json!({}))[0]["value"]["content"];
+    assert_eq!(content, r#"{"sum":"","fee":null,"at":"1970-01-01T00:00:00.001Z"}"#);
 }

@@ -38,24 +38,23 @@ fn a_group_reads_again_what_did_not_fit_on_the_disk() {
 /// `ringlane consume --group g | head -1`: also what the pipe holds was not read.
 #[test]
 fn a_group_reads_again_what_the_reader_of_a_pipe_did_not_take() {
-    const READER_BYTES: usize = 7000;
     let broker = Broker::start(&[]);
-    // The pipe takes all of the first, and a part of the second.
+    // A pipe could hold all of the first, and a part of the second.
     for (topic, count) in [("short", 5_000), ("long", 100_000)] {
         run(&broker, &["topic", "create", topic, "--partitions", "1"]);
         run_with(&broker, &["produce", topic], lines(count).as_bytes());
         let consume = ["consume", topic, "--group", topic, "--until-end"];
         let mut process = command(&broker, &consume).spawn().expect("a process");
         let stdout = process.stdout.take().expect("a pipe");
-        let mut head = BufReader::with_capacity(READER_BYTES, stdout);
+        let mut head = BufReader::new(stdout);
         let mut line = String::new();
         head.read_line(&mut line).expect("a line");
         assert_eq!(line, "000000\n");
         drop(head);
         let status = wait_until("it ends", || process.try_wait().expect("a child"));
         assert_eq!(status.code(), Some(0));
-        assert_eq!(committed(&broker, topic), json!(READER_BYTES / 7), "{topic}");
-        assert!(run(&broker, &consume) == lines(count)[READER_BYTES..], "{topic}");
+        assert_eq!(committed(&broker, topic), json!(1), "{topic}");
+        assert!(run(&broker, &consume) == lines(count)[line.len()..], "{topic}");
     }
 }
 

@@ -88,7 +88,7 @@ def setup_job():
     assert tool("topics", "--create --if-not-exists --topic t") == ""
     tool("topics", "--create --topic t", fails=True)
     tool("configs", "--alter --entity-type topics --entity-name t --add-config 'cleanup.policy=[compact,delete],segment.ms=70000'")
-    tool("console-producer", "--topic t --property parse.key=true --property key.separator=:", stdin="k:v\n")
+    tool("console-producer", "--topic t --property parse.key=true --property key.separator=:", stdin="k:v\r\n")
     tool("topics", "--alter --topic t --partitions 2")
     described = tool("topics", "--describe --topic t")
     assert re.search(r"PartitionCount: 2\t.*cleanup.policy=compact,delete.*segment.ms=70000", described), described

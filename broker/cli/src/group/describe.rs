@@ -2,7 +2,7 @@
 
 use clap::Args;
 use ringlane_client::Client;
-use ringlane_client::groups::{self, Group, GroupType, Progress};
+use ringlane_client::groups::{self, Group, GroupType, Member, Progress};
 use serde_json::json;
 
 use crate::connect::Connect;
@@ -54,23 +54,28 @@ fn or_dash(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).filter(|text| !text.is_empty()).unwrap_or("-".into())
 }
 
+fn sole_member<'a>(group: &'a Group, row: &Progress) -> Option<&'a Member> {
+    let [id] = &row.members[..] else { return None };
+    group.members.iter().find(|member| member.id == *id)
+}
+
 fn reader(group: &Group, row: &Progress) -> Option<String> {
     match &row.members[..] {
         [] => None,
-        [id] => {
-            group.members.iter().find(|it| it.id == *id).map(|it| format!("{id} ({})", it.host))
-        }
+        [id] => sole_member(group, row).map(|member| format!("{id} ({})", member.host)),
         several => Some(format!("{} members", several.len())),
     }
 }
 
 fn partitions(group: &Group, rows: &[Progress]) -> Table {
     let offset = if group.kind == GroupType::Share { "START" } else { "COMMITTED" };
-    let mut table = Table::new(&["TOPIC", "PARTITION", offset, "END", "LAG", "MEMBER"]);
+    let mut table =
+        Table::new(&["TOPIC", "PARTITION", offset, "END", "LAG", "MEMBER", "CLIENT-ID"]);
     for row in rows {
         let mut cells = vec![row.topic.clone(), row.partition.to_string()];
         cells.extend([row.committed, row.end, row.lag].map(or_dash));
         cells.push(or_dash(reader(group, row)));
+        cells.push(or_dash(sole_member(group, row).map(|member| &member.client_id)));
         table.row(cells);
     }
     table
@@ -79,7 +84,8 @@ fn partitions(group: &Group, rows: &[Progress]) -> Table {
 fn members(group: &Group) -> Table {
     let has_tasks = group.kind == GroupType::Streams;
     let work: &[&str] = if has_tasks { &["PROCESS", "ACTIVE", "STANDBY"] } else { &["PARTITIONS"] };
-    let mut table = Table::new(&[&["MEMBER", "INSTANCE", "HOST", "EPOCH"][..], work].concat());
+    let head = [&["MEMBER", "INSTANCE", "HOST", "EPOCH"][..], work, &["CLIENT-ID"]];
+    let mut table = Table::new(&head.concat());
     for member in &group.members {
         let instance = or_dash(member.instance_id.as_ref());
         let mut cells =
@@ -93,6 +99,7 @@ fn members(group: &Group) -> Table {
                 member.assigned.iter().map(|(topic, all)| format!("{topic}:{}", list(all)));
             cells.push(or_dash(Some(Vec::from_iter(topics).join(" "))));
         }
+        cells.push(or_dash(Some(&member.client_id)));
         table.row(cells);
     }
     table

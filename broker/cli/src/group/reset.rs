@@ -12,7 +12,7 @@ use super::{describe, offsets_file};
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::{Table, print, print_json, print_line};
-use crate::position::{self, Place};
+use crate::position::{self, IsolationLevel, Place};
 
 /// Set the offsets of a group that has no members.
 #[derive(Args, Clone)]
@@ -26,6 +26,9 @@ pub(super) struct Reset {
     #[arg(long, value_name = "POSITION", value_parser = position::parse)]
     #[arg(allow_hyphen_values = true, group = "source")]
     to: Option<Place>,
+    /// Which records of transactions the group reads, and --to counts.
+    #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", ignore_case = true)]
+    isolation_level: IsolationLevel,
     /// Copy the offsets of this group.
     #[arg(long, value_name = "GROUP", group = "source")]
     from_group: Option<String>,
@@ -141,7 +144,7 @@ async fn places(
     let all = 0..client.topic(topic).await?.partitions.len() as i32;
     let partitions: Vec<i32> =
         if args.partitions.is_empty() { all.collect() } else { args.partitions.clone() };
-    let wanted = to.find(client, topic, &partitions).await?;
+    let wanted = to.find_as(args.isolation_level.into(), client, topic, &partitions).await?;
     Ok(groups::clamp_to_log(client, topic, &wanted).await?)
 }
 

@@ -2,7 +2,8 @@
 
 use clap::Args;
 use ringlane_client::route::{self, Target};
-use ringlane_client::{Client, Error, Position};
+use ringlane_client::{Client, Error, OffsetAt, Position};
+use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::DeleteRecordsRequest;
 use ringlane_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use serde_json::json;
@@ -10,7 +11,7 @@ use serde_json::json;
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::tell;
-use crate::position::{self, Place};
+use crate::position::{self, IsolationLevel, Place};
 use crate::rows::Rows;
 use crate::selection::{self, Topics};
 
@@ -26,10 +27,13 @@ pub(super) struct DeleteRecords {
     #[command(flatten)]
     topics: Topics,
     /// The first record to retain: an offset, a time (RFC 3339), `@` and ms since 1970, `-5` for
-    /// the last five offsets of each partition, or `latest` to retain nothing.
+    /// the last five records of each partition, or `latest` to retain nothing.
     #[arg(long, value_name = "POSITION", value_parser = position::parse)]
     #[arg(allow_hyphen_values = true)]
     before: Place,
+    /// Which records of transactions --before counts.
+    #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", ignore_case = true)]
+    isolation_level: IsolationLevel,
     /// Only these partitions.
     #[arg(long = "partition", short, value_name = "PARTITION", value_delimiter = ',')]
     partitions: Vec<i32>,
@@ -79,7 +83,21 @@ async fn plan(client: &Client, topic: &str, args: &DeleteRecords) -> Result<Vec<
     let partitions = selection::partitions(client, topic, &args.partitions).await?;
     let starts = Place::At(Position::Earliest).find(client, topic, &partitions).await?;
     let earlier_ends = Place::At(Position::Latest).find(client, topic, &partitions).await?;
-    let wanted = args.before.find(client, topic, &partitions).await?;
+    let found = args.before.find_as(args.isolation_level.into(), client, topic, &partitions).await;
+    let wanted = match (found, args.before) {
+        // Deleting needs no permission to read.
+        (Err(error), Place::Last(count))
+            if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) =>
+        {
+            tell(format!(
+                "ringlane: without the permission to read {topic}, -{count} counts offsets, \
+                 of which some may have no record"
+            ));
+            let step_back = |end: &OffsetAt| OffsetAt { offset: end.offset - count, ..*end };
+            earlier_ends.iter().map(step_back).collect()
+        }
+        (found, _) => found?,
+    };
     let mut trims = Vec::new();
     for ((start, wanted), end) in starts.iter().zip(wanted).zip(earlier_ends) {
         let (partition, old_start, end) = (start.partition, start.offset, end.offset);

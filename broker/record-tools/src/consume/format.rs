@@ -4,7 +4,7 @@ use std::io::Write;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use ringlane_batch::Record;
+use ringlane_batch::{Header, Record};
 use ringlane_schemas::framing::SchemaId;
 use serde_json::{Map, Value, json};
 
@@ -178,13 +178,7 @@ pub(super) fn write_json(
     for (name, bytes, _) in parts.iter().filter(|(_, _, json)| json.is_none()) {
         insert_bytes(&mut object, name, *bytes);
     }
-    let header = |header: ringlane_batch::Header<'_>| {
-        let mut object = Map::new();
-        object.insert("key".into(), json!(header.key_text()));
-        insert_bytes(&mut object, "value", header.value);
-        Value::Object(object)
-    };
-    object.insert("headers".into(), record.headers.clone().map(header).collect());
+    object.insert("headers".into(), record.headers.clone().map(header_json).collect());
     serde_json::to_writer(&mut *buffer, &object).expect("memory takes what is written");
     // Decoded JSON is appended as text, so that its numbers and the order of its keys stay.
     buffer.pop();
@@ -195,6 +189,15 @@ pub(super) fn write_json(
             .expect("memory takes what is written");
     }
     buffer.extend_from_slice(b"}\n");
+}
+
+/// A name that is not UTF-8 is also in base64, because `key` cannot hold it exactly.
+pub(crate) fn header_json(header: Header<'_>) -> Value {
+    let mut object = Map::new();
+    object.insert("key".into(), json!(header.key_text()));
+    insert_bytes(&mut object, "key", Some(header.key));
+    insert_bytes(&mut object, "value", header.value);
+    Value::Object(object)
 }
 
 /// Text as it is; other bytes in base64, under a name that says so.
@@ -212,7 +215,7 @@ pub(crate) fn insert_bytes(object: &mut Map<String, Value>, name: &str, bytes: O
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ringlane_batch::{BatchBuilder, BatchView, Codec, Header, TimestampMs};
+    use ringlane_batch::{BatchBuilder, BatchView, Codec, TimestampMs};
 
     fn with_record(check: impl FnOnce(&Record<'_>)) {
         let mut builder = BatchBuilder::new(Codec::None);

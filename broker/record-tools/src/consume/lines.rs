@@ -7,18 +7,21 @@ use std::time::Duration;
 use ringlane_batch::Record;
 use ringlane_cli::escape;
 use ringlane_cli::failure::Failure;
-use ringlane_reactor::{Backoff, Either, File, Reactor, race};
+use ringlane_reactor::{Either, File, Reactor, race};
 
 use super::decode::Decoded;
 use super::format::{Format, write_json};
+use super::pipe::Pipe;
 use super::written::Written;
 
-/// The longest pause between two looks at what the reader of a pipe has taken.
-const PAUSE_MAX: Duration = Duration::from_millis(50);
+/// How often an idle command checks that it still has a reader.
+const READER_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Lines {
     reactor: Reactor,
     stdout: File,
+    /// Set by the first flush that has to know what a pipe's reader has taken.
+    pipe: Option<Pipe>,
     style: Style,
     /// Only a terminal gets control characters escaped. A pipe or a file gets the exact bytes.
     is_terminal: bool,
@@ -38,7 +41,7 @@ impl Lines {
         let stdout = reactor.disk().stdout().map_err(|error| Failure::output(&error))?;
         let (buffer, ends) = (Vec::new(), Vec::new());
         let is_terminal = io::stdout().is_terminal();
-        Ok(Self { reactor: reactor.clone(), stdout, style, is_terminal, buffer, ends })
+        Ok(Self { reactor: reactor.clone(), stdout, pipe: None, style, is_terminal, buffer, ends })
     }
 
     pub(super) fn add(&mut self, place: (&str, i32), record: &Record<'_>, decoded: &Decoded) {
@@ -63,24 +66,26 @@ impl Lines {
     /// Writes what was added. With `arrives` it counts only once the reader of a pipe has taken it, or
     /// a file has it on disk. A signal ends the wait for a reader that takes nothing.
     pub(super) async fn flush(&mut self, arrives: bool) -> Written {
+        if arrives && self.pipe.is_none() {
+            self.pipe = Pipe::new(&self.stdout);
+        }
         let bytes = Rc::new(std::mem::take(&mut self.buffer));
         let mut len = 0;
-        let mut outcome = Ok(());
-        while outcome.is_ok() && len < bytes.len() {
-            let write = self.stdout.write_next(bytes.clone(), len);
-            match race(write, self.reactor.terminated()).await {
-                Either::First(Ok(0)) => outcome = Err(io::ErrorKind::WriteZero.into()),
-                Either::First(Ok(written)) => len += written,
-                Either::First(Err(error)) => outcome = Err(error),
-                Either::Second(()) => outcome = Err(io::ErrorKind::BrokenPipe.into()),
+        let write = async {
+            match &self.pipe {
+                Some(pipe) => self.hand_over(pipe, &bytes, &mut len).await,
+                None => self.write(&bytes, &mut len).await,
             }
-        }
-        if arrives && len > 0 {
-            match self.arrived(len).await {
-                Ok(arrived) if arrived == len => {}
-                Ok(arrived) => (len, outcome) = (arrived, Err(io::ErrorKind::BrokenPipe.into())),
-                Err(error) => (len, outcome) = (0, Err(error)),
-            }
+        };
+        let mut outcome = match race(write, self.reactor.terminated()).await {
+            Either::First(outcome) => outcome,
+            Either::Second(()) => Err(io::ErrorKind::BrokenPipe.into()),
+        };
+        if arrives
+            && len > 0
+            && let Err(error) = self.sync().await
+        {
+            (len, outcome) = (0, Err(error));
         }
         let records = self.ends.partition_point(|&end| end <= len);
         self.ends.clear();
@@ -90,24 +95,46 @@ impl Lines {
         Written { records, outcome: outcome.map_err(|error| Failure::output(&error)) }
     }
 
-    /// Waits until the last `len` bytes are where they belong, and returns how many of them are.
-    async fn arrived(&self, len: usize) -> io::Result<usize> {
-        let mut backoff = Backoff::new(Duration::from_millis(1), PAUSE_MAX);
-        loop {
-            let unread = self.stdout.unread()?;
-            if unread.bytes == 0 {
-                break;
-            }
-            // The kernel tells a writer of room, but not that everything was taken.
-            let wait = race(self.reactor.sleep(backoff.next_delay()), self.reactor.terminated());
-            if unread.is_abandoned || matches!(wait.await, Either::Second(())) {
-                return Ok(len.saturating_sub(unread.bytes));
+    /// Writes `bytes` from `len` on, and advances `len`.
+    async fn write(&self, bytes: &Rc<Vec<u8>>, len: &mut usize) -> io::Result<()> {
+        while *len < bytes.len() {
+            match self.stdout.write_next(bytes.clone(), *len).await? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                written => *len += written,
             }
         }
+        Ok(())
+    }
+
+    /// Writes each line once the one before it was read, and advances `len` over those that were.
+    /// A reader such as `head` takes all that a pipe holds, and discards what it does not need.
+    async fn hand_over(&self, pipe: &Pipe, bytes: &[u8], len: &mut usize) -> io::Result<()> {
+        for &end in &self.ends {
+            for line in bytes[*len..end].split_inclusive(|byte| *byte == b'\n') {
+                self.write(&Rc::new(line.to_vec()), &mut 0).await?;
+                pipe.drained(&self.reactor).await?;
+                *len += line.len();
+            }
+        }
+        Ok(())
+    }
+
+    async fn sync(&self) -> io::Result<()> {
         match self.stdout.sync_data().await {
             // A pipe or a terminal.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(len),
-            synced => synced.map(|()| len),
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
+            synced => synced,
+        }
+    }
+
+    /// Returns once the reader has gone. Without records, no write would notice that.
+    pub(super) async fn abandoned(&self) -> Failure {
+        loop {
+            match self.stdout.is_abandoned() {
+                Ok(false) => self.reactor.sleep(READER_INTERVAL).await,
+                Ok(true) => return Failure::Unread,
+                Err(error) => return Failure::output(&error),
+            }
         }
     }
 }

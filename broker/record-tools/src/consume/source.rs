@@ -5,28 +5,34 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_cli::failure::Failure;
+use ringlane_cli::output::tell;
 use ringlane_cli::position::Place;
 use ringlane_client::{
-    Client, Consumer, ConsumerConfig, Error, Fetched, GroupConfig, GroupConsumer, OffsetReset,
-    Position,
+    Client, Consumer, ConsumerConfig, Error, Fetched, GroupConfig, GroupConsumer, Isolation,
+    OffsetAt, OffsetReset, Position,
 };
 use ringlane_reactor::Instant;
 
 use super::Consume;
 
-/// How often a member of a group looks whether it is at the end.
+/// How often it checks for the end while no records come: positions also move without them.
 const LOOK: Duration = Duration::from_millis(200);
+
+/// After so long without records, it asks whether the ends that it waits for still exist.
+const STALL: Duration = Duration::from_secs(2);
 
 /// An offset for each topic and partition.
 type Offsets = BTreeMap<(Rc<str>, i32), i64>;
 
 pub(super) struct Source {
+    client: Client,
+    isolation: Isolation,
     reader: Reader,
     /// Where each partition ended at the start, if that is where to end.
     ends: Option<Offsets>,
     /// Where partitions are taken that the topics get later.
     growing: Option<Growing>,
-    /// With `--to`: the pieces from after their partition's end since the last assignment.
+    /// Without a group: the pieces from after their partition's end since the last assignment.
     surplus: Option<usize>,
 }
 
@@ -41,12 +47,14 @@ enum Reader {
     Member(Box<GroupConsumer>),
 }
 
-/// Looks `place` up in the partitions that the command reads.
+/// Looks `place` up in the partitions that the command reads. The last records are counted back
+/// from `latest`, so that those produced meanwhile displace none.
 async fn offsets(
     client: &Client,
     topics: &[String],
     args: &Consume,
     place: Place,
+    latest: Option<&Offsets>,
 ) -> Result<Offsets, Error> {
     let mut offsets = Offsets::new();
     for name in topics {
@@ -54,7 +62,14 @@ async fn offsets(
         let all = 0..topic.partitions.len() as i32;
         let partitions: Vec<i32> =
             if args.partitions.is_empty() { all.collect() } else { args.partitions.clone() };
-        let found = place.find_as(args.isolation_level.into(), client, name, &partitions).await?;
+        let end = |&partition: &i32| {
+            let offset = *latest?.get(&(topic.name.clone(), partition))?;
+            Some(OffsetAt { partition, offset, timestamp: -1 })
+        };
+        let found = match partitions.iter().map(end).collect::<Option<Vec<_>>>() {
+            Some(ends) => place.find_before(args.isolation(), client, name, &ends).await?,
+            None => place.find_as(args.isolation(), client, name, &partitions).await?,
+        };
         offsets.extend(found.iter().map(|at| ((topic.name.clone(), at.partition), at.offset)));
     }
     Ok(offsets)
@@ -69,14 +84,15 @@ impl Source {
         for name in topics {
             client.topic(name).await?;
         }
-        let isolation = args.isolation_level.into();
+        let isolation = args.isolation();
         let consumer = ConsumerConfig { isolation, ..Default::default() };
-        let mut ends = None;
+        let mut latest = None;
         if args.until_end || args.to.is_some() {
-            ends = Some(offsets(client, topics, args, Place::At(Position::Latest)).await?);
+            latest = Some(offsets(client, topics, args, Place::At(Position::Latest), None).await?);
         }
+        let mut ends = latest.clone();
         if let (Some(to), Some(ends)) = (args.to, &mut ends) {
-            for (partition, offset) in offsets(client, topics, args, to).await? {
+            for (partition, offset) in offsets(client, topics, args, to, latest.as_ref()).await? {
                 ends.entry(partition).and_modify(|end| *end = offset.min(*end));
             }
         }
@@ -88,10 +104,11 @@ impl Source {
             let config = GroupConfig { start, consumer, ..GroupConfig::new(group, topics) };
             let member = GroupConsumer::new(client, config);
             let reader = Reader::Member(Box::new(member));
-            return Ok(Self { reader, ends, growing: None, surplus: None });
+            let client = client.clone();
+            return Ok(Self { client, isolation, reader, ends, growing: None, surplus: None });
         }
         // Looked up first: whoever starts at the end of a partition is done with it at once.
-        let starts = offsets(client, topics, args, args.from).await?;
+        let starts = offsets(client, topics, args, args.from, latest.as_ref()).await?;
         let reset = match args.from {
             Place::At(Position::Latest) => OffsetReset::Latest,
             Place::At(Position::Offset(_)) => OffsetReset::Fail,
@@ -108,18 +125,21 @@ impl Source {
             look_at: client.reactor().now() + client.config().metadata_max_age,
         };
         let growing = Some(growing).filter(|_| ends.is_none() && args.partitions.is_empty());
-        Ok(Self { reader: Reader::Alone(consumer), ends, growing, surplus: args.to.map(|_| 0) })
+        let reader = Reader::Alone(consumer);
+        Ok(Self { client: client.clone(), isolation, reader, ends, growing, surplus: Some(0) })
     }
 
     /// The next piece; `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Fetched>, Failure> {
+        let reactor = self.client.reactor().clone();
+        let mut stalls_at = reactor.now() + STALL;
         loop {
             if self.is_at_end() {
                 return Ok(None);
             }
             let fetched = match &mut self.reader {
                 Reader::Alone(consumer) => match &mut self.growing {
-                    None => Some(consumer.poll().await?),
+                    None => reactor.timeout(LOOK, consumer.poll()).await.ok().transpose()?,
                     Some(growing) => growing.poll(consumer).await?,
                 },
                 Reader::Member(member) => {
@@ -127,15 +147,47 @@ impl Source {
                     member.poll_within(patience).await?
                 }
             };
-            if let Some(fetched) = fetched
-                && !self.discard_surplus(&fetched)
-            {
-                return Ok(Some(fetched));
+            match fetched {
+                Some(fetched) if !self.discard_surplus(&fetched) => return Ok(Some(fetched)),
+                // A poll returns without records only after the member has joined.
+                None if self.ends.is_some() && self.positions().is_empty() => {
+                    tell("ringlane: other members of the group have all partitions");
+                    return Ok(None);
+                }
+                _ if reactor.now() < stalls_at => {}
+                _ => {
+                    // The consumer reports why a leader does not respond.
+                    let _ = reactor.timeout(STALL, self.lower_ends()).await;
+                    stalls_at = reactor.now() + STALL;
+                }
             }
         }
     }
 
-    /// Returns whether `fetched` is after `--to`, and stops reading the partitions that are. A new
+    /// Gives up the offsets that a truncated or recreated partition no longer has.
+    async fn lower_ends(&mut self) -> Result<(), Error> {
+        let Some(ends) = &mut self.ends else { return Ok(()) };
+        let mut wanted: BTreeMap<Rc<str>, Vec<(i32, Position)>> = BTreeMap::new();
+        for (topic, partition) in ends.keys() {
+            wanted.entry(topic.clone()).or_default().push((*partition, Position::Latest));
+        }
+        for (topic, wanted) in wanted {
+            for latest in self.client.list_offsets_as(self.isolation, &topic, &wanted).await? {
+                let OffsetAt { partition, offset, .. } = latest;
+                let end = ends.get_mut(&(topic.clone(), partition));
+                if let Some(end) = end.filter(|end| offset < **end) {
+                    tell(format!(
+                        "ringlane: {topic}-{partition} was truncated, and now ends at offset \
+                         {offset} instead of {end}"
+                    ));
+                    *end = offset;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether `fetched` is after the end, and stops reading the partitions that are. A new
     /// assignment drops what was fetched for the others, so it waits until as much was wasted.
     fn discard_surplus(&mut self, fetched: &Fetched) -> bool {
         let is_surplus = self.end_of(fetched).is_some_and(|end| fetched.from_offset() >= end);
@@ -146,6 +198,10 @@ impl Source {
         };
         *surplus += 1;
         let positions = consumer.positions();
+        // A new assignment would lose a partition whose position is being looked up.
+        if positions.iter().any(|(.., position)| position.is_none()) {
+            return true;
+        }
         let unfinished = positions.iter().filter_map(|(topic, partition, position)| {
             let (position, end) = ((*position)?, *ends.get(&(topic.clone(), *partition))?);
             (position < end).then_some((&**topic, *partition, Position::Offset(position)))
@@ -158,22 +214,28 @@ impl Source {
         true
     }
 
-    /// Where the partition of `fetched` is to end.
+    /// The offset from which the records of `fetched` are not wanted. A member of a group uses
+    /// all of them, because the group commits what it was handed.
     pub(super) fn end_of(&self, fetched: &Fetched) -> Option<i64> {
-        self.ends.as_ref()?.get(&(fetched.topic.clone(), fetched.partition)).copied()
+        let ends = self.ends.as_ref().filter(|_| matches!(self.reader, Reader::Alone(_)))?;
+        ends.get(&(fetched.topic.clone(), fetched.partition)).copied()
+    }
+
+    fn positions(&self) -> Vec<(Rc<str>, i32, Option<i64>)> {
+        match &self.reader {
+            Reader::Alone(consumer) => consumer.positions(),
+            Reader::Member(member) => member.positions(),
+        }
     }
 
     fn is_at_end(&self) -> bool {
         let Some(ends) = &self.ends else { return false };
-        let positions = match &self.reader {
-            Reader::Alone(consumer) => consumer.positions(),
-            Reader::Member(member) => member.positions(),
-        };
+        let positions = self.positions();
         let is_over = |(topic, partition, position): &(Rc<str>, i32, Option<i64>)| {
             let end = ends.get(&(topic.clone(), *partition)).copied().unwrap_or(0);
             position.is_some_and(|position| position >= end)
         };
-        // A member that has no partition yet, or none to itself, is not at the end of anything.
+        // A member that has no partition yet is not at the end of anything.
         !positions.is_empty() && positions.iter().all(is_over)
     }
 

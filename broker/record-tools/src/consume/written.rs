@@ -57,6 +57,14 @@ impl Output {
         }
     }
 
+    /// Returns once nobody can read the output any more.
+    pub(super) async fn abandoned(&self) -> Failure {
+        match self {
+            Self::Lines(lines) => lines.abandoned().await,
+            Self::Files(_) => std::future::pending().await,
+        }
+    }
+
     /// Makes the files durable that were written.
     pub(super) async fn sync(&self) -> Result<(), Failure> {
         match self {

@@ -1,12 +1,12 @@
 //! How batches, records and entries are printed: columns of a fixed width, as no table of a log fits into memory, or one
 //! JSON object a line.
 
-use ringlane_batch::{Header, Record, TimestampType};
+use ringlane_batch::{Record, TimestampType};
 use ringlane_storage::inspect::{Batch, ProducerEntry};
 use serde_json::{Map, Value, json};
 
 use super::marker::Marker;
-use crate::consume::format::insert_bytes;
+use crate::consume::format::{header_json, insert_bytes};
 
 /// The head over [`batch`] rows.
 pub(super) const BATCH_HEAD: &str = "       BASE        LAST   COUNT    POSITION      BYTES  CODEC    MAX TIMESTAMP  EPOCH   PRODUCER  P.EPOCH    SEQUENCE  CRC  FLAGS";
@@ -114,13 +114,7 @@ pub(super) fn record_json(file: &str, batch: &Batch, record: &Record<'_>) -> Val
     object.insert("sequence".into(), json!(sequence(batch, record)));
     insert_bytes(&mut object, "key", record.key);
     insert_bytes(&mut object, "value", record.value);
-    let header = |header: Header<'_>| {
-        let mut object = Map::new();
-        object.insert("key".into(), json!(header.key_text()));
-        insert_bytes(&mut object, "value", header.value);
-        Value::Object(object)
-    };
-    object.insert("headers".into(), record.headers.clone().map(header).collect());
+    object.insert("headers".into(), record.headers.clone().map(header_json).collect());
     Value::Object(object)
 }
 

@@ -5,11 +5,15 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use ringlane_schemas::without_whitespace;
 use serde_json::value::RawValue;
-use serde_json::{Map, Value};
 
 /// Its key, and its value if it has one.
-type OwnedHeader = (String, Option<Vec<u8>>);
+type OwnedHeader = (Vec<u8>, Option<Vec<u8>>);
+
+/// Members stay as they were written. Parsing them would round numbers, sort fields and drop
+/// repeated ones, and a key that changes so belongs to another partition.
+type Object<'a> = BTreeMap<String, &'a RawValue>;
 
 /// A record that owns its parts.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -39,19 +43,17 @@ const NAMES: [&str; 11] = [
 
 /// Reads a line; the error says what is wrong with it. `has_schema` is for the key and the value.
 pub(super) fn parse(line: &[u8], has_schema: [bool; 2]) -> Result<JsonRecord, String> {
-    let object: Map<String, Value> = serde_json::from_slice(line).map_err(|error| {
+    let object: Object<'_> = serde_json::from_slice(line).map_err(|error| {
         format!("it is no record in JSON ({error}), as `ringlane consume --json` prints it")
     })?;
     if let Some(name) = object.keys().find(|name| !NAMES.contains(&name.as_str())) {
         return Err(format!("a record has no {name:?}, only {}", NAMES.join(", ")));
     }
-    let value = part(line, &object, "value", has_schema[1])?;
-    let timestamp = match object.get("timestamp") {
-        None | Some(Value::Null) => None,
-        Some(value) => Some(value.as_i64().ok_or("its timestamp is no number of ms since 1970")?),
-    };
+    let value = part(&object, "value", has_schema[1])?;
+    let timestamp = serde_json::from_str(text_of(&object, "timestamp"))
+        .map_err(|_| "its timestamp is no number of ms since 1970")?;
     Ok(JsonRecord {
-        key: part(line, &object, "key", has_schema[0])?.flatten(),
+        key: part(&object, "key", has_schema[0])?.flatten(),
         value: value.ok_or("it has no value; null stands for a record without one")?,
         headers: headers(&object)?,
         timestamp,
@@ -59,14 +61,19 @@ pub(super) fn parse(line: &[u8], has_schema: [bool; 2]) -> Result<JsonRecord, St
     })
 }
 
-/// The key or the value. For a schema it is the JSON as written, so that numbers keep their digits.
+/// The JSON of a member, which is null if it is missing.
+fn text_of<'a>(object: &Object<'a>, name: &str) -> &'a str {
+    object.get(name).copied().map_or("null", RawValue::get)
+}
+
+/// The key or the value. For a schema it is JSON, also if it is a string.
 fn part(
-    line: &[u8],
-    object: &Map<String, Value>,
+    object: &Object<'_>,
     name: &str,
     has_schema: bool,
 ) -> Result<Option<Option<Vec<u8>>>, String> {
-    if !has_schema && object.contains_key(&format!("{name}_schema_id")) {
+    let is_decoded = object.contains_key(&format!("{name}_schema_id"));
+    if !has_schema && is_decoded {
         let flag = if name == "key" { "--key-schema" } else { "--schema" };
         return Err(format!(
             "its {name} was decoded: name a schema with {flag} to encode it again"
@@ -78,37 +85,43 @@ fn part(
     if object.contains_key(&format!("{name}_base64")) {
         return Err(format!("its {name} is in base64, and a schema needs JSON"));
     }
-    let written: BTreeMap<String, &RawValue> =
-        serde_json::from_slice(line).map_err(|error| error.to_string())?;
-    Ok(written.get(name).map(|json| (json.get() != "null").then(|| json.get().into())))
+    // A null that was decoded had a payload, and must not become a tombstone.
+    let content = |json: &str| (is_decoded || json != "null").then(|| json.as_bytes().to_vec());
+    Ok(object.get(name).map(|json| content(json.get())))
 }
 
 /// What stands under `name`, or in base64 under `name_base64`; `None` when neither is there. Whatever
 /// is neither text nor null counts as the JSON that it is.
-fn bytes(object: &Map<String, Value>, name: &str) -> Result<Option<Option<Vec<u8>>>, String> {
+fn bytes(object: &Object<'_>, name: &str) -> Result<Option<Option<Vec<u8>>>, String> {
     if let Some(encoded) = object.get(&format!("{name}_base64")) {
-        let decoded = encoded.as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
+        let text = serde_json::from_str::<String>(encoded.get()).ok();
+        let decoded = text.and_then(|text| BASE64_STANDARD.decode(text).ok());
         return decoded.map(Some).map(Some).ok_or(format!("its {name}_base64 is no base64"));
     }
-    Ok(object.get(name).map(|value| match value {
-        Value::Null => None,
-        Value::String(text) => Some(text.clone().into_bytes()),
-        other => Some(other.to_string().into_bytes()),
-    }))
+    let text = match object.get(name).map(|json| json.get()) {
+        None => return Ok(None),
+        Some("null") => return Ok(Some(None)),
+        Some(json) if json.starts_with('"') => serde_json::from_str(json).map_err(|_| {
+            format!("its {name} has half of a surrogate pair: write its bytes in {name}_base64")
+        })?,
+        Some(json) => without_whitespace(json),
+    };
+    Ok(Some(Some(text.into_bytes())))
 }
 
-fn headers(object: &Map<String, Value>) -> Result<Vec<OwnedHeader>, String> {
+fn headers(object: &Object<'_>) -> Result<Vec<OwnedHeader>, String> {
     let wrong = || "its headers are no list of {\"key\": ..., \"value\": ...}".to_owned();
-    let list = match object.get("headers") {
-        None | Some(Value::Null) => return Ok(Vec::new()),
-        Some(list) => list.as_array().ok_or_else(wrong)?,
+    let list: Option<Vec<Object<'_>>> =
+        serde_json::from_str(text_of(object, "headers")).map_err(|_| wrong())?;
+    let header = |header: &Object<'_>| {
+        let key = bytes(header, "key")?.flatten().ok_or_else(wrong)?;
+        match bytes(header, "value")? {
+            // A misspelt name would make the value null.
+            None if header.keys().any(|name| name != "key" && name != "key_base64") => Err(wrong()),
+            value => Ok((key, value.flatten())),
+        }
     };
-    let header = |header: &Value| {
-        let header = header.as_object().ok_or_else(wrong)?;
-        let key = header.get("key").and_then(Value::as_str).ok_or_else(wrong)?;
-        Ok((key.to_owned(), bytes(header, "value")?.flatten()))
-    };
-    list.iter().map(header).collect()
+    list.iter().flatten().map(header).collect()
 }
 
 #[cfg(test)]
@@ -143,6 +156,8 @@ mod tests {
             r#"{"value_base64":"%"}"#,
             r#"{"value":{},"value_schema_id":1}"#,
             r#"{"value":"v","headers":{"a":"1"}}"#,
+            r#"{"value":"v","headers":[{"key":"a","vlaue":"1"}]}"#,
+            r#"{"value":"\ud800"}"#,
             r#"{"value":"v","timestamp":"now"}"#,
         ] {
             assert!(parse(bad.as_bytes(), [false; 2]).is_err(), "{bad}");

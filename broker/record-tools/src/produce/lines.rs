@@ -2,12 +2,13 @@
 
 use ringlane_batch::Header;
 use ringlane_cli::failure::Failure;
+use ringlane_cli::output::tell;
 use ringlane_client::ProducerRecord;
 use ringlane_reactor::Reactor;
-use ringlane_schemas::encoding::Transcoder;
 
 use super::Sink;
 use super::json::{self, JsonRecord};
+use super::splitter::{Mode, Splitter};
 
 /// How much is read at once.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -23,7 +24,13 @@ pub(super) enum Form<'a> {
     Json,
 }
 
-/// Puts each line into `sink`, without its newline; the last may lack one.
+impl<'a> Form<'a> {
+    fn separator(self) -> &'a [u8] {
+        if let Self::KeyAndValue(separator) = self { separator } else { &[] }
+    }
+}
+
+/// Puts each line into `sink`, without its line end; the last may lack one.
 pub(super) async fn produce(
     reactor: &Reactor,
     sink: &Sink<'_>,
@@ -32,26 +39,26 @@ pub(super) async fn produce(
     let failed = |error| Failure::Failed(format!("cannot read standard input: {error}"));
     let stdin = reactor.disk().stdin().map_err(failed)?;
     let mut number = 0;
-    let mut pending: Vec<u8> = Vec::new();
-    let mut transcoder = is_json(sink, form).then(Transcoder::default);
+    let mut splitter = Splitter::new(mode(sink, form), form.separator());
+    let mut has_warned = false;
     let mut is_ended = false;
     while !is_ended {
-        let mut chunk = stdin.read_at(vec![0; CHUNK_BYTES], 0).await.map_err(failed)?;
+        let chunk = stdin.read_at(vec![0; CHUNK_BYTES], 0).await.map_err(failed)?;
         is_ended = chunk.is_empty();
-        if let Some(transcoder) = &mut transcoder {
-            let unreadable = |why| Failure::Failed(format!("line {}: {why}", number + 1));
-            chunk = transcoder.convert(&chunk).map_err(unreadable)?;
-        }
-        let mut rest = &chunk[..];
-        while let Some(end) = rest.iter().position(|&byte| byte == b'\n') {
-            pending.extend_from_slice(&rest[..end]);
-            rest = &rest[end + 1..];
+        let unreadable = |why| Failure::Failed(format!("line {}: {why}", number + 1));
+        splitter.push(&chunk).map_err(unreadable)?;
+        while let Some(line) = splitter.next_line() {
             number += 1;
-            put(sink, &pending, form, number).await?;
-            pending.clear();
+            put(sink, line, form, number).await?;
+            if !has_warned && let Some(what) = splitter.kept() {
+                has_warned = true;
+                tell(format!(
+                    "ringlane: line {number} {what}, and is stored unchanged; pass --text if the \
+                     input is text, or --binary if it is not"
+                ));
+            }
         }
-        pending.extend_from_slice(rest);
-        if pending.len() > LINE_BYTES_MAX {
+        if splitter.pending_bytes() > LINE_BYTES_MAX {
             let sentence = format!(
                 "line {} has more than {LINE_BYTES_MAX} bytes: no record may be that long; use --file for whole files",
                 number + 1
@@ -59,25 +66,35 @@ pub(super) async fn produce(
             return Err(Failure::Failed(sentence));
         }
     }
-    if !pending.is_empty() {
-        put(sink, &pending, form, number + 1).await?;
-    }
     Ok(())
 }
 
-/// Whether the lines hold JSON. Other lines are bytes, of which none may be dropped or converted.
-fn is_json(sink: &Sink<'_>, form: Form<'_>) -> bool {
-    matches!(form, Form::Json) || sink.encoders.key.is_some() || sink.encoders.value.is_some()
+/// Lines that are only values can be anything, such as the output of `consume`, and stay exact.
+fn mode(sink: &Sink<'_>, form: Form<'_>) -> Mode {
+    match form {
+        _ if sink.args.binary => Mode::Binary,
+        _ if sink.args.text => Mode::Text,
+        Form::KeyAndValue(_) => Mode::MostlyText,
+        Form::Value if sink.encoders.value.is_none() => Mode::MostlyBinary,
+        Form::Value | Form::Json => Mode::Text,
+    }
 }
 
-async fn put(sink: &Sink<'_>, mut line: &[u8], form: Form<'_>, number: u64) -> Result<(), Failure> {
-    if is_json(sink, form) {
-        // Files that were concatenated each start with their own byte order mark.
-        line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
-        if line.trim_ascii().is_empty() {
-            sink.lines.borrow_mut().skip(sink.ledger.borrow().record_count());
-            return Ok(());
+/// Whether `line` is blank, and cannot be a record.
+fn is_skipped(sink: &Sink<'_>, line: &[u8], form: Form<'_>) -> bool {
+    line.trim_ascii().is_empty()
+        && match form {
+            _ if sink.encoders.key.is_some() || sink.encoders.value.is_some() => true,
+            Form::Json => true,
+            Form::KeyAndValue(separator) => split(line, separator).is_none(),
+            Form::Value => false,
         }
+}
+
+async fn put(sink: &Sink<'_>, line: &[u8], form: Form<'_>, number: u64) -> Result<(), Failure> {
+    if is_skipped(sink, line, form) {
+        sink.lines.borrow_mut().skip(sink.ledger.borrow().record_count());
+        return Ok(());
     }
     let separator = match form {
         Form::Value => return sink.put(None, line).await,
@@ -100,7 +117,7 @@ async fn put(sink: &Sink<'_>, mut line: &[u8], form: Form<'_>, number: u64) -> R
 
 async fn put_json(sink: &Sink<'_>, record: &JsonRecord) -> Result<(), Failure> {
     let own = record.headers.iter();
-    let own = own.map(|(key, value)| Header { key: key.as_bytes(), value: value.as_deref() });
+    let own = own.map(|(key, value)| Header { key, value: value.as_deref() });
     let own = own.filter(|header| !sink.encoders.is_superseded(header));
     let headers: Vec<Header<'_>> = own.chain(sink.headers.iter().copied()).collect();
     let is_decoded = record.is_decoded;

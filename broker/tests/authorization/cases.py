@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from protocol import versions
+from harness.protocol import versions
 
 
 class Case:

@@ -18,7 +18,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from cases import CASES, JOIN, KNOWN_DIFFERENCES, NO_ID, NO_PRODUCER, Case
-from protocol import KEYS, Connection, Values, batch
+from harness import batches
+from harness.protocol import KEYS, Connection, Values
 
 OPERATIONS = {
     "All": 2, "Read": 3, "Write": 4, "Create": 5, "Delete": 6, "Alter": 7, "Describe": 8,
@@ -123,6 +124,14 @@ def leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
         yield path, value
 
 
+def batch(producer_id: int = -1, epoch: int = -1) -> bytes:
+    """Returns a batch of one record, which is transactional if it has a producer."""
+    records = [batches.Record(int(time.time() * 1000), None, b"v")]
+    if epoch < 0:
+        return batches.encode(records)
+    return batches.encode(records, batches.TRANSACTIONAL, producer_id, epoch, base_sequence=0)
+
+
 def insist(admin: Connection, api: str, values: Values, version: int | None = None) -> Values:
     """Repeats a request until it has no error: Kafka applies changes after it responds."""
     deadline = time.monotonic() + 60
@@ -185,7 +194,7 @@ def observe(port: int, trials: list[Trial]) -> dict[str, set[str]]:
         values = override(fixtures[trial.prefix()], trial.case.values)
         connection = Connection(port, trial.user, PASSWORD)
         seen[trial.user] = set(facts(trial, connection.call(trial.case.api, values, trial.version)))
-        connection.file.close()
+        connection.close()
     settle(admin, "done")
     for trial in (trial for trial in trials if trial.case.writes):
         for api, overrides, names in PROBES:

@@ -12,6 +12,7 @@ import os
 import pathlib
 import random
 import re
+import select
 import shutil
 import signal
 import socket
@@ -101,33 +102,53 @@ class Broker:
     pid: int
     ready_ms: float
 
+    @property
+    def port(self) -> int:
+        return int(self.bootstrap.rpartition(":")[2])
+
     def stop(self) -> None:
         raise NotImplementedError
 
 
+class StartupFailed(SystemExit):
+    """Ends the script with its message, unless the script expects it."""
+
+
 class Ringlane(Broker):
-    """Our broker. `ready_ms` is the time from starting the process to its line on stdout."""
+    """Our broker. `ready_ms` is the time from starting the process to its line on stdout.
+
+    Its log is in `folder`, and so is its log directory unless `data` names another place."""
 
     def __init__(
         self, folder: pathlib.Path, settings: Iterable[str] = (), cpus: str | None = None,
-        port: int = 0, program: pathlib.Path | None = None,
+        port: int = 0, program: pathlib.Path | None = None, data: pathlib.Path | None = None,
+        startup_timeout_s: float | None = None,
     ) -> None:
         self.folder = folder
         self.folder.mkdir(parents=True, exist_ok=True)
         command = ["taskset", "-c", cpus] if cpus else []
         command += [str(program or binary()), "start"]
-        listen = [f"listeners=PLAINTEXT://127.0.0.1:{port}", f"log.dirs={self.folder}/data"]
-        for setting in [*listen, *settings, *many_shards(self.folder / "data")]:
+        data = data or self.folder / "data"
+        listen = [f"listeners=PLAINTEXT://127.0.0.1:{port}", f"log.dirs={data}"]
+        for setting in [*listen, *settings, *many_shards(data)]:
             command += ["--set", setting]
         began = time.perf_counter()
         with open(self.folder / "log", "ab") as log:
             self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True)
         atexit.register(self.stop)
         assert self.process.stdout is not None
-        line = self.process.stdout.readline()
+        try:
+            has_output = select.select([self.process.stdout], [], [], startup_timeout_s)[0]
+        except BaseException:
+            # After an interruption the caller has no broker that it could stop.
+            self.kill()
+            raise
+        line = self.process.stdout.readline() if has_output else ""
         self.ready_ms = (time.perf_counter() - began) * 1000
         if not line.startswith("ringlane ready on "):
-            sys.exit(f"the broker did not start: see {self.folder}/log\n{(self.folder / 'log').read_text()[-800:]}")
+            self.kill()
+            log_end = (self.folder / "log").read_text()[-800:]
+            raise StartupFailed(f"the broker did not start: see {self.folder}/log\n{log_end}")
         self.bootstrap = line.split()[-1]
         self.pid = self.process.pid
 

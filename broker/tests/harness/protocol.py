@@ -4,13 +4,14 @@ Values are given by field name, at whichever depth the field is. An array of str
 element unless it is given, so that one flat dictionary describes most requests in all versions.
 """
 
+import collections
 import dataclasses
+import functools
 import io
 import pathlib
 import re
 import socket
 import struct
-import time
 from typing import Any
 
 WIRE = pathlib.Path(__file__).resolve().parents[3] / "net/wire/src"
@@ -40,6 +41,7 @@ class Field:
         return 0 if kind in FORMATS and kind != "uuid" else b""
 
 
+@functools.cache
 def span(text: str) -> range:
     first, _, last = text.rstrip("+").partition("-")
     return range(0) if text == "none" else range(int(first), int(last or 99) + 1)
@@ -57,6 +59,10 @@ def read_schemas() -> dict[str, Field]:
 
 SCHEMAS = read_schemas()
 KEYS = {m[0]: int(m[1]) for m in re.findall(r"(\w+) = (\d+),", (WIRE / "api_key.rs").read_text())}
+ERROR_NAMES = {
+    int(code): name
+    for name, code in re.findall(r"([A-Z_]+) = (-?\d+),", (WIRE / "error_code.rs").read_text())
+}
 
 
 def versions(api: str) -> range:
@@ -79,7 +85,7 @@ class Codec:
 
     def fields(self, parent: Field) -> list[Field]:
         present = (field for field in parent.children if self.version in span(field.words[2]))
-        return [field for field in present if field.option("tag") is None]
+        return [field for field in present if "tag" not in field.words]
 
     def encode_struct(self, parent: Field, values: Values) -> bytes:
         parts = (
@@ -129,37 +135,56 @@ class Codec:
 
 
 class Connection:
-    """A connection to a port on loopback that has logged in with PLAIN."""
+    """A connection to a port on loopback. With a user, it logs in with PLAIN.
 
-    def __init__(self, port: int, user: str, password: str) -> None:
-        with socket.create_connection(("127.0.0.1", port), timeout=60) as stream:
-            self.file = stream.makefile("rwb")
-        self.call("SaslHandshake", {"mechanism": "PLAIN"})
-        login = self.call("SaslAuthenticate", {"auth_bytes": f"\0{user}\0{password}"})
-        assert login["error_code"] == 0, login
+    To pipeline requests, `send` several, and then `receive` as many."""
 
-    def call(self, api: str, values: Values, version: int | None = None) -> Values:
+    def __init__(self, port: int, user: str = "", password: str = "") -> None:
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.correlation_id = 0
+        self.in_flight: collections.deque[tuple[str, Codec, int]] = collections.deque()
+        if user:
+            self.call("SaslHandshake", {"mechanism": "PLAIN"})
+            login = self.call("SaslAuthenticate", {"auth_bytes": f"\0{user}\0{password}"})
+            assert login["error_code"] == 0, login
+
+    def send(self, api: str, values: Values, version: int | None = None) -> None:
         schema = SCHEMAS[api + "Request"]
         version = versions(api)[-1] if version is None else version
         codec = Codec(version, version in span(schema.words[3]))
-        frame = struct.pack(">hhih", KEYS[api], version, 1, 4) + b"test" + b"\0" * codec.is_flexible
-        frame += codec.encode_struct(schema, values)
-        self.file.write(struct.pack(">i", len(frame)) + frame)
-        self.file.flush()
-        data = io.BytesIO(self.file.read(int.from_bytes(self.file.read(4))))
-        if not data.read(5 if codec.is_flexible and api != "ApiVersions" else 4):
+        self.correlation_id += 1
+        frame = struct.pack(">hhih", KEYS[api], version, self.correlation_id, 4) + b"test"
+        frame += b"\0" * codec.is_flexible + codec.encode_struct(schema, values)
+        self.socket.sendall(struct.pack(">i", len(frame)) + frame)
+        if api != "Produce" or values.get("acks"):
+            self.in_flight.append((api, codec, self.correlation_id))
+
+    def receive(self) -> Values:
+        """Returns the next response. ConnectionError if the broker has closed the connection."""
+        api, codec, correlation_id = self.in_flight.popleft()
+        data = io.BytesIO(self.read(int.from_bytes(self.read(4))))
+        assert int.from_bytes(data.read(4)) == correlation_id, f"{api}: a response is out of order"
+        data.read(codec.is_flexible and api != "ApiVersions")
+        response = codec.decode_struct(SCHEMAS[api + "Response"], data)
+        assert not data.read(), f"{api}: the response is longer than its fields"
+        return response
+
+    def call(self, api: str, values: Values, version: int | None = None) -> Values:
+        self.send(api, values, version)
+        try:
+            return self.receive()
+        except ConnectionError:
             return {"error_code": "disconnected"}
-        return codec.decode_struct(SCHEMAS[api + "Response"], data)
 
+    def read(self, count: int) -> bytes:
+        data = bytearray()
+        while len(data) < count:
+            part = self.socket.recv(min(count - len(data), 1 << 20))
+            if not part:
+                raise ConnectionError("the broker has closed the connection")
+            data += part
+        return bytes(data)
 
-def batch(producer_id: int = -1, epoch: int = -1) -> bytes:
-    """Returns a batch of one record, which is transactional if it has a producer."""
-    now, (attributes, sequence) = int(time.time() * 1000), (16, 0) if epoch >= 0 else (0, -1)
-    body = struct.pack(">hiqqqhii", attributes, 0, now, now, producer_id, epoch, sequence, 1)
-    body += b"\x0e\0\0\0\x01\x02v\0"
-    crc = 0xFFFFFFFF
-    for byte in body:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
-    return struct.pack(">qiibI", 0, len(body) + 9, -1, 2, crc ^ 0xFFFFFFFF) + body
+    def close(self) -> None:
+        self.socket.close()

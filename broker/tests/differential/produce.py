@@ -146,6 +146,9 @@ class Producers:
         if not recent:
             return
         batch = self.rng.choice(recent)
+        # Outside a transaction, its sequence would not even be checked.
+        if self.rng.random() < 0.5:
+            producer.add_partitions([batch.partition])
         request = {batch.partition: batch.encode}
         context = self.send(producer, request)
         pair = self.receive(request)[batch.partition]

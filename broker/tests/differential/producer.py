@@ -24,7 +24,7 @@ class SentBatch:
 
     partition: Partition
     encode: Encoder
-    # Its own transaction or a later one in its partition was aborted.
+    # Its own transaction or a later one in its partition was aborted without a new epoch.
     precedes_abort: bool = False
 
 
@@ -110,9 +110,10 @@ class Producer:
         require_same_effect(pair, "producer_epoch")
         for side in SIDES:
             wait_until("markers are written", functools.partial(self.has_markers, side), TIMEOUT_S)
-        for batch in self.sent:
-            batch.precedes_abort |= not is_commit and batch.partition in self.written
-        if version == 5 and not pair[KAFKA]["error_code"]:
+        if self.version < TRANSACTIONS_V2:
+            for batch in self.sent:
+                batch.precedes_abort |= not is_commit and batch.partition in self.added
+        elif not pair[KAFKA]["error_code"]:
             self.begin_epoch(pair[KAFKA]["producer_epoch"])
         self.added.clear()
         self.written.clear()

@@ -1,9 +1,11 @@
 //! Accepting connections, on every shard at once.
 
+use std::cell::Cell;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use crate::combine::first_of;
 use crate::linux::ReservedSocket;
 use crate::side::Side;
 use crate::stream::{Stream, StreamSide};
@@ -14,8 +16,9 @@ pub struct AddressReservation {
     pub(crate) address: SocketAddr,
     /// Keeps the port: bound with SO_REUSEPORT but not listening, so no connection reaches it. None in the simulation,
     /// where nobody else takes an address.
-    #[expect(dead_code, reason = "held for its drop")]
     pub(crate) socket: Option<ReservedSocket>,
+    /// The same port on further addresses of the host.
+    others: Vec<(SocketAddr, ReservedSocket)>,
 }
 
 /// How long [`reserve_address`] waits for a port that is taken. The ring of a process that was killed is taken down by a
@@ -34,7 +37,7 @@ pub fn reserve_address(address: SocketAddr) -> io::Result<AddressReservation> {
     loop {
         match ReservedSocket::bind(address) {
             Ok((address, socket)) => {
-                return Ok(AddressReservation { address, socket: Some(socket) });
+                return Ok(AddressReservation::bound(address, socket));
             }
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && waited < RELEASE_WAIT => {
                 std::thread::sleep(RELEASE_PAUSE);
@@ -74,12 +77,38 @@ impl AddressReservation {
             }
             reserved => reserved,
         };
-        reserved.map(|(address, socket)| Self { address, socket: Some(socket) })
+        reserved.map(|(address, socket)| Self::bound(address, socket))
+    }
+
+    fn bound(address: SocketAddr, socket: ReservedSocket) -> Self {
+        Self { address, socket: Some(socket), others: Vec::new() }
+    }
+
+    /// Reserves the same port on `ip` too, so that one [`Listener`] accepts on both. Does nothing
+    /// if the host lacks that address or its family, as every simulated host does. Never waits.
+    ///
+    /// # Errors
+    /// As bind(2), such as `AddrInUse`. The other addresses stay reserved.
+    pub fn extend_to(&mut self, ip: IpAddr) -> io::Result<()> {
+        if self.socket.is_none() || self.addresses().any(|address| address.ip() == ip) {
+            return Ok(());
+        }
+        match ReservedSocket::bind(SocketAddr::new(ip, self.address.port())) {
+            Ok(other) => self.others.push(other),
+            Err(error) if is_without_ipv6(&error) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Returns [`Self::address`], and then those of [`Self::extend_to`].
+    pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        std::iter::once(self.address).chain(self.others.iter().map(|(address, _)| *address))
     }
 
     /// A simulated host's address.
     pub fn simulated(address: SocketAddr) -> Self {
-        Self { address, socket: None }
+        Self { address, socket: None, others: Vec::new() }
     }
 
     /// The address, with its real port.
@@ -88,10 +117,14 @@ impl AddressReservation {
     }
 }
 
-/// A listening socket of one shard.
-pub struct Listener(Inner);
+/// The listening sockets of one shard, one for each address of a reservation.
+pub struct Listener {
+    sockets: Vec<Socket>,
+    /// Which socket the next accept tries first, so that a busy one starves no other.
+    first: Cell<usize>,
+}
 
-enum Inner {
+enum Socket {
     Uring(uring::Listener),
     Epoll(epoll::Listener),
     Sim(sim::Listener),
@@ -100,18 +133,11 @@ enum Inner {
 impl Listener {
     pub(crate) fn open(
         side: &Side,
-        address: &AddressReservation,
+        reservation: &AddressReservation,
         backlog: u32,
     ) -> io::Result<Self> {
-        Ok(Self(match side {
-            Side::Uring(shard) => {
-                Inner::Uring(uring::Listener::open(shard, address.address, backlog)?)
-            }
-            Side::Epoll(shard) => {
-                Inner::Epoll(epoll::Listener::open(shard, address.address, backlog)?)
-            }
-            Side::Sim(shard) => Inner::Sim(sim::Listener::open(shard, address.address, backlog)?),
-        }))
+        let sockets = reservation.addresses().map(|address| Socket::open(side, address, backlog));
+        Ok(Self { sockets: sockets.collect::<io::Result<_>>()?, first: Cell::new(0) })
     }
 
     /// The next connection.
@@ -119,10 +145,27 @@ impl Listener {
     /// # Errors
     /// As accept(2). Running out of descriptors is such an error: wait, then accept again.
     pub async fn accept(&self) -> io::Result<Stream> {
-        Ok(Stream(match &self.0 {
-            Inner::Uring(listener) => StreamSide::Uring(listener.accept().await?),
-            Inner::Epoll(listener) => StreamSide::Epoll(listener.accept().await?),
-            Inner::Sim(listener) => StreamSide::Sim(listener.accept().await?),
+        let first = self.first.replace((self.first.get() + 1) % self.sockets.len());
+        let (later, sooner) = self.sockets.split_at(first);
+        first_of(sooner.iter().chain(later).map(|socket| Box::pin(socket.accept())).collect()).await
+    }
+}
+
+impl Socket {
+    fn open(side: &Side, address: SocketAddr, backlog: u32) -> io::Result<Self> {
+        Ok(match side {
+            Side::Uring(shard) => Self::Uring(uring::Listener::open(shard, address, backlog)?),
+            Side::Epoll(shard) => Self::Epoll(epoll::Listener::open(shard, address, backlog)?),
+            Side::Sim(shard) => Self::Sim(sim::Listener::open(shard, address, backlog)?),
+        })
+    }
+
+    /// May be cancelled without losing a connection.
+    async fn accept(&self) -> io::Result<Stream> {
+        Ok(Stream(match self {
+            Self::Uring(listener) => StreamSide::Uring(listener.accept().await?),
+            Self::Epoll(listener) => StreamSide::Epoll(listener.accept().await?),
+            Self::Sim(listener) => StreamSide::Sim(listener.accept().await?),
         }))
     }
 }

@@ -176,6 +176,16 @@ impl Stream {
         }
     }
 
+    /// Ends this side's direction (a half-close): the peer reads what was written, and then the end
+    /// of the stream. Reading continues. No write may be in progress or follow.
+    pub fn shutdown_write(&self) {
+        match &self.0 {
+            StreamSide::Uring(stream) => stream.shutdown_write(),
+            StreamSide::Epoll(stream) => stream.shutdown_write(),
+            StreamSide::Sim(stream) => stream.shutdown_write(),
+        }
+    }
+
     /// Ends both directions: a waiting read or write fails.
     pub fn shutdown(&self) {
         match &self.0 {

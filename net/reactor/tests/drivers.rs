@@ -45,6 +45,7 @@ on_both!(
     workers_stay_on_the_cpus_that_they_were_given,
     each_shard_has_its_own_cpus_for_workers,
     a_pipe_and_a_file_in_proc_are_read_to_their_end,
+    a_half_closed_stream_still_receives,
     an_idle_shard_costs_no_cpu,
     a_shards_error_is_the_answer_and_a_start_is_quick,
     a_panic_in_a_task_ends_every_shard_and_reaches_the_caller,
@@ -165,6 +166,19 @@ fn a_pipe_and_a_file_in_proc_are_read_to_their_end(driver: Driver) {
             let refused = disk.read("/proc/version".as_ref(), 3).await.unwrap_err();
             assert_eq!(refused.kind(), io::ErrorKind::FileTooLarge);
         }
+    });
+}
+
+fn a_half_closed_stream_still_receives(driver: Driver) {
+    run(&shards(driver, 1), |reactor| async move {
+        let reserved = loopback();
+        let listener = reactor.listen(&reserved, 1).unwrap();
+        let client = reactor.connect(reserved.address()).await.unwrap();
+        let server = listener.accept().await.unwrap();
+        client.shutdown_write();
+        assert!(server.read().await.unwrap().is_empty());
+        server.write_all(vec![Bytes::from_static(b"7")]).await.unwrap();
+        assert_eq!(&*client.read().await.unwrap(), b"7");
     });
 }
 

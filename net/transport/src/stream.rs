@@ -240,6 +240,11 @@ impl Stream {
         self.shutdown();
     }
 
+    /// Ends this side's direction, without TLS's close_notify. Reading continues.
+    pub fn shutdown_write(&self) {
+        self.socket.shutdown_write();
+    }
+
     /// Ends both directions at once. A waiting read or write fails.
     pub fn shutdown(&self) {
         self.socket.shutdown();

@@ -204,6 +204,12 @@ impl Stream {
         Ok(len)
     }
 
+    pub(crate) fn shutdown_write(&self) {
+        if !self.0.is_detached.get() {
+            socket::shut_down_write(self.0.socket.get_ref());
+        }
+    }
+
     pub(crate) fn shutdown(&self) {
         self.0.is_shut_down.set(true);
         if !self.0.is_detached.get() {

@@ -36,6 +36,12 @@ pub(crate) fn shut_down(fd: &OwnedFd) {
     let _ = net::shutdown(fd, Shutdown::Both);
 }
 
+/// Ends the sending direction of a connection.
+pub(crate) fn shut_down_write(fd: &OwnedFd) {
+    // It fails only where there is nothing left to end.
+    let _ = net::shutdown(fd, Shutdown::Write);
+}
+
 /// Has system calls on the socket answer EAGAIN in place of waiting.
 pub(crate) fn never_block(fd: &OwnedFd) -> io::Result<()> {
     Ok(fcntl_setfl(fd, fcntl_getfl(fd)? | OFlags::NONBLOCK)?)

@@ -255,6 +255,13 @@ impl Network {
         self.close(id, content, timeline);
     }
 
+    /// Sends the end of the stream after what `id` wrote. It still receives.
+    pub(super) fn close_write(&mut self, id: EndId, timeline: &mut Timeline) {
+        if self.end(id).is_some_and(|end| !end.closed && end.error.is_none()) {
+            self.send(id.peer(), Content::End, timeline);
+        }
+    }
+
     fn close(&mut self, id: EndId, last: Content, timeline: &mut Timeline) {
         let Some(end) = self.end(id).filter(|end| !end.closed) else { return };
         end.close();

@@ -149,6 +149,14 @@ impl Stream {
         Ok(())
     }
 
+    pub(crate) fn shutdown_write(&self) {
+        let OpenStream { shard, end, is_detached, .. } = &*self.0;
+        if shard.is_alive() && !is_detached.get() {
+            let world = shard.world();
+            world.network.borrow_mut().close_write(*end, &mut world.timeline.borrow_mut());
+        }
+    }
+
     pub(crate) fn shutdown(&self) {
         self.0.close(false);
     }

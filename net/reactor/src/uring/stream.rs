@@ -194,6 +194,12 @@ impl Stream {
         (sent.map(|sent| sent as usize), parts)
     }
 
+    pub(crate) fn shutdown_write(&self) {
+        if !self.0.receiving.is_detached() {
+            socket::shut_down_write(&self.0.fd);
+        }
+    }
+
     pub(crate) fn shutdown(&self) {
         if !self.0.receiving.is_detached() {
             socket::shut_down(&self.0.fd);

@@ -80,6 +80,10 @@ impl Request {
     }
 
     fn allowance(&self, kind: QuotaKind) -> Option<Allowance> {
+        // It has no principal, and would use up the quota of anonymous clients.
+        if self.peer.is_own_broker {
+            return None;
+        }
         let image = self.shard.image.borrow();
         self.shard.clients.quotas.find(&image, kind, &self.session.principal, &self.client_id)
     }

@@ -28,19 +28,15 @@ use crate::tiering;
 
 type Result<T> = std::result::Result<T, Error>;
 
-/// Serves a request frame in this process. It is passed in, because handlers import this module.
-pub(crate) type LocalCall = fn(Rc<Shard>, Bytes) -> LocalFuture<'static, Option<Bytes>>;
-
 struct ShardHost {
     shard: Rc<Shard>,
-    local_call: LocalCall,
     /// Not the shard's own client: transaction markers must not wait behind these calls.
     clients: [InterBrokerClient; Envelope::LANES],
 }
 
 /// Runs for as long as the shard lives.
-pub(crate) async fn run(shard: Rc<Shard>, local_call: LocalCall) {
-    let host = ShardHost { shard: shard.clone(), local_call, clients: Default::default() };
+pub(crate) async fn run(shard: Rc<Shard>) {
+    let host = ShardHost { shard: shard.clone(), clients: Default::default() };
     let service = Rc::new(Service::new(Rc::new(host)));
     shard.mirrors.0.replace(Rc::downgrade(&service));
     service.run().await;
@@ -134,7 +130,7 @@ impl Host for ShardHost {
     }
 
     fn call_locally(&self, frame: Bytes) -> LocalFuture<'_, Result<Bytes>> {
-        let response = (self.local_call)(self.shard.clone(), frame);
+        let response = self.shard.call_locally(frame);
         Box::pin(async { response.await.ok_or_else(|| Error::unavailable("a request failed")) })
     }
 

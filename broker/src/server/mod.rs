@@ -13,6 +13,7 @@ use ringlane_reactor::{Either, Mesh, Queue, Reactor, race};
 use ringlane_transport::Dialer;
 use tracing::info;
 
+use crate::apis::local::call_locally;
 use crate::cluster::credentials;
 use crate::config::BrokerConfig;
 use crate::loggers::LogFilter;
@@ -126,6 +127,7 @@ impl Broker {
             &self.mesh,
             self.pools.clone(),
         );
+        shard.local_call.get_or_init(|| call_locally);
         let mailbox = self.mesh.mailbox(reactor.shard());
         let _jobs = reactor.spawn(Queue::Client, shard::run_jobs(shard.clone(), mailbox));
         if reactor.shard() != CONTROLLER_SHARD {

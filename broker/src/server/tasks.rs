@@ -7,7 +7,6 @@ use std::rc::Rc;
 use ringlane_reactor::{LocalFuture, Queue, Task};
 use tracing::debug;
 
-use crate::apis::local::call_locally;
 use crate::cluster::{self, credentials, features, liveness, preferred_leaders};
 use crate::connection::{limits, listener};
 use crate::logs::disks::missing::end_report_when_in_sync;
@@ -90,7 +89,7 @@ tasks! {
     "disk faults"         Every  Replication Serving   AtExit        disks::run;
     "scrubbing"           Every  Background  Serving   AtExit        scrub::run;
     "relocation"          Every  Background  Serving   AtExit        relocation::run;
-    "mirrors"             Every  Replication Serving   AtExit        run_mirrors;
+    "mirrors"             Every  Replication Serving   AtExit        mirror::run;
     "ISR changes"         Every  Replication Serving   AtExit        replication::keep_in_sync;
     "generations"         Shard0 Controller  Serving   AfterHandover generations::run;
     "missing logs"        Shard0 Controller  Serving   AfterHandover end_report_when_in_sync;
@@ -107,10 +106,6 @@ async fn compact(shard: Rc<Shard>) {
     if shard.config.log_cleaner_enable {
         compaction::run(shard).await;
     }
-}
-
-fn run_mirrors(shard: Rc<Shard>) -> impl Future<Output = ()> {
-    mirror::run(shard, call_locally)
 }
 
 /// Starts this shard's tasks of `stage`.

@@ -26,12 +26,13 @@ pub(crate) mod tiering;
 mod transactions;
 mod transport;
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ringlane_controller::{BrokerId, ClusterImage, Controller, Topic};
-use ringlane_reactor::{Mesh, Reactor, ShardId};
+use ringlane_reactor::{LocalFuture, Mesh, Reactor, ShardId};
 use ringlane_storage::Cleaner;
 
 use crate::config::{BrokerConfig, TopicConfig};
@@ -82,6 +83,8 @@ pub(crate) use transport::{CallbackRoute, TlsStatus};
 /// The shard that runs the controller and speaks for the broker.
 pub(crate) const CONTROLLER_SHARD: ShardId = ShardId(0);
 
+type LocalCall = fn(Rc<Shard>, Bytes) -> LocalFuture<'static, Option<Bytes>>;
+
 /// Everything that one shard owns. A subsystem has one field.
 pub(crate) struct Shard {
     pub(crate) reactor: Reactor,
@@ -97,6 +100,8 @@ pub(crate) struct Shard {
     pub(crate) lifecycle: Lifecycle,
     /// Runs jobs on other shards.
     pub(crate) router: Router,
+    /// Set by the server, because the handlers import the tasks that call them.
+    pub(crate) local_call: OnceCell<LocalCall>,
     /// The cluster image, as far as this shard has applied it.
     pub(crate) image: Published,
     pub(crate) cluster: ClusterState,
@@ -144,6 +149,7 @@ impl Shard {
             log_filter,
             commit,
             router: Router::new(mesh, reactor.shard(), shards),
+            local_call: OnceCell::new(),
             image: Published::default(),
             lifecycle: Lifecycle::default(),
             cluster: ClusterState::default(),
@@ -172,6 +178,14 @@ impl Shard {
     /// This broker's number.
     pub(crate) fn broker(&self) -> BrokerId {
         BrokerId(self.config.node_id)
+    }
+
+    /// Serves a request frame without a connection, as `apis::local` does.
+    pub(crate) fn call_locally(
+        self: &Rc<Self>,
+        frame: Bytes,
+    ) -> LocalFuture<'static, Option<Bytes>> {
+        self.local_call.get().expect("the server sets it before any task runs")(self.clone(), frame)
     }
 
     /// Returns the broker's settings with the dynamic overrides of `image`.

@@ -5,22 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_batch::{
-    BatchError, BatchView, Decompressor, Limits, PartitionIndex, TimestampMs, TimestampType,
-    recompress, stamp_log_append_time,
-};
+use ringlane_batch::{BatchError, PartitionIndex};
 use ringlane_controller::{BrokerId, Topic};
-use ringlane_reactor::ShardId;
-use ringlane_storage::{AppendError, Origin, ReadError};
+use ringlane_storage::ReadError;
 use ringlane_wire::ErrorCode;
-use ringlane_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use ringlane_wire::frame::{decode_response, encode_request};
+use ringlane_wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
+};
 
 use crate::cluster::Mode;
 use crate::cluster::topic_creation::{self, Wish};
 use crate::config::TopicConfig;
-use crate::partition::{Acks, PartitionKey};
 use crate::peers;
-use crate::shard::Shard;
+use crate::shard::{NODE_CLIENT_ID, Shard};
 
 const ENABLE: &str = "errors.deadletterqueue.group.enable";
 const PRODUCE_VERSION: i16 = 11;
@@ -75,20 +73,6 @@ impl From<ErrorCode> for ProduceError {
     }
 }
 
-impl From<AppendError> for ProduceError {
-    fn from(error: AppendError) -> Self {
-        let code = match error {
-            AppendError::FencedLeaderEpoch { .. } => {
-                return ErrorCode::NOT_LEADER_OR_FOLLOWER.into();
-            }
-            AppendError::LargerThanSegment { .. } => ErrorCode::RECORD_LIST_TOO_LARGE,
-            AppendError::StorageFull | AppendError::Offline(_) => ErrorCode::KAFKA_STORAGE_ERROR,
-            _ => ErrorCode::UNKNOWN_SERVER_ERROR,
-        };
-        Self { code, message: Some(error.to_string()) }
-    }
-}
-
 /// A partition of a dead-letter topic.
 pub(super) struct Destination {
     topic: Arc<Topic>,
@@ -129,32 +113,13 @@ impl Destination {
         Ok(Self { topic, index, bytes_max })
     }
 
-    /// Returns when the whole ISR has the batch.
+    /// Returns when the whole ISR has the batch. It is a Produce request wherever the leader is, so
+    /// the topic's checks apply to every dead letter.
     pub(super) async fn produce(
         &self,
         shard: &Rc<Shard>,
         batch: Bytes,
     ) -> Result<(), DeadLetterError> {
-        let key = (self.topic.id, self.index);
-        let result = match self.topic.partition(self.index).and_then(|it| it.leader_core()) {
-            None => Err(ErrorCode::LEADER_NOT_AVAILABLE.into()),
-            Some(leader) if leader.broker == shard.broker() => {
-                let job = move |shard: &Rc<Shard>| append(shard.clone(), key, batch);
-                shard.router.call(shard, ShardId(leader.core.0), job).await
-            }
-            Some(leader) => self.send(shard, leader.broker, batch).await,
-        };
-        result.map_err(|error| DeadLetterError::Produce(self.topic.name.to_string(), error))
-    }
-
-    async fn send(
-        &self,
-        shard: &Shard,
-        broker: BrokerId,
-        batch: Bytes,
-    ) -> Result<(), ProduceError> {
-        let (image, failed) = (shard.image.current(), ErrorCode::NETWORK_EXCEPTION);
-        let endpoint = peers::endpoint(&image, &shard.config, broker, None).ok_or(failed)?;
         let data = PartitionProduceData { index: self.index.0, records: Some(batch.into()) };
         let name = &self.topic.name;
         let request = ProduceRequest {
@@ -167,15 +132,43 @@ impl Destination {
             }],
             ..Default::default()
         };
-        let client = &shard.share.dead_letter_client;
-        let frame = client.call(shard, broker, endpoint, PRODUCE_VERSION, &request).await;
-        let frame = frame.map_err(|_| failed)?;
-        let response = frame.decode::<ProduceRequest<'_>>().map_err(|_| failed)?;
-        let result = response.responses.first().and_then(|it| it.partition_responses.first());
-        let result = result.ok_or(failed)?;
-        let (code, message) = (result.error_code, result.error_message.map(str::to_owned));
-        if code.is_none() { Ok(()) } else { Err(ProduceError { code, message }) }
+        let result = match self.topic.partition(self.index).and_then(|state| state.leader) {
+            None => Err(ErrorCode::LEADER_NOT_AVAILABLE.into()),
+            Some(leader) if leader == shard.broker() => send_locally(shard, &request).await,
+            Some(leader) => send(shard, leader, &request).await,
+        };
+        result.map_err(|error| DeadLetterError::Produce(name.to_string(), error))
     }
+}
+
+async fn send(
+    shard: &Shard,
+    broker: BrokerId,
+    request: &ProduceRequest<'_>,
+) -> Result<(), ProduceError> {
+    let (image, failed) = (shard.image.current(), ErrorCode::NETWORK_EXCEPTION);
+    let endpoint = peers::endpoint(&image, &shard.config, broker, None).ok_or(failed)?;
+    let client = &shard.share.dead_letter_client;
+    let frame = client.call(shard, broker, endpoint, PRODUCE_VERSION, request).await;
+    let frame = frame.map_err(|_| failed)?;
+    result_of(&frame.decode::<ProduceRequest<'_>>().map_err(|_| failed)?)
+}
+
+async fn send_locally(shard: &Rc<Shard>, request: &ProduceRequest<'_>) -> Result<(), ProduceError> {
+    let failed = ErrorCode::UNKNOWN_SERVER_ERROR;
+    let parts = encode_request(PRODUCE_VERSION, 0, Some(NODE_CLIENT_ID), request);
+    let frame = Bytes::from(parts.map_err(|_| failed)?.concat()).split_off(size_of::<i32>());
+    let frame = shard.call_locally(frame).await.ok_or(failed)?;
+    let response = decode_response::<ProduceRequest<'_>>(&frame, PRODUCE_VERSION);
+    result_of(&response.map_err(|_| failed)?.1)
+}
+
+fn result_of(response: &ProduceResponse<'_>) -> Result<(), ProduceError> {
+    let result = response.responses.first().and_then(|topic| topic.partition_responses.first());
+    let result = result.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)?;
+    let message = result.error_message.map(str::to_owned);
+    let code = result.error_code;
+    if code.is_none() { Ok(()) } else { Err(ProduceError { code, message }) }
 }
 
 async fn create(shard: &Rc<Shard>, name: &str) {
@@ -189,36 +182,4 @@ async fn create(shard: &Rc<Shard>, name: &str) {
     };
     // The caller finds the result in the cluster image.
     let _ = topic_creation::create(shard, vec![topic], Mode::Carry).await;
-}
-
-async fn append(shard: Rc<Shard>, key: PartitionKey, batch: Bytes) -> Result<(), ProduceError> {
-    let led = shard.partitions.find(key).filter(|found| found.leads() && !found.is_stopping());
-    let partition = led.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-    if !partition.has_enough_in_sync() {
-        return Err(ErrorCode::NOT_ENOUGH_REPLICAS.into());
-    }
-    let mut batch = Vec::from(as_stored(batch, &partition.config())?);
-    let (epoch, now_ms) = (partition.leader_epoch(), shard.reactor.wall_clock_ms());
-    if partition.config().message_timestamp_type == TimestampType::LogAppendTime {
-        stamp_log_append_time(&mut batch, TimestampMs(now_ms));
-    }
-    let end = partition.append(&mut batch, Origin::Client, now_ms).await?.last_offset.plus(1);
-    let replicated = partition.acknowledged(end, epoch, Acks::All).await;
-    replicated.map_err(|_| ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND.into())
-}
-
-/// Applies the topic's `compression.type` and `max.message.bytes`, as a produce does.
-fn as_stored(mut batch: Bytes, config: &TopicConfig) -> Result<Bytes, ErrorCode> {
-    let limits = Limits::new(config.max_message_bytes as usize);
-    let view = BatchView::parse(&batch).map_err(|_| ErrorCode::CORRUPT_MESSAGE)?;
-    if let Some(wanted) = config.compression().filter(|wanted| view.codec() != Ok(wanted.codec)) {
-        let bytes =
-            recompress(&view, wanted, &mut Decompressor::new(), limits.decompressed_bytes_max);
-        batch = bytes.map_err(|_| ErrorCode::MESSAGE_TOO_LARGE)?;
-    }
-    if batch.len() > limits.max_message_bytes {
-        Err(ErrorCode::MESSAGE_TOO_LARGE)
-    } else {
-        Ok(batch)
-    }
 }

@@ -57,19 +57,15 @@ fn log_start(brokers: &mut Brokers) -> i64 {
     })
 }
 
-#[test]
-fn a_copy_that_the_topic_refuses_holds_back_no_other_dead_letter() {
-    for is_local in [true, false] {
+/// Rejects a short, a long and a short value. Returns their dead letters in a topic with `settings`
+/// that the queue's broker leads, and in one that another broker leads.
+fn in_both_placements(settings: &'static [(&str, &str)]) -> [Vec<String>; 2] {
+    [true, false].map(|is_local| {
         let mut brokers = start(SETTINGS, &[]);
         let (leader, follower) = leader_and_follower(&mut brokers);
-        run(&mut brokers, async |client| {
+        run(&mut brokers, async move |client| {
             create_dead_letter_topic(client).await;
-            set(
-                client,
-                DEAD,
-                &[("compression.type", "uncompressed"), ("max.message.bytes", "1000")],
-            )
-            .await;
+            set(client, DEAD, settings).await;
         });
         let replicas = [(DEAD, 0, Some(vec![if is_local { leader } else { follower }]))];
         brokers.client(async move |mut it| admin::reassign(&mut it, &replicas).await).unwrap();
@@ -78,8 +74,20 @@ fn a_copy_that_the_topic_refuses_holds_back_no_other_dead_letter() {
             produce(client, (TOPIC, 0), &["a", &"x".repeat(1500), "b"]).await;
             reject(client, 3).await;
         });
-        assert_eq!(outcome(&mut brokers).0, ["a", "", "b"]);
-    }
+        outcome(&mut brokers).0
+    })
+}
+
+#[test]
+fn a_copy_that_the_topic_refuses_holds_back_no_other_dead_letter() {
+    let settings = &[("compression.type", "uncompressed"), ("max.message.bytes", "1000")];
+    assert_eq!(in_both_placements(settings), [["a", "", "b"]; 2]);
+}
+
+#[test]
+fn a_value_without_a_schema_is_left_out_wherever_its_topic_is_led() {
+    let settings = &[("confluent.value.schema.validation", "true")];
+    assert_eq!(in_both_placements(settings), [[""; 3]; 2]);
 }
 
 #[test]

@@ -53,7 +53,7 @@ settings! {
         "Comma-separated host:port addresses of controllers, used to find the cluster to join.";
     fixed listeners: Endpoints = Endpoints::default(), "listeners", any,
         "Comma-separated addresses to listen on, each as NAME://host:port. An empty host binds all \
-         interfaces. If unset: PLAINTEXT://127.0.0.1:9092.";
+         interfaces. If unset, it follows advertised.listeners, or is port 9092 of localhost.";
     fixed advertised_listeners: Endpoints = Endpoints::default(), "advertised.listeners", any,
         "The addresses given to clients and other brokers, if they differ from listeners.";
     fixed listener_security_protocol_map: String = "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT".into(), "listener.security.protocol.map", any,
@@ -314,10 +314,10 @@ settings! {
     fixed controller_listener_names: String as List = String::new(), "controller.listener.names", any,
         "Comma-separated names of the controller listeners. Nodes connect to the first. They are \
          not advertised to clients.";
-    fixed metrics_listener: String = "127.0.0.1:9404".into(), "ringlane.metrics.listener", metrics_listener,
+    fixed metrics_listener: String = "localhost:9404".into(), "ringlane.metrics.listener", metrics_listener,
         "HTTP address for /metrics, /health, /live and /ready: ADDRESS:PORT, or :PORT for all \
          interfaces. Empty disables them. If the port is in use, the broker starts without them.";
-    fixed console_listener: String = "127.0.0.1:9480".into(), "ringlane.console.listener",
+    fixed console_listener: String = "localhost:9480".into(), "ringlane.console.listener",
         http::listener,
         "Address of the web console: ADDRESS:PORT, or :PORT for all interfaces. With https:// in \
          front, it uses the ssl.* settings. Empty disables it. If the port is in use, the broker \

@@ -8,15 +8,13 @@ use std::collections::BTreeMap;
 use ringlane_properties::Property;
 
 use super::error::ConfigError;
-use super::other_keys::{self, Known};
+use super::implied::{ADVERTISED, LISTENERS, last_given, setting_of};
 use super::security::is_security_key;
 
 /// The variable that makes a broker read its settings from the environment.
 pub const FROM_ENV: &str = "RINGLANE_FROM_ENV";
 
 const SECRETS: &str = "/etc/kafka/secrets";
-const LISTENERS: &str = "listeners";
-const ADVERTISED: &str = "advertised.listeners";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 
@@ -135,27 +133,13 @@ fn unescape(value: &str) -> String {
     }
 }
 
-fn setting_of(key: &str) -> Option<&'static str> {
-    match other_keys::find(&key.to_ascii_lowercase())? {
-        Known::Setting(name) | Known::InUnits(name, _) => Some(name),
-        Known::WithoutEffect(_) => None,
-    }
-}
-
-fn last_given<'a>(all: &'a [Property], setting: &str) -> Option<&'a Property> {
-    all.iter().rfind(|property| setting_of(&property.key) == Some(setting))
-}
-
-/// Returns values for settings that `given` lacks: the advertised listeners on all interfaces,
-/// Bitnami's demand for client certificates, and the image's `defaults`.
-pub(super) fn implied(given: &[Property], mut defaults: Vec<Property>) -> Vec<Property> {
+/// Returns values for settings that `given` lacks: Bitnami's demand for client certificates, and
+/// the image's `defaults`.
+pub(super) fn defaults(given: &[Property], mut defaults: Vec<Property>) -> Vec<Property> {
     defaults.retain(|it| setting_of(&it.key).is_none_or(|name| last_given(given, name).is_none()));
     if last_given(given, LISTENERS).is_some() {
         // The default advertised address belongs to the default listener.
         defaults.retain(|property| property.key != ADVERTISED);
-    } else if let Some(advertised) = last_given(given, ADVERTISED) {
-        let bound: Vec<String> = advertised.value.split(',').map(on_all_interfaces).collect();
-        defaults.push(Property::new(&advertised.place, LISTENERS, bound.join(",")));
     }
     // There, certificates may be a cluster's only login without any variable that says so.
     let has_bitnami_keys =
@@ -165,29 +149,4 @@ pub(super) fn implied(given: &[Property], mut defaults: Vec<Property>) -> Vec<Pr
         defaults.push(Property::new(place, CLIENT_AUTH, "required"));
     }
     defaults
-}
-
-fn on_all_interfaces(listener: &str) -> String {
-    match (listener.split_once("://"), listener.rsplit_once(':')) {
-        (Some((name, _)), Some((_, port))) => format!("{name}://:{port}"),
-        _ => listener.to_owned(),
-    }
-}
-
-/// Warns about common settings of Kafka containers that put data at risk.
-pub(super) fn warnings(given: &[Property]) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if let Some(dirs) = last_given(given, "log.dirs").filter(|it| it.value.starts_with("/tmp/")) {
-        warnings.push(format!(
-            "{dirs:?} is outside the image's volume, /var/lib/kafka/data: unless you mount a \
-             volume there, the records are deleted with the container"
-        ));
-    }
-    if let Some(Property { place, .. }) = given.iter().find(|it| it.key == "zookeeper.connect") {
-        warnings.push(format!(
-            "{place}: Ringlane does not use ZooKeeper: without controller.quorum.voters, each \
-             broker forms a cluster of its own"
-        ));
-    }
-    warnings
 }

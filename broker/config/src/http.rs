@@ -22,6 +22,15 @@ impl HttpListener {
     }
 }
 
+/// Returns ::1 if the setting `text` promises `localhost`, which many clients resolve to that
+/// address first. An explicit 127.0.0.1 is taken literally.
+pub fn second_address(text: &str) -> Option<IpAddr> {
+    let text = text.to_ascii_lowercase();
+    let address = text.split_once("://").map_or(text.as_str(), |(_, address)| address);
+    let (host, _) = address.rsplit_once(':')?;
+    matches!(host, "localhost" | "0.0.0.0").then_some(Ipv6Addr::LOCALHOST.into())
+}
+
 /// Takes no host name but `localhost`: a lookup would delay the startup.
 pub(super) fn parse_address(text: &str) -> Option<SocketAddr> {
     let (host, port) = text.rsplit_once(':')?;

@@ -24,6 +24,7 @@ mod group;
 mod group_values;
 #[doc(hidden)]
 pub mod http;
+mod implied;
 #[doc(hidden)]
 pub mod kafka_only;
 mod listeners;

@@ -1,11 +1,16 @@
 //! The listeners to open, for clients and for controllers, each with what it speaks and the address
 //! that others are told.
 
+use std::net::IpAddr;
+
 use ringlane_transport::SecurityProtocol;
 
 use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::value::{Endpoint, PLAINTEXT};
+
+/// The port of the listener that a broker has without `listeners`.
+pub(super) const DEFAULT_PORT: u16 = 9092;
 
 /// A listener, and the address that its clients are told.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,7 +40,7 @@ impl BrokerConfig {
             served.extend(clients);
             if served.is_empty() {
                 let host = "127.0.0.1".into();
-                served.push(serve(&Endpoint { name: PLAINTEXT.into(), host, port: 9092 }));
+                served.push(serve(&Endpoint { name: PLAINTEXT.into(), host, port: DEFAULT_PORT }));
             }
         }
         if self.is_controller() {
@@ -169,7 +174,33 @@ pub(super) fn check(
     check_advertised(config, &served).map_err(|problem| fault("advertised.listeners", &problem))?;
     check_between_brokers(config, &served)
         .map_err(|problem| fault("inter.broker.listener.name", &problem))?;
+    warnings.extend(served.iter().filter_map(|served| unserved_warning(config, served)));
     Ok(warnings)
+}
+
+/// Whether `host` is a loopback address, as far as that is known without a lookup.
+pub(super) fn is_loopback(host: &str) -> bool {
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.to_canonical().is_loopback())
+}
+
+/// Warns if clients are sent where a listener on loopback is not. A proxy may make that right.
+fn unserved_warning(config: &BrokerConfig, served: &Served) -> Option<String> {
+    let Endpoint { name, host, port } = &served.endpoint;
+    let advertised = served.advertised.as_ref().filter(|_| is_loopback(host))?;
+    let is_default = !config.listeners.0.contains(&served.endpoint);
+    let wanted_port = if advertised.port == 0 { *port } else { advertised.port };
+    let wanted_host = match is_loopback(&advertised.host) {
+        true if !is_default || wanted_port == *port => return None,
+        true => "localhost",
+        false => "",
+    };
+    Some(format!(
+        "advertised.listeners sends the clients of {name} to port {wanted_port} of {:?}, but it \
+         listens only on port {port} of {host}. Unless a proxy forwards their connections, put \
+         {name}://{wanted_host}:{wanted_port} into listeners",
+        advertised.host
+    ))
 }
 
 /// Brokers reach each other where clients do: controllers may be elsewhere.

@@ -12,6 +12,7 @@ use super::connections::listener_limit;
 use super::environment::{self, Environment};
 use super::error::ConfigError;
 use super::given::{Choice, Chosen, Given, choose, parse_argument, resolve};
+use super::implied::{self, Platform};
 use super::{cluster, listeners, security};
 
 /// The settings, and what the operator should know about how they came to be.
@@ -78,13 +79,25 @@ pub fn load_with_environment(
     }
     let arguments = arguments.iter().map(|argument| parse_argument(argument));
     let arguments = arguments.collect::<Result<Vec<_>, _>>()?;
-    if environment.is_enabled() {
-        all.extend(environment.properties().into_iter().chain(arguments));
-        warnings.extend(environment::warnings(&all));
-        all = [environment::implied(&all, parse(defaults)?), all].concat();
-    } else {
-        all.extend(arguments);
-        warnings.extend(environment.ignored_warning());
+    let platform = if environment.is_enabled() { Platform::Container } else { Platform::Host };
+    match platform {
+        Platform::Container => all.extend(environment.properties()),
+        Platform::Host => warnings.extend(environment.ignored_warning()),
+    }
+    all.extend_from_slice(&arguments);
+    warnings.extend(implied::warnings(&all, &arguments, platform));
+    let listeners = implied::listeners(&all, platform);
+    // An image listens on all interfaces by default. On a host, that must not come as a surprise.
+    if let Some(implied) = listeners.as_ref().filter(|_| platform == Platform::Host) {
+        let Property { place, value, .. } = implied;
+        warnings.push(format!(
+            "{place}: listeners is not set, so advertised.listeners implies listeners={value}, \
+             where an empty host means all interfaces; set listeners to choose"
+        ));
+    }
+    all.splice(0..0, listeners);
+    if platform == Platform::Container {
+        all = [environment::defaults(&all, parse(defaults)?), all].concat();
     }
     build(all, warnings)
 }

@@ -29,7 +29,7 @@ const SMALL: [&str; 6] = [
 
 /// Run a local cluster in this terminal, until Ctrl-C.
 ///
-/// Each broker is a process with one shard, and listens on 127.0.0.1. Topics get up to three
+/// Each broker is a process with one shard, and listens on localhost. Topics get up to three
 /// replicas. Kill a broker to watch a failover: it is started again after ten seconds.
 #[derive(Args)]
 #[command(after_help = "Examples:
@@ -99,6 +99,7 @@ impl Dev {
         let node = |index: usize| {
             let mut settings = membership(addresses, index);
             settings.push(format!("log.dirs={}/broker-{}", directory.display(), index + 1));
+            settings.extend(self.listener_settings(addresses[index]));
             settings.extend(SMALL.map(String::from));
             settings.extend(self.http_settings(index));
             settings.extend(self.settings.iter().cloned());
@@ -107,18 +108,33 @@ impl Dev {
         Supervisor::new((0..addresses.len()).map(node).collect(), self.verbose)
     }
 
+    /// The name gives a broker both loopback addresses. Clients are sent to the one of every host.
+    fn listener_settings(&self, address: SocketAddr) -> Vec<String> {
+        let is_given = |key: &str| {
+            let mut given = self.settings.iter().filter_map(|setting| setting.split_once('='));
+            given.any(|(name, _)| name.trim().eq_ignore_ascii_case(key))
+        };
+        if is_given("listeners") {
+            return Vec::new();
+        }
+        vec![
+            format!("listeners=PLAINTEXT://localhost:{}", address.port()),
+            format!("advertised.listeners=PLAINTEXT://{address}"),
+        ]
+    }
+
     /// A cluster on other ports may run beside the default one, so it takes free HTTP ports.
     fn http_settings(&self, index: usize) -> Vec<String> {
         let is_default = self.port == DEFAULT_PORT;
         let metrics_port = if is_default { METRICS_PORT + index } else { 0 };
         let mut settings = vec![
-            format!("ringlane.metrics.listener=127.0.0.1:{metrics_port}"),
+            format!("ringlane.metrics.listener=localhost:{metrics_port}"),
             "ringlane.console.writable=true".to_owned(),
         ];
         if index > 0 {
             settings.push("ringlane.console.listener=".to_owned());
         } else if !is_default {
-            settings.push("ringlane.console.listener=127.0.0.1:0".to_owned());
+            settings.push("ringlane.console.listener=localhost:0".to_owned());
         }
         settings
     }
@@ -132,7 +148,6 @@ fn membership(addresses: &[SocketAddr], index: usize) -> Vec<String> {
     vec![
         format!("node.id={}", index + 1),
         format!("process.roles={roles}"),
-        format!("listeners=PLAINTEXT://{}", addresses[index]),
         format!("controller.quorum.voters={}", voters.collect::<Vec<_>>().join(",")),
         format!("default.replication.factor={replicas}"),
     ]

@@ -28,7 +28,7 @@ mod supervisors;
 
 /// Run a broker, with its controller in it.
 ///
-/// Without arguments it listens on 127.0.0.1:9092, keeps its data in ./ringlane-data and runs
+/// Without arguments it listens on localhost:9092, keeps its data in ./ringlane-data and runs
 /// one shard on each physical core that it may use (in a container: at most as its CPU quota says).
 /// Settings have Kafka's names; ours begin with `ringlane.`.
 ///
@@ -93,10 +93,10 @@ impl Start {
         // So that clients who ask for the settings learn what `auto` has become.
         config.reactor = Some(driver);
         let listeners = listening::reserve(&config, shards)?;
-        listeners
-            .iter()
-            .filter_map(|it| exposure::warning(&config, &it.name, it.shared.address()))
-            .for_each(|warning| warn!("{warning}"));
+        for listener in &listeners {
+            let warning = |address| exposure::warning(&config, &listener.name, address);
+            listener.shared.addresses().filter_map(warning).for_each(|text| warn!("{text}"));
+        }
         let shard_config = ShardConfig {
             driver: Some(driver),
             spin: Duration::from_micros(config.spin_us.unsigned_abs()),

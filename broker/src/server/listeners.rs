@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ringlane_controller::{CoreEndpoint, CoreIndex, Endpoint};
 use ringlane_reactor::{AddressReservation, Queue, race};
+use tracing::info;
 
 use super::tasks::{self, Stage};
 use crate::connection::listener;
@@ -32,6 +33,19 @@ impl ListenerAddresses {
         Endpoint { listener: self.name.clone(), host: self.advertised_host.clone(), port }
     }
 
+    /// Scripts take the rest of the first line for the address, so the others have their own.
+    pub(super) fn log(&self) {
+        let name = &self.name;
+        info!("{name} listens on {}", self.shared.address());
+        for address in self.shared.addresses().skip(1) {
+            info!("{name} also listens on {address}");
+        }
+        info!(
+            "{name} is advertised as {}",
+            join_address(&self.advertised_host, self.advertised_port)
+        );
+    }
+
     pub(super) fn core_endpoints(&self) -> impl Iterator<Item = CoreEndpoint> {
         let cores = (0..).map(CoreIndex).zip(&self.cores);
         cores.map(|(core, address)| CoreEndpoint {
@@ -39,6 +53,10 @@ impl ListenerAddresses {
             endpoint: self.endpoint(address.address().port()),
         })
     }
+}
+
+pub(super) fn join_address(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Makes every shard accept connections. Clients wait for [`begin_serving`].

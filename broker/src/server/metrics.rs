@@ -19,6 +19,7 @@ use super::{load_metrics, share_metrics, tls_metrics, transaction_metrics};
 use crate::balancing;
 use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
+use crate::config::http;
 use crate::group::{Effects, GroupSummary};
 use crate::shard::metrics::Requests;
 use crate::shard::{Health, Shard};
@@ -32,7 +33,8 @@ pub(super) fn start(shard: &Rc<Shard>) -> (Rc<Probes>, Option<Task<()>>) {
     let serve = |address| {
         let (reactor, own, probes) = (shard.reactor.clone(), shard.clone(), probes.clone());
         let page = move |route| respond(own.clone(), probes.clone(), route);
-        let serving = async move { metrics_endpoint::serve(&reactor, address, page).await };
+        let second = http::second_address(&shard.config.metrics_listener);
+        let serving = async move { metrics_endpoint::serve(&reactor, address, second, page).await };
         shard.reactor.spawn(Queue::Background, serving)
     };
     let task = shard.config.metrics_address().map(serve);

@@ -2,7 +2,7 @@
 
 mod page;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ringlane_http::http::{HeaderValue, Method, StatusCode, header};
@@ -33,15 +33,17 @@ pub(crate) enum Route {
     Ready,
 }
 
-/// Serves what `page` returns at `address`. If the port cannot be had, one warning says so.
+/// Serves what `page` returns at `address`, and at its port of `second`. If the port cannot be had,
+/// one warning says so.
 pub(crate) async fn serve<F>(
     reactor: &Reactor,
     address: SocketAddr,
+    second: Option<IpAddr>,
     page: impl Fn(Route) -> F + 'static,
 ) where
     F: Future<Output = Body> + 'static,
 {
-    let (listener, address) = match ringlane_http::listen(reactor, address).await {
+    let (listener, address) = match ringlane_http::listen_also(reactor, address, second).await {
         Ok(listening) => listening,
         Err(error) => {
             let remedy = "set ringlane.metrics.listener to a free port, or to nothing";

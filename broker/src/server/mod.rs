@@ -170,9 +170,7 @@ impl Broker {
                 return Ok(());
             }
         };
-        for at in &self.listeners[..] {
-            info!("{} listens on {}", at.name, at.shared.address());
-        }
+        self.listeners.iter().for_each(ListenerAddresses::log);
         (self.on_ready)(self.listeners[0].shared.address());
         let ended = match race(shutdown::requested(shard), metadata_dir::exclusion(shard)).await {
             Either::First(ended) => ended,

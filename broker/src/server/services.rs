@@ -5,7 +5,7 @@ mod access;
 mod rest;
 
 use std::any::Any;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,8 +18,9 @@ use ringlane_registry::Registry;
 use ringlane_service::{Cluster, Guard, Sessions};
 use tracing::{info, warn};
 
+use super::listeners::join_address;
 use super::{ListenerAddresses, transport};
-use crate::config::http::{HttpListener, TLS_LISTENER};
+use crate::config::http::{HttpListener, TLS_LISTENER, second_address};
 use crate::connection::limits::{self, Ticket};
 use crate::registry::{self, ShardAccess};
 use crate::shard::Shard;
@@ -29,6 +30,8 @@ struct Service {
     /// As in `ringlane.NAME.listener`.
     name: &'static str,
     at: HttpListener,
+    /// A further address with the same port.
+    second: Option<IpAddr>,
     shard: Rc<Shard>,
     listeners: Arc<[ListenerAddresses]>,
 }
@@ -41,7 +44,8 @@ pub(super) async fn start(
     let mut tasks = Vec::new();
     let service = |name, setting: &str| {
         let at = HttpListener::parse(setting).filter(|_| shard.config.is_broker())?;
-        Some(Service { name, at, shard: shard.clone(), listeners: listeners.clone() })
+        let second = second_address(setting);
+        Some(Service { name, at, second, shard: shard.clone(), listeners: listeners.clone() })
     };
     if let Some(console) = service("console", &shard.config.console_listener) {
         tasks.extend(console.prepare().await?);
@@ -181,7 +185,7 @@ impl Service {
     async fn listen(&self, needs_login: bool) -> Result<(Listener, ServerConfig), String> {
         let (name, HttpListener { address, has_tls }) = (self.name, self.at);
         let setting = format!("ringlane.{name}.listener");
-        let listening = ringlane_http::listen(&self.shard.reactor, address).await;
+        let listening = ringlane_http::listen_also(&self.shard.reactor, address, self.second).await;
         let (listener, address) = listening.map_err(|error| {
             format!(
                 "cannot listen on {address}: {error}; set {setting} to a free port, or to nothing"
@@ -207,10 +211,6 @@ impl Service {
         }));
         Ok((listener, config))
     }
-}
-
-fn join_address(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Returns an address at which this host reaches a socket that is bound to `bound`.

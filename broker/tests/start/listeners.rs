@@ -1,6 +1,7 @@
 //! Where a broker listens, and what it tells the clients of each listener.
 
-use std::net::TcpStream;
+use std::fs;
+use std::net::{TcpListener, TcpStream};
 
 use ringlane_wire::messages::metadata::MetadataRequest;
 
@@ -37,6 +38,76 @@ fn without_a_host_a_listener_takes_ipv4_and_ipv6() {
         Ok(_) => assert_eq!(told(&v6), expected),
         // A host without IPv6 has nothing to connect from either.
         Err(error) => assert!(matches!(error.raw_os_error(), Some(97 | 99)), "{error}"),
+    }
+}
+
+/// Returns the loopback addresses of this host, as hosts in an address.
+fn loopback_hosts() -> Vec<&'static str> {
+    let has = |host: &&str| TcpListener::bind(format!("{host}:0")).is_ok();
+    ["127.0.0.1", "[::1]"].into_iter().filter(has).collect()
+}
+
+#[test]
+fn localhost_is_served_on_each_of_its_addresses() {
+    for (host, driver) in [("localhost", "auto"), ("0.0.0.0", "epoll")] {
+        let directory = Directory::new();
+        let own = set(&[
+            &format!("listeners=PLAINTEXT://{host}:0"),
+            "advertised.listeners=PLAINTEXT://localhost:0",
+            &format!("ringlane.reactor={driver}"),
+            "ringlane.core.endpoints=true",
+            &format!("ringlane.metrics.listener={host}:0"),
+            "ringlane.console.listener=localhost:0",
+        ]);
+        let mut launch = Launch::new(&directory, &[arguments(&directory), own].concat());
+        let address = wait_until("it is ready", || launch.address());
+        let http_ports = ["metrics: http://", "console: http://"].map(|prefix| {
+            wait_until("it names the service", || {
+                Some(port(launch.log().split_once(prefix)?.1.split_once('/')?.0).to_owned())
+            })
+        });
+        for loopback in loopback_hosts() {
+            for (_, port) in told(&format!("{loopback}:{}", port(&address))) {
+                assert_serves(&format!("{loopback}:{port}"));
+            }
+            for port in &http_ports {
+                TcpStream::connect(format!("{loopback}:{port}")).expect("it listens there");
+            }
+        }
+        let named = format!("PLAINTEXT is advertised as localhost:{}\n", port(&address));
+        wait_until("it names that address", || launch.log().contains(&named).then_some(()));
+    }
+}
+
+#[test]
+fn a_port_that_is_taken_on_the_second_address_costs_only_a_warning() {
+    // A host without IPv6 has no second address.
+    let Ok(other) = TcpListener::bind("[::1]:0") else { return };
+    let taken = other.local_addr().expect("it is bound");
+    let directory = Directory::new();
+    let own = set(&[&format!("listeners=PLAINTEXT://localhost:{}", taken.port())]);
+    let mut launch = Launch::new(&directory, &[arguments(&directory), own].concat());
+    assert_serves(&wait_until("it is ready", || launch.address()));
+    let warning = format!("PLAINTEXT cannot listen on {taken}");
+    wait_until("it warns", || launch.log().contains(&warning).then_some(()));
+}
+
+#[test]
+fn a_file_that_only_advertises_is_served_there_with_a_warning() {
+    let directory = Directory::new();
+    let file = directory.path("server.properties");
+    let settings = "advertised.listeners=CLIENTS://kafka.example.com:0\n\
+                    listener.security.protocol.map=CLIENTS:PLAINTEXT\n";
+    fs::write(&file, settings).expect("a good disk");
+    let data = format!("log.dirs={}", directory.path("data").display());
+    let config = vec![format!("--config={}", file.display())];
+    let mut launch =
+        Launch::new(&directory, &[config, set(&[&data, "ringlane.shards=1"])].concat());
+    let address = wait_until("it is ready", || launch.address());
+    // A listener on 127.0.0.1 alone would refuse this.
+    assert_eq!(told(&format!("127.0.0.2:{}", port(&address)))[0].0, "kafka.example.com");
+    for warning in ["listeners is not set", "the listener CLIENTS is open"] {
+        wait_until("it warns", || launch.log().contains(warning).then_some(()));
     }
 }
 

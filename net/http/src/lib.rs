@@ -17,7 +17,8 @@ pub use body::{RequestBody, ResponseBody};
 pub use client::{Client, ClientConfig, Download, Error};
 pub use http;
 pub use server::{
-    Abort, Admission, Peer, ServerConfig, StreamingHandler, listen, serve, serve_streaming,
+    Abort, Admission, Peer, ServerConfig, StreamingHandler, listen, listen_also, serve,
+    serve_streaming,
 };
 pub use target::{Query, path_segments};
 

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::cell::Cell;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use hyper::service::service_fn;
 use ringlane_reactor::{Instant, Listener, Queue, Reactor, Stream as Socket, Task};
 use ringlane_transport::http1::{Hangup, Io};
 use ringlane_transport::{Acceptor, Stream};
-use tracing::debug;
+use tracing::{debug, warn};
 
 use crate::body::{Outgoing, Phase, RequestBody, ResponseBody};
 use crate::{Request, Response, TEXT, response};
@@ -99,14 +99,42 @@ pub struct Abort;
 /// # Errors
 /// As bind(2).
 pub async fn listen(reactor: &Reactor, address: SocketAddr) -> io::Result<(Listener, SocketAddr)> {
+    listen_also(reactor, address, None).await
+}
+
+/// Like [`listen`], and also on the same port of `second`, if the host has that address. If another
+/// process has the port there, a warning says so.
+///
+/// # Errors
+/// As bind(2), for `address`.
+pub async fn listen_also(
+    reactor: &Reactor,
+    address: SocketAddr,
+    second: Option<IpAddr>,
+) -> io::Result<(Listener, SocketAddr)> {
+    let mut reserved = when_released(reactor, || reactor.reserve(address)).await?;
+    if let Some(ip) = second
+        && let Err(error) = when_released(reactor, || reserved.extend_to(ip)).await
+    {
+        let first = reserved.address();
+        let second = SocketAddr::new(ip, first.port());
+        warn!("cannot listen on {second}: {error}; free that port, or give clients {first}");
+    }
+    Ok((reactor.listen(&reserved, BACKLOG)?, reserved.address()))
+}
+
+/// Retries `bind` for [`RELEASE_WAIT`] while the port is in use.
+async fn when_released<T>(
+    reactor: &Reactor,
+    mut bind: impl FnMut() -> io::Result<T>,
+) -> io::Result<T> {
     let deadline = reactor.now() + RELEASE_WAIT;
     loop {
-        match reactor.reserve(address) {
-            Ok(reserved) => return Ok((reactor.listen(&reserved, BACKLOG)?, reserved.address())),
+        match bind() {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && reactor.now() < deadline => {
                 reactor.sleep(RETRY_PAUSE).await;
             }
-            Err(error) => return Err(error),
+            result => return result,
         }
     }
 }

@@ -2,13 +2,12 @@
 //! shards.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ringlane::config::{BrokerConfig, Endpoint, Served};
 use ringlane::server::ListenerAddresses;
-use ringlane_reactor::{
-    AddressReservation, hostname, reserve_address, reserve_port, resolve_to_listen,
-};
+use ringlane_reactor::{AddressReservation, hostname, reserve_address, reserve_port, resolve_all};
+use tracing::warn;
 
 /// Takes the addresses of every listener.
 ///
@@ -20,8 +19,10 @@ pub(super) fn reserve(
 ) -> Result<Vec<ListenerAddresses>, String> {
     let served = config.served_listeners();
     let mut all = Vec::new();
+    let mut further = Vec::new();
     for Served { endpoint, advertised, .. } in &served {
-        let shared = reserve_shared(endpoint)?;
+        let (shared, others) = reserve_shared(config, endpoint)?;
+        further.push(others);
         let (host, port) = advertised_address(endpoint, advertised.as_ref())?;
         all.push(ListenerAddresses {
             name: endpoint.name.clone(),
@@ -40,7 +41,30 @@ pub(super) fn reserve(
             all[index].cores = cores.collect::<Result<_, _>>()?;
         }
     }
+    extend(&mut all, &further);
     Ok(all)
+}
+
+/// Adds the `further` addresses of each listener. They come last, so that none takes a port that
+/// another listener asks for, and no startup fails for them.
+fn extend(all: &mut [ListenerAddresses], further: &[Vec<IpAddr>]) {
+    let taken: Vec<SocketAddr> = all.iter().map(|listener| listener.shared.address()).collect();
+    for (ListenerAddresses { name, shared, cores, .. }, ips) in all.iter_mut().zip(further) {
+        for reservation in std::iter::once(shared).chain(cores) {
+            let first = reservation.address();
+            let addresses = ips.iter().map(|ip| SocketAddr::new(*ip, first.port()));
+            for address in addresses.filter(|address| !taken.contains(address)) {
+                // Unlike `extend_to`, this waits for the port of a process that was just killed.
+                drop(reserve_address(address));
+                if let Err(error) = reservation.extend_to(address.ip()) {
+                    warn!(
+                        "{name} cannot listen on {address}: {error}; free that port, or give \
+                         clients {first}"
+                    );
+                }
+            }
+        }
+    }
 }
 
 /// Returns the address that the ready line names: one that can be connected to with IPv4 and with
@@ -52,15 +76,46 @@ pub(super) fn shown(address: SocketAddr, config: &BrokerConfig) -> SocketAddr {
     }
 }
 
-fn reserve_shared(endpoint: &Endpoint) -> Result<AddressReservation, String> {
+/// Also returns the further addresses that the listener should have.
+fn reserve_shared(
+    config: &BrokerConfig,
+    endpoint: &Endpoint,
+) -> Result<(AddressReservation, Vec<IpAddr>), String> {
     let Endpoint { host, port, .. } = endpoint;
     if host.is_empty() {
         let every_address = (Ipv4Addr::UNSPECIFIED, *port).into();
-        return reserve_port(*port).map_err(|error| not_reserved(every_address, &error));
+        let reserved = reserve_port(*port).map_err(|error| not_reserved(every_address, &error))?;
+        return Ok((reserved, Vec::new()));
     }
-    let address = resolve_to_listen(host, *port)
-        .map_err(|error| format!("listeners: the host {host} has no address: {error}"))?;
-    reserve_one(address)
+    let is_default = !config.listeners.0.contains(endpoint);
+    let resolved = if is_default || host.eq_ignore_ascii_case("localhost") {
+        vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]
+    } else {
+        let resolved = resolve_all(host, *port)
+            .map_err(|error| format!("listeners: the host {host} has no address: {error}"))?;
+        // A link-local address is complete only with its scope.
+        if let [only @ SocketAddr::V6(_)] = resolved[..] {
+            return Ok((reserve_one(only)?, Vec::new()));
+        }
+        resolved.iter().map(SocketAddr::ip).collect()
+    };
+    let (first, further) = choose_addresses(&resolved);
+    Ok((reserve_one(SocketAddr::new(first, *port))?, further))
+}
+
+/// Returns the address that a listener needs, and those that it takes where it can. As in Java, the
+/// first is IPv4 if its host has one. But clients may try any, and kcat gives up at a refusal.
+fn choose_addresses(resolved: &[IpAddr]) -> (IpAddr, Vec<IpAddr>) {
+    let first = *resolved.iter().find(|ip| ip.is_ipv4()).unwrap_or(&resolved[0]);
+    if first == Ipv4Addr::UNSPECIFIED {
+        // Not `::`, because a firewall in front of this listener may know only IPv4.
+        return (first, vec![Ipv6Addr::LOCALHOST.into()]);
+    }
+    let is_wanted = |ip: &IpAddr| {
+        let is_usable = matches!(ip, IpAddr::V6(ip) if !ip.is_unicast_link_local());
+        is_usable && *ip != first && (ip.is_loopback() || !first.is_loopback())
+    };
+    (first, resolved.iter().copied().filter(is_wanted).collect())
 }
 
 /// Returns the address for clients: the advertised one, else the listener's own. If the listener
@@ -123,5 +178,22 @@ fn not_reserved(address: SocketAddr, error: &io::Error) -> String {
             "cannot listen on {address}, which is no address of this host: set listeners to one that is, and advertised.listeners to what clients connect to"
         ),
         _ => format!("cannot listen on {address}: {error}; check listeners"),
+    }
+}
+
+#[test]
+fn a_name_gets_both_families_but_never_leaves_loopback() {
+    for (resolved, expected) in [
+        ("127.0.0.1", "127.0.0.1"),
+        ("::1 127.0.0.1", "127.0.0.1 ::1"),
+        ("0.0.0.0", "0.0.0.0 ::1"),
+        ("2001:db8::7 fe80::7 192.0.2.7 192.0.2.8", "192.0.2.7 2001:db8::7"),
+        ("2001:db8::7 127.0.1.1", "127.0.1.1"),
+    ] {
+        let parse = |text: &str| -> Vec<IpAddr> {
+            text.split(' ').map(|ip| ip.parse().expect("an address")).collect()
+        };
+        let (first, further) = choose_addresses(&parse(resolved));
+        assert_eq!([vec![first], further].concat(), parse(expected), "{resolved}");
     }
 }

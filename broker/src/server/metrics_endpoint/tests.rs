@@ -23,7 +23,7 @@ fn world() -> (Simulation, HostId) {
                 _ => Err("fenced\n".to_owned()),
             }
         };
-        serve(&reactor, ADDRESS, page).await;
+        serve(&reactor, ADDRESS, None, page).await;
         Ok(())
     });
     simulation.run_for(Duration::from_millis(10));

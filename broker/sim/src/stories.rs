@@ -14,6 +14,7 @@ mod fetch_plans;
 mod few_descriptors;
 mod foreign_directories;
 mod groups_are_loaded;
+mod half_closed;
 mod many_shards;
 mod moved_after_a_crash;
 mod moved_between_directories;
@@ -32,7 +33,10 @@ mod sync_error;
 mod torn_tail;
 mod wrong_name;
 
+use std::net::IpAddr;
+
 use ringlane_batch::Codec;
+use ringlane_http::{ClientConfig, http};
 use ringlane_wire::ErrorCode;
 
 use crate::client::{Acks, Client, Failure, ProduceSpec, TopicSpec, batch_of};
@@ -46,6 +50,17 @@ impl Client {
     async fn put(&mut self, topic: &str, value: &str) -> Result<i64, Failure> {
         let batch = batch_of(&[value.as_bytes().to_vec()], Codec::None, None);
         self.produce(&ProduceSpec { topic, partition: 0, acks: Acks::All, batch }).await
+    }
+
+    /// Returns the sum of the series that begin with `prefix`, from port 9404 of `host`.
+    pub(crate) async fn metric(&self, host: IpAddr, prefix: &str) -> u64 {
+        let request = http::Request::get(format!("http://{host}:9404/metrics"));
+        let request = request.body(String::new().into()).expect("a valid request");
+        let http = ringlane_http::Client::new(self.reactor(), ClientConfig::default());
+        let response = http.send(request).await.expect("metrics are served");
+        let page = String::from_utf8_lossy(response.body());
+        let lines = page.lines().filter(|line| line.starts_with(prefix));
+        lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
     }
 
     /// Everything in partition 0.

@@ -38,12 +38,12 @@ use ringlane_reactor::Part;
 use ringlane_wire::{ApiKey, Decode, DecodeError, EncodeError, ErrorCode, Message, Reader, frame};
 
 use crate::security::{Operation, ResourceType, Session};
-use crate::shard::Shard;
 use crate::shard::memory::MemoryReservation;
+use crate::shard::{NODE_CLIENT_ID, Shard};
 
 pub use dispatch::TABLE;
 pub(crate) use dispatch::start;
-pub(crate) use peer::{DetachedPeer, Peer};
+pub(crate) use peer::{DetachedPeer, Peer, Stage};
 use records::produce::Produce;
 use throttle::Throttle;
 
@@ -218,6 +218,14 @@ impl Request {
     }
 
     fn count_response(&self, errors: &[ErrorCode], pause_ms: i32) {
+        // These errors are how a follower confirms its leader (`cluster::leadership`).
+        let is_confirmation = self.key == ApiKey::OffsetForLeaderEpoch
+            && *self.client_id == *NODE_CLIENT_ID
+            && matches!(
+                errors,
+                [ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_LEADER_EPOCH]
+            );
+        let errors = if is_confirmation { &[] } else { errors };
         self.shard.metrics.count_errors(self.key, errors);
         if (!errors.is_empty() || pause_ms > 0) && self.key != ApiKey::ApiVersions {
             traffic::count_for_client(self, |traffic| {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use ringlane_batch::TopicId;
-use ringlane_reactor::{Instant, OneshotSender, ShardId, Task};
+use ringlane_reactor::{Instant, Notify, OneshotSender, ShardId, Task};
 use ringlane_sorted::SortedSet;
 
 use super::affinity::Affinity;
@@ -37,6 +37,7 @@ pub(crate) struct Peer {
     /// Closes the connection of a producer that stalls after AddOffsetsToTxn.
     pub(super) stall_timer: RefCell<Option<Task<()>>>,
     pub(crate) affinity: Affinity,
+    pub(crate) ending: Ending,
     /// The client id of its last request.
     client_id: RefCell<Rc<str>>,
     /// The last access to a topic that its session was allowed, under that generation of the ACLs.
@@ -50,6 +51,41 @@ pub(crate) struct Peer {
     pub(super) spare_produces: RefCell<Vec<Produce>>,
     /// Where it has produced with `acks=0` since its last request of another kind.
     pub(super) unacknowledged: RefCell<SortedSet<(ShardId, PartitionKey)>>,
+}
+
+/// How far a client has ended its connection.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stage {
+    #[default]
+    Open,
+    /// It sends no more. It may still read, or may be gone.
+    HalfClosed,
+    /// That was a while ago, so its requests respond with what they have.
+    Overdue,
+}
+
+/// Lets the connection end the waits of its requests.
+#[derive(Default)]
+pub(crate) struct Ending {
+    stage: Cell<Stage>,
+    advanced: Notify,
+}
+
+impl Ending {
+    pub(crate) fn advance(&self, stage: Stage) {
+        self.stage.set(stage);
+        self.advanced.notify_all();
+    }
+
+    pub(super) fn has_reached(&self, stage: Stage) -> bool {
+        self.stage.get() >= stage
+    }
+
+    pub(super) async fn reached(&self, stage: Stage) {
+        while !self.has_reached(stage) {
+            self.advanced.notified().await;
+        }
+    }
 }
 
 /// A [`Peer`] on its way to another shard.
@@ -115,6 +151,7 @@ impl Peer {
             share_sessions: OnceCell::new(),
             stall_timer: RefCell::default(),
             affinity: Affinity::default(),
+            ending: Ending::default(),
             client_id: RefCell::default(),
             allowed: Cell::default(),
             load_slot: Cell::default(),

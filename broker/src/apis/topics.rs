@@ -73,6 +73,17 @@ pub(super) fn authorize(
     }
 }
 
+/// Whether a fetch that is routed with this error still waits for its other partitions, as in
+/// Kafka. Clients ask again without a pause, and no other broker would serve them either.
+pub(super) fn is_unknown_or_denied(error_code: ErrorCode) -> bool {
+    matches!(
+        error_code,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            | ErrorCode::UNKNOWN_TOPIC_ID
+            | ErrorCode::TOPIC_AUTHORIZATION_FAILED
+    )
+}
+
 /// The shard that leads the partition.
 pub(super) fn owner(shard: &Shard, topic: &Topic, index: i32) -> Result<ShardId, ErrorCode> {
     let partition =

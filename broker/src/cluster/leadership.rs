@@ -6,11 +6,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::LeaderEpoch;
-use ringlane_controller::BrokerId;
+use ringlane_controller::{BrokerId, Endpoint};
 use ringlane_reactor::{Notify, join_all, race};
 use ringlane_sorted::SortedSet;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::OffsetForLeaderEpochRequest;
+use ringlane_wire::messages::describe_topic_partitions::{
+    Cursor, DescribeTopicPartitionsRequest, TopicRequest,
+};
 use ringlane_wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
@@ -82,6 +85,53 @@ async fn knows_no_later(
 ) -> bool {
     let image = shard.image.current();
     let Some(endpoint) = peers::endpoint(&image, &shard.config, broker, None) else { return false };
+    let ask = async {
+        // The response to the second request is always an error, which brokers of release 0.5.0
+        // count in their metrics. So it is sent only if the first one does not decide.
+        match describe_epoch(shard, partition, broker, endpoint).await {
+            Err(_) => false,
+            Ok(Some(known)) if known >= epoch => known == epoch,
+            Ok(_) => follows(shard, partition, epoch, broker, endpoint).await,
+        }
+    };
+    shard.reactor.timeout(ANSWER_MAX, Box::pin(ask)).await.unwrap_or(false)
+}
+
+/// Returns the partition's leader epoch in the image of `broker`, if that tells it.
+async fn describe_epoch(
+    shard: &Shard,
+    partition: &Partition,
+    broker: BrokerId,
+    endpoint: &Endpoint,
+) -> Result<Option<LeaderEpoch>, ringlane_client::Error> {
+    let is_denied = &shard.cluster.is_denied_describe;
+    if is_denied.get() {
+        return Ok(None);
+    }
+    let (topic_id, index) = partition.key;
+    let request = DescribeTopicPartitionsRequest {
+        topics: vec![TopicRequest { name: &partition.topic }],
+        response_partition_limit: 1,
+        cursor: Some(Cursor { topic_name: &partition.topic, partition_index: index.0 }),
+    };
+    let frame = shard.cluster.leadership_client.call(shard, broker, endpoint, 0, &request).await?;
+    let response = frame.decode::<DescribeTopicPartitionsRequest<'_>>()?;
+    let Some(topic) = response.topics.first() else { return Ok(None) };
+    if topic.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
+        is_denied.set(true);
+    }
+    let found = topic.partitions.first().filter(|_| topic.topic_id.0 == topic_id.0);
+    Ok(found.map(|found| LeaderEpoch(found.leader_epoch)))
+}
+
+/// Returns whether `broker` follows in `epoch`, or has not heard of it yet.
+async fn follows(
+    shard: &Shard,
+    partition: &Partition,
+    epoch: LeaderEpoch,
+    broker: BrokerId,
+    endpoint: &Endpoint,
+) -> bool {
     let asked = OffsetForLeaderPartition {
         partition: partition.key.1.0,
         current_leader_epoch: epoch.0,
@@ -90,10 +140,9 @@ async fn knows_no_later(
     let topic = OffsetForLeaderTopic { topic: &partition.topic, partitions: vec![asked] };
     let request = OffsetForLeaderEpochRequest { topics: vec![topic], replica_id: shard.broker().0 };
     let answer = shard.cluster.leadership_client.call(shard, broker, endpoint, VERSION, &request);
-    let Ok(Ok(answer)) = shard.reactor.timeout(ANSWER_MAX, answer).await else { return false };
+    let Ok(answer) = answer.await else { return false };
     let Ok(response) = answer.decode::<OffsetForLeaderEpochRequest<'_>>() else { return false };
     let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
-    // A follower in this epoch, and one that has not heard of it yet.
     let follows = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::UNKNOWN_LEADER_EPOCH];
     answers.next().is_some_and(|answer| follows.contains(&answer.error_code))
 }

@@ -1,11 +1,12 @@
-//! Lets a connection that the broker closes first get the responses to its produces. Their records
-//! are in the log, and a producer without a response would write them again.
+//! Sends the responses that a connection owes before it closes. The records of a produce are in the
+//! log, and a producer without a response would write them again.
 
 use std::time::Duration;
 
 use ringlane_reactor::race;
 
 use super::Connection;
+use crate::apis::Stage;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -18,6 +19,37 @@ const LINGER: Duration = Duration::from_millis(100);
 
 /// Bounds the whole wait where produces may never end.
 const URGENT_MAX: Duration = Duration::from_millis(500);
+
+/// How long the fetches of a client that has ended its side go on waiting for records.
+const HALF_CLOSED_FETCH_WAIT: Duration = Duration::from_secs(5);
+
+/// How long such a client stays connected while no response leaves: the default of clients'
+/// `request.timeout.ms`.
+const HALF_CLOSED_IDLE_MAX: Duration = Duration::from_secs(30);
+
+/// Returns when a client that has ended its side has all its responses. Only a failed write shows
+/// that it is gone instead, so the wait is bounded, and its memory counts as left behind meanwhile.
+pub(super) async fn finish_responses(connection: &Connection) {
+    let Connection { shard, account, peer, .. } = connection;
+    let reactor = &shard.reactor;
+    account.end_requests();
+    account.progressed(reactor.now());
+    peer.ending.advance(Stage::HalfClosed);
+    let sent = async {
+        while connection.idle_writer.borrow().is_none() {
+            connection.popped.notified().await;
+        }
+    };
+    let timed_out = async {
+        reactor.sleep(HALF_CLOSED_FETCH_WAIT).await;
+        peer.ending.advance(Stage::Overdue);
+        let deadline = || account.progressed_at() + HALF_CLOSED_IDLE_MAX;
+        while reactor.now() < deadline() {
+            reactor.sleep_until(deadline()).await;
+        }
+    };
+    race(sent, timed_out).await;
+}
 
 /// Returns when the client has its produce responses, has left, or does not read them. No request
 /// may begin any more, and nothing else may read the connection.
@@ -62,7 +94,17 @@ async fn deliver(connection: &Connection) {
 /// Reads until the client leaves. A client that is blocked in a write may read no response, and
 /// closing a socket with unread bytes resets it, which drops what has not been sent.
 async fn discard_requests(connection: &Connection) {
-    while matches!(connection.stream.read_with(|_| ()).await, Ok(1..)) {
-        connection.shard.reactor.yield_if_due().await;
+    let reactor = &connection.shard.reactor;
+    loop {
+        match connection.stream.read_with(|_| ()).await {
+            Ok(0) => break,
+            Ok(_) => reactor.yield_if_due().await,
+            Err(_) => return,
+        }
+    }
+    // It may have ended only its own side.
+    let deadline = reactor.now() + HALF_CLOSED_IDLE_MAX;
+    while owes_response(connection) && reactor.now() < deadline {
+        reactor.sleep(POLL_INTERVAL).await;
     }
 }

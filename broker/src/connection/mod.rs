@@ -284,7 +284,7 @@ async fn exchange(connection: &Rc<Connection>, inbound: Inbound) -> End {
     connection.account.leave();
     if matches!(end, End::Closed(_) | End::Refused(_)) {
         let is_urgent = matches!(end, End::Closed(Closure { is_urgent: true, .. }));
-        Box::pin(closing::finish_produces(connection, is_urgent)).await;
+        race(Box::pin(closing::finish_produces(connection, is_urgent)), &mut writer).await;
     }
     end
 }
@@ -412,7 +412,12 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
             Ok(read) => read,
             Err(refusal) => return End::Refused(refusal.to_string()),
         };
-        let Ok((len @ 1.., framed)) = read else { return End::Gone };
+        let Ok((len, framed)) = read else { return End::Gone };
+        if len == 0 {
+            drop(assembler);
+            Box::pin(closing::finish_responses(connection)).await;
+            return End::Gone;
+        }
         account.receive(len, shard.reactor.coarse_now());
         shard.metrics.bytes_received.add(len as u64);
         if let Err(error) = framed {

@@ -241,8 +241,9 @@ impl Ledger {
             open().for_each(|account| account.check_for_stall());
         }
         let stalled = open().filter(|account| account.stall.borrow().has_stalled());
+        let stalled = stalled.filter(|account| account.has_left.get() || !self.is_full_of_left());
         let victim = stalled.max_by_key(|account| account.held_bytes.get());
-        let victim = victim.filter(|victim| victim.held_bytes.get() > 0 && !self.is_full_of_left());
+        let victim = victim.filter(|victim| victim.held_bytes.get() > 0);
         let next = victim.map_or(self.next_check.get(), |victim| {
             victim.close("stalled at queued.max.request.bytes");
             now + EVICTION_INTERVAL
@@ -282,13 +283,21 @@ impl Account {
         MemoryReservation { account: self.clone(), bytes, _overdraft: self.overdraft.take() }
     }
 
-    /// The connection takes no more requests. What work for it still holds stays on the account
-    /// until it is dropped.
-    pub(crate) fn leave(self: &Rc<Self>) {
+    /// The connection takes no more requests, and its client may be gone. What work for it still
+    /// holds stays on the account until it is dropped.
+    pub(crate) fn end_requests(self: &Rc<Self>) {
         drop(self.take_inbound(self.inbound_bytes.get()));
-        assert!(!self.has_left.replace(true), "a connection leaves once");
-        self.ledger.left_bytes.set(self.ledger.left_bytes.get() + self.held_bytes.get());
-        self.ledger.accounts.borrow_mut().remove(&self.number);
+        self.stop_receiving();
+        if !self.has_left.replace(true) {
+            self.ledger.left_bytes.set(self.ledger.left_bytes.get() + self.held_bytes.get());
+        }
+    }
+
+    /// Like [`Self::end_requests`], for a connection that nothing has to close any more.
+    pub(crate) fn leave(self: &Rc<Self>) {
+        self.end_requests();
+        let removed = self.ledger.accounts.borrow_mut().remove(&self.number);
+        assert!(removed.is_some(), "a connection leaves once");
         self.stream.take();
     }
 
@@ -313,6 +322,10 @@ impl Account {
     /// Notes that the connection took or gave bytes.
     pub(crate) fn progressed(&self, now: Instant) {
         self.progressed_at.set(now);
+    }
+
+    pub(crate) fn progressed_at(&self) -> Instant {
+        self.progressed_at.get()
     }
 
     /// Notes that a frame is complete, so that the broker does not wait for the client's bytes.

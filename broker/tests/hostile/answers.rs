@@ -10,8 +10,36 @@ use ringlane_wire::messages::offset_fetch::OffsetFetchRequestTopic;
 use ringlane_wire::messages::produce::{PartitionProduceData, TopicProduceData};
 use ringlane_wire::{ErrorCode, Records, Uuid, frame};
 
-use crate::support::broker::Broker;
+use crate::support::broker::{Broker, wait_until};
 use crate::support::raw::{Raw, ask};
+
+#[test]
+fn a_half_closed_client_gets_the_response_that_it_waits_for() {
+    let partitions =
+        vec![m::fetch::FetchPartition { partition_max_bytes: 1, ..Default::default() }];
+    let topics = vec![m::fetch::FetchTopic { topic: "idle", topic_id: Uuid::ZERO, partitions }];
+    let fetch = m::FetchRequest { max_wait_ms: 300, min_bytes: 1, topics, ..Default::default() };
+    let fetch = frame::encode_request(12, 7, None, &fetch).expect("a valid request").concat();
+    for driver in ["ringlane.reactor=auto", "ringlane.reactor=epoll"] {
+        let broker = Broker::start(&[driver]);
+        let mut connection = Raw::connect(&broker.address);
+        let topic = MetadataRequestTopic { name: Some("idle"), ..Default::default() };
+        let create = m::MetadataRequest {
+            topics: Some(vec![topic]),
+            allow_auto_topic_creation: true,
+            ..Default::default()
+        };
+        wait_until("the topic exists", || {
+            ask(&mut connection, 9, &create, |found| found.topics[0].error_code.is_none())
+                .then_some(())
+        });
+        connection.write(&fetch);
+        connection.shutdown_write();
+        let response = connection.answer().expect("a response before the end");
+        assert_eq!(frame::correlation_id(&response).ok(), Some(7));
+        assert_eq!(connection.answer(), None);
+    }
+}
 
 #[test]
 fn a_client_is_named_as_kafka_demands() {

@@ -1,7 +1,7 @@
 //! A connection of bytes: frames written by hand, answers read with a deadline. For what no client library would send.
 
 use std::io::{ErrorKind, Read, Write};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use ringlane_wire::{Request, frame};
@@ -46,6 +46,11 @@ impl Raw {
 
     pub(crate) fn write(&mut self, bytes: &[u8]) {
         self.0.write_all(bytes).expect("the broker takes the bytes");
+    }
+
+    /// Ends our side of the connection, as `nc -N` does.
+    pub(crate) fn shutdown_write(&self) {
+        self.0.shutdown(Shutdown::Write).expect("connected");
     }
 
     /// Writes frames until the broker takes no more; the bytes it took, at most `limit`.

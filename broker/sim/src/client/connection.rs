@@ -112,6 +112,17 @@ impl Connection {
         self.stream.write_all(vec![bytes]).await
     }
 
+    /// Ends the client's side of the connection. The responses can still be received.
+    pub(crate) fn shutdown_write(&self) {
+        self.stream.shutdown_write();
+    }
+
+    /// Waits for the next bytes, and returns whether the broker has closed the connection instead.
+    #[cfg(test)]
+    pub(crate) async fn ends(&self) -> bool {
+        self.stream.read().await.is_ok_and(|chunk| chunk.is_empty())
+    }
+
     async fn write<R: Request>(&mut self, version: i16, request: &R) -> io::Result<()> {
         let frame = encode_request(version, self.next_correlation_id, Some("sim"), request)
             .expect("a request that its version can express");

@@ -28,6 +28,7 @@ mod killed_while_it_founds;
 mod last_replica_loses_records;
 mod leader_is_cut_off;
 mod leader_is_killed;
+mod leadership_checks;
 mod load;
 mod lost_disk;
 mod metadata_change_costs;
@@ -58,6 +59,7 @@ mod streams_groups;
 mod tiered;
 mod topic_becomes_durable;
 mod transaction_markers;
+mod unknown_partitions_in_a_fetch;
 mod wrong_directory;
 
 use ringlane_batch::Codec;
@@ -113,6 +115,18 @@ fn put(brokers: &mut Brokers, value: &'static str) -> i64 {
 fn all(brokers: &mut Brokers) -> Vec<String> {
     brokers.client(|mut client| async move {
         insist(&mut client, async |client| client.all(TOPIC).await).await
+    })
+}
+
+/// Returns the sum of the series that begin with `prefix`, over all brokers.
+fn sum_of_metric(brokers: &mut Brokers, prefix: &'static str) -> u64 {
+    let hosts: Vec<_> = brokers.nodes().map(|node| brokers.member(node).address.ip()).collect();
+    brokers.client(async move |client| {
+        let mut sum = 0;
+        for host in hosts {
+            sum += client.metric(host, prefix).await;
+        }
+        sum
     })
 }
 

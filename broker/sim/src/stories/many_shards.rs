@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use ringlane_batch::Codec;
-use ringlane_http::{ClientConfig, http};
 use ringlane_reactor::sim::Options;
 use ringlane_reactor::{Queue, Rng};
 use ringlane_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
@@ -27,14 +26,7 @@ fn serving(seed: u64, shards: u16, settings: &[&str]) -> Cluster {
 
 /// Returns the sum of a counter over all shards.
 async fn counter(client: &Client, name: &str) -> u64 {
-    let request = http::Request::get(format!("http://{}:9404/metrics", BROKER.ip()));
-    let request = request.body(String::new().into()).expect("a valid request");
-    let http = ringlane_http::Client::new(client.reactor(), ClientConfig::default());
-    let response = http.send(request).await.expect("metrics are served");
-    let (page, prefix) =
-        (String::from_utf8_lossy(response.body()), format!("ringlane_{name}_total"));
-    let lines = page.lines().filter(|line| line.starts_with(&prefix));
-    lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
+    client.metric(BROKER.ip(), &format!("ringlane_{name}_total")).await
 }
 
 fn spec(partition: usize, value_bytes: usize) -> ProduceSpec<'static> {

@@ -1,5 +1,6 @@
 //! A client that sends Fetch, Produce, ListOffsets and Fetch on one connection without waiting in
-//! between, and checks that they took effect in that order.
+//! between, and checks that they took effect in that order. Sometimes it half-closes the connection
+//! before it reads the responses.
 
 use ringlane_batch::Codec;
 use ringlane_reactor::Rng;
@@ -21,9 +22,13 @@ pub(super) async fn pipeline(work: Work, mut client: Client, mut rng: Rng) {
     for _ in (0..ROUNDS_MAX).take_while(|_| !work.is_stopping()) {
         let partition = (topic.name.clone(), rng.below(topic.partitions as u64) as i32);
         let max_wait_ms = rng.below(100) as i32;
-        if let Err(failure) = round(&work, &mut client, &partition, max_wait_ms).await {
-            // Responses may be outstanding on its connection.
+        let half_closes = rng.one_in(4);
+        let result = round(&work, &mut client, &partition, max_wait_ms, half_closes).await;
+        // After a failure, responses may be outstanding on its connection.
+        if half_closes || result.is_err() {
             client = client.restarted();
+        }
+        if let Err(failure) = result {
             retry_after(&mut client, &failure, "pipelining requests").await;
         }
         pause(&client, &mut rng, work.poll_ms(200)).await;
@@ -35,6 +40,7 @@ async fn round(
     client: &mut Client,
     name: &PartitionName,
     max_wait_ms: i32,
+    half_closes: bool,
 ) -> Result<(), Failure> {
     let (topic, partition) = (name.0.as_str(), name.1);
     let leader = client.leader(topic, partition).await?;
@@ -50,6 +56,9 @@ async fn round(
     connection.send_produce(&ProduceSpec { topic, partition, acks: Acks::All, batch }).await?;
     connection.send_list_end(&wanted).await?;
     connection.send_fetch(&wanted, 0).await?;
+    if half_closes {
+        connection.shutdown_write();
+    }
 
     let before = unless_refused(connection.high_watermark().await)?;
     let base_offset = connection.produced().await?;

@@ -16,7 +16,8 @@ use super::acknowledgements::{Applied, Parsed};
 use super::queues::{self, Visit};
 use super::response::{self, Fetched};
 use super::session;
-use crate::apis::{Answer, Handled, Request, Started};
+use crate::apis::peer::Stage;
+use crate::apis::{Answer, Handled, Request, Started, topics};
 use crate::partition::PartitionKey;
 use crate::quota::QuotaKind;
 use crate::security::{Operation, Resource};
@@ -28,6 +29,7 @@ use crate::share::acquire::{Delivery, Demand};
 /// A fetch may hold this much even where memory is short.
 const LEAST_BYTES: usize = 64 << 10;
 /// A fetch with a failed partition waits this long at most. Clients retry without a back-off.
+/// As in a Fetch, one that is unknown or denied from the beginning leaves the others their wait.
 const ERROR_WAIT: Duration = Duration::from_millis(50);
 /// The pause between two measurements of a fetch that has fewer than `min_bytes`.
 const MEASURE_PAUSE: Duration = Duration::from_millis(20);
@@ -42,6 +44,7 @@ struct Fetch {
     demand: Demand,
     bytes_min: usize,
     deadline: Instant,
+    has_routed: bool,
     results: Fetched,
     deliveries: Vec<(PartitionKey, Delivery)>,
     /// The bytes in `deliveries`, on the connection's account.
@@ -143,6 +146,7 @@ impl Fetch {
             results: listed.map(|key| (*key, Default::default())).collect(),
             bytes_min: demand.bytes.min(message.min_bytes.max(0) as usize),
             deadline: demand.arrived_at + max_wait(message),
+            has_routed: false,
             deliveries: Vec::new(),
             memory: None,
             key,
@@ -187,8 +191,13 @@ impl Fetch {
                 }
             }
             let readable = queues::wait(shard, self.plan(request));
-            race(readable, shard.reactor.sleep_until(self.deadline)).await;
-            let is_closed = is_here && !shard.share.sessions.borrow().contains(&self.key);
+            let ending = &request.peer.ending;
+            let timeout =
+                race(shard.reactor.sleep_until(self.deadline), ending.reached(Stage::HalfClosed));
+            race(readable, timeout).await;
+            // A session ends with its connection, which must not keep the member's records locked.
+            let is_closed = ending.has_reached(Stage::HalfClosed)
+                || is_here && !shard.share.sessions.borrow().contains(&self.key);
             if is_closed || !request.authorize(Operation::Read, Resource::group(&self.key.0)) {
                 return;
             }
@@ -205,9 +214,16 @@ impl Fetch {
             if self.results.get(&key).is_some_and(|result| result.error.is_some()) {
                 continue;
             }
-            let routed = session::route(request, &image, key);
-            let Ok((owner, topic)) = routed.map_err(|error| self.fail(request, key, error)) else {
-                continue;
+            let (owner, topic) = match session::route(request, &image, key) {
+                Ok(route) => route,
+                Err(error) if !self.has_routed && topics::is_unknown_or_denied(error) => {
+                    self.results.entry(key).or_default().error = Some(error);
+                    continue;
+                }
+                Err(error) => {
+                    self.fail(request, key, error);
+                    continue;
+                }
             };
             let rank = self.settings.rank_of(&topic.name);
             match visits.iter_mut().find(|visit| (visit.owner, visit.rank) == (owner, rank)) {
@@ -221,12 +237,20 @@ impl Fetch {
                 }
             }
         }
+        self.has_routed = true;
+        if visits.is_empty() {
+            self.shorten_wait(request);
+        }
         visits.sort_by_key(|visit| visit.rank);
         visits
     }
 
     fn fail(&mut self, request: &Request, key: PartitionKey, error: ErrorCode) {
         self.results.entry(key).or_default().error = Some(error);
+        self.shorten_wait(request);
+    }
+
+    fn shorten_wait(&mut self, request: &Request) {
         self.deadline = self.deadline.min(request.shard.reactor.now() + ERROR_WAIT);
     }
 

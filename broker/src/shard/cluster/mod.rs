@@ -37,6 +37,8 @@ pub(crate) struct ClusterState {
     /// For leadership checks. A request of `client` may wait for one, so two brokers would block
     /// each other if the checks queued on the same connections.
     pub(crate) leadership_client: client::InterBrokerClient,
+    /// A leadership check has found that this node's principal may not describe topics.
+    pub(crate) is_denied_describe: Cell<bool>,
     /// The block of producer ids that the controller gave this shard.
     pub(crate) producer_ids: producer_ids::ProducerIds,
 }

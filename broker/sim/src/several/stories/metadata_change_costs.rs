@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use ringlane_http::{ClientConfig, http};
 use ringlane_reactor::sim::Options;
 
-use super::{TOPIC, insist};
+use super::{TOPIC, insist, sum_of_metric};
 use crate::client::{TopicSpec, admin};
 use crate::several::Brokers;
 
@@ -15,21 +14,7 @@ const PARTITIONS: i32 = 200;
 fn visited(brokers: &mut Brokers) -> u64 {
     brokers.wait_in_sync();
     brokers.simulation.run_for(Duration::from_secs(1));
-    let hosts: Vec<_> = brokers.nodes().map(|node| brokers.member(node).address.ip()).collect();
-    brokers.client(async move |client| {
-        let http = ringlane_http::Client::new(client.reactor(), ClientConfig::default());
-        let mut sum = 0;
-        for host in hosts {
-            let request = http::Request::get(format!("http://{host}:9404/metrics"));
-            let request = request.body(String::new().into()).expect("a valid request");
-            let response = http.send(request).await.expect("metrics are served");
-            let page = String::from_utf8_lossy(response.body());
-            let name = "ringlane_metadata_partitions_visited_total";
-            let lines = page.lines().filter(|line| line.starts_with(name));
-            sum += lines.filter_map(|it| it.rsplit(' ').next()?.parse::<u64>().ok()).sum::<u64>();
-        }
-        sum
-    })
+    sum_of_metric(brokers, "ringlane_metadata_partitions_visited_total")
 }
 
 fn create(brokers: &mut Brokers, name: &str, partitions: i32) {

@@ -1,6 +1,9 @@
 //! Fetch (KIP-74, KIP-320, KIP-392, KIP-516): returns records. A fetch reads only the active
 //! partitions of its [`Plan`]. If it finds fewer than `min_bytes`, it waits until the plan's ready
 //! list has enough new bytes, or until its deadline. Only then does it read again.
+//!
+//! An error ends the wait. But partitions that are unknown or denied from the beginning are set
+//! aside: their errors go into the response for the others.
 
 mod budget;
 mod response;
@@ -16,8 +19,9 @@ use ringlane_wire::streaming::read_fetch;
 use ringlane_wire::{ErrorCode, Reader};
 
 use super::reading::{PartitionRead, ReadOptions, ReadResult, read_partitions};
+use crate::apis::peer::Stage;
 use crate::apis::scatter::ByOwner;
-use crate::apis::{Answer, Handled, Request, Started};
+use crate::apis::{Answer, Handled, Request, Started, topics};
 use crate::partition::Batches;
 use crate::quota::QuotaKind;
 use crate::shard::memory::MemoryReservation;
@@ -71,6 +75,8 @@ struct Fetch {
     options: ReadOptions,
     deadline: Instant,
     bytes_min: usize,
+    /// How many partitions the first read has set aside.
+    set_aside_count: Option<usize>,
     /// The bytes in `results`, on the connection's account.
     memory: Option<MemoryReservation>,
 }
@@ -112,6 +118,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         options,
         deadline,
         bytes_min: bytes_min as usize,
+        set_aside_count: None,
         memory: None,
         request,
     };
@@ -152,8 +159,11 @@ impl Fetch {
                 let least = download_deadline.get_or_insert_with(|| remote_deadline(shard));
                 (missing_bytes, deadline) = (missing_bytes.max(1), deadline.max(*least));
             }
-            let is_last =
-                missing_bytes == 0 || count >= READS_MAX || shard.reactor.coarse_now() >= deadline;
+            let ending = &self.request.peer.ending;
+            let is_last = missing_bytes == 0
+                || count >= READS_MAX
+                || shard.reactor.coarse_now() >= deadline
+                || ending.has_reached(Stage::Overdue);
             // A read may wait for long, and must not return what was written after a revocation.
             let is_authorized = acl_generation == shard.authorizer.generation();
             if is_last && is_authorized {
@@ -163,7 +173,9 @@ impl Fetch {
             self.memory = None;
             self.results.clear();
             if !is_last {
-                race(self.plan.wait_for(missing_bytes), shard.reactor.sleep_until(deadline)).await;
+                let timeout =
+                    race(shard.reactor.sleep_until(deadline), ending.reached(Stage::Overdue));
+                race(self.plan.wait_for(missing_bytes), timeout).await;
             }
         }
     }
@@ -181,11 +193,15 @@ impl Fetch {
             });
         }
         let (active, mut reads) = (self.plan.active(), ByOwner::new());
+        let mut set_aside_count = 0;
         self.results.reserve(active.len());
         for (index, slot) in active.iter().enumerate() {
             let entry = self.plan.entry(*slot);
             self.results.push(match (&entry.route, entry.idle_point()) {
-                (Err(error_code), _) => (*error_code).into(),
+                (Err(error_code), _) => {
+                    set_aside_count += usize::from(topics::is_unknown_or_denied(*error_code));
+                    (*error_code).into()
+                }
                 (Ok(_), Some(point)) => {
                     let offset = Offset(entry.asked.partition.fetch_offset);
                     ReadResult::empty(point.at(offset), self.kind.read_committed)
@@ -197,6 +213,7 @@ impl Fetch {
                 }
             });
         }
+        self.set_aside_count.get_or_insert(set_aside_count);
         let (mut budget_bytes, mut is_full) = (self.options.bytes_max, false);
         if reads.owner_count() > 0 {
             let account = self.request.held.account();
@@ -208,10 +225,24 @@ impl Fetch {
             memory.set(self.sum(Batches::memory_bytes));
             self.memory = Some(memory);
         }
-        if is_full || self.results.iter().any(ReadResult::is_urgent) {
+        if is_full || self.is_urgent() {
             return 0;
         }
         self.bytes_min.min(budget_bytes).saturating_sub(self.available_bytes())
+    }
+
+    /// Returns whether the response must be sent at once, however few bytes it has.
+    fn is_urgent(&self) -> bool {
+        let mut set_aside_count = 0;
+        let results = self.plan.active().iter().zip(&self.results);
+        for (slot, _) in results.filter(|(_, result)| result.is_urgent()) {
+            match self.plan.entry(*slot).route {
+                Err(error_code) if topics::is_unknown_or_denied(error_code) => set_aside_count += 1,
+                _ => return true,
+            }
+        }
+        // Nothing is left to wait for, or a partition has gone during the wait.
+        set_aside_count == self.plan.len() || Some(set_aside_count) > self.set_aside_count
     }
 
     /// Returns the limit of each partition in `results`.
@@ -292,7 +323,8 @@ impl Fetch {
     /// Returns whether the response would be empty only because remote records are not cached yet.
     fn awaits_download(&self) -> bool {
         self.results.iter().any(|result| result.is_remote)
-            && self.results.iter().all(|result| !result.is_urgent() && result.batches.len() == 0)
+            && self.sum(Batches::len) == 0
+            && !self.is_urgent()
     }
 
     fn sum(&self, bytes: impl Fn(&Batches) -> usize) -> usize {

@@ -108,6 +108,39 @@ fn bad_requests_get_kafkas_errors() {
 }
 
 #[test]
+fn an_unknown_topic_leaves_the_other_partitions_their_wait() {
+    with_session(async |mut session| {
+        let reactor = session.client.reactor().clone();
+        for _ in 0..2 {
+            let began = reactor.now();
+            let fetched = session.fetch(|request| request.topics[0].topic_id = Uuid([9; 16])).await;
+            assert_eq!(fetched.error, Some(ErrorCode::UNKNOWN_TOPIC_ID));
+            assert!(reactor.now() >= began + SECOND);
+        }
+    });
+}
+
+#[test]
+fn a_half_closed_connection_ends_its_waiting_fetch_with_a_response() {
+    with_session(async |mut session| {
+        let request = ShareFetchRequest {
+            group_id: Some(GROUP),
+            member_id: Some("member"),
+            share_session_epoch: session.epoch,
+            max_wait_ms: 20_000,
+            max_records: 500,
+            ..Default::default()
+        };
+        let reactor = session.client.reactor().clone();
+        let connection = session.client.connection().await.unwrap();
+        connection.send(&request).await.unwrap();
+        connection.shutdown_write();
+        let frame = reactor.timeout(SECOND, connection.receive()).await.expect("at once").unwrap();
+        assert_eq!(decode::<ShareFetchRequest<'_>>(&frame).error_code, ErrorCode::NONE);
+    });
+}
+
+#[test]
 fn a_session_continues_on_connections_to_other_shards() {
     with_session(async |mut session| {
         let mut open = Vec::new();

@@ -18,6 +18,11 @@ const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// How long something has to stand in the way to be told. A broker that starts anew takes less.
 const TROUBLE_MIN: Duration = Duration::from_secs(4);
 
+/// Kafka's clients ignore the name of a listener before an address, as in `PLAINTEXT://host:9092`.
+fn without_listener(address: &str) -> &str {
+    address.split_once("://").map_or(address, |(_, rest)| rest)
+}
+
 /// Which cluster to talk to.
 #[derive(Args, Clone)]
 pub struct Connect {
@@ -26,6 +31,7 @@ pub struct Connect {
     // The alias is what Kafka's tools call it.
     #[arg(
         long,
+        short,
         visible_alias = "bootstrap-server",
         value_name = "HOST:PORT",
         global = true,
@@ -127,7 +133,9 @@ impl Connect {
         let addresses = addresses.split(',');
         let has_file = self.security.command_config.is_some() || self.security.default.is_some();
         Ok(Destination {
-            bootstrap: addresses.map(|address| address.trim().to_owned()).collect(),
+            bootstrap: addresses
+                .map(|address| without_listener(address.trim()).to_owned())
+                .collect(),
             properties: profile.filter(|_| !has_file).unwrap_or(file),
         })
     }

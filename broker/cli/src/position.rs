@@ -37,7 +37,7 @@ pub enum Place {
 }
 
 /// `earliest`, `latest`, an offset, `-` and a number of records before the end, `-` and a duration
-/// before now, a time in RFC 3339, or `@` and milliseconds since 1970.
+/// before now, a time in RFC 3339, a date in UTC, or `@` and milliseconds since 1970.
 pub fn parse(text: &str) -> Result<Place, String> {
     let place = match text {
         "earliest" | "beginning" => Some(Place::At(Position::Earliest)),
@@ -50,12 +50,15 @@ pub fn parse(text: &str) -> Result<Place, String> {
             _ if text.bytes().all(|byte| byte.is_ascii_digit()) => {
                 number_from(text).map(Position::Offset).map(Place::At)
             }
-            _ => rfc3339_ms(text).map(Position::Timestamp).map(Place::At),
+            _ => rfc3339_ms(text)
+                .or_else(|| rfc3339_ms(&format!("{text}T00:00:00Z")))
+                .map(Position::Timestamp)
+                .map(Place::At),
         },
     };
     place.ok_or_else(|| {
         "expected earliest, latest, an offset, -COUNT for the last ones, a time as -15m (s, m, h \
-         or d ago) or 2026-05-01T12:00:00Z, or @MILLISECONDS"
+         or d ago), 2026-05-01T12:00:00Z or 2026-05-01 (UTC), or @MILLISECONDS"
             .into()
     })
 }
@@ -213,8 +216,8 @@ mod tests {
         assert!(["-m", "5m", "-5w", "-999999999999999d"].iter().all(|bad| parse(bad).is_err()));
         assert_eq!(parse("@1700000000000"), at(Position::Timestamp(1_700_000_000_000)));
         assert_eq!(parse("2023-11-14T22:13:20Z"), at(Position::Timestamp(1_700_000_000_000)));
-        for bad in ["", "-", "--1", "-+1", "@", "@-5", "soon", "2023-11-14", "99999999999999999999"]
-        {
+        assert_eq!(parse("2023-11-14"), at(Position::Timestamp(1_699_920_000_000)));
+        for bad in ["", "-", "--1", "-+1", "@", "@-5", "soon", "2023-11", "99999999999999999999"] {
             assert!(parse(bad).is_err(), "{bad}");
         }
     }

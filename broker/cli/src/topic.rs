@@ -116,7 +116,7 @@ struct Alter {
     #[arg(long, short, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
     /// Give a setting a value. May be given more than once.
-    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long, visible_alias = "config", value_name = "KEY=VALUE", value_parser = key_value)]
     set: Vec<(String, String)>,
     /// Give a setting back its default. May be given more than once.
     #[arg(long, alias = "delete-config", value_name = "KEY")]

@@ -36,12 +36,15 @@ mod supervisors;
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane start
-  ringlane start --config server.properties
+  ringlane start server.properties
   ringlane start --set listeners=PLAINTEXT://0.0.0.0:9092 --set log.dirs=/var/lib/ringlane
   ringlane start --config server.properties --check
   ringlane start --list-settings")]
 pub(crate) struct Start {
     /// Settings in Kafka's server.properties format.
+    #[arg(value_name = "FILE", conflicts_with = "config")]
+    file: Option<PathBuf>,
+    /// The same as FILE.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// One setting; wins over the file. May be given more than once.
@@ -108,6 +111,7 @@ impl Start {
             let config = config.clone();
             move |address| {
                 checks::warn_of_fast_commit(&config);
+                introduce(&config);
                 tell_ready(listening::shown(address, &config), config.node_id);
             }
         };
@@ -123,7 +127,8 @@ impl Start {
     }
 
     fn load(&self) -> Result<Loaded, String> {
-        let mut loaded = sources::load(self.config.as_deref(), &self.settings)?;
+        let mut loaded =
+            sources::load(self.file.as_deref().or(self.config.as_deref()), &self.settings)?;
         let java_options = ringlane_transport::JavaOptions::from_environment();
         loaded.apply_java_options(&java_options).map_err(|error| error.to_string())?;
         take_disk_profile(&mut loaded);
@@ -193,6 +198,23 @@ fn list_settings() -> String {
         .iter()
         .map(|row| format!("{}={}\n    {}\n", row.setting.name, row.default, row.setting.doc));
     BrokerConfig::SETTINGS.iter().map(show).chain(security).collect()
+}
+
+/// Logs what runs, and where its data is.
+fn introduce(config: &BrokerConfig) {
+    let (version, is_broker) = (super::version::text(), config.is_broker());
+    let directories =
+        if is_broker { config.log_directories() } else { vec![config.metadata_directory()] };
+    let shown: Vec<String> = directories.iter().map(|path| path.display().to_string()).collect();
+    info!("Ringlane {version} keeps its data in {}", shown.join(", "));
+    match (is_broker, config.durable) {
+        (false, _) => {}
+        (true, true) => info!("records are synced to disk before they are acknowledged"),
+        (true, false) => info!("records are acknowledged without a sync (ringlane.durable=false)"),
+    }
+    if cfg!(debug_assertions) {
+        info!("this is a debug build, which is not for measurements: build with --release");
+    }
 }
 
 /// Says where the broker listens, for those who wait for it. It serves even if nobody can be told.

@@ -10,6 +10,7 @@ mod endings;
 mod escapes;
 mod exact;
 mod groups;
+mod habits;
 mod input;
 mod logs;
 mod owner;

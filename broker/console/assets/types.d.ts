@@ -232,6 +232,7 @@ interface RecordPage {
   searched: Int;
   remaining: Int;
   offline_partitions: number;
+  topic_id: string;
 }
 
 interface Subject {

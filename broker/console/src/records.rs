@@ -78,6 +78,8 @@ pub(crate) struct Search {
     cursor: Option<Cursor>,
     /// The `bounds` of the previous page, for a live tail.
     after: Option<Cursor>,
+    /// The `topic_id` of the previous page: its offsets mean nothing in another topic.
+    topic_id: Option<String>,
 }
 
 pub(crate) fn led_partitions(topic: &TopicInfo) -> Vec<i32> {
@@ -116,6 +118,9 @@ pub(crate) async fn search(
     topic: &TopicInfo,
     search: Search,
 ) -> Result<Page, ApiError> {
+    if search.topic_id.as_ref().is_some_and(|id| *id != topic.id.to_string()) {
+        return Err(ApiError::invalid("The topic was deleted and created again. Start over."));
+    }
     let (reactor, isolation) = (client.reactor(), search.isolation());
     let selection = search.selection(client).await?;
     let partitions = search.partition.map_or_else(|| led_partitions(topic), |one| vec![one]);
@@ -124,6 +129,7 @@ pub(crate) async fn search(
     if search.partition.is_none() {
         page.offline_partitions = topic.partitions.len() - partitions.len();
     }
+    page.topic_id = topic.id.to_string();
     page.keep_bounds_of(search.after.as_ref());
     let bytes_max = if search.after.is_some() { TAIL_BYTES_MAX } else { SEARCH_BYTES_MAX };
     let share_bytes = bytes_max / page.cursor.0.len().max(1);

@@ -20,8 +20,8 @@ use crate::memory::eviction_threshold;
 
 /// What the responses of all leaders may take together.
 const FETCH_BYTES: usize = 32 << 20;
-/// A new assignment drops the fetches in flight, so tables that open together share one.
-const ASSIGN_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a piece that waits for memory is tried again.
+const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// An operator may have helped a stopped table by then.
 const STOPPED_PAUSE: Duration = Duration::from_secs(60);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(30));
@@ -31,13 +31,13 @@ pub(crate) struct Generation<'a> {
     consumer: Consumer,
     /// By topic.
     slots: BTreeMap<String, Slot>,
-    assigned_at: Option<Instant>,
-    is_assignment_stale: bool,
 }
 
 struct Slot {
     share: Share,
     state: State,
+    /// Whether the consumer has paused its partitions.
+    is_paused: bool,
     backoff: Backoff,
     /// Since when it has failed without a commit, and how many commits it had then.
     failing: Option<(Instant, u64)>,
@@ -64,11 +64,16 @@ impl<'a> Generation<'a> {
         };
         let slot = |share: Share| {
             let state = State::Waiting(Instant::default());
-            (share.settings.topic.clone(), Slot { share, state, backoff: BACKOFF, failing: None })
+            let slot = Slot { share, state, is_paused: false, backoff: BACKOFF, failing: None };
+            (slot.share.settings.topic.clone(), slot)
         };
-        let (consumer, slots) =
-            (Consumer::new(client, config), shares.into_iter().map(slot).collect());
-        Self { context, consumer, slots, assigned_at: None, is_assignment_stale: false }
+        let mut consumer = Consumer::new(client, config);
+        // `advance` pauses them until their tables are open.
+        consumer.assign(shares.iter().flat_map(|share| {
+            let topic = share.settings.topic.as_str();
+            share.partitions.iter().map(move |partition| (topic, *partition, Place::Offset(0)))
+        }));
+        Self { context, consumer, slots: shares.into_iter().map(slot).collect() }
     }
 
     /// Loads until the worker's work has ended. It may be cancelled, and then closed.
@@ -127,33 +132,10 @@ impl<'a> Generation<'a> {
         let now = self.context.reactor.now();
         let mut next = now + STOPPED_PAUSE;
         for slot in self.slots.values_mut() {
-            let was_read = matches!(slot.state, State::Loading(_, true));
             next = slot.advance(now).map_or(next, |due| due.min(next));
-            self.is_assignment_stale |= match slot.state {
-                State::Loading(_, is_read) => !is_read,
-                _ => was_read,
-            };
-        }
-        match self.assigned_at.map(|at| at + ASSIGN_INTERVAL) {
-            _ if !self.is_assignment_stale => {}
-            Some(allowed) if now < allowed => next = next.min(allowed),
-            _ => self.assign(now),
+            slot.steer(&mut self.consumer).expect("the partitions of a share are assigned");
         }
         next.max(now) - now
-    }
-
-    fn assign(&mut self, now: Instant) {
-        let mut places = Vec::new();
-        for (topic, slot) in &mut self.slots {
-            if let State::Loading(loader, is_read) = &mut slot.state {
-                *is_read = true;
-                let place =
-                    |(partition, offset)| (topic.as_str(), partition, Place::Offset(offset));
-                places.extend(loader.offsets().map(place));
-            }
-        }
-        self.consumer.assign(places);
-        (self.assigned_at, self.is_assignment_stale) = (Some(now), false);
     }
 
     async fn load(&mut self, piece: &Fetched) {
@@ -165,15 +147,12 @@ impl<'a> Generation<'a> {
             if memory.is_held_by_open_files() {
                 self.evict();
             } else if memory.is_exhausted() || loader.is_full() {
-                _ = reactor.timeout(ASSIGN_INTERVAL, woken).await;
+                _ = reactor.timeout(MEMORY_POLL_INTERVAL, woken).await;
             } else {
                 match loader.load(piece).await {
                     Ok(true) => return,
                     Ok(false) => {}
-                    Err(error) => {
-                        self.is_assignment_stale = true;
-                        return slot.close(error);
-                    }
+                    Err(error) => return slot.close(error),
                 }
             }
             self.advance();
@@ -194,7 +173,6 @@ impl<'a> Generation<'a> {
                 loader.converter.sinks().try_for_each(|of| of.close_from(threshold))
             };
             if let Some(Err(error)) = slot.loader().map(close) {
-                self.is_assignment_stale = true;
                 slot.fail(error, now);
             }
         }
@@ -226,9 +204,8 @@ impl<'a> Generation<'a> {
             None if self.context.settings.until_end => {
                 self.slots.values_mut().for_each(|slot| slot.close(error.clone()))
             }
-            None => return warn!("cannot fetch: {error}"),
+            None => warn!("cannot fetch: {error}"),
         }
-        self.is_assignment_stale = true;
     }
 
     /// Commits what all tables have read.
@@ -251,6 +228,33 @@ impl<'a> Generation<'a> {
 impl Slot {
     fn loader(&mut self) -> Option<&mut Loader> {
         if let State::Loading(loader, _) = &mut self.state { Some(loader) } else { None }
+    }
+
+    /// Has the consumer read from the offsets of a table that was opened, and pauses it otherwise.
+    fn steer(&mut self, consumer: &mut Consumer) -> Result<(), ClientError> {
+        let topic = &self.share.settings.topic;
+        match &mut self.state {
+            State::Loading(_, true) => {}
+            State::Loading(loader, is_read) => {
+                for (partition, offset) in loader.offsets() {
+                    consumer.seek(topic, partition, Place::Offset(offset))?;
+                    consumer.set_topic_id(topic, partition, loader.topic_id)?;
+                    consumer.resume(topic, partition)?;
+                }
+                *is_read = true;
+                self.is_paused = false;
+            }
+            _ if self.is_paused => {}
+            _ => {
+                for partition in &self.share.partitions {
+                    consumer.pause(topic, *partition)?;
+                    // This frees what was fetched: the table will open at another offset.
+                    consumer.seek(topic, *partition, Place::Offset(0))?;
+                }
+                self.is_paused = true;
+            }
+        }
+        Ok(())
     }
 
     /// Returns when it is due next, unless it waits for a job.

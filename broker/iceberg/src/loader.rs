@@ -44,7 +44,7 @@ pub(crate) struct Share {
 
 pub(crate) struct Loader {
     share: Share,
-    topic_id: Uuid,
+    pub(crate) topic_id: Uuid,
     source: Source,
     pub(crate) converter: Converter,
     cursors: BTreeMap<i32, Cursor>,
@@ -176,8 +176,7 @@ impl Loader {
     /// Appends the records of `piece` that are new. Returns false if it has to be called again,
     /// once there is memory. It may be cancelled.
     pub(crate) async fn load(&mut self, piece: &Fetched) -> Result<bool, Error> {
-        let known = self.share.client.known_topic(&piece.topic);
-        if known.is_none_or(|topic| topic.id != self.topic_id) {
+        if piece.topic_id() != self.topic_id {
             return Err(Error::Outdated("the topic was deleted".into()));
         }
         assert!(piece.from_offset() <= self.cursors[&piece.partition].next, "no offset is skipped");

@@ -13,6 +13,7 @@ mod contradictions;
 mod disks;
 mod guarded;
 mod images_are_equal;
+mod library;
 mod logins;
 mod mirroring;
 mod mixed_group;

@@ -197,11 +197,7 @@ impl Client {
     /// `Refused` with UNKNOWN_TOPIC_OR_PARTITION when it does not exist; whatever else does not pass.
     pub async fn topic(&self, name: &str) -> Result<Rc<TopicInfo>, Error> {
         let mut retry = self.call_retry();
-        let patience = match self.config().allow_auto_topic_creation {
-            true => self.config().retry_timeout,
-            false => self.config().unknown_topic_timeout,
-        };
-        let give_up = self.reactor().now() + patience;
+        let give_up = self.reactor().now() + self.missing_topic_timeout();
         loop {
             if let Some(topic) = self.known_topic(name).filter(|_| !self.is_stale(name)) {
                 return Ok(topic);
@@ -220,6 +216,14 @@ impl Client {
                 return Err(error);
             }
             retry.after(error).await?;
+        }
+    }
+
+    /// Returns how long a topic that no broker knows may take to appear.
+    pub(crate) fn missing_topic_timeout(&self) -> Duration {
+        match self.config().allow_auto_topic_creation {
+            true => self.config().retry_timeout,
+            false => self.config().unknown_topic_timeout,
         }
     }
 

@@ -3,11 +3,15 @@
 //!
 //! Contract: a request that is not answered in time ends the connection, since everything behind it would wait as well;
 //! every request without an answer then fails with the same reason. A connection that ended is never used again.
+//!
+//! After a response with a throttle time nothing is sent for that long, and that time does not
+//! count towards any request's timeout (KIP-219).
 
 mod negotiate;
 mod pending;
 mod pump;
 mod security;
+mod throttle;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -26,6 +30,7 @@ use crate::answer::Answer;
 use crate::config::ClientConfig;
 use crate::error::Error;
 use crate::versions::Versions;
+use throttle::ThrottleField;
 
 /// A connection whose versions are agreed. Clones share it; it closes with the last of them.
 #[derive(Clone)]
@@ -71,15 +76,41 @@ struct State {
     waiting: BTreeMap<i32, Waiting>,
     /// When the watchdog looks next.
     watched: Option<Instant>,
+    /// The end of the throttle time, if the last response had one.
+    throttled_until: Option<Instant>,
     /// Why it ended.
     closed: Option<Error>,
+}
+
+impl State {
+    /// Takes the throttle time of a response. The broker reads no request before it is over.
+    fn throttle(&mut self, throttle_time: Duration, now: Instant) {
+        if throttle_time.is_zero() {
+            self.throttled_until.take_if(|until| *until <= now);
+            return;
+        }
+        let until = (now + throttle_time).max(self.throttled_until.unwrap_or(now));
+        self.throttled_until = Some(until);
+        self.waiting.values_mut().for_each(|waiting| waiting.postpone(until));
+    }
 }
 
 struct Waiting {
     api_key: ApiKey,
     deadline: Instant,
     timeout: Duration,
+    /// No throttle time moves the deadline past this.
+    limit: Option<Instant>,
+    throttle_field: ThrottleField,
     answer: OneshotSender<Bytes>,
+}
+
+impl Waiting {
+    /// Lets the timeout begin at `start`.
+    fn postpone(&mut self, start: Instant) {
+        let deadline = start + self.timeout;
+        self.deadline = self.deadline.max(self.limit.map_or(deadline, |limit| limit.min(deadline)));
+    }
 }
 
 async fn dial(
@@ -218,6 +249,22 @@ impl Connection {
         self.0.shared.start(version, request, timeout)
     }
 
+    /// [`Self::start_at_most`] for a request that waits for no throttle time after `limit`.
+    pub(crate) fn start_until<R: Request>(
+        &self,
+        request: &R,
+        version_max: i16,
+        limit: Instant,
+    ) -> Result<Pending, Error> {
+        let version = self.version(R::API_KEY)?.min(version_max);
+        self.0.shared.start_limited(version, request, self.0.shared.request_timeout, Some(limit))
+    }
+
+    /// Returns the end of the throttle time, if the last response had one. It may be over.
+    pub(crate) fn throttled_until(&self) -> Option<Instant> {
+        self.0.shared.state.borrow().throttled_until
+    }
+
     /// Sends `request` and waits for its answer.
     ///
     /// # Errors
@@ -296,12 +343,31 @@ impl Shared {
         request: &R,
         timeout: Duration,
     ) -> Result<Pending, Error> {
+        self.start_limited(version, request, timeout, None)
+    }
+
+    fn start_limited<R: Request>(
+        self: &Rc<Self>,
+        version: i16,
+        request: &R,
+        timeout: Duration,
+        limit: Option<Instant>,
+    ) -> Result<Pending, Error> {
         let (id, _) = self.queue(version, request)?;
         let (sender, receiver) = oneshot();
-        let deadline = self.reactor.now() + timeout;
-        let waiting = Waiting { api_key: R::API_KEY, deadline, timeout, answer: sender };
+        let mut waiting = Waiting {
+            api_key: R::API_KEY,
+            deadline: self.reactor.now() + timeout,
+            timeout,
+            limit,
+            throttle_field: ThrottleField::of::<R>(version),
+            answer: sender,
+        };
         let mut state = self.state.borrow_mut();
-        let is_earliest = state.watched.is_none_or(|watched| deadline < watched);
+        if let Some(until) = state.throttled_until {
+            waiting.postpone(until);
+        }
+        let is_earliest = state.watched.is_none_or(|watched| waiting.deadline < watched);
         let before = state.waiting.insert(id, waiting);
         assert!(before.is_none(), "a correlation id is used once at a time");
         drop(state);

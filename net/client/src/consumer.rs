@@ -1,31 +1,41 @@
 //! Reads records: fetches from the leaders of the assigned partitions, one request a leader at a time, and hands out what
 //! came, partition by partition. While one piece is used the next fetch is under way.
+//!
+//! Partitions take turns (KIP-74). A position belongs to one id of its topic (KIP-516), and is
+//! never applied to a topic that was created again under the same name.
 
 mod aborted;
 mod assigned;
 mod fetch;
 mod fetched;
 mod once;
+mod requests;
+mod reset;
 mod source;
+mod state;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Notify, Queue};
+use ringlane_reactor::Notify;
+use ringlane_wire::Uuid;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::metadata::NodeId;
 use crate::offsets::Position;
-use assigned::Assigned;
-use source::{Place, Route, Source};
+use requests::Shared;
+use source::Place;
 
 pub use fetched::Fetched;
 pub use once::{Extent, fetch_once};
+pub use reset::{PositionReset, ResetCause};
 
 /// What to do when the offset to read from is no longer there (`auto.offset.reset`).
+///
+/// A topic that was deleted and created again is read from its start, even with `Latest`: all its
+/// records are newer than the position. With `Fail` that is OFFSET_OUT_OF_RANGE until a seek.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OffsetReset {
     /// Go on with the first record there is.
@@ -87,58 +97,136 @@ pub struct Consumer {
     shared: Rc<Shared>,
 }
 
-/// What the consumer and its requests share.
-struct Shared {
-    client: Client,
-    config: ConsumerConfig,
-    state: RefCell<State>,
-    /// Rings when something is ready, or a request ended.
-    bell: Notify,
-}
-
-#[derive(Default)]
-struct State {
-    /// Counts assignments: what was asked for an earlier one is thrown away.
-    assignment: u64,
-    partitions: BTreeMap<Place, Assigned>,
-    ready: VecDeque<Result<Fetched, Error>>,
-    /// Each partition belongs to the source of its leader, or is among the `unplaced`: those whose
-    /// offset or leader is not known, or that pause after an error.
-    sources: BTreeMap<NodeId, Source>,
-    unplaced: BTreeSet<Place>,
-    /// Topics whose positions are being looked up.
-    resolving: BTreeSet<Rc<str>>,
-    stale: BTreeSet<Rc<str>>,
-    refreshing: bool,
-}
-
 impl Consumer {
     /// A consumer on `client`, without partitions.
     pub fn new(client: &Client, config: ConsumerConfig) -> Self {
-        let state = RefCell::default();
-        Self {
-            shared: Rc::new(Shared { client: client.clone(), config, state, bell: Notify::new() }),
-        }
+        let follows_topics = config.reset != OffsetReset::Fail;
+        Self::with(client, config, follows_topics)
+    }
+
+    /// With `follows_topics`, a topic that was created again is read from its start.
+    pub(crate) fn with(client: &Client, config: ConsumerConfig, follows_topics: bool) -> Self {
+        let shared = Shared {
+            client: client.clone(),
+            config,
+            follows_topics,
+            state: RefCell::default(),
+            bell: Notify::new(),
+        };
+        Self { shared: Rc::new(shared) }
     }
 
     /// Reads these partitions from now on, and no others. What was fetched and not handed out yet is dropped.
+    /// A partition that it keeps stays paused. New ones take their first turns in this order.
     pub fn assign<'a>(&mut self, partitions: impl IntoIterator<Item = (&'a str, i32, Position)>) {
-        let mut state = self.shared.state.borrow_mut();
         let mut names: BTreeSet<Rc<str>> = BTreeSet::new();
         let mut place = |topic: &str, partition: i32| {
             let name = names.get(topic).cloned().unwrap_or_else(|| topic.into());
             names.insert(name.clone());
             (name, partition)
         };
-        let assignment = state.assignment + 1;
-        let partitions = partitions.into_iter();
-        let partitions = partitions.map(|(t, p, position)| (place(t, p), Assigned::new(position)));
-        let partitions: BTreeMap<_, _> = partitions.collect();
-        let unplaced = partitions.keys().cloned().collect();
-        let sources = state.sources.iter().map(|(id, source)| (*id, source.emptied())).collect();
-        *state = State { assignment, partitions, sources, unplaced, ..State::default() };
+        let positions = partitions.into_iter();
+        let positions = positions.map(|(topic, index, position)| (place(topic, index), position));
+        self.shared.state.borrow_mut().assign(positions);
+        self.shared.refresh();
+    }
+
+    /// Reads a partition from `position` on. Nothing that was fetched of it before is handed out.
+    /// Other partitions are not affected, and a paused one stays paused.
+    ///
+    /// # Errors
+    /// `Invalid` if the partition is not assigned, or the offset is negative.
+    pub fn seek(&mut self, topic: &str, partition: i32, position: Position) -> Result<(), Error> {
+        let place = self.assigned(topic, partition)?;
+        if let Position::Offset(offset @ ..0) = position {
+            return Err(Error::Invalid(format!("cannot seek to the negative offset {offset}")));
+        }
+        let mut state = self.shared.state.borrow_mut();
+        let assigned = state.discard(&place);
+        assigned.seek(position);
+        if assigned.topic_id().is_none() {
+            state.stale.insert(place.0);
+        }
+        state.metadata_version = None;
         drop(state);
-        self.shared.bell.notify_all();
+        self.shared.refresh();
+        Ok(())
+    }
+
+    /// Hands out nothing of a partition until [`Self::resume`]. It keeps its position, and what
+    /// was fetched already.
+    ///
+    /// # Errors
+    /// `Invalid` if the partition is not assigned.
+    pub fn pause(&mut self, topic: &str, partition: i32) -> Result<(), Error> {
+        let place = self.assigned(topic, partition)?;
+        self.shared.state.borrow_mut().pause(&place);
+        Ok(())
+    }
+
+    /// Ends the pause of a partition, if it has one.
+    ///
+    /// # Errors
+    /// `Invalid` if the partition is not assigned.
+    pub fn resume(&mut self, topic: &str, partition: i32) -> Result<(), Error> {
+        let place = self.assigned(topic, partition)?;
+        self.shared.state.borrow_mut().resume(&place);
+        Ok(())
+    }
+
+    /// Returns the partitions that are paused.
+    pub fn paused(&self) -> Vec<(Rc<str>, i32)> {
+        let state = self.shared.state.borrow();
+        let paused = state.partitions.iter().filter(|(_, assigned)| assigned.is_paused);
+        paused.map(|(place, _)| place.clone()).collect()
+    }
+
+    /// Returns the id of the topic that a partition's position belongs to, once that is known.
+    pub fn topic_id(&self, topic: &str, partition: i32) -> Option<Uuid> {
+        self.shared.state.borrow().partitions.get(&(topic.into(), partition))?.topic_id()
+    }
+
+    /// Says that a partition's position belongs to the topic with `topic_id`, for a caller that
+    /// stores offsets. Without this, it belongs to the topic that had the name when it was assigned.
+    ///
+    /// # Errors
+    /// `Invalid` if the partition is not assigned.
+    pub fn set_topic_id(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        topic_id: Uuid,
+    ) -> Result<(), Error> {
+        let place = self.assigned(topic, partition)?;
+        let mut state = self.shared.state.borrow_mut();
+        if state.assigned(&place).topic_id() != Some(topic_id) {
+            state.discard(&place).bind(topic_id);
+            state.metadata_version = None;
+        }
+        Ok(())
+    }
+
+    /// Returns the positions that it has reset since the last call, at most one of each partition.
+    /// A reset is here before `poll` hands out a record that follows it.
+    pub fn take_resets(&mut self) -> Vec<PositionReset> {
+        let resets = std::mem::take(&mut self.shared.state.borrow_mut().resets).into_iter();
+        let notice = |((topic, partition), cause)| PositionReset { topic, partition, cause };
+        resets.map(notice).collect()
+    }
+
+    /// Resets the positions in topics that the client knows to have been created again.
+    pub(crate) fn follow_topics(&mut self) {
+        self.shared.follow_topics();
+    }
+
+    fn assigned(&self, topic: &str, partition: i32) -> Result<Place, Error> {
+        let place = (topic.into(), partition);
+        match self.shared.state.borrow().partitions.contains_key(&place) {
+            true => Ok(place),
+            false => {
+                Err(Error::Invalid(format!("{topic}-{partition} is not assigned to this consumer")))
+            }
+        }
     }
 
     /// The next piece of a partition. It can be dropped at any await without losing records.
@@ -149,7 +237,9 @@ impl Consumer {
         let reactor = self.shared.client.reactor().clone();
         loop {
             let bell = self.shared.bell.notified();
-            if let Some(ready) = self.take_ready() {
+            self.shared.follow_topics();
+            let ready = self.shared.state.borrow_mut().take_ready();
+            if let Some(ready) = ready {
                 self.shared.ask();
                 return ready;
             }
@@ -158,18 +248,6 @@ impl Consumer {
                 None => bell.await,
             }
         }
-    }
-
-    fn take_ready(&mut self) -> Option<Result<Fetched, Error>> {
-        let mut state = self.shared.state.borrow_mut();
-        let ready = state.ready.pop_front()?;
-        if let Ok(fetched) = &ready {
-            let place = (fetched.topic.clone(), fetched.partition);
-            let assigned = state.partitions.get_mut(&place).expect("what is ready is assigned");
-            let leader = assigned.hand_out(fetched.next_offset());
-            state.sources.get_mut(&leader).expect("a source stays").buffered -= 1;
-        }
-        Some(ready)
     }
 
     /// Behind the last record of a partition that was handed out; `None` while its position is being looked up.
@@ -183,151 +261,5 @@ impl Consumer {
         let state = self.shared.state.borrow();
         let positions = state.partitions.iter();
         positions.map(|((topic, p), assigned)| (topic.clone(), *p, assigned.position())).collect()
-    }
-}
-
-impl Shared {
-    /// Starts whatever can be asked now: positions, leaders, fetches. When to look again, if nothing happens.
-    fn ask(self: &Rc<Self>) -> Option<Instant> {
-        let now = self.client.reactor().now();
-        let mut next: Option<Instant> = None;
-        let mut unresolved: BTreeMap<Rc<str>, Vec<(i32, Position)>> = BTreeMap::new();
-        let mut guard = self.state.borrow_mut();
-        let State { assignment, partitions, sources, unplaced, resolving, stale, .. } = &mut *guard;
-        let version = self.client.metadata_version();
-        for (leader, source) in sources.iter_mut().filter(|(_, source)| source.is_due()) {
-            if std::mem::replace(&mut source.metadata_version, version) != version {
-                let has_moved = |place: &Place, route| self.route(place) != Some((*leader, route));
-                unplaced.extend(source.remove_if(has_moved));
-            }
-        }
-        unplaced.retain(|place| {
-            let ((topic, partition), assigned) = (place, &partitions[place]);
-            if let Some(retry_at) = assigned.retry_at(now) {
-                next = Some(next.map_or(retry_at, |next| next.min(retry_at)));
-            } else if let Some(position) = assigned.unresolved() {
-                unresolved.entry(topic.clone()).or_default().push((*partition, position));
-            } else if let Some((leader, route)) = self.route(place) {
-                let source = sources.entry(leader).or_default();
-                if !source.is_fetching {
-                    source.add(place.clone(), route);
-                    return false;
-                }
-            } else {
-                stale.insert(topic.clone());
-            }
-            true
-        });
-        unresolved.retain(|topic, _| resolving.insert(topic.clone()));
-        for (topic, wanted) in unresolved {
-            self.spawn(self.clone().resolve(*assignment, topic, wanted));
-        }
-        for (leader, source) in sources.iter_mut().filter(|(_, source)| source.is_due()) {
-            let named = source.begin();
-            let offset = |(place, _): &(Place, _)| partitions[place].fetch_offset();
-            let offsets = named.partitions.iter().map(offset).collect::<Option<_>>();
-            let offsets = offsets.expect("a source has only partitions with an offset");
-            self.spawn(fetch::from_leader(self.clone(), *assignment, *leader, named, offsets));
-        }
-        drop(guard);
-        self.refresh();
-        next
-    }
-
-    /// Returns the partition's leader, and how a request names the partition there.
-    fn route(&self, (topic, partition): &Place) -> Option<(NodeId, Route)> {
-        let (leader, known) =
-            (self.client.known_leader(topic, *partition)?, self.client.known_topic(topic)?);
-        let leader_epoch = known.partitions.get(*partition as usize)?.leader_epoch;
-        Some((leader, Route { topic_id: known.id, leader_epoch }))
-    }
-
-    fn spawn(&self, future: impl Future<Output = ()> + 'static) {
-        self.client.reactor().spawn(Queue::Client, future).detach();
-    }
-
-    /// Runs `change` on the state unless the assignment is another one now.
-    fn with_assignment(&self, assignment: u64, change: impl FnOnce(&mut State)) {
-        let mut state = self.state.borrow_mut();
-        if state.assignment == assignment {
-            change(&mut state);
-        }
-        drop(state);
-        self.bell.notify_all();
-    }
-
-    /// Looks up where partitions of a topic start.
-    async fn resolve(
-        self: Rc<Self>,
-        assignment: u64,
-        topic: Rc<str>,
-        wanted: Vec<(i32, Position)>,
-    ) {
-        let found = self.client.list_offsets_as(self.config.isolation, &topic, &wanted).await;
-        let retry_at = self.client.reactor().now() + self.client.config().backoff_max;
-        self.with_assignment(assignment, |state| {
-            state.resolving.remove(&topic);
-            match found {
-                Ok(found) => {
-                    for at in found {
-                        let place = (topic.clone(), at.partition);
-                        let assigned = state.partitions.get_mut(&place);
-                        assigned.expect("it was assigned").resolve(at.offset);
-                    }
-                }
-                Err(error) => {
-                    for (partition, _) in wanted {
-                        let assigned = state.partitions.get_mut(&(topic.clone(), partition));
-                        assigned.expect("it was assigned").wait_until(retry_at);
-                    }
-                    state.ready.push_back(Err(error));
-                }
-            }
-        });
-    }
-
-    /// Asks for leaders that are not known or were wrong, with a pause between two attempts.
-    fn refresh(self: &Rc<Self>) {
-        let topics = {
-            let mut state = self.state.borrow_mut();
-            if state.stale.is_empty() || std::mem::replace(&mut state.refreshing, true) {
-                return;
-            }
-            std::mem::take(&mut state.stale)
-        };
-        let (shared, assignment) = (self.clone(), self.state.borrow().assignment);
-        self.spawn(async move {
-            let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
-            let outcome = shared.client.refresh(&names).await;
-            let now = shared.client.reactor().now();
-            let patience = shared.client.config().retry_timeout;
-            if let Err(error) = outcome {
-                shared.with_assignment(assignment, |state| {
-                    state.failed(&topics, &error, now, patience)
-                });
-            }
-            shared.client.reactor().sleep(shared.client.config().backoff_min).await;
-            shared.with_assignment(assignment, |state| state.refreshing = false);
-        });
-    }
-}
-
-impl State {
-    /// What kept the leaders of `topics` from being known: told once it does not pass for `patience`.
-    fn failed(
-        &mut self,
-        topics: &BTreeSet<Rc<str>>,
-        error: &Error,
-        now: Instant,
-        patience: Duration,
-    ) {
-        let affected = self.partitions.iter_mut().filter(|((topic, _), _)| topics.contains(topic));
-        let mut gives_up = false;
-        for (_, assigned) in affected {
-            gives_up |= assigned.failing(now, patience);
-        }
-        if gives_up {
-            self.ready.push_back(Err(error.clone()));
-        }
     }
 }

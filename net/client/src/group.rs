@@ -3,6 +3,9 @@
 //!
 //! Contract: what [`GroupConsumer::poll`] handed out counts as used once it is called again; only that is committed, so a
 //! member that dies leaves what it had not finished to another (at least once).
+//!
+//! Offsets are committed and fetched with their topics' ids. A topic that is created again while
+//! the member runs is read from its start.
 
 mod assignor;
 mod committed;
@@ -14,13 +17,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::{Either, Instant, race};
-use ringlane_wire::ErrorCode;
+use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::client::Client;
-use crate::consumer::{Consumer, ConsumerConfig, Fetched};
+use crate::consumer::{Consumer, ConsumerConfig, Fetched, PositionReset};
 use crate::error::Error;
 use crate::offsets::Position;
-use committed::Offsets;
 use session::Verdict;
 
 pub use assignor::Assignor;
@@ -71,17 +73,24 @@ pub struct GroupConsumer {
     config: Rc<GroupConfig>,
     consumer: Consumer,
     session: GroupSession,
+    /// What the last join has assigned, until the consumer reads it.
+    unstarted: Option<BTreeMap<String, Vec<i32>>>,
     /// The end of what was handed out last: used once the next is asked for.
-    handed_out: Option<((String, i32), i64)>,
+    handed_out: Option<CommittedOffset>,
     /// What was used since the last commit.
-    used: Offsets,
-    /// Partitions in which the group has committed nothing and the member has read nothing. Their
-    /// start is committed, too: another member might start elsewhere.
-    untouched: BTreeSet<(String, i32)>,
+    used: BTreeMap<(String, i32), CommittedOffset>,
+    /// The topic id under which the group has an offset in a partition, or the member has read.
+    /// Elsewhere, and after a seek, the position is committed: another member might start elsewhere.
+    touched: BTreeMap<(String, i32), Uuid>,
     commit_at: Option<Instant>,
-    /// When it looks next how many partitions its topics have, and how many these were.
-    count_at: Instant,
-    partition_count: Option<usize>,
+    /// When it asks next for the metadata of its topics.
+    refresh_at: Instant,
+    /// The id and the number of partitions of each topic, when it last compared them.
+    topics: Option<BTreeMap<String, (Uuid, usize)>>,
+    /// The version of the client's metadata at that time.
+    metadata_version: u64,
+    /// The topics whose ids it has seen change.
+    recreated: BTreeSet<String>,
 }
 
 impl GroupConsumer {
@@ -89,15 +98,18 @@ impl GroupConsumer {
     pub fn new(client: &Client, config: GroupConfig) -> Self {
         Self {
             client: client.clone(),
-            consumer: Consumer::new(client, config.consumer.clone()),
+            consumer: Consumer::with(client, config.consumer.clone(), true),
             session: GroupSession::new(client, config.clone(), Assignor::Range),
             config: Rc::new(config),
+            unstarted: None,
             handed_out: None,
-            used: Offsets::new(),
-            untouched: BTreeSet::new(),
+            used: BTreeMap::new(),
+            touched: BTreeMap::new(),
             commit_at: None,
-            count_at: Instant::default(),
-            partition_count: None,
+            refresh_at: Instant::default(),
+            topics: None,
+            metadata_version: 0,
+            recreated: BTreeSet::new(),
         }
     }
 
@@ -119,30 +131,40 @@ impl GroupConsumer {
     /// # Errors
     /// As [`Self::poll`].
     pub async fn poll_within(&mut self, patience: Duration) -> Result<Option<Fetched>, Error> {
-        if let Some((place, offset)) = self.handed_out.take() {
-            self.used.insert(place, offset);
+        if let Some(offset) = self.handed_out.take() {
+            self.used.insert((offset.topic.clone(), offset.partition), offset);
         }
         let reactor = self.client.reactor().clone();
+        let mut waiting_since = None;
         loop {
             self.keep_membership().await?;
             self.commit_in_time().await?;
-            self.count_partitions().await;
+            self.refresh_topics().await;
+            self.compare_topics();
             if !self.session.is_current() {
                 continue;
             }
             let now = reactor.now();
-            let has_news = !self.used.is_empty() || !self.untouched.is_empty();
-            let due = self.commit_at.filter(|_| has_news);
-            let wait = due.map_or(patience, |due| patience.min(due - now));
-            let wait = wait.min(self.count_at - now);
-            let gives_up = wait == patience;
+            let left = patience.saturating_sub(now - *waiting_since.get_or_insert(now));
+            let due = self.commit_at.filter(|_| !self.used.is_empty());
+            let wait = due.map_or(left, |due| left.min(due - now));
+            // The consumer may find its topics changed, or a position to commit.
+            let wait = wait.min(self.refresh_at - now).min(self.config.heartbeat_interval);
+            let gives_up = wait == left;
             let interrupted = reactor.timeout(wait, self.session.outdated());
             match race(self.consumer.poll(), interrupted).await {
                 Either::First(fetched) => {
                     let fetched = fetched?;
                     let place = (fetched.topic.to_string(), fetched.partition);
-                    self.untouched.remove(&place);
-                    self.handed_out = Some((place, fetched.next_offset()));
+                    self.touched.insert(place, fetched.topic_id());
+                    self.handed_out = Some(CommittedOffset {
+                        topic_id: Some(fetched.topic_id()),
+                        ..CommittedOffset::new(
+                            &*fetched.topic,
+                            fetched.partition,
+                            fetched.next_offset(),
+                        )
+                    });
                     return Ok(Some(fetched));
                 }
                 Either::Second(Err(_)) if gives_up => return Ok(None),
@@ -153,10 +175,53 @@ impl GroupConsumer {
 
     /// Of the piece handed out last, only what lies before `offset` was used.
     pub fn used_before(&mut self, offset: i64) {
-        if let Some((_, end)) = &mut self.handed_out {
-            assert!(offset <= *end, "only what was handed out is used");
-            *end = offset;
+        if let Some(end) = &mut self.handed_out {
+            assert!(offset <= end.offset, "only what was handed out is used");
+            end.offset = offset;
         }
+    }
+
+    /// As [`Consumer::seek`]. The next commit stores the new position.
+    ///
+    /// # Errors
+    /// `Invalid` if the member does not have the partition, or the offset is negative.
+    pub fn seek(&mut self, topic: &str, partition: i32, position: Position) -> Result<(), Error> {
+        if self.unstarted.is_some() || self.session.committer().is_none() {
+            return Err(Error::Invalid("the member is joining its group: poll first".into()));
+        }
+        self.consumer.seek(topic, partition, position)?;
+        self.handed_out.take_if(|end| end.topic == topic && end.partition == partition);
+        let place = (topic.to_owned(), partition);
+        self.used.remove(&place);
+        self.touched.remove(&place);
+        Ok(())
+    }
+
+    /// As [`Consumer::pause`]. The pause lasts for as long as rebalances leave the member the
+    /// partition.
+    ///
+    /// # Errors
+    /// `Invalid` if the member does not have the partition.
+    pub fn pause(&mut self, topic: &str, partition: i32) -> Result<(), Error> {
+        self.consumer.pause(topic, partition)
+    }
+
+    /// As [`Consumer::resume`].
+    ///
+    /// # Errors
+    /// `Invalid` if the member does not have the partition.
+    pub fn resume(&mut self, topic: &str, partition: i32) -> Result<(), Error> {
+        self.consumer.resume(topic, partition)
+    }
+
+    /// Returns the partitions that are paused.
+    pub fn paused(&self) -> Vec<(Rc<str>, i32)> {
+        self.consumer.paused()
+    }
+
+    /// As [`Consumer::take_resets`].
+    pub fn take_resets(&mut self) -> Vec<PositionReset> {
+        self.consumer.take_resets()
     }
 
     /// The partitions that the member has now (none before it joined), with the position in each.
@@ -169,23 +234,30 @@ impl GroupConsumer {
     /// # Errors
     /// What does not pass; REBALANCE_IN_PROGRESS and its like when the group has moved on without the member.
     pub async fn commit(&mut self) -> Result<(), Error> {
-        if let Some((place, offset)) = &self.handed_out {
-            self.used.insert(place.clone(), *offset);
+        if let Some(offset) = &self.handed_out {
+            self.used.insert((offset.topic.clone(), offset.partition), offset.clone());
         }
         self.commit_used().await
     }
 
     async fn commit_used(&mut self) -> Result<(), Error> {
-        let Some(committer) = self.session.committer() else { return Ok(()) };
-        let positions = self.consumer.positions().into_iter();
-        let starts = positions.filter_map(|(topic, partition, position)| {
+        let committer = self.session.committer().filter(|_| self.unstarted.is_none());
+        let Some(committer) = committer else { return Ok(()) };
+        self.consumer.follow_topics();
+        let mut offsets = self.used.clone();
+        for (topic, partition, position) in self.consumer.positions() {
             let place = (topic.to_string(), partition);
-            Some((place, position?)).filter(|(place, _)| self.untouched.contains(place))
-        });
-        let starts: Offsets = starts.collect();
-        let offsets = starts.iter().chain(&self.used).map(|(place, at)| (place.clone(), *at));
-        committer.commit(&committed::entries(&offsets.collect())).await?;
-        self.untouched.retain(|place| !starts.contains_key(place));
+            let topic_id = self.consumer.topic_id(&topic, partition);
+            if let Some(position) = position
+                && topic_id.is_some_and(|topic_id| self.touched.get(&place) != Some(&topic_id))
+            {
+                let start = CommittedOffset::new(&*topic, partition, position);
+                offsets.insert(place, CommittedOffset { topic_id, ..start });
+            }
+        }
+        committer.commit(&Vec::from_iter(offsets.values().cloned())).await?;
+        let ids = offsets.into_iter().filter_map(|(place, offset)| Some((place, offset.topic_id?)));
+        self.touched.extend(ids);
         self.used.clear();
         let now = self.client.reactor().now();
         self.commit_at = self.config.commit_interval.map(|interval| now + interval);
@@ -206,21 +278,39 @@ impl GroupConsumer {
         }
     }
 
-    /// Joins again when its topics have got more partitions: the leader of the group gives these to
-    /// members only then.
-    async fn count_partitions(&mut self) {
+    async fn refresh_topics(&mut self) {
         let now = self.client.reactor().now();
-        if now < self.count_at {
+        if now < self.refresh_at {
             return;
         }
-        self.count_at = now + self.client.config().metadata_max_age;
+        self.refresh_at = now + self.client.config().metadata_max_age;
         let topics: Vec<&str> = self.config.topics.iter().map(String::as_str).collect();
         // What keeps it from asking shows elsewhere.
         let _ = self.client.refresh(&topics).await;
-        let known = topics.iter().filter_map(|topic| self.client.known_topic(topic));
-        let count = known.map(|topic| topic.partitions.len()).sum();
-        if self.partition_count.replace(count).is_some_and(|before| before < count) {
-            self.session.request_rebalance();
+    }
+
+    /// Joins again when one of its topics has other partitions: the leader of the group gives these
+    /// to members only then.
+    fn compare_topics(&mut self) {
+        let version = self.client.metadata_version();
+        if std::mem::replace(&mut self.metadata_version, version) == version {
+            return;
+        }
+        let is_first = self.topics.is_none();
+        let topics = self.topics.get_or_insert_default();
+        for name in &self.config.topics {
+            let Some(known) = self.client.known_topic(name) else {
+                topics.entry(name.clone()).and_modify(|(_, count)| *count = 0);
+                continue;
+            };
+            let current = (known.id, known.partitions.len());
+            let before = topics.insert(name.clone(), current);
+            if before.is_some_and(|(topic_id, _)| topic_id != known.id) {
+                self.recreated.insert(name.clone());
+            }
+            if !is_first && before != Some(current) {
+                self.session.request_rebalance();
+            }
         }
     }
 
@@ -239,7 +329,7 @@ impl GroupConsumer {
     /// Joins if it is no member, or no longer.
     async fn keep_membership(&mut self) -> Result<(), Error> {
         match self.session.verdict() {
-            Verdict::Stays if self.session.is_current() => return Ok(()),
+            Verdict::Stays if self.session.is_current() => return self.start().await,
             Verdict::Stays | Verdict::Lost => {}
             Verdict::Failed(error) => return Err(error),
             Verdict::Rebalances => {
@@ -252,29 +342,47 @@ impl GroupConsumer {
             }
         }
         self.used.clear();
-        let assigned = self.session.join().await?;
+        self.unstarted = Some(self.session.join().await?);
         let now = self.client.reactor().now();
         self.commit_at = self.config.commit_interval.map(|interval| now + interval);
-        self.start(&assigned).await
+        self.start().await
     }
 
-    /// Reads the assigned partitions from where the group is.
-    async fn start(&mut self, assigned: &BTreeMap<String, Vec<i32>>) -> Result<(), Error> {
+    /// Reads the partitions of the last join from where the group is, unless it does so already.
+    async fn start(&mut self) -> Result<(), Error> {
+        let Some(assigned) = self.unstarted.clone() else { return Ok(()) };
         let committed = match assigned.is_empty() {
-            true => Offsets::new(),
-            false => fetch_offsets(&self.client, &self.config.group, Some(assigned), true).await?,
+            true => Vec::new(),
+            false => {
+                Committer::new(&self.client, &self.config.group).fetch_with_ids(&assigned).await?
+            }
         };
-        let places = assigned.iter().flat_map(|(topic, partitions)| {
-            partitions.iter().map(move |&partition| (topic, partition))
-        });
-        let all = places.clone().map(|(topic, partition)| (topic.clone(), partition));
-        self.untouched = all.filter(|place| !committed.contains_key(place)).collect();
-        let positions = places.map(|(topic, partition)| {
-            let offset = committed.get(&(topic.clone(), partition));
-            let position = offset.map_or(self.config.start, |&offset| Position::Offset(offset));
-            (topic.as_str(), partition, position)
-        });
+        // The caller learns of a topic that was created again, even if it is no longer read here.
+        self.consumer.follow_topics();
+        if self.topics.is_some() {
+            self.compare_topics();
+        }
+        let offsets = committed.iter().map(|at| ((at.topic.as_str(), at.partition), at.offset));
+        let offsets = BTreeMap::from_iter(offsets);
+        let mut positions = Vec::new();
+        for (topic, partitions) in &assigned {
+            let is_recreated = self.recreated.contains(topic);
+            let start = if is_recreated { Position::Earliest } else { self.config.start };
+            positions.extend(partitions.iter().map(|&partition| {
+                let offset = offsets.get(&(topic.as_str(), partition));
+                (topic.as_str(), partition, offset.map_or(start, |&at| Position::Offset(at)))
+            }));
+        }
         self.consumer.assign(positions);
+        self.unstarted = None;
+        self.touched.clear();
+        for CommittedOffset { topic, partition, topic_id, .. } in committed {
+            if let Some(topic_id) = topic_id
+                && self.consumer.set_topic_id(&topic, partition, topic_id).is_ok()
+            {
+                self.touched.insert((topic, partition), topic_id);
+            }
+        }
         Ok(())
     }
 }

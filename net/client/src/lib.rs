@@ -66,7 +66,10 @@ pub use answer::Answer;
 pub use client::Client;
 pub use config::ClientConfig;
 pub use connection::{Connection, Pending, Sent};
-pub use consumer::{Consumer, ConsumerConfig, Extent, Fetched, Isolation, OffsetReset, fetch_once};
+pub use consumer::{
+    Consumer, ConsumerConfig, Extent, Fetched, Isolation, OffsetReset, PositionReset, ResetCause,
+    fetch_once,
+};
 pub use error::{Error, RecordFault, Refusal};
 pub use group::{Assignor, CommittedOffset, Committer, GroupConfig, GroupConsumer, GroupSession};
 pub use metadata::{BrokerInfo, NodeId, PartitionInfo, TopicInfo};

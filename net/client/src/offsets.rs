@@ -79,7 +79,7 @@ impl Client {
     }
 
     /// Asks each leader once; what was found is in `found` also when another one failed.
-    async fn ask_leaders(
+    pub(crate) async fn ask_leaders(
         &self,
         (isolation, topic): (Isolation, &str),
         open: &[(i32, Position)],
@@ -138,13 +138,17 @@ impl Client {
         };
         let answer = self.connection(leader).await?.call(&request).await?;
         let response = answer.decode::<ListOffsetsRequest<'_>>()?;
+        let mut outcome = Ok(());
         for &(partition, timestamp) in partitions {
             let place = format!("{topic}-{partition}");
             let topics = response.topics.iter().filter(|sent| sent.name == topic);
             let mut sent = topics.flat_map(|sent| &sent.partitions);
             let sent = sent.find(|sent| sent.partition_index == partition);
             let sent = sent.ok_or_else(|| answer.lacks(&place))?;
-            answer.check(sent.error_code, &place, None)?;
+            if let Err(error) = answer.check(sent.error_code, &place, None) {
+                outcome = outcome.and(Err(error));
+                continue;
+            }
             if sent.offset < 0 && timestamp >= 0 {
                 // No record is that late.
                 Box::pin(self.ask_leader(
@@ -159,7 +163,7 @@ impl Client {
             let at = OffsetAt { partition, offset: sent.offset, timestamp: sent.timestamp };
             found.insert(partition, at);
         }
-        Ok(())
+        outcome
     }
 }
 

@@ -2,7 +2,8 @@
 //! delivery timeout.
 //!
 //! Contract: records that one task sends to one partition are stored in that order, also after retries; with idempotence
-//! each is stored once (KIP-98).
+//! each is stored once (KIP-98). A record that fails with [`Error::NotDelivered`] may be stored,
+//! but with idempotence neither twice nor after a later one.
 
 mod batch;
 mod coordinator;
@@ -157,11 +158,11 @@ impl Producer {
     ) -> Result<Delivery, Error> {
         let shared = &self.shared;
         shared.wait_for_room().await;
-        // The caller may have learned of a new partition from the client.
-        let is_known = partition.unwrap_or(0) < shared.state.borrow().partition_count(topic) as i32;
+        // The client may have learned that the topic has other partitions now.
+        let is_known = shared.state.borrow().knows(topic, shared.client.metadata_version());
         if !is_known || shared.client.is_stale(topic) {
             let known = shared.client.topic(topic).await?;
-            shared.state.borrow_mut().learn(&known);
+            shared.state.borrow_mut().learn(&known, shared.client.metadata_version());
         }
         let timestamp = record.timestamp.unwrap_or_else(|| shared.client.reactor().wall_clock_ms());
         let mut state = shared.state.borrow_mut();

@@ -97,7 +97,8 @@ class Search {
   /** @param {boolean} isTail */
   fetch(isTail) {
     const position = isTail ? { after: this.last?.bounds } : { cursor: this.last?.cursor };
-    return post("search", { topic: this.topic }, { ...this.request, ...position });
+    const request = { ...this.request, ...position, topic_id: this.last?.topic_id };
+    return post("search", { topic: this.topic }, request);
   }
 
   /** @type {(page: RecordPage, isTail: boolean) => void} */

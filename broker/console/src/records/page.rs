@@ -51,6 +51,7 @@ pub(crate) struct Page {
     /// The number of offsets in the cursor.
     remaining: i64,
     pub(super) offline_partitions: usize,
+    pub(super) topic_id: String,
 }
 
 impl Page {

@@ -147,6 +147,13 @@ impl Source {
                     member.poll_within(patience).await?
                 }
             };
+            let resets = match &mut self.reader {
+                Reader::Alone(consumer) => consumer.take_resets(),
+                Reader::Member(member) => member.take_resets(),
+            };
+            for reset in resets {
+                tell(format!("ringlane: {reset}"));
+            }
             match fetched {
                 Some(fetched) if !self.discard_surplus(&fetched) => return Ok(Some(fetched)),
                 // A poll returns without records only after the member has joined.

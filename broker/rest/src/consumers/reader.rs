@@ -12,8 +12,8 @@ use ringlane_client::{
     GroupSession, OffsetReset, Position,
 };
 use ringlane_reactor::Instant;
-use ringlane_wire::ErrorCode;
-use tracing::debug;
+use ringlane_wire::{ErrorCode, Uuid};
+use tracing::{debug, info};
 
 use super::forward::{Operation, Reply};
 use super::options::Options;
@@ -69,6 +69,24 @@ struct Cursor {
     processed: i64,
     /// The group's offset, when it was last seen.
     committed: Option<i64>,
+    /// Of the topic that these offsets belong to.
+    topic_id: Option<Uuid>,
+    /// When it has last had a page. A new consumer takes up the turns from there.
+    served_at: Instant,
+}
+
+impl Cursor {
+    fn new(next: i64, topic_id: Option<Uuid>) -> Self {
+        Self { next, processed: next, committed: None, topic_id, served_at: Instant::default() }
+    }
+
+    /// Starts over at `next` if its topic was created again.
+    fn follow_topic(&mut self, topic_id: Option<Uuid>, next: i64) {
+        if self.topic_id.zip(topic_id).is_some_and(|(own, current)| own != current) {
+            *self = Self::new(next, topic_id);
+        }
+        self.topic_id = topic_id.or(self.topic_id);
+    }
 }
 
 pub(super) struct Reader {
@@ -83,6 +101,8 @@ pub(super) struct Reader {
     consumer: Option<Consumer>,
     /// What is left of the last fetch.
     page: Option<Page>,
+    /// Whether cursors were set since the last poll, so that their records are not fetched yet.
+    has_moved: bool,
     commit_at: Instant,
     polled_at: Instant,
 }
@@ -116,6 +136,7 @@ impl Reader {
             partitions,
             consumer,
             page,
+            has_moved: false,
             commit_at,
             polled_at,
         }
@@ -141,7 +162,27 @@ impl Reader {
             cursor.next =
                 before.get(place).map_or(cursor.processed, |next| cursor.processed.min(*next));
         }
-        self.consumer = None;
+        self.rewind();
+    }
+
+    /// Moves the consumer to the cursors. It keeps what it has fetched of the other partitions.
+    fn rewind(&mut self) {
+        self.page = None;
+        self.has_moved = true;
+        let Some(consumer) = &mut self.consumer else { return };
+        for ((topic, partition), cursor) in &self.partitions {
+            let mut rewind = || {
+                if consumer.position(topic, *partition) != Some(cursor.next) {
+                    consumer.seek(topic, *partition, Position::Offset(cursor.next))?;
+                }
+                cursor.topic_id.map_or(Ok(()), |id| consumer.set_topic_id(topic, *partition, id))
+            };
+            rewind().expect("the consumer has the partitions of the cursors");
+        }
+    }
+
+    fn topic_id(&self, topic: &str) -> Option<Uuid> {
+        self.client.known_topic(topic).map(|known| known.id)
     }
 
     pub(super) fn subscription(&self) -> Vec<String> {
@@ -266,18 +307,22 @@ impl Reader {
     /// Reads these partitions from now on. It stays where it is in those that it had, unless
     /// another member has committed there since.
     async fn adopt(&mut self, topics: BTreeMap<String, Vec<i32>>) -> Result<()> {
-        let stored = self.committer().fetch(Some(&topics)).await?.into_iter();
+        let stored = self.committer().fetch_with_ids(&topics).await?.into_iter();
         let stored = BTreeMap::from_iter(stored.map(|of| ((of.topic, of.partition), of.offset)));
         let (mut partitions, mut unknown) = (BTreeMap::new(), Vec::new());
         for place in
             topics.iter().flat_map(|(topic, all)| all.iter().map(|of| (topic.clone(), *of)))
         {
             let committed = stored.get(&place).copied();
-            let own = self.partitions.get(&place).filter(|own| own.committed == committed).copied();
-            match (
-                own.or(committed.map(|next| Cursor { next, processed: next, committed })),
-                self.options.reset,
-            ) {
+            let topic_id = self.topic_id(&place.0);
+            // A cursor in a deleted topic stays, so that the new one is read from its start.
+            let is_valid = |own: &&Cursor| match own.topic_id == topic_id {
+                true => own.committed == committed,
+                false => committed.is_none(),
+            };
+            let own = self.partitions.get(&place).filter(is_valid).copied();
+            let stored = committed.map(|next| Cursor { committed, ..Cursor::new(next, topic_id) });
+            match (own.or(stored), self.options.reset) {
                 (Some(cursor), _) => drop(partitions.insert(place, cursor)),
                 (None, OffsetReset::Earliest) => unknown.push((place, Position::Earliest)),
                 (None, OffsetReset::Latest) => unknown.push((place, Position::Latest)),
@@ -289,10 +334,10 @@ impl Reader {
                 }
             }
         }
-        let found = self.resolve(unknown).await?.into_iter();
-        partitions.extend(
-            found.map(|(place, next)| (place, Cursor { next, processed: next, committed: None })),
-        );
+        for (place, next) in self.resolve(unknown).await? {
+            let cursor = Cursor::new(next, self.topic_id(&place.0));
+            partitions.insert(place, cursor);
+        }
         (self.partitions, self.consumer) = (partitions, None);
         Ok(())
     }
@@ -318,12 +363,17 @@ impl Reader {
                 "No current assignment for partition {topic}-{partition}"
             )));
         }
+        // A caller means the topics as they are now. An error recurs in the next poll.
+        let topics = BTreeSet::from_iter(positions.iter().map(|((topic, _), _)| topic.as_str()));
+        _ = self.client.refresh(&Vec::from_iter(topics)).await;
         for (place, next) in self.resolve(positions).await? {
-            self.partitions
-                .entry(place)
-                .and_modify(|cursor| (cursor.next, cursor.processed) = (next, next));
+            let topic_id = self.topic_id(&place.0);
+            self.partitions.entry(place).and_modify(|cursor| {
+                cursor.follow_topic(topic_id, next);
+                (cursor.next, cursor.processed) = (next, next);
+            });
         }
-        self.consumer = None;
+        self.rewind();
         Ok(())
     }
 
@@ -354,8 +404,12 @@ impl Reader {
     /// Without `offsets`, commits all that polls have returned.
     pub(super) async fn commit(&mut self, offsets: Option<Vec<CommittedOffset>>) -> Result<()> {
         let returned = |((topic, partition), next)| CommittedOffset::new(topic, partition, next);
-        let offsets =
+        let mut offsets =
             offsets.unwrap_or_else(|| self.positions().into_iter().map(returned).collect());
+        for offset in &mut offsets {
+            let cursor = self.partitions.get(&(offset.topic.clone(), offset.partition));
+            offset.topic_id = cursor.and_then(|cursor| cursor.topic_id);
+        }
         let is_revoked = |offset: &CommittedOffset| {
             let place = (offset.topic.clone(), offset.partition);
             self.subscription.as_ref().is_some_and(|of| of.revoked.contains(&place))
@@ -406,8 +460,8 @@ impl Reader {
         }
     }
 
-    /// Starts to fetch from the cursors. Returns whether records are waiting there.
-    async fn restart(&mut self) -> Result<bool> {
+    /// Returns whether records are waiting at the cursors.
+    async fn has_backlog(&self) -> Result<bool> {
         let ends = self.resolve(
             self.partitions.keys().map(|place| (place.clone(), Position::Latest)).collect(),
         );
@@ -416,8 +470,11 @@ impl Reader {
             Ok(Err(error)) if error.code == error::FORBIDDEN => return Err(error),
             ends => ends.ok().and_then(Result::ok),
         };
-        let has_backlog = ends
-            .is_some_and(|ends| ends.iter().any(|(place, end)| self.partitions[place].next < *end));
+        Ok(ends.iter().flatten().any(|(place, end)| self.partitions[place].next < *end))
+    }
+
+    /// Starts to fetch from the cursors.
+    fn restart(&mut self) {
         let max_bytes = (FETCH_BYTES / self.client.brokers().len().max(1)).max(64 << 10) as i32;
         let Options { reset, isolation, .. } = self.options;
         // An offset is looked up on the same connection, and waits for the fetch before it.
@@ -431,11 +488,13 @@ impl Reader {
             ..Default::default()
         };
         let mut consumer = Consumer::new(&self.client, config);
-        consumer.assign(self.partitions.iter().map(|((topic, partition), at)| {
+        let mut cursors = Vec::from_iter(&self.partitions);
+        cursors.sort_by_key(|(_, cursor)| cursor.served_at);
+        consumer.assign(cursors.into_iter().map(|((topic, partition), at)| {
             (topic.as_str(), *partition, Position::Offset(at.next))
         }));
-        (self.consumer, self.page) = (Some(consumer), None);
-        Ok(has_backlog)
+        self.consumer = Some(consumer);
+        self.rewind();
     }
 
     pub(super) async fn poll(&mut self, operation: &Operation) -> Result<Reply> {
@@ -468,7 +527,7 @@ impl Reader {
             if output.count == 0 {
                 return Err(error);
             }
-            self.consumer = None;
+            self.rewind();
         }
         self.follow_resets();
         self.polled_at = reactor.now();
@@ -476,12 +535,16 @@ impl Reader {
         Ok(Reply { status: 200, media_type: Some(media_type.to_owned()), body })
     }
 
-    /// Moves each cursor to where `auto.offset.reset` has put the consumer, if it was out of range.
+    /// Moves each cursor to where `auto.offset.reset` or a new topic has put the consumer.
     fn follow_resets(&mut self) {
         let has_returned_all = self.page.as_ref().is_none_or(Page::is_done);
-        let Some(consumer) = self.consumer.as_ref().filter(|_| has_returned_all) else { return };
+        let Some(consumer) = self.consumer.as_mut().filter(|_| has_returned_all) else { return };
+        for reset in consumer.take_resets() {
+            info!(group = self.group, "a consumer instance has lost its position: {reset}");
+        }
         for ((topic, partition), cursor) in &mut self.partitions {
             if let Some(next) = consumer.position(topic, *partition) {
+                cursor.follow_topic(consumer.topic_id(topic, *partition), next);
                 (cursor.next, cursor.processed) = (next, cursor.processed.min(next));
             }
         }
@@ -491,7 +554,11 @@ impl Reader {
         let (reactor, style) = (self.service.reactor.clone(), Style::V2(self.options.format));
         let began = reactor.now();
         self.keep_membership().await?;
-        let has_backlog = self.consumer.is_none() && self.restart().await?;
+        if self.consumer.is_none() {
+            self.restart();
+        }
+        let has_backlog = self.has_moved && self.has_backlog().await?;
+        self.has_moved = false;
         let deadline = (reactor.now() + wait).min(began + WAIT_MAX.max(START_TIMEOUT));
         let first_deadline =
             if has_backlog { deadline.max(reactor.now() + CLOSE_TIMEOUT) } else { deadline };
@@ -521,7 +588,13 @@ impl Reader {
             self.consumer = Some(consumer);
             match polled {
                 Ok(ringlane_reactor::Either::First(fetched)) => {
-                    self.page = Some(Page::of_fetched(&fetched?))
+                    let fetched = fetched?;
+                    let place = (fetched.topic.to_string(), fetched.partition);
+                    self.partitions.entry(place).and_modify(|cursor| {
+                        cursor.follow_topic(Some(fetched.topic_id()), fetched.from_offset());
+                        cursor.served_at = reactor.now();
+                    });
+                    self.page = Some(Page::of_fetched(&fetched));
                 }
                 _ => break,
             }

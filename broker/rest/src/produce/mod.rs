@@ -161,7 +161,7 @@ async fn send(
             topic = Box::pin(caller::current_topic(&caller.writer, &topic.name)).await?;
             caller::check_partition(&topic, partition)?;
         }
-        // The producer would still count the partitions of a topic that was created again.
+        // `settle` has to know the partition of a record that has failed.
         (None, Some(key)) => {
             record.partition =
                 Some(((murmur2(key) & 0x7fff_ffff) as usize % topic.partitions.len()) as i32);

@@ -243,6 +243,7 @@ impl Clients {
         let queues = Queues::start(brokers, &work, replicas);
         let schemas = Schemas::start(brokers, &work);
         let posted = Posted::start(brokers, &work, replicas);
+        super::library::start(brokers, &work, replicas);
         super::tables::start(brokers, &work, replicas, shop.is_some());
         Self { work, shop, cleaned, guarded, logins, queues, schemas, posted }
     }
@@ -461,6 +462,7 @@ impl Run {
             self.clients.cleaned.iter().find_map(cleanup::Topic::name_if_nothing_is_removed);
         partitions.retain(|one| !is_cleaned(&one.topic) || whole == Some(&one.topic));
         partitions.retain(|partition| !self.clients.work.may_tier(&partition.topic));
+        super::library::forget_elections(brokers);
         let ledger = self.clients.work.oracle.facts();
         let checked = replicas_are_equal::check(&partitions, &replicas)
             .and_then(|()| one_leader_in_an_epoch::check(&brokers.elections, &ledger, &replicas))

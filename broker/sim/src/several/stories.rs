@@ -29,6 +29,7 @@ mod last_replica_loses_records;
 mod leader_is_cut_off;
 mod leader_is_killed;
 mod leadership_checks;
+mod library;
 mod load;
 mod lost_disk;
 mod metadata_change_costs;

@@ -14,11 +14,16 @@ pub(super) async fn write(shared: Rc<Shared>) {
     let mut login_at = shared.stream.reauthenticate_at();
     loop {
         let more = shared.to_write.notified();
+        if shared.state.borrow().closed.is_some() {
+            return;
+        }
+        let throttled_until = shared.state.borrow().throttled_until;
+        if let Some(until) = throttled_until.filter(|until| shared.reactor.now() < *until) {
+            _ = shared.reactor.timeout(until - shared.reactor.now(), more).await;
+            continue;
+        }
         let (parts, count) = {
             let mut state = shared.state.borrow_mut();
-            if state.closed.is_some() {
-                return;
-            }
             (std::mem::take(&mut state.outgoing), state.queued_count)
         };
         if parts.is_empty() {
@@ -61,6 +66,8 @@ pub(super) async fn read(shared: Rc<Shared>, frame_bytes_max: usize) {
             let Some(waiting) = waiting else {
                 return not_the_protocol(&shared, "an answer to a request that was never sent");
             };
+            let throttle_time = waiting.throttle_field.read(&frame);
+            shared.state.borrow_mut().throttle(throttle_time, shared.reactor.now());
             // Whoever asked may have stopped waiting: then nobody takes it.
             let _ = waiting.answer.send(frame);
         }

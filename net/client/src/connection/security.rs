@@ -8,7 +8,7 @@ use ringlane_reactor::{Instant, oneshot};
 use ringlane_transport::{Error as TransportError, LOGIN_CORRELATION_ID};
 use ringlane_wire::ApiKey;
 
-use super::{Shared, Waiting, split_address};
+use super::{Shared, ThrottleField, Waiting, split_address};
 use crate::error::{Error, Refusal};
 
 /// Renews the SASL session, and returns when that is due again. Only the writer may call this,
@@ -30,7 +30,14 @@ async fn exchange(shared: &Shared, request: Vec<Bytes>) -> io::Result<Bytes> {
         let earlier = state.waiting.values().map(|waiting| waiting.deadline).max();
         let timeout = shared.request_timeout;
         let deadline = (shared.reactor.now() + timeout).max(earlier.unwrap_or_default());
-        let waiting = Waiting { api_key: ApiKey::SaslAuthenticate, deadline, timeout, answer };
+        let waiting = Waiting {
+            api_key: ApiKey::SaslAuthenticate,
+            deadline,
+            timeout,
+            limit: None,
+            throttle_field: ThrottleField::Absent,
+            answer,
+        };
         state.waiting.insert(LOGIN_CORRELATION_ID, waiting);
     }
     shared.earlier_deadline.notify_all();

@@ -7,12 +7,14 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlane_reactor::Instant;
 use ringlane_wire::messages::FetchRequest;
-use ringlane_wire::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
+use ringlane_wire::messages::fetch::{FetchPartition, FetchTopic, ForgottenTopic, PartitionData};
 use ringlane_wire::{ErrorCode, Records};
 
 use super::fetched::Checks;
-use super::source::{Named, Place, Source};
-use super::{ConsumerConfig, Fetched, Isolation, OffsetReset, Shared, State, aborted};
+use super::requests::Shared;
+use super::source::{Named, Place};
+use super::state::State;
+use super::{ConsumerConfig, Fetched, Isolation, OffsetReset, ResetCause, aborted};
 use crate::answer::Answer;
 use crate::backoff::pause;
 use crate::error::Error;
@@ -33,6 +35,7 @@ pub(super) async fn from_leader(
         let taken = outcome
             .and_then(|(answer, span)| state.take_response(&shared, leader, &named, &answer, span));
         if let Err(error) = taken {
+            state.source(leader).end_session();
             for place in state.source(leader).remove_if(|_, _| true) {
                 state.partition_failed(&shared, &place, error.clone());
             }
@@ -70,6 +73,14 @@ fn request<'a>(config: &ConsumerConfig, named: &'a Named, offsets: &[i64]) -> Fe
             None => topics.push(FetchTopic { topic, topic_id, partitions: vec![partition] }),
         }
     }
+    let mut forgotten: Vec<ForgottenTopic<'_>> = Vec::new();
+    for ((topic, index), &topic_id) in &named.forgotten {
+        let topic = &**topic;
+        match forgotten.last_mut().filter(|last| last.topic == topic && last.topic_id == topic_id) {
+            Some(last) => last.partitions.push(*index),
+            None => forgotten.push(ForgottenTopic { topic, topic_id, partitions: vec![*index] }),
+        }
+    }
     FetchRequest {
         max_wait_ms: i32::try_from(max_wait.as_millis()).unwrap_or(i32::MAX),
         min_bytes,
@@ -78,6 +89,7 @@ fn request<'a>(config: &ConsumerConfig, named: &'a Named, offsets: &[i64]) -> Fe
         session_id: named.session_id,
         session_epoch: named.session_epoch,
         topics,
+        forgotten_topics_data: forgotten,
         ..Default::default()
     }
 }
@@ -87,10 +99,6 @@ fn place_name((topic, partition): &Place) -> String {
 }
 
 impl State {
-    fn source(&mut self, leader: NodeId) -> &mut Source {
-        self.sources.get_mut(&leader).expect("the assignment is the same")
-    }
-
     /// Returns the error of the whole fetch, if there is one.
     fn take_response(
         &mut self,
@@ -108,6 +116,10 @@ impl State {
         }
         answer.check(response.error_code, "", None)?;
         self.source(leader).continue_with(response.session_id);
+        if response.throttle_time_ms > 0 && response.responses.is_empty() {
+            // KIP-219: a fetch over the quota returns no partition.
+            return Ok(());
+        }
         let mut seen = BTreeSet::new();
         for topic in &response.responses {
             let Some(name) = shared.client.topic_name(topic.topic, topic.topic_id) else {
@@ -165,27 +177,38 @@ impl State {
         let aborted = aborted::in_order(data.aborted_transactions.as_deref());
         let assigned = self.partitions.get_mut(place).expect("the assignment is the same");
         let from = assigned.fetch_offset().expect("a source has only partitions with an offset");
+        let topic = (topic, assigned.topic_id().expect("and with their topic's id"));
         let fetched = Fetched::new(topic, *partition, end, (records, from, aborted), checks)?;
         assigned.answered();
         if let Some(fetched) = fetched.map(|fetched| fetched.within(span.clone())) {
             assigned.arrived(fetched.next_offset(), leader);
+            self.counter += 1;
+            assigned.turn.0 = self.counter;
             self.source(leader).served(place.clone());
-            self.ready.push_back(Ok(fetched));
+            self.ready.push_back((place.clone(), Ok(fetched)));
         }
         Ok(())
     }
 
     /// A partition did not answer: it is asked again after a pause, and `error` told when it does not pass.
-    fn partition_failed(&mut self, shared: &Shared, place: &Place, error: Error) {
+    pub(super) fn partition_failed(&mut self, shared: &Shared, place: &Place, error: Error) {
         let (reactor, config) = (shared.client.reactor(), shared.client.config());
         let now = reactor.now();
         self.unplaced.insert(place.clone());
         let assigned = self.partitions.get_mut(place).expect("the assignment is the same");
-        if error.code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE) {
-            match shared.config.reset {
-                OffsetReset::Earliest => return assigned.reset(Position::Earliest),
-                OffsetReset::Latest => return assigned.reset(Position::Latest),
-                OffsetReset::Fail => {}
+        let is_out_of_range = error.code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE);
+        if let Some(offset) = assigned.fetch_offset().filter(|_| is_out_of_range) {
+            let position = match shared.config.reset {
+                _ if shared.follows_topics && assigned.is_starting_over() => {
+                    Some(Position::Earliest)
+                }
+                OffsetReset::Earliest => Some(Position::Earliest),
+                OffsetReset::Latest => Some(Position::Latest),
+                OffsetReset::Fail => None,
+            };
+            if let Some(position) = position {
+                self.resets.entry(place.clone()).or_insert(ResetCause::OutOfRange(offset));
+                return assigned.reset(position);
             }
         }
         let random = reactor.random_u64();
@@ -193,7 +216,7 @@ impl State {
         assigned.wait_until(now + pause);
         let gives_up = assigned.failing(now, config.retry_timeout);
         if !error.is_retriable() || gives_up {
-            self.ready.push_back(Err(error));
+            self.ready.push_back((place.clone(), Err(error)));
         }
         self.stale.insert(place.0.clone());
     }

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlane_batch::{BatchError, BatchView, Record, batches};
 use ringlane_reactor::Instant;
+use ringlane_wire::Uuid;
 
 use super::aborted::{AbortedTransactions, Walk};
 use crate::error::Error;
@@ -24,6 +25,7 @@ pub struct Fetched {
     pub asked_at: Instant,
     /// When its answer was here: all partitions of an answer have the same times.
     pub answered_at: Instant,
+    topic_id: Uuid,
     batches: Bytes,
     from: i64,
     next_offset: i64,
@@ -43,7 +45,7 @@ impl Fetched {
     /// # Errors
     /// `Data` when they are none, or damaged where `check_crcs` asks.
     pub(super) fn new(
-        topic: &Rc<str>,
+        (topic, topic_id): (&Rc<str>, Uuid),
         partition: i32,
         high_watermark: i64,
         (records, from, aborted): (Bytes, i64, AbortedTransactions),
@@ -80,6 +82,7 @@ impl Fetched {
             high_watermark,
             asked_at: Instant::default(),
             answered_at: Instant::default(),
+            topic_id,
             batches,
             from,
             next_offset,
@@ -92,6 +95,11 @@ impl Fetched {
     pub(super) fn within(self, span: Range<Instant>) -> Self {
         assert!(span.start <= span.end, "an answer follows its request");
         Self { asked_at: span.start, answered_at: span.end, ..self }
+    }
+
+    /// Returns the id of the topic (KIP-516). Offsets mean nothing under another one.
+    pub fn topic_id(&self) -> Uuid {
+        self.topic_id
     }
 
     /// The batches as they are stored. The first may begin before the offset that was asked for.

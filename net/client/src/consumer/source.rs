@@ -25,6 +25,10 @@ pub(super) struct Source {
     members: BTreeMap<Place, Route>,
     /// The members whose offset the session lacks.
     changed: BTreeSet<Place>,
+    /// The members that leave before the next request.
+    leaving: BTreeSet<Place>,
+    /// Former members that the session still has, with their topics' ids.
+    forgotten: BTreeMap<Place, Uuid>,
     session_id: i32,
     /// Of the next request. 0 makes it a full one, which also ends the old session.
     epoch: i32,
@@ -40,6 +44,7 @@ pub(super) struct Named {
     pub(super) session_id: i32,
     pub(super) session_epoch: i32,
     pub(super) partitions: Vec<(Place, Route)>,
+    pub(super) forgotten: BTreeMap<Place, Uuid>,
 }
 
 impl Named {
@@ -62,6 +67,9 @@ impl Source {
     }
 
     pub(super) fn add(&mut self, place: Place, route: Route) {
+        if self.forgotten.remove(&place).is_some_and(|topic_id| topic_id != route.topic_id) {
+            self.end_session();
+        }
         self.changed.insert(place.clone());
         self.members.insert(place, route);
     }
@@ -76,10 +84,36 @@ impl Source {
         self.changed.insert(place);
     }
 
+    /// Removes a partition, if it is a member, and keeps the session.
+    pub(super) fn withdraw(&mut self, place: &Place) {
+        if let Some(route) = self.members.remove(place) {
+            self.changed.remove(place);
+            self.leaving.remove(place);
+            self.forgotten.insert(place.clone(), route.topic_id);
+        }
+    }
+
+    /// Has [`Self::withdraw_now`] remove a partition, if it is a member.
+    pub(super) fn withdraw_later(&mut self, place: &Place) {
+        if self.has(place) {
+            self.leaving.insert(place.clone());
+        }
+    }
+
+    /// Undoes [`Self::withdraw_later`].
+    pub(super) fn keep(&mut self, place: &Place) {
+        self.leaving.remove(place);
+    }
+
+    pub(super) fn withdraw_now(&mut self) {
+        std::mem::take(&mut self.leaving).iter().for_each(|place| self.withdraw(place));
+    }
+
     /// Removes a member. That follows an error or an election, so it may cost a new session.
     pub(super) fn remove(&mut self, place: &Place) {
         self.members.remove(place);
         self.changed.remove(place);
+        self.leaving.remove(place);
         self.end_session();
     }
 
@@ -106,7 +140,9 @@ impl Source {
         };
         let is_small = self.epoch == 0 && self.members.len() < SESSION_PARTITIONS_MIN;
         let session_epoch = if is_small { -1 } else { self.epoch };
-        Named { session_id: self.session_id, session_epoch, partitions }
+        let mut forgotten = std::mem::take(&mut self.forgotten);
+        forgotten.retain(|_, _| self.epoch != 0);
+        Named { session_id: self.session_id, session_epoch, partitions, forgotten }
     }
 
     /// Takes the session id of a response, which is 0 if the broker keeps no session.
@@ -121,7 +157,7 @@ fn a_session_names_only_what_has_moved_until_it_loses_a_partition() {
     let (mut source, place) = (Source::default(), |index| (Rc::<str>::from("orders"), index));
     let route = Route { topic_id: Uuid::ZERO, leader_epoch: 0 };
     let next = |source: &mut Source| {
-        let Named { session_id, session_epoch, partitions } = source.begin();
+        let Named { session_id, session_epoch, partitions, .. } = source.begin();
         (session_id, session_epoch, Vec::from_iter(partitions.iter().map(|(place, _)| place.1)))
     };
     (0..8).for_each(|index| source.add(place(index), route));

@@ -6,6 +6,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_batch::{
@@ -90,6 +91,12 @@ pub(super) struct Identity {
 impl Identity {
     /// Nobody's.
     pub(super) const NONE: Self = Self { id: ProducerId::NONE, epoch: ProducerEpoch::NONE };
+
+    /// Returns the same id with the next epoch, if there is one. An idempotent producer raises it
+    /// by itself (KIP-360), and its first batch then fences those of earlier epochs.
+    pub(super) fn bumped(self) -> Option<Self> {
+        Some(Self { epoch: ProducerEpoch(self.epoch.0.checked_add(1)?), ..self })
+    }
 }
 
 /// The identity and first sequence of a batch: once it was sent with them, it keeps them, or it might be stored twice.
@@ -114,6 +121,9 @@ pub(super) struct Batch {
     pub(super) created: Instant,
     pub(super) stamp: Option<Stamp>,
     pub(super) last_error: Option<Rc<Error>>,
+    /// An attempt with its stamp may have been appended, or may still be: a broker also serves
+    /// requests whose connection is closed.
+    pub(super) is_in_doubt: bool,
     content: Content,
     codec: Codec,
     /// Part of a transaction.
@@ -143,6 +153,7 @@ impl Batch {
             created: now,
             stamp: None,
             last_error: None,
+            is_in_doubt: false,
             codec,
             is_transactional,
             record_count: 0,
@@ -226,6 +237,7 @@ impl Batch {
                 created: self.created,
                 stamp: self.stamp.map(moved),
                 last_error: self.last_error.clone(),
+                is_in_doubt: self.is_in_doubt,
                 len_bytes: builder.len_bytes(),
                 content: Content::Open(builder),
                 codec: self.codec,
@@ -241,6 +253,12 @@ impl Batch {
             [part(0, 0, first_count), part(1, first_count, self.record_count - first_count)];
         self.outcome.end(End::Split { at: first_count, parts: outcomes });
         parts
+    }
+
+    /// Returns the error for giving it up at `now`, when it may have been stored.
+    pub(super) fn not_delivered(&self, now: Instant) -> Error {
+        let within = Duration::from_millis((now - self.created).as_millis() as u64);
+        Error::NotDelivered { within, last: self.last_error.clone() }
     }
 
     /// Tells everyone who waits how it ended: the offset of the first record, or why it is given up.

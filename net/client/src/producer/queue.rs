@@ -4,6 +4,10 @@
 //! Order is kept on retry: once a batch came back unacknowledged nothing is sent until all in flight came back; then they go
 //! again in their order. An idempotent producer may have several in flight, since a broker refuses what is out of order;
 //! without, one at a time.
+//!
+//! A batch that is given up leaves a gap in the sequences, and the partition goes on with a new
+//! identity. A broker recognizes no duplicate across identities. So a later batch gets the new one
+//! only if it cannot be appended with the old one. Otherwise it is given up, too.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -15,6 +19,9 @@ use ringlane_wire::ErrorCode;
 
 use super::batch::{Batch, BatchNumber, Identity, Stamp};
 use crate::error::Error;
+
+/// How many of a producer's last batches a broker recognizes as duplicates.
+const BATCHES_REMEMBERED: usize = 5;
 
 pub(super) struct PartitionQueue {
     pub(super) topic: Rc<str>,
@@ -32,13 +39,24 @@ pub(super) struct PartitionQueue {
     retry_at: Instant,
     retries: u32,
     identity: Option<Identity>,
-    /// The leader has stored a batch of this identity. Before, it takes any first sequence, as Kafka
-    /// does, so that a second batch could overtake one that comes back.
+    /// The leader's last response has acknowledged a batch of this identity. Otherwise it may not
+    /// know the producer and take any first sequence, as Kafka does, so that a second batch could
+    /// overtake one that comes back.
     is_identity_known: bool,
     next_sequence: Sequence,
     /// A batch with a sequence was given up: the broker may wait for that sequence for ever, so what has none yet needs a
     /// new identity.
     has_gap: bool,
+    /// The first batch of this identity whose content a broker rejects. No later one fits in.
+    first_rejected: Option<BatchNumber>,
+    /// The last batches that were acknowledged, as many as a broker remembers.
+    acknowledged: BTreeSet<BatchNumber>,
+    /// The first batch that came back because of the gap.
+    first_after_gap: Option<BatchNumber>,
+    /// In doubt after a gap: they can go neither with their stamps nor with new ones.
+    abandoned: Vec<Batch>,
+    /// Since when the metadata lacks the partition.
+    pub(super) missing_since: Option<Instant>,
     /// New batches stay below this: the leader refused one of twice the size.
     batch_bytes_max: usize,
 }
@@ -95,6 +113,11 @@ impl PartitionQueue {
             is_identity_known: false,
             next_sequence: Sequence(0),
             has_gap: false,
+            first_rejected: None,
+            acknowledged: BTreeSet::new(),
+            first_after_gap: None,
+            abandoned: Vec::new(),
+            missing_since: None,
             batch_bytes_max: usize::MAX,
         }
     }
@@ -123,7 +146,13 @@ impl PartitionQueue {
     pub(super) fn readiness(&self, pace: &Pace, now: Instant) -> Readiness {
         let limit = if self.is_identity_known { pace.in_flight_max } else { 1 };
         let Some(first) = self.waiting.front() else { return Readiness::Blocked };
-        if !self.returned.is_empty() || self.in_flight.len() >= limit {
+        // Later batches may be acknowledged before the oldest, whose retry must still be recognized.
+        let oldest = self.in_flight.first();
+        let later = oldest.map_or(0, |oldest| self.acknowledged.range(oldest..).count());
+        if !self.returned.is_empty()
+            || self.in_flight.len() >= limit
+            || self.in_flight.len() + later >= BATCHES_REMEMBERED
+        {
             return Readiness::Blocked;
         }
         if now < self.retry_at {
@@ -153,6 +182,7 @@ impl PartitionQueue {
         self.is_identity_known = false;
         self.next_sequence = Sequence(0);
         self.has_gap = false;
+        self.first_rejected = None;
     }
 
     /// Nothing is sent under the identity that it has any more.
@@ -161,6 +191,7 @@ impl PartitionQueue {
         self.identity = None;
         self.is_identity_known = false;
         self.has_gap = false;
+        self.first_rejected = None;
     }
 
     /// Whether a broker may wait for a sequence that will never come.
@@ -196,10 +227,15 @@ impl PartitionQueue {
     ) -> Answered {
         let was_in_flight = self.in_flight.remove(&batch.number);
         assert!(was_in_flight, "only what is in flight is answered");
+        self.is_identity_known = answer.is_ok() && batch.stamp.is_some();
         let answered = match answer {
             Ok(offset) => {
                 self.retries = 0;
-                self.is_identity_known = batch.stamp.is_some();
+                self.missing_since = None;
+                self.acknowledged.insert(batch.number);
+                if self.acknowledged.len() > BATCHES_REMEMBERED {
+                    self.acknowledged.pop_first();
+                }
                 Answered::Acknowledged(batch, offset)
             }
             Err(error) if is_too_large(&error) && batch.record_count() > 1 => {
@@ -211,7 +247,8 @@ impl PartitionQueue {
                 self.returned.extend(parts);
                 Answered::Split { before, after }
             }
-            Err(error) if self.retries_after(&error, &mut batch) => {
+            Err(error) if self.retries_after(&error, batch.number) => {
+                batch.is_in_doubt |= leaves_doubt(&error);
                 self.wants_pause |= error.is_retriable();
                 batch.last_error = Some(Rc::new(error));
                 self.returned.push(batch);
@@ -219,6 +256,9 @@ impl PartitionQueue {
             }
             Err(error) => {
                 self.has_gap |= batch.stamp.is_some();
+                if is_about_content(&error) && batch.stamp.is_some() {
+                    self.first_rejected = Some(earliest(self.first_rejected, batch.number));
+                }
                 Answered::GivenUp(batch, error)
             }
         };
@@ -232,41 +272,51 @@ impl PartitionQueue {
         answered
     }
 
-    /// Whether `batch` may go again. One that the broker cannot have stored under its stamp loses it.
-    fn retries_after(&self, error: &Error, batch: &mut Batch) -> bool {
-        match error.code() {
-            Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) if self.has_gap => {
-                batch.stamp = None;
-                true
-            }
-            // One before it came back, or will: its answer may be looked at later. It goes again behind that.
-            Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) => {
-                let mut unanswered = self.in_flight.iter();
-                let mut returned = self.returned.iter().map(|returned| &returned.number);
-                let is_earlier = |number: &&BatchNumber| **number < batch.number;
-                unanswered.next().is_some_and(|n| is_earlier(&n))
-                    || returned.any(|n| is_earlier(&n))
-            }
-            _ => error.is_retriable(),
+    /// Returns whether the batch with `number` goes back into the queue, and notes if it has met
+    /// the gap.
+    fn retries_after(&mut self, error: &Error, number: BatchNumber) -> bool {
+        if error.code() != Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) {
+            return error.is_retriable();
         }
+        // An earlier one came back, or may still. This one goes again after it.
+        let returned = self.returned.iter().map(|returned| &returned.number);
+        if self.in_flight.iter().chain(returned).any(|other| *other < number) {
+            return true;
+        }
+        if self.has_gap {
+            self.first_after_gap = Some(earliest(self.first_after_gap, number));
+        }
+        self.has_gap
     }
 
-    /// What came back goes first again, in order. Behind one that lost its stamp no stamp fits.
+    /// What came back goes first again, in order. After the gap no stamp fits.
     fn put_back(&mut self) {
         let mut returned = std::mem::take(&mut self.returned);
         returned.sort_by_key(|batch| batch.number);
-        let mut lost_stamp = false;
-        for batch in returned.iter_mut().chain(&mut self.waiting) {
-            lost_stamp |= batch.stamp.is_none();
-            if lost_stamp {
-                batch.stamp = None;
-            }
-        }
         for batch in returned.into_iter().rev() {
             let next = self.waiting.front();
             assert!(next.is_none_or(|n| batch.number < n.number), "the order of batches is kept");
             self.waiting.push_front(batch);
         }
+        let Some(first_after_gap) = self.first_after_gap.take() else { return };
+        for mut batch in std::mem::take(&mut self.waiting) {
+            if batch.number >= first_after_gap && batch.stamp.take().is_some() {
+                let never_fits = self.first_rejected.is_some_and(|first| first < batch.number);
+                // With a new identity it would be stored after a later one.
+                let is_overtaken = self.acknowledged.last() > Some(&batch.number);
+                if batch.is_in_doubt && !never_fits || is_overtaken {
+                    self.abandoned.push(batch);
+                    continue;
+                }
+                batch.is_in_doubt = false;
+            }
+            self.waiting.push_back(batch);
+        }
+    }
+
+    /// Takes out the batches that [`Self::answered`] has given up besides its own.
+    pub(super) fn take_abandoned(&mut self) -> Vec<Batch> {
+        std::mem::take(&mut self.abandoned)
     }
 
     /// Takes out the waiting batches made before `limit`: they are given up.
@@ -295,4 +345,25 @@ impl PartitionQueue {
 fn is_too_large(error: &Error) -> bool {
     let codes = [ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::RECORD_LIST_TOO_LARGE];
     error.code().is_some_and(|code| codes.contains(&code))
+}
+
+/// Returns whether a broker would reject any other copy of the batch as well.
+fn is_about_content(error: &Error) -> bool {
+    let codes = [ErrorCode::INVALID_RECORD, ErrorCode::INVALID_TIMESTAMP];
+    is_too_large(error) || error.code().is_some_and(|code| codes.contains(&code))
+}
+
+/// Returns whether a batch that is retried after `error` may be appended all the same.
+fn leaves_doubt(error: &Error) -> bool {
+    let before_append = [
+        ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+        ErrorCode::NOT_ENOUGH_REPLICAS,
+        // If it was appended, it is gone with its topic.
+        ErrorCode::UNKNOWN_TOPIC_ID,
+    ];
+    error.code().is_none_or(|code| !before_append.contains(&code))
+}
+
+fn earliest(known: Option<BatchNumber>, number: BatchNumber) -> BatchNumber {
+    known.map_or(number, |known| known.min(number))
 }

@@ -21,12 +21,17 @@ use crate::metadata::NodeId;
 /// The answer to a request that no broker answers.
 const UNKNOWN_OFFSET: i64 = -1;
 
+/// A topic's name, the id that a request gives it, and a partition.
+type Target = (Rc<str>, Uuid, i32);
+
 /// Starts the request, so that it leaves behind all that were started before, and waits for its answer in a task.
 pub(super) fn send(shared: &Rc<Shared>, node: NodeId, connection: &Connection, mut load: Load) {
-    let names: Vec<(Rc<str>, i32)> = {
+    let names: Vec<Target> = {
         let state = shared.state.borrow();
         let name = |(index, _): &(QueueIndex, Batch)| {
-            (state.queues[*index].topic.clone(), state.queues[*index].index)
+            let queue = &state.queues[*index];
+            let known = shared.client.known_topic(&queue.topic);
+            (queue.topic.clone(), known.map_or(Uuid::ZERO, |topic| topic.id), queue.index)
         };
         load.iter().map(name).collect()
     };
@@ -39,29 +44,25 @@ pub(super) fn send(shared: &Rc<Shared>, node: NodeId, connection: &Connection, m
             Ok(None)
         });
     }
-    let started = match shared.config.transactional_id {
-        Some(_) => connection.start_at_most(&request, shared.produce_version_max()),
-        None => connection.start(&request),
+    let version_max = match shared.config.transactional_id {
+        Some(_) => shared.produce_version_max(),
+        None => i16::MAX,
     };
+    let oldest = load.iter().map(|(_, batch)| batch.created).min().expect("a load has a batch");
+    let expires_at = oldest + shared.config.delivery_timeout;
+    let started = connection.start_until(&request, version_max, expires_at);
     drop(request);
     wait(shared, node, load, async move { started?.await.map(|answer| Some((answer, names))) });
 }
 
-fn build<'a>(
-    shared: &'a Shared,
-    names: &'a [(Rc<str>, i32)],
-    load: &mut Load,
-) -> ProduceRequest<'a> {
-    let mut topics: BTreeMap<&str, Vec<PartitionProduceData<'a>>> = BTreeMap::new();
-    for ((topic, index), (_, batch)) in names.iter().zip(load) {
+fn build<'a>(shared: &'a Shared, names: &'a [Target], load: &mut Load) -> ProduceRequest<'a> {
+    let mut topics: BTreeMap<(&str, Uuid), Vec<PartitionProduceData<'a>>> = BTreeMap::new();
+    for ((topic, topic_id, index), (_, batch)) in names.iter().zip(load) {
         let data = PartitionProduceData { index: *index, records: Some(batch.seal().into()) };
-        topics.entry(topic).or_default().push(data);
+        topics.entry((topic, *topic_id)).or_default().push(data);
     }
-    let topic = |(name, partition_data)| TopicProduceData {
-        name,
-        topic_id: shared.client.known_topic(name).map_or(Uuid::ZERO, |topic| topic.id),
-        partition_data,
-    };
+    let topic =
+        |((name, topic_id), partition_data)| TopicProduceData { name, topic_id, partition_data };
     ProduceRequest {
         transactional_id: shared.config.transactional_id.as_deref(),
         acks: shared.config.acks.code(),
@@ -74,7 +75,7 @@ fn millis(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }
 
-type Outcome = Result<Option<(Answer, Vec<(Rc<str>, i32)>)>, Error>;
+type Outcome = Result<Option<(Answer, Vec<Target>)>, Error>;
 
 fn wait(
     shared: &Rc<Shared>,
@@ -87,7 +88,7 @@ fn wait(
     let wait = async move {
         let ends = match outcome.await {
             Ok(None) => each(load, |_| Ok(UNKNOWN_OFFSET)),
-            Ok(Some((answer, names))) => take_apart(&shared, &answer, &names, load),
+            Ok(Some((answer, names))) => take_apart(&answer, &names, load),
             Err(error) => each(load, |_| Err(error.clone())),
         };
         shared.answered(node, ends);
@@ -102,15 +103,19 @@ fn each(load: Load, mut end: impl FnMut(usize) -> Result<i64, Error>) -> Ends {
 }
 
 /// What the answer says of each batch, in the order of the request.
-fn take_apart(shared: &Shared, answer: &Answer, names: &[(Rc<str>, i32)], load: Load) -> Ends {
+fn take_apart(answer: &Answer, names: &[Target], load: Load) -> Ends {
     let response = match answer.decode::<ProduceRequest<'_>>() {
         Ok(response) => response,
         Err(error) => return each(load, |_| Err(error.clone())),
     };
     let mut said: BTreeMap<(Rc<str>, i32), Result<i64, Error>> = BTreeMap::new();
+    // The metadata may have changed since, and an acknowledgement must not be taken for lost.
+    let by_id = BTreeMap::from_iter(names.iter().map(|(name, topic_id, _)| (*topic_id, name)));
     for topic in &response.responses {
-        // A topic that was created anew meanwhile has another id: what is said of the old one is said of none.
-        let Some(name) = shared.client.topic_name(topic.name, topic.topic_id) else { continue };
+        let name = match (topic.name, by_id.get(&topic.topic_id)) {
+            ("", Some(name)) => Rc::clone(name),
+            (name, _) => name.into(),
+        };
         for partition in &topic.partition_responses {
             let place = format_place(&name, partition.index, partition.error_code);
             let outcome = match partition.error_code {
@@ -124,7 +129,7 @@ fn take_apart(shared: &Shared, answer: &Answer, names: &[(Rc<str>, i32)], load: 
         }
     }
     each(load, |at| {
-        let (topic, index) = &names[at];
+        let (topic, _, index) = &names[at];
         let outcome = said.remove(&(topic.clone(), *index));
         outcome.unwrap_or_else(|| {
             Err(answer.refusal(

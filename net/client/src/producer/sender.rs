@@ -106,12 +106,14 @@ pub(super) async fn run(shared: Rc<Shared>) {
     loop {
         let wake = shared.wake.notified();
         let now = reactor.now();
-        let plan = plan(&shared, now);
+        let mut plan = plan(&shared, now);
         if plan.expired {
             shared.ended.notify_all();
         }
-        for (node, ready) in plan.ready {
-            send_to(&shared, node, ready);
+        for (node, ready) in std::mem::take(&mut plan.ready) {
+            if let Some(throttled_until) = send_to(&shared, node, ready) {
+                plan.look_at(throttled_until);
+            }
         }
         add_partitions(&shared);
         // With transactions the coordinator gives identities, at the start and behind a transaction with a gap.
@@ -167,7 +169,10 @@ fn plan(shared: &Shared, now: Instant) -> Plan {
         plan.look_at(oldest + shared.config.delivery_timeout);
         let mut readiness = queue.readiness(&pace, now);
         if let Readiness::NeedsIdentity(old) = readiness {
-            match state.identity.filter(|&identity| Some(identity) != old) {
+            // Another producer id would not fence what a broker still holds of the old one.
+            let bumped = old.and_then(Identity::bumped).filter(|_| state.transaction.is_none());
+            let is_fresh = |identity: &Identity| old.is_none_or(|old| old.id != identity.id);
+            match bumped.or(state.identity.filter(is_fresh)) {
                 Some(identity) => {
                     queue.identify(identity);
                     readiness = Readiness::Ready;
@@ -193,9 +198,17 @@ fn plan(shared: &Shared, now: Instant) -> Plan {
 }
 
 /// Sends to `node` as much of `ready` as may be in flight, each request with at most one batch of a partition.
-fn send_to(shared: &Rc<Shared>, node: NodeId, mut ready: Vec<QueueIndex>) {
+/// Returns the end of the throttle time, if that keeps it from sending.
+fn send_to(shared: &Rc<Shared>, node: NodeId, mut ready: Vec<QueueIndex>) -> Option<Instant> {
     let Some(connection) = shared.client.existing_connection(node) else {
-        return connect(shared, node, &ready);
+        connect(shared, node, &ready);
+        return None;
+    };
+    // Batches wait here and not at the broker, so one that expires is known not to be stored.
+    let in_flight_max = match connection.throttled_until() {
+        Some(until) if shared.client.reactor().now() < until => return Some(until),
+        Some(_) => 1,
+        None => shared.config.in_flight_max,
     };
     // When not all fit into the requests in flight, the last partitions must not always wait.
     let first = shared.state.borrow_mut().nodes.entry(node).or_default().next_queue;
@@ -208,8 +221,8 @@ fn send_to(shared: &Rc<Shared>, node: NodeId, mut ready: Vec<QueueIndex>) {
             let mut guard = shared.state.borrow_mut();
             let state = &mut *guard;
             let to_node = state.nodes.entry(node).or_default();
-            if to_node.in_flight >= shared.config.in_flight_max {
-                return;
+            if to_node.in_flight >= in_flight_max {
+                return None;
             }
             to_node.in_flight += 1;
             let mut bytes = 0;
@@ -228,6 +241,7 @@ fn send_to(shared: &Rc<Shared>, node: NodeId, mut ready: Vec<QueueIndex>) {
     }
     // More of the same partitions may go at once, in requests of their own.
     shared.wake.notify_all();
+    None
 }
 
 /// Connects to `node` in a task of its own; meanwhile its partitions wait. When it fails, so does what waits for it: once.
@@ -261,11 +275,11 @@ fn connect(shared: &Rc<Shared>, node: NodeId, ready: &[QueueIndex]) {
     reactor.spawn(Queue::Client, connect).detach();
 }
 
-/// Asks for an identity other than `old`, in a task of its own.
+/// Asks for a producer id other than that of `old`, in a task of its own.
 fn identify(shared: &Rc<Shared>, old: Option<Identity>) {
     {
         let mut state = shared.state.borrow_mut();
-        if state.identity.is_some() && state.identity != old {
+        if state.identity.is_some_and(|current| old.is_none_or(|old| old.id != current.id)) {
             return shared.wake.notify_all();
         }
         if std::mem::replace(&mut state.identifying, true) {
@@ -319,6 +333,8 @@ fn refresh(shared: &Rc<Shared>) {
         let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
         // What fails is asked again as long as a partition of it has something to send.
         let outcome = shared.client.refresh(&names).await;
+        shared.state.borrow_mut().give_up_missing(&shared.client, &topics, &outcome);
+        shared.ended.notify_all();
         let reactor = shared.client.reactor();
         reactor.sleep(shared.client.config().backoff_min).await;
         {

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use ringlane_batch::TimestampMs;
 use ringlane_reactor::Instant;
+use ringlane_wire::ErrorCode;
 
 use super::batch::{Batch, Delivery, Identity};
 use super::partitioner::Sticky;
@@ -14,8 +15,10 @@ use super::transaction::Transaction;
 use super::transactional::batch_failed;
 use super::{ProducerConfig, ProducerRecord};
 use crate::backoff::pause;
-use crate::error::Error;
+use crate::client::Client;
+use crate::error::{Error, Refusal};
 use crate::metadata::{NodeId, TopicInfo};
+use crate::offsets::no_such_partition;
 
 /// A partition's place in [`State::queues`].
 pub(super) type QueueIndex = usize;
@@ -46,8 +49,13 @@ pub(super) struct State {
     pub(super) transaction: Option<Transaction>,
 }
 
+#[derive(Default)]
 struct TopicQueues {
     first_queue: Vec<QueueIndex>,
+    /// A topic that was created again may have fewer partitions than queues.
+    partition_count: usize,
+    /// Of the client's metadata, when it was learned.
+    metadata_version: u64,
     sticky: Sticky,
 }
 
@@ -68,19 +76,23 @@ impl State {
     }
 
     /// Has a queue for each partition of a topic. A topic that was created anew with fewer keeps those it had.
-    pub(super) fn learn(&mut self, topic: &TopicInfo) {
-        let known = self
-            .topics
-            .entry(topic.name.clone())
-            .or_insert_with(|| TopicQueues { first_queue: Vec::new(), sticky: Sticky::default() });
+    pub(super) fn learn(&mut self, topic: &TopicInfo, metadata_version: u64) {
+        let known = self.topics.entry(topic.name.clone()).or_default();
+        known.partition_count = topic.partitions.len();
+        known.metadata_version = metadata_version;
         for index in known.first_queue.len()..topic.partitions.len() {
             known.first_queue.push(self.queues.len());
             self.queues.push(PartitionQueue::new(topic.name.clone(), index as i32));
         }
     }
 
+    /// Returns whether `topic` was learned from this version of the metadata.
+    pub(super) fn knows(&self, topic: &str, metadata_version: u64) -> bool {
+        self.topics.get(topic).is_some_and(|known| known.metadata_version == metadata_version)
+    }
+
     pub(super) fn partition_count(&self, topic: &str) -> usize {
-        self.topics.get(topic).map_or(0, |known| known.first_queue.len())
+        self.topics.get(topic).map_or(0, |known| known.partition_count)
     }
 
     /// The partition for a record without a key: one that has a leader, if any has.
@@ -153,6 +165,10 @@ impl State {
                 self.buffered_bytes = self.buffered_bytes - before + after;
             }
         }
+        for batch in self.queues[index].take_abandoned() {
+            let error = batch.not_delivered(reactor.now());
+            self.end(batch, Err(error));
+        }
         if !self.queues[index].is_empty() {
             self.active.insert(index);
         }
@@ -194,6 +210,56 @@ impl State {
                 && let Some(first) = queue.first_mut()
             {
                 first.last_error = Some(error.clone());
+            }
+        }
+    }
+
+    /// Gives up what waits for partitions of `topics` that no longer exist. `refreshed` is the
+    /// result of asking for them just now.
+    pub(super) fn give_up_missing(
+        &mut self,
+        client: &Client,
+        topics: &BTreeSet<Rc<str>>,
+        refreshed: &Result<(), Error>,
+    ) {
+        let unknown = match refreshed {
+            Ok(()) => None,
+            Err(Error::Refused(refusal))
+                if refusal.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION =>
+            {
+                Some(refusal)
+            }
+            Err(_) => return,
+        };
+        let now = client.reactor().now();
+        for index in self.active.clone() {
+            let queue = &mut self.queues[index];
+            if !topics.contains(&queue.topic) {
+                continue;
+            }
+            let count = client.known_topic(&queue.topic).map(|topic| topic.partitions.len());
+            let error = match (count, unknown) {
+                (Some(count), _) if count <= queue.index as usize => {
+                    no_such_partition(&queue.topic, queue.index, count)
+                }
+                (None, Some(refusal)) => {
+                    Error::Refused(Refusal { subject: queue.topic.to_string(), ..refusal.clone() })
+                }
+                _ => {
+                    queue.missing_since = None;
+                    continue;
+                }
+            };
+            // A broker that lags does not know a new topic yet.
+            if now - *queue.missing_since.get_or_insert(now) < client.missing_topic_timeout() {
+                continue;
+            }
+            queue.missing_since = None;
+            for mut batch in queue.expire(now) {
+                batch.last_error = Some(Rc::new(error.clone()));
+                let error =
+                    if batch.is_in_doubt { batch.not_delivered(now) } else { error.clone() };
+                self.end(batch, Err(error));
             }
         }
     }

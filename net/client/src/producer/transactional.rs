@@ -102,6 +102,8 @@ impl Shared {
         let mut next = None;
         if has_partitions {
             next = coordinator.end(identity, commits, is_implicit).await?;
+            // Sequences start from 0 only with another epoch.
+            next = next.filter(|next| *next != identity);
         }
         if has_gap && next.is_none() {
             // KIP-360: a broker may wait for a sequence that will never come. The next epoch starts from 0.

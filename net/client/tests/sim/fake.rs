@@ -29,7 +29,6 @@ use ringlane_wire::{ApiKey, Decode, ErrorCode, FrameAssembler, Message, Reader, 
 
 pub(crate) const TOPIC: &str = "t";
 pub(crate) const PARTITIONS: usize = 3;
-const TOPIC_ID: Uuid = Uuid([7; 16]);
 const BROKER: &str = "10.0.0.1:9092";
 
 /// What a fake broker has stored, and how it fails: each rate is once in so many, 0 for never.
@@ -37,7 +36,24 @@ const BROKER: &str = "10.0.0.1:9092";
 pub(crate) struct Fake {
     /// Batches of each partition, stamped.
     pub(crate) logs: [Vec<Bytes>; PARTITIONS],
-    pub(crate) sequences: BTreeMap<(i64, usize), i32>,
+    /// The epoch and the next sequence of each producer in each partition.
+    pub(crate) sequences: BTreeMap<(i64, usize), (i16, i32)>,
+    /// How often the topic was created again.
+    pub(crate) incarnation: u8,
+    pub(crate) is_deleted: bool,
+    /// How many of its last partitions the topic lacks.
+    pub(crate) missing_partitions: usize,
+    /// A connection stalls for up to 8 s before a produce, and goes on even if the client is gone.
+    pub(crate) stalls_one_in: u64,
+    /// The throttle time of each produce and fetch, during which their connection is muted.
+    pub(crate) throttle: Duration,
+    /// So many fetches return no partition, as those over a quota do.
+    pub(crate) empty_fetches: u32,
+    /// Only the first partition with records returns any, as if they filled the response.
+    pub(crate) fills_responses: bool,
+    /// This partition has no leader.
+    pub(crate) leaderless: Option<usize>,
+    pub(crate) produce_count: u64,
     pub(crate) next_producer_id: i64,
     /// A connection ends when a request came, before or after it was carried out.
     pub(crate) hangs_up_one_in: u64,
@@ -101,6 +117,11 @@ async fn serve(reactor: Reactor, fake: Shared, stream: Stream) -> io::Result<()>
                 stream.shutdown();
                 return Ok(());
             }
+            let api_key = decode_request_header(&frame).map(|(header, _)| header.api_key).ok();
+            let api_key = api_key.and_then(ApiKey::from_code);
+            if api_key == Some(ApiKey::Produce) && chance(fake.borrow().stalls_one_in) {
+                reactor.sleep(Duration::from_millis(reactor.random_u64() % 8000)).await;
+            }
             let answer = fake.borrow_mut().answer(&frame, &chance);
             if hangs_up {
                 stream.shutdown();
@@ -115,12 +136,16 @@ async fn serve(reactor: Reactor, fake: Shared, stream: Stream) -> io::Result<()>
                 _ if talks_nonsense => {
                     stream.write_all(vec![Bytes::from_static(b"HTTP/1.1 400\r\n")]).await?
                 }
-                Answer::Now(parts) => stream.write_all(parts).await?,
+                Answer::Now(parts) => drop(stream.write_all(parts).await),
                 // A fetch that found nothing waits a little, as a broker does.
                 Answer::Late(parts) => {
                     reactor.sleep(Duration::from_millis(20)).await;
                     stream.write_all(parts).await?;
                 }
+            }
+            let throttle = fake.borrow().throttle;
+            if !throttle.is_zero() && matches!(api_key, Some(ApiKey::Produce | ApiKey::Fetch)) {
+                reactor.sleep(throttle).await;
             }
         }
     }
@@ -134,6 +159,21 @@ enum Answer {
 type Chance<'a> = &'a dyn Fn(u64) -> bool;
 
 impl Fake {
+    /// Deletes the topic and creates it again.
+    pub(crate) fn recreate(&mut self) {
+        self.incarnation += 1;
+        self.logs = Default::default();
+        self.sequences.clear();
+    }
+
+    fn topic_id(&self) -> Uuid {
+        Uuid([7 + self.incarnation; 16])
+    }
+
+    fn throttle_time_ms(&self) -> i32 {
+        self.throttle.as_millis() as i32
+    }
+
     fn answer(&mut self, frame: &Bytes, chance: Chance<'_>) -> Answer {
         self.request_count += 1;
         let (header, mut body) = decode_request_header(frame).expect("the client's header");
@@ -151,7 +191,7 @@ impl Fake {
                 now(0, id, &ApiVersionsResponse { error_code, ..self.api_versions() })
             }
             ApiKey::ApiVersions => now(version, id, &self.api_versions()),
-            ApiKey::Metadata => now(version, id, &metadata()),
+            ApiKey::Metadata => now(version, id, &metadata(self)),
             ApiKey::InitProducerId => {
                 self.next_producer_id += 1;
                 let producer_id = self.next_producer_id;
@@ -164,7 +204,7 @@ impl Fake {
             ApiKey::ListOffsets => now(version, id, &self.list_offsets(&read(&mut body, version))),
             ApiKey::Fetch => {
                 let response = self.fetch(&read(&mut body, version), chance);
-                let found = response.responses[0].partitions.iter();
+                let found = response.responses.iter().flat_map(|topic| &topic.partitions);
                 let found = found.flat_map(|partition| &partition.records).any(|r| !r.is_empty());
                 match now(version, id, &response) {
                     Answer::Now(parts) if !found => Answer::Late(parts),
@@ -191,12 +231,16 @@ impl Fake {
         request: &ProduceRequest<'_>,
         chance: Chance<'_>,
     ) -> ProduceResponse<'static> {
+        self.produce_count += 1;
+        let topic_id = request.topic_data[0].topic_id;
+        let is_unknown = self.is_deleted || topic_id != self.topic_id();
         let mut partition_responses = Vec::new();
         for data in request.topic_data.iter().flat_map(|topic| &topic.partition_data) {
             let Some(Records::Borrowed(records)) = data.records else { panic!("no records") };
             let partition = data.index as usize;
             let is_too_large = self.batch_bytes_max.is_some_and(|max| records.len() > max);
             let outcome = match self.rejects_partition == Some(partition) {
+                _ if is_unknown => Err(ErrorCode::UNKNOWN_TOPIC_ID),
                 true => Err(ErrorCode::INVALID_RECORD),
                 false if is_too_large => Err(ErrorCode::MESSAGE_TOO_LARGE),
                 false if chance(self.refuses_one_in) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
@@ -214,9 +258,12 @@ impl Fake {
             }
             partition_responses.push(response);
         }
-        let responses =
-            vec![TopicProduceResponse { name: TOPIC, topic_id: TOPIC_ID, partition_responses }];
-        ProduceResponse { responses, ..Default::default() }
+        let responses = vec![TopicProduceResponse { name: TOPIC, topic_id, partition_responses }];
+        ProduceResponse {
+            responses,
+            throttle_time_ms: self.throttle_time_ms(),
+            ..Default::default()
+        }
     }
 
     fn append(&mut self, partition: usize, records: &[u8]) -> Result<i64, ErrorCode> {
@@ -226,14 +273,25 @@ impl Fake {
         if producer >= 0 {
             let first = batch.base_sequence().0;
             // A producer that is not known may begin anywhere, as in Kafka.
-            let next = self.sequences.entry((producer, partition)).or_insert(first);
-            if first + batch.record_count() <= *next {
-                let stored = |stored: &&Bytes| {
-                    let stored = BatchView::parse(stored).expect("stored");
-                    (stored.producer_id().0, stored.base_sequence().0) == (producer, first)
-                };
-                let stored = self.logs[partition].iter().find(stored).expect("it was stored");
-                return Ok(BatchView::parse(stored).expect("stored").base_offset().0);
+            let own_epoch = batch.producer_epoch().0;
+            let (epoch, next) =
+                self.sequences.entry((producer, partition)).or_insert((own_epoch, first));
+            if own_epoch < *epoch {
+                return Err(ErrorCode::INVALID_PRODUCER_EPOCH);
+            }
+            if own_epoch > *epoch {
+                if first != 0 {
+                    return Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+                }
+                (*epoch, *next) = (own_epoch, 0);
+            }
+            let stored = self.logs[partition].iter().rev();
+            let stored = stored.map(|stored| BatchView::parse(stored).expect("stored"));
+            let own = stored.filter(|stored| {
+                (stored.producer_id().0, stored.producer_epoch().0) == (producer, own_epoch)
+            });
+            if let Some(stored) = own.take(5).find(|stored| stored.base_sequence().0 == first) {
+                return Ok(stored.base_offset().0);
             }
             if first != *next {
                 return Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
@@ -252,7 +310,14 @@ impl Fake {
         last.map_or(0, |last| BatchView::parse(last).expect("stored").last_offset().0 + 1)
     }
 
-    fn fetch(&self, request: &FetchRequest<'_>, chance: Chance<'_>) -> FetchResponse<'static> {
+    fn fetch(&mut self, request: &FetchRequest<'_>, chance: Chance<'_>) -> FetchResponse<'static> {
+        let throttle_time_ms = self.throttle_time_ms();
+        if self.empty_fetches > 0 {
+            self.empty_fetches -= 1;
+            return FetchResponse { throttle_time_ms, ..Default::default() };
+        }
+        let topic_id = request.topics[0].topic_id;
+        let mut is_full = false;
         let mut partitions = Vec::new();
         for asked in request.topics.iter().flat_map(|topic| &topic.partitions) {
             let log = &self.logs[asked.partition as usize];
@@ -264,24 +329,26 @@ impl Fake {
                 high_watermark: self.end(asked.partition as usize),
                 ..Default::default()
             };
-            if chance(self.refuses_one_in) {
+            if topic_id != self.topic_id() {
+                data.error_code = ErrorCode::UNKNOWN_TOPIC_ID;
+            } else if chance(self.refuses_one_in) {
                 data.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
             } else if asked.fetch_offset > data.high_watermark {
                 data.error_code = ErrorCode::OFFSET_OUT_OF_RANGE;
-            } else {
+            } else if !is_full {
                 // Two batches, and then one that is cut off.
                 let mut found: Vec<Bytes> =
                     log.iter().filter(is_before_end).take(3).cloned().collect();
                 if found.len() == 3 {
                     found[2].truncate(30);
                 }
+                is_full = self.fills_responses && !found.is_empty();
                 data.records = Some(Bytes::from(found.concat()).into());
             }
             partitions.push(data);
         }
-        let responses =
-            vec![FetchableTopicResponse { topic: TOPIC, topic_id: TOPIC_ID, partitions }];
-        FetchResponse { responses, ..Default::default() }
+        let responses = vec![FetchableTopicResponse { topic: TOPIC, topic_id, partitions }];
+        FetchResponse { responses, throttle_time_ms, ..Default::default() }
     }
 
     fn list_offsets(&self, request: &ListOffsetsRequest<'_>) -> ListOffsetsResponse<'static> {
@@ -300,10 +367,10 @@ impl Fake {
     }
 }
 
-fn metadata() -> MetadataResponse<'static> {
+fn metadata(fake: &Fake) -> MetadataResponse<'static> {
     let partition = |index| MetadataResponsePartition {
         partition_index: index,
-        leader_id: 1,
+        leader_id: if fake.leaderless == Some(index as usize) { -1 } else { 1 },
         leader_epoch: 0,
         replica_nodes: vec![1],
         isr_nodes: vec![1],
@@ -311,8 +378,12 @@ fn metadata() -> MetadataResponse<'static> {
     };
     let topic = MetadataResponseTopic {
         name: Some(TOPIC),
-        topic_id: TOPIC_ID,
-        partitions: (0..PARTITIONS as i32).map(partition).collect(),
+        topic_id: fake.topic_id(),
+        error_code: match fake.is_deleted {
+            true => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            false => ErrorCode::NONE,
+        },
+        partitions: (0..(PARTITIONS - fake.missing_partitions) as i32).map(partition).collect(),
         ..Default::default()
     };
     let broker =

@@ -5,3 +5,4 @@ mod connecting;
 mod consuming;
 mod fake;
 mod producing;
+mod seeking;

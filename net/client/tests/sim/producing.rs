@@ -5,7 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::BatchView;
-use ringlane_client::{Acks, Client, Error, Ledger, Producer, ProducerConfig, ProducerRecord};
+use ringlane_client::{
+    Acks, Client, ClientConfig, Error, Ledger, Producer, ProducerConfig, ProducerRecord,
+};
 use ringlane_reactor::sim::CrashKind;
 use ringlane_wire::ErrorCode;
 
@@ -248,5 +250,125 @@ fn partitions_take_turns_when_not_all_fit_into_the_requests_in_flight() {
         let waited = reactor.now();
         first.pop().expect("there are 50").await.expect("is stored");
         assert!(reactor.now() > waited, "the first partition still had a backlog");
+    });
+}
+
+/// Sends a record every 40 ms, so that batches of different ages are in flight together.
+async fn trickle(client: Client, config: ProducerConfig) -> Vec<Result<i64, Error>> {
+    let producer = Producer::new(&client, config);
+    let mut deliveries = Vec::new();
+    for number in 0..RECORDS {
+        let value = number.to_string();
+        let record = ProducerRecord { value: Some(value.as_bytes()), ..Default::default() };
+        deliveries.push(producer.send(TOPIC, Some(0), &record).await.expect("a known topic"));
+        client.reactor().sleep(Duration::from_millis(40)).await;
+    }
+    let mut results = Vec::new();
+    for delivery in deliveries {
+        results.push(delivery.await.map(|stored| stored.offset));
+    }
+    results
+}
+
+#[test]
+fn requests_that_outlive_their_connection_neither_double_nor_reorder() {
+    let mut failures = 0;
+    for seed in 0..60 {
+        let fake: Shared = Rc::new(RefCell::new(Fake { stalls_one_in: 8, ..Default::default() }));
+        let (mut simulation, _, host, client_config) = world(seed, &fake);
+        let results = simulation.block_on(host, move |reactor| async move {
+            let request_timeout = Duration::from_millis(500);
+            let client = Client::new(&reactor, ClientConfig { request_timeout, ..client_config });
+            let delivery_timeout = Duration::from_millis(450 + seed % 4 * 100);
+            trickle(client, ProducerConfig { delivery_timeout, ..config() }).await
+        });
+        simulation.run_for(Duration::from_secs(60));
+        let stored = stored(&fake, 0);
+        let disorder = stored.windows(2).find(|pair| pair[0].1 >= pair[1].1);
+        assert_eq!(disorder, None, "seed {seed}");
+        for (number, result) in results.iter().enumerate() {
+            match result {
+                Ok(offset) => assert!(stored.contains(&(*offset, number)), "seed {seed}"),
+                Err(Error::NotDelivered { .. }) => failures += 1,
+                Err(error) => panic!("seed {seed}: {error}"),
+            }
+        }
+    }
+    assert!((1..30 * RECORDS).contains(&failures), "{failures} records have expired");
+}
+
+#[test]
+fn a_throttle_time_is_no_request_timeout() {
+    let throttle = Duration::from_secs(3);
+    let fake: Shared = Rc::new(RefCell::new(Fake { throttle, ..Default::default() }));
+    let (mut simulation, _, host, client_config) = world(1, &fake);
+    let results = simulation.block_on(host, move |reactor| async move {
+        let request_timeout = Duration::from_secs(1);
+        let client = Client::new(&reactor, ClientConfig { request_timeout, ..client_config });
+        // Without idempotence, every needless retry shows in the log.
+        trickle(client, ProducerConfig { idempotent: false, ..Default::default() }).await
+    });
+    simulation.run_for(Duration::from_secs(60));
+    assert_eq!(results, Vec::from_iter((0..RECORDS as i64).map(Ok)));
+    assert_eq!(stored(&fake, 0).len(), RECORDS);
+    assert!(fake.borrow().produce_count <= 6, "one request for each throttle time");
+}
+
+#[test]
+fn a_throttle_time_does_not_extend_the_delivery_timeout() {
+    let fake = Shared::default();
+    let (mut simulation, _, host, client_config) = world(1, &fake);
+    simulation.block_on(host, move |reactor| async move {
+        let client = Client::new(&reactor, client_config);
+        let producer = Producer::new(&client, config());
+        let record = ProducerRecord { value: Some(&[0; 100]), ..Default::default() };
+        producer.send(TOPIC, Some(0), &record).await.expect("a topic").await.expect("stored");
+        fake.borrow_mut().throttle = Duration::from_secs(3600);
+        let began = reactor.now();
+        for _ in 0..10 {
+            producer.send(TOPIC, Some(0), &record).await.expect("a topic");
+        }
+        let error = producer.flush().await.expect_err("the quota holds them back");
+        assert!(matches!(error, Error::NotDelivered { .. }), "{error}");
+        assert!(reactor.now() - began < config().delivery_timeout + Duration::from_secs(31));
+    });
+}
+
+#[test]
+fn a_record_for_a_deleted_topic_fails_soon() {
+    let fake = Shared::default();
+    let (mut simulation, _, host, client_config) = world(1, &fake);
+    simulation.block_on(host, move |reactor| async move {
+        let producer = Producer::new(&Client::new(&reactor, client_config), config());
+        let record = ProducerRecord { value: Some(b"1"), ..Default::default() };
+        producer.send(TOPIC, Some(0), &record).await.expect("a topic").await.expect("stored");
+        fake.borrow_mut().is_deleted = true;
+        let began = reactor.now();
+        let delivery = producer.send(TOPIC, Some(0), &record).await.expect("still known");
+        let error = delivery.await.expect_err("it is gone");
+        assert_eq!(error.code(), Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+        assert!(reactor.now() - began < Duration::from_secs(3));
+    });
+}
+
+#[test]
+fn keys_follow_the_partitions_of_a_recreated_topic() {
+    let fake = Shared::default();
+    let (mut simulation, _, host, client_config) = world(1, &fake);
+    simulation.block_on(host, move |reactor| async move {
+        let client = Client::new(&reactor, client_config);
+        let producer = Producer::new(&client, config());
+        for count in [PARTITIONS, 1, 2] {
+            fake.borrow_mut().recreate();
+            fake.borrow_mut().missing_partitions = PARTITIONS - count;
+            client.refresh(&[TOPIC]).await.expect("a topic");
+            let mut partitions = std::collections::BTreeSet::new();
+            for key in 0..20 {
+                let record = ProducerRecord { key: Some(&[key]), ..Default::default() };
+                let delivery = producer.send(TOPIC, None, &record).await.expect("a topic");
+                partitions.insert(delivery.await.expect("stored").partition);
+            }
+            assert_eq!(partitions.len(), count);
+        }
     });
 }

@@ -1,6 +1,6 @@
-//! A workload for `ringlane-client`: a producer, a consumer and two members of a group, under quotas
-//! whose throttle times exceed their timeouts. The readers seek and pause, and the topic is deleted
-//! and created again once.
+//! A workload for `ringlane-client`: a producer, a consumer and two members of a group, under
+//! quotas whose throttle times exceed their timeouts. The readers seek and pause, and the topic is
+//! deleted and created again once.
 //!
 //! Invariants: a record that got an offset is at that offset. Each partition has its records once
 //! and in the order of sending, failed ones included. The consumer skips and repeats nothing, the
@@ -164,7 +164,11 @@ async fn recreate(client: &mut Client, spec: &TopicSpec, old_id: Uuid) -> Uuid {
     let topics = vec![DeleteTopicState { name: None, topic_id: old_id }];
     let request = DeleteTopicsRequest { topics, timeout_ms: 5000, ..Default::default() };
     loop {
-        _ = client.ask(&request).await;
+        if let Some(broker) = library.controller()
+            && let Ok(connection) = library.connection(broker).await
+        {
+            _ = connection.call(&request).await;
+        }
         _ = client.create_topic_with(spec, &settings()).await;
         _ = library.refresh(&[TOPIC]).await;
         match library.known_topic(TOPIC) {

@@ -23,6 +23,8 @@ fn run(partitions: i32, test: impl AsyncFnOnce(&Client, String) + 'static) {
     let mut brokers = Brokers::new(Options::seed(1), 1);
     brokers.set_shards(1, 1);
     brokers.set("ringlane.rest.listener=0.0.0.0:8082");
+    brokers.set("log.segment.bytes=1048576");
+    brokers.set("ringlane.journal.file.bytes=1048576");
     browser::enable(&mut brokers);
     brokers.start();
     let host = brokers.member(1).address.ip().to_string();

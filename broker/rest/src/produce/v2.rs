@@ -17,6 +17,8 @@ use crate::media::{self, Format};
 use crate::schemas::{Choice, Naming, Wanted};
 use crate::service::Service;
 
+const RECORDS_PER_YIELD: usize = 128;
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Produce {
@@ -72,7 +74,11 @@ pub(crate) async fn produce(
     let mut deliveries = Vec::with_capacity(records.len());
     for record in records {
         deliveries.push(super::send(caller, info.clone(), record).await);
-        service.reactor.yield_if_due().await;
+        // A yield may end the batch. If that is rejected for another request's record and the next
+        // one is stored, this request's records in it cannot be sent again in order.
+        if deliveries.len().is_multiple_of(RECORDS_PER_YIELD) {
+            service.reactor.yield_if_due().await;
+        }
     }
     let mut sent = Vec::with_capacity(deliveries.len());
     for delivery in deliveries {

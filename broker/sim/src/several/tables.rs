@@ -221,3 +221,47 @@ async fn rows(client: &Client, settings: &Settings, table: &str) -> Vec<Place> {
     places.sort_unstable();
     places
 }
+
+#[test]
+fn a_running_worker_that_accepts_gaps_loads_a_recreated_topic_from_its_start() {
+    let mut brokers = Brokers::new(ringlane_reactor::sim::Options::seed(1), 1);
+    let lake = Lake::default();
+    lake.store.start(&mut brokers, "lake", STORE);
+    lake.catalog.start(&mut brokers, CATALOG);
+    brokers.start();
+    brokers.client(|mut client| async move {
+        let settings = settings("group.id=iceberg accept.gaps=true");
+        let own = client.restarted();
+        let reactor = client.reactor().clone();
+        let load = async {
+            let mut expected = Vec::new();
+            for count in [2, 5] {
+                _ = client.delete_topic(TOPIC).await;
+                client.create_topic(&TopicSpec::durable(TOPIC, 1)).await.unwrap();
+                let values = vec![vec![0, 0, 0, 0, 1, count as u8 * 2]; count];
+                let batch = batch_of(&values, ringlane_batch::Codec::None, None);
+                let spec = ProduceSpec { topic: TOPIC, partition: 0, acks: Acks::All, batch };
+                client.produce(&spec).await.unwrap();
+                expected.extend((0..count as i64).map(|offset| (0, offset)));
+                expected.sort_unstable();
+                while ringlane_iceberg::contents(&reactor, &settings, "shop.lake").await.is_err()
+                    || rows(&client, &settings, "shop.lake").await != expected
+                {
+                    client.back_off().await;
+                }
+            }
+        };
+        let work = async {
+            // A worker ends if its topic does not exist when it starts.
+            while own.restarted().end_offset(TOPIC, 0).await.is_err() {
+                own.restarted().back_off().await;
+            }
+            work_until(&own, settings.clone(), pending()).await
+        };
+        let both = ringlane_reactor::race(Box::pin(load), Box::pin(work));
+        match reactor.timeout(Duration::from_secs(60), both).await.expect("all rows in time") {
+            ringlane_reactor::Either::First(()) => {}
+            ringlane_reactor::Either::Second(result) => panic!("the worker has ended: {result:?}"),
+        }
+    });
+}

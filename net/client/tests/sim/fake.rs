@@ -12,7 +12,7 @@ use bytes::Bytes;
 use ringlane_batch::{BatchView, LeaderEpoch, Offset, stamp};
 use ringlane_client::ClientConfig;
 use ringlane_reactor::sim::{HostId, Options, Simulation};
-use ringlane_reactor::{AddressReservation, Queue, Reactor, Stream};
+use ringlane_reactor::{AddressReservation, Notify, Queue, Reactor, Stream};
 use ringlane_wire::frame::encode_response;
 use ringlane_wire::header::decode_request_header;
 use ringlane_wire::messages::api_versions::ApiVersion;
@@ -45,6 +45,8 @@ pub(crate) struct Fake {
     pub(crate) missing_partitions: usize,
     /// A connection stalls for up to 8 s before a produce, and goes on even if the client is gone.
     pub(crate) stalls_one_in: u64,
+    /// Ends all stalls at the worst moment: just after a batch was refused as out of order.
+    pub(crate) out_of_order: Notify,
     /// The throttle time of each produce and fetch, during which their connection is muted.
     pub(crate) throttle: Duration,
     /// So many fetches return no partition, as those over a quota do.
@@ -120,7 +122,9 @@ async fn serve(reactor: Reactor, fake: Shared, stream: Stream) -> io::Result<()>
             let api_key = decode_request_header(&frame).map(|(header, _)| header.api_key).ok();
             let api_key = api_key.and_then(ApiKey::from_code);
             if api_key == Some(ApiKey::Produce) && chance(fake.borrow().stalls_one_in) {
-                reactor.sleep(Duration::from_millis(reactor.random_u64() % 8000)).await;
+                let stall = Duration::from_millis(reactor.random_u64() % 8000);
+                let out_of_order = fake.borrow().out_of_order.notified();
+                _ = reactor.timeout(stall, out_of_order).await;
             }
             let answer = fake.borrow_mut().answer(&frame, &chance);
             if hangs_up {
@@ -294,6 +298,7 @@ impl Fake {
                 return Ok(stored.base_offset().0);
             }
             if first != *next {
+                self.out_of_order.notify_all();
                 return Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
             }
             *next += batch.record_count();

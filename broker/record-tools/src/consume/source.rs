@@ -32,8 +32,6 @@ pub(super) struct Source {
     ends: Option<Offsets>,
     /// Where partitions are taken that the topics get later.
     growing: Option<Growing>,
-    /// Without a group: the pieces from after their partition's end since the last assignment.
-    surplus: Option<usize>,
 }
 
 struct Growing {
@@ -105,7 +103,7 @@ impl Source {
             let member = GroupConsumer::new(client, config);
             let reader = Reader::Member(Box::new(member));
             let client = client.clone();
-            return Ok(Self { client, isolation, reader, ends, growing: None, surplus: None });
+            return Ok(Self { client, isolation, reader, ends, growing: None });
         }
         // Looked up first: whoever starts at the end of a partition is done with it at once.
         let starts = offsets(client, topics, args, args.from, latest.as_ref()).await?;
@@ -126,7 +124,7 @@ impl Source {
         };
         let growing = Some(growing).filter(|_| ends.is_none() && args.partitions.is_empty());
         let reader = Reader::Alone(consumer);
-        Ok(Self { client: client.clone(), isolation, reader, ends, growing, surplus: Some(0) })
+        Ok(Self { client: client.clone(), isolation, reader, ends, growing })
     }
 
     /// The next piece; `None` at the end.
@@ -153,9 +151,13 @@ impl Source {
             };
             for reset in resets {
                 tell(format!("ringlane: {reset}"));
+                // The new position may be before the end again.
+                if let Reader::Alone(consumer) = &mut self.reader {
+                    consumer.resume(&reset.topic, reset.partition)?;
+                }
             }
             match fetched {
-                Some(fetched) if !self.discard_surplus(&fetched) => return Ok(Some(fetched)),
+                Some(fetched) if !self.pause_after_end(&fetched)? => return Ok(Some(fetched)),
                 // A poll returns without records only after the member has joined.
                 None if self.ends.is_some() && self.positions().is_empty() => {
                     tell("ringlane: other members of the group have all partitions");
@@ -194,31 +196,13 @@ impl Source {
         Ok(())
     }
 
-    /// Returns whether `fetched` is after the end, and stops reading the partitions that are. A new
-    /// assignment drops what was fetched for the others, so it waits until as much was wasted.
-    fn discard_surplus(&mut self, fetched: &Fetched) -> bool {
-        let is_surplus = self.end_of(fetched).is_some_and(|end| fetched.from_offset() >= end);
-        let (Reader::Alone(consumer), Some(ends), Some(surplus), true) =
-            (&mut self.reader, &self.ends, &mut self.surplus, is_surplus)
-        else {
-            return false;
-        };
-        *surplus += 1;
-        let positions = consumer.positions();
-        // A new assignment would lose a partition whose position is being looked up.
-        if positions.iter().any(|(.., position)| position.is_none()) {
-            return true;
+    /// Returns whether `fetched` is after its partition's end, and stops reading that partition.
+    fn pause_after_end(&mut self, fetched: &Fetched) -> Result<bool, Error> {
+        let is_after = self.end_of(fetched).is_some_and(|end| fetched.from_offset() >= end);
+        if let (true, Reader::Alone(consumer)) = (is_after, &mut self.reader) {
+            consumer.pause(&fetched.topic, fetched.partition)?;
         }
-        let unfinished = positions.iter().filter_map(|(topic, partition, position)| {
-            let (position, end) = ((*position)?, *ends.get(&(topic.clone(), *partition))?);
-            (position < end).then_some((&**topic, *partition, Position::Offset(position)))
-        });
-        let unfinished = Vec::from_iter(unfinished);
-        if (1..=*surplus).contains(&unfinished.len()) {
-            *surplus = 0;
-            consumer.assign(unfinished);
-        }
-        true
+        Ok(is_after)
     }
 
     /// The offset from which the records of `fetched` are not wanted. A member of a group uses

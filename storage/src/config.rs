@@ -122,7 +122,8 @@ impl Default for LogManagerConfig {
     }
 }
 
-/// The bounds of the write buffers of a shard's logs in one directory (docs/decisions.md, 12).
+/// The bounds of the write buffers of a shard's logs in one directory
+/// (docs/internals/decisions.md, 12).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WriteBufferConfig {
     /// Bytes of all buffers together, without those that kernel workers are writing.
@@ -166,7 +167,7 @@ pub enum SegmentWriter {
     Adaptive,
 }
 
-/// When and how durable logs bypass the journal (docs/decisions.md, 10).
+/// When and how durable logs bypass the journal (docs/internals/decisions.md, 10).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WriteOnceConfig {

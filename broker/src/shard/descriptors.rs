@@ -2,7 +2,7 @@
 //! must not take those of the logs: a broker that cannot open its own files serves no client.
 //!
 //! A log that has to close its files for another's sake opens them again with the next batch, which
-//! costs more than the batch (docs/decisions.md, 18).
+//! costs more than the batch (docs/internals/decisions.md, 18).
 
 /// A log has the three files of its active segment open, and one more now and then while an older
 /// one is read.

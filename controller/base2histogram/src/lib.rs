@@ -1,6 +1,7 @@
 //! Stands in for the crate `base2histogram` under openraft: the same interface over 65 buckets. openraft makes a histogram
 //! even without its feature `runtime-stats`, and the real crate then builds 26 MiB of tables, five times what the rest of
-//! the process needs (docs/decisions.md, 2). A percentile here is exact to a power of two.
+//! the process needs (docs/internals/decisions.md, 2). A percentile here is exact to a power of
+//! two.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -21,7 +21,7 @@ use crate::write_once::{Load, each_load};
 const SEEDS: u64 = 200;
 
 /// Returns whether a checksum covers this byte. It does not cover base offset and leader epoch,
-/// which the leader stamps (docs/decisions.md, 7 has the limits).
+/// which the leader stamps (docs/internals/decisions.md, 7 has the limits).
 fn is_covered(byte: usize) -> bool {
     !matches!(byte, 0..8 | 12..16)
 }

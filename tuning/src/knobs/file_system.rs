@@ -9,7 +9,7 @@ pub(super) const KNOB: Knob = Knob {
     title: "file system of the data",
     wanted: "ext4 without `fast_commit`, or XFS",
     why: "the journal overwrites blocks in place with direct writes. A copy-on-write file system moves them, and changes its own metadata, with each write; one over the network or in memory keeps no promise of durability",
-    source: "decision 8 (docs/decisions.md); Apache Kafka documentation, Filesystem Selection",
+    source: "decision 8 (docs/internals/decisions.md); Apache Kafka documentation, Filesystem Selection",
     read,
 };
 

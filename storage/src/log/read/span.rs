@@ -2,7 +2,7 @@
 //! sent. They are below the reader's high watermark, in a segment that is only appended to. Their
 //! checksums are not checked here; the scrubber and the client do that. So both ends must be
 //! batches that the offset index names and whose headers agree with it. Batches that are not in the
-//! page cache are read the other way, which does check (docs/decisions.md, 20).
+//! page cache are read the other way, which does check (docs/internals/decisions.md, 20).
 
 use std::io;
 use std::ops::RangeInclusive;

@@ -1,5 +1,5 @@
 //! Checks the batches that a read returns. Each must have its checksum and fit its neighbours, as
-//! the checksum leaves out the base offset (docs/decisions.md, 7).
+//! the checksum leaves out the base offset (docs/internals/decisions.md, 7).
 
 use std::io;
 use std::ops::Range;

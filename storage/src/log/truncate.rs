@@ -335,8 +335,8 @@ const TEMPORARY: &str = ".tmp";
 
 /// Copies the first `len` bytes of `old`, the `.log` file of the segment at `base`, and syncs them.
 /// Returns the new file's path, which is temporary. Clients may still be sent the old file's pages,
-/// from a span or a socket's queue. So later appends must not be written there (docs/internals/decisions.md,
-/// 20).
+/// from a span or a socket's queue. So later appends must not be written there
+/// (docs/internals/decisions.md, 20).
 pub(crate) async fn copy_prefix(
     log: &Log,
     old: &File,

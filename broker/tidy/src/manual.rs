@@ -5,6 +5,8 @@ use crate::{assert_none, tree};
 const LINE_CHARS_MAX: usize = 100;
 /// Words of a page in docs/, without the tables that tests write from the code. Aim at 2,000.
 const PAGE_WORDS_MAX: usize = 2_200;
+/// A list that grows with each decision, and whose numbers would interleave if it were split.
+const DECISIONS: &str = "docs/internals/decisions.md";
 const GENERATED: &str = "docs/benchmarks/";
 
 /// Lines outside tables that are too long, by number.
@@ -35,8 +37,8 @@ fn the_manual_stays_short() {
             continue;
         }
         let words = written_words(text);
-        if path.starts_with("docs/") && words > PAGE_WORDS_MAX {
-            problems.push(format!("{path} has {words} words: split it by topic"));
+        if path.starts_with("docs/") && path != DECISIONS && words > PAGE_WORDS_MAX {
+            problems.push(format!("{path} has {words} words: remove what it repeats"));
         }
         problems.extend(
             long_lines(text)

@@ -100,6 +100,8 @@ enum Admission {
 enum Wait {
     /// Earlier appends to the log.
     Turn,
+    /// A worker that frees the active segment's reserved space.
+    Trim,
     Roll,
     AbortedIndex(AbortedTransaction),
     Route,
@@ -132,6 +134,9 @@ fn admit(
     }
     if let Some(error) = interrupted {
         return Err(error);
+    }
+    if log.0.state.borrow().buffering.is_trimming {
+        return wait(Wait::Trim);
     }
     let admitted = match &mut claims.admitted {
         Some(admitted) => admitted,
@@ -256,6 +261,7 @@ async fn wait_for(
     let len = batch.bytes().len();
     match wait {
         Wait::Turn => unreachable!("an append takes its turn before any other wait"),
+        Wait::Trim => Box::pin(unless_interrupted(log, log.wait_for_workers())).await?,
         Wait::Roll => {
             Box::pin(unless_interrupted(log, finish_writes(log))).await?;
             Box::pin(roll(log, now_ms)).await?;

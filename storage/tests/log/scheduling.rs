@@ -165,3 +165,31 @@ fn workers_make_every_write_of_indexes_rolls_checkpoints_and_idle_logs() {
         assert_eq!(read_all(&open(&reactor, LogConfig::default()).await).await, written);
     });
 }
+
+#[test]
+fn a_roll_that_is_cancelled_at_any_moment_cuts_off_no_later_batch() {
+    for micros in (0..1500).step_by(10) {
+        let (mut simulation, host) = world(Options::seed(micros));
+        simulation.block_on(host, move |reactor| async move {
+            let config = LogConfig { segment_bytes: 60_000, ..LogConfig::default() };
+            let (_manager, log) =
+                create_with(&reactor, config, |io| io.avoids_blocking = true).await;
+            for n in 0..5 {
+                append(&log, batch_of(&[n], 9000, None)).await;
+            }
+            in_its_file(&reactor, 0, log.size_bytes()).await;
+            let rolling = append(&log, batch_of(&[5], 15_000, None));
+            _ = reactor.timeout(Duration::from_micros(micros), rolling).await;
+            append(&log, batch(6)).await;
+            reactor.timeout(Duration::from_secs(1), log.close()).await.unwrap().unwrap();
+            let report = verify_log(&reactor.disk(), &dir(), None, &|_| ()).await;
+            assert_eq!(report.problems, [], "after {micros} µs");
+            let segment = dir().join("00000000000000000000.log");
+            let first_len = reactor.disk().metadata(&segment).await.unwrap().len;
+            assert!(
+                log.segment_end(Offset(0)) < log.log_end().offset()
+                    || first_len == log.size_bytes()
+            );
+        });
+    }
+}

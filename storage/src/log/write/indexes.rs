@@ -2,7 +2,7 @@
 //! it is rolled or its files are closed. Even a small write waits while the file system commits
 //! another program's data, and would stop the shard.
 
-use ringlane_reactor::{Lane, Queue};
+use ringlane_reactor::{File, Lane, Queue};
 
 use super::direct::start_background_write;
 use crate::checkpoint::log_part::mark_dirty;
@@ -12,24 +12,24 @@ use crate::segment::IndexWrite;
 
 /// Starts to write some of the waiting index entries if there are many.
 pub(crate) fn write_if_many(log: &Log) {
-    if let Some(write) = begin(log, false) {
-        let own = log.clone();
-        log.0.reactor.spawn(Queue::Journal, async move { execute(&own, write).await }).detach();
-    }
+    start(log, false);
 }
 
-fn begin(log: &Log, all: bool) -> Option<IndexWrite> {
+/// Starts to write `all` waiting entries, or some. Returns whether it has.
+fn start(log: &Log, all: bool) -> bool {
     let mut state = log.0.state.borrow_mut();
     if state.buffering.has_index_write {
-        return None;
+        return false;
     }
-    let write = state.active_mut().begin_index_write(all)?;
+    let Some(write) = state.active_mut().begin_index_write(all) else { return false };
     state.buffering.has_index_write = true;
-    Some(write)
+    drop(state);
+    log.0.reactor.spawn(Queue::Journal, execute(log.clone(), write)).detach();
+    true
 }
 
 /// Whatever replaces the active segment waits for this with [`Log::wait_for_workers`].
-async fn execute(log: &Log, write: IndexWrite) {
+async fn execute(log: Log, write: IndexWrite) {
     let manager = log.0.manager();
     let operation = manager.0.device.begin(Lane::Write);
     let written = write.write().await;
@@ -59,8 +59,8 @@ pub(crate) async fn finish_active_segment(log: &Log) {
     if is_done() || !log.0.state.borrow().active().is_written() {
         return;
     }
-    if let Some(write) = begin(log, true) {
-        execute(log, write).await;
+    if start(log, true) {
+        log.wait_for_workers().await;
         // The log's record is still true, but a start would have to open the files for its entries.
         mark_dirty(log);
     }
@@ -68,9 +68,26 @@ pub(crate) async fn finish_active_segment(log: &Log) {
         let state = log.0.state.borrow();
         (state.active().unused_space().cloned(), state.active().len)
     };
-    let Some(file) = file else { return };
-    let _operation = manager.0.device.begin(Lane::Write);
-    if file.set_len_behind(len).await.is_ok() {
-        log.0.state.borrow_mut().active_mut().space_released();
+    if let Some(file) = file {
+        log.0.state.borrow_mut().buffering.is_trimming = true;
+        log.0.reactor.spawn(Queue::Journal, trim(log.clone(), file, len)).detach();
+        log.wait_for_workers().await;
     }
+}
+
+/// Frees the reserved space after `len`. That would cut off a later batch, so appends wait for it
+/// even if its caller was cancelled.
+async fn trim(log: Log, file: File, len: u64) {
+    let manager = log.0.manager();
+    let operation = manager.0.device.begin(Lane::Write);
+    let trimmed = file.set_len_behind(len).await;
+    drop(operation);
+    {
+        let mut state = log.0.state.borrow_mut();
+        state.buffering.is_trimming = false;
+        if trimmed.is_ok() {
+            state.active_mut().space_released();
+        }
+    }
+    manager.0.writer.write_buffers.notify_writeback_ended();
 }

@@ -1,11 +1,18 @@
 //! Syncs a directory file by file, where syncfs(2) is refused, reports no errors or does nothing.
 
 use std::collections::BTreeMap;
-use std::fs::{DirEntry, File};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::thread;
+
+use crate::host::is_out_of_descriptors;
+
+const SYNCS_AT_ONCE_MAX: usize = 16;
 
 /// Linux reports a failed writeback only to the first new descriptor that syncs the file. Every
 /// shard walks the files of all shards, so they must share what they learn.
@@ -40,25 +47,7 @@ pub(super) fn is_walked(path: &Path) -> bool {
 /// Syncs the files directly in `path`, for a file system that may ignore the sync of a directory.
 /// The journaling file systems below such a one commit a file's new name with the file.
 pub(crate) fn sync_files_in(path: &Path) -> io::Result<()> {
-    for entry in std::fs::read_dir(path)? {
-        let entry = entry?;
-        if entry.file_type()?.is_file() {
-            ignore_if_not_ours(&entry, File::open(entry.path()).and_then(|file| file.sync_all()))?;
-        }
-    }
-    Ok(())
-}
-
-/// Ignores the error of an entry that was removed since it was listed, or that belongs to another
-/// user and is closed to this one, like `lost+found`.
-fn ignore_if_not_ours(entry: &DirEntry, synced: io::Result<()>) -> io::Result<()> {
-    let is_foreign =
-        || entry.metadata().is_ok_and(|found| found.uid() != rustix::process::geteuid().as_raw());
-    match synced {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && is_foreign() => Ok(()),
-        synced => synced,
-    }
+    sync_together(list(path)?.files, &File::sync_all)
 }
 
 impl Walks {
@@ -75,19 +64,82 @@ impl Walks {
     }
 }
 
-/// Syncs each directory after what is in it.
-fn walk(path: &Path, sync: &impl Fn(&File) -> io::Result<()>) -> io::Result<()> {
+/// What is directly in a directory, without links and special files.
+#[derive(Default)]
+struct Listing {
+    files: Vec<PathBuf>,
+    directories: Vec<PathBuf>,
+}
+
+fn list(path: &Path) -> io::Result<Listing> {
+    let mut listing = Listing::default();
     for entry in std::fs::read_dir(path)? {
         let entry = entry?;
-        let kind = entry.file_type()?;
-        let synced = match kind.is_dir() {
-            true => walk(&entry.path(), sync),
-            false if kind.is_file() => File::open(entry.path()).and_then(|file| sync(&file)),
-            false => Ok(()),
-        };
-        ignore_if_not_ours(&entry, synced)?;
+        match entry.file_type()? {
+            kind if kind.is_dir() => listing.directories.push(entry.path()),
+            kind if kind.is_file() => listing.files.push(entry.path()),
+            _ => {}
+        }
     }
+    Ok(listing)
+}
+
+/// Syncs all files below `path`, and then all directories.
+fn walk(path: &Path, sync: &(impl Fn(&File) -> io::Result<()> + Sync)) -> io::Result<()> {
+    let mut all = list(path)?;
+    let mut listed = 0;
+    while let Some(directory) = all.directories.get(listed) {
+        listed += 1;
+        match list(directory) {
+            Ok(below) => {
+                all.files.extend(below.files);
+                all.directories.extend(below.directories);
+            }
+            Err(error) => ignore_if_not_ours(directory, error)?,
+        }
+    }
+    sync_together(all.files, sync)?;
+    sync_together(all.directories, sync)?;
     sync(&File::open(path)?)
+}
+
+/// Syncs several of `paths` at a time, so that they share the flushes of the drive.
+fn sync_together(
+    paths: Vec<PathBuf>,
+    sync: &(impl Fn(&File) -> io::Result<()> + Sync),
+) -> io::Result<()> {
+    let next = AtomicUsize::new(0);
+    let work = || -> io::Result<()> {
+        while let Some(path) = paths.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let synced = File::open(path).and_then(|file| sync(&file));
+            synced.or_else(|error| ignore_if_not_ours(path, error))?;
+        }
+        Ok(())
+    };
+    thread::scope(|scope| {
+        // This thread does the share of those that cannot be started.
+        let spawn = |_| thread::Builder::new().name("files".into()).spawn_scoped(scope, work).ok();
+        let others: Vec<_> = (1..paths.len().min(SYNCS_AT_ONCE_MAX)).filter_map(spawn).collect();
+        let mut results = vec![work()];
+        for other in others {
+            results.push(other.join().unwrap_or_else(|panic| resume_unwind(panic)));
+        }
+        // Callers try again after a lack of descriptors, so that must not hide another error.
+        results.sort_by_key(|result| result.as_ref().is_err_and(is_out_of_descriptors));
+        results.into_iter().collect()
+    })
+}
+
+/// Ignores the error of a path that was removed since it was listed, or that belongs to another
+/// user and is closed to this one, like `lost+found`.
+fn ignore_if_not_ours(path: &Path, error: io::Error) -> io::Result<()> {
+    let own = rustix::process::geteuid().as_raw();
+    let is_foreign = || path.symlink_metadata().is_ok_and(|found| found.uid() != own);
+    match error.kind() {
+        io::ErrorKind::NotFound => Ok(()),
+        io::ErrorKind::PermissionDenied if is_foreign() => Ok(()),
+        _ => Err(error),
+    }
 }
 
 #[cfg(test)]

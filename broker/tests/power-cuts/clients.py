@@ -18,7 +18,7 @@ TIMEOUT_S = 60
 # The audit gives a partition up when nothing has arrived for this long.
 AUDIT_IDLE_S = 20
 PRODUCERS = 5
-# Together they bound the load to about 6 MB/s.
+# They bound the load, and with it the data that the drive must hold.
 ROUND_S = 0.04
 IN_FLIGHT_MAX = 80
 # The connections of a killed broker fail, which is no news.

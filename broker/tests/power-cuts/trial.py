@@ -33,6 +33,7 @@ PERSISTING_PERCENT = [0, 0, 30, 50, 80, 95]
 class Variant:
     title: str
     file_system: str
+    default_cuts: int = 1
     is_on_fuse: bool = False
     is_durable: bool = True
     has_flushes: bool = True

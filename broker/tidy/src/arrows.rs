@@ -42,6 +42,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "batch",
             "cli",
             "client",
+            "features",
             "http",
             "properties",
             "reactor",
@@ -124,6 +125,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("ringlane-sorted", &[]),
+    ("ringlane-features", &[]),
     ("ringlane-fuzz", &["storage", "transport", "properties", "wire", "batch", "reactor"]),
     ("ringlane-share", &["wire", "batch", "reactor"]),
     (
@@ -131,6 +133,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "acl",
             "cli",
+            "features",
             "sorted",
             "admin",
             "client-metrics",
@@ -161,7 +164,17 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "ringlane-bench",
-        &["client", "wire", "batch", "reactor", "tuning", "transport", "properties", "http"],
+        &[
+            "client",
+            "wire",
+            "batch",
+            "reactor",
+            "tuning",
+            "transport",
+            "properties",
+            "http",
+            "features",
+        ],
     ),
     (
         "ringlane-sim",

@@ -90,7 +90,7 @@ impl Start {
         if !plan.is_one_per_cpu() {
             info!("{plan}");
         }
-        let driver = check_host(shards, config.reactor)?;
+        let (driver, mut low_limits) = check_host(shards, config.reactor)?;
         // The check touches 16 MiB. Long-lived allocations would reuse it and keep it resident.
         super::allocator::release();
         // So that clients who ask for the settings learn what `auto` has become.
@@ -99,6 +99,14 @@ impl Start {
         for listener in &listeners {
             let warning = |address| exposure::warning(&config, &listener.name, address);
             listener.shared.addresses().filter_map(warning).for_each(|text| warn!("{text}"));
+        }
+        let is_local = listeners
+            .iter()
+            .flat_map(|listener| listener.shared.addresses())
+            .all(|address| address.ip().to_canonical().is_loopback());
+        // A shell's default limits are enough for a first look, which no other host can reach.
+        if !is_local {
+            low_limits.drain(..).for_each(|text| warn!("{text}"));
         }
         let shard_config = ShardConfig {
             driver: Some(driver),
@@ -112,6 +120,7 @@ impl Start {
             move |address| {
                 checks::warn_of_fast_commit(&config);
                 introduce(&config);
+                low_limits.iter().for_each(|text| info!("{text}"));
                 tell_ready(listening::shown(address, &config), config.node_id);
             }
         };
@@ -227,16 +236,21 @@ fn tell_ready(address: SocketAddr, node_id: i32) {
     supervisors::report_ready(address, node_id);
 }
 
-/// The driver of the shards, if the host has what it needs.
-fn check_host(shards: u16, wanted: Option<Driver>) -> Result<Driver, String> {
+/// Returns the driver of the shards if the host has what it needs, and the limits that are low.
+fn check_host(shards: u16, wanted: Option<Driver>) -> Result<(Driver, Vec<String>), String> {
     let (driver, findings) = choose_driver(shards, wanted);
+    let mut limits = Vec::new();
     for finding in findings {
         match finding.severity {
             Severity::Prevents => return Err(finding.sentence),
-            Severity::Limits => warn!("{}", finding.sentence),
+            Severity::Limits => limits.push(finding.sentence),
         }
     }
-    Ok(driver)
+    // The first finding says why the broker has fallen back to epoll.
+    if wanted.is_none() && driver == Driver::Epoll && !limits.is_empty() {
+        warn!("{}", limits.remove(0));
+    }
+    Ok((driver, limits))
 }
 
 /// Chooses the number of shards, their CPUs and those of their kernel workers.

@@ -1,11 +1,11 @@
-//! A broker serves although nobody can read what it says: its log, or its ready line.
+//! What a broker says at its start. It serves although nobody can read its log or its ready line.
 
 use std::fs::File;
 use std::io::Read;
 use std::net::{Shutdown, TcpStream};
 
 use super::{arguments, make_pipe, signal};
-use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::broker::{Directory, Launch, set, wait_until};
 use crate::support::raw::{Raw, assert_serves};
 
 /// Sends what is no request, which is worth a line of the log, and waits until the broker has closed the connection.
@@ -81,4 +81,20 @@ fn a_ready_line_that_cannot_be_written_ends_nothing() {
     });
     assert_serves(&address);
     end(launch);
+}
+
+#[test]
+fn a_low_limit_is_a_warning_only_if_other_hosts_can_connect() {
+    for (host, level) in [("127.0.0.1", " INFO "), ("0.0.0.0", " WARN ")] {
+        let directory = Directory::new();
+        let mut arguments = arguments(&directory);
+        arguments.extend(set(&[&format!("listeners=PLAINTEXT://{host}:0")]));
+        let mut launch = Launch::limited(1024, &directory, &arguments);
+        wait_until("it is ready", || launch.address());
+        let line = wait_until("it names the limit", || {
+            launch.log().lines().find(|line| line.contains("RLIMIT_NOFILE")).map(str::to_owned)
+        });
+        assert!(line.contains(level), "{line}");
+        end(launch);
+    }
 }

@@ -1,8 +1,9 @@
 //! What a broker says at its start. It serves although nobody can read its log or its ready line.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
+use std::process::{Command, Stdio};
 
 use super::{arguments, make_pipe, signal};
 use crate::support::broker::{Directory, Launch, set, wait_until};
@@ -97,4 +98,21 @@ fn a_low_limit_is_a_warning_only_if_other_hosts_can_connect() {
         assert!(line.contains(level), "{line}");
         end(launch);
     }
+}
+
+#[test]
+fn ctrl_c_prints_no_counters_on_a_terminal() {
+    let directory = Directory::new();
+    let command = format!("exec \"$RINGLANE\" start {}", arguments(&directory).join(" "));
+    let mut terminal = Command::new("script");
+    terminal.args(["-qec", &command, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    terminal.env("RINGLANE", env!("CARGO_BIN_EXE_ringlane")).env("SHELL", "/bin/sh");
+    let mut terminal = terminal.spawn().expect("script runs");
+    let screen = BufReader::new(terminal.stdout.take().expect("piped"));
+    let mut lines = screen.lines().map(|line| line.expect("text"));
+    assert!(lines.any(|line| line.contains("ringlane ready on")));
+    terminal.stdin.as_mut().expect("piped").write_all(b"\x03").expect("script reads keys");
+    let rest = lines.collect::<Vec<_>>().join("\n");
+    assert!(terminal.wait().expect("a child").success(), "{rest}");
+    assert!(rest.contains("stopping") && !rest.contains("since the start"), "{rest}");
 }

@@ -54,7 +54,10 @@ async fn find_change(manager: &LogManager) -> Option<String> {
     let found = match directory_id(&manager.0.disk, directory).await {
         Ok(found) => found,
         Err(error) => {
-            return is_gone(&error).then(|| format!("{} was removed", directory.display()));
+            // Until the journal is open, the first log may still create the directory.
+            let was_there = manager.0.directory_id.get().is_some();
+            return (was_there && is_gone(&error))
+                .then(|| format!("{} was removed", directory.display()));
         }
     };
     let original = manager.0.directory_id.get_or_init(|| found);

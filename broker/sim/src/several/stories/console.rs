@@ -226,12 +226,13 @@ fn a_broker_is_ready_only_once_its_replicas_are_in_sync() {
     assert_eq!(overview["health"]["examples"], json!([["under_replicated", TOPIC, 0]]));
     assert_eq!(overview["reports"][1]["sample"]["cores"].as_array().map(Vec::len), Some(2));
 
-    brokers.set_disk_latency(follower, Duration::from_millis(50));
+    // The controllers' slow commits separate the end of the fence from the return to the ISR.
+    (1..=3).for_each(|node| brokers.set_disk_latency(node, Duration::from_millis(50)));
     brokers.boot(follower);
     let mut reasons = String::new();
     while let (0 | 503, reason) = get(&mut brokers, follower, 9404, "/ready") {
         reasons.push_str(reason.as_str().unwrap_or_default());
-        brokers.simulation.run_for(Duration::from_millis(10));
+        brokers.simulation.run_for(Duration::from_millis(1));
         assert!(reasons.len() < 200_000, "it does not become ready: {reason}");
     }
     assert!(reasons.contains("not in sync yet, such as orders-0"), "{reasons}");

@@ -135,7 +135,7 @@ fn admit(
     if let Some(error) = interrupted {
         return Err(error);
     }
-    if log.0.state.borrow().buffering.is_trimming {
+    if log.0.state.borrow().open_files.is_trimming {
         return wait(Wait::Trim);
     }
     let admitted = match &mut claims.admitted {

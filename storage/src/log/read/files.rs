@@ -18,6 +18,8 @@ pub(crate) struct OpenFiles {
     was_used: bool,
     /// The clock of open files knows of the log.
     is_watched: bool,
+    /// A worker frees the active segment's reserved space.
+    pub(crate) is_trimming: bool,
     /// The files of the complete segment that was read last.
     last_read: Option<Box<(Offset, Files)>>,
     /// See [`Log::disk_read_bytes`].

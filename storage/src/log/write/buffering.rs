@@ -28,8 +28,6 @@ pub(crate) struct Buffering {
     has_writeback: bool,
     /// A worker writes index entries of the active segment.
     pub(super) has_index_write: bool,
-    /// A worker frees the active segment's reserved space.
-    pub(crate) is_trimming: bool,
     /// How many tasks wait for a writeback. No background write starts before their turn.
     writeback_waiters: u16,
     /// How many more bytes avoid the direct writer, because a reader lagged.
@@ -276,8 +274,11 @@ impl Log {
     /// Waits until no worker writes to the log's files. The caller holds `append_mutex`. After that
     /// only the log's own calls change them.
     pub(crate) async fn wait_for_workers(&self) {
-        let is_busy = |buffering: &Buffering| buffering.has_index_write || buffering.is_trimming;
-        while is_busy(&self.0.state.borrow().buffering) {
+        let is_busy = || {
+            let state = self.0.state.borrow();
+            state.buffering.has_index_write || state.open_files.is_trimming
+        };
+        while is_busy() {
             self.0.manager().writeback_ended().await;
         }
         self.wait_for_writeback().await;

@@ -69,7 +69,7 @@ pub(crate) async fn finish_active_segment(log: &Log) {
         (state.active().unused_space().cloned(), state.active().len)
     };
     if let Some(file) = file {
-        log.0.state.borrow_mut().buffering.is_trimming = true;
+        log.0.state.borrow_mut().open_files.is_trimming = true;
         log.0.reactor.spawn(Queue::Journal, trim(log.clone(), file, len)).detach();
         log.wait_for_workers().await;
     }
@@ -84,7 +84,7 @@ async fn trim(log: Log, file: File, len: u64) {
     drop(operation);
     {
         let mut state = log.0.state.borrow_mut();
-        state.buffering.is_trimming = false;
+        state.open_files.is_trimming = false;
         if trimmed.is_ok() {
             state.active_mut().space_released();
         }

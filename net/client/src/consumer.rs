@@ -187,7 +187,8 @@ impl Consumer {
     }
 
     /// Says that a partition's position belongs to the topic with `topic_id`, for a caller that
-    /// stores offsets. Without this, it belongs to the topic that had the name when it was assigned.
+    /// stores offsets. Without this, it belongs to the topic that had the name when it was
+    /// assigned.
     ///
     /// # Errors
     /// `Invalid` if the partition is not assigned.

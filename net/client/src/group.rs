@@ -80,7 +80,8 @@ pub struct GroupConsumer {
     /// What was used since the last commit.
     used: BTreeMap<(String, i32), CommittedOffset>,
     /// The topic id under which the group has an offset in a partition, or the member has read.
-    /// Elsewhere, and after a seek, the position is committed: another member might start elsewhere.
+    /// Elsewhere, and after a seek, the position is committed: another member might start
+    /// elsewhere.
     touched: BTreeMap<(String, i32), Uuid>,
     commit_at: Option<Instant>,
     /// When it asks next for the metadata of its topics.

@@ -81,9 +81,9 @@ impl DirectFile {
         self.file.try_lock()
     }
 
-    /// Writes `buffer[..len]` at `offset` and answers once it is durable, the length needed to read it
-    /// included; gives the buffer back. After an error what the range holds is unknown. Begins with the first poll, before
-    /// that returns.
+    /// Writes `buffer[..len]` at `offset` and answers once it is durable, the length needed to read
+    /// it included; gives the buffer back. After an error what the range holds is unknown. Begins
+    /// with the first poll, before that returns.
     ///
     /// # Errors
     /// As pwritev2(2), with the buffer.

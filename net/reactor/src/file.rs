@@ -88,8 +88,8 @@ impl Disk {
         Box::pin(async move { either!(&self.0, Side, shard => shard.remove_file(path).await) })
     }
 
-    /// Removes a directory and all in it. Of a symbolic link to a directory, it removes the link and
-    /// the files in that directory.
+    /// Removes a directory and all in it. Of a symbolic link to a directory, it removes the link
+    /// and the files in that directory.
     ///
     /// # Errors
     /// As rmdir(2) and unlink(2).

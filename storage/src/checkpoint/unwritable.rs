@@ -1,5 +1,6 @@
 //! Logs whose own files cannot be written while the device works. Their files were made immutable
-//! or lost the write permission, were removed, or are on another volume that has failed. Such a log goes offline, and the others go on.
+//! or lost the write permission, were removed, or are on another volume that has failed. Such a log
+//! goes offline, and the others go on.
 //!
 //! No round includes the log any more, so its record stays as it was. Its later journal entries are
 //! still needed. The rounds trim nothing until those are in a salvage file (`recovery/salvage.rs`),

@@ -24,7 +24,8 @@ pub(super) struct Assigned {
     pub(super) is_outdated: bool,
     /// The caller has got that error, so its next offset is one of the new topic.
     pub(super) is_reported: bool,
-    /// The lowest is asked for first: the number of its last piece, and its place in the assignment.
+    /// The lowest is asked for first: the number of its last piece, and its place in the
+    /// assignment.
     pub(super) turn: (u64, usize),
     /// The number of the request that looks up its position.
     pub(super) lookup: Option<u64>,

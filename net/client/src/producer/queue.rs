@@ -146,7 +146,8 @@ impl PartitionQueue {
     pub(super) fn readiness(&self, pace: &Pace, now: Instant) -> Readiness {
         let limit = if self.is_identity_known { pace.in_flight_max } else { 1 };
         let Some(first) = self.waiting.front() else { return Readiness::Blocked };
-        // Later batches may be acknowledged before the oldest, whose retry must still be recognized.
+        // Later batches may be acknowledged before the oldest, whose retry must still be
+        // recognized.
         let oldest = self.in_flight.first();
         let later = oldest.map_or(0, |oldest| self.acknowledged.range(oldest..).count());
         if !self.returned.is_empty()

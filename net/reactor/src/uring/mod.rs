@@ -1,6 +1,6 @@
 //! The real side of the facade. glommio is the executor of each shard: a pinned thread and task queues with shares. A
-//! ring of our own carries all I/O, and is where a shard sleeps (docs/internals/decisions.md, 1: why not in glommio's
-//! rings). Nothing outside this folder names either.
+//! ring of our own carries all I/O, and is where a shard sleeps (docs/internals/decisions.md, 1:
+//! why not in glommio's rings). Nothing outside this folder names either.
 //!
 //! Order of reading: `run` starts the shards, `driver` is the loop of one, `task` and `waker` what it runs, `ring` and
 //! `op` how it talks to the kernel; `receive`, `stream`, `splice`, `listener`, `file`, `direct`, `directory`, `file_system` are what is built on that.

@@ -8,7 +8,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "busy_poll",
     title: "busy polling of sockets",
     wanted: "`net.core.busy_poll` and `net.core.busy_read` 0",
-    why: "they make poll(2) and blocking reads of all processes spin. The broker's receives do neither: io_uring waits by itself, and `ringlane.spin.us` is its own setting for the same trade of CPU for latency",
+    why: "these settings make poll(2) and blocking reads spin in all processes, and the broker's io_uring receives use neither. To trade CPU for latency in the broker, set `ringlane.spin.us`",
     source: "kernel: admin-guide/sysctl/net, busy_poll and busy_read; io_uring_register_napi(3)",
     read,
 };

@@ -11,7 +11,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "cpu_idle",
     title: "CPU idle states",
     wanted: "states that take more than 20 µs to leave are disabled",
-    why: "a shard sleeps whenever nothing is to be done; what its core takes to wake up is added to the next request. It costs power: leave it out with `--except cpu_idle` where that counts",
+    why: "an idle shard sleeps, so its core's wake-up time is added to the next request. To save power instead, pass `--except cpu_idle`",
     source: "kernel: admin-guide/pm/cpuidle, Representation of Idle States",
     read,
 };

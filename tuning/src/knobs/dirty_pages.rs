@@ -8,7 +8,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "dirty_pages",
     title: "dirty pages",
     wanted: "`vm.dirty_background_ratio` 5 or less, `vm.dirty_ratio` 40 or more; limits in bytes are left as they are",
-    why: "a segment is written through the page cache by the shard itself: at the upper limit its whole loop stands still. Writing begins early and waits late, so that the limit is not met",
+    why: "a shard that writes to the page cache blocks when dirty pages reach `vm.dirty_ratio`. Early writeback and a high limit prevent that",
     source: "kernel: admin-guide/sysctl/vm, dirty_background_ratio and dirty_ratio; Kafka: The Definitive Guide, Virtual Memory",
     read,
 };

@@ -8,7 +8,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "file_system",
     title: "file system of the data",
     wanted: "ext4 without `fast_commit`, or XFS",
-    why: "the journal overwrites blocks in place with direct writes. A copy-on-write file system moves them, and changes its own metadata, with each write; one over the network or in memory keeps no promise of durability",
+    why: "the journal overwrites blocks in place, whereas a copy-on-write file system moves them and changes its metadata with each write. Network and in-memory file systems do not guarantee durability",
     source: "decision 8 (docs/internals/decisions.md); Apache Kafka documentation, Filesystem Selection",
     read,
 };

@@ -11,7 +11,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "interrupt_affinity",
     title: "interrupts of network cards",
     wanted: "the queues' interrupts evenly on the SMT siblings of the shards' cores, on the card's NUMA node; on the shards' own cores without SMT; irqbalance off",
-    why: "packets are processed where their interrupt arrives: spread, no core becomes the bottleneck, and a shard's core is not stopped by all of them. NVMe queues have an interrupt on each CPU, which the kernel manages itself",
+    why: "packets are processed where their interrupt arrives, so spreading the interrupts keeps any one core from becoming the bottleneck. The kernel manages those of NVMe queues itself",
     source: "kernel: networking/scaling, RSS IRQ Configuration; core-api/irq/irq-affinity",
     read,
 };

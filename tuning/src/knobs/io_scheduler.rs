@@ -9,7 +9,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "io_scheduler",
     title: "I/O scheduler",
     wanted: "`none` for NVMe, SSD and virtual disks, `mq-deadline` for disks with heads",
-    why: "a device that seeks nothing gains nothing from sorting: a scheduler adds CPU time and a lock to each write that an acknowledgement waits for. The host of a virtual disk sorts by itself",
+    why: "sorting helps only a device that seeks, and adds CPU time and a lock to each write that an acknowledgement waits for. The host of a virtual disk does its own sorting",
     source: "kernel: block/switching-sched, block/deadline-iosched; Red Hat: Setting the disk scheduler",
     read,
 };

@@ -11,7 +11,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "io_uring_disabled",
     title: "who may use io_uring",
     wanted: "`kernel.io_uring_disabled` 0",
-    why: "the broker's I/O goes through io_uring, at the least CPU, where it may: with 2 it may not, with 1 it must be privileged or in the group `kernel.io_uring_group`; else epoll does the work",
+    why: "with 2 the broker cannot use io_uring, and with 1 it must be privileged or in the group `kernel.io_uring_group`. It otherwise runs on epoll, which takes more CPU",
     source: "kernel: admin-guide/sysctl/kernel, io_uring_disabled",
     read,
 };

@@ -9,7 +9,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "kernel",
     title: "release of the kernel",
     wanted: "Linux 6.1 or newer",
-    why: "multishot receives, provided buffer rings and deferred task work of io_uring; without, the broker runs on epoll and costs more CPU",
+    why: "the broker needs io_uring's multishot receives, provided buffer rings and deferred task work. Without them it runs on epoll, which takes more CPU",
     source: "io_uring_setup(2), IORING_SETUP_DEFER_TASKRUN",
     read,
 };

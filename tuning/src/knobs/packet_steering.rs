@@ -11,7 +11,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "packet_steering",
     title: "RPS and XPS",
     wanted: "receive queues fewer than CPUs: `rps_cpus` all CPUs of the card's node, else none; send queues more than one: `xps_cpus` one queue for each CPU in turn",
-    why: "with few queues one core would process every packet; with as many as cores the hardware has spread them already, and steering them again only adds a wake-up",
+    why: "with few queues, one core would process every packet. With a queue for each core, the hardware already spreads the packets, and steering only adds a wake-up",
     source: "kernel: networking/scaling, RPS Configuration and XPS Configuration",
     read,
 };

@@ -8,7 +8,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "swappiness",
     title: "swapping",
     wanted: "`vm.swappiness` 10 or less (1 is written), or no swap",
-    why: "at 60 the kernel takes the broker's own memory to keep more pages of old segments; each page that comes back stops a shard for a disk read",
+    why: "at 60 the kernel swaps out the broker's memory to cache old segments, and each page that is swapped in blocks a shard for a disk read",
     source: "kernel: admin-guide/sysctl/vm, swappiness; Confluent: Running Kafka in production",
     read,
 };

@@ -10,7 +10,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "systemd_unit",
     title: "systemd unit",
     wanted: "`Restart=` on-failure or always, `TimeoutStopSec=` 120 s or more, `OOMScoreAdjust=` -500 or less, no `CPUAffinity=` that leaves out SMT siblings",
-    why: "a broker that panics ends and must be started again; a stop syncs every log before it ends; the kernel's out-of-memory killer should take others first; the broker takes one CPU of each core by itself, and its kernel workers need the siblings",
+    why: "a broker exits on a panic and must be restarted. A shutdown syncs every log. The out-of-memory killer should choose other processes first. The broker pins its own shards, and its kernel workers need the SMT siblings",
     source: "systemd.service(5); systemd.exec(5)",
     read,
 };

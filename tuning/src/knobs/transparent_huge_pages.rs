@@ -8,7 +8,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "transparent_huge_pages",
     title: "transparent huge pages",
     wanted: "`enabled` madvise or never; `defrag` not always",
-    why: "with always, the first touch of a buffer may have to wait until 2 MiB are free in one piece, and small allocations take 2 MiB each, against the broker's bounds",
+    why: "with `always`, the first access to a buffer may wait for 2 MiB of contiguous memory, and small allocations take 2 MiB each, which defeats the broker's memory limits",
     source: "kernel: admin-guide/mm/transhuge, Global THP controls",
     read,
 };

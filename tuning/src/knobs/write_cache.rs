@@ -7,8 +7,8 @@ use crate::machine::Machine;
 pub(super) const KNOB: Knob = Knob {
     name: "write_cache",
     title: "write cache of block devices",
-    wanted: "`queue/write_cache` as the device itself says: `write through` where power-loss protection or no cache makes it so, `write back` else",
-    why: "with `write through` the kernel sends no flush: a durable write is cheap because the cache is protected, or because somebody said so of one that is not, and then it is a lie. Nothing is ever changed here; `ringlane tune disk` measures what a durable write costs",
+    wanted: "`queue/write_cache` as the device reports it: `write through` with power-loss protection or without a cache, and otherwise `write back`",
+    why: "with `write through` the kernel sends no flushes, which is safe only on a drive with power-loss protection or without a cache. `apply` never changes this setting; `ringlane tune disk` measures what a durable write costs",
     source: "kernel: block/writeback_cache_control; sysfs-block, write_cache; NVMe base specification, VWC",
     read,
 };

@@ -1,5 +1,5 @@
-//! The administrative commands of the `ringlane` binary, and what all commands share. No record
-//! passes through them, so they are compiled without optimisation, beside the broker.
+//! The administrative commands of the `ringlane` binary. No record passes through them, so they
+//! are compiled without optimisation, beside the broker.
 //!
 //! Only the binary uses this crate. It has no stable API.
 
@@ -8,22 +8,14 @@ mod broker;
 mod client_metrics;
 mod cluster;
 mod configs;
-#[doc(hidden)]
-pub mod connect;
 mod debug;
 mod declarative;
 mod delete;
-#[doc(hidden)]
-pub mod escape;
-#[doc(hidden)]
-pub mod failure;
 mod generate;
 mod group;
 mod kafka_tool;
 mod linked;
 mod mirror;
-#[doc(hidden)]
-pub mod output;
 #[doc(hidden)]
 pub mod owner;
 #[doc(hidden)]
@@ -32,8 +24,6 @@ mod profile;
 #[doc(hidden)]
 pub mod progress;
 mod quota;
-#[doc(hidden)]
-pub mod registry;
 mod remote;
 mod rows;
 mod schema;
@@ -64,13 +54,13 @@ pub use mirror::Mirror;
 pub use profile::Profile;
 pub use quota::Quota;
 pub use remote::Remote;
+#[doc(hidden)]
+pub use ringlane_command::{connect, escape, failure, key_value, output, registry};
 pub use schema::Schema;
 pub use security::Security;
 pub use token::Token;
 pub use top::Top;
 pub use topic::Topic;
-#[doc(hidden)]
-pub use topic::key_value;
 pub use transaction::Transaction;
 pub use tune::Tune;
 pub use user::User;

@@ -1,21 +1,20 @@
 //! `ringlane profile`: named client properties in the user's configuration directory.
 
-use std::io;
 use std::path::{self, Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use ringlane_command::profiles::{
+    BOOTSTRAP_KEY, CURRENT, cannot, check_bootstrap, current, directory, existing, file, names,
+    stored_choice,
+};
 use ringlane_properties::Property;
-use ringlane_reactor::{host_files, read_small, read_to_string};
+use ringlane_reactor::{host_files, read_small};
 use serde_json::json;
 
 use crate::failure::Failure;
 use crate::output::print_line;
 use crate::rows::Rows;
 
-pub(crate) const BOOTSTRAP_KEY: &str = "bootstrap.servers";
-const SUFFIX: &str = ".properties";
-/// The file that names the current profile.
-const CURRENT: &str = "current";
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Save the address and the credentials of a cluster under a name.
@@ -89,59 +88,6 @@ impl Profile {
     }
 }
 
-/// Returns an environment variable, unless it is empty.
-pub(crate) fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.trim().is_empty())
-}
-
-fn directory() -> Result<PathBuf, String> {
-    let base = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")? + "/.config"));
-    Ok(Path::new(&base.ok_or("profiles need $HOME or $XDG_CONFIG_HOME")?).join("ringlane/profiles"))
-}
-
-fn file(name: &str) -> Result<PathBuf, String> {
-    if name.is_empty() || !name.chars().all(|it| it.is_alphanumeric() || "._-".contains(it)) {
-        return Err(format!("{name:?} is no profile name: use letters, digits, '.', '_' and '-'"));
-    }
-    Ok(directory()?.join(format!("{name}{SUFFIX}")))
-}
-
-fn names() -> Result<Vec<String>, String> {
-    let directory = directory()?;
-    let files = host_files::list(&directory).map_err(|error| cannot("read", &directory, &error))?;
-    Ok(files.iter().filter_map(|file| file.strip_suffix(SUFFIX)).map(String::from).collect())
-}
-
-/// Returns the file of a profile that exists.
-pub(crate) fn existing(name: &str) -> Result<PathBuf, String> {
-    if !names()?.iter().any(|known| known == name) {
-        return Err(format!("there is no profile {name}; see `ringlane profile list`"));
-    }
-    file(name)
-}
-
-/// Returns the name of the profile for commands that name no cluster.
-pub(crate) fn current() -> Result<Option<String>, String> {
-    variable("RINGLANE_PROFILE").map_or_else(stored_choice, |name| Ok(Some(name)))
-}
-
-fn stored_choice() -> Result<Option<String>, String> {
-    use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
-    let Ok(path) = directory().map(|directory| directory.join(CURRENT)) else { return Ok(None) };
-    match read_to_string(&path) {
-        Ok(name) => Ok(Some(name.trim().to_owned()).filter(|name| !name.is_empty())),
-        // Service accounts often have no home directory, or inherit that of another user.
-        Err(error) if [NotFound, NotADirectory, PermissionDenied].contains(&error.kind()) => {
-            Ok(None)
-        }
-        Err(error) => Err(cannot("read", &path, &error)),
-    }
-}
-
-fn cannot(verb: &str, path: &Path, error: &io::Error) -> String {
-    format!("cannot {verb} {}: {error}", path.display())
-}
-
 fn write(path: &Path, text: &str) -> Result<(), String> {
     host_files::replace(path, text.as_bytes(), 0o600).map_err(|error| cannot("write", path, &error))
 }
@@ -193,14 +139,4 @@ fn list(rows: Rows) -> Result<(), Failure> {
         }));
     }
     rows.print("name current bootstrap protocol file", all)
-}
-
-/// Refuses addresses with credentials, because every error of a connection quotes its address.
-pub(crate) fn check_bootstrap(addresses: &str) -> Result<(), String> {
-    if addresses.contains('@') {
-        return Err("a bootstrap server is HOST:PORT, without an @: give credentials with \
-                    --command-config"
-            .into());
-    }
-    Ok(())
 }

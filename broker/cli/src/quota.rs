@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 
 use crate::connect::Connect;
 use crate::failure::Failure;
+use crate::key_value;
 use crate::output::print;
 use crate::rows::Rows;
-use crate::topic::key_value;
 
 const MATCH_EXACT: i8 = 0;
 const MATCH_DEFAULT: i8 = 1;

@@ -17,6 +17,7 @@ use serde_json::json;
 use crate::connect::Connect;
 use crate::delete::delete_each;
 use crate::failure::Failure;
+use crate::key_value;
 use crate::output::{Table, list, print, print_json, print_line};
 use crate::selection::{Topics, whole_names};
 
@@ -138,14 +139,6 @@ struct Delete {
     internal: bool,
     #[command(flatten)]
     connect: Connect,
-}
-
-/// `key=value`, cut at the first `=`.
-pub fn key_value(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("expected KEY=VALUE".into()),
-    }
 }
 
 impl Topic {

@@ -1,7 +1,9 @@
 //! The values of the schema registry's settings.
+//!
+//! This crate does not import the registry, which needs the parsers of all schema languages. A test
+//! in `broker/src/registry` checks that both accept the same values.
 
 use ringlane_controller::Topic;
-use ringlane_registry::{Level, TOPIC, subject};
 
 use super::value::{Type, Value};
 
@@ -13,6 +15,18 @@ const CONTEXT: &str = "confluent.schema.validation.context.name";
 
 /// Confluent's value of [`CONTEXT`] for a topic that names none.
 pub(super) const NO_CONTEXT: &str = "default";
+
+const TOPIC: &str = "_schemas";
+const CONTEXT_BYTES_MAX: usize = 255;
+const LEVELS: [&str; 7] = [
+    "NONE",
+    "BACKWARD",
+    "BACKWARD_TRANSITIVE",
+    "FORWARD",
+    "FORWARD_TRANSITIVE",
+    "FULL",
+    "FULL_TRANSITIVE",
+];
 
 const PACKAGE: &str = "io.confluent.kafka.serializers.subject.";
 
@@ -78,7 +92,16 @@ pub fn is_registrys(topic: &Topic) -> bool {
 /// Returns the context, such as `.prod`, that a value of [`CONTEXT`] names.
 pub fn context(value: &str) -> Option<String> {
     let value = Some(value.trim()).filter(|it| !it.is_empty() && *it != NO_CONTEXT)?;
-    subject::context(value).ok()
+    parse_context(value)
+}
+
+/// `prod`, `.prod` and `:.prod:` all name `.prod`.
+fn parse_context(text: &str) -> Option<String> {
+    let name = text.strip_prefix(':').unwrap_or(text);
+    let name = name.strip_suffix(':').unwrap_or(name);
+    let is_forbidden = |character: char| character == ':' || character.is_control();
+    let is_valid = name.len() <= CONTEXT_BYTES_MAX && !name.contains(is_forbidden);
+    is_valid.then(|| format!(".{}", name.strip_prefix('.').unwrap_or(name)))
 }
 
 /// Returns the context that a topic's settings name.
@@ -88,10 +111,12 @@ pub fn context_of(topic: &Topic) -> Option<String> {
 
 /// The name of a context: a check for the rows of a settings table.
 pub(super) fn context_name(text: &str) -> Result<(), String> {
-    subject::context(text).map(drop).map_err(str::to_owned)
+    let rule = "must have at most 255 bytes, and no colons or control characters";
+    parse_context(text).map(drop).ok_or_else(|| rule.to_owned())
 }
 
 /// A compatibility level: a check for the rows of a settings table.
 pub(super) fn level(text: &str) -> Result<(), String> {
-    text.parse::<Level>().map(drop)
+    let is_known = LEVELS.iter().any(|level| level.eq_ignore_ascii_case(text));
+    is_known.then_some(()).ok_or_else(|| format!("must be one of {}", LEVELS.join(", ")))
 }

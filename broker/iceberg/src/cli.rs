@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
-use ringlane_cli::connect::Connect;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::key_value;
-use ringlane_cli::output::tell;
-use ringlane_cli::registry::RegistryUrl;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::key_value;
+use ringlane_command::output::tell;
+use ringlane_command::registry::RegistryUrl;
 use ringlane_properties::Properties;
 use ringlane_remote::{Location, StoreConfig};
 use tracing_subscriber::EnvFilter;

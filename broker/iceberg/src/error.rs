@@ -1,6 +1,6 @@
 //! Why a table is not being loaded, by what has to happen next.
 
-use ringlane_cli::failure::Failure;
+use ringlane_command::failure::Failure;
 use ringlane_remote::Error as StoreError;
 
 /// The store's messages name the broker's settings. These are ours.

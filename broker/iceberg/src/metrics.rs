@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_cli::output::overwrite_line;
+use ringlane_command::output::overwrite_line;
 use ringlane_http::http::StatusCode;
 use ringlane_http::{Request, ServerConfig, TEXT, response};
 use ringlane_reactor::{Queue, Task};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::{self, Table};
 use ringlane_client::{Admin, Client, CommittedOffset, Committer, Isolation, Position};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{self, Table};
 use serde_json::{Value, json};
 
 use crate::progress::Report;

@@ -34,3 +34,26 @@ pub(crate) fn store(shard: &Rc<Shard>) -> Rc<Store> {
     shard.reactor.spawn(Queue::Background, following).detach();
     store
 }
+
+#[cfg(test)]
+mod tests {
+    use ringlane_registry::{Level, subject};
+
+    use crate::config::{BrokerConfig, schemas};
+
+    #[test]
+    fn the_settings_accept_what_the_registry_accepts() {
+        let long = "a".repeat(255);
+        for name in
+            ["eu", ".eu", ":.eu:", ":.:", "..a", "a:b", "a\u{7}b", &long, &format!("{long}a")]
+        {
+            assert_eq!(schemas::context(name), subject::context(name).ok(), "{name}");
+        }
+        let listed = "?".parse::<Level>().expect_err("no level");
+        let levels = listed.trim_start_matches("must be one of ").split(", ");
+        for level in levels.chain(["full", "?"]) {
+            let set = BrokerConfig::defaults().set("ringlane.registry.compatibility", level);
+            assert_eq!(set, level.parse::<Level>().map(drop).map_err(Some), "{level}");
+        }
+    }
+}

@@ -40,8 +40,8 @@ const ARROWS: &[(&str, &[&str])] = &[
         "ringlane-iceberg",
         &[
             "batch",
-            "cli",
             "client",
+            "command",
             "features",
             "http",
             "properties",
@@ -58,12 +58,17 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),
     ("ringlane-mirror", &["acl", "controller", "client", "sasl", "wire", "batch", "reactor"]),
     (
+        "ringlane-command",
+        &["registry", "storage", "http", "client", "transport", "wire", "reactor"],
+    ),
+    (
         "ringlane-cli",
         &[
             "acl",
             "balancer",
             "batch",
             "client",
+            "command",
             "controller",
             "http",
             "properties",
@@ -86,7 +91,6 @@ const ARROWS: &[(&str, &[&str])] = &[
             "controller",
             "properties",
             "reactor",
-            "registry",
             "remote",
             "sasl",
             "storage",
@@ -126,6 +130,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("ringlane-sorted", &[]),
     ("ringlane-features", &[]),
+    ("ringlane-librdkafka", &[]),
+    ("ringlane-seeds", &["sim"]),
     ("ringlane-fuzz", &["storage", "transport", "properties", "wire", "batch", "reactor"]),
     ("ringlane-share", &["wire", "batch", "reactor"]),
     (
@@ -134,6 +140,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "acl",
             "cli",
             "features",
+            "librdkafka",
             "sorted",
             "admin",
             "client-metrics",
@@ -216,7 +223,8 @@ const OUTSIDE: &[&str] = &[
 const OPTIONAL_RUNTIMES: &[(&str, &str)] = &[("ringlane-bench", "tokio")];
 
 /// Crates that only tests may use.
-const TESTS_ONLY: &[&str] = &["apache-avro", "kafka-protocol", "proptest", "rdkafka", "tempfile"];
+const TESTS_ONLY: &[&str] =
+    &["apache-avro", "kafka-protocol", "proptest", "rdkafka", "ringlane-librdkafka", "tempfile"];
 
 /// One line of a manifest's dependency tables.
 struct Dependency {
@@ -277,7 +285,7 @@ fn problems(package: &str, dependencies: &[Dependency]) -> Vec<String> {
                 "{package} must not depend on {name}: the reactor is the way outside"
             ));
         }
-        if TESTS_ONLY.contains(&name.as_str()) && !for_tests {
+        if TESTS_ONLY.contains(&name.as_str()) && !for_tests && !TESTS_ONLY.contains(&package) {
             problems.push(format!("{package}: {name} is for tests, hence a dev-dependency"));
         }
     }
@@ -316,4 +324,8 @@ fn a_forbidden_arrow_is_found() {
     assert_eq!(tokio("ringlane-bench", "workspace = true, optional = true"), 0);
     assert_eq!(tokio("ringlane-bench", "workspace = true"), 1);
     assert_eq!(tokio("ringlane-storage", "workspace = true, optional = true"), 1);
+    for (from, to) in [("config", "registry"), ("iceberg", "cli")] {
+        let package = format!("[package]\nname = \"ringlane-{from}\"\n");
+        assert_eq!(check(&format!("{package}[dependencies]\nringlane-{to} = \"1\"\n")), 1);
+    }
 }

@@ -1,11 +1,16 @@
-//! Commands write only through `cli/src/output.rs`, which escapes control characters.
+//! Commands write only through `command/src/output.rs`, which escapes control characters.
 
 use crate::source::{Source, line_of, words};
 use crate::{assert_none, tree};
 
-const COMMANDS: [&str; 4] =
-    ["broker/src/cli/", "broker/cli/src/", "broker/record-tools/src/", "broker/iceberg/src/"];
-const WRITER: &str = "broker/cli/src/output.rs";
+const COMMANDS: [&str; 5] = [
+    "broker/src/cli/",
+    "broker/cli/src/",
+    "broker/command/src/",
+    "broker/record-tools/src/",
+    "broker/iceberg/src/",
+];
+const WRITER: &str = "broker/command/src/output.rs";
 
 fn problems(source: &Source) -> Vec<String> {
     let code = &source.production;

@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use crate::configs::Resource;
 use crate::failure::Failure;
+use crate::key_value;
 use crate::output::{print_line, tell};
 use crate::rows::Rows;
 use crate::selection;
-use crate::topic::key_value;
 
 /// Show broker settings, or change them without a restart.
 ///

@@ -9,9 +9,9 @@ use serde_json::json;
 
 use crate::connect::Connect;
 use crate::failure::Failure;
+use crate::key_value;
 use crate::output::print_line;
 use crate::rows::Rows;
-use crate::topic::key_value;
 
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;

@@ -28,7 +28,7 @@ pub(super) fn resolve(
     let users: Vec<String> = declared.passwords.keys().cloned().collect();
     for (user, password) in &mut declared.passwords {
         let name = variable(user);
-        let given = crate::profile::variable(&name).map(Secret::new);
+        let given = ringlane_command::profiles::variable(&name).map(Secret::new);
         let mut others = users.iter().filter(|other| given.is_some() && *other != user);
         if let Some(other) = others.find(|other| variable(other) == name) {
             let problem = format!("{name} would be the password of both {user} and {other}");

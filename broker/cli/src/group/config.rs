@@ -6,8 +6,8 @@ use serde_json::json;
 
 use crate::connect::Connect;
 use crate::failure::Failure;
+use crate::key_value;
 use crate::output::{Table, print, print_json};
-use crate::topic::key_value;
 
 /// Show or change the settings of a consumer, share or streams group, also before it exists.
 #[derive(Args, Clone)]

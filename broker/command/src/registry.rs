@@ -10,7 +10,7 @@ use ringlane_transport::{TlsContext, TlsRole, TlsSource};
 
 use crate::connect::Connect;
 use crate::failure::Failure;
-use crate::profile;
+use crate::profiles;
 
 const DEFAULT_URL: &str = "http://127.0.0.1:8081";
 
@@ -34,7 +34,7 @@ impl RegistryUrl {
     pub async fn client(&self, reactor: &Reactor, connect: &Connect) -> Result<Client, Failure> {
         let properties = connect.properties()?;
         let own = properties.non_empty("schema.registry.url").map(urls);
-        let given = self.registry.clone().or_else(|| profile::variable("RINGLANE_REGISTRY"));
+        let given = self.registry.clone().or_else(|| profiles::variable("RINGLANE_REGISTRY"));
         let chosen = given.as_deref().map(urls).or(own.clone());
         let chosen = chosen.unwrap_or_else(|| urls(DEFAULT_URL));
         let properties = properties.with_overrides("schema.registry.");

@@ -113,10 +113,12 @@ fn advice(error: &Error) -> &'static str {
         Error::NotDelivered { last: Some(last), .. } => advice(last),
         Error::Resolve { .. } => "; correct the name, or add it to the DNS or /etc/hosts",
         Error::Connect { .. } => {
-            "; start a broker there with `ringlane start`, or name another with --bootstrap HOST:PORT"
+            "; start a broker there with `ringlane start`, or name another with --bootstrap \
+             HOST:PORT"
         }
         Error::Advertised { .. } => {
-            "; start that broker if it is down, else set its advertised.listeners to an address that can be reached from here"
+            "; start that broker if it is down, else set its advertised.listeners to an address \
+             that can be reached from here"
         }
         _ if error.is_tls_failure() => " (see --command-config)",
         Error::Protocol { .. } => "; --bootstrap must name a broker's listener",
@@ -128,7 +130,8 @@ fn advice(error: &Error) -> &'static str {
         }
         Error::TimedOut { .. } => "; the broker's log may say what keeps it",
         Error::Data { .. } => {
-            "; `ringlane log verify` checks the broker's files, and --from OFFSET continues after the damage"
+            "; `ringlane log verify` checks the broker's files, and --from OFFSET continues after \
+             the damage"
         }
         Error::Unsupported { .. } => "; the broker is too old for this command",
         Error::Refused(refusal) => match refusal.record_fault() {
@@ -150,7 +153,8 @@ fn advice_on(code: ErrorCode) -> &'static str {
             "; `ringlane topic list` shows the topics, `ringlane topic create NAME` makes one"
         }
         ErrorCode::MESSAGE_TOO_LARGE => {
-            "; raise the topic's limit with `ringlane topic alter NAME --set max.message.bytes=BYTES`"
+            "; raise the topic's limit with `ringlane topic alter NAME --set \
+             max.message.bytes=BYTES`"
         }
         ErrorCode::TOPIC_ALREADY_EXISTS => "; choose another name, or delete it first",
         ErrorCode::INVALID_TOPIC_EXCEPTION => {
@@ -160,7 +164,8 @@ fn advice_on(code: ErrorCode) -> &'static str {
             "; a topic can have as many replicas as there are brokers: see --replication-factor"
         }
         ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
-            "; start the brokers that are missing, or lower the topic's min.insync.replicas: `ringlane topic describe NAME` shows both"
+            "; start the brokers that are missing, or lower the topic's min.insync.replicas: \
+             `ringlane topic describe NAME` shows both"
         }
         ErrorCode::OFFSET_OUT_OF_RANGE => {
             "; `ringlane topic describe NAME` shows which offsets there are: see --from"

@@ -11,7 +11,7 @@ use ringlane_reactor::{Queue, Reactor, ShardConfig, run_shards};
 
 use crate::failure::Failure;
 use crate::output::tell;
-use crate::profile::{self, BOOTSTRAP_KEY};
+use crate::profiles::{self, BOOTSTRAP_KEY};
 
 const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
@@ -40,7 +40,8 @@ pub struct Connect {
     )]
     bootstrap: Vec<String>,
     /// How long the cluster may take before the command gives up, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     #[arg(global = true, help_heading = "Connection")]
     timeout: u64,
     /// Use the address and the credentials of this profile: see `ringlane profile`.
@@ -100,7 +101,7 @@ impl Destination {
 }
 
 fn read_profile(name: &str) -> Result<Properties, String> {
-    Properties::read(&profile::existing(name)?).map_err(|error| error.to_string())
+    Properties::read(&profiles::existing(name)?).map_err(|error| error.to_string())
 }
 
 impl Connect {
@@ -123,13 +124,13 @@ impl Connect {
             .then(|| self.bootstrap.join(","))
             .or_else(|| profile.as_ref().and_then(servers))
             .or_else(|| servers(&file))
-            .or_else(|| profile::variable("RINGLANE_BOOTSTRAP"));
+            .or_else(|| profiles::variable("RINGLANE_BOOTSTRAP"));
         if addresses.is_none() && profile.is_none() {
-            profile = profile::current()?.as_deref().map(read_profile).transpose()?;
+            profile = profiles::current()?.as_deref().map(read_profile).transpose()?;
             addresses = profile.as_ref().and_then(servers);
         }
         let addresses = addresses.as_deref().unwrap_or(DEFAULT_BOOTSTRAP);
-        profile::check_bootstrap(addresses)?;
+        profiles::check_bootstrap(addresses)?;
         let addresses = addresses.split(',');
         let has_file = self.security.command_config.is_some() || self.security.default.is_some();
         Ok(Destination {
@@ -199,7 +200,7 @@ impl Connect {
     }
 
     /// Like [`Self::run`], for a command that is of use even if no broker responds.
-    pub(crate) fn run_unconnected<F>(
+    pub fn run_unconnected<F>(
         &self,
         command: impl Fn(Client) -> F + Send + Clone + 'static,
     ) -> Result<(), Failure>

@@ -1,0 +1,74 @@
+//! Finds the profiles in the user's configuration directory, and the current one.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use ringlane_reactor::{host_files, read_to_string};
+
+pub const BOOTSTRAP_KEY: &str = "bootstrap.servers";
+/// The file that names the current profile.
+pub const CURRENT: &str = "current";
+const SUFFIX: &str = ".properties";
+
+/// Returns an environment variable, unless it is empty.
+pub fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.trim().is_empty())
+}
+
+pub fn directory() -> Result<PathBuf, String> {
+    let base = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")? + "/.config"));
+    Ok(Path::new(&base.ok_or("profiles need $HOME or $XDG_CONFIG_HOME")?).join("ringlane/profiles"))
+}
+
+pub fn file(name: &str) -> Result<PathBuf, String> {
+    if name.is_empty() || !name.chars().all(|it| it.is_alphanumeric() || "._-".contains(it)) {
+        return Err(format!("{name:?} is no profile name: use letters, digits, '.', '_' and '-'"));
+    }
+    Ok(directory()?.join(format!("{name}{SUFFIX}")))
+}
+
+pub fn names() -> Result<Vec<String>, String> {
+    let directory = directory()?;
+    let files = host_files::list(&directory).map_err(|error| cannot("read", &directory, &error))?;
+    Ok(files.iter().filter_map(|file| file.strip_suffix(SUFFIX)).map(String::from).collect())
+}
+
+/// Returns the file of a profile that exists.
+pub fn existing(name: &str) -> Result<PathBuf, String> {
+    if !names()?.iter().any(|known| known == name) {
+        return Err(format!("there is no profile {name}; see `ringlane profile list`"));
+    }
+    file(name)
+}
+
+/// Returns the name of the profile for commands that name no cluster.
+pub fn current() -> Result<Option<String>, String> {
+    variable("RINGLANE_PROFILE").map_or_else(stored_choice, |name| Ok(Some(name)))
+}
+
+pub fn stored_choice() -> Result<Option<String>, String> {
+    use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
+    let Ok(path) = directory().map(|directory| directory.join(CURRENT)) else { return Ok(None) };
+    match read_to_string(&path) {
+        Ok(name) => Ok(Some(name.trim().to_owned()).filter(|name| !name.is_empty())),
+        // Service accounts often have no home directory, or inherit that of another user.
+        Err(error) if [NotFound, NotADirectory, PermissionDenied].contains(&error.kind()) => {
+            Ok(None)
+        }
+        Err(error) => Err(cannot("read", &path, &error)),
+    }
+}
+
+pub fn cannot(verb: &str, path: &Path, error: &io::Error) -> String {
+    format!("cannot {verb} {}: {error}", path.display())
+}
+
+/// Refuses addresses with credentials, because every error of a connection quotes its address.
+pub fn check_bootstrap(addresses: &str) -> Result<(), String> {
+    if addresses.contains('@') {
+        return Err("a bootstrap server is HOST:PORT, without an @: give credentials with \
+                    --command-config"
+            .into());
+    }
+    Ok(())
+}

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{Args, value_parser};
 use ringlane_client::load::{self, DescribeLoad, Load, ROWS_MAX, Rates};
 use ringlane_client::{Client, Error};
+use ringlane_reactor::{Either, Keyboard, Reactor, race, termination_requested};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
@@ -15,6 +16,7 @@ use crate::output::{Table, print_while_read, redraw, screen_size};
 use crate::rows::size;
 
 const DEFAULT_ROWS: usize = 10;
+const KEY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Findings are sought among at least this many clients, also where fewer are shown.
 const CLIENTS_MIN: usize = 100;
@@ -22,7 +24,7 @@ const CLIENTS_MIN: usize = 100;
 /// Show the busiest topics, partitions, clients and cores, live.
 ///
 /// It also names producers with tiny batches and consumers that read from disk. On a terminal it
-/// runs until Ctrl-C; otherwise it prints one report. It needs Describe on the cluster.
+/// runs until q or Ctrl-C; otherwise it prints one report. It needs Describe on the cluster.
 #[derive(Args, Clone)]
 #[command(
     after_help = "All figures are per second, except BATCH, which is the mean size of a batch:
@@ -60,14 +62,29 @@ pub struct Top {
 impl Top {
     /// Runs the command.
     pub fn run(self) -> Result<(), Failure> {
-        self.connect.clone().run(move |client| self.clone().watch(client))
+        self.connect.clone().run(move |client| self.clone().watch_until_quit(client))
+    }
+
+    fn is_live(&self) -> bool {
+        self.count.is_none() && !self.json && screen_size().is_some()
+    }
+
+    async fn watch_until_quit(self, client: Client) -> Result<(), Failure> {
+        if !self.is_live() {
+            return self.watch(client).await;
+        }
+        let reactor = client.reactor().clone();
+        match race(self.watch(client), quit_requested(&reactor)).await {
+            Either::First(result) => result,
+            Either::Second(()) => Ok(()),
+        }
     }
 
     async fn watch(self, client: Client) -> Result<(), Failure> {
         if let Some(topic) = &self.topic {
             client.topic(topic).await?;
         }
-        let is_live = self.count.is_none() && !self.json && screen_size().is_some();
+        let is_live = self.is_live();
         let count = self.count.unwrap_or(if is_live { u64::MAX } else { 1 });
         let rows = self.rows.map(|rows| rows as usize);
         let mut call = DescribeLoad::new(rows.unwrap_or(0).max(CLIENTS_MIN));
@@ -103,6 +120,16 @@ impl Top {
         let mut report = json!(load);
         report["findings"] = json!(findings);
         print_while_read(format!("{report}\n"))
+    }
+}
+
+async fn quit_requested(reactor: &Reactor) {
+    // Installs the signal handlers first, so that Ctrl-C restores the terminal too.
+    let _ = termination_requested();
+    let keyboard = Keyboard::open();
+    let next_key = || keyboard.as_ref()?.next_key();
+    while !termination_requested() && !std::iter::from_fn(next_key).any(|key| key == b'q') {
+        reactor.sleep(KEY_POLL_INTERVAL).await;
     }
 }
 

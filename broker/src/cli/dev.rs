@@ -14,7 +14,9 @@ use ringlane_reactor::{reserve_address, termination_requested};
 use supervisor::{Node, Supervisor};
 
 const DEFAULT_PORT: u16 = 9092;
-const METRICS_PORT: usize = 9404;
+
+/// The HTTP services of each broker, with the first broker's port.
+const SERVICES: [(&str, u16); 3] = [("metrics", 9404), ("console", 9480), ("registry", 8081)];
 
 /// Settings for a small footprint and quick feedback.
 const SMALL: [&str; 6] = [
@@ -29,8 +31,9 @@ const SMALL: [&str; 6] = [
 
 /// Run a local cluster in this terminal, until Ctrl-C.
 ///
-/// Each broker is a process with one shard, and listens on localhost. Topics get up to three
-/// replicas. Kill a broker to watch a failover: it is started again after ten seconds.
+/// Each broker is a process with one shard, a console and a schema registry, and listens on
+/// localhost. Topics get up to three replicas. Kill a broker to watch a failover: it is started
+/// again after ten seconds.
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane dev --brokers 3
@@ -108,13 +111,14 @@ impl Dev {
         Supervisor::new((0..addresses.len()).map(node).collect(), self.verbose)
     }
 
+    fn has_own_listeners(&self) -> bool {
+        let mut given = self.settings.iter().filter_map(|setting| setting.split_once('='));
+        given.any(|(name, _)| name.trim().eq_ignore_ascii_case("listeners"))
+    }
+
     /// The name gives a broker both loopback addresses. Clients are sent to the one of every host.
     fn listener_settings(&self, address: SocketAddr) -> Vec<String> {
-        let is_given = |key: &str| {
-            let mut given = self.settings.iter().filter_map(|setting| setting.split_once('='));
-            given.any(|(name, _)| name.trim().eq_ignore_ascii_case(key))
-        };
-        if is_given("listeners") {
+        if self.has_own_listeners() {
             return Vec::new();
         }
         vec![
@@ -123,19 +127,19 @@ impl Dev {
         ]
     }
 
-    /// A cluster on other ports may run beside the default one, so it takes free HTTP ports.
+    /// Every broker has each service, so that one remains when a broker is killed. A cluster on
+    /// other ports may run beside the default one, so it takes free HTTP ports.
     fn http_settings(&self, index: usize) -> Vec<String> {
-        let is_default = self.port == DEFAULT_PORT;
-        let metrics_port = if is_default { METRICS_PORT + index } else { 0 };
-        let mut settings = vec![
-            format!("ringlane.metrics.listener=localhost:{metrics_port}"),
-            "ringlane.console.writable=true".to_owned(),
-        ];
-        if index > 0 {
-            settings.push("ringlane.console.listener=".to_owned());
-        } else if !is_default {
-            settings.push("ringlane.console.listener=localhost:0".to_owned());
-        }
+        let is_free = |port: &u16| reserve_address((Ipv4Addr::LOCALHOST, *port).into()).is_ok();
+        let listener = |(service, first_port): (&str, u16)| {
+            let usual = (self.port == DEFAULT_PORT).then_some(first_port + index as u16);
+            format!("ringlane.{service}.listener=localhost:{}", usual.filter(is_free).unwrap_or(0))
+        };
+        // The registry fails the startup if it cannot use any of the listeners.
+        let is_wanted =
+            |service: &(&str, u16)| service.0 != "registry" || !self.has_own_listeners();
+        let mut settings: Vec<_> = SERVICES.into_iter().filter(is_wanted).map(listener).collect();
+        settings.push("ringlane.console.writable=true".to_owned());
         settings
     }
 }

@@ -79,7 +79,7 @@ pub use host::{
     Space, hostname, is_out_of_descriptors, is_out_of_threads, open_files_max, read_small,
     read_to_string, resolve, resolve_all, resolve_to_listen, space,
 };
-pub use linux::{ext4_compatible_features, termination_requested};
+pub use linux::{Keyboard, ext4_compatible_features, termination_requested};
 pub use listener::{AddressReservation, Listener, reserve_address, reserve_port};
 pub use log_output::{LogEnd, LogOutput};
 pub use mailbox::{Mailbox, Mesh, Sender};

@@ -10,6 +10,7 @@ mod file_systems;
 mod give_way;
 mod huge_pages;
 mod in_place;
+mod keyboard;
 pub(crate) mod message;
 mod process;
 mod residency;
@@ -29,6 +30,7 @@ pub(crate) use file_system_type::needs_file_syncs;
 pub(crate) use file_systems::{FileSystems, directory};
 pub(crate) use give_way::give_way;
 pub(crate) use huge_pages::allow_huge_pages_outside_heap;
+pub use keyboard::Keyboard;
 pub(crate) use process::{
     ThreadUsage, cpu_set, keep_freed_memory, monotonic, run_on, seed, thread_cpu_time, thread_id,
     thread_usage, wall_clock_ms,

@@ -1,18 +1,19 @@
-//! The tests of the `ringlane` binary, one module for each suite. To run one suite, name it:
-//! `cargo test -p ringlane --test binary kill::`.
+//! The tests of the `ringlane` binary that `cargo test` runs. They need no Kafka client but the
+//! binary's own commands. `full.rs` has the others.
 #![expect(
     clippy::disallowed_methods,
     reason = "starts processes and opens sockets, outside any reactor"
 )]
 
-mod cli;
-mod cluster;
+mod acknowledged;
 mod compatibility;
-mod file_systems;
-mod hostile;
-mod kill;
-mod librdkafka;
 mod start;
 mod stored;
-mod support;
-mod tls;
+#[expect(dead_code, reason = "the suites of full.rs use the rest")]
+mod support {
+    pub(crate) mod broker;
+    pub(crate) mod command;
+    pub(crate) mod members;
+    pub(crate) mod ports;
+    pub(crate) mod raw;
+}

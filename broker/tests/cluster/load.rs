@@ -5,9 +5,9 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::BaseRecord;
 use rdkafka::{Offset, TopicPartitionList};
 
-use super::members::BROKERS;
 use crate::support::broker::wait_until;
 use crate::support::clients::{Record, TIMEOUT, TestProducer, client, create, read};
+use crate::support::members::BROKERS;
 
 pub(crate) const PARTITIONS: usize = 6;
 

@@ -3,7 +3,6 @@
 //! `RINGLANE_ROUNDS` says how many rounds, `RINGLANE_SEED` which.
 
 mod load;
-mod members;
 mod recover;
 mod restart;
 mod rounds;

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::members::{BROKERS, launch};
 use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::members::{BROKERS, launch};
 use crate::support::ports::free_ports;
 
 /// Runs the command on the first broker's directory, and returns its JSON or its error.

@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
-use super::members::{BROKERS, addresses, launch, signal};
 use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::members::{BROKERS, addresses, launch, signal};
 use crate::support::ports::free_ports;
 
 #[test]

@@ -6,9 +6,9 @@ use rdkafka::admin::AdminClient;
 use rdkafka::client::DefaultClientContext;
 
 use super::load::{Load, PARTITIONS};
-use super::members::{BROKERS, addresses, launch, signal};
 use crate::support::broker::{Directory, Launch, wait_until};
 use crate::support::clients::admin;
+use crate::support::members::{BROKERS, addresses, launch, signal};
 use crate::support::ports::free_ports;
 use crate::support::random::Random;
 

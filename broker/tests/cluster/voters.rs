@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use super::members::{BROKERS, launch, signal};
 use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::members::{BROKERS, launch, signal};
 use crate::support::ports::free_ports;
 
 #[test]

@@ -3,6 +3,7 @@
 pub(crate) mod broker;
 pub(crate) mod clients;
 pub(crate) mod command;
+pub(crate) mod members;
 #[path = "../../../net/transport/tests/tls/pki.rs"]
 pub(crate) mod pki;
 pub(crate) mod ports;

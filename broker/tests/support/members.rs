@@ -1,4 +1,4 @@
-//! The processes of the cluster, with the settings that three nodes of Apache Kafka have.
+//! The processes of a cluster, with the settings that three nodes of Apache Kafka have.
 
 use std::fs;
 use std::process::Command;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::HEADER_BYTES;
 use crate::scenario::Scenario;
+use crate::units::Span;
 
 /// Each producer and group member has its own connections.
 const CLIENTS_MAX: u64 = 20_000;
@@ -38,6 +39,11 @@ pub struct Extras {
     /// producer does, instead of to each partition in turn [default: false]
     #[arg(long, value_name = "BOOL")]
     pub sticky: Option<bool>,
+    /// With --rate max, measure what the target sustains: producers wait for consumers that fall
+    /// behind, and the warm-up and the measured time each go on for up to this much longer, until
+    /// the page cache of a broker on this host is steady [default: off; compare: 45s]
+    #[arg(long, value_name = "TIME")]
+    pub sustain: Option<Span>,
 }
 
 /// Which replicas of a Ringlane topic must have a record before `acks=all` is acknowledged.
@@ -69,6 +75,7 @@ impl Extras {
             random_share: self.random_share.or(others.random_share),
             payload_pool: self.payload_pool.or(others.payload_pool),
             sticky: self.sticky.or(others.sticky),
+            sustain: self.sustain.or(others.sustain),
         }
     }
 
@@ -81,6 +88,10 @@ impl Extras {
         }
         if self.random_share.is_some_and(|share| !(0.0..=1.0).contains(&share)) {
             return Err("random-share must be from 0 to 1".into());
+        }
+        let has_old_records = scenario.late_readers > 0 || scenario.history.0 > 0;
+        if self.sustain.is_some() && (scenario.is_open_loop() || has_old_records) {
+            return Err("sustain needs --rate max, and neither a backlog nor a history".into());
         }
         if self.per_topic == Some(true) && clients > CLIENTS_MAX {
             return Err(format!(

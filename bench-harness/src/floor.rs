@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::percentiles::{Latencies, Percentiles, latencies};
 use crate::result::{Point, RunResult, curve};
 use crate::terminal::{micros, thousands};
+use crate::units::{Size, Span};
 
 const FILE_BYTES: u64 = 64 << 20;
 const WRITE_BYTES_MAX: usize = 1 << 20;
@@ -28,6 +29,8 @@ const WARM_UP: Duration = Duration::from_millis(500);
 const RATE_MAX: f64 = 100_000.0;
 const BYTES_PER_S_MAX: f64 = (100 << 20) as f64;
 pub(crate) const DURATION_MAX: Duration = Duration::from_secs(10);
+
+const LINGER_MAX: Duration = Duration::from_secs(1);
 
 /// How long the last answer may take.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -39,18 +42,63 @@ pub(crate) struct FloorSpec {
     pub(crate) rate_per_s: f64,
     pub(crate) record_bytes: u64,
     pub(crate) duration: Duration,
+    #[serde(default, skip_serializing_if = "Batching::is_off")]
+    pub(crate) batching: Batching,
+}
+
+/// How a producer collects records. The default sends each when it is due.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Batching {
+    linger_us: u64,
+    batch_bytes: u64,
+}
+
+impl Batching {
+    pub(crate) fn new(linger: Span, batch_size: Size) -> Self {
+        match u64::try_from(linger.0.as_micros()).unwrap_or(u64::MAX) {
+            0 => Self::default(),
+            linger_us => Self { linger_us, batch_bytes: batch_size.0 },
+        }
+    }
+
+    pub(crate) fn is_off(&self) -> bool {
+        self.linger_us == 0
+    }
+
+    fn linger(self) -> Duration {
+        Duration::from_micros(self.linger_us)
+    }
 }
 
 /// What the bare server achieved.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Floor {
     pub(crate) rate_per_s: f64,
+    #[serde(default)]
+    pub(crate) batching: Batching,
     pub(crate) records: u64,
     pub(crate) latency_us: Percentiles,
     pub(crate) curve: Vec<Point>,
 }
 
 impl Floor {
+    /// Whether `side` had the same rate, linger and batch size.
+    pub(crate) fn has_load_of(&self, side: &RunResult) -> bool {
+        let setting = |key: &str| side.scenario[key].as_str().unwrap_or_default();
+        let batching = setting("linger").parse().ok().zip(setting("batch-size").parse().ok());
+        side.rates.asked_per_s == Some(self.rate_per_s)
+            && batching.is_some_and(|(linger, size)| Batching::new(linger, size) == self.batching)
+    }
+
+    /// The load in words.
+    pub(crate) fn load(&self) -> String {
+        let rate = thousands(self.rate_per_s);
+        match self.batching.is_off() {
+            true => format!("{rate} records/s without linger"),
+            false => format!("{rate} records/s with a linger of {}", Span(self.batching.linger())),
+        }
+    }
+
     /// Whether a broker that syncs was faster at p50, p90 or p99. The bare server is then no lower
     /// bound: its one short run met a slow moment of the drive, or the broker writes more cleverly.
     pub(crate) fn is_beaten_by(&self, side: &RunResult) -> bool {
@@ -64,8 +112,7 @@ impl Floor {
     pub(crate) fn sentence(&self) -> String {
         let Percentiles { p50, p99, max, .. } = self.latency_us;
         let [p50, p99, max] = [p50, p99, max].map(micros);
-        let rate = thousands(self.rate_per_s);
-        format!("the floor at {rate} records/s: p50 {p50}, p99 {p99}, slowest {max}")
+        format!("the floor at {}: p50 {p50}, p99 {p99}, slowest {max}", self.load())
     }
 }
 
@@ -76,6 +123,7 @@ impl FloorSpec {
             && (1..=WRITE_BYTES_MAX as u64).contains(&self.record_bytes)
             && self.rate_per_s * self.record_bytes as f64 <= BYTES_PER_S_MAX
             && self.duration <= DURATION_MAX
+            && self.batching.linger() <= LINGER_MAX
     }
 
     /// The number of records that are due within `time`.
@@ -85,6 +133,13 @@ impl FloorSpec {
 
     fn due(&self, start: Instant, number: u64) -> Instant {
         start + Duration::from_secs_f64(number as f64 / self.rate_per_s)
+    }
+
+    /// When the batch that begins with the record `first` is sent: after the linger, or once it
+    /// is full.
+    fn batch_due(&self, start: Instant, first: u64) -> Instant {
+        let full_at = first + (self.batching.batch_bytes / self.record_bytes).saturating_sub(1);
+        (self.due(start, first) + self.batching.linger()).min(self.due(start, full_at))
     }
 }
 
@@ -116,7 +171,8 @@ pub(crate) fn measure(
         format!("the floor cannot be measured in {}: {why}", directory.display())
     })?;
     let (latency_us, curve) = (Percentiles::of(&latencies), curve(&latencies));
-    Ok(Floor { rate_per_s: spec.rate_per_s, records: latencies.len(), latency_us, curve })
+    let FloorSpec { rate_per_s, batching, .. } = spec;
+    Ok(Floor { rate_per_s, batching, records: latencies.len(), latency_us, curve })
 }
 
 /// Sends its address, or `None` if it cannot start, and serves one connection.
@@ -197,7 +253,7 @@ async fn load(reactor: &Reactor, address: SocketAddr, spec: FloorSpec) -> io::Re
     let sending = async {
         let (record, mut next) = (Bytes::from(vec![1; spec.record_bytes as usize]), 0);
         while next < count {
-            reactor.sleep_until(spec.due(start, next)).await;
+            reactor.sleep_until(spec.batch_due(start, next)).await;
             let end = spec.count(reactor.now() - start).clamp(next + 1, count);
             stream.write_all(vec![record.clone(); (end - next) as usize]).await?;
             next = end;
@@ -240,13 +296,25 @@ async fn receive(
 
 #[test]
 fn every_record_is_answered_and_a_missing_directory_is_named() {
-    let spec = FloorSpec { rate_per_s: 200.0, record_bytes: 5000, duration: WARM_UP };
+    let batching = Batching::default();
+    let spec = FloorSpec { rate_per_s: 200.0, record_bytes: 5000, duration: WARM_UP, batching };
     let cpus = [ringlane_reactor::allowed_cpus()[0]; 2];
     let floor = measure(spec, &std::env::temp_dir(), cpus).expect("a disk");
     assert!(floor.records == 100 && floor.latency_us.p50 > 0.0, "{floor:?}");
     let error = measure(spec, Path::new("/nowhere"), cpus).expect_err("no such directory");
     assert!(error.starts_with("the floor cannot be measured in /nowhere: "), "{error}");
     assert!(!FloorSpec { rate_per_s: 1e6, ..spec }.is_in_range());
+}
+
+#[test]
+fn a_batch_leaves_after_the_linger_or_when_it_is_full() {
+    let sent_after_ms = |rate_per_s, linger_ms| {
+        let batching = Batching::new(Span(Duration::from_millis(linger_ms)), Size(11_000));
+        let spec = FloorSpec { rate_per_s, record_bytes: 1000, duration: WARM_UP, batching };
+        (spec.batch_due(Instant::default(), 0) - Instant::default()).as_millis()
+    };
+    assert_eq!([sent_after_ms(100.0, 0), sent_after_ms(100.0, 5)], [0, 5]);
+    assert_eq!(sent_after_ms(5_000.0, 5), 2);
 }
 
 #[test]
@@ -258,7 +326,13 @@ fn only_a_broker_that_syncs_can_beat_the_floor() {
         |durability: &str| RunResult { durability: durability.into(), ..result_of(&sound()) };
     let floor = |p99| {
         let latency_us = Percentiles { p99, max: 1e6, ..Percentiles::default() };
-        Floor { rate_per_s: 1.0, records: 1, latency_us, curve: Vec::new() }
+        Floor {
+            rate_per_s: 1.0,
+            batching: Batching::default(),
+            records: 1,
+            latency_us,
+            curve: Vec::new(),
+        }
     };
     assert!(floor(4_000.0).is_beaten_by(&side("disk")));
     let mut in_memory = side("disk");

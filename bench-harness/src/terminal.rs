@@ -24,6 +24,42 @@ enum Mode {
     Terminal,
     /// A line now and then.
     Log,
+    /// The bar of a longer work that this run is part of.
+    Bar(Bar),
+}
+
+/// A progress bar on the last line of a terminal.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Bar {
+    pub(crate) elapsed: Duration,
+    pub(crate) left: Duration,
+}
+
+impl Bar {
+    const CELLS: usize = 20;
+    /// A line that wraps cannot be overwritten.
+    const COLUMNS: usize = 79;
+
+    /// Draws the bar as it is `later`.
+    pub(crate) fn draw(self, later: Duration, activity: &str) {
+        eprint!("\r\x1b[K{}", self.line(later, activity));
+        let _ = io::stderr().flush();
+    }
+
+    fn line(self, later: Duration, activity: &str) -> String {
+        let (elapsed, left) = (self.elapsed + later, self.left.saturating_sub(later));
+        let filled = (Self::CELLS as f64 * elapsed.div_duration_f64(elapsed + left)) as usize;
+        let cells = "#".repeat(filled) + &".".repeat(Self::CELLS - filled);
+        format!("[{cells}] {}  {activity}", Self::words(left)).chars().take(Self::COLUMNS).collect()
+    }
+
+    pub(crate) fn words(left: Duration) -> String {
+        format!("{} min left", left.as_secs().div_ceil(60).max(1))
+    }
+
+    pub(crate) fn clear() {
+        eprint!("\r\x1b[K");
+    }
 }
 
 /// Between two updates.
@@ -45,6 +81,11 @@ impl Live {
     /// [`Self::new`], but nothing in a log, where the end of each run is told anyway.
     pub fn only_on_terminal(name: &str) -> Self {
         if io::stderr().is_terminal() { Self::new(name) } else { Self::quiet() }
+    }
+
+    /// Moves `bar` on during the run.
+    pub(crate) fn with_bar(name: &str, bar: Bar) -> Self {
+        Self { mode: Mode::Bar(bar), name: name.to_owned(), shown: Cell::default() }
     }
 
     pub(crate) fn is_quiet(&self) -> bool {
@@ -81,6 +122,9 @@ impl Live {
             return;
         }
         self.shown.set((now_ms, acknowledged));
+        if let Mode::Bar(bar) = self.mode {
+            return bar.draw(elapsed, &self.name);
+        }
         let rate = acknowledged.saturating_sub(before) as f64 * 1e3 / (now_ms - shown_ms) as f64;
         let (at, whole) = (elapsed.as_secs(), whole.as_secs());
         let head = format!("{} {at:>3}/{whole} s  {} rec/s", self.name, thousands(rate));
@@ -138,4 +182,12 @@ pub fn thousands(number: f64) -> String {
         text.push(digit);
     }
     if number < 0.0 { format!("-{text}") } else { text }
+}
+
+#[test]
+fn a_bar_fills_with_the_time_and_fits_one_line() {
+    let bar = Bar { elapsed: Duration::from_secs(100), left: Duration::from_secs(700) };
+    let line = bar.line(Duration::from_secs(100), &"x".repeat(100));
+    assert!(line.starts_with("[#####...............] 10 min left  x"), "{line}");
+    assert_eq!(line.len(), 79);
 }

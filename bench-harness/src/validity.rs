@@ -228,6 +228,9 @@ fn judge_readers(scenario: &Scenario, measured: &Measured, judgement: &mut Judge
 /// How the sentence about a growing backlog begins.
 pub(crate) const READERS_BEHIND: &str = "the readers did not keep up";
 
+/// How the warning about a broker agent that watches a proxy begins.
+pub(crate) const PROXY_COSTS: &str = "the CPU, memory and disk figures may be those of a proxy";
+
 /// Acknowledged between the first and the last snapshot.
 pub fn acknowledged_in_window(measured: &Measured) -> u64 {
     match measured.snapshots.as_slice() {

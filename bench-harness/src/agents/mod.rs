@@ -31,7 +31,7 @@ use crate::result::RunResult;
 use crate::scenario::Scenario;
 use crate::settings::Settings;
 use crate::terminal::micros;
-use crate::validity::Judgement;
+use crate::validity::{Judgement, PROXY_COSTS};
 
 use client::Link;
 use protocol::{Facts, VERSION};
@@ -94,6 +94,8 @@ pub(crate) struct Outcome {
     of_agents: Option<Judgement>,
     /// The leaders that are not the broker of any agent, if brokers have agents.
     unwatched: Vec<String>,
+    /// The broker agents that see a proxy in the place of their broker.
+    proxies: Vec<String>,
 }
 
 impl Fleet {
@@ -144,6 +146,9 @@ impl Fleet {
             _ if scenario.cold => {
                 Err("cold needs the generator on the broker's host: leave out --agents".into())
             }
+            _ if extras.sustain.is_some() => {
+                Err("sustain needs the generator in one process: leave out --agents".into())
+            }
             _ if self.shares_topics() => Ok(()),
             count => share::check(scenario, extras, count as u32),
         }
@@ -187,12 +192,14 @@ impl Fleet {
         collected.measured().for_each(|(_, measured)| note_remaining_topics(measured));
         let count = self.loaders.len();
         let measured = collected.merge(&job.scenario)?;
+        let proxies = self.brokers.iter().filter(|agent| agent.facts.watches_proxy);
         Ok(Outcome {
             unwatched: self.unwatched(&measured),
             measured,
             agents: self.reports(&collected.measured().collect::<Vec<_>>()),
             is_aborted: collected.trouble.is_some(),
             host_load: collected.host_load,
+            proxies: proxies.map(|agent| agent.address.clone()).collect(),
             clock_error: collected.verified.map(|verified| verified.clock_error),
             of_agents: (count > 0).then(|| collected.judge_agents(&job.scenario, count)),
         })
@@ -235,6 +242,12 @@ impl Fleet {
     /// The floor on the first broker's host whose agent has a data directory.
     pub(crate) fn floor(&self, spec: FloorSpec) -> Option<Result<Floor, String>> {
         let agent = self.brokers.iter().find(|agent| agent.facts.has_data_dir)?;
+        if !spec.batching.is_off() && !agent.facts.has_floor_batching {
+            return Some(Err(format!(
+                "agent {} is too old for a floor with linger",
+                agent.address
+            )));
+        }
         Some(on_a_shard(agent.clone(), async move |reactor, agent: Agent| {
             let link = Link::with_timeout(&reactor, &agent.address, &agent.token, FLOOR_TIMEOUT);
             link.put("floor", &spec).await
@@ -271,6 +284,7 @@ impl Outcome {
             clock_error: None,
             of_agents: None,
             unwatched: Vec::new(),
+            proxies: Vec::new(),
         }
     }
 
@@ -286,6 +300,13 @@ impl Outcome {
         result.correct_commit_mode();
         if job.server_pid.is_some_and(has_data_in_memory) {
             result.note_data_in_memory();
+        }
+        if !self.proxies.is_empty() {
+            result.warnings.push(format!(
+                "{PROXY_COSTS}: the process that agent {} sees on the broker's port has no log \
+                 directory. Start the agent with --broker-pid",
+                self.proxies.join(", ")
+            ));
         }
         if !self.unwatched.is_empty() {
             // Only a warning: behind address translation an agent cannot recognize its broker.

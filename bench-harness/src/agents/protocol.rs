@@ -109,6 +109,12 @@ pub(super) struct Facts {
     /// Whether it takes a [`Role`], and has the routes `clock`, `streams` and `broker/host`.
     #[serde(default)]
     pub(super) has_roles: bool,
+    /// Whether the client of its floor can linger.
+    #[serde(default)]
+    pub(super) has_floor_batching: bool,
+    /// Whether the process on its broker's port only forwards, as for a container.
+    #[serde(default)]
+    pub(super) watches_proxy: bool,
 }
 
 /// One agent's part of a run.

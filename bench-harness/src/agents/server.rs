@@ -44,6 +44,8 @@ pub(crate) struct AgentConfig {
     pub(crate) client: Properties,
     /// The port of the broker on this host.
     pub(crate) broker_port: Option<u16>,
+    /// The broker's process, if another one listens on that port.
+    pub(crate) broker_pid: Option<u32>,
     /// A directory on the broker's disk.
     pub(crate) data_dir: Option<PathBuf>,
 }
@@ -72,7 +74,9 @@ pub(crate) async fn serve(reactor: Reactor, config: AgentConfig) -> io::Result<(
     let agent = Rc::new(Agent {
         reactor: reactor.clone(),
         instance: reactor.random_u64(),
-        broker: config.broker_port.map(|port| WatchedBroker::new(address.ip(), port)),
+        broker: config
+            .broker_port
+            .map(|port| WatchedBroker::new(address.ip(), port, config.broker_pid)),
         config,
         load: RefCell::default(),
         asked_at: Cell::default(),
@@ -164,6 +168,8 @@ impl Agent {
             has_data_dir: self.config.data_dir.is_some(),
             has_sticky: true,
             has_roles: true,
+            has_floor_batching: true,
+            watches_proxy: self.broker.as_ref().is_some_and(WatchedBroker::is_proxy),
             threads: self.config.cpus.len(),
             cores: Cores::of_this_host().threads().len(),
         }

@@ -6,13 +6,15 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use ringlane_reactor::{Reactor, resolve};
 
 use crate::brokers::{
-    HostCounters, accepts, listening_addresses, listening_pid, pending_deletions,
+    HostCounters, accepts, listening_addresses, listening_pid, log_directories, pending_deletions,
 };
 use crate::server::Sample;
 
 pub(super) struct WatchedBroker {
     /// The agent's own address decides between brokers that share the port.
     address: SocketAddr,
+    /// The process that the operator has named.
+    given_pid: Option<u32>,
     pid: Cell<Option<u32>>,
     /// Where the latest process listened.
     listeners: RefCell<Vec<SocketAddr>>,
@@ -23,9 +25,10 @@ pub(super) struct WatchedBroker {
 }
 
 impl WatchedBroker {
-    pub(super) fn new(agent: IpAddr, port: u16) -> Self {
+    pub(super) fn new(agent: IpAddr, port: u16, given_pid: Option<u32>) -> Self {
         Self {
             address: (agent, port).into(),
+            given_pid,
             pid: Cell::default(),
             listeners: RefCell::default(),
             latest: Cell::default(),
@@ -33,12 +36,20 @@ impl WatchedBroker {
         }
     }
 
+    fn find(&self) -> Option<u32> {
+        let (ip, port) = (self.address.ip(), self.address.port());
+        let on_any_address = || listening_pid(Ipv4Addr::UNSPECIFIED.into(), port);
+        self.given_pid.or_else(|| listening_pid(ip, port)).or_else(on_any_address)
+    }
+
+    /// Whether the process on the port has no log directory, so that its costs are not a broker's.
+    pub(super) fn is_proxy(&self) -> bool {
+        self.given_pid.is_none() && self.find().is_some_and(|pid| log_directories(pid).is_empty())
+    }
+
     /// Looks up the process again, and resets the figures of earlier ones.
     pub(super) fn attach(&self) -> Result<u32, String> {
-        let (ip, port) = (self.address.ip(), self.address.port());
-        let pid =
-            listening_pid(ip, port).or_else(|| listening_pid(Ipv4Addr::UNSPECIFIED.into(), port));
-        let pid = pid.ok_or_else(|| self.missing())?;
+        let pid = self.find().ok_or_else(|| self.missing())?;
         self.latest.take();
         self.ended.take();
         self.follow(pid);
@@ -51,6 +62,9 @@ impl WatchedBroker {
     }
 
     fn missing(&self) -> String {
+        if let Some(pid) = self.given_pid {
+            return format!("it sees no process {pid}: correct its --broker-pid");
+        }
         format!(
             "it sees no process on port {}: start the broker, and run the agent as the \
              broker's user",

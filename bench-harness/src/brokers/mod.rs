@@ -16,6 +16,7 @@ pub(crate) mod launch;
 mod listening;
 mod page_cache;
 mod pauses;
+mod probe;
 mod ringlane;
 mod running;
 mod scratch;
@@ -44,9 +45,12 @@ pub(crate) use host_load::{HostCounters, HostLoad};
 pub(crate) use listening::{accepts, is_local, listening_addresses, listening_pid};
 pub(crate) use page_cache::drop_from_page_cache;
 pub(crate) use pauses::{Sleeper, Window};
+pub(crate) use probe::{Probe, Wait};
 pub(crate) use running::Running;
 pub(crate) use scratch::{Scratch, remove_results, result_directories};
-pub(crate) use settle::{DELETE_SOON, pending_deletions, settle_disk, sync_disk};
+pub(crate) use settle::{
+    DELETE_SOON, let_deletions_begin, pending_deletions, settle_disk, sync_disk,
+};
 pub(crate) use stock_kafka::{HEAP, check_java, java_producer};
 pub(crate) use stopwatch::Stopwatch;
 

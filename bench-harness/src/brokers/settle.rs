@@ -23,6 +23,11 @@ pub(crate) fn settle_disk(directory: &Path) -> Result<(), String> {
     sync_disk(directory)
 }
 
+/// Pauses for a few times the delay of [`DELETE_SOON`].
+pub(crate) fn let_deletions_begin() {
+    std::thread::sleep(DELETED_WITHIN / 3);
+}
+
 /// Like [`settle_disk`], without the pause.
 pub(crate) fn sync_disk(directory: &Path) -> Result<(), String> {
     let synced = Command::new("sync").arg("-f").arg(directory).stdin(Stdio::null()).output();

@@ -36,6 +36,9 @@ pub(super) struct Agent {
     /// Report the CPU, memory and disk use of the process that listens on this port.
     #[arg(long, value_name = "PORT")]
     broker_port: Option<u16>,
+    /// The broker's process, if a proxy listens on its port, as for a container.
+    #[arg(long, value_name = "PID", requires = "broker_port")]
+    broker_pid: Option<u32>,
     /// A directory on the broker's disk, in which `compare` measures the floor with 64 MiB.
     #[arg(long, value_name = "DIR", requires = "broker_port")]
     data_dir: Option<PathBuf>,
@@ -65,6 +68,7 @@ impl Agent {
             cpus: check_cpus(cpus)?,
             client: read_connection(self.command_config.as_deref())?,
             broker_port: self.broker_port,
+            broker_pid: self.broker_pid,
             data_dir: self.data_dir,
         };
         // Installs the signal handlers before the ready line.

@@ -14,8 +14,8 @@ use super::run::{PICTURE, print_json, read_sample};
 use super::scenario::{Load, complete};
 use crate::brokers::Kind;
 use crate::compare::{
-    self, Contender, JAVA_LINGER, Placement, Plan, ROUNDS, Setting, Shape, closed_loop,
-    summary_with,
+    self, Contender, JAVA_LINGER, Placement, Plan, Progress, ROUNDS, Setting, Shape, Verbosity,
+    closed_loop, summary_with,
 };
 use crate::cores::{Cores, load_for};
 use crate::output;
@@ -34,6 +34,9 @@ use crate::workload::Durability;
 /// default; Kafka with flush.messages=1). The result leads with each broker's default, then
 /// compares them at equal durability. A turn that the host disturbed is repeated once.
 ///
+/// A maximum rate is one that a broker sustains: its consumers keep up, and its page cache has
+/// stopped absorbing the load. Each trial waits until durable writes to the drive are steady.
+///
 /// A broker is named as ahead only if both were warm, all turns were valid, and the rounds agree.
 /// Otherwise the verdict is "no difference", or "no conclusion" with its reason.
 ///
@@ -48,7 +51,7 @@ use crate::workload::Durability;
 /// round. What was measured is there also when it is interrupted.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  ringlane-bench compare --quick --out quick          20 minutes or more; open quick/index.html
+  ringlane-bench compare --quick --out quick          about 15 minutes; open quick/index.html
   ringlane-bench compare --out full                   each broker to its limit, and every shape
   ringlane-bench compare --brokers 3 --defaults --workload workload.yaml --out replicated
   ringlane-bench compare --within 15m --rounds 4 --duration 10s --out shorter
@@ -59,7 +62,7 @@ Another broker is started by a command that the shell runs; it listens on 127.0.
 started when something listens there. Its durability is your word (page-cache or disk):
   ringlane-bench compare --quick --target ringlane --target 'mine:page-cache=my-broker --listen 127.0.0.1:$PORT --data $DIR' --out mine")]
 pub(super) struct Compare {
-    /// Three flat-out loads and three with a rate: about 20 minutes, plus Kafka's warm-up.
+    /// Three maximum rates and three latency curves, in about 15 minutes.
     #[arg(long)]
     quick: bool,
     /// Which brokers, in this order: `ringlane`, `kafka`, or `NAME:DURABILITY=COMMAND` for any other; by default the first two.
@@ -99,12 +102,12 @@ pub(super) struct Compare {
     /// The directory for the result; what is there of an earlier one is replaced.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// How often each broker is measured with each load. A verdict needs 3 [default: 6, and up to
-    /// 12 while they vary too much; in the search for the highest rate: 4]
+    /// How often each broker is measured with each load. A verdict needs 3 [default: 6, quick: 4,
+    /// and up to twice that while they vary too much; in the search for the highest rate: 4]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
     rounds: Option<u16>,
     /// The time after which no higher rate starts and no turn is repeated [default: 1h, quick:
-    /// 30min]
+    /// 15min]
     #[arg(long, value_name = "TIME")]
     within: Option<Span>,
     /// What `compare.json` holds on standard output, instead of a table.
@@ -116,6 +119,9 @@ pub(super) struct Compare {
     /// Nothing but errors on standard error.
     #[arg(long, short)]
     quiet: bool,
+    /// Print a line for each warm-up and trial, and all figures before the table.
+    #[arg(long, short, conflicts_with = "quiet")]
+    verbose: bool,
     #[command(flatten)]
     clusters: Clusters,
     #[command(flatten)]
@@ -124,15 +130,20 @@ pub(super) struct Compare {
 
 /// How long a comparison may take.
 const WITHIN: Span = Span(Duration::from_secs(60 * 60));
-const QUICK_WITHIN: Span = Span(Duration::from_secs(30 * 60));
+const QUICK_WITHIN: Span = Span(Duration::from_secs(15 * 60));
 
 /// How long each broker may take to get warm.
 const WARM_UP_MAX: Span = Span(Duration::from_secs(10 * 60));
 const QUICK_WARM_UP_MAX: Span = Span(Duration::from_secs(3 * 60));
 
-/// The headline's closed loop is short, because it fills the disk at full speed.
+/// A closed loop is measured briefly, because it fills the drive at full speed.
 const FLAT_OUT_MAX: Duration = Duration::from_secs(20);
-const QUICK_FLAT_OUT_MAX: Duration = Duration::from_secs(4);
+const QUICK_FLAT_OUT_MAX: Duration = Duration::from_secs(6);
+
+/// However large its page cache is, Linux by default writes a page back after 30 to 35 s.
+const SUSTAIN: Span = seconds(45);
+
+const QUICK_ROUNDS: usize = 4;
 
 const fn seconds(seconds: u64) -> Span {
     Span(Duration::from_secs(seconds))
@@ -140,14 +151,18 @@ const fn seconds(seconds: u64) -> Span {
 
 impl Compare {
     pub(super) fn run(self) -> Result<(), Failure> {
-        let (png, is_json) = (self.png, self.json);
+        let (png, is_json, is_verbose) = (self.png, self.json, self.verbose);
         let plan = self.plan()?;
         let report = compare::run(&plan).map_err(Failure::Failed)?;
         let (comparison, json) = (&report.comparison, report.to_json());
         if is_json {
             print_json(&json);
         } else {
-            print!("{}", compare_text::text(&report, Colors(io::stdout().is_terminal())));
+            let colors = Colors(io::stdout().is_terminal());
+            if is_verbose {
+                print!("{}", compare_text::details(&report, colors));
+            }
+            print!("{}", compare_text::text(&report, colors));
         }
         let mut files = vec![
             ("compare.json".into(), serde_json::to_vec_pretty(&json).expect("plain values")),
@@ -197,6 +212,13 @@ impl Compare {
             false => (Vec::new(), self.clusters.placement(&clusters)?),
         };
         let given = file.settings;
+        let has_loaders = clusters.iter().any(|cluster| cluster.fleet.loader_count() > 0);
+        let sustain = match file.extras.sustain.take() {
+            Some(_) if has_loaders => {
+                return Err(Failure::Usage("--sustain does not work with --agents".into()));
+            }
+            given => given.or((!has_loaders).then_some(SUSTAIN)),
+        };
         // Whoever sets a linger describes a producer of their own.
         if given.linger.is_none() && clusters.iter().all(|cluster| cluster.fleet.has_sticky()) {
             file.extras.sticky.get_or_insert(true);
@@ -232,6 +254,7 @@ impl Compare {
             rate: (!is_ladder).then_some(scenario.rate),
             first_rate: self.first_rate()?,
             flat_out: self.flat_out(&given, &scenario),
+            sustain,
             has_flat_out: given.rate.is_none(),
             shapes: self.shapes(given.rate.is_some()),
             within: self.within.unwrap_or(within),
@@ -243,14 +266,18 @@ impl Compare {
             extras: file.extras,
             placement,
             out: self.out,
-            quiet: self.quiet,
+            progress: Progress::new(match (self.quiet, self.verbose) {
+                (true, _) => Verbosity::Quiet,
+                (false, false) => Verbosity::Normal,
+                (false, true) => Verbosity::Verbose,
+            }),
         })
     }
 
     /// The default times of a turn, and the default number of rounds.
     fn pace(&self, is_ladder: bool, brokers: u16) -> (Settings, usize) {
         let (warm_up, duration, rounds) = match (self.quick, is_ladder) {
-            (true, _) => (1, 10, ROUNDS),
+            (true, _) => (1, 10, QUICK_ROUNDS),
             (false, true) => (5, 20, 4),
             (false, false) => (10, 60, ROUNDS),
         };
@@ -267,11 +294,13 @@ impl Compare {
     /// The closed loop for the highest rate, with large batches unless the user chose a size.
     fn flat_out(&self, given: &Settings, scenario: &Scenario) -> (Scenario, usize) {
         let longest = if self.quick { QUICK_FLAT_OUT_MAX } else { FLAT_OUT_MAX };
-        let rounds = self.rounds.map_or(ROUNDS, usize::from);
+        let rounds =
+            self.rounds.map_or(if self.quick { QUICK_ROUNDS } else { ROUNDS }, usize::from);
+        let warm_up = given.warm_up.unwrap_or(seconds(1));
         let scenario = Scenario {
             batch_size: given.batch_size.unwrap_or(Size(512 << 10)),
             linger: given.linger.unwrap_or(Span(Duration::from_millis(5))),
-            ..closed_loop(scenario, seconds(1), Span(scenario.duration.0.min(longest)))
+            ..closed_loop(scenario, warm_up, Span(scenario.duration.0.min(longest)))
         };
         (scenario, rounds)
     }
@@ -283,8 +312,12 @@ impl Compare {
             None if self.quick => &Shape::QUICK,
             None => Shape::value_variants(),
         };
-        let is_wanted =
-            |shape: &Shape| wanted.contains(shape) || self.java_producer && *shape == Shape::Steady;
+        let is_needed = |shape: &Shape| match shape {
+            Shape::Steady => self.java_producer,
+            Shape::ClientDefaults => wanted.contains(&Shape::Heavy),
+            _ => false,
+        };
+        let is_wanted = |shape: &Shape| wanted.contains(shape) || is_needed(shape);
         Shape::value_variants().iter().copied().filter(is_wanted).collect()
     }
 

@@ -1,20 +1,47 @@
-//! A comparison in the terminal. The conclusions come last, where they stay on the screen.
+//! A comparison in the terminal. The table comes last, where it stays on the screen.
 
-use crate::compare::{Defaults, End, Judged, Level, Report, Shaped, shapes_table};
+use crate::compare::{End, Judged, Level, Report, Shaped, shapes_table};
 use crate::report::Colors;
 use crate::terminal::thousands;
 
+/// One screen: the table, and what qualifies it.
 pub(super) fn text(report: &Report, colors: Colors) -> String {
-    let (defaults, conclusions) = (&report.defaults, report.conclusions());
-    let conclusions: String = conclusions.iter().map(|sentence| format!("\n{sentence}")).collect();
+    let rows = report.table();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let mut text = report.promises().map_or_else(String::new, |promises| format!("{promises}\n\n"));
+    for row in &rows {
+        let cell = |(column, cell): (usize, &String)| match (column, width(column).unwrap_or(0)) {
+            (0, width) => format!("{cell:<width$}"),
+            (3, _) => cell.clone(),
+            (_, width) => format!("{cell:>width$}"),
+        };
+        text += &(row.iter().enumerate().map(cell).collect::<Vec<_>>().join("  ") + "\n");
+    }
+    for level in report.levels.iter().filter(|level| !level.is_usable()) {
+        text.extend(problems(level, colors).map(|line| line + "\n"));
+    }
+    text.extend(report.table_notes().iter().map(|note| colors.yellow(note) + "\n"));
+    text + "\n"
+}
+
+/// What `--verbose` prints before that.
+pub(super) fn details(report: &Report, colors: Colors) -> String {
+    let conclusions = report.conclusions().into_iter().map(|sentence| format!("\n{sentence}"));
     let parts = [
         table(report, colors),
         usage(report),
-        shapes(&defaults.shapes),
-        headline(defaults),
-        conclusions,
+        shapes(&report.defaults.shapes),
+        conclusions.collect(),
     ];
-    parts.concat() + "\n"
+    parts.concat() + "\n\n"
+}
+
+/// The first reason for which each side of `level` is invalid.
+fn problems(level: &Judged, colors: Colors) -> impl Iterator<Item = String> {
+    level.sides.iter().filter_map(move |side| {
+        let (target, problem) = (&side.target, side.own_problems().next()?);
+        Some(colors.red(&format!("INVALID: {target}: {problem}")))
+    })
 }
 
 fn usage(report: &Report) -> String {
@@ -35,18 +62,6 @@ fn shapes(shapes: &[Shaped]) -> String {
     };
     let notes = shapes.iter().flat_map(Shaped::notes).map(|note| note + "\n");
     "\n".to_owned() + &shapes_table(shapes).into_iter().map(line).chain(notes).collect::<String>()
-}
-
-/// The headline as text. It is printed last, where a terminal shows it.
-fn headline(defaults: &Defaults) -> String {
-    if defaults.common().is_none() {
-        return String::new();
-    }
-    let mut text = format!("\nEach at its default durability: {}.\n", defaults.promises());
-    for [figure, first, second, ahead] in defaults.table() {
-        text.push_str(&format!("  {figure:<38}{first:>31}{second:>31}   {ahead}\n"));
-    }
-    text
 }
 
 /// The ratios as text.

@@ -7,13 +7,14 @@ use super::defaults::{DEFAULT, Limit};
 use super::ladder;
 use super::obstacles::Circumstances;
 use super::shapes::{Conditions, Shape, Shaped};
-use super::turns::{OVERHEAD, Purpose, Runner, Series, Step, Turns};
+use super::turns::{Purpose, Runner, Series, Step, Turns};
 use super::usage::Usage;
 use super::{
-    Contender, End, Judged, Level, Plan, Report, java, pool, preheat, ratios, refuse_unequal, tls,
+    Contender, End, Judged, Level, Plan, Report, forecast, java, pool, preheat, ratios,
+    refuse_unequal, tls,
 };
 use crate::brokers::Kind;
-use crate::floor::{self, FloorSpec};
+use crate::floor::{self, Batching, FloorSpec};
 use crate::output;
 use crate::scenario::Scenario;
 use crate::search::Search;
@@ -25,6 +26,7 @@ pub(super) fn run(runner: &Runner, report: &mut Report) -> Result<(), String> {
     let (plan, brokers) = (runner.plan, runner.contenders);
     for broker in brokers {
         report.comparison.warm_ups.push(preheat::flat_out(plan, broker)?);
+        plan.progress.complete(forecast::first_warm_up(plan.warm_up_max));
     }
     let series = series(plan, brokers);
     if plan.has_flat_out {
@@ -41,28 +43,26 @@ pub(super) fn run(runner: &Runner, report: &mut Report) -> Result<(), String> {
     plan.shapes.iter().try_for_each(|&shape| measure_shape(runner, shape, brokers, report))
 }
 
-/// How long the comparison will take, to be said before it starts.
-pub(super) fn forecast(plan: &Plan) -> String {
-    /// The trials of a warm-up that settles at once.
-    const WARM_UP_TRIALS: u32 = 3;
-    let load = |scenario: &Scenario, rounds: usize| {
-        let trial = scenario.warm_up.0 + scenario.duration.0 + OVERHEAD;
-        trial * rounds as u32 + preheat::TRIAL.0.min(plan.warm_up_max.0) * WARM_UP_TRIALS
-    };
-    let (flat_out, rounds) = &plan.flat_out;
-    let shapes = plan.shapes.iter().map(|shape| shape.scenario(&plan.scenario, flat_out, 0));
-    let others = shapes.chain(plan.has_flat_out.then(|| flat_out.clone()));
+/// Starts the progress bar, and says how long the comparison will take.
+pub(super) fn announce(plan: &Plan) {
+    let load = |scenario, rounds| forecast::load(scenario, rounds, plan.warm_up_max);
     let durabilities = if plan.only_defaults { 1 } else { plan.levels.len() as u32 };
-    let each = load(&plan.scenario, plan.rounds) * durabilities
-        + others.map(|scenario| load(&scenario, *rounds)).sum::<Duration>();
-    let minutes = (each.as_secs() * (plan.kinds.len() + plan.clusters.len()) as u64).div_ceil(60);
+    let each = forecast::first_warm_up(plan.warm_up_max)
+        + load(&plan.flat_out.0, plan.flat_out.1) * u32::from(plan.has_flat_out)
+        + load(&plan.scenario, plan.rounds) * durabilities
+        + plan.shapes.iter().map(|&shape| shape_length(plan, shape)).sum::<Duration>();
+    let whole = each * (plan.kinds.len() + plan.clusters.len()) as u32;
+    plan.progress.start(whole);
     let search =
         plan.rate.map_or(format!(", and up to {} for higher rates", plan.within), |_| "".into());
-    format!(
-        "this takes about {minutes} min{search}. A JVM needs longer to warm up: at most {} at \
-         first, and again for each load",
-        plan.warm_up_max
-    )
+    plan.say(&format!("this takes about {} min{search}", whole.as_secs().div_ceil(60)));
+}
+
+/// The estimated time of a shape for one broker.
+fn shape_length(plan: &Plan, shape: Shape) -> Duration {
+    let (flat_out, rounds) = &plan.flat_out;
+    let scenario = shape.scenario(&plan.scenario, flat_out, 0);
+    forecast::load(&scenario, shape.rounds(*rounds), plan.warm_up_max)
 }
 
 /// Measures each broker at its default durability, if the plan allows that.
@@ -74,7 +74,10 @@ fn measure_shape(
 ) -> Result<(), String> {
     let plan = runner.plan;
     let agents = brokers.first().map_or(0, |broker| broker.fleet.loader_count());
-    let scenario = shape.scenario(&plan.scenario, &plan.flat_out.0, agents as u32);
+    let mut scenario = shape.scenario(&plan.scenario, &plan.flat_out.0, agents as u32);
+    if let Some(rate) = report.defaults.heavy_rate().filter(|_| shape == Shape::Heavy) {
+        scenario.rate = Rate::PerSecond(rate);
+    }
     let skipped = shape.obstacle(
         &scenario,
         Conditions {
@@ -86,10 +89,15 @@ fn measure_shape(
                 .all(|broker| !broker.pids.is_empty() && broker.declared.is_none()),
         },
     );
+    let lacks_rate = shape == Shape::Heavy && report.defaults.heavy_rate().is_none();
+    let skipped = skipped.or(lacks_rate.then_some("the load with Java's defaults has no result"));
     let skipped = skipped.map(str::to_owned).or_else(|| plan.check_space(&scenario).err());
     let mut shaped = Shaped { shape, title: shape.title(&scenario), level: None, skipped };
-    let rounds = if shape == Shape::KilledBroker { 1 } else { plan.flat_out.1 };
-    let step = Step { scenario, rounds, purpose: Purpose::Shape(shape) };
+    if shaped.skipped.is_some() {
+        plan.progress.skip(shape_length(plan, shape) * brokers.len() as u32);
+    }
+    let step =
+        Step { scenario, rounds: shape.rounds(plan.flat_out.1), purpose: Purpose::Shape(shape) };
     let secured = |broker| tls::secured(broker, &plan.work[0]);
     let is_tls = shape == Shape::Tls && shaped.skipped.is_none();
     let brokers = if is_tls { brokers.iter().map(secured).collect() } else { brokers.to_vec() };
@@ -112,14 +120,15 @@ fn measure_shape(
     if is_steady && plan.checks_java_producer {
         for (ours, turns) in shaped.sides().iter().zip(&all) {
             runner.settle()?;
-            plan.say(&format!("Kafka's Java producer repeats the load with {} ...", ours.target));
+            plan.progress.announce(&format!("Kafka's Java producer with {}", ours.target));
             let broker = (turns.series.broker, turns.series.durability);
             let (load, cpus) = ((&step.scenario, plan.extras.replicas), &plan.placement.generator);
             report.java_producer.push(java::check(broker, load, cpus, ours));
         }
     }
+    let has_floor = shape.has_floor() && shaped.level.is_some() && outcome.is_ok();
     report.defaults.shapes.push(shaped);
-    if is_steady {
+    if has_floor {
         add_floor(runner, &step.scenario, report);
     }
     outcome
@@ -156,6 +165,9 @@ fn climb(runner: &Runner, series: &[Series<'_>], report: &mut Report) -> Result<
         if purpose == Purpose::Higher && !runner.has_time_for(length) {
             break;
         }
+        if purpose == Purpose::Higher {
+            plan.progress.plan(length);
+        }
         let found = match plan.check_space(&step.scenario) {
             Ok(()) => measure(runner, &step, climbers.iter().map(|&at| series[at]), report)?,
             Err(why) if purpose == Purpose::Higher => vec![Some(why); climbers.len()],
@@ -187,7 +199,7 @@ fn add_limit(
     let cause = problem.and_then(|problem| problem.trim_start_matches(&prefix).split(';').next());
     let time_up = search.next_rate().map(|_| plan.within);
     let sentence = format!("{prefix}{}", ladder::sentence(&search, cause, time_up));
-    plan.say(&format!("{durability}: {sentence}"));
+    plan.detail(&format!("{durability}: {sentence}"));
     let ends = &mut report.comparison.ends;
     match ends.iter_mut().find(|end| end.durability == durability) {
         Some(end) => end.sentence = format!("{}. {sentence}", end.sentence),
@@ -242,13 +254,16 @@ fn measure<'a>(
     Ok(all.iter().map(Turns::shortfall).collect())
 }
 
-/// Measures the floor at the rate of `scenario`, on the brokers' disk if that can be reached.
+/// Measures the floor with the load of `scenario`, on the brokers' disk if that can be reached.
 fn add_floor(runner: &Runner, scenario: &Scenario, report: &mut Report) {
     let (plan, Rate::PerSecond(rate_per_s)) = (runner.plan, scenario.rate) else { return };
     let (shortest, longest) = scenario.record_size.range();
     let duration = (scenario.duration.0 / 2).min(floor::DURATION_MAX);
-    let spec = FloorSpec { rate_per_s, record_bytes: shortest.midpoint(longest), duration };
-    let is_known = report.defaults.floors.iter().any(|floor| floor.rate_per_s == rate_per_s);
+    let batching = Batching::new(scenario.linger, scenario.batch_size);
+    let spec =
+        FloorSpec { rate_per_s, record_bytes: shortest.midpoint(longest), duration, batching };
+    let mut floors = report.defaults.floors.iter();
+    let is_known = floors.any(|floor| (floor.rate_per_s, floor.batching) == (rate_per_s, batching));
     if is_known || !spec.is_in_range() || runner.settle().is_err() {
         return;
     }
@@ -259,7 +274,7 @@ fn add_floor(runner: &Runner, scenario: &Scenario, report: &mut Report) {
     let nowhere = || Err("no agent beside a broker has --data-dir".to_owned());
     match outcome.unwrap_or_else(nowhere) {
         Ok(floor) => {
-            plan.say(&floor.sentence());
+            plan.detail(&floor.sentence());
             report.defaults.floors.push(floor);
         }
         Err(why) => {

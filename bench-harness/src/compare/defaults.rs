@@ -3,15 +3,15 @@
 use serde::Serialize;
 
 use super::judged::{digits, range, short_name};
-use super::{Judged, Level, Shaped};
+use super::level::MAXIMUM;
+use super::{Judged, Level, Shape, Shaped};
 use crate::floor::Floor;
-use crate::result::RunResult;
 use crate::terminal::thousands;
 
 /// The `durability` of a level whose sides each run at their default.
 pub(crate) const DEFAULT: &str = "default";
 
-/// The figures of the headline table, at a fixed rate and flat out.
+/// The figures of the headline's conclusions, at a fixed rate and in a closed loop.
 const AT_A_RATE: [&str; 7] = [
     "produce p50",
     "produce p99",
@@ -51,9 +51,6 @@ pub(crate) struct Limit {
     pub(crate) sentence: String,
 }
 
-/// A row of the headline table: the figure, both values, and who is ahead.
-pub(crate) type Row = [String; 4];
-
 impl Defaults {
     /// The highest rate at which both brokers have valid results, or else the first.
     pub(crate) fn common(&self) -> Option<&Judged> {
@@ -61,34 +58,28 @@ impl Defaults {
         both.clone().rfind(|level| level.problem().is_none()).or_else(|| both.next())
     }
 
-    /// The floor at the rate of `level`, unless a broker there has beaten it.
+    /// The floor with the load of `level`, unless a broker there has beaten it.
     pub(crate) fn floor(&self, level: &Level) -> Option<&Floor> {
-        let found = self.floors.iter().find(|floor| Some(floor.rate_per_s) == level.asked_per_s());
+        let side = level.sides.first()?;
+        let found = self.floors.iter().find(|floor| floor.has_load_of(side));
         found.filter(|floor| !level.sides.iter().any(|side| floor.is_beaten_by(side)))
     }
 
-    /// Says what an acknowledgement means for each broker.
-    pub(crate) fn promises(&self) -> String {
-        let sides = self.common().into_iter().flat_map(|level| &level.sides);
-        sides.map(RunResult::promise).collect::<Vec<_>>().join("; ")
+    /// The title and the result of a shape that was measured.
+    pub(crate) fn shape(&self, shape: Shape) -> Option<(&str, &Judged)> {
+        let shaped = self.shapes.iter().find(|shaped| shaped.shape == shape)?;
+        Some((&shaped.title, shaped.level.as_ref()?))
     }
 
-    /// The headline table, with its header first. Empty unless two brokers were measured.
-    pub(crate) fn table(&self) -> Vec<Row> {
-        let Some(common) = self.common() else { return Vec::new() };
-        let names = [&common.sides[0].target, &common.sides[1].target].map(String::as_str);
-        let mut rows = vec![["", names[0], names[1], "ahead"].map(str::to_owned)];
-        if let ([first, second], Some(verdict)) = (self.limits.as_slice(), self.limit_verdict()) {
-            let ahead = verdict.unwrap_or_else(|_| "no conclusion".into());
-            rows.push(["highest sustained rate".into(), first.shown(), second.shown(), ahead]);
-        }
-        rows.extend(
-            self.tabulated().into_iter().flat_map(|(level, figures)| rows_of(level, figures)),
-        );
-        rows
+    /// Half of what the slower broker has sustained with Java's defaults, to two digits.
+    pub(super) fn heavy_rate(&self) -> Option<f64> {
+        let sides = self.shape(Shape::ClientDefaults)?.1.sides.iter();
+        let half = sides.map(|side| side.rates.acknowledged_per_s).reduce(f64::min)? / 2.0;
+        let step = 10f64.powf(half.log10().floor() - 1.0);
+        (half >= 10.0).then(|| (half / step).round() * step)
     }
 
-    /// The loads of the headline table, each with its figures there.
+    /// The loads of the headline, each with the figures that its conclusions name.
     pub(crate) fn tabulated(&self) -> Vec<(&Judged, &'static [&'static str])> {
         let figures = |level: &Judged| -> &'static [&'static str] {
             if level.rate == "max" { &FLAT_OUT } else { &AT_A_RATE }
@@ -97,7 +88,7 @@ impl Defaults {
     }
 
     /// Who sustains the higher rate, or why that is not known.
-    fn limit_verdict(&self) -> Option<Result<String, String>> {
+    pub(super) fn limit_verdict(&self) -> Option<Result<String, String>> {
         let [first, second] = self.limits.as_slice() else { return None };
         let mut warm_ups = self.levels.iter().flat_map(|level| &level.warm_ups);
         Some(match warm_ups.find(|warm_up| !warm_up.has_settled) {
@@ -121,7 +112,9 @@ impl Defaults {
         for side in self.flat_out.iter().flat_map(|level| &level.sides) {
             let saturated = side.warnings.iter().find(|warning| warning.contains("saturated"));
             let problems = side.own_problems().chain(saturated);
-            notes.extend(problems.map(|problem| format!("{}, flat out: {problem}", side.target)));
+            notes.extend(
+                problems.map(|problem| format!("{} at the {MAXIMUM}: {problem}", side.target)),
+            );
         }
         if let Some(floor) = self.common().and_then(|level| self.floor(level)) {
             notes.push(format!(
@@ -131,12 +124,18 @@ impl Defaults {
             ));
         }
         if let Some(side) = self.flat_out.as_ref().and_then(|level| level.sides.first()) {
-            let [batch, linger, duration] = ["batch-size", "linger", "duration"]
-                .map(|key| side.scenario[key].as_str().unwrap_or("?"));
-            notes.push(format!(
-                "flat out is a closed loop of {duration} a round, with batches of {batch} and a \
-                 linger of {linger}. For a short time, a page cache takes more than its disk can"
-            ));
+            let duration = side.scenario["duration"].as_str().unwrap_or("?");
+            notes.push(match side.scenario["sustain"].as_str() {
+                Some(longest) => format!(
+                    "a {MAXIMUM} is that of a closed loop, whose producers wait for consumers that \
+                     fall behind. A trial measures at least {duration}. Its warm-up and its \
+                     measured time each take up to {longest} more, until the page cache is steady"
+                ),
+                None => format!(
+                    "a {MAXIMUM} is that of a closed loop of {duration} a round. For a short time, \
+                     a page cache takes more than its drive can"
+                ),
+            });
         }
         notes
     }
@@ -170,16 +169,6 @@ impl Limit {
         let shown = |rate| format!("{bound}{} records/s", thousands(rate));
         self.sustained_per_s.map_or_else(|| "none".into(), shown)
     }
-}
-
-fn rows_of(level: &Judged, figures: &[&str]) -> Vec<Row> {
-    let row = |figure: &&str| {
-        let ratio = level.ratios.iter().find(|ratio| ratio.figure == *figure)?;
-        let [first, second] = [(ratio.first, &level.sides[0]), (ratio.second, &level.sides[1])]
-            .map(|(value, side)| ratio.show(value) + if side.valid { "" } else { " (invalid)" });
-        Some([format!("{}: {figure}", level.load()), first, second, level.verdict(figure)?])
-    };
-    figures.iter().filter_map(row).collect()
 }
 
 #[test]

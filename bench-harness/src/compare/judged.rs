@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::obstacles::{self, Circumstances};
 use super::usage::Usage;
-use super::verdict::{Verdict, decide, interval};
+use super::verdict::{VARYING, Verdict, decide, interval};
 use super::{Level, Ratio, WarmUp, ratios};
 use crate::result::RunResult;
 
@@ -88,6 +88,10 @@ impl Judged {
         Self { level, rounds, verdicts, warm_ups: circumstances.warm_ups, usage }
     }
 
+    pub(super) fn is_closed_loop(&self) -> bool {
+        self.asked_per_s().is_none()
+    }
+
     fn find(&self, figure: &str) -> Option<(&Ratio, &Finding)> {
         self.ratios.iter().zip(&self.verdicts).find(|(ratio, _)| ratio.figure == figure)
     }
@@ -119,6 +123,31 @@ impl Judged {
             (None, NO_CONCLUSION) => NO_CONCLUSION.to_owned(),
             (None, verdict) => format!("{verdict} ({})", range(finding.interval)),
         })
+    }
+
+    /// The first reason that prevents a verdict on `figure`, however narrow its interval is.
+    pub(super) fn obstacle(&self, figure: &str) -> Option<&String> {
+        self.find(figure)?.1.reasons.iter().find(|reason| *reason != VARYING)
+    }
+
+    /// By which factor the first broker is better in `figure`, with the interval and the verdict.
+    pub(super) fn lead(&self, figure: &str) -> Option<String> {
+        let (ratio, finding) = self.find(figure)?;
+        if self.obstacle(figure).is_some() {
+            return Some(NO_CONCLUSION.to_owned());
+        }
+        let (factor, bounds) = match ratio.unit == "records/s" {
+            true => {
+                (1.0 / ratio.ratio, finding.interval.map(|[low, high]| [1.0 / high, 1.0 / low]))
+            }
+            false => (ratio.ratio, finding.interval),
+        };
+        let word = match &finding.ahead {
+            Some(winner) if *winner == self.sides[0].target => "ahead",
+            Some(_) => "behind",
+            None => finding.verdict,
+        };
+        Some(format!("{}× ({}) {word}", digits(factor), range(bounds)))
     }
 
     /// The verdicts on `figures` with their reasons. Figures with the same one share a sentence.

@@ -6,6 +6,9 @@ use super::Ratio;
 use crate::result::RunResult;
 use crate::terminal::{micros, thousands};
 
+/// What the rate of a closed loop is called.
+pub(super) const MAXIMUM: &str = "maximum rate";
+
 /// The comparison at one durability and rate.
 #[derive(Clone, Debug, Serialize)]
 pub struct Level {
@@ -47,7 +50,7 @@ impl Level {
     /// The load in words.
     pub(crate) fn load(&self) -> String {
         let at = |rate| format!("at {} records/s", thousands(rate));
-        self.asked_per_s().map_or_else(|| "flat out".into(), at)
+        self.asked_per_s().map_or_else(|| format!("at the {MAXIMUM}"), at)
     }
 
     /// Whether its figures may be used, or show no more than where a ladder ended.

@@ -5,6 +5,7 @@ mod climb;
 mod configure;
 mod contender;
 mod defaults;
+mod forecast;
 mod java;
 mod judged;
 mod ladder;
@@ -12,11 +13,14 @@ mod level;
 mod obstacles;
 mod pool;
 mod preheat;
+mod progress;
 mod ratios;
 mod report;
+mod settling;
 mod shapes;
 mod space;
 mod summary;
+mod table;
 mod tls;
 mod turns;
 mod usage;
@@ -33,9 +37,7 @@ use ringlane_reactor::{allowed_cpus, termination_requested};
 use serde::{Deserialize, Serialize};
 
 use crate::agents::Outcome;
-use crate::brokers::{
-    Broker, DELETE_SOON, Kind, Scratch, Stopwatch, file_system, remove_results, watch_host,
-};
+use crate::brokers::{Broker, DELETE_SOON, Kind, Scratch, file_system, remove_results, watch_host};
 use crate::cores::Cores;
 use crate::extras::Extras;
 use crate::generator::{Job, Measured, Options};
@@ -44,7 +46,6 @@ use crate::output;
 use crate::result::RunResult;
 use crate::scenario::Scenario;
 use crate::schedule::Arrival;
-use crate::terminal::Live;
 use crate::units::{Rate, Size, Span};
 use crate::workload::Durability;
 
@@ -54,6 +55,7 @@ pub(crate) use defaults::{DEFAULT, Defaults, Limit};
 pub(crate) use judged::Judged;
 pub use level::Level;
 pub(crate) use pool::pool;
+pub(crate) use progress::{Progress, Verbosity};
 pub use ratios::Ratio;
 pub(crate) use ratios::in_a_line;
 pub(crate) use report::Report;
@@ -90,6 +92,9 @@ pub(crate) struct Plan {
     pub(crate) first_rate: Option<f64>,
     /// The closed loop with large batches, and its number of rounds.
     pub(crate) flat_out: (Scenario, usize),
+    /// By how much the warm-up and the measured time of a closed loop are extended at most.
+    /// `None` with agents that generate load, which cannot bound their backlog.
+    pub(crate) sustain: Option<Span>,
     /// Whether the headline has that loop.
     pub(crate) has_flat_out: bool,
     /// Further loads, in order. They have as many rounds as the closed loop.
@@ -110,7 +115,7 @@ pub(crate) struct Plan {
     pub(crate) sample: Option<Vec<u8>>,
     pub(crate) placement: Placement,
     pub(crate) out: PathBuf,
-    pub(crate) quiet: bool,
+    pub(crate) progress: Progress,
 }
 
 /// Who runs where.
@@ -228,19 +233,18 @@ pub(crate) type Run = (RunResult, Measured);
 pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
     // From here on a request to end is not lost, whether a shard runs to hear it or not.
     interrupted()?;
-    let since = Stopwatch::start();
     // The Java producer is among Kafka's jars.
     let needed = || plan.kinds.iter().chain(plan.checks_java_producer.then_some(&Kind::Kafka));
     for kind in needed() {
         kind.check()?;
     }
-    plan.say(&climb::forecast(plan));
     for kind in needed() {
         let prepared = kind.prepare();
         // Who interrupts a build or a download is not told that it failed.
         interrupted()?;
         prepared?;
     }
+    climb::announce(plan);
     plan.remove_earlier();
     let text = plan.extras.write_with(&plan.scenario).into_bytes();
     output::write(&plan.out, vec![("scenario.toml".into(), text)])?;
@@ -267,11 +271,14 @@ pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
         let mut report =
             Report { brokers: plan.brokers, setup: plan.setup(&host), ..comparison.into() };
         let contenders = plan.contenders(&brokers)?;
-        let runner = turns::Runner::new(plan, &host, since, &contenders);
+        let runner = turns::Runner::new(plan, &host, &contenders)
+            .map_err(|error| format!("the drive cannot be probed: {error}"))?;
         let stopped = climb::run(&runner, &mut report).err();
+        report.settling = runner.settling();
         report.finish(stopped);
         Ok(report)
     });
+    plan.progress.clear();
     work[0].keep_logs(&plan.out.join("broker-logs"));
     outcome
 }
@@ -287,7 +294,7 @@ fn interrupted() -> Result<(), String> {
 
 fn start(plan: &Plan, host: &HostFacts) -> Result<Vec<Broker>, String> {
     let start = |kind: &Kind| {
-        plan.say(&format!("starting {} ...", kind.name()));
+        plan.progress.show(&format!("starting {}", kind.name()));
         let (directory, cpus) = (plan.work[0].join(kind.name()), &plan.placement.brokers);
         let settings = plan.settings_of(kind, host);
         let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
@@ -300,7 +307,7 @@ fn start(plan: &Plan, host: &HostFacts) -> Result<Vec<Broker>, String> {
     interrupted()?;
     let brokers = brokers?;
     for broker in &brokers {
-        plan.say(&format!("{} serves after {:.1} s", broker.name, broker.start_s));
+        plan.detail(&format!("{} serves after {:.1} s", broker.name, broker.start_s));
     }
     Ok(brokers)
 }
@@ -336,9 +343,18 @@ pub(crate) fn closed_loop(scenario: &Scenario, warm_up: Span, duration: Span) ->
 
 impl Plan {
     fn say(&self, line: &str) {
-        if !self.quiet {
-            eprintln!("{line}");
-        }
+        self.progress.say(Verbosity::Normal, line);
+    }
+
+    /// Writes a line for `--verbose`.
+    fn detail(&self, line: &str) {
+        self.progress.say(Verbosity::Verbose, line);
+    }
+
+    /// The setting `sustain` of a trial with `scenario`.
+    fn sustain_for(&self, scenario: &Scenario) -> Option<Span> {
+        let has_old_records = scenario.late_readers > 0 || scenario.history.0 > 0;
+        self.sustain.filter(|_| !scenario.is_open_loop() && !has_old_records)
     }
 
     fn contenders(&self, started: &[Broker]) -> Result<Vec<Contender>, String> {
@@ -461,7 +477,7 @@ impl Plan {
             sample: self.sample.clone(),
             cpus: self.placement.generator.clone(),
             server_pid: broker.pids.first().copied(),
-            live: if self.quiet { Live::quiet() } else { Live::only_on_terminal(name) },
+            live: self.progress.live(name),
         };
         let other_pids = broker.pids.iter().skip(1).copied().collect();
         let client = broker.client.clone().unwrap_or_else(|| self.client.clone());

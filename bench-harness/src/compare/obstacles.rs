@@ -2,7 +2,7 @@
 
 use super::warm::{WarmUp, fell_over_the_rounds};
 use crate::result::RunResult;
-use crate::validity::READERS_BEHIND;
+use crate::validity::{PROXY_COSTS, READERS_BEHIND};
 
 /// Above this share of its CPUs, a broker's latencies are those of a queue.
 const SATURATED_SHARE: f64 = 0.8;
@@ -65,9 +65,12 @@ pub(super) fn of_figure(
             .then(|| format!("{} used {percent:.0} % of its CPUs", side.target))
     };
     let is_closed_loop = sides.iter().any(|side| side.rates.asked_per_s.is_none());
+    let mut warnings = sides.iter().flat_map(|side| &side.warnings);
+    let has_proxy = warnings.any(|warning| warning.contains(PROXY_COSTS));
     match unit {
         "us" if is_closed_loop => vec!["the latencies of a closed loop are a queue's".into()],
         "us" => sides.iter().filter_map(saturated).collect(),
+        _ if has_proxy && unit != "records/s" => vec![PROXY_COSTS.into()],
         "MiB" if circumstances.has_fixed_heap => vec!["the comparison sets Kafka's heap".into()],
         _ => Vec::new(),
     }

@@ -16,7 +16,7 @@ use crate::validity::acknowledged_in_window;
 use crate::workload::Durability;
 
 /// How long the load of a warm-up is measured before it is judged.
-pub(super) const TRIAL: Span = Span(Duration::from_secs(3));
+const TRIAL: Span = Span(Duration::from_secs(3));
 
 /// The same for a process that is seen to be no JVM, and so has no compiler to wait for.
 const NATIVE_TRIAL: Span = Span(Duration::from_secs(1));
@@ -54,17 +54,20 @@ fn until_settled(
     if plan.warm_up_max.0.is_zero() {
         return Ok(warm_up);
     }
-    plan.say(&format!("warming up {name} ..."));
+    let activity = format!("warming up {name}");
+    plan.progress.show(&activity);
     let is_jvm = broker.pids.first().is_some_and(|&pid| is_java(pid));
     let duration = if broker.is_native() && !has_jit { NATIVE_TRIAL } else { TRIAL };
     let scenario = &Scenario { duration, ..scenario.clone() };
-    let (job, options) =
-        plan.job(broker, durability, (scenario, extras), &format!("{name} warm-up"));
+    // Its backlog is bounded as in a trial, but it does not wait for the page cache to fill.
+    let sustain = plan.sustain_for(scenario).map(|_| Span(Duration::ZERO));
+    let extras = Extras { sustain, ..extras };
     // A running cluster's CPUs are its owner's business.
     let lent: &[u32] = if is_jvm && plan.clusters.is_empty() { &broker.pids } else { &[] };
     let (since, mut costs) = (Stopwatch::start(), Vec::new());
     unpinned(lent, || {
         while !warm_up.has_settled && since.elapsed() < plan.warm_up_max.0 {
+            let (job, options) = plan.job(broker, durability, (scenario, extras), &activity);
             let measured = plan.watched(broker, || broker.fleet.measure(&job, &options))?.measured;
             if let Some(stopped) = measured.stopped {
                 return Err(format!("{name}: {stopped}"));
@@ -76,7 +79,7 @@ fn until_settled(
         }
         Ok(())
     })?;
-    plan.say(&warm_up.sentence());
+    plan.detail(&warm_up.sentence());
     Ok(warm_up)
 }
 

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::java::JavaCheck;
+use super::settling::Settling;
 use super::{Comparison, Defaults, Judged, Shaped};
 use crate::result::RunResult;
 use crate::terminal::micros;
@@ -20,6 +21,8 @@ pub(crate) struct Report {
     pub(crate) defaults: Defaults,
     /// What Kafka's own producer measured with each broker.
     pub(crate) java_producer: Vec<JavaCheck>,
+    /// The waits for the drives between the trials.
+    pub(crate) settling: Settling,
     /// What else a reader must know, each with a name.
     pub(crate) setup: Vec<(String, String)>,
 }
@@ -27,8 +30,8 @@ pub(crate) struct Report {
 impl From<Comparison> for Report {
     fn from(comparison: Comparison) -> Self {
         let levels = comparison.levels.iter().cloned().map(Judged::from).collect();
-        let (defaults, java_producer, setup) = Default::default();
-        Self { comparison, levels, brokers: 1, defaults, java_producer, setup }
+        let (defaults, java_producer, settling, setup) = Default::default();
+        Self { comparison, levels, brokers: 1, defaults, java_producer, settling, setup }
     }
 }
 
@@ -52,7 +55,8 @@ impl Report {
     pub(crate) fn to_json(&self) -> serde_json::Value {
         let mut json = serde_json::to_value(self).expect("plain values");
         json["levels"] = serde_json::to_value(&self.levels).expect("plain values");
-        json["conclusions"] = self.conclusions().into();
+        json["conclusions"] = self.conclusions().into_iter().chain(self.disturbances()).collect();
+        json["table"] = self.table().into();
         json
     }
 
@@ -85,7 +89,6 @@ impl Report {
         }
         all.extend(defaults.limit_statement());
         all.extend(self.java_producer.iter().map(JavaCheck::sentence));
-        all.extend(self.disturbances());
         all
     }
 
@@ -109,6 +112,7 @@ impl Report {
             let own = sides.filter_map(|(usage, side)| usage.page_cache_note(side));
             notes.extend(own.map(|note| format!("{title}: {note}")));
         }
+        notes.extend(self.settling.sentence().into_iter().chain(self.stalls()));
         notes.push(
             "the drive's share is the time in which it had a request of any process. A drive with \
              deep queues can do more at 100 %. The network is the busiest interface of a \

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use serde::Serialize;
 
+use super::level::MAXIMUM;
 use super::{Judged, closed_loop};
 use crate::brokers::Fault;
 use crate::result::RunResult;
@@ -39,8 +40,9 @@ const HISTORY_BYTES_MAX: u64 = 4 << 30;
 pub(crate) enum Shape {
     ClientDefaults,
     ManyPartitions,
-    Steady,
     NoLinger,
+    Heavy,
+    Steady,
     Keys,
     ManyProducers,
     ConsumerGroup,
@@ -76,11 +78,20 @@ pub(crate) struct Shaped {
 
 impl Shape {
     pub(crate) const QUICK: [Self; 4] =
-        [Self::ClientDefaults, Self::ManyPartitions, Self::Steady, Self::NoLinger];
+        [Self::ClientDefaults, Self::ManyPartitions, Self::NoLinger, Self::Heavy];
 
     /// As `--shapes` has it.
     pub(crate) fn name(self) -> String {
         self.to_possible_value().expect("none is hidden").get_name().to_owned()
+    }
+
+    pub(super) fn rounds(self, usual: usize) -> usize {
+        if self == Self::KilledBroker { 1 } else { usual }
+    }
+
+    /// Whether a bare server can be given the same load.
+    pub(crate) fn has_floor(self) -> bool {
+        matches!(self, Self::NoLinger | Self::Heavy | Self::Steady)
     }
 
     pub(super) fn fault(self) -> Option<Fault> {
@@ -137,6 +148,11 @@ impl Shape {
             Self::ClientDefaults => {
                 Scenario { batch_size: Size(16 << 10), linger: JAVA_LINGER, ..flat_out.clone() }
             }
+            // The comparison replaces the rate once it knows what the brokers sustain.
+            Self::Heavy => Scenario {
+                rate: steady.rate,
+                ..Self::ClientDefaults.scenario(base, flat_out, agents)
+            },
             Self::ManyPartitions => Scenario {
                 partitions: MANY_PARTITIONS.max(base.partitions),
                 producers: base.producers.max(4),
@@ -171,8 +187,9 @@ impl Shape {
     pub(super) fn title(self, scenario: &Scenario) -> String {
         let rate = format!("{} records/s", thousands(STEADY_RATE));
         match self {
-            Self::ClientDefaults => "flat out, client defaults".into(),
-            Self::ManyPartitions => format!("flat out, {} partitions", scenario.partition_count()),
+            Self::ClientDefaults => format!("{MAXIMUM}, Java's defaults"),
+            Self::ManyPartitions => format!("{MAXIMUM}, {} partitions", scenario.partition_count()),
+            Self::Heavy => load_title(scenario),
             Self::Steady => rate,
             Self::NoLinger => format!("{} records/s without linger", thousands(NO_LINGER_RATE)),
             Self::Keys => format!("{rate} with {} keys", thousands(f64::from(KEYS))),
@@ -188,6 +205,14 @@ impl Shape {
             }
             Self::KilledBroker => format!("{rate}, a broker is killed"),
         }
+    }
+}
+
+/// The title of a load that is no shape.
+pub(super) fn load_title(scenario: &Scenario) -> String {
+    match scenario.rate {
+        Rate::PerSecond(rate) => format!("{} records/s", thousands(rate)),
+        Rate::Max => format!("{MAXIMUM}, batches of {}", scenario.batch_size),
     }
 }
 

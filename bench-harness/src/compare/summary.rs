@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Comparison, Defaults, Judged, Level, Report, Shaped, ratios, shapes_table};
+use super::{Comparison, Judged, Level, Report, Shaped, ratios, shapes_table};
 use crate::page::date;
 use crate::result::RunResult;
 use crate::terminal::thousands;
@@ -27,12 +27,12 @@ pub(crate) fn summary_with(report: &Report) -> String {
     if let Some(stopped) = &comparison.stopped {
         let _ = write!(text, "\n**It ended early**: {stopped}.\n");
     }
+    headline(report, &mut text);
     let conclusions = report.conclusions();
     if !conclusions.is_empty() {
-        text.push('\n');
+        text.push_str("\n## Verdicts\n\n");
     }
     text.extend(conclusions.iter().map(|sentence| format!("- {}.\n", capitalized(sentence))));
-    headline(defaults, &mut text);
     shapes(&defaults.shapes, &mut text);
     for levels in report.levels.chunk_by(|one, other| one.durability == other.durability) {
         let names: Vec<&str> = levels[0].sides.iter().map(|side| side.target.as_str()).collect();
@@ -68,17 +68,25 @@ pub(crate) fn summary_with(report: &Report) -> String {
     text
 }
 
-fn headline(defaults: &Defaults, text: &mut String) {
-    let table = defaults.table();
-    let Some((header, rows)) = table.split_first() else { return };
-    let _ = writeln!(text, "\nEach at its default durability: {}.\n", defaults.promises());
-    let _ = writeln!(text, "| {} |\n|---|---|---|---|", header.join(" | "));
-    for row in rows {
-        let _ = writeln!(text, "| {} |", row.join(" | "));
+fn headline(report: &Report, text: &mut String) {
+    text.extend(report.promises().map(|promises| format!("\n{}.\n", capitalized(&promises))));
+    text.push('\n');
+    table(&report.table(), text);
+    let paragraph = |note: String| format!("\n{}.\n", capitalized(&note));
+    text.extend(report.table_notes().into_iter().map(paragraph));
+    if report.defaults.common().is_some() {
+        text.push_str("\n![](defaults-latency.svg)\n");
+        text.extend(report.defaults.notes().into_iter().map(paragraph));
     }
-    text.push_str("\n![](defaults-latency.svg)\n");
-    for note in defaults.notes() {
-        let _ = writeln!(text, "\n{}.", capitalized(&note));
+}
+
+/// A table with its header first.
+fn table(rows: &[impl AsRef<[String]>], text: &mut String) {
+    for (number, row) in rows.iter().map(AsRef::as_ref).enumerate() {
+        let _ = writeln!(text, "| {} |", row.join(" | "));
+        if number == 0 {
+            let _ = writeln!(text, "|{}", "---|".repeat(row.len()));
+        }
     }
 }
 
@@ -93,12 +101,7 @@ fn shapes(shapes: &[Shaped], text: &mut String) {
 /// A table with its header first, and notes below it.
 fn section<const N: usize>(title: &str, rows: &[[String; N]], notes: &[String], text: &mut String) {
     let _ = writeln!(text, "\n## {title}\n");
-    for (number, row) in rows.iter().enumerate() {
-        let _ = writeln!(text, "| {} |", row.join(" | "));
-        if number == 0 {
-            let _ = writeln!(text, "|{}", "---|".repeat(row.len()));
-        }
-    }
+    table(rows, text);
     for note in notes {
         let _ = writeln!(text, "\n{}.", capitalized(note));
     }
@@ -109,7 +112,7 @@ fn method(comparison: &Comparison, side: &RunResult, text: &mut String) {
     let _ = writeln!(
         text,
         "\n## Method\n\n`{}`, {}.\n\nOn {}; {}. Records of {} over {} partitions; {} × {} at each \
-         rate, in alternating order, each after a pause. Latency counts from the moment at \
+         rate, in alternating order, each on a settled drive. Latency counts from the moment at \
          which a record was due. Every acknowledged record was read back and verified.",
         comparison.command,
         date(side.started_ms),

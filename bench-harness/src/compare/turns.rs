@@ -2,28 +2,26 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::io;
 use std::time::Duration;
 
 use ringlane_reactor::termination_requested;
 
+use super::settling::{Settler, Settling};
+use super::shapes::load_title;
 use super::verdict::needs_more_rounds;
-use super::{Contender, Plan, Run, Shape, WarmUp, preheat, ratios};
+use super::{Contender, Plan, Run, Shape, WarmUp, forecast, preheat, ratios};
 use crate::agents::Outcome;
-use crate::brokers::{HostLoad, Stopwatch, settle_disk, sync_disk};
+use crate::brokers::HostLoad;
 use crate::extras::{Commit, Extras};
-use crate::generator::{Job, Options, measure_through};
+use crate::generator::{Job, Measured, Options, measure_through};
 use crate::host::HostFacts;
 use crate::output;
 use crate::result::RunResult;
 use crate::scenario::Scenario;
+use crate::terminal::thousands;
 use crate::units::Rate;
 use crate::workload::Durability;
-
-/// The time of a turn beyond its load: settling the disk, creating topics, verifying.
-pub(super) const OVERHEAD: Duration = Duration::from_secs(3);
-
-/// By default, both brokers begin to delete after a minute.
-const DELETIONS_MAX: Duration = Duration::from_secs(120);
 
 /// A broker that acknowledges less than this share of a rate is overloaded, not unlucky.
 const OVERLOADED_SHARE: f64 = 0.8;
@@ -61,20 +59,28 @@ pub(super) struct Step {
 impl Step {
     /// The plan's extras, as the load changes them.
     fn extras(&self, plan: &Plan) -> Extras {
+        let extras = Extras { sustain: plan.sustain_for(&self.scenario), ..plan.extras };
         match self.purpose {
             Purpose::FlatOut | Purpose::Shape(Shape::ManyPartitions | Shape::NoLinger) => {
-                Extras { sticky: None, ..plan.extras }
+                Extras { sticky: None, ..extras }
             }
             Purpose::Shape(Shape::QuorumCommit) => {
-                Extras { commit: Some(Commit::Quorum), ..plan.extras }
+                Extras { commit: Some(Commit::Quorum), ..extras }
             }
-            _ => plan.extras,
+            _ => extras,
+        }
+    }
+
+    fn title(&self) -> String {
+        match self.purpose {
+            Purpose::Shape(shape) => shape.title(&self.scenario),
+            _ => load_title(&self.scenario),
         }
     }
 
     /// The estimated time for `turns` turns.
     pub(super) fn length(&self, turns: usize) -> Duration {
-        (self.scenario.warm_up.0 + self.scenario.duration.0 + OVERHEAD) * turns as u32
+        forecast::trial(&self.scenario) * turns as u32
     }
 }
 
@@ -116,8 +122,8 @@ impl<'a> Turns<'a> {
 pub(super) struct Runner<'a> {
     pub(super) plan: &'a Plan,
     pub(super) host: &'a HostFacts,
-    pub(super) since: Stopwatch,
     pub(super) contenders: &'a [Contender],
+    settler: RefCell<Settler>,
     /// Set once the host has also disturbed a repeat. Further repeats would fare no better.
     is_host_noisy: Cell<bool>,
     /// The warm-up for the first rate, by broker and durability. It serves the higher rates too.
@@ -128,11 +134,21 @@ impl<'a> Runner<'a> {
     pub(super) fn new(
         plan: &'a Plan,
         host: &'a HostFacts,
-        since: Stopwatch,
         contenders: &'a [Contender],
-    ) -> Self {
+    ) -> io::Result<Self> {
         let (is_host_noisy, warm_ups) = Default::default();
-        Self { plan, host, since, contenders, is_host_noisy, warm_ups }
+        let settler = RefCell::new(Settler::new(plan.data_directories())?);
+        Ok(Self { plan, host, contenders, settler, is_host_noisy, warm_ups })
+    }
+
+    pub(super) fn settling(&self) -> Settling {
+        self.settler.borrow().summary
+    }
+
+    fn add_written(&self, scenario: &Scenario, records: u64) {
+        let (shortest, longest) = scenario.record_size.range();
+        let replicas = u64::from(self.plan.extras.replicas.unwrap_or(1).unsigned_abs());
+        self.settler.borrow_mut().add_written(records * shortest.midpoint(longest) * replicas);
     }
 
     /// Warms a series up for the load of `step`. `firsts` are the brokers' first warm-ups.
@@ -151,36 +167,23 @@ impl<'a> Runner<'a> {
         let first = first.expect("every broker is warmed up before the first load");
         let load = (&step.scenario, step.extras(self.plan));
         let warm_up = preheat::with_load(self.plan, broker, durability, load, first)?;
+        self.add_written(&step.scenario, warm_up.records);
+        self.plan.progress.complete(forecast::warm_up(self.plan.warm_up_max));
         self.warm_ups.borrow_mut().insert(key, warm_up.clone());
         Ok(warm_up)
     }
 
     /// Whether something of this length ends within the plan's time.
     pub(super) fn has_time_for(&self, length: Duration) -> bool {
-        self.since.elapsed() + length <= self.plan.within.0
+        self.plan.progress.elapsed() + length <= self.plan.within.0
     }
 
     /// Waits until the disks have done what the last turn left to them. Returns a warning if
-    /// a broker has not finished its deletions in time.
+    /// that has taken too long.
     pub(super) fn settle(&self) -> Result<Option<String>, String> {
-        let (plan, since, mut warning) = (self.plan, Stopwatch::start(), None);
-        settle_disk(&plan.work[0])?;
-        for broker in self.contenders {
-            let (name, mut checks) = (&broker.name, 0);
-            while !termination_requested() && broker.is_deleting()? {
-                if since.elapsed() > DELETIONS_MAX {
-                    warning = Some(format!("{name} was still deleting an earlier turn's files"));
-                    break;
-                }
-                checks += 1;
-                if checks == 5 {
-                    plan.say(&format!("waiting for {name} to delete the last turn's files ..."));
-                }
-                settle_disk(&plan.work[0])?;
-            }
-        }
-        plan.work.iter().try_for_each(|directory| sync_disk(directory))?;
-        Ok(warning)
+        let Plan { work, progress, .. } = self.plan;
+        let settled = self.settler.borrow_mut().settle(work, self.contenders, progress);
+        settled.map_err(|error| error.to_string())
     }
 
     /// Fills `all` with runs. They remain if a later one fails.
@@ -190,6 +193,9 @@ impl<'a> Runner<'a> {
         all: &mut [Turns<'_>],
         first_warm_ups: &[WarmUp],
     ) -> Result<(), String> {
+        if !all.is_empty() {
+            self.plan.progress.announce(&step.title());
+        }
         for turns in all.iter_mut() {
             turns.warm_up = self.warm_up(step, turns.series, first_warm_ups)?;
         }
@@ -202,7 +208,8 @@ impl<'a> Runner<'a> {
         let mut rounds = step.rounds;
         for round in 0.. {
             if round == rounds && self.deserves_more_rounds(step, all, rounds) {
-                self.plan.say("the rounds vary too much for a verdict, so two more follow");
+                self.plan.detail("the rounds vary too much for a verdict, so two more follow");
+                self.plan.progress.plan(step.length(2 * all.len()));
                 rounds += 2;
             } else if round == rounds {
                 break;
@@ -213,6 +220,8 @@ impl<'a> Runner<'a> {
                 // Above a broker's limit, more rounds would show the same.
                 if step.purpose != Purpose::Higher || turns.shortfall().is_none() {
                     self.take_turn(&Step { rounds, ..step.clone() }, turns, turns_left)?;
+                } else {
+                    self.plan.progress.skip(step.length(1));
                 }
             }
         }
@@ -231,7 +240,7 @@ impl<'a> Runner<'a> {
         self.plan.may_add_rounds
             && step.purpose != Purpose::Higher
             && rounds < 2 * step.rounds
-            && self.has_time_for(step.length(2 * all.len()))
+            && self.has_time_for(self.plan.progress.left() + step.length(2 * all.len()))
             && all.iter().any(|one| all.iter().any(|other| is_open(one, other)))
     }
 
@@ -245,7 +254,8 @@ impl<'a> Runner<'a> {
             && is_worth_repeating(step.purpose, &run.0, self.is_host_noisy.get())
             && self.has_time_for(step.length(left))
         {
-            self.plan.say(&format!("round {round}/{} once more: {problem}", step.rounds));
+            self.plan.detail(&format!("round {round}/{} once more: {problem}", step.rounds));
+            self.plan.progress.plan(step.length(1));
             turns.repeated.push(format!("round {round}, in which {problem}"));
             let was_disturbed = run.0.is_disturbed();
             (run, load) = self.run(step, turns.series, round, 1)?;
@@ -270,15 +280,11 @@ impl<'a> Runner<'a> {
         repeats: usize,
     ) -> Result<(Run, HostLoad), String> {
         let (plan, rate, target) = (self.plan, step.scenario.rate, &broker.name);
-        let mode = durability.to_string();
-        let load = match step.purpose {
-            Purpose::Shape(shape) => shape.name(),
-            _ => format!("{rate}/s"),
-        };
-        let name = format!("{mode:<10} {load} round {round}/{} {target:<14}", step.rounds);
+        let name = format!("{}: {target}, round {round}/{}", step.title(), step.rounds);
+        plan.progress.show(&name);
+        let unsettled = self.settle()?;
         let (job, options) =
             plan.job(broker, durability, (&step.scenario, step.extras(plan)), &name);
-        let unsettled = self.settle()?;
         let outcome = plan.watched(broker, || take(step.purpose, broker, &job, &options))?;
         let host = broker.fleet.broker_host().unwrap_or_else(|| self.host.clone());
         let mut result = outcome.result(target, (&job, &options), host);
@@ -287,7 +293,9 @@ impl<'a> Runner<'a> {
         if let Some(declared) = broker.declared {
             result.durability = declared.to_string();
         }
-        plan.say(&format!("{name}  {}", ratios::in_a_line(&result)));
+        self.add_written(&step.scenario, measured.counts.sent.all);
+        plan.progress.complete(step.length(1));
+        plan.detail(&format!("{name}, {durability}: {}", trial_in_a_line(&result, &measured)));
         if matches!(step.purpose, Purpose::Base | Purpose::Higher) {
             let folder = format!("round-{round}{}", "-again".repeat(repeats));
             let directory = plan.side(durability, rate, target).join(folder);
@@ -299,6 +307,16 @@ impl<'a> Runner<'a> {
             _ => Ok(((result, measured), outcome.host_load)),
         }
     }
+}
+
+fn trial_in_a_line(result: &RunResult, measured: &Measured) -> String {
+    let line = ratios::in_a_line(result);
+    if result.rates.asked_per_s.is_some() {
+        return line;
+    }
+    let warm_up = measured.counts.sent.all - measured.counts.sent.measured;
+    let [rate, warm_up] = [result.rates.acknowledged_per_s, warm_up as f64].map(thousands);
+    format!("{rate} records/s for {:.0} s, after {warm_up} records  {line}", result.seconds)
 }
 
 /// Every second round is reversed, so that neither broker always follows the other, and a steady

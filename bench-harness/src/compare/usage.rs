@@ -12,6 +12,9 @@ const BUSY_SHARE: f64 = 0.85;
 /// If the drive wrote less than this share of the records, the page cache absorbed the load.
 const WRITTEN_SHARE_MIN: f64 = 0.9;
 
+/// An acknowledgement that takes this long has met a stall.
+pub(super) const STALL_US: f64 = 100_000.0;
+
 /// One side under one load. What was not measured is null.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Usage {
@@ -25,6 +28,8 @@ pub(crate) struct Usage {
     network_megabytes_per_s: Option<f64>,
     network_share: Option<f64>,
     generator_cpu_share: Option<f64>,
+    /// At a fixed rate, the seconds in which an acknowledgement took [`STALL_US`] or more.
+    pub(super) stalled_seconds: Option<usize>,
 }
 
 impl Usage {
@@ -47,6 +52,10 @@ impl Usage {
             network_megabytes_per_s: mean(|load| Some(load.network_bytes_per_s? / 1e6)),
             network_share: mean(|load| load.network_share),
             generator_cpu_share: side.generator.busiest_core,
+            stalled_seconds: side.rates.asked_per_s.map(|_| {
+                let seconds = side.intervals.iter();
+                seconds.filter(|second| second.produce_latency_us.max >= STALL_US).count()
+            }),
         }
     }
 
@@ -75,6 +84,14 @@ impl Usage {
         let busy = self.shares().into_iter().filter(|(_, share)| *share >= Some(BUSY_SHARE));
         let names: Vec<&str> = busy.map(|(name, _)| name).collect();
         if names.is_empty() { "none seen".into() } else { names.join(", ") }
+    }
+
+    /// Whether the drive is seen to have written too little for the rate to be sustained.
+    pub(super) fn is_burst(&self, side: &RunResult) -> bool {
+        let is_measured = self.drive_megabytes_per_s.is_some();
+        is_measured
+            && side.scenario["compression"] == "none"
+            && self.page_cache_note(side).is_some()
     }
 
     /// Says so if a closed loop of `side` was too short to reach the drive's limit.

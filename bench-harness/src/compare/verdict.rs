@@ -15,6 +15,9 @@ const RESOLUTION: f64 = 1.25;
 /// The 97.5th percentile of Student's t, by degrees of freedom from 1.
 const STUDENT: [f64; 10] = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228];
 
+/// The reason for no conclusion when only the interval is too wide.
+pub(super) const VARYING: &str = "the rounds vary too much";
+
 /// What is known of the second broker's figure, compared with the first's.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Verdict {
@@ -64,7 +67,7 @@ pub(super) fn decide(ratio: f64, rounds: &[f64], mut obstacles: Vec<String>) -> 
     } else if is_small && low > 1.0 / RESOLUTION && high < RESOLUTION {
         Verdict::NoDifference
     } else {
-        Verdict::NoConclusion(vec!["the rounds vary too much".into()])
+        Verdict::NoConclusion(vec![VARYING.into()])
     }
 }
 

@@ -50,13 +50,16 @@ fn report(level: Judged) -> Report {
     report
 }
 
-/// Asserts that `text` is above the page's first chart, in the summary's lead, and in the pictures
-/// of the produce latency.
-fn assert_said_everywhere(report: &Report, text: &str) {
+/// Asserts that `cell` is in or below the table that the page and the summary open with, and that
+/// `text` is among their verdicts, in `compare.json`, and in the pictures of the produce latency.
+fn assert_said_everywhere(report: &Report, cell: &str, text: &str) {
     let (page, summary) = (page_with(report), summary_with(report));
+    for top in [page.split("<figure>").next(), summary.split("\n![]").next()] {
+        assert!(top.is_some_and(|top| top.contains(cell)), "not {cell:?} in {top:?}");
+    }
     let mut places = vec![
-        page.split("<figure>").next().expect("a top").to_owned(),
-        summary.split("\n|").next().expect("a lead").to_owned(),
+        page.split("<h2>Verdicts").nth(1).expect("verdicts").to_owned(),
+        summary.split("## Verdicts").nth(1).expect("verdicts").to_owned(),
         report.to_json()["conclusions"].to_string(),
     ];
     let pictures = report_pictures(report).into_iter().filter(|(name, _)| name.contains("latency"));
@@ -68,21 +71,36 @@ fn assert_said_everywhere(report: &Report, text: &str) {
 #[test]
 fn a_winner_is_named_with_an_interval() {
     let report = report(judged(2, true, |_, _| {}));
-    assert_said_everywhere(&report, "ahead is a, 2.00× (2.00–2.00)");
+    assert_said_everywhere(&report, "2.00× (2.00–2.00) ahead", "ahead is a, 2.00× (2.00–2.00)");
     let level = &report.to_json()["levels"][0];
     assert!(level["verdicts"][0]["ahead"] == "a" && level["ratios"][0]["low"].is_number());
     assert_eq!(report.levels[0].word("broker memory"), "no conclusion", "the heap is fixed");
 }
 
 #[test]
+fn a_lead_above_one_favours_the_first_broker_in_every_row() {
+    let level = judged(2, true, |_, run| run.rates.acknowledged_per_s /= 2.0);
+    assert_eq!(level.lead("acknowledged rate").as_deref(), Some("0.50× (0.50–0.50) behind"));
+    let table = report(level).table();
+    assert_eq!(table[0], ["load", "a", "b", "a's lead (95 %)"]);
+    let lead = "2.00× (2.00–2.00) ahead";
+    assert_eq!(table[1], ["1,000/s: produce p50", "1.00 ms", "2.00 ms", lead]);
+}
+
+#[test]
 fn equal_brokers_have_no_difference() {
-    assert_said_everywhere(&report(judged(1, true, |_, _| {})), "no difference (1.00–1.00)");
+    let report = report(judged(1, true, |_, _| {}));
+    assert_said_everywhere(&report, "1.00× (1.00–1.00) no difference", "no difference (1.00–1.00)");
 }
 
 #[test]
 fn a_cold_broker_prevents_a_conclusion() {
     let report = report(judged(3, false, |_, _| {}));
-    assert_said_everywhere(&report, "no conclusion, because b was not warm");
+    assert_said_everywhere(
+        &report,
+        "conclusion at 1,000 records/s: b was not warm",
+        "no conclusion, because b was not warm",
+    );
     assert!(!page_with(&report).contains('×'));
 }
 
@@ -91,7 +109,7 @@ fn an_invalid_trial_is_marked_and_a_pausing_host_is_reported_once() {
     let report = report(judged(3, true, |_, run| {
         (run.valid, run.invalid) = (false, vec!["the generator was behind its schedule".into()]);
     }));
-    assert_said_everywhere(&report, "a had an invalid trial (disturbed)");
+    assert_said_everywhere(&report, "1.00 ms (invalid)", "a had an invalid trial (disturbed)");
     let summary = summary_with(&report);
     assert_eq!(summary.matches("host disturbed 1 of 2 results").count(), 1, "{summary}");
     assert!(!summary.contains("behind its schedule"), "{summary}");

@@ -1,22 +1,25 @@
 //! The conductor of a run: see the folder's head. `completion.rs` decides when it is over.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::sync::mpsc;
 use std::time::Duration;
 
 use ringlane_reactor::{Instant, Mailbox, Queue, Reactor, Sender, Task, read_to_string};
 
+use super::backlog::BacklogBound;
 use super::breakdown::Breakdown;
 use super::completion::{Completion, Ending, Totals};
 use super::drain::Drain;
-use super::plan::Times;
+use super::plan::{SharedTimes, Times};
 use super::remote::Remote;
 use super::setup::{Prepared, prepare};
 use super::shard_job::ShardJob;
+use super::steady_state::{Gauge, Reading, SteadyState};
 use super::streams::Streams;
 use super::tally::{Counts, Interval};
-use super::worker::{End, Order, Report};
+use super::worker::{End, Order, PROGRESS_PERIOD, Report};
 use super::{Measured, Snapshot};
 use crate::brokers::{Window, drop_from_page_cache};
 use crate::percentiles::interval_length;
@@ -26,6 +29,12 @@ use crate::verify::Faults;
 
 /// From the last shard's readiness to the first record.
 const START_DELAY: Duration = Duration::from_millis(100);
+
+/// A change of the measured time is decided this long ahead, so that every shard knows of it.
+const NOTICE: Duration = Duration::from_millis(400);
+
+/// The measured time is this far away while the warm-up's end is not known.
+const UNDECIDED: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Two clocks were read at the same moment if reading them took no longer than this.
 const CLOCK_READ_MAX: Duration = Duration::from_millis(1);
@@ -110,19 +119,41 @@ async fn measure(
         drop_from_page_cache(&job.server_pids, topic)?;
     }
     let times = Times::new(start(reactor, inbox, remote.as_ref()).await?, &job.scenario);
-    tell_all(orders, || Order::Start(times)).await;
+    // A coordinator samples the brokers at fixed times.
+    let extension = job.extras.sustain.filter(|time| remote.is_none() && !time.0.is_zero());
+    let mut steady = extension.map(|time| {
+        (SteadyState::new(&job.scenario, time.0), Gauge::new(&job.scenario, &job.server_pids))
+    });
+    let board = Rc::new(RefCell::new(vec![Counts::default(); orders.len()]));
+    let mut watch = Watch::new(job, times, remote, (inbox, orders), &board);
+    let mut step = Step::Continue(());
+    if let Some((steady, gauge)) = &mut steady {
+        tell_all(orders, || Order::Start(times.measuring_from(times.start + UNDECIDED))).await;
+        step = watch.extend_warm_up(job, reactor, steady, gauge).await;
+        tell_all(orders, || Order::Measure(watch.times.get())).await;
+    } else {
+        tell_all(orders, || Order::Start(times)).await;
+    }
+    let times = watch.times.get();
     for watcher in &watchers {
         let window = (times.window_start - reactor.now(), times.window_end - times.window_start);
         let _ = watcher.send(window);
     }
-    let board = Rc::new(RefCell::new(vec![Counts::default(); orders.len()]));
-    let sampler = Sampler::start(job, reactor, times, board.clone());
-    let mut watch = Watch::new(job, times, remote);
-    let stopped = watch.until_over(job, reactor, inbox, &board).await;
+    let sampler = Sampler::start(job, reactor, watch.times.clone(), board.clone());
+    if let Some((steady, gauge)) = steady.as_ref().filter(|_| step.is_continue()) {
+        step = watch.extend_window(job, reactor, steady, gauge).await;
+    }
+    let stopped = loop {
+        match step {
+            Step::Break(stopped) => break stopped,
+            Step::Continue(()) => step = watch.take_report(job, reactor).await,
+        }
+    };
+    let times = watch.times.get();
     sampler.finish().await;
     let window = reactor.now().min(times.window_end) - times.window_start;
     tell_all(orders, || Order::End).await;
-    let mut ends = watch.ends(inbox, orders.len()).await;
+    let mut ends = watch.ends().await;
     job.live.end();
     let mut snapshots = sampler.snapshots.take();
     // A snapshot is taken before the shards have told theirs.
@@ -167,72 +198,144 @@ async fn start(
 }
 
 /// What the conductor knows of the run under way.
-struct Watch {
+struct Watch<'a> {
+    inbox: &'a Inbox,
+    orders: &'a [Sender<Order>],
+    /// The latest counts of each shard.
+    board: &'a RefCell<Vec<Counts>>,
     remote: Option<Remote>,
-    times: Times,
+    times: SharedTimes,
     intervals: Vec<Interval>,
     /// The counts at each boundary, and how many shards have told theirs.
     boundaries: Vec<(Counts, usize)>,
     /// `None` if the topics are shared: only the coordinator has the counts of all generators.
     completion: Option<Completion>,
+    backlog: Option<BacklogBound>,
 }
 
-impl Watch {
-    fn new(job: &ShardJob, times: Times, remote: Option<Remote>) -> Self {
+/// Breaks when the run is over, with the reason if it was stopped.
+type Step = ControlFlow<Option<String>>;
+
+impl<'a> Watch<'a> {
+    fn new(
+        job: &ShardJob,
+        times: Times,
+        remote: Option<Remote>,
+        (inbox, orders): (&'a Inbox, &'a [Sender<Order>]),
+        board: &'a RefCell<Vec<Counts>>,
+    ) -> Self {
         let completion = job.role.is_none().then(|| Completion::new(&job.scenario, times.start));
-        Self { remote, times, intervals: Vec::new(), boundaries: Vec::new(), completion }
+        let producers = job.scenario.producers * job.client_sets();
+        let is_bounded = job.extras.sustain.is_some() && job.role.is_none();
+        let backlog = is_bounded.then(|| BacklogBound::new(&job.scenario, producers, orders.len()));
+        let (times, intervals, boundaries) = (Rc::new(Cell::new(times)), Vec::new(), Vec::new());
+        Self { inbox, orders, board, remote, times, intervals, boundaries, completion, backlog }
     }
 
-    /// Why it was stopped, if it was.
-    async fn until_over(
+    /// Follows the run until the warm-up can end, and moves the measured time after that.
+    async fn extend_warm_up(
         &mut self,
         job: &ShardJob,
         reactor: &Reactor,
-        inbox: &Inbox,
-        board: &RefCell<Vec<Counts>>,
-    ) -> Option<String> {
+        steady: &mut SteadyState,
+        gauge: &Gauge,
+    ) -> Step {
+        let mut read_at = self.times.get().start;
         loop {
-            let (shard, report) = inbox.receive().await;
-            let (now, mut ending) = (reactor.now(), None);
-            match report {
-                Report::Progress(counts) => board.borrow_mut()[usize::from(shard)] = counts,
-                Report::Boundary(number, counts, interval) => self.take(number, counts, &interval),
-                Report::Interrupted => {
-                    return Some(format!("interrupted after {}", self.elapsed(now)));
-                }
-                Report::Failed(sentence) => return Some(sentence),
-                Report::Decided(decided) => ending = Some(decided),
-                Report::StartAt(_) => {}
-                Report::Ready | Report::Ended(_) => {
-                    unreachable!("a shard ends when it is told to")
-                }
-            }
-            let counts = Counts::sum(&*board.borrow());
-            let totals = Totals::from(&counts);
-            self.remote.iter().for_each(|remote| remote.set_totals(totals));
-            job.live.show(&self.times_for_live(now), &counts, self.intervals.last());
-            match ending.or_else(|| self.completion.as_mut()?.check(totals, now)) {
-                None => {}
-                Some(Ending::Complete) => return None,
-                Some(Ending::Stalled) => {
-                    let (patience, elapsed) = (job.scenario.patience, self.elapsed(now));
-                    let why = why_silent(job, reactor).await;
-                    return Some(format!(
-                        "the target has answered nothing for {patience} and was given up after {elapsed}{why}"
-                    ));
+            let step = self.take_report(job, reactor).await;
+            let now = reactor.now();
+            self.times.set(self.times.get().measuring_from(now + NOTICE));
+            step?;
+            if now >= read_at {
+                read_at = now + PROGRESS_PERIOD / 2;
+                if steady.ends_warm_up(self.read(reactor, gauge)) {
+                    return Step::Continue(());
                 }
             }
         }
     }
 
+    /// Follows the run until shortly before the measured time ends, and adds intervals to that
+    /// while they are needed.
+    async fn extend_window(
+        &mut self,
+        job: &ShardJob,
+        reactor: &Reactor,
+        steady: &SteadyState,
+        gauge: &Gauge,
+    ) -> Step {
+        loop {
+            let mut times = self.times.get();
+            while reactor.now() + NOTICE < times.window_end {
+                self.take_report(job, reactor).await?;
+            }
+            let is_in_time = reactor.now() + NOTICE / 2 < times.window_end;
+            if !is_in_time || !steady.needs_more_time(self.read(reactor, gauge)) {
+                return Step::Continue(());
+            }
+            times.window_end = times.window_end + interval_length(job.scenario.duration.0);
+            self.times.set(times);
+            tell_all(self.orders, || Order::Extend(times)).await;
+        }
+    }
+
+    fn totals(&self) -> Totals {
+        Totals::from(&Counts::sum(&*self.board.borrow()))
+    }
+
+    fn read(&self, reactor: &Reactor, gauge: &Gauge) -> Reading {
+        gauge.read(reactor, self.totals(), reactor.now() - self.times.get().start)
+    }
+
+    /// Waits for the next report of a shard, and acts on it.
+    async fn take_report(&mut self, job: &ShardJob, reactor: &Reactor) -> Step {
+        let (shard, report) = self.inbox.receive().await;
+        let (now, mut ending) = (reactor.now(), None);
+        match report {
+            Report::Progress(counts) => self.take_progress(usize::from(shard), counts, now).await,
+            Report::Boundary(number, counts, interval) => self.take(number, counts, &interval),
+            Report::Interrupted => {
+                return Step::Break(Some(format!("interrupted after {}", self.elapsed(now))));
+            }
+            Report::Failed(sentence) => return Step::Break(Some(sentence)),
+            Report::Decided(decided) => ending = Some(decided),
+            Report::StartAt(_) => {}
+            Report::Ready | Report::Ended(_) => unreachable!("a shard ends when it is told to"),
+        }
+        let counts = Counts::sum(&*self.board.borrow());
+        let totals = Totals::from(&counts);
+        self.remote.iter().for_each(|remote| remote.set_totals(totals));
+        job.live.show(&self.times_for_live(now), &counts, self.intervals.last());
+        match ending.or_else(|| self.completion.as_mut()?.check(totals, now)) {
+            None => Step::Continue(()),
+            Some(Ending::Complete) => Step::Break(None),
+            Some(Ending::Stalled) => {
+                let (patience, elapsed) = (job.scenario.patience, self.elapsed(now));
+                let why = why_silent(job, reactor).await;
+                Step::Break(Some(format!(
+                    "the target has answered nothing for {patience} and was given up after \
+                     {elapsed}{why}"
+                )))
+            }
+        }
+    }
+
+    async fn take_progress(&self, shard: usize, counts: Counts, now: Instant) {
+        self.board.borrow_mut()[shard] = counts;
+        if let Some(backlog) = &self.backlog {
+            let credit = backlog.credit(self.totals(), now - self.times.get().start);
+            self.orders[shard].send(Order::Limit(counts.sent.all.saturating_add(credit))).await;
+        }
+    }
+
     /// Since the first record, left of the warm-up, and of the whole run.
     fn times_for_live(&self, now: Instant) -> (Duration, Duration, Duration) {
-        let warm_up_left = self.times.window_start - now;
-        (now - self.times.start, warm_up_left, self.times.window_end - self.times.start)
+        let Times { start, window_start, window_end } = self.times.get();
+        (now - start, window_start - now, window_end - start)
     }
 
     fn elapsed(&self, now: Instant) -> String {
-        format!("{:.1} s", (now - self.times.start).as_secs_f64())
+        format!("{:.1} s", (now - self.times.get().start).as_secs_f64())
     }
 
     fn take(&mut self, number: usize, counts: Counts, interval: &Interval) {
@@ -256,10 +359,10 @@ impl Watch {
     }
 
     /// What each shard has at its end, and the latencies it had not told yet.
-    async fn ends(&mut self, inbox: &Inbox, shards: usize) -> Vec<End> {
+    async fn ends(&mut self) -> Vec<End> {
         let mut ends = Vec::new();
-        while ends.len() < shards {
-            match inbox.receive().await.1 {
+        while ends.len() < self.orders.len() {
+            match self.inbox.receive().await.1 {
                 Report::Ended(end) => ends.push(*end),
                 Report::Boundary(number, counts, interval) => self.take(number, counts, &interval),
                 _ => {}
@@ -339,7 +442,7 @@ struct Sampler {
     server_pids: Vec<u32>,
     board: Rc<RefCell<Vec<Counts>>>,
     snapshots: Rc<RefCell<Vec<Snapshot>>>,
-    times: Times,
+    times: SharedTimes,
     task: RefCell<Option<Task<()>>>,
 }
 
@@ -347,7 +450,7 @@ impl Sampler {
     fn start(
         job: &ShardJob,
         reactor: &Reactor,
-        times: Times,
+        times: SharedTimes,
         board: Rc<RefCell<Vec<Counts>>>,
     ) -> Rc<Self> {
         let sampler = Rc::new(Self {
@@ -360,14 +463,21 @@ impl Sampler {
         });
         let own = sampler.clone();
         let task = reactor.spawn(Queue::Client, async move {
-            let mut next = own.times.window_start;
-            while next < own.times.window_end {
-                own.reactor.sleep_until(next).await;
-                let is_first = own.snapshots.borrow().is_empty();
-                own.take(is_first).await;
-                next = next + interval_length(own.times.window_end - own.times.window_start);
+            let times = own.times.get();
+            let (mut next, length) =
+                (times.window_start, interval_length(times.window_end - times.window_start));
+            loop {
+                own.reactor.sleep_until(next.min(own.times.get().window_end)).await;
+                let end = own.times.get().window_end;
+                if next >= end && own.reactor.now() >= end {
+                    break;
+                }
+                if own.reactor.now() >= next {
+                    let is_first = own.snapshots.borrow().is_empty();
+                    own.take(is_first).await;
+                    next = next + length;
+                }
             }
-            own.reactor.sleep_until(own.times.window_end).await;
             own.take(true).await;
         });
         *sampler.task.borrow_mut() = Some(task);
@@ -399,7 +509,7 @@ impl Sampler {
     /// A last snapshot, when the run ended before its time.
     async fn finish(&self) {
         let task = self.task.borrow_mut().take();
-        let is_early = self.reactor.now() < self.times.window_end;
+        let is_early = self.reactor.now() < self.times.get().window_end;
         drop(task);
         if is_early && self.latest().is_some() {
             self.take(true).await;

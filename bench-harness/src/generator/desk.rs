@@ -11,7 +11,7 @@ use ringlane_client::{Error, ProducerRecord};
 use ringlane_reactor::Instant;
 
 use super::outgoing::{Outgoing, Waiting};
-use super::plan::{Place, Placer, Run, Times, key_bytes};
+use super::plan::{Place, Placer, Run, SharedTimes, key_bytes};
 use super::send::Senders;
 use super::transact::Lanes;
 use crate::record::{Stamp, write};
@@ -23,19 +23,23 @@ const BLOCKED_MIN: Duration = Duration::from_micros(100);
 pub(super) struct Desk {
     pub(super) senders: Rc<Senders>,
     pub(super) run: Run,
-    pub(super) times: Times,
+    pub(super) times: SharedTimes,
     pub(super) placer: Placer,
     /// When a producer last had room again: what was meant to be sent before is late through no fault of ours.
     unblocked_at: Cell<Instant>,
+    /// One moment on both clocks.
+    wall_clock: (Instant, i64),
 }
 
 impl Desk {
-    pub(super) fn new(senders: &Rc<Senders>, run: Run, times: Times) -> Self {
+    pub(super) fn new(senders: &Rc<Senders>, run: Run, times: SharedTimes) -> Self {
         let mut placer = Placer::new(&senders.job.scenario, senders.job.client_sets(), run.id);
         if senders.job.extras.sticky == Some(true) {
             placer = placer.sticky(senders.job.scenario.batch_size.0);
         }
-        Self { senders: senders.clone(), run, times, placer, unblocked_at: Cell::default() }
+        let wall_clock = (senders.reactor.now(), senders.reactor.wall_clock_ms());
+        let (senders, unblocked_at) = (senders.clone(), Cell::default());
+        Self { senders, run, times, placer, unblocked_at, wall_clock }
     }
 
     /// The record with this number in the schedule is due. `value` is scratch.
@@ -50,7 +54,7 @@ impl Desk {
         let place = self.placer.place(number);
         let senders = &self.senders;
         let lag = now - intended.max(self.unblocked_at.get());
-        senders.tally.sent(lag, self.times.is_measured(intended));
+        senders.tally.sent(lag, self.times.get().is_measured(intended));
         if lanes.take(&place, intended) {
             return Ok(());
         }
@@ -73,6 +77,7 @@ impl Desk {
         let record = ProducerRecord {
             key: key.as_ref().map(<[u8; 10]>::as_slice),
             value: Some(value),
+            timestamp: Some(self.wall_clock_ms()),
             ..ProducerRecord::default()
         };
         let topic = &self.run.topics[place.topic as usize];
@@ -102,18 +107,24 @@ impl Desk {
         Ok(waited >= BLOCKED_MIN)
     }
 
+    /// Returns the wall clock without reading it, which costs 2 % of a record.
+    fn wall_clock_ms(&self) -> i64 {
+        let (at, wall_clock_ms) = self.wall_clock;
+        wall_clock_ms + (self.senders.reactor.coarse_now() - at).as_millis() as i64
+    }
+
     /// Writes the value; its sequence and where its acknowledgement is waited for.
     fn write(&self, place: &Place, intended: Instant, value: &mut Vec<u8>) -> (u64, Rc<Waiting>) {
         let (senders, stream) = (&self.senders, self.placer.stream(place));
         let mut streams = senders.streams.borrow_mut();
         let outgoing = streams.entry(stream).or_insert_with(|| {
             let partition = stream / senders.job.scenario.producers;
-            Outgoing::open(&senders.reactor, &senders.tally, partition as usize, self.times)
+            Outgoing::open(&senders.reactor, &senders.tally, partition as usize, self.times.clone())
         });
         let sequence = outgoing.next_sequence;
         outgoing.next_sequence += 1;
         self.senders.body.borrow_mut().fill(value, place.len_bytes);
-        let intended = self.times.encode(intended);
+        let intended = self.times.get().encode(intended);
         write(value, &Stamp { run: self.run.id, stream, sequence, intended });
         (sequence, outgoing.waiting.clone())
     }

@@ -1,6 +1,7 @@
 //! The load generator: one shard a core, each with its own producers, readers and connections. The conductor, on the first
 //! shard, prepares the target, starts all at one moment, gathers what they report and decides when it is over.
 
+mod backlog;
 mod breakdown;
 mod clean_up;
 mod completion;
@@ -15,6 +16,7 @@ mod remote;
 mod send;
 mod setup;
 mod shard_job;
+mod steady_state;
 mod streams;
 mod tally;
 mod transact;

@@ -2,12 +2,14 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::rc::Rc;
 
 use ringlane_client::Delivery;
 use ringlane_reactor::{Instant, Notify, Queue, Reactor, Task};
 
-use super::plan::Times;
+use super::plan::SharedTimes;
 use super::tally::Tally;
 use crate::verify::Sent;
 
@@ -32,7 +34,12 @@ pub(super) struct Waiting {
 
 impl Outgoing {
     /// A stream into `partition`, counted over all topics.
-    pub(super) fn open(reactor: &Reactor, tally: &Tally, partition: usize, times: Times) -> Self {
+    pub(super) fn open(
+        reactor: &Reactor,
+        tally: &Tally,
+        partition: usize,
+        times: SharedTimes,
+    ) -> Self {
         let waiting = Rc::new(Waiting::default());
         let task = acknowledge(reactor.clone(), waiting.clone(), partition, tally.clone(), times);
         let acknowledger = reactor.spawn(Queue::Client, task);
@@ -75,21 +82,31 @@ async fn acknowledge(
     waiting: Rc<Waiting>,
     partition: usize,
     tally: Tally,
-    times: Times,
+    times: SharedTimes,
 ) {
+    // The records of a batch are acknowledged together, so the clock is read once after each wait.
+    let mut now = None;
     loop {
-        let news = waiting.news.notified();
         let first = waiting.queue.borrow_mut().pop_front();
-        let Some((delivery, intended, sequence)) = first else {
-            news.await;
+        let Some((mut delivery, intended, sequence)) = first else {
+            waiting.news.notified().await;
+            now = None;
             continue;
         };
         waiting.current.set(Some(sequence));
-        let outcome = delivery.await;
+        let outcome = poll_fn(|context| {
+            let poll = Pin::new(&mut delivery).poll(context);
+            now = now.filter(|_| poll.is_ready());
+            poll
+        });
+        let outcome = outcome.await;
         waiting.current.set(None);
-        let is_measured = times.is_measured(intended);
+        let is_measured = times.get().is_measured(intended);
         match outcome {
-            Ok(_) => tally.acknowledged(partition, reactor.now() - intended, is_measured),
+            Ok(_) => {
+                let latency = *now.get_or_insert_with(|| reactor.now()) - intended;
+                tally.acknowledged(partition, latency, is_measured);
+            }
             Err(error) => {
                 tally.count(|counts| counts.unacknowledged.add(is_measured));
                 tally.failed(&error);

@@ -1,5 +1,7 @@
 //! Who sends which record where. Pure: every shard works out the same plan and does its own part of it.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_client::murmur2;
@@ -123,6 +125,12 @@ impl Times {
         Self { start, window_start, window_end: window_start + scenario.duration.0 }
     }
 
+    /// The same, with the measured time beginning at `window_start`.
+    pub(super) fn measuring_from(self, window_start: Instant) -> Self {
+        let window_end = window_start + (self.window_end - self.window_start);
+        Self { window_start, window_end, ..self }
+    }
+
     /// The time that a record carries. It counts from the start, which all hosts share.
     pub(super) fn encode(&self, intended: Instant) -> Instant {
         Instant::default() + (intended - self.start)
@@ -138,6 +146,9 @@ impl Times {
         (self.window_start..self.window_end).contains(&intended)
     }
 }
+
+/// The times as the tasks of a shard see them. They change in a run with `sustain`.
+pub(super) type SharedTimes = Rc<Cell<Times>>;
 
 /// A record's place.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

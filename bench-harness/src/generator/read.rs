@@ -121,6 +121,11 @@ impl Readers {
         readers.into_iter().map(start).collect()
     }
 
+    /// Takes the times that replace those of the start.
+    pub(super) fn set_times(&self, times: Times) {
+        self.times.set(Some(times));
+    }
+
     async fn read(self: Rc<Self>, mut reader: Reader, begin: Instant) {
         let late_from = reader.is_late.then_some(begin);
         self.reactor.sleep_until(late_from.unwrap_or_default()).await;

@@ -9,9 +9,10 @@ use std::time::Duration;
 use ringlane_client::{Error, Producer, ProducerConfig};
 use ringlane_reactor::Reactor;
 
+use super::backlog::SendLimit;
 use super::desk::Desk;
 use super::outgoing::Outgoing;
-use super::plan::{Part, Run, Times};
+use super::plan::{Part, Run, SharedTimes};
 use super::shard_job::ShardJob;
 use super::tally::Tally;
 use super::transact::Lanes;
@@ -44,6 +45,7 @@ pub(super) struct Senders {
     pub(super) streams: RefCell<BTreeMap<Stream, Outgoing>>,
     /// Made before the start, because that takes long enough to delay the first records.
     pub(super) body: RefCell<Body>,
+    pub(super) limit: SendLimit,
 }
 
 impl Senders {
@@ -72,11 +74,12 @@ impl Senders {
         let body =
             RefCell::new(job.sample.clone().map_or_else(|| Body::random(run.id), Body::sample));
         let (reactor, tally) = (reactor.clone(), tally.clone());
-        Ok(Rc::new(Self { job, reactor, tally, producers, streams: RefCell::default(), body }))
+        let (streams, limit) = (RefCell::default(), SendLimit::default());
+        Ok(Rc::new(Self { job, reactor, tally, producers, streams, body, limit }))
     }
 
     /// Sends until the end of the measured time. What is left then is acknowledged in tasks beside it.
-    pub(super) async fn send(self: Rc<Self>, run: Run, times: Times) {
+    pub(super) async fn send(self: Rc<Self>, run: Run, times: SharedTimes) {
         let desk = Rc::new(Desk::new(&self, run, times));
         let lanes = Lanes::start(&desk);
         let outcome = match self.job.scenario.rate {
@@ -95,7 +98,7 @@ impl Senders {
         let scenario = &self.job.scenario;
         let arrival = scenario.arrival.clone();
         let (warm_up, duration) = (scenario.warm_up.0, scenario.duration.0);
-        let times = desk.times;
+        let times = desk.times.get();
         let part = self.job.part.unwrap_or(Part { index: 0, count: 1, seed: desk.run.id });
         // With shared topics, the producers' numbers already divide the schedule.
         let part = self.job.role.map_or(part, |_| Part { index: 0, count: 1, ..part });
@@ -133,21 +136,23 @@ impl Senders {
 
     /// The closed loop: a record is meant to be sent when there is room for it.
     async fn send_flat_out(&self, desk: &Desk, lanes: &Lanes) -> Result<(), Error> {
-        let times = desk.times;
-        self.reactor.sleep_until(times.start).await;
-        let mut value = Vec::new();
-        let producer = |number: u64| desk.placer.producer(number);
-        let numbers = desk.placer.numbers(|producer| self.producers.contains_key(&producer));
-        for (sent, number) in (1u64..).zip(numbers) {
-            let has_room = lanes.wait_for_room(producer(number)).await;
-            let now = self.reactor.now();
-            if now >= times.window_end || lanes.have_failed() {
+        self.reactor.sleep_until(desk.times.get().start).await;
+        let (mut value, mut sent) = (Vec::new(), 0);
+        for number in desk.placer.numbers(|producer| self.producers.contains_key(&producer)) {
+            while self.limit.is_reached(sent) && self.reactor.now() < desk.times.get().window_end {
+                self.limit.changed().await;
+            }
+            let has_room = lanes.wait_for_room(desk.placer.producer(number)).await;
+            // It is as old as this turn of the task, which is far less than a queue's latency.
+            let now = self.reactor.coarse_now();
+            if now >= desk.times.get().window_end || lanes.have_failed() {
                 break;
             }
             if !has_room {
                 continue;
             }
             desk.send(lanes, number, now, now, &mut value).await?;
+            sent += 1;
             if sent.is_multiple_of(u64::from(TURN_RECORDS)) {
                 self.reactor.yield_now().await;
             }

@@ -189,7 +189,7 @@ impl Lane {
         match producer.commit_transaction().await {
             Ok(()) => {
                 let latency = senders.reactor.now() - intended;
-                senders.tally.committed(latency, self.desk.times.is_measured(intended));
+                senders.tally.committed(latency, self.desk.times.get().is_measured(intended));
                 Ok(())
             }
             Err(error) => {
@@ -201,7 +201,7 @@ impl Lane {
     }
 
     fn count_unacknowledged(&self, intended: Instant) {
-        let is_measured = self.desk.times.is_measured(intended);
+        let is_measured = self.desk.times.get().is_measured(intended);
         self.desk.senders.tally.count(|counts| counts.unacknowledged.add(is_measured));
     }
 }

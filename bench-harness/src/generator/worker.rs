@@ -12,7 +12,7 @@ use super::breakdown::Breakdown;
 use super::completion::Ending;
 use super::drain::Drain;
 use super::history::History;
-use super::plan::{Run, Times};
+use super::plan::{Run, SharedTimes, Times};
 use super::read::{Connected, Readers};
 use super::send::Senders;
 use super::shard_job::ShardJob;
@@ -22,7 +22,7 @@ use crate::percentiles::interval_length;
 use crate::proc::{CpuTime, cpu_time};
 
 /// How often a shard tells how far it is.
-const PROGRESS_PERIOD: Duration = Duration::from_millis(100);
+pub(super) const PROGRESS_PERIOD: Duration = Duration::from_millis(100);
 
 /// What a shard is told.
 pub(super) enum Order {
@@ -30,6 +30,12 @@ pub(super) enum Order {
     Prepare(Box<Run>),
     /// Begin at these times.
     Start(Times),
+    /// The extended warm-up ends: these times replace those of the start.
+    Measure(Times),
+    /// The measured time ends later.
+    Extend(Times),
+    /// Send no more than so many records in all, until the next such order.
+    Limit(u64),
     /// End now, and report.
     End,
 }
@@ -113,10 +119,28 @@ pub(super) async fn run(
     let scenario = &worker.job.scenario;
     let reading = readers.start(connected.readers, times, times.start + scenario.backlog.0);
     let remembering = history.start(history_consumers, scenario.partitions, times.window_start);
-    let sending = worker.reactor.spawn(Queue::Client, senders.clone().send(*run, times));
-    let ticking = worker.tick(times);
-    let measuring = worker.measure_cpu(times);
-    while !matches!(orders.receive().await, Order::End) {}
+    let shared_times = Rc::new(Cell::new(times));
+    let sending = senders.clone().send(*run, shared_times.clone());
+    let sending = worker.reactor.spawn(Queue::Client, sending);
+    let mut ticking = worker.tick(times);
+    let mut measuring = worker.measure_cpu(shared_times.clone());
+    loop {
+        match orders.receive().await {
+            Order::Measure(times) => {
+                shared_times.set(times);
+                readers.set_times(times);
+                ticking = worker.tick(times);
+                measuring = worker.measure_cpu(shared_times.clone());
+            }
+            Order::Extend(times) => {
+                shared_times.set(times);
+                readers.set_times(times);
+            }
+            Order::Limit(records) => senders.limit.set(records),
+            Order::End => break,
+            Order::Prepare(_) | Order::Start(_) => unreachable!("a run starts once"),
+        }
+    }
     drop((sending, reading, remembering, ticking));
     readers.end(connected.members).await;
     let end = End {
@@ -174,14 +198,16 @@ impl Worker {
         })
     }
 
-    fn measure_cpu(&self, times: Times) -> CpuMeter {
+    fn measure_cpu(&self, times: SharedTimes) -> CpuMeter {
         let (reactor, span) = (self.reactor.clone(), Rc::new(Cell::new((None, None))));
         let of = span.clone();
         let task = self.reactor.spawn(Queue::Client, async move {
-            reactor.sleep_until(times.window_start).await;
+            reactor.sleep_until(times.get().window_start).await;
             let first = cpu_now(&reactor);
             of.set((first, None));
-            reactor.sleep_until(times.window_end).await;
+            while reactor.now() < times.get().window_end {
+                reactor.sleep_until(times.get().window_end).await;
+            }
             of.set((first, cpu_now(&reactor)));
         });
         CpuMeter { span, _task: task }

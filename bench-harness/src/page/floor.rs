@@ -3,8 +3,7 @@
 use super::parts::latencies;
 use super::text::escape;
 use super::{PRODUCE, curves_above};
-use crate::compare::{Report, Shape};
-use crate::terminal::thousands;
+use crate::compare::Report;
 
 /// Empty if no floor was measured.
 pub(super) fn section(report: &Report) -> String {
@@ -17,20 +16,19 @@ pub(super) fn section(report: &Report) -> String {
         let title = format!("Produce latency {}, durability disk", level.load());
         Some(curves_above(&title, level, PRODUCE, Some(defaults.floor(level)?)))
     });
-    let steady = defaults.shapes.iter().filter(|shaped| shaped.shape == Shape::Steady);
-    let levels: Vec<_> = durable().chain(steady.filter_map(|it| it.level.as_ref())).collect();
+    let shapes = defaults.shapes.iter().filter(|shaped| shaped.shape.has_floor());
+    let levels: Vec<_> = durable().chain(shapes.filter_map(|it| it.level.as_ref())).collect();
     let mut floors: Vec<_> = defaults.floors.iter().collect();
     floors.sort_by(|one, other| one.rate_per_s.total_cmp(&other.rate_per_s));
     let mut rows = Vec::new();
     for floor in floors {
-        let rate = thousands(floor.rate_per_s);
-        let level =
-            levels.iter().find(|it| it.sides[0].rates.asked_per_s == Some(floor.rate_per_s));
+        let load = floor.load();
+        let level = levels.iter().find(|level| floor.has_load_of(&level.sides[0]));
         let is_beaten = level.is_some_and(|level| defaults.floor(level).is_none());
         let name = if is_beaten { "bare server (no floor: a broker was faster)" } else { "floor" };
-        rows.push((format!("{rate}/s: {name}"), &floor.latency_us));
+        rows.push((format!("{load}: {name}"), &floor.latency_us));
         for side in level.iter().flat_map(|it| &it.sides).filter(|it| it.durability == "disk") {
-            let name = format!("{rate}/s: {}{}", escape(&side.target), side.mark());
+            let name = format!("{load}: {}{}", escape(&side.target), side.mark());
             rows.push((name, &side.produce_latency_us));
         }
     }
@@ -38,8 +36,8 @@ pub(super) fn section(report: &Report) -> String {
     format!(
         "<section>\n<h2>The floor</h2>\n<p>A bare server on a broker's disk makes one durable \
          write of all that has arrived, and answers over loopback. That much of a durable \
-         acknowledgement is the machine's. It was measured once, after the brokers' turns at each \
-         rate, without readers or replicas.</p>\n{}{}</section>\n",
+         acknowledgement is the machine's. It was measured once, after the brokers' trials and \
+         with their rate and linger, but without consumers or replicas.</p>\n{}{}</section>\n",
         chart.unwrap_or_default(),
         latencies("The floor, and the brokers that synced records at the same rate", &rows),
     )

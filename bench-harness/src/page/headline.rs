@@ -3,22 +3,34 @@
 use super::bars::{self, Bar, Group};
 use super::text::escape;
 use super::{END_TO_END, PRODUCE, capitalized, curve_chart, curves_above, ladder, shapes};
-use crate::compare::{Defaults, Limit};
+use crate::compare::{Defaults, Limit, Report, Shape};
 
-/// The section. Empty unless two brokers were measured at their defaults.
+/// What the page opens with: the table, and what an acknowledgement means.
+pub(super) fn table(report: &Report) -> String {
+    let paragraph = |class: &str, sentence: &String| {
+        format!("<p class=\"{class}\">{}.</p>\n", escape(&capitalized(sentence)))
+    };
+    let mut html: String = report.promises().iter().map(|text| paragraph("lead", text)).collect();
+    html.push_str("<table class=\"headline\">\n");
+    for (number, row) in report.table().into_iter().enumerate() {
+        let tag = if number == 0 { "th" } else { "td" };
+        let cells = row.iter().map(|cell| format!("<{tag}>{}</{tag}>", escape(cell)));
+        html.push_str(&format!("<tr>{}</tr>\n", cells.collect::<String>()));
+    }
+    html.push_str("</table>\n");
+    html.extend(report.table_notes().iter().map(|note| paragraph("note", note)));
+    html
+}
+
+/// The charts. Empty unless two brokers were measured at their defaults.
 pub(super) fn section(defaults: &Defaults) -> String {
     if defaults.common().is_none() {
         return String::new();
     }
     let figures: String = figures(defaults).into_iter().map(|(_, figure)| figure).collect();
     let note = |note: &String| format!("<li>{}.</li>\n", escape(&capitalized(note)));
-    format!(
-        "<section>\n<p class=\"lead\">Each at its default durability: {}.</p>\n{figures}{}\
-         <ul>\n{}</ul>\n</section>\n",
-        escape(&defaults.promises()),
-        table(defaults),
-        defaults.notes().iter().map(note).collect::<String>(),
-    )
+    let notes: String = defaults.notes().iter().map(note).collect();
+    format!("<section>\n{figures}<ul>\n{notes}</ul>\n</section>\n")
 }
 
 /// The figures in the page's order, each with the name of its file.
@@ -47,20 +59,16 @@ pub(super) fn figures(defaults: &Defaults) -> Vec<(&'static str, String)> {
     let [produce, read] =
         ["Produce", "End-to-end"].map(|it| format!("{it} latency {}", common.load()));
     let costs = [bars::DISK, bars::CPU, bars::MEMORY].map(|figure| figure.under_load(fastest));
+    figures.push(("latency", curves_above(&produce, common, PRODUCE, defaults.floor(common))));
+    for (name, shape) in [("no-linger", Shape::NoLinger), ("heavy", Shape::Heavy)] {
+        figures.extend(defaults.shape(shape).map(|(title, level)| {
+            let title = format!("Produce latency at {title}");
+            (name, curves_above(&title, level, PRODUCE, defaults.floor(level)))
+        }));
+    }
     figures.extend([
-        ("latency", curves_above(&produce, common, PRODUCE, defaults.floor(common))),
         ("end-to-end", curve_chart(&read, common, END_TO_END)),
         ("costs", bars::draw("Disk writes, CPU and memory", &costs)),
     ]);
     figures
-}
-
-fn table(defaults: &Defaults) -> String {
-    let mut html = "<table>\n".to_owned();
-    for (number, row) in defaults.table().into_iter().enumerate() {
-        let tag = if number == 0 { "th" } else { "td" };
-        let cells = row.map(|cell| format!("<{tag}>{}</{tag}>", escape(&cell))).concat();
-        html.push_str(&format!("<tr>{cells}</tr>\n"));
-    }
-    html + "</table>\n"
 }

@@ -65,10 +65,11 @@ pub(crate) fn page_with(report: &Report) -> String {
     let mut body = String::new();
     let title = title(comparison);
     body.push_str(&format!("<h1>{}</h1>\n", escape(&title)));
-    body.push_str(&subtitle(comparison));
     body.push_str(&problems(report));
-    body.push_str(&conclusions(report));
+    body.push_str(&headline::table(report));
+    body.push_str(&subtitle(comparison));
     body.push_str(&headline::section(defaults));
+    body.push_str(&conclusions(report));
     body.push_str(&shapes::section(defaults));
     body.push_str(&bottlenecks(report));
     body.push_str(&floor::section(report));
@@ -195,7 +196,7 @@ fn subtitle(comparison: &Comparison) -> String {
     let has_quorum = sides.any(|side| side.scenario["commit"] == "quorum");
     let count = |key: &str| side.scenario[key].as_u64().unwrap_or(1);
     format!(
-        "<p>Records of {}, {} partitions, replication factor {}{}. At a fixed rate, producers have a linger of {}{}. \
+        "<p>Records of {}, {} partitions, replication factor {}{}. Unless a load says otherwise, producers have a linger of {}{}. \
          <a href=\"#method\">Method</a></p>\n",
         escape(side.scenario["record-size"].as_str().unwrap_or("?")),
         count("topics") * count("partitions"),
@@ -285,11 +286,14 @@ fn problems(report: &Report) -> String {
     )
 }
 
-/// The verdicts, before any chart.
+/// The verdicts with all their reasons.
 fn conclusions(report: &Report) -> String {
     let item = |sentence: &String| format!("<li>{}.</li>\n", escape(&capitalized(sentence)));
     let items: String = report.conclusions().iter().map(item).collect();
-    if items.is_empty() { items } else { format!("<ul class=\"note\">\n{items}</ul>\n") }
+    match items.is_empty() {
+        true => items,
+        false => format!("<section>\n<h2>Verdicts</h2>\n<ul>\n{items}</ul>\n</section>\n"),
+    }
 }
 
 /// How busy everything was, and whether the readers kept up with the closed loop.
@@ -298,10 +302,9 @@ fn bottlenecks(report: &Report) -> String {
         return String::new();
     }
     let table = shapes::table_with_notes(&report.usage_table(), &report.usage_notes());
-    let flat_out =
-        report.defaults.flat_out.as_ref().map(|level| {
-            format!("<p>The readers, flat out:</p>\n{}", reading::charts(&level.sides))
-        });
+    let flat_out = report.defaults.flat_out.as_ref().map(|level| {
+        format!("<p>The consumers at the maximum rate:</p>\n{}", reading::charts(&level.sides))
+    });
     format!("<section>\n<h2>Bottlenecks</h2>\n{table}{}</section>\n", flat_out.unwrap_or_default())
 }
 
@@ -393,7 +396,7 @@ fn curves_above(title: &str, level: &Judged, curve: Curve, floor: Option<&Floor>
     let points =
         |curve: &[Point]| curve.iter().map(|point| (tail(point.quantile), point.us)).collect();
     let mut lines = lines(level, |side| points((curve.points)(side)));
-    let name = "floor: one durable write";
+    let name = "floor: a bare server";
     lines.extend(floor.map(|floor| Line { name: name.into(), points: points(&floor.curve) }));
     let chart = Chart {
         title,

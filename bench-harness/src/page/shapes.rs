@@ -35,7 +35,7 @@ pub(super) fn table_with_notes<const N: usize>(rows: &[[String; N]], notes: &[St
 pub(super) fn flat_out(defaults: &Defaults) -> impl Iterator<Item = bars::Group> {
     defaults.shapes.iter().filter_map(|shaped| {
         let level = shaped.level.as_ref().filter(|level| level.rate == "max")?;
-        let title = format!("Throughput, {}", shaped.title);
+        let title = capitalized(&shaped.title);
         Some(bars::Group { title, ..bars::RATE.under_load(level) })
     })
 }
@@ -44,11 +44,13 @@ fn chart(shaped: &Shaped, defaults: &Defaults) -> Option<String> {
     let level = shaped.level.as_ref().filter(|level| level.rate != "max")?;
     let title = &shaped.title;
     Some(match shaped.shape {
+        // The headline has them.
+        Shape::NoLinger | Shape::Heavy if defaults.common().is_some() => return None,
         Shape::PausedBroker | Shape::KilledBroker => {
             time_chart(&format!("Produce p99 of each second at {title}"), level)
         }
         shape => {
-            let floor = defaults.floor(level).filter(|_| shape == Shape::Steady);
+            let floor = defaults.floor(level).filter(|_| shape.has_floor());
             curves_above(&format!("Produce latency at {title}"), level, PRODUCE, floor)
         }
     })

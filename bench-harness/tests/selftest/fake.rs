@@ -62,6 +62,8 @@ pub(crate) struct Fake {
     pub(crate) dies_after: Option<usize>,
     /// How long a fetch takes that finds something.
     pub(crate) fetch_delay: Duration,
+    /// A fetch returns one batch of each partition, and takes this much longer for each byte.
+    pub(crate) fetch_delay_per_byte: Option<Duration>,
     /// It is Ringlane, and describes only its topics to this user.
     pub(crate) is_closed_ringlane: bool,
     /// The settings that topics were created with, as `KEY=VALUE`.
@@ -249,11 +251,11 @@ impl Fake {
             }
             ApiKey::Fetch => {
                 let response = self.fetch(&read(&mut body, version));
-                let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-                let found = partitions.any(|partition| {
-                    partition.records.as_ref().is_some_and(|records| !records.is_empty())
-                });
-                let delay = if found { self.fetch_delay } else { EMPTY_FETCH_DELAY };
+                let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+                let records = partitions.filter_map(|partition| partition.records.as_ref());
+                let bytes: usize = records.map(|records| records.len()).sum();
+                let transfer = self.fetch_delay_per_byte.unwrap_or_default() * bytes as u32;
+                let delay = if bytes > 0 { self.fetch_delay + transfer } else { EMPTY_FETCH_DELAY };
                 Some((delay, encode(version, id, &response)))
             }
             api => self.groups.answer(api, &mut body, (version, id)).or_else(|| {
@@ -412,6 +414,7 @@ impl Fake {
                 BatchView::parse(batch).expect("stored").base_offset().0 < last_stable_offset
             };
             let to = log.partition_point(is_stable).max(from);
+            let to = self.fetch_delay_per_byte.map_or(to, |_| to.min(from + 1));
             PartitionData {
                 partition_index: asked.partition,
                 high_watermark: self.end(place),

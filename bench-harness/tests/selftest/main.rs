@@ -10,6 +10,7 @@ mod latency;
 mod paper;
 mod reading;
 mod setup;
+mod sustained;
 mod transactions;
 
 use std::net::Ipv4Addr;

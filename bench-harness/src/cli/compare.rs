@@ -51,7 +51,7 @@ use crate::workload::Durability;
 /// round. What was measured is there also when it is interrupted.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  ringlane-bench compare --quick --out quick          about 15 minutes; open quick/index.html
+  ringlane-bench compare --quick --out quick          about 20 minutes; open quick/index.html
   ringlane-bench compare --out full                   each broker to its limit, and every shape
   ringlane-bench compare --brokers 3 --defaults --workload workload.yaml --out replicated
   ringlane-bench compare --within 15m --rounds 4 --duration 10s --out shorter
@@ -62,7 +62,7 @@ Another broker is started by a command that the shell runs; it listens on 127.0.
 started when something listens there. Its durability is your word (page-cache or disk):
   ringlane-bench compare --quick --target ringlane --target 'mine:page-cache=my-broker --listen 127.0.0.1:$PORT --data $DIR' --out mine")]
 pub(super) struct Compare {
-    /// Three maximum rates and three latency curves, in about 15 minutes.
+    /// Three maximum rates and three latency curves, in about 20 minutes.
     #[arg(long)]
     quick: bool,
     /// Which brokers, in this order: `ringlane`, `kafka`, or `NAME:DURABILITY=COMMAND` for any other; by default the first two.

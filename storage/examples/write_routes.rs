@@ -1,10 +1,10 @@
-//! Measures the durable rate of a drive through the journal, written once, and as its model
+//! Measures the durable rate of a drive through the journal, written once, and as the broker
 //! chooses. The load is that of four producers with Kafka's defaults: each has five requests of up
 //! to 1 MiB in flight, with one batch for each log.
 //!
 //! Usage: `write_routes [--heuristics] DIR [SHARDS [SECONDS [LOGS ...]]]`
 //!
-//! `--heuristics` compares the model's run with runs that each lack one heuristic.
+//! `--heuristics` compares the last with runs that each lack one heuristic.
 
 use std::cell::Cell;
 use std::io;
@@ -31,7 +31,7 @@ const RECORD_BYTES: usize = 1024;
 enum Route {
     Journal,
     Once,
-    Model,
+    Auto,
 }
 
 type SwitchOff = fn(&mut WriteOnceConfig);
@@ -79,7 +79,7 @@ fn main() -> ExitCode {
         directory: Path::new(root).join(format!("write-routes-{}", std::process::id())),
         shards: numbers.first().copied().unwrap_or(1),
         logs: *logs,
-        route: Route::Model,
+        route: Route::Auto,
         switch_off: |_| (),
         duration: Duration::from_secs(numbers.get(1).map_or(8, |seconds| *seconds as u64)),
     };
@@ -96,12 +96,12 @@ fn main() -> ExitCode {
 fn compare_routes(trials: &[Trial]) -> io::Result<()> {
     println!("MB/s, and bytes to the device for each byte of records");
     println!(
-        "{:>6}{:>16}{:>16}{:>16}  written once  last change  model / best",
-        "logs", "journal", "once", "model"
+        "{:>6}{:>16}{:>16}{:>16}  written once  last change  auto / best",
+        "logs", "journal", "once", "auto"
     );
     for trial in trials {
         let by = |route| measure(&Trial { route, ..trial.clone() });
-        let (journal, once, model) = (by(Route::Journal)?, by(Route::Once)?, by(Route::Model)?);
+        let (journal, once, auto) = (by(Route::Journal)?, by(Route::Once)?, by(Route::Auto)?);
         let cell = |counts: Counts| {
             let bytes = counts.durable_bytes as f64;
             let rate = bytes / trial.duration.as_secs_f64() / 1e6;
@@ -111,10 +111,10 @@ fn compare_routes(trials: &[Trial]) -> io::Result<()> {
         println!(
             "{:>6}{}{:>12.0} %{:>11.1} s{:>14.2}",
             trial.logs,
-            [journal, once, model].map(cell).concat(),
-            100.0 * model.once_bytes as f64 / model.durable_bytes as f64,
-            model.last_change.as_secs_f64(),
-            model.durable_bytes as f64 / best,
+            [journal, once, auto].map(cell).concat(),
+            100.0 * auto.once_bytes as f64 / auto.durable_bytes as f64,
+            auto.last_change.as_secs_f64(),
+            auto.durable_bytes as f64 / best,
         );
     }
     Ok(())
@@ -165,7 +165,7 @@ fn manager(reactor: &Reactor, trial: &Trial) -> LogManager {
     match trial.route {
         Route::Journal => once.pending_bytes_min = u64::MAX,
         Route::Once => once.pending_bytes_min = 0,
-        Route::Model => once.follows_device = true,
+        Route::Auto => once.follows_device = true,
     }
     (io.avoids_blocking, io.paces_commits, io.grows_journal) = (true, true, true);
     (trial.switch_off)(&mut once);

@@ -177,8 +177,8 @@ pub struct WriteOnceConfig {
     /// Any value but `u64::MAX` acts like `follows_device`.
     #[deprecated = "use `follows_device`"]
     pub saturated_pending_bytes_min: u64,
-    /// While the device is the limit, a batch bypasses the journal if that takes less of the
-    /// device's time. `pending_bytes_min` then applies to the bytes of one commit.
+    /// While the journal's commits have a standing queue, smaller batches bypass it, too: see
+    /// [`ringlane_reactor::Device::break_even_bytes`].
     pub follows_device: bool,
     /// A log is busy if it takes this many bytes in a second. Its journaled batches then reach the
     /// segment by the direct writer, too.
@@ -198,7 +198,7 @@ pub struct WriteOnceConfig {
 
 #[allow(deprecated, reason = "keeps a released field")]
 impl WriteOnceConfig {
-    pub(crate) fn uses_model(&self) -> bool {
+    pub(crate) fn follows_queue(&self) -> bool {
         self.follows_device || self.saturated_pending_bytes_min < u64::MAX
     }
 }

@@ -288,7 +288,7 @@ settings! {
         "A partition with this many bytes waiting for the disk writes them once, to its segment, \
          instead of also to the journal. -1 sends everything through the journal.";
     fixed journal_bypass_auto: bool = true, "ringlane.journal.bypass.auto", any,
-        "While the disk is the limit, also writes smaller appends once if that saves disk time. \
+        "While commits queue for the disk, also writes smaller appends once if that is faster. \
          Defaults to false if ringlane.journal.bypass.bytes is set.";
     fixed segment_writer: SegmentWriter = SegmentWriter::Adaptive, "ringlane.segment.writer", any,
         "How busy partitions write their segments: direct (O_DIRECT), cached (page cache), \

@@ -22,10 +22,10 @@ const REPLICATION_ERRORS: &str = "ringlane::replication::errors";
 const WRITE_ONCE: &str = "ringlane_storage::write_once";
 const WRITE_ONCE_STEPS: [&str; 7] = [
     "background-write",
-    "chosen-by-model",
     "direct-write",
     "remainder",
     "remainder-recovered",
+    "standing-queue",
     "sync-entry",
     "sync-entry-recovered",
 ];

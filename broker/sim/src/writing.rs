@@ -1,6 +1,8 @@
 //! How the brokers of a seed write. With the default threshold, no simulated load would bypass the
 //! journal.
 
+use std::time::Duration;
+
 use ringlane_reactor::Rng;
 
 /// The settings of a run's brokers, and the batches that they need.
@@ -9,9 +11,8 @@ pub(crate) struct Writing {
     pub(crate) settings: Vec<String>,
     /// Some batches get a key of up to this many bytes: only whole blocks are written directly.
     pub(crate) padding_bytes_max: u64,
-    /// What the brokers assume of their disks, in bytes a second. A low value makes the model of
-    /// the device switch routes as the load changes.
-    pub(crate) bandwidth: Option<u64>,
+    /// The disks are this slow, so that commits queue and logs change their routes with the load.
+    pub(crate) disk_latency: Option<Duration>,
 }
 
 impl Writing {
@@ -39,14 +40,15 @@ impl Writing {
         }
         settings.push(format!("ringlane.segment.direct.bytes={}", 20_000 + rng.below(60_000)));
         settings.push("log.segment.bytes=32768".to_owned());
-        let bandwidth = (bytes > 4096 || rng.one_in(3)).then(|| 1000 << rng.below(10));
-        if bandwidth.is_some() {
+        let is_slow = bytes > 4096 || rng.one_in(3);
+        let disk_latency = is_slow.then(|| Duration::from_millis(5 + rng.below(10)));
+        if is_slow {
             settings[0] = format!("ringlane.journal.bypass.bytes={}", 12_000 << rng.below(3));
             settings.push("ringlane.journal.bypass.auto=true".to_owned());
         }
         // The write buffer takes no batch above 16 KiB.
-        let padding_bytes_max = if bandwidth.is_some() { 22_000 } else { 14_000 };
-        Self { settings, padding_bytes_max, bandwidth }
+        let padding_bytes_max = if is_slow { 22_000 } else { 14_000 };
+        Self { settings, padding_bytes_max, disk_latency }
     }
 }
 

@@ -18,7 +18,8 @@ struct Directory {
     slow_commits: [u64; SlowCause::ALL.len()],
     wait_seconds: f64,
     rate: u64,
-    estimate: DeviceEstimate,
+    /// One for each shard.
+    estimates: Vec<DeviceEstimate>,
 }
 
 pub(super) async fn add(page: &mut Page, shard: &Rc<Shard>) {
@@ -43,7 +44,8 @@ pub(super) async fn add(page: &mut Page, shard: &Rc<Shard>) {
                 *sum += stats.slow_commits.count(*cause);
             }
             directory.wait_seconds += stats.background_wait.as_secs_f64();
-            (directory.rate, directory.estimate) = (rate, estimate);
+            directory.rate = rate;
+            directory.estimates.push(estimate);
         }
     }
     for (stage, durations) in ProduceStage::ALL.iter().zip(&stages) {
@@ -61,11 +63,14 @@ pub(super) async fn add(page: &mut Page, shard: &Rc<Shard>) {
         }
         page.add(Family::BackgroundRate, &[&name], directory.rate);
         page.add(Family::BackgroundWait, &[&name], directory.wait_seconds);
-        let estimate = directory.estimate;
-        page.add(Family::DeviceBandwidth, &[&name], estimate.bytes_per_second.unwrap_or(0.0));
-        page.add(Family::DeviceSync, &[&name], estimate.sync_time.as_secs_f64());
-        let flush_time = estimate.flush_time.unwrap_or_default();
+        let estimates = || directory.estimates.iter();
+        let bandwidth = estimates().find_map(|it| it.bytes_per_second);
+        page.add(Family::DeviceBandwidth, &[&name], bandwidth.unwrap_or(0.0));
+        let sync_time = estimates().map(|it| it.sync_time).max().unwrap_or_default();
+        page.add(Family::DeviceSync, &[&name], sync_time.as_secs_f64());
+        let flush_time = estimates().filter_map(|it| it.flush_time).min().unwrap_or_default();
         page.add(Family::DeviceFlush, &[&name], flush_time.as_secs_f64());
-        page.add(Family::DeviceBreakEven, &[&name], estimate.break_even_bytes.unwrap_or(0));
+        let break_even = estimates().find_map(|it| it.break_even_bytes);
+        page.add(Family::DeviceBreakEven, &[&name], break_even.unwrap_or(0));
     }
 }

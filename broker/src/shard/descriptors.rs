@@ -4,8 +4,8 @@
 //! A log that has to close its files for another's sake opens them again with the next batch, which
 //! costs more than the batch (docs/internals/decisions.md, 18).
 
-/// A log has the three files of its active segment open, and one more now and then while an older
-/// one is read.
+/// A log has the three files of its active segment open, and one more while it writes directly or
+/// an older segment is read.
 const FILES_PER_LOG: u64 = 4;
 
 /// See the module.

@@ -2,8 +2,10 @@
 //! that the shard waits for, by which a hung device is recognised.
 
 mod deletion;
+mod deprecated;
 mod flight_record;
 mod shared_sync;
+mod standing_queue;
 
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
@@ -13,21 +15,23 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use crate::clock::Instant;
+use crate::direct::DirectFile;
 use crate::durations::Durations;
 use crate::linux::ThreadUsage;
 use crate::reactor::Reactor;
-use crate::scheduler::{
-    Activity, BackgroundWork, QUEUED_MIN, SMALL_COMMIT_BYTES, Scheduler, State,
-};
+use crate::scheduler::{BackgroundWork, SMALL_COMMIT_BYTES, Scheduler};
 use crate::semaphore::Semaphore;
 use crate::side::Side;
 use crate::sync::Notify;
 pub use flight_record::{FlightRecord, SlowCause, SlowCommits};
+use standing_queue::StandingQueue;
 
 /// On a fast device, one in so many commits is reported to the shared scheduler.
 const SAMPLED_ONE_IN: u32 = 16;
 /// After this time without a completion, an inline write would probably block, too.
 const STUCK: Duration = Duration::from_millis(100);
+/// The journal takes a sync's last partial block, so less than a block saves nothing.
+const BREAK_EVEN_BYTES: u64 = DirectFile::BLOCK_BYTES as u64;
 
 /// The device of one directory, as one shard uses it. Clones are the same handle. All handles of a
 /// file system share one scheduler.
@@ -40,8 +44,11 @@ struct Handle {
     scheduler: Arc<Scheduler>,
     stats: RefCell<DeviceStats>,
     commits: Cell<u32>,
-    /// What the scheduler hears of when this shard next takes its lock.
-    unreported: RefCell<Activity>,
+    queue: RefCell<StandingQueue>,
+    /// See [`DeviceEstimate::sync_time`].
+    sync_time: Cell<Duration>,
+    /// Written bytes that the scheduler hears of with the next appends.
+    unreported_bytes: Cell<u64>,
     /// Indexed by [`Lane`], each with the time of its last progress.
     lanes: [Cell<(Progress, Instant)>; 2],
     began_operation: Notify,
@@ -88,19 +95,20 @@ pub struct DeviceStats {
     pub slow_commits: SlowCommits,
 }
 
-/// What is known of a device's speed.
+/// What a shard has seen of a device's speed.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 #[non_exhaustive]
 pub struct DeviceEstimate {
-    /// `None` until the device was saturated, or a bandwidth is assumed.
+    /// The most that all shards have written in a second while commits queued. `None` until then,
+    /// or until a bandwidth is assumed.
     pub bytes_per_second: Option<f64>,
-    /// Its time for the sync of one file, besides that for the bytes.
+    /// The duration of the last group of syncs, divided by its files.
     pub sync_time: Duration,
-    /// The shortest commit of up to 64 KiB so far.
+    /// The shortest commit so far.
     pub flush_time: Option<Duration>,
     /// See [`Device::break_even_bytes`].
     pub break_even_bytes: Option<u64>,
-    /// The device is the limit, and requests have queued within the last second.
+    /// The shard's commits have had a standing queue within the last seconds.
     pub is_saturated: bool,
 }
 
@@ -139,7 +147,9 @@ impl Device {
             scheduler,
             stats: RefCell::default(),
             commits: Cell::default(),
-            unreported: RefCell::default(),
+            queue: RefCell::default(),
+            sync_time: Cell::default(),
+            unreported_bytes: Cell::default(),
             lanes: Default::default(),
             began_operation: Notify::new(),
             is_hung: Cell::new(false),
@@ -223,76 +233,54 @@ impl Device {
     /// it for many appends together.
     pub fn appended(&self, bytes: u64) {
         let now = self.0.reactor.coarse_now();
-        self.report(now, |state| state.budget.appended(now, bytes));
+        let mut state = self.0.scheduler.lock();
+        state.budget.appended(now, bytes);
+        let is_saturated = self.0.queue.borrow().is_standing(now);
+        state.bandwidth.wrote(now, self.0.unreported_bytes.take(), is_saturated);
     }
 
-    /// Counts the bytes of one append as load, whether they are written once or twice.
-    pub fn count_load(&self, bytes: u64) {
-        self.0.unreported.borrow_mut().appended_bytes += bytes;
-    }
-
-    /// Counts appended bytes that are written only once.
-    pub fn count_bypassed(&self, bytes: u64) {
-        self.0.unreported.borrow_mut().bypassed_bytes += bytes;
-    }
-
-    /// Counts bytes that were written to the device or its page cache, other than by a commit. The
-    /// model needs them where the kernel has no counters for the device.
+    /// Counts bytes that were written to the device, other than by a commit.
     pub fn wrote(&self, bytes: u64) {
-        self.0.unreported.borrow_mut().written_bytes += bytes;
+        self.0.queue.borrow_mut().wrote(bytes, self.0.reactor.coarse_now());
+        self.0.unreported_bytes.set(self.0.unreported_bytes.get() + bytes);
     }
 
-    /// Counts the sync of one file. [`Device::synced_files`] reports it.
-    pub fn count_sync(&self) {
-        self.0.unreported.borrow_mut().syncs += 1;
-    }
-
-    /// Reports a group of syncs that ran from `began` until now, with `count` files that
-    /// [`Device::count_sync`] has not counted.
+    /// Reports that the syncs of `count` files ran from `began` until now.
     pub fn synced_files(&self, count: u64, began: Instant) {
-        self.0.unreported.borrow_mut().syncs += count;
-        self.appends_queued(began);
+        self.0.sync_time.set((self.0.reactor.now() - began).div_f64(count.max(1) as f64));
     }
 
-    /// Reports that appends have queued from `began` until now, however fast each write was.
+    /// Reports that appends have waited for a commit to begin, from `began` until now.
     pub fn appends_queued(&self, began: Instant) {
-        let now = self.0.reactor.now();
-        self.report(now, |state| state.model.note_queued(began, now));
+        self.0.queue.borrow_mut().commit_queued(began, self.0.reactor.now());
     }
 
-    /// Starts the estimate from a bandwidth that was measured beforehand.
+    /// Raises [`DeviceEstimate::bytes_per_second`] to a bandwidth that was measured beforehand.
     pub fn assume_bandwidth(&self, bytes_per_second: u64) {
-        self.0.scheduler.lock().model.assume_bandwidth(bytes_per_second);
+        self.0.scheduler.lock().bandwidth.raise(bytes_per_second as f64);
     }
 
-    /// Returns from how many bytes on a sync of their file takes the device less time than writing
-    /// them twice. `None` while the device has room to spare.
+    /// Returns from how many bytes on a sync of their file should replace the journal. `None`
+    /// unless [`Device::prefers_writing_once`].
     pub fn break_even_bytes(&self) -> Option<u64> {
-        self.0.scheduler.break_even_bytes()
+        self.prefers_writing_once().then_some(BREAK_EVEN_BYTES)
     }
 
-    /// Returns whether the device is the limit, so that [`Device::break_even_bytes`] applies.
+    /// Returns whether this shard's commits have queued within the last seconds, and writing each
+    /// byte once has not turned out slower.
     pub fn prefers_writing_once(&self) -> bool {
-        self.break_even_bytes().is_some()
+        self.0.queue.borrow().prefers_writing_once(self.0.reactor.coarse_now())
     }
 
-    /// Returns what is known of the device's speed.
+    /// Returns what this shard has seen of the device's speed.
     pub fn estimate(&self) -> DeviceEstimate {
-        let now = self.0.reactor.now();
-        // Nothing else tells the model that the device is idle.
-        self.report(now, |_| ());
-        let model = &self.0.scheduler.lock().model;
         DeviceEstimate {
-            bytes_per_second: model.bandwidth(),
-            sync_time: Duration::from_secs_f64(model.sync_seconds(now)),
-            flush_time: model.flush_time(),
-            break_even_bytes: model.break_even_bytes(),
-            is_saturated: model.is_saturated(),
+            bytes_per_second: self.0.scheduler.lock().bandwidth.bytes_per_second,
+            sync_time: self.0.sync_time.get(),
+            flush_time: self.0.queue.borrow().shortest_commit,
+            break_even_bytes: self.break_even_bytes(),
+            is_saturated: self.0.queue.borrow().is_standing(self.0.reactor.coarse_now()),
         }
-    }
-
-    fn report(&self, now: Instant, note: impl FnOnce(&mut State)) {
-        self.0.scheduler.report(now, self.0.unreported.take(), note);
     }
 
     /// Returns how often a shard has called [`Device::announce_checkpoint`].
@@ -363,19 +351,13 @@ impl Drop for Operation<'_> {
         let (cell, now) = (&handle.lanes[self.lane as usize], handle.reactor.now());
         let Progress { in_flight, completed } = cell.get().0;
         cell.set((Progress { in_flight: in_flight - 1, completed: completed + 1 }, now));
+        let Some((bytes, is_reported)) = self.commit else { return };
         let took = now - self.began;
-        if let Some((bytes, _)) = self.commit {
-            handle.stats.borrow_mut().commits.add(took);
-            self.device.wrote(bytes as u64);
-        }
-        let reported = self.commit.filter(|(_, is_reported)| *is_reported);
-        if reported.is_some() || self.lane == Lane::Flush && took >= QUEUED_MIN {
-            self.device.report(now, |state| {
-                state.model.operation_ended(self.began, now);
-                if let Some((bytes, _)) = reported {
-                    handle.scheduler.commit_ended(state, now, bytes, took);
-                }
-            });
+        handle.stats.borrow_mut().commits.add(took);
+        handle.queue.borrow_mut().commit_ended(self.began, now);
+        self.device.wrote(bytes as u64);
+        if is_reported {
+            handle.scheduler.commit_ended(now, bytes, took);
         }
     }
 }

@@ -1,10 +1,9 @@
 //! The I/O scheduler of one device, which all shards of the process share. Commits come first:
 //! `pacing` spaces them, and `budget` gives all other I/O the rate that does not delay them. Both
-//! are plain functions over state and `now`, like `model`, which learns what writes cost.
-//! [`crate::Device`] does the waiting.
+//! are plain functions over state and `now`. [`crate::Device`] does the waiting.
 
+mod bandwidth;
 mod budget;
-mod model;
 mod pacing;
 
 use std::collections::BTreeMap;
@@ -17,9 +16,8 @@ use std::time::Duration;
 use crate::clock::Instant;
 use crate::linux::{BlockCounters, BlockDevice};
 use crate::sync::OneshotSender;
+use bandwidth::Bandwidth;
 use budget::Budget;
-use model::Model;
-pub(crate) use model::{Activity, QUEUED_MIN};
 use pacing::Pacing;
 
 /// The latency of a larger commit depends on its size, so it says little about the device.
@@ -51,8 +49,6 @@ pub(crate) struct Scheduler {
     /// The device needs no pacing. Shards then report only a sample of their commits, so that they
     /// do not contend for the lock.
     is_fast: AtomicBool,
-    /// That of the [`Model`], or zero. Every append reads it.
-    break_even_bytes: AtomicU64,
     /// Counts the checkpoints that other shards may join.
     pub(crate) checkpoint_clock: AtomicU64,
     /// Keeps the lock off the cache line of the fields above, which rarely change.
@@ -67,7 +63,7 @@ pub(crate) struct Scheduler {
 pub(crate) struct State {
     pub(crate) pacing: Pacing,
     pub(crate) budget: Budget,
-    pub(crate) model: Model,
+    pub(crate) bandwidth: Bandwidth,
     /// When the scrub rate covers all that the scrubbers of the device have read.
     pub(crate) scrub_paid_at: Instant,
     /// The end and the duration of the last slow commit that was logged.
@@ -121,33 +117,10 @@ impl Scheduler {
         self.is_fast.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn break_even_bytes(&self) -> Option<u64> {
-        Some(self.break_even_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
-    }
-
-    /// Tells the model of a shard's `activity`, after `note` has told it more.
-    pub(crate) fn report(&self, now: Instant, activity: Activity, note: impl FnOnce(&mut State)) {
+    pub(crate) fn commit_ended(&self, now: Instant, bytes: usize, took: Duration) {
         let mut state = self.lock();
-        note(&mut state);
-        state.model.report(activity, now, || Some(self.block_counters()?.written_bytes));
-        let bytes = state.model.break_even_bytes();
-        if self.break_even_bytes() != bytes {
-            self.break_even_bytes.store(bytes.unwrap_or(0), Ordering::Relaxed);
-        }
-    }
-
-    pub(crate) fn commit_ended(
-        &self,
-        state: &mut State,
-        now: Instant,
-        bytes: usize,
-        took: Duration,
-    ) {
         let sample = (bytes <= SMALL_COMMIT_BYTES).then_some(took);
         state.pacing.commit_ended(sample);
-        if let Some(took) = sample {
-            state.model.commit_ended(took);
-        }
         let service = state.pacing.service();
         state.budget.commit_ended(now, sample, service);
         if self.is_fast() != state.pacing.is_fast() {

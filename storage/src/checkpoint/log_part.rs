@@ -224,7 +224,7 @@ pub(crate) async fn plan_checkpoint(
 async fn begin_with_workers(log: &Log) -> Option<BegunCheckpoint> {
     log.wait_for_writeback().await;
     log.0.manager().start_writeback_now(log);
-    start_background_write(log, false);
+    start_background_write(log);
     begin_checkpoint(log)
 }
 
@@ -235,7 +235,7 @@ async fn wait_until_written(log: &Log, plan: &CheckpointPlan) -> bool {
         if log.0.state.borrow().has_written(plan) {
             return true;
         }
-        if !log.has_writeback() && !start_background_write(log, false) {
+        if !log.has_writeback() && !start_background_write(log) {
             return false;
         }
         ended.await;
@@ -449,7 +449,7 @@ impl LogState {
     }
 
     fn close_files_if_unused(&mut self) -> bool {
-        if self.open_files.take_used() || self.is_rolling {
+        if self.open_files.take_used() || self.is_rolling || self.buffering.is_reserving {
             return false;
         }
         self.open_files.forget();

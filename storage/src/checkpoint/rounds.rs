@@ -113,11 +113,7 @@ impl LogManager {
         if rounds.unreported_bytes.get() >= REPORTED_BYTES {
             self.0.device.appended(rounds.unreported_bytes.take());
         }
-        self.0.device.count_load(bytes as u64);
         if is_cached {
-            // The kernel does not say when it writes them. Counting them late would hide the
-            // journal's second write, and make it look slower than it is.
-            self.0.device.wrote(bytes as u64);
             rounds.writeout.appended(bytes as u64, &rounds.dirty.borrow());
         }
         self.0.writer.memory().appended(bytes as u64);

@@ -61,8 +61,6 @@ impl Journal {
         let mut waiting = Vec::new();
         // The record of the open group, once that has had to wait for its place.
         let mut record = None;
-        // When the last group was closed, if appends were waiting for space in it.
-        let mut full_since = None;
         let device = &self.0.device;
         loop {
             if record.is_none() && self.may_linger() {
@@ -83,15 +81,11 @@ impl Journal {
                 Step::Wait => {
                     tell(&std::mem::take(&mut waiting));
                     let record = record.get_or_insert_with(|| FlightRecord::begin(device));
+                    let began = self.0.reactor.now();
                     record.wait_for_journal(self.0.changed.notified()).await;
+                    device.appends_queued(began);
                 }
                 Step::Write(write) => {
-                    let is_full = self.0.reservations.demand() > 0;
-                    let now = is_full.then(|| self.0.reactor.now());
-                    if let Some(since) = std::mem::replace(&mut full_since, now).filter(|_| is_full)
-                    {
-                        device.appends_queued(since);
-                    }
                     let record = record.take().unwrap_or_else(|| FlightRecord::begin(device));
                     waiting = self.write(write, waiting, record).await;
                 }

@@ -384,7 +384,7 @@ fn commit(
     indexes::write_if_many(log);
     manager.appended(len, !is_queued);
     if bypasses {
-        count_bypass(manager, len);
+        count_bypass(manager, len, is_queued);
     }
     if caches {
         cache(log, batch, &appended, is_queued);

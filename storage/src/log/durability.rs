@@ -64,8 +64,6 @@ pub(crate) struct Durability {
     /// Counts the bytes of durable appends, and those that are proven. Both wrap around.
     appended_bytes: u32,
     proven_bytes: u32,
-    /// How many of them a journal group or a sync proves, as a moving average.
-    commit_bytes: u32,
     last_durable_entry: u64,
     /// Every batch from here on is in the journal.
     journal_from: Offset,
@@ -77,8 +75,6 @@ pub(crate) struct Durability {
     pub(super) is_flush_timer_armed: bool,
     /// The log waits in the group of syncs that fills now.
     pub(crate) is_sync_registered: bool,
-    /// How many syncs of the log have begun and not ended: one is written while another runs.
-    pub(super) running_syncs: u8,
     /// The log adds no sync entries: see [`super::write::sync::without_sync_entries`].
     pub(super) is_paused: bool,
     /// Counts the changes of names in the directory, and how many of them are durable.
@@ -93,7 +89,6 @@ impl Durability {
             in_flight: VecDeque::new(),
             appended_bytes: 0,
             proven_bytes: 0,
-            commit_bytes: 0,
             last_durable_entry: 0,
             journal_from: Offset::ZERO,
             journaled_to: Offset::ZERO,
@@ -101,7 +96,6 @@ impl Durability {
             flush_due: None,
             is_flush_timer_armed: false,
             is_sync_registered: false,
-            running_syncs: 0,
             is_paused: false,
             names_changed: 0,
             names_synced: 0,
@@ -180,8 +174,6 @@ impl Durability {
     /// Notes a commit of the appends up to `appended_bytes`, unless a later one has covered them.
     fn prove_bytes(&mut self, appended_bytes: u32) {
         if u64::from(self.appended_bytes.wrapping_sub(appended_bytes)) < self.pending_bytes() {
-            let committed = appended_bytes.wrapping_sub(self.proven_bytes);
-            self.commit_bytes = self.commit_bytes.midpoint(committed);
             self.proven_bytes = appended_bytes;
         }
     }
@@ -193,10 +185,6 @@ impl Durability {
     /// Returns about how many appended bytes are not durable. It only steers the route of batches.
     pub(super) fn pending_bytes(&self) -> u64 {
         u64::from(self.appended_bytes.wrapping_sub(self.proven_bytes))
-    }
-
-    pub(super) fn commit_bytes(&self) -> u64 {
-        self.commit_bytes.into()
     }
 
     /// Returns the end of what needs no further sync, in a log that is durable up to `durable`.

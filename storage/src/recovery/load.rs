@@ -118,7 +118,7 @@ pub(crate) async fn load(
     let first = *listing.logs.first().expect("there is a segment");
     let log_start = first.max(found.log_start);
     if found.proof.is_some() {
-        wait_for_direct_writes(reactor, dir, &listing, &start).await?;
+        wait_for_direct_writes(reactor, dir, &mut listing).await?;
         release_reserved_space(disk, dir, &listing).await;
     }
     let scanned_from = start.offset.max(log_start);
@@ -156,21 +156,20 @@ pub(crate) async fn load(
 }
 
 /// Waits for the direct writes that a killed broker still has in flight. They go to the last
-/// segment, which was extended for them.
+/// segment, which may grow until they have ended.
 async fn wait_for_direct_writes(
     reactor: &Reactor,
     dir: &Path,
-    listing: &Listing,
-    start: &ScanStart,
+    listing: &mut Listing,
 ) -> Result<(), StorageError> {
     let base = *listing.logs.last().expect("there is a segment");
-    if (base, listing.len_of(FileKind::Segment, base)) == (start.base, Some(start.position)) {
-        return Ok(());
-    }
     let path = FileKind::Segment.path(dir, base);
     let file = reactor.disk().open_cached(&path, OpenOptions::WRITE).await;
     let file = file.map_err(StorageError::io("open", &path))?;
-    wait_for_lock(reactor, &file, &path).await.map_err(StorageError::io("lock", &path))
+    wait_for_lock(reactor, &file, &path).await.map_err(StorageError::io("lock", &path))?;
+    let len = file.len().map_err(StorageError::io("read the length of", &path))?;
+    listing.lens.insert((FileKind::Segment, base), len);
+    Ok(())
 }
 
 /// Frees the space that a killed broker had reserved beyond the end of the last segment. A failure

@@ -3,6 +3,7 @@
 //! `LogSegment.append` and `shouldRoll`).
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -91,8 +92,14 @@ pub(crate) struct DirectWrite {
     /// The memory that they keep.
     pub(crate) memory_bytes: u64,
     pub(crate) position: u64,
-    /// Up to where to reserve space first.
-    pub(crate) reserve_to: Option<u64>,
+}
+
+impl DirectWrite {
+    /// Returns a copy of the bytes that belong at these positions of the file.
+    pub(crate) fn gather(&self, range: Range<u64>) -> Vec<u8> {
+        let from = range.start - self.position;
+        self.batches.gather(from as usize, (range.end - range.start) as usize)
+    }
 }
 
 impl RollLimits {
@@ -175,13 +182,27 @@ impl Segment {
         &self.direct_queue
     }
 
-    /// Returns the write of the queued batches, if there are any. Space is reserved in steps of at
-    /// most `step_max`.
-    pub(crate) fn begin_direct_write(&mut self, step_max: u64) -> Option<DirectWrite> {
+    /// Returns the write of the queued batches, if there are any.
+    pub(crate) fn begin_direct_write(&mut self) -> Option<DirectWrite> {
         let batches = self.direct_queue.begin_write()?;
         let (file, position) = (self.open_log().clone(), self.file_len());
-        let (memory_bytes, reserve_to) = (batches.memory_bytes(), self.reserve(self.len, step_max));
-        Some(DirectWrite { file, batches, memory_bytes, position, reserve_to })
+        Some(DirectWrite { file, memory_bytes: batches.memory_bytes(), batches, position })
+    }
+
+    pub(crate) fn direct_file(&self) -> Option<&DirectFile> {
+        self.direct_file.as_deref()
+    }
+
+    /// Keeps the descriptor of a direct write open until the queue is empty.
+    pub(crate) fn keep_direct_file(&mut self, file: DirectFile) {
+        self.direct_file = Some(Box::new(file));
+    }
+
+    /// Returns the file and the space to reserve in it, unless `len` more bytes have space. It is
+    /// reserved in steps of at most `step_max`.
+    pub(crate) fn reserve_ahead(&mut self, len: u64, step_max: u64) -> Option<(File, Range<u64>)> {
+        let (file, from) = (self.files.as_ref()?.log.clone(), self.file_len().max(self.reserved));
+        Some((file, from..self.reserve(self.file_len() + len, step_max)?))
     }
 
     /// Ends a direct write. `remainder` is what it left out, and `None` if it failed.
@@ -189,6 +210,9 @@ impl Segment {
         match remainder {
             Some(remainder) => self.direct_queue.end_write(remainder),
             None => self.direct_queue.fail_write(),
+        }
+        if self.direct_queue.is_empty() {
+            self.direct_file = None;
         }
     }
 
@@ -206,6 +230,7 @@ impl Segment {
         if !self.direct_queue.is_empty() {
             let (file, position) = (self.open_log().clone(), self.file_len());
             self.direct_queue.flush(&file, position)?;
+            self.direct_file = None;
         }
         if !self.write_buffer.is_empty() {
             let (file, position) = (self.open_log().clone(), self.file_len());
@@ -253,6 +278,7 @@ impl Segment {
     pub(crate) fn close(&mut self) {
         self.write_buffer = WriteBuffer::default();
         self.direct_queue = DirectQueue::default();
+        self.direct_file = None;
         self.files = None;
     }
 

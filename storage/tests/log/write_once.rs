@@ -2,12 +2,13 @@
 //! of them. The crash tests have the switches between both paths.
 
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_batch::{BatchHeader, Offset, PartitionIndex};
-use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
+use ringlane_reactor::{OpenOptions, Reactor};
 use ringlane_storage::inspect::{LogRecovery, PartitionPath, log_recoveries};
 use ringlane_storage::{
     AppendError, IoConfig, Log, LogConfig, LogManager, LogManagerConfig, Origin, SegmentWriter,
@@ -483,8 +484,9 @@ fn a_start_frees_the_space_that_a_killed_broker_had_reserved() {
 }
 
 #[test]
-fn medium_batches_bypass_the_journal_while_the_device_is_the_limit() {
-    run(|reactor| async move {
+fn medium_batches_bypass_the_journal_only_while_commits_queue() {
+    let (mut simulation, host) = world(Options::seed(1));
+    let (manager, log) = simulation.block_on(host, |reactor| async move {
         let mut once = WriteOnceConfig::default();
         (once.follows_device, once.writer) = (true, SegmentWriter::Direct);
         let mut config = LogManagerConfig::default();
@@ -492,24 +494,68 @@ fn medium_batches_bypass_the_journal_while_the_device_is_the_limit() {
         reactor.disk().create_dir_all(Path::new(DATA)).await.unwrap();
         let manager =
             LogManager::with_write_once(&reactor, Path::new(DATA), Arc::default(), config, once);
-        manager.device().assume_bandwidth(1_000_000);
         let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
         begin(&manager).await;
-        // Returns how many batches of the last second bypassed the journal.
-        let load = async |per_second: u32, seconds: u32| {
-            let (start, mut before) = (reactor.now(), 0);
-            for number in 0..per_second * seconds {
-                if number == per_second * (seconds - 1) {
-                    before = manager.write_once_stats().syncs;
-                }
-                reactor.sleep_until(start + Duration::from_secs(1) / per_second * number).await;
+        (manager, log)
+    });
+    // Appends a batch every 20 ms. Returns how many of them bypassed the journal.
+    let mut load = |latency_us: u64, seconds: u32| {
+        let latency_max = Duration::from_micros(latency_us);
+        simulation.set_disk_faults(host, DiskFaults { latency_max, ..DiskFaults::default() });
+        let (manager, log) = (manager.clone(), log.clone());
+        simulation.block_on(host, move |reactor| async move {
+            let before = manager.write_once_stats().bytes;
+            for _ in 0..50 * seconds {
                 append_large(&log).await;
-                durable(&log).await;
+                reactor.sleep(Duration::from_millis(20)).await;
             }
-            manager.write_once_stats().syncs - before
-        };
-        assert_eq!(load(10, 3).await, 0);
-        assert_eq!(load(60, 3).await, 60, "twice 600 kB/s exceed the bandwidth");
-        assert_eq!(load(10, 3).await, 0);
+            (manager.write_once_stats().bytes - before) / batch_of(&[1], 10_000, None).len() as u64
+        })
+    };
+    assert_eq!(load(200, 2), 0);
+    assert!(load(100_000, 3) > 25);
+    load(200, 5);
+    assert_eq!(load(200, 2), 0);
+}
+
+#[test]
+fn a_busy_log_writes_directly_without_opening_its_segment_again() {
+    let (mut simulation, host) = world(Options::seed(1));
+    let (manager, log) = simulation.block_on(host, |reactor| async move {
+        let (manager, log) = create(&reactor, SegmentWriter::Direct).await;
+        append_large(&log).await;
+        durable(&log).await;
+        (manager, log)
+    });
+    simulation.set_disk_faults(host, DiskFaults { no_descriptors: true, ..DiskFaults::default() });
+    simulation.block_on(host, move |_| async move {
+        for _ in 0..5 {
+            let before = manager.write_once_stats().direct_bytes;
+            append_large(&log).await;
+            durable(&log).await;
+            assert!(manager.write_once_stats().direct_bytes >= before + 8192);
+        }
+    });
+}
+
+#[test]
+fn a_start_waits_for_a_direct_write_that_has_not_extended_the_segment_yet() {
+    let (mut simulation, host) = world(Options::seed(1));
+    simulation.block_on(host, |reactor| async move {
+        create(&reactor, SegmentWriter::Direct).await;
+    });
+    simulation.crash(host, CrashKind::Process);
+    simulation.block_on(host, |reactor| async move {
+        let (disk, path) = (reactor.disk(), Path::new(SEGMENT));
+        let in_flight = disk.open_direct(path, OpenOptions::WRITE).await.unwrap();
+        in_flight.try_lock().unwrap();
+        let mut opening = pin!(open(&reactor, LogConfig::default()));
+        assert!(reactor.timeout(Duration::from_secs(1), &mut opening).await.is_err());
+        let file = disk.open(path, OpenOptions::WRITE).await.unwrap();
+        let len = file.len().unwrap();
+        file.write_at(&[7; 4096], len).unwrap();
+        drop(in_flight);
+        assert_eq!(opening.await.log_end().0, 1);
+        assert_eq!(file.len().unwrap(), len, "the torn write is truncated");
     });
 }

@@ -131,11 +131,10 @@ fn draw_storage(brokers: &mut Brokers, rng: &mut Rng) {
     }
     let seed = brokers.simulation.seed();
     draw_reading(seed).into_iter().for_each(|setting| brokers.set(setting));
-    let Writing { settings, bandwidth, .. } = Writing::of_seed(seed);
+    let Writing { settings, disk_latency, .. } = Writing::of_seed(seed);
     settings.iter().for_each(|setting| brokers.set(setting));
-    for (node, bandwidth) in brokers.nodes().filter_map(|node| Some((node, bandwidth?))) {
-        let host = brokers.member(node).host;
-        brokers.simulation.assume_disk_bandwidth(host, bandwidth);
+    if let Some(latency) = disk_latency {
+        brokers.nodes().for_each(|node| brokers.set_disk_latency(node, latency));
     }
 }
 

@@ -120,13 +120,13 @@ families! {
     BackgroundWait: Counter, "background_wait_seconds_total", ["directory"],
         "How long background work, deletions and cold reads waited for that budget.";
     DeviceBandwidth: Gauge, "device_bandwidth_bytes_per_second", ["directory"],
-        "The disk's estimated write bandwidth. 0 until it was saturated or measured.";
+        "The most written in a second while commits queued, or as measured. 0 before either.";
     DeviceSync: Gauge, "device_sync_seconds", ["directory"],
-        "The disk's estimated time for the sync of one segment, besides its bytes.";
+        "The time to write and sync the last group of segments, for each of them.";
     DeviceFlush: Gauge, "device_flush_seconds", ["directory"],
         "The shortest durable write to a journal so far.";
     DeviceBreakEven: Gauge, "device_break_even_bytes", ["directory"],
-        "From this size on, a partition's commit is cheaper written once. 0 with room to spare.";
+        "While commits queue, a partition with this many pending bytes writes them once. Else 0.";
     BypassedBytes: Counter, "journal_bypassed_bytes_total", ["directory"],
         "Bytes of durable batches that were written only to their segments.";
     DirectBytes: Counter, "segment_direct_bytes_total", ["directory"],

@@ -128,7 +128,7 @@ impl Shard {
                 None => Arc::default(),
             };
             if let Some(bytes_per_second) = host.assumed_bandwidth {
-                scheduler.lock().model.assume_bandwidth(bytes_per_second);
+                scheduler.lock().bandwidth.raise(bytes_per_second as f64);
             }
             scheduler
         })

@@ -28,6 +28,8 @@ pub(crate) struct Buffering {
     has_writeback: bool,
     /// A worker writes index entries of the active segment.
     pub(super) has_index_write: bool,
+    /// A worker reserves space for the next direct writes.
+    pub(crate) is_reserving: bool,
     /// How many tasks wait for a writeback. No background write starts before their turn.
     writeback_waiters: u16,
     /// How many more bytes avoid the direct writer, because a reader lagged.
@@ -84,10 +86,6 @@ impl Buffering {
     /// Returns whether the log was listed before.
     pub(crate) fn set_listed(&mut self, is_listed: bool) -> bool {
         std::mem::replace(&mut self.is_listed, is_listed)
-    }
-
-    pub(super) fn has_bypassed(&self) -> bool {
-        self.last_route >= Route::FIRST_BYPASSING
     }
 
     /// Returns the earlier value.
@@ -276,12 +274,16 @@ impl Log {
     pub(crate) async fn wait_for_workers(&self) {
         let is_busy = || {
             let state = self.0.state.borrow();
-            state.buffering.has_index_write || state.open_files.is_trimming
+            let Buffering { has_index_write, is_reserving, .. } = state.buffering;
+            has_index_write || is_reserving || state.open_files.is_trimming
         };
-        while is_busy() {
-            self.0.manager().writeback_ended().await;
+        // The end of a direct write can start a reservation.
+        while is_busy() || self.has_writeback() {
+            while is_busy() {
+                self.0.manager().writeback_ended().await;
+            }
+            self.wait_for_writeback().await;
         }
-        self.wait_for_writeback().await;
     }
 
     /// Waits until no worker writes batches to the active segment.

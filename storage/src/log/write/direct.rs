@@ -1,13 +1,12 @@
-//! The direct writer: writes a segment's queued batches with `O_DIRECT`, several blocks at a time.
+//! The direct writer: appends a segment's queued batches with `O_DIRECT`, in one operation that
+//! also extends the file.
 //!
 //! Only whole, new blocks are written directly. The partial blocks at both ends go through the
-//! page cache afterwards, unless the journal has the last one (`remainder.rs`). So no direct write
-//! touches a byte that the file has, and the file has no padding. Reserved space reads as zeros,
-//! never as records.
+//! page cache afterwards, unless the last one stays queued (`remainder.rs`). So no direct write
+//! touches a byte that the file has, and the file has no padding.
 
 use std::io;
 use std::ops::Range;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_reactor::{DirectFile, Lane, OpenOptions, Queue};
@@ -24,10 +23,22 @@ use crate::manager::LogManager;
 use crate::segment::DirectWrite;
 
 const BLOCK_BYTES: u64 = DirectFile::BLOCK_BYTES as u64;
-/// How many writes of one log are in flight.
-const WRITES_MAX: usize = 4;
 /// Few logs write directly, and fast. They reserve this many times as much as the others.
 const RESERVED_STEPS: u64 = 16;
+
+/// Why a log's queue is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// An acknowledgement waits, so the shard writes the partial blocks itself unless the device is
+    /// congested. The last `remainder` bytes stay queued.
+    Sync { remainder: u64 },
+    /// The queue is large, or its memory is needed. More batches will fill its last block.
+    Size,
+    /// The queue is old. Only this repeats a write that has found no space.
+    Age,
+    /// The file needs all batches, for a checkpoint or to be closed.
+    Flush,
+}
 
 /// Waits until [`Log::flush_buffer`] may be called. That holds until the caller waits again.
 pub(crate) async fn wait_for_direct_write(log: &Log) {
@@ -45,25 +56,30 @@ pub(crate) async fn wait_for_direct_write(log: &Log) {
 pub(super) async fn write_queued(log: &Log, remainder: u64) -> io::Result<()> {
     let Some((manager, write)) = begin_write(log) else { return Ok(()) };
     log.0.state.borrow_mut().buffering.set_written_by_sync(true);
-    finish_write(log, &manager, write, Urgency::Awaited { remainder }).await
+    finish_write(log, &manager, write, Cause::Sync { remainder }).await
+}
+
+/// Starts to write all queued batches, like [`start_write`].
+pub(crate) fn start_background_write(log: &Log) -> bool {
+    start_write(log, Cause::Flush)
 }
 
 /// Starts to write the queued batches in a task. Returns false if there are none, a write runs
-/// already or is waited for, or the last one has failed and this is no `retry`.
-pub(crate) fn start_background_write(log: &Log, retry: bool) -> bool {
+/// already or is waited for, or the last one has failed.
+pub(super) fn start_write(log: &Log, cause: Cause) -> bool {
     let may_start = {
         let state = log.0.state.borrow();
         let is_idle = !state.buffering.has_writeback()
             && !state.buffering.has_writeback_waiters()
             && state.offline_reason().is_none();
-        is_idle && (retry || !state.active().direct_queue().has_failed())
+        is_idle && (cause == Cause::Age || !state.active().direct_queue().has_failed())
     };
     let Some((manager, write)) = may_start.then(|| begin_write(log)).flatten() else {
         return false;
     };
     let own = log.clone();
     let finish = async move {
-        match finish_write(&own, &manager, write, Urgency::Background).await {
+        match finish_write(&own, &manager, write, cause).await {
             Ok(()) => tracing::trace!(target: TRACE, step = "background-write"),
             Err(error) => write_failed(&own, &error),
         }
@@ -72,46 +88,44 @@ pub(crate) fn start_background_write(log: &Log, retry: bool) -> bool {
     true
 }
 
-#[derive(Clone, Copy)]
-enum Urgency {
-    /// An acknowledgement waits, so the shard writes the partial blocks itself unless the device is
-    /// congested. The last `remainder` bytes stay queued.
-    Awaited {
-        remainder: u64,
-    },
-    Background,
-}
-
 fn begin_write(log: &Log) -> Option<(LogManager, DirectWrite)> {
-    let manager = log.0.manager();
-    let step_max = manager.0.writer.write_buffers.reserved_step_max() * RESERVED_STEPS;
-    let mut state = log.0.state.borrow_mut();
-    let write = state.active_mut().begin_direct_write(step_max)?;
+    let (manager, mut state) = (log.0.manager(), log.0.state.borrow_mut());
+    let write = state.active_mut().begin_direct_write()?;
     state.buffering.set_writeback(true);
     manager.0.writer.queue_writer.write_began(write.memory_bytes);
     Some((manager, write))
+}
+
+/// Returns the whole blocks within `bytes`.
+fn blocks_of(bytes: &Range<u64>) -> Range<u64> {
+    bytes.start.next_multiple_of(BLOCK_BYTES)..bytes.end - bytes.end % BLOCK_BYTES
 }
 
 async fn finish_write(
     log: &Log,
     manager: &LogManager,
     write: DirectWrite,
-    urgency: Urgency,
+    cause: Cause,
 ) -> io::Result<()> {
-    let (memory_bytes, queued) = (write.memory_bytes, write.batches.len());
-    let len = match urgency {
-        Urgency::Awaited { remainder } => queued - remainder,
-        Urgency::Background => queued,
+    let queued = write.position..write.position + write.batches.len();
+    let end = match cause {
+        Cause::Sync { remainder } => queued.end - remainder,
+        Cause::Size if !blocks_of(&queued).is_empty() => blocks_of(&queued).end,
+        Cause::Size | Cause::Age | Cause::Flush => queued.end,
     };
-    let remainder = write.batches.gather(len as usize, (queued - len) as usize);
-    let written = execute(log, Rc::new(write), len, urgency).await;
-    manager.0.device.wrote(len);
+    let written = execute(log, &write, queued.start..end, cause).await;
+    let (memory_bytes, remainder) = (write.memory_bytes, write.gather(end..queued.end));
+    // While the queue is shared with the write, a change would copy it.
+    drop(write);
     let is_durable = {
         let mut state = log.0.state.borrow_mut();
         state.buffering.set_writeback(false);
         state.active_mut().end_direct_write(written.is_ok().then(|| remainder.into()));
         state.config.durable
     };
+    if written.is_ok() && cause != Cause::Flush {
+        reserve_ahead(log, manager, end - queued.start);
+    }
     manager.0.writer.queue_writer.write_ended(memory_bytes);
     manager.0.writer.write_buffers.expire_allowance();
     manager.0.writer.write_buffers.notify_writeback_ended();
@@ -127,91 +141,107 @@ async fn finish_write(
     written
 }
 
-async fn execute(log: &Log, write: Rc<DirectWrite>, len: u64, urgency: Urgency) -> io::Result<()> {
-    let (start, end) = (write.position, write.position + len);
-    let blocks = start.next_multiple_of(BLOCK_BYTES)..end - end % BLOCK_BYTES;
-    let write_cached = async |range| write_cached(log, &write, range, urgency).await;
-    let file = if blocks.is_empty() { None } else { open(log).await };
-    let Some(file) = file else { return write_cached(start..end).await };
-    let manager = log.0.manager();
-    let allocation = manager.0.device.begin(Lane::Write);
-    if let Some(len) = write.reserve_to {
-        match write.file.reserve_from(start, len).await {
-            // There may still be space for the batches themselves.
-            Err(error) if is_storage_full(&error) => {}
-            reserved => reserved?,
-        }
+/// Has a worker reserve more space if two more writes of `len` bytes would not fit. The file system
+/// locks the file for that, so it begins between two writes.
+fn reserve_ahead(log: &Log, manager: &LogManager, len: u64) {
+    let step_max = manager.0.writer.write_buffers.reserved_step_max() * RESERVED_STEPS;
+    let mut state = log.0.state.borrow_mut();
+    if state.buffering.is_reserving {
+        return;
     }
-    // File systems run writes that extend a file one at a time.
-    file.allocate_from(start, end).await?;
-    drop(allocation);
-    match write_blocks(log, file, write.clone(), blocks.clone()).await {
+    let Some((file, space)) = state.active_mut().reserve_ahead(2 * len, step_max) else { return };
+    state.buffering.is_reserving = true;
+    let (own, manager) = (log.clone(), manager.clone());
+    let reserve = async move {
+        let operation = manager.0.device.begin(Lane::Write);
+        // A write allocates what it lacks, and meets any error of the disk itself.
+        _ = file.reserve_from(space.start, space.end).await;
+        drop(operation);
+        own.0.state.borrow_mut().buffering.is_reserving = false;
+        manager.0.writer.write_buffers.notify_writeback_ended();
+    };
+    log.0.reactor.spawn(Queue::Journal, reserve).detach();
+}
+
+async fn execute(
+    log: &Log,
+    write: &DirectWrite,
+    bytes: Range<u64>,
+    cause: Cause,
+) -> io::Result<()> {
+    let blocks = blocks_of(&bytes);
+    let write_cached = async |range| write_cached(log, write, range, cause).await;
+    let file = if blocks.is_empty() { None } else { direct_file(log).await };
+    let Some(file) = file else { return write_cached(bytes).await };
+    match write_blocks(&log.0.manager(), &file, write, blocks.clone()).await {
         // The device has larger blocks.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-            return write_cached(start..end).await;
+            return write_cached(bytes).await;
         }
         written => written?,
     }
-    tracing::trace!(target: TRACE, step = "direct-write", start, end);
-    write_cached(start..blocks.start).await?;
-    write_cached(blocks.end..end).await
+    tracing::trace!(target: TRACE, step = "direct-write", bytes.start, bytes.end);
+    write_cached(bytes.start..blocks.start).await?;
+    write_cached(blocks.end..bytes.end).await
 }
 
-/// Opens the active segment for direct writes, under the lock that the next broker waits for
-/// (`journal/late_writes.rs`). `None` if the page cache has to do.
-async fn open(log: &Log) -> Option<DirectFile> {
-    let path = FileKind::Segment.path(&log.directory(), log.0.state.borrow().active().base);
+/// Returns the active segment, opened for direct writes under the lock that the next broker waits
+/// for (`journal/late_writes.rs`). `None` if the page cache has to do.
+async fn direct_file(log: &Log) -> Option<DirectFile> {
+    let path = {
+        let state = log.0.state.borrow();
+        if let Some(file) = state.active().direct_file() {
+            return Some(file.clone());
+        }
+        FileKind::Segment.path(&state.dir, state.active().base)
+    };
     let file = log.0.disk.open_direct(&path, OpenOptions::WRITE).await.ok()?;
     // The path of a deleted log may belong to another one by now.
-    (!log.0.is_closed() && file.is_direct() && file.try_lock().is_ok()).then_some(file)
+    if log.0.is_closed() || !file.is_direct() || file.try_lock().is_err() {
+        return None;
+    }
+    log.0.state.borrow_mut().active_mut().keep_direct_file(file.clone());
+    Some(file)
 }
 
-/// Returns only when no write is in flight, also after an error.
+/// Writes one buffer after the other: file systems run writes that extend a file one at a time.
 async fn write_blocks(
-    log: &Log,
-    file: DirectFile,
-    write: Rc<DirectWrite>,
+    manager: &LogManager,
+    file: &DirectFile,
+    write: &DirectWrite,
     blocks: Range<u64>,
 ) -> io::Result<()> {
-    let (manager, end) = (log.0.manager(), blocks.end);
-    let step = manager.0.writer.write_once.config.direct_write_bytes.max(1);
-    let step = step.next_multiple_of(DirectFile::BLOCK_BYTES);
-    let write_one = async move |at: u64| -> io::Result<()> {
-        let shared = &manager.0.writer.write_once;
-        let mut buffer = shared.take_buffer(queued_bytes_max(&manager)).await;
-        let len = step.min((end - at) as usize);
+    let shared = &manager.0.writer.write_once;
+    let step = shared.config.direct_write_bytes.max(1).next_multiple_of(DirectFile::BLOCK_BYTES);
+    for at in blocks.clone().step_by(step) {
+        let mut buffer = shared.take_buffer(queued_bytes_max(manager)).await;
+        let len = step.min((blocks.end - at) as usize);
         write.batches.copy_to((at - write.position) as usize, &mut buffer[..len]);
         let operation = manager.0.device.begin(Lane::Flush);
         let (written, buffer) = file.write(buffer, len, at).await;
         drop(operation);
         shared.return_buffer(buffer);
-        written.map(|()| shared.count(|stats| stats.direct_bytes += len as u64))
-    };
-    if blocks.end - blocks.start <= step as u64 {
-        return write_one(blocks.start).await;
+        written?;
+        shared.count(|stats| stats.direct_bytes += len as u64);
+        manager.0.device.wrote(len as u64);
     }
-    let positions: Vec<u64> = blocks.step_by(step).collect();
-    let results = log.0.reactor.for_each(Queue::Journal, WRITES_MAX, positions, write_one).await;
-    results.into_iter().collect()
+    Ok(())
 }
 
 async fn write_cached(
     log: &Log,
     write: &DirectWrite,
     range: Range<u64>,
-    urgency: Urgency,
+    cause: Cause,
 ) -> io::Result<()> {
-    let (from, len) = (range.start - write.position, range.end - range.start);
-    let bytes = write.batches.gather(from as usize, len as usize);
-    match urgency {
-        _ if bytes.is_empty() => Ok(()),
-        Urgency::Awaited { .. } if !is_congested(&log.0.manager()) => {
-            write.file.write_at(&bytes, range.start)
-        }
-        _ => {
-            let manager = log.0.manager();
-            let _operation = manager.0.device.begin(Lane::Write);
-            write.file.write_behind(Arc::new(bytes), range.start).await
-        }
+    if range.is_empty() {
+        return Ok(());
     }
+    let (manager, bytes) = (log.0.manager(), write.gather(range.clone()));
+    manager.0.device.wrote(bytes.len() as u64);
+    if matches!(cause, Cause::Sync { .. }) && !is_congested(&manager) {
+        return write.file.write_at(&bytes, range.start);
+    }
+    let _operation = manager.0.device.begin(Lane::Write);
+    write.file.write_behind(Arc::new(bytes), range.start).await
 }

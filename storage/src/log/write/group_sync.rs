@@ -1,5 +1,5 @@
-//! Syncs the logs that have batches in no journal, in groups. Three groups exist at a time: one
-//! gathers, one is written, and one is synced.
+//! Syncs the logs that have batches in no journal, in groups. One group is written and synced
+//! while the next gathers. A third in between would only make the groups smaller.
 //!
 //! A log calls `register` at most once until its sync begins. Its durable end then moves to what
 //! was appended when the sync began, and the syncs of a log end in the order in which they began.
@@ -8,18 +8,17 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{FlightRecord, Instant, Lane, Queue, Reactor, Task};
+use ringlane_reactor::{FlightRecord, Instant, Lane, Queue, Reactor};
 
 use super::stats::TRACE;
 use super::sync::{Written, finish_sync, flush_device, write_for_sync};
 use crate::log::Log;
 
 /// A sync of the file system also waits for the dirty pages of others, such as a backup. After this
-/// time the group syncs its files, and so do the groups of the next [`SHARED_PAUSE`].
+/// time the group syncs its files, and so do the groups of a pause. The second pause applies if the
+/// next sync is slow again.
 const SHARED_TIMEOUT: Duration = Duration::from_millis(250);
-const SHARED_PAUSE: Duration = Duration::from_secs(30);
-/// From so many bytes for each log, its own sync costs little beside its write.
-const LARGE_BYTES: u64 = 512 << 10;
+const SHARED_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(30)];
 
 /// One for each shard and log directory; cheap to clone.
 #[derive(Clone)]
@@ -30,10 +29,9 @@ struct Groups {
     concurrent_max: usize,
     /// Logs that no earlier group covers.
     filling: RefCell<Vec<Log>>,
-    is_writing: Cell<bool>,
-    /// The sync of the last group that was written. It may have ended.
-    syncing: Cell<Option<Task<()>>>,
-    syncs_files_until: Cell<Instant>,
+    is_running: Cell<bool>,
+    /// The end of the pause, if the last sync of the file system was slow.
+    syncs_files_until: Cell<Option<Instant>>,
 }
 
 impl GroupSync {
@@ -45,8 +43,7 @@ impl GroupSync {
             reactor: reactor.clone(),
             concurrent_max,
             filling: RefCell::default(),
-            is_writing: Cell::new(false),
-            syncing: Cell::default(),
+            is_running: Cell::new(false),
             syncs_files_until: Cell::default(),
         }))
     }
@@ -54,39 +51,27 @@ impl GroupSync {
     /// Puts `log` into the next group.
     pub(super) fn register(&self, log: &Log) {
         self.0.filling.borrow_mut().push(log.clone());
-        if !self.0.is_writing.replace(true) {
-            self.0.reactor.spawn(Queue::Client, self.clone().write_groups()).detach();
+        if !self.0.is_running.replace(true) {
+            self.0.reactor.spawn(Queue::Client, self.clone().commit_groups()).detach();
         }
     }
 
-    async fn write_groups(self) {
+    async fn commit_groups(self) {
         loop {
             let group = self.0.filling.take();
-            let Some(first) = group.first() else { return self.0.is_writing.set(false) };
+            let Some(first) = group.first() else { return self.0.is_running.set(false) };
             let device = first.0.manager().0.device.clone();
             let (began, mut record) = (self.0.reactor.now(), FlightRecord::begin(&device));
-            // A large group takes longer than a window of the model, so each log counts at once.
-            let write = async |log| {
-                let written = write_for_sync(log).await?;
-                written.manager.0.device.count_sync();
-                Some(written)
-            };
-            let written = record.wait_for_io(self.for_each(group, write)).await;
+            let written = record.wait_for_io(self.for_each(group, write_for_sync)).await;
             let written: Vec<_> = written.into_iter().flatten().collect();
-            if let Some(previous) = self.0.syncing.take() {
-                record.wait_for_io(previous).await;
+            if !written.is_empty() {
+                let (count, bytes) =
+                    (written.len(), written.iter().filter_map(|it| it.bytes).sum());
+                record.wait_for_io(self.sync_group(written)).await;
+                record.finish("segments", bytes);
+                device.synced_files(count as u64, began);
             }
-            let syncing = self.clone().finish_group(written, began, record);
-            self.0.syncing.set(Some(self.0.reactor.spawn(Queue::Client, syncing)));
         }
-    }
-
-    async fn finish_group(self, group: Vec<Written>, began: Instant, mut record: FlightRecord) {
-        let Some(manager) = group.first().map(|first| first.manager.clone()) else { return };
-        let bytes = group.iter().filter_map(|written| written.bytes).sum();
-        record.wait_for_io(self.sync_group(group)).await;
-        record.finish("segments", bytes);
-        manager.0.device.synced_files(0, began);
     }
 
     async fn sync_group(&self, group: Vec<Written>) {
@@ -103,17 +88,17 @@ impl GroupSync {
         }
     }
 
-    /// Returns whether the group has many logs of one directory, with few bytes each.
+    /// Returns whether the group has many durable logs of one directory.
     fn suits_one_sync(&self, group: &[Written]) -> bool {
         let Some(manager) = group.first().map(|first| &first.manager.0) else { return false };
-        let config = &manager.writer.write_once.config;
-        let bytes =
-            |written: &Written| written.bytes.filter(|_| Rc::ptr_eq(&written.manager.0, manager));
-        let bytes: Option<u64> = group.iter().map(bytes).sum();
-        group.len() >= config.shared_sync_logs_min
-            && bytes.is_some_and(|bytes| bytes / (group.len() as u64) < LARGE_BYTES)
-            && self.0.reactor.now() >= self.0.syncs_files_until.get()
-            && !group.iter().any(Written::is_separate)
+        let is_covered = |written: &Written| {
+            written.bytes.is_some()
+                && Rc::ptr_eq(&written.manager.0, manager)
+                && !written.is_separate()
+        };
+        group.len() >= manager.writer.write_once.config.shared_sync_logs_min
+            && group.iter().all(is_covered)
+            && self.0.syncs_files_until.get().is_none_or(|end| self.0.reactor.now() >= end)
             && !manager.device.syncs_each_file()
     }
 
@@ -125,9 +110,11 @@ impl GroupSync {
         let mut sync =
             reactor.spawn(Queue::Client, async move { manager.sync_file_system().await });
         let synced = reactor.timeout(SHARED_TIMEOUT, &mut sync).await;
+        let was_slow = self.0.syncs_files_until.take().is_some();
         if synced.is_err() {
             sync.detach();
-            self.0.syncs_files_until.set(reactor.now() + SHARED_PAUSE);
+            let pause = SHARED_PAUSES[usize::from(was_slow)];
+            self.0.syncs_files_until.set(Some(reactor.now() + pause));
         }
         matches!(synced, Ok(Ok(())))
     }

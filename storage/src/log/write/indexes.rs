@@ -53,7 +53,7 @@ pub(crate) async fn finish_active_segment(log: &Log) {
         return;
     }
     let manager = log.0.manager();
-    if manager.start_writeback_now(log) || start_background_write(log, false) {
+    if manager.start_writeback_now(log) || start_background_write(log) {
         log.wait_for_workers().await;
     }
     if is_done() || !log.0.state.borrow().active().is_written() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ringlane_reactor::{DirectFile, Instant, Semaphore};
 
-use super::direct::start_background_write;
+use super::direct::{Cause, start_write};
 use crate::log::state::LogState;
 use crate::log::{Log, LogShared};
 use crate::manager::LogManager;
@@ -104,7 +104,7 @@ pub(super) fn start_due_writes(manager: &LogManager, is_needed: bool) {
             !state.durability.is_sync_registered && queue.len() >= DirectFile::BLOCK_BYTES as u64
         };
         if let Some(log) = log.upgrade().filter(|log| is_due(&log.state.borrow())) {
-            start_background_write(&Log(log), false);
+            start_write(&Log(log), Cause::Size);
         }
     }
     let (now, count) = (manager.0.reactor.now(), writer.logs.borrow().len());
@@ -119,8 +119,8 @@ pub(super) fn start_due_writes(manager: &LogManager, is_needed: bool) {
         // While syncs write the queue, it is never old, and writing its remainder would be wasted.
         let is_young =
             !is_urgent() && log.0.state.borrow_mut().buffering.set_written_by_sync(false);
-        // A write that found no space is repeated by the clock only.
-        let is_started = !is_young && start_background_write(&log, age >= AGE_MAX);
+        let cause = if age < AGE_MAX { Cause::Size } else { Cause::Age };
+        let is_started = !is_young && start_write(&log, cause);
         let mut state = log.0.state.borrow_mut();
         if !is_started
             && state.offline_reason().is_none()

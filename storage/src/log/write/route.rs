@@ -36,9 +36,6 @@ pub(crate) enum Route {
 impl Route {
     pub(super) const NAMES: [&str; 5] = ["plain", "buffered", "queued", "cached", "direct"];
 
-    /// The first [`Self::number`] of the routes that bypass the journal.
-    pub(super) const FIRST_BYPASSING: u8 = 3;
-
     /// Returns its place in [`Self::NAMES`].
     pub(super) fn number(&self) -> u8 {
         match self {
@@ -51,7 +48,7 @@ impl Route {
     }
 
     pub(crate) fn bypasses_journal(&self) -> bool {
-        self.number() >= Self::FIRST_BYPASSING
+        matches!(self, Self::Cached | Self::Direct(_))
     }
 
     pub(crate) fn is_queued(&self) -> bool {
@@ -119,7 +116,7 @@ pub(crate) fn try_route(
             return Err(Obstacle::Sync);
         }
         if facts.pending_bytes < config.pending_bytes_min {
-            tracing::trace!(target: TRACE, step = "chosen-by-model");
+            tracing::trace!(target: TRACE, step = "standing-queue");
         }
         claim_queue(log, manager, batch, is_first)?.map_or(Route::Cached, Route::Direct)
     } else if choice.writes_directly
@@ -136,8 +133,6 @@ pub(crate) fn try_route(
 fn log_facts(state: &LogState, len: u64, now_ms: i64) -> LogFacts {
     LogFacts {
         pending_bytes: state.durability.pending_bytes() + len,
-        commit_bytes: state.durability.commit_bytes().max(len),
-        has_bypassed: state.buffering.has_bypassed(),
         bytes_per_second: state.buffering.bytes_per_second(now_ms),
         has_queue: !state.active().direct_queue().is_empty(),
         has_writeback: state.buffering.has_writeback(),

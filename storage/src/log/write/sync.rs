@@ -199,9 +199,7 @@ pub(super) async fn write_for_sync(log: Log) -> Option<Written> {
     let (manager, mut sync) = (log.0.manager(), Sync::begin(&log.0.state.borrow()));
     let bytes = needs_entry(&log).then(|| log.0.state.borrow().durability.pending_bytes());
     sync.remainder = bytes.and_then(|_| journal_remainder(&log, &manager));
-    log.0.state.borrow_mut().durability.running_syncs += 1;
     if let Err(error) = write_queued(&log, sync.remainder.map_or(0, |it| it.len)).await {
-        log.0.state.borrow_mut().durability.running_syncs -= 1;
         write_failed(&log, &error);
         return None;
     }
@@ -236,7 +234,6 @@ pub(super) async fn flush_device(Written { log, manager, sync, .. }: &Written) -
 pub(super) async fn finish_sync(Written { log, manager, sync, .. }: Written, is_synced: bool) {
     let log = &log;
     let synced = if is_synced { Ok(()) } else { execute(log, &sync).await };
-    log.0.state.borrow_mut().durability.running_syncs -= 1;
     if let Err(error) = synced {
         return sync_failed(log, &manager, &sync, &error);
     }
@@ -248,10 +245,7 @@ pub(super) async fn finish_sync(Written { log, manager, sync, .. }: Written, is_
     {
         log.0.go_offline_with_directory(&reason);
     }
-    let is_last = log.0.state.borrow().durability.running_syncs == 0;
-    if is_last {
-        register_if_wanted(log);
-    }
+    register_if_wanted(log);
 }
 
 /// Records a completed sync in the journal. Nothing waits for that write.

@@ -331,7 +331,7 @@ impl LogManager {
             if write_buffers.writeback_bytes.get() < write_buffers.config.writeback_bytes_max {
                 let log = &logs[begun.len()];
                 self.start_writeback(log);
-                start_background_write(log, false);
+                start_background_write(log);
                 begun.push_back(begin_checkpoint(log));
             } else if begun.is_empty() && write_buffers.writeback_bytes.get() > 0 {
                 ended.await;

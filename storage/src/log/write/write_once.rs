@@ -142,10 +142,13 @@ pub(super) fn request_direct_writes(manager: &LogManager) -> bool {
 
 /// Counts a batch that bypassed the journal. Starts a round after as many bytes as the journal
 /// holds, so that its size limits the work of a recovery on both paths.
-pub(crate) fn count_bypass(manager: &LogManager, len: usize) {
+pub(crate) fn count_bypass(manager: &LogManager, len: usize, is_queued: bool) {
+    if !is_queued {
+        // A sync writes it at once. The direct writer counts what it writes itself.
+        manager.0.device.wrote(len as u64);
+    }
     let shared = &manager.0.writer.write_once;
     shared.count(|stats| stats.bytes += len as u64);
-    manager.0.device.count_bypassed(len as u64);
     if shared.stats().bytes - shared.round_began_at.get() >= journal_bytes(manager) {
         manager.want_round();
     }

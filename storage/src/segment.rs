@@ -20,7 +20,7 @@ use std::io;
 use std::path::Path;
 
 use ringlane_batch::{Offset, TimestampMs};
-use ringlane_reactor::{DirectFile, Disk, File, OpenOptions};
+use ringlane_reactor::{Disk, File, OpenOptions};
 
 use crate::kafka_files::names::FileKind;
 use crate::types::DamagedRange;
@@ -85,8 +85,6 @@ pub(crate) struct Segment {
     write_buffer: WriteBuffer,
     /// The same for batches that bypass the journal. One of the two is always empty.
     direct_queue: DirectQueue,
-    /// Open from a direct write until the queue is empty. A busy log's queue has a remainder.
-    direct_file: Option<Box<DirectFile>>,
     /// Memory for the next buffer.
     spare: Option<SpareMemory>,
     pub(crate) offset_index: Index<OffsetEntry>,
@@ -129,7 +127,6 @@ impl Segment {
             len: 0,
             write_buffer: WriteBuffer::default(),
             direct_queue: DirectQueue::default(),
-            direct_file: None,
             spare: None,
             offset_index: Index::new(0, Vec::new()),
             time_index: Index::new(0, Vec::new()),
@@ -162,7 +159,6 @@ impl Segment {
             len,
             write_buffer: WriteBuffer::default(),
             direct_queue: DirectQueue::default(),
-            direct_file: None,
             spare: None,
             offset_index: Index::new(offset_entries, Vec::new()),
             time_index: Index::new(time_entries, Vec::new()),

@@ -449,7 +449,7 @@ impl LogState {
     }
 
     fn close_files_if_unused(&mut self) -> bool {
-        if self.open_files.take_used() || self.is_rolling || self.buffering.is_reserving {
+        if self.open_files.take_used() || self.is_rolling {
             return false;
         }
         self.open_files.forget();

@@ -29,7 +29,7 @@ use crate::volumes;
 /// How often unused memory is given back.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to wait after a failed round, if the journal waits for one.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The scheduler hears of appends in steps of this size.
 const REPORTED_BYTES: u64 = 256 << 10;
 /// How many bytes may be appended before other tasks run.

@@ -390,6 +390,10 @@ async fn open_file(
     // A crash may leave any length.
     let written = file.written_len().map_err(StorageError::io("look for the holes of", &path))?;
     let written_once = (written - written % BLOCK_BYTES as u64).min(file_bytes);
+    if len == file_bytes && written_once < file_bytes {
+        // A sparse copy has lost its reservation. A full disk must not prevent the startup.
+        _ = file.allocate_from(written_once, file_bytes).await;
+    }
     Ok(JournalFile { number, file, status: Status::Free, written_once, zeros: None })
 }
 

@@ -43,7 +43,7 @@ const CHUNK_BYTES: u64 = 1 << 20;
 /// Fewer recovered bytes are left to the checkpoint's sync.
 const WRITEOUT_BYTES_MIN: u64 = 32 << 10;
 /// A smaller segment has reserved too little space to be opened for that.
-const RELEASED_SEGMENT_BYTES_MIN: u64 = 1 << 20;
+const RELEASED_SEGMENT_BYTES_MIN: u64 = 256 << 10;
 
 /// What opening a log found and did.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,7 +119,9 @@ pub(crate) async fn load(
     let log_start = first.max(found.log_start);
     if found.proof.is_some() {
         wait_for_direct_writes(reactor, dir, &mut listing).await?;
-        release_reserved_space(disk, dir, &listing).await;
+        for base in listing.logs.range(start.base..) {
+            release_reserved_space(disk, dir, &listing, *base).await;
+        }
     }
     let scanned_from = start.offset.max(log_start);
     let synced = found.proof.and_then(|proof| proof.synced_after(scanned_from));
@@ -172,10 +174,9 @@ async fn wait_for_direct_writes(
     Ok(())
 }
 
-/// Frees the space that a killed broker had reserved beyond the end of the last segment. A failure
-/// only leaves it reserved.
-async fn release_reserved_space(disk: &Disk, dir: &Path, listing: &Listing) {
-    let base = *listing.logs.last().expect("there is a segment");
+/// Frees the space that a killed broker had reserved beyond the end of the segment at `base`. A
+/// power cut can undo that for a segment that was rolled. A failure only leaves it reserved.
+async fn release_reserved_space(disk: &Disk, dir: &Path, listing: &Listing, base: Offset) {
     let path = FileKind::Segment.path(dir, base);
     if listing.len_of(FileKind::Segment, base).is_some_and(|len| len >= RELEASED_SEGMENT_BYTES_MIN)
         && let Ok(file) = disk.open(&path, OpenOptions::WRITE).await

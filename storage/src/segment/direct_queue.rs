@@ -5,7 +5,7 @@ use std::io;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use ringlane_reactor::File;
+use ringlane_reactor::{DirectFile, File};
 
 use crate::counted::Counted;
 
@@ -32,6 +32,8 @@ struct Queued {
     start: u64,
     len: u64,
     memory: Rc<RefCell<Counted>>,
+    /// The descriptor of the direct writes. A busy log's queue has a remainder, and keeps it open.
+    file: Rc<RefCell<Option<DirectFile>>>,
     /// How many of the first batches are being written.
     in_flight: usize,
     has_failed: bool,
@@ -62,6 +64,24 @@ impl DirectQueue {
         self.0.as_ref().map_or(0, |queued| queued.memory.borrow().bytes())
     }
 
+    pub(crate) fn file(&self) -> Option<DirectFile> {
+        self.0.as_ref()?.file.borrow().clone()
+    }
+
+    /// Keeps the descriptor of a direct write until the queue is empty.
+    pub(crate) fn keep_file(&self, file: DirectFile) {
+        if let Some(queued) = &self.0 {
+            queued.file.replace(Some(file));
+        }
+    }
+
+    /// Drops all batches. The descriptor goes too, or a reader's clone would keep its lock.
+    pub(crate) fn clear(&mut self) {
+        if let Some(queued) = self.0.take() {
+            queued.file.take();
+        }
+    }
+
     pub(crate) fn push(&mut self, bytes: Bytes, counted: Counted) {
         let memory_bytes = counted.bytes();
         if let Some(queued) = &self.0 {
@@ -72,6 +92,7 @@ impl DirectQueue {
                 start: 0,
                 len: 0,
                 memory: Rc::new(counted.into()),
+                file: Rc::default(),
                 in_flight: 0,
                 has_failed: false,
                 begins_with_remainder: false,
@@ -147,7 +168,9 @@ impl DirectQueue {
             queued.batches.insert(0, remainder);
             (queued.start, queued.len) = (queued.start - len, queued.len + len);
         }
-        self.0.take_if(|queued| queued.batches.is_empty());
+        if queued.batches.is_empty() {
+            self.clear();
+        }
     }
 
     /// Writes all batches through the page cache, from `position` on. On an error they stay.
@@ -161,7 +184,7 @@ impl DirectQueue {
         for from in (0..len).step_by(FLUSH_BYTES) {
             file.write_at(&self.gather(from, FLUSH_BYTES.min(len - from)), position + from as u64)?;
         }
-        self.0 = None;
+        self.clear();
         Ok(())
     }
 }

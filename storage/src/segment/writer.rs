@@ -189,19 +189,13 @@ impl Segment {
         Some(DirectWrite { file, memory_bytes: batches.memory_bytes(), batches, position })
     }
 
-    pub(crate) fn direct_file(&self) -> Option<&DirectFile> {
-        self.direct_file.as_deref()
-    }
-
-    /// Keeps the descriptor of a direct write open until the queue is empty.
-    pub(crate) fn keep_direct_file(&mut self, file: DirectFile) {
-        self.direct_file = Some(Box::new(file));
-    }
-
-    /// Returns the file and the space to reserve in it, unless `len` more bytes have space. It is
-    /// reserved in steps of at most `step_max`.
+    /// Returns the file and the space to reserve in it, if batches are queued and `len` more bytes
+    /// have no space. It is reserved in steps of at most `step_max`.
     pub(crate) fn reserve_ahead(&mut self, len: u64, step_max: u64) -> Option<(File, Range<u64>)> {
-        let (file, from) = (self.files.as_ref()?.log.clone(), self.file_len().max(self.reserved));
+        if self.direct_queue.is_empty() {
+            return None;
+        }
+        let (file, from) = (self.open_log().clone(), self.file_len().max(self.reserved));
         Some((file, from..self.reserve(self.file_len() + len, step_max)?))
     }
 
@@ -210,9 +204,6 @@ impl Segment {
         match remainder {
             Some(remainder) => self.direct_queue.end_write(remainder),
             None => self.direct_queue.fail_write(),
-        }
-        if self.direct_queue.is_empty() {
-            self.direct_file = None;
         }
     }
 
@@ -230,7 +221,6 @@ impl Segment {
         if !self.direct_queue.is_empty() {
             let (file, position) = (self.open_log().clone(), self.file_len());
             self.direct_queue.flush(&file, position)?;
-            self.direct_file = None;
         }
         if !self.write_buffer.is_empty() {
             let (file, position) = (self.open_log().clone(), self.file_len());
@@ -277,8 +267,7 @@ impl Segment {
     /// Closes the files. Buffered batches are in the journal alone from now on.
     pub(crate) fn close(&mut self) {
         self.write_buffer = WriteBuffer::default();
-        self.direct_queue = DirectQueue::default();
-        self.direct_file = None;
+        self.direct_queue.clear();
         self.files = None;
     }
 

@@ -24,12 +24,10 @@ const BUFFERED_BYTES_MAX: u64 = 512 << 10;
 pub(crate) struct Buffering {
     /// The log is among those that wait for their buffer to be flushed.
     is_queued_for_flush: bool,
-    /// A kernel worker writes the buffer, or the direct writer its queue.
+    /// A kernel worker writes the buffer, or the direct writer its queue or a reservation.
     has_writeback: bool,
     /// A worker writes index entries of the active segment.
     pub(super) has_index_write: bool,
-    /// A worker reserves space for the next direct writes.
-    pub(crate) is_reserving: bool,
     /// How many tasks wait for a writeback. No background write starts before their turn.
     writeback_waiters: u16,
     /// How many more bytes avoid the direct writer, because a reader lagged.
@@ -274,16 +272,12 @@ impl Log {
     pub(crate) async fn wait_for_workers(&self) {
         let is_busy = || {
             let state = self.0.state.borrow();
-            let Buffering { has_index_write, is_reserving, .. } = state.buffering;
-            has_index_write || is_reserving || state.open_files.is_trimming
+            state.buffering.has_index_write || state.open_files.is_trimming
         };
-        // The end of a direct write can start a reservation.
-        while is_busy() || self.has_writeback() {
-            while is_busy() {
-                self.0.manager().writeback_ended().await;
-            }
-            self.wait_for_writeback().await;
+        while is_busy() {
+            self.0.manager().writeback_ended().await;
         }
+        self.wait_for_writeback().await;
     }
 
     /// Waits until no worker writes batches to the active segment.

@@ -32,7 +32,7 @@ pub(super) enum Cause {
     /// An acknowledgement waits, so the shard writes the partial blocks itself unless the device is
     /// congested. The last `remainder` bytes stay queued.
     Sync { remainder: u64 },
-    /// The queue is large, or its memory is needed. More batches will fill its last block.
+    /// The queue is large, or its memory is needed.
     Size,
     /// The queue is old. Only this repeats a write that has found no space.
     Age,
@@ -108,9 +108,13 @@ async fn finish_write(
     cause: Cause,
 ) -> io::Result<()> {
     let queued = write.position..write.position + write.batches.len();
+    let (blocks, config) = (blocks_of(&queued), &manager.0.writer.write_once.config);
+    let is_busy = write.batches.len() >= config.busy_bytes_per_second / 2;
     let end = match cause {
         Cause::Sync { remainder } => queued.end - remainder,
-        Cause::Size if !blocks_of(&queued).is_empty() => blocks_of(&queued).end,
+        // More batches will fill the last block.
+        Cause::Size if !blocks.is_empty() => blocks.end,
+        Cause::Age if !blocks.is_empty() && is_busy => blocks.end,
         Cause::Size | Cause::Age | Cause::Flush => queued.end,
     };
     let written = execute(log, &write, queued.start..end, cause).await;
@@ -141,24 +145,25 @@ async fn finish_write(
     written
 }
 
-/// Has a worker reserve more space if two more writes of `len` bytes would not fit. The file system
-/// locks the file for that, so it begins between two writes.
+/// Has a worker reserve more space, if the log has queued batches and two more writes of `len`
+/// bytes would not fit. The file system locks the file meanwhile, so this counts as a write.
 fn reserve_ahead(log: &Log, manager: &LogManager, len: u64) {
     let step_max = manager.0.writer.write_buffers.reserved_step_max() * RESERVED_STEPS;
     let mut state = log.0.state.borrow_mut();
-    if state.buffering.is_reserving {
-        return;
-    }
     let Some((file, space)) = state.active_mut().reserve_ahead(2 * len, step_max) else { return };
-    state.buffering.is_reserving = true;
+    state.buffering.set_writeback(true);
+    manager.0.writer.queue_writer.write_began(0);
     let (own, manager) = (log.clone(), manager.clone());
     let reserve = async move {
         let operation = manager.0.device.begin(Lane::Write);
         // A write allocates what it lacks, and meets any error of the disk itself.
         _ = file.reserve_from(space.start, space.end).await;
         drop(operation);
-        own.0.state.borrow_mut().buffering.is_reserving = false;
+        own.0.state.borrow_mut().buffering.set_writeback(false);
+        manager.0.writer.queue_writer.write_ended(0);
         manager.0.writer.write_buffers.notify_writeback_ended();
+        queue_changed(&manager, &own, 0);
+        start_due_writes(&manager, false);
     };
     log.0.reactor.spawn(Queue::Journal, reserve).detach();
 }
@@ -171,7 +176,7 @@ async fn execute(
 ) -> io::Result<()> {
     let blocks = blocks_of(&bytes);
     let write_cached = async |range| write_cached(log, write, range, cause).await;
-    let file = if blocks.is_empty() { None } else { direct_file(log).await };
+    let file = if blocks.is_empty() { None } else { direct_file(log, write).await };
     let Some(file) = file else { return write_cached(bytes).await };
     match write_blocks(&log.0.manager(), &file, write, blocks.clone()).await {
         // The device has larger blocks.
@@ -187,20 +192,17 @@ async fn execute(
 
 /// Returns the active segment, opened for direct writes under the lock that the next broker waits
 /// for (`journal/late_writes.rs`). `None` if the page cache has to do.
-async fn direct_file(log: &Log) -> Option<DirectFile> {
-    let path = {
-        let state = log.0.state.borrow();
-        if let Some(file) = state.active().direct_file() {
-            return Some(file.clone());
-        }
-        FileKind::Segment.path(&state.dir, state.active().base)
-    };
+async fn direct_file(log: &Log, write: &DirectWrite) -> Option<DirectFile> {
+    if let Some(file) = write.batches.file() {
+        return Some(file);
+    }
+    let path = FileKind::Segment.path(&log.directory(), log.0.state.borrow().active().base);
     let file = log.0.disk.open_direct(&path, OpenOptions::WRITE).await.ok()?;
     // The path of a deleted log may belong to another one by now.
     if log.0.is_closed() || !file.is_direct() || file.try_lock().is_err() {
         return None;
     }
-    log.0.state.borrow_mut().active_mut().keep_direct_file(file.clone());
+    write.batches.keep_file(file.clone());
     Some(file)
 }
 

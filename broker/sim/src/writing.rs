@@ -11,7 +11,7 @@ pub(crate) struct Writing {
     pub(crate) settings: Vec<String>,
     /// Some batches get a key of up to this many bytes: only whole blocks are written directly.
     pub(crate) padding_bytes_max: u64,
-    /// The disks are this slow, so that commits queue and logs change their routes with the load.
+    /// Under load the disks become this slow, so that commits queue and logs change their routes.
     pub(crate) disk_latency: Option<Duration>,
 }
 
@@ -40,15 +40,14 @@ impl Writing {
         }
         settings.push(format!("ringlane.segment.direct.bytes={}", 20_000 + rng.below(60_000)));
         settings.push("log.segment.bytes=32768".to_owned());
-        let is_slow = bytes > 4096 || rng.one_in(3);
-        let disk_latency = is_slow.then(|| Duration::from_millis(5 + rng.below(10)));
-        if is_slow {
-            settings[0] = format!("ringlane.journal.bypass.bytes={}", 12_000 << rng.below(3));
-            settings.push("ringlane.journal.bypass.auto=true".to_owned());
+        if bytes <= 4096 && !rng.one_in(3) {
+            return Self { settings, padding_bytes_max: 14_000, disk_latency: None };
         }
+        settings[0] = format!("ringlane.journal.bypass.bytes={}", 12_000 << rng.below(3));
+        settings.push("ringlane.journal.bypass.auto=true".to_owned());
+        let disk_latency = rng.one_in(2).then(|| Duration::from_millis(20 + rng.below(60)));
         // The write buffer takes no batch above 16 KiB.
-        let padding_bytes_max = if is_slow { 22_000 } else { 14_000 };
-        Self { settings, padding_bytes_max, disk_latency }
+        Self { settings, padding_bytes_max: 22_000, disk_latency }
     }
 }
 

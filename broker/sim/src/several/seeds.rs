@@ -100,6 +100,7 @@ pub fn run_with(seed: u64, count: i32, faults: &[Fault]) -> Outcome {
     let options = draw_world(seed, &mut rng);
     let can_miss_one = count >= 3 && rng.one_in(2);
     let mut run = Run::start(options, count, faults, can_miss_one, rng);
+    saturate_disks(&mut run.nemesis.brokers);
     let is_injected =
         |fault: &&Fault| !fault.is_continuous() && (can_miss_one || !fault.destroys_a_replica());
     let injected: Vec<Fault> = faults.iter().filter(is_injected).copied().collect();
@@ -131,11 +132,17 @@ fn draw_storage(brokers: &mut Brokers, rng: &mut Rng) {
     }
     let seed = brokers.simulation.seed();
     draw_reading(seed).into_iter().for_each(|setting| brokers.set(setting));
-    let Writing { settings, disk_latency, .. } = Writing::of_seed(seed);
-    settings.iter().for_each(|setting| brokers.set(setting));
-    if let Some(latency) = disk_latency {
-        brokers.nodes().for_each(|node| brokers.set_disk_latency(node, latency));
-    }
+    Writing::of_seed(seed).settings.iter().for_each(|setting| brokers.set(setting));
+}
+
+/// In some seeds, slows the disks of the running brokers until their commits have a standing queue.
+/// What follows then meets logs that write once for that reason.
+fn saturate_disks(brokers: &mut Brokers) {
+    let Some(slow) = Writing::of_seed(brokers.simulation.seed()).disk_latency else { return };
+    let usual = brokers.simulation.disk_faults(brokers.member(1).host).latency_max;
+    brokers.nodes().for_each(|node| brokers.set_disk_latency(node, slow));
+    brokers.simulation.run_for(Duration::from_secs(3));
+    brokers.nodes().for_each(|node| brokers.set_disk_latency(node, usual));
 }
 
 fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -> Brokers {

@@ -7,7 +7,7 @@ use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, HostId};
 
 use super::nemesis::{CRASH_OPERATIONS_MAX, Nemesis};
-use super::{Clients, Run, draw_storage, start_mover};
+use super::{Clients, Run, draw_storage, saturate_disks, start_mover};
 use crate::audit::audit;
 use crate::cluster::CRASH_WAIT_MAX;
 use crate::faults::Fault;
@@ -74,6 +74,7 @@ fn boot_and_end(run: &mut Run, clients: &[HostId]) {
         }
         4 => {
             brokers.start();
+            saturate_disks(brokers);
             disturb(&mut run.nemesis, clients);
             audit_records(run);
             run.nemesis.kill(NODE, kind);

@@ -12,8 +12,9 @@ use std::time::Duration;
 
 use crate::clock::Instant;
 
-/// A commit has queued if it took this much longer than four times the shortest one.
-const QUEUED_MIN: Duration = Duration::from_millis(1);
+/// A commit has queued if it took this much longer than four times the shortest one. A busy shard
+/// alone can delay a completion by a millisecond or two.
+const QUEUED_MIN: Duration = Duration::from_millis(3);
 /// No commit is that slow on an idle device. If all have been so far, they have all queued.
 const SHORTEST_MAX: Duration = Duration::from_millis(5);
 /// The queue stands once commits have queued for this much longer than they have not. CoDel asks

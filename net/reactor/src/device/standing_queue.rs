@@ -2,7 +2,7 @@
 //! device is then the limit, and it may pay to write each byte once and sync its file.
 //!
 //! ```text
-//! journal ──commits queue──► trial of writing once ──► hold of the better route ──► journal
+//! journal -> commits queue -> trial of writing once -> hold of the better route -> journal
 //! ```
 //!
 //! A queue does not show whether the device lacks bandwidth or operations, so the trial finds out.

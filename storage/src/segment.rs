@@ -113,6 +113,8 @@ pub(crate) struct Segment {
     writeout_end: u32,
     /// Space up to here is reserved: see `write_buffer/reserve.rs`.
     reserved: u64,
+    /// Its length when the file last had no space beyond that.
+    trimmed_len: u64,
     /// Open while the segment is appended to, and while index entries wait in memory.
     pub(crate) files: Option<Files>,
     /// The known damage, in order of its position.
@@ -141,6 +143,7 @@ impl Segment {
             bytes_since_index_entry: 0,
             writeout_end: 0,
             reserved: 0,
+            trimmed_len: 0,
             files: Some(files),
             damage: Vec::new(),
         }
@@ -173,6 +176,7 @@ impl Segment {
             bytes_since_index_entry: 0,
             writeout_end: 0,
             reserved: 0,
+            trimmed_len: len,
             files: None,
             damage: Vec::new(),
         }

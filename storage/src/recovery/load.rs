@@ -364,6 +364,7 @@ impl Recovery<'_> {
         let before = segment.len;
         let fault = self.scan(&mut segment, &files, file_len).await.map_err(failed())?;
         self.check_synced(listing, base, segment.len)?;
+        segment.space_released();
         trim_indexes(&mut segment, &files).map_err(failed())?;
         self.indexes.write(base).await.map_err(failed())?;
         self.report.scanned_bytes += segment.len - before;

@@ -113,6 +113,9 @@ impl RollLimits {
     }
 }
 
+/// The file system preallocates little for a smaller segment.
+const PREALLOCATED_BYTES_MIN: u64 = 256 << 10;
+
 impl Segment {
     /// Returns whether a batch of `len` bytes that ends at `last` must go to a new segment.
     pub(crate) fn must_roll(
@@ -375,14 +378,19 @@ impl Segment {
         self.files.is_none() || self.is_written() && is_indexed && self.unused_space().is_none()
     }
 
-    /// Returns the file, if it has reserved space after its last batch.
+    /// Returns the file, if it may have space after its last batch. XFS preallocates for a file
+    /// that grows, and never takes that back once any process has reserved space in the file.
     pub(crate) fn unused_space(&self) -> Option<&File> {
-        self.files.as_ref().filter(|_| self.reserved > self.len).map(|files| &files.log)
+        let has_grown = self.len > self.trimmed_len && self.len >= PREALLOCATED_BYTES_MIN;
+        self.files
+            .as_ref()
+            .filter(|_| self.reserved > self.len || has_grown)
+            .map(|files| &files.log)
     }
 
     /// Notes that the file was truncated to its batches.
     pub(crate) fn space_released(&mut self) {
-        self.reserved = 0;
+        (self.reserved, self.trimmed_len) = (0, self.len);
     }
 
     /// Returns whether index entries wait in memory.

@@ -1,6 +1,5 @@
 //! Bodies that a server passes on piece by piece, and how they tell their connection's progress.
 
-use std::cell::Cell;
 use std::convert::Infallible;
 use std::io;
 use std::pin::Pin;
@@ -11,29 +10,21 @@ use bytes::Bytes;
 use futures_util::Stream;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
-use ringlane_reactor::{Instant, Reactor};
-use ringlane_transport::http1::{Hangup, discard_body, read_body};
+use ringlane_reactor::OneshotSender;
+use ringlane_transport::http1::{Hangup, discard_body};
+
+use crate::connection::{Phase, Progress, State};
+use crate::progress::PROGRESS_BYTES_MIN;
 
 /// Closing with unread bytes resets the connection, and the client would not see its error.
 const DISCARD_BYTES_MAX: usize = 16 << 20;
 
-/// What a connection is doing.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Phase {
-    Accepted(Instant),
-    /// It has the head of a request, and waits for the body.
-    Receiving(Instant),
-    Handling,
-    /// It sends a stream, and has last taken a piece of it then.
-    Streaming(Instant),
-    Responded(Instant),
-    Closed,
-}
-
 /// The body of a request, as it arrives.
 pub struct RequestBody {
     incoming: Incoming,
-    phase: Rc<Cell<Phase>>,
+    state: Rc<State>,
+    /// Those that were read since the last progress.
+    new_bytes: u64,
     /// The client sends it only once it is read.
     is_withheld: bool,
     hangup: Hangup,
@@ -46,16 +37,19 @@ pub enum ResponseBody {
     Whole(Bytes),
     /// Sent in chunks. It is polled only as fast as the client reads, and dropped if that is gone.
     Stream(Pin<Box<dyn Stream<Item = Bytes>>>),
+    /// Sent with its length, which must not be 0. The sender is notified once the client's host has
+    /// acknowledged all of it, and dropped if the connection ends first.
+    WithReceipt(Bytes, OneshotSender<()>),
 }
 
 impl RequestBody {
     pub(crate) fn new(
         incoming: Incoming,
-        phase: Rc<Cell<Phase>>,
+        state: Rc<State>,
         is_withheld: bool,
         hangup: Hangup,
     ) -> Self {
-        let body = Self { incoming, phase, is_withheld, hangup };
+        let body = Self { incoming, state, new_bytes: 0, is_withheld, hangup };
         if body.incoming.is_end_stream() {
             body.note_end();
         }
@@ -63,9 +57,14 @@ impl RequestBody {
     }
 
     fn note_end(&self) {
-        if matches!(self.phase.get(), Phase::Receiving(_)) {
-            self.phase.set(Phase::Handling);
+        if self.state.phase() == Phase::Receiving {
+            self.state.enter(Phase::Handling);
         }
+    }
+
+    /// Returns what restarts the timeout of its request. Reading the body does that by itself.
+    pub fn progress(&self) -> Progress {
+        Progress(self.state.clone())
     }
 
     /// Returns the bytes that are left, unless the body comes in chunks.
@@ -86,6 +85,11 @@ impl RequestBody {
         self.is_withheld = false;
         while let Some(frame) = self.incoming.frame().await {
             if let Ok(data) = frame.map_err(io::Error::other)?.into_data() {
+                self.new_bytes += data.len() as u64;
+                if self.new_bytes >= PROGRESS_BYTES_MIN {
+                    self.new_bytes = 0;
+                    self.state.note_progress();
+                }
                 if self.incoming.is_end_stream() {
                     self.note_end();
                 }
@@ -102,9 +106,19 @@ impl RequestBody {
     }
 
     /// Returns all of it, or `None` if it is longer than `bytes_max`.
-    pub(crate) async fn whole(&mut self, bytes_max: usize) -> hyper::Result<Option<Bytes>> {
-        let body = read_body(&mut self.incoming, bytes_max).await?;
-        Ok(body.inspect(|_| self.note_end()))
+    pub(crate) async fn whole(&mut self, bytes_max: usize) -> io::Result<Option<Bytes>> {
+        if self.remaining().is_some_and(|bytes| bytes > bytes_max as u64) {
+            return Ok(None);
+        }
+        let mut all = Vec::new();
+        while let Some(chunk) = self.chunk().await? {
+            if all.len() + chunk.len() > bytes_max {
+                return Ok(None);
+            }
+            all.extend_from_slice(&chunk);
+        }
+        all.shrink_to_fit();
+        Ok(Some(all.into()))
     }
 
     /// Reads and drops what the client is still sending, so that it gets to read an early response.
@@ -117,9 +131,26 @@ impl RequestBody {
 
 /// A response's body, as hyper takes it.
 pub(crate) struct Outgoing {
-    pub(crate) body: ResponseBody,
-    pub(crate) phase: Rc<Cell<Phase>>,
-    pub(crate) reactor: Reactor,
+    whole: Bytes,
+    stream: Option<Pin<Box<dyn Stream<Item = Bytes>>>>,
+    state: Rc<State>,
+}
+
+impl Outgoing {
+    pub(crate) fn begin(body: ResponseBody, state: Rc<State>) -> Self {
+        let (whole, stream, receipt) = match body {
+            ResponseBody::Whole(bytes) => (bytes, None, None),
+            ResponseBody::WithReceipt(bytes, receipt) => (bytes, None, Some(receipt)),
+            ResponseBody::Stream(stream) => (Bytes::new(), Some(stream), None),
+        };
+        let phase = if stream.is_some() { Phase::Streaming } else { Phase::Responded };
+        state.begin_response(phase, receipt);
+        let body = Self { whole, stream, state };
+        if body.is_end_stream() {
+            body.state.end_response();
+        }
+        body
+    }
 }
 
 impl Body for Outgoing {
@@ -130,31 +161,27 @@ impl Body for Outgoing {
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let Self { body, phase, reactor } = self.get_mut();
-        let next = match body {
-            ResponseBody::Whole(bytes) => Some(std::mem::take(bytes)).filter(|all| !all.is_empty()),
-            ResponseBody::Stream(stream) => {
-                let next = ready!(stream.as_mut().poll_next(context));
-                let now = reactor.now();
-                phase.set(if next.is_some() {
-                    Phase::Streaming(now)
-                } else {
-                    Phase::Responded(now)
-                });
-                next
-            }
+        let Self { whole, stream, state } = self.get_mut();
+        let next = match stream {
+            Some(stream) => ready!(stream.as_mut().poll_next(context)),
+            None => Some(std::mem::take(whole)).filter(|all| !all.is_empty()),
         };
+        if stream.is_some() && next.is_some() {
+            state.note_progress();
+        } else {
+            state.end_response();
+        }
         Poll::Ready(next.map(|bytes| Ok(Frame::data(bytes))))
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(&self.body, ResponseBody::Whole(bytes) if bytes.is_empty())
+        self.stream.is_none() && self.whole.is_empty()
     }
 
     fn size_hint(&self) -> SizeHint {
-        match &self.body {
-            ResponseBody::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            ResponseBody::Stream(_) => SizeHint::default(),
+        match self.stream {
+            Some(_) => SizeHint::default(),
+            None => SizeHint::with_exact(self.whole.len() as u64),
         }
     }
 }

@@ -6,6 +6,7 @@
 
 mod body;
 mod client;
+mod connection;
 mod progress;
 mod server;
 mod target;
@@ -15,10 +16,11 @@ use http::{HeaderValue, StatusCode, header};
 
 pub use body::{RequestBody, ResponseBody};
 pub use client::{Client, ClientConfig, Download, Error};
+pub use connection::Progress;
 pub use http;
 pub use server::{
-    Abort, Admission, Peer, ServerConfig, StreamingHandler, listen, listen_also, serve,
-    serve_streaming,
+    Abort, Admission, Peer, ServerConfig, Shutdown, StreamingHandler, listen, listen_also,
+    listen_on, reserve, serve, serve_streaming,
 };
 pub use target::{Query, path_segments};
 

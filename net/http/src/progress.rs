@@ -7,7 +7,7 @@ use ringlane_reactor::{Instant, Stream as Socket};
 use ringlane_transport::http1::Traffic;
 
 /// Less than this within the timeout is no progress, so a trickle cannot hold a request forever.
-const PROGRESS_BYTES_MIN: u64 = 1 << 10;
+pub(crate) const PROGRESS_BYTES_MIN: u64 = 1 << 10;
 
 /// Measures one connection.
 #[derive(Clone)]

@@ -2,23 +2,28 @@
 
 use std::any::Any;
 use std::cell::Cell;
+use std::future::pending;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures_util::future::select;
 use http::{StatusCode, header};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use ringlane_reactor::{Instant, Listener, Queue, Reactor, Stream as Socket, Task};
+use ringlane_reactor::{
+    AddressReservation, Either, Instant, Listener, Notify, Queue, Reactor, Stream as Socket, Task,
+    race,
+};
 use ringlane_transport::http1::{Hangup, Io};
 use ringlane_transport::{Acceptor, Stream};
 use tracing::{debug, warn};
 
-use crate::body::{Outgoing, Phase, RequestBody, ResponseBody};
+use crate::body::{Outgoing, RequestBody, ResponseBody};
+use crate::connection::{Phase, State};
+use crate::progress::Meter;
 use crate::{Request, Response, TEXT, response};
 
 const BACKLOG: u32 = 128;
@@ -30,9 +35,39 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A connection that has waited this long for its client gives way to a new one.
 const EVICTION_IDLE_MIN: Duration = Duration::from_secs(1);
 
+/// How often within `idle_timeout` the progress of a response is sampled.
+const SAMPLES_PER_TIMEOUT: u32 = 6;
+/// A send shows no progress before it is complete, so a slow client needs small ones.
+const SEND_BYTES_MAX: usize = 64 << 10;
+
 /// Decides whether a new connection from an address is served. The server holds the returned value
 /// until the connection ends.
 pub type Admission = Rc<dyn Fn(SocketAddr) -> Pin<Box<dyn Future<Output = Option<Box<dyn Any>>>>>>;
+
+/// Ends a server without failing a request. Clones share the state.
+#[derive(Clone, Default)]
+pub struct Shutdown(Rc<(Cell<bool>, Notify)>);
+
+impl Shutdown {
+    /// Closes the listener and the idle connections. The others close after their responses, and
+    /// then the server's future returns.
+    pub fn begin(&self) {
+        self.0.0.set(true);
+        self.0.1.notify_all();
+    }
+
+    /// Returns whether it has begun.
+    pub fn has_begun(&self) -> bool {
+        self.0.0.get()
+    }
+
+    /// Returns once it has begun.
+    pub async fn begun(&self) {
+        if !self.has_begun() {
+            self.0.1.notified().await;
+        }
+    }
+}
 
 /// The limits of a server.
 #[derive(Clone)]
@@ -48,16 +83,19 @@ pub struct ServerConfig {
     pub head_bytes_max: usize,
     /// A longer body gets 413.
     pub body_bytes_max: usize,
-    /// The time for a client to take a response and to send the head of its next request.
+    /// The longest pause in taking a response, and the time for the head of the next request.
     pub idle_timeout: Duration,
-    /// The time for a request's body and its handler. Then the handler is cancelled, with 503.
+    /// The longest that a request's body and its handler may make no progress. Then the handler is
+    /// cancelled, with 503.
     pub request_timeout: Duration,
-    /// The time for a streamed response to produce a piece, and for its client to take that.
+    /// The longest that a streamed response and its request may make no progress.
     pub stream_timeout: Duration,
     /// Whether a connection serves more than one request.
     pub keep_alive: bool,
     /// Where connections and handlers run.
     pub queue: Queue,
+    /// Ends the server.
+    pub shutdown: Option<Shutdown>,
 }
 
 impl Default for ServerConfig {
@@ -73,6 +111,7 @@ impl Default for ServerConfig {
             stream_timeout: Duration::from_secs(300),
             keep_alive: true,
             queue: Queue::Background,
+            shutdown: None,
         }
     }
 }
@@ -112,6 +151,27 @@ pub async fn listen_also(
     address: SocketAddr,
     second: Option<IpAddr>,
 ) -> io::Result<(Listener, SocketAddr)> {
+    let reserved = reserve(reactor, address, second).await?;
+    Ok((listen_on(reactor, &reserved)?, reserved.address()))
+}
+
+/// Listens on a reserved address, together with every other shard that does.
+///
+/// # Errors
+/// As listen(2).
+pub fn listen_on(reactor: &Reactor, reserved: &AddressReservation) -> io::Result<Listener> {
+    reactor.listen(reserved, BACKLOG)
+}
+
+/// Reserves the addresses of [`listen_also`].
+///
+/// # Errors
+/// As bind(2), for `address`.
+pub async fn reserve(
+    reactor: &Reactor,
+    address: SocketAddr,
+    second: Option<IpAddr>,
+) -> io::Result<AddressReservation> {
     let mut reserved = when_released(reactor, || reactor.reserve(address)).await?;
     if let Some(ip) = second
         && let Err(error) = when_released(reactor, || reserved.extend_to(ip)).await
@@ -120,7 +180,7 @@ pub async fn listen_also(
         let second = SocketAddr::new(ip, first.port());
         warn!("cannot listen on {second}: {error}; free that port, or give clients {first}");
     }
-    Ok((reactor.listen(&reserved, BACKLOG)?, reserved.address()))
+    Ok(reserved)
 }
 
 /// Retries `bind` for [`RELEASE_WAIT`] while the port is in use.
@@ -141,8 +201,8 @@ async fn when_released<T>(
 
 type Boxed<T> = Pin<Box<dyn Future<Output = T>>>;
 
-/// Serves requests forever. Dropping the future closes the listener and all connections. A handler
-/// runs to its end even if its client disconnects.
+/// Serves requests until a [`Shutdown`]. Dropping the future closes the listener and all
+/// connections. A handler runs to its end even if its client disconnects.
 pub async fn serve<F: Future<Output = Response> + 'static>(
     reactor: &Reactor,
     listener: Listener,
@@ -200,58 +260,87 @@ struct Server {
 }
 
 struct Connection {
-    phase: Rc<Cell<Phase>>,
-    _task: Task<()>,
+    state: Rc<State>,
+    task: Task<()>,
 }
 
 impl Server {
     async fn accept(self: Rc<Self>, listener: Listener) {
         let mut connections = Vec::<Connection>::new();
-        loop {
-            let Ok(socket) = listener.accept().await else {
+        while let Either::Second(accepted) = race(self.shutdown(), listener.accept()).await {
+            let Ok(socket) = accepted else {
                 self.reactor.sleep(RETRY_PAUSE).await;
                 continue;
             };
-            let now = self.reactor.now();
-            connections.retain(|connection| connection.phase.get() != Phase::Closed);
+            connections.retain(|connection| connection.state.phase() != Phase::Closed);
             if connections.len() >= self.config.connections_max {
-                let Some(index) = longest_idle(&connections, now) else {
+                let Some(index) = longest_idle(&connections, self.reactor.now()) else {
                     socket.shutdown();
                     continue;
                 };
                 connections.swap_remove(index);
             }
-            let phase = Rc::new(Cell::new(Phase::Accepted(now)));
-            let serving = self.clone().serve_socket(socket, phase.clone());
+            let state = Rc::new(State::new(&self.reactor));
+            let serving = self.clone().serve_socket(socket, state.clone());
             let task = self.reactor.spawn(self.config.queue, serving);
-            connections.push(Connection { phase, _task: task });
+            connections.push(Connection { state, task });
+        }
+        drop(listener);
+        for connection in connections {
+            connection.task.await;
         }
     }
 
-    async fn serve_socket(self: Rc<Self>, socket: Socket, phase: Rc<Cell<Phase>>) {
+    async fn shutdown(&self) {
+        match &self.config.shutdown {
+            Some(shutdown) => shutdown.begun().await,
+            None => pending().await,
+        }
+    }
+
+    async fn serve_socket(self: Rc<Self>, socket: Socket, state: Rc<State>) {
         let permit = match &self.config.admission {
             Some(admit) => admit(socket.peer()).await,
             None => Some(Box::new(()) as Box<dyn Any>),
         };
         if permit.is_none() {
             socket.shutdown();
-        } else if let Some((stream, peer)) = self.secure(socket).await {
-            let io = Io::new(stream.clone());
-            let hangup = io.hangup();
-            let service =
-                service_fn(|request| self.respond(request, &peer, &phase, hangup.clone()));
-            let connection = http1::Builder::new()
-                .auto_date_header(false)
-                .header_read_timeout(None)
-                .title_case_headers(true)
-                .half_close(true)
-                .keep_alive(self.config.keep_alive)
-                .max_header_size(self.config.head_bytes_max)
-                .serve_connection(io, service);
-            select(pin!(connection), pin!(self.idle_timeout(&phase))).await;
+        } else if let Either::First(Some((stream, peer))) =
+            race(self.secure(socket.clone()), self.shutdown()).await
+        {
+            let io = Io::new(stream.clone()).with_send_bytes_max(SEND_BYTES_MAX);
+            state.meter.get_or_init(|| Meter { socket, traffic: io.traffic() });
+            let watching = race(self.idle_timeout(&state), state.confirm_all());
+            race(self.serve_requests(io, &peer, &state), watching).await;
+            state.try_confirm();
             stream.close(&self.reactor).await;
         }
-        phase.set(Phase::Closed);
+        state.close();
+    }
+
+    async fn serve_requests(&self, io: Io, peer: &Peer, state: &Rc<State>) {
+        let hangup = io.hangup();
+        let service = service_fn(|request| self.respond(request, peer, state, hangup.clone()));
+        let connection = http1::Builder::new()
+            .auto_date_header(false)
+            .header_read_timeout(None)
+            .title_case_headers(true)
+            .half_close(true)
+            .keep_alive(self.config.keep_alive)
+            .max_header_size(self.config.head_bytes_max)
+            .serve_connection(io, service);
+        let mut connection = pin!(connection);
+        let result = match race(connection.as_mut(), self.shutdown()).await {
+            Either::First(result) => result,
+            Either::Second(()) => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
+        };
+        // After `Connection: close`, the response may still be in the send buffer.
+        if result.is_ok() {
+            race(state.confirm(), hangup.wait()).await;
+        }
     }
 
     async fn secure(&self, socket: Socket) -> Option<(Stream, Peer)> {
@@ -265,20 +354,23 @@ impl Server {
         Some((accepted.stream, Peer { address, is_encrypted: true, subject: accepted.subject }))
     }
 
-    /// Returns once the connection has been without a request for too long.
-    async fn idle_timeout(&self, phase: &Cell<Phase>) {
+    /// Returns once the connection has neither a request nor progress in a response for too long.
+    async fn idle_timeout(&self, state: &State) {
+        let ServerConfig { idle_timeout, stream_timeout, .. } = self.config;
         loop {
             let now = self.reactor.now();
-            let ServerConfig { idle_timeout, stream_timeout, .. } = self.config;
-            let deadline = match phase.get() {
-                Phase::Accepted(since) | Phase::Responded(since) => since + idle_timeout,
-                Phase::Streaming(since) => since + stream_timeout,
-                Phase::Receiving(_) | Phase::Handling | Phase::Closed => now + idle_timeout,
+            if matches!(state.phase(), Phase::Responded | Phase::Streaming) {
+                state.sample_response();
+            }
+            let deadline = match state.phase() {
+                Phase::Accepted | Phase::Responded => state.progress_at() + idle_timeout,
+                Phase::Streaming => state.progress_at() + stream_timeout,
+                Phase::Receiving | Phase::Handling | Phase::Closed => now + idle_timeout,
             };
             if now >= deadline {
                 return;
             }
-            self.reactor.sleep_until(deadline.min(now + idle_timeout)).await;
+            self.reactor.sleep_until(deadline.min(now + idle_timeout / SAMPLES_PER_TIMEOUT)).await;
         }
     }
 
@@ -286,40 +378,46 @@ impl Server {
         &self,
         mut request: http::Request<Incoming>,
         peer: &Peer,
-        phase: &Rc<Cell<Phase>>,
+        state: &Rc<State>,
         hangup: Hangup,
     ) -> Result<http::Response<Outgoing>, Abort> {
-        phase.set(Phase::Receiving(self.reactor.now()));
+        // A request that was pipelined may have overtaken the previous response.
+        state.confirm().await;
+        state.enter(Phase::Receiving);
         request.extensions_mut().insert(peer.clone());
         let is_withheld = request.headers().contains_key(header::EXPECT);
         let request =
-            request.map(|incoming| RequestBody::new(incoming, phase.clone(), is_withheld, hangup));
-        let handled = self.reactor.timeout(self.config.request_timeout, (self.handler)(request));
-        let response = handled.await.unwrap_or_else(|_| {
-            let timed_out = response(StatusCode::SERVICE_UNAVAILABLE, TEXT, "request timed out\n");
-            timed_out.map(ResponseBody::Whole)
-        });
-        phase.set(match response.body() {
-            ResponseBody::Whole(_) => Phase::Responded(self.reactor.now()),
-            ResponseBody::Stream(_) => Phase::Streaming(self.reactor.now()),
-        });
+            request.map(|incoming| RequestBody::new(incoming, state.clone(), is_withheld, hangup));
+        let mut handling = (self.handler)(request);
+        let response = loop {
+            let left = (state.progress_at() + self.config.request_timeout) - self.reactor.now();
+            if left.is_zero() {
+                let text = "request timed out\n";
+                break response(StatusCode::SERVICE_UNAVAILABLE, TEXT, text)
+                    .map(ResponseBody::Whole);
+            }
+            if let Ok(response) = self.reactor.timeout(left, &mut handling).await {
+                break response;
+            }
+        };
         if response.extensions().get::<Abort>().is_some() {
             return Err(Abort);
         }
-        let (phase, reactor) = (phase.clone(), self.reactor.clone());
-        Ok(response.map(|body| Outgoing { body, phase, reactor }))
+        Ok(response.map(|body| Outgoing::begin(body, state.clone())))
     }
 }
 
 /// Returns the connection to close at the limit. Clients that never complete a request must not
 /// keep others out: a supervisor kills a broker whose liveness probe is refused.
 fn longest_idle(connections: &[Connection], now: Instant) -> Option<usize> {
-    let idle = connections.iter().enumerate().filter_map(|(index, connection)| {
-        let (has_request, since) = match connection.phase.get() {
-            Phase::Accepted(since) | Phase::Responded(since) => (false, since),
-            Phase::Receiving(since) => (true, since),
-            Phase::Handling | Phase::Streaming(_) | Phase::Closed => return None,
+    let idle = connections.iter().enumerate().filter_map(|(index, Connection { state, .. })| {
+        let has_request = match state.phase() {
+            Phase::Accepted => false,
+            Phase::Responded => !state.is_flushed(),
+            Phase::Receiving => true,
+            Phase::Handling | Phase::Streaming | Phase::Closed => return None,
         };
+        let since = state.progress_at();
         (since + EVICTION_IDLE_MIN <= now).then_some((has_request, since, index))
     });
     idle.min().map(|(.., index)| index)

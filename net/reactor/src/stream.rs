@@ -163,8 +163,7 @@ impl Stream {
         }
     }
 
-    /// Returns how many written bytes the peer's host has not acknowledged yet. The simulated
-    /// network has no send buffer.
+    /// Returns how many written bytes the peer's host has not acknowledged yet.
     ///
     /// # Errors
     /// As ioctl(2).
@@ -172,7 +171,7 @@ impl Stream {
         match &self.0 {
             StreamSide::Uring(stream) => stream.unacknowledged_bytes(),
             StreamSide::Epoll(stream) => stream.unacknowledged_bytes(),
-            StreamSide::Sim(_) => Ok(0),
+            StreamSide::Sim(stream) => stream.unacknowledged_bytes(),
         }
     }
 

@@ -103,6 +103,10 @@ impl Stream {
         Err(io::ErrorKind::TimedOut.into())
     }
 
+    pub(crate) fn unacknowledged_bytes(&self) -> io::Result<usize> {
+        self.0.shard.world().network.borrow_mut().unacknowledged_bytes(self.0.end)
+    }
+
     pub(crate) fn peer(&self) -> SocketAddr {
         self.0.peer
     }

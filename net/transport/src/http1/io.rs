@@ -25,6 +25,8 @@ pub struct Traffic {
     pub sent: Cell<u64>,
     /// Bytes that were read from it.
     pub received: Cell<u64>,
+    /// How often hyper has completed a flush, after which the socket has all that it had buffered.
+    pub flushes: Cell<u64>,
 }
 
 /// A stream that hyper can read and write.
@@ -32,6 +34,7 @@ pub struct Io {
     stream: Stream,
     inbound: Rc<RefCell<Inbound>>,
     writing: Operation<()>,
+    send_bytes_max: usize,
     traffic: Rc<Traffic>,
 }
 
@@ -77,7 +80,19 @@ impl Io {
     /// Takes over `stream`.
     pub fn new(stream: Stream) -> Self {
         let inbound = Inbound { stream: stream.clone(), received: Bytes::new(), reading: None };
-        Self { stream, inbound: Rc::new(inbound.into()), writing: None, traffic: Rc::default() }
+        Self {
+            stream,
+            inbound: Rc::new(inbound.into()),
+            writing: None,
+            send_bytes_max: SEND_BYTES_MAX,
+            traffic: Rc::default(),
+        }
+    }
+
+    /// Makes it hand at most `bytes` to the socket at a time, which is how finely its traffic is
+    /// counted.
+    pub fn with_send_bytes_max(self, bytes: usize) -> Self {
+        Self { send_bytes_max: bytes, ..self }
     }
 
     /// Returns a watcher for the end of its input.
@@ -88,6 +103,13 @@ impl Io {
     /// Returns its counters, which outlive it.
     pub fn traffic(&self) -> Rc<Traffic> {
         self.traffic.clone()
+    }
+
+    fn poll_written(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Some(writing) = &mut self.writing else { return Poll::Ready(Ok(())) };
+        let written = ready!(writing.as_mut().poll(context));
+        self.writing = None;
+        Poll::Ready(written)
     }
 }
 
@@ -127,10 +149,10 @@ impl Write for Io {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.as_mut().poll_flush(context))?;
+        ready!(self.poll_written(context))?;
         let mut bytes = Vec::new();
         for slice in slices {
-            bytes.extend_from_slice(&slice[..slice.len().min(SEND_BYTES_MAX - bytes.len())]);
+            bytes.extend_from_slice(&slice[..slice.len().min(self.send_bytes_max - bytes.len())]);
         }
         let (len, stream) = (bytes.len(), self.stream.clone());
         self.writing = Some(Box::pin(async move { stream.write_all(vec![bytes.into()]).await }));
@@ -143,10 +165,9 @@ impl Write for Io {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Some(writing) = &mut self.writing else { return Poll::Ready(Ok(())) };
-        let written = ready!(writing.as_mut().poll(context));
-        self.writing = None;
-        Poll::Ready(written)
+        ready!(self.poll_written(context))?;
+        self.traffic.flushes.update(|count| count + 1);
+        Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

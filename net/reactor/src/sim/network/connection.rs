@@ -44,6 +44,8 @@ pub(super) struct Inbound {
     received: VecDeque<Bytes>,
     /// Bytes in flight and received.
     pub(super) buffered_bytes: usize,
+    /// Bytes that were sent, and have not reached an open end. Those that were lost stay counted.
+    pub(super) unacknowledged_bytes: usize,
     /// Nothing arrives before what was sent before it.
     last_arrival: Instant,
     pub(super) ended: bool,
@@ -56,6 +58,7 @@ impl Inbound {
         self.last_arrival = self.last_arrival.max(at);
         if let Content::Bytes(bytes) = &content {
             self.buffered_bytes += bytes.len();
+            self.unacknowledged_bytes += bytes.len();
         }
         self.in_flight.push_back((self.last_arrival, content));
         self.last_arrival
@@ -136,7 +139,10 @@ impl End {
                     self.inbound.buffered_bytes -= bytes.len();
                     unwanted |= self.closed;
                 }
-                Content::Bytes(bytes) => self.inbound.received.push_back(bytes),
+                Content::Bytes(bytes) => {
+                    self.inbound.unacknowledged_bytes -= bytes.len();
+                    self.inbound.received.push_back(bytes);
+                }
                 Content::End => self.inbound.ended = true,
                 Content::Reset => {
                     self.error.get_or_insert(ErrorKind::ConnectionReset);
@@ -160,7 +166,8 @@ impl End {
     /// Fails it at once, with all that was on its way.
     pub(super) fn fail(&mut self, error: ErrorKind) {
         self.error.get_or_insert(error);
-        self.inbound = Inbound::default();
+        let unacknowledged_bytes = self.inbound.unacknowledged_bytes;
+        self.inbound = Inbound { unacknowledged_bytes, ..Inbound::default() };
         self.wake();
     }
 }

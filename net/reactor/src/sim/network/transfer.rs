@@ -46,6 +46,12 @@ impl Network {
         }
     }
 
+    /// Returns how many of the bytes that `from` has written have not reached its peer.
+    pub(in crate::sim) fn unacknowledged_bytes(&mut self, from: EndId) -> io::Result<usize> {
+        let peer = self.end(from.peer()).ok_or(ErrorKind::NotConnected)?;
+        Ok(peer.inbound.unacknowledged_bytes)
+    }
+
     /// Puts `content` on its way to an end.
     pub(super) fn send(&mut self, to: EndId, content: Content, timeline: &mut Timeline) {
         let Some(connection) = self.connections.get(&to.connection) else { return };

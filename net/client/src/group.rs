@@ -5,14 +5,15 @@
 //! member that dies leaves what it had not finished to another (at least once).
 //!
 //! Offsets are committed and fetched with their topics' ids. A topic that is created again while
-//! the member runs is read from its start.
+//! the member runs is read from its start, and so is a partition that appears meanwhile.
 
 mod assignor;
 mod committed;
 mod membership;
 mod session;
+mod topics;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -24,11 +25,13 @@ use crate::consumer::{Consumer, ConsumerConfig, Fetched, PositionReset};
 use crate::error::Error;
 use crate::offsets::Position;
 use session::Verdict;
+use topics::{Topics, partition_count};
 
 pub use assignor::Assignor;
 pub use committed::{CommittedOffset, Committer};
 pub(crate) use committed::{commit, fetch_offsets};
 pub use session::GroupSession;
+pub use topics::Subscription;
 
 /// The settings of a group's member. Kafka's name of each stands beside it.
 #[derive(Clone, Debug)]
@@ -67,6 +70,22 @@ impl GroupConfig {
     }
 }
 
+/// Where a member begins in a partition that it was assigned.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Start {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// The group's offset, if it has one.
+    pub committed: Option<i64>,
+    /// That offset, or else where a member without one begins.
+    pub position: Position,
+    /// The id of the topic, if it exists.
+    pub topic_id: Option<Uuid>,
+}
+
 /// See the file's head.
 pub struct GroupConsumer {
     client: Client,
@@ -86,12 +105,10 @@ pub struct GroupConsumer {
     commit_at: Option<Instant>,
     /// When it asks next for the metadata of its topics.
     refresh_at: Instant,
-    /// The id and the number of partitions of each topic, when it last compared them.
-    topics: Option<BTreeMap<String, (Uuid, usize)>>,
-    /// The version of the client's metadata at that time.
+    refreshed: Result<(), Error>,
+    topics: Topics,
+    /// The version of the client's metadata when the topics were last compared.
     metadata_version: u64,
-    /// The topics whose ids it has seen change.
-    recreated: BTreeSet<String>,
 }
 
 impl GroupConsumer {
@@ -101,6 +118,7 @@ impl GroupConsumer {
             client: client.clone(),
             consumer: Consumer::with(client, config.consumer.clone(), true),
             session: GroupSession::new(client, config.clone(), Assignor::Range),
+            topics: Topics::new(Subscription::Topics(config.topics.clone())),
             config: Rc::new(config),
             unstarted: None,
             handed_out: None,
@@ -108,9 +126,8 @@ impl GroupConsumer {
             touched: BTreeMap::new(),
             commit_at: None,
             refresh_at: Instant::default(),
-            topics: None,
+            refreshed: Ok(()),
             metadata_version: 0,
-            recreated: BTreeSet::new(),
         }
     }
 
@@ -138,11 +155,11 @@ impl GroupConsumer {
         let reactor = self.client.reactor().clone();
         let mut waiting_since = None;
         loop {
+            // What keeps it from asking shows elsewhere.
+            _ = self.watch_topics().await;
             self.keep_membership().await?;
             self.commit_in_time().await?;
-            self.refresh_topics().await;
-            self.compare_topics();
-            if !self.session.is_current() {
+            if self.must_join() {
                 continue;
             }
             let now = reactor.now();
@@ -152,9 +169,8 @@ impl GroupConsumer {
             // The consumer may find its topics changed, or a position to commit.
             let wait = wait.min(self.refresh_at - now).min(self.config.heartbeat_interval);
             let gives_up = wait == left;
-            let interrupted = reactor.timeout(wait, self.session.outdated());
-            match race(self.consumer.poll(), interrupted).await {
-                Either::First(fetched) => {
+            match reactor.timeout(wait, self.fetch()).await {
+                Ok(Some(fetched)) => {
                     let fetched = fetched?;
                     let place = (fetched.topic.to_string(), fetched.partition);
                     self.touched.insert(place, fetched.topic_id());
@@ -168,10 +184,118 @@ impl GroupConsumer {
                     });
                     return Ok(Some(fetched));
                 }
-                Either::Second(Err(_)) if gives_up => return Ok(None),
-                Either::Second(_) => {}
+                Err(_) if gives_up => return Ok(None),
+                Ok(None) | Err(_) => {}
             }
         }
+    }
+
+    /// Replaces the topics of its settings, from the next poll or [`Self::join`] on. One that has
+    /// joined its group must not change to [`Subscription::Partitions`]. A topic that is deleted
+    /// is then no error, but a reason to rebalance.
+    pub fn subscribe(&mut self, subscription: Subscription) {
+        self.unstarted = match &subscription {
+            Subscription::Partitions(partitions) => Some(partitions.clone()),
+            _ => None,
+        };
+        self.topics = Topics::new(subscription);
+        self.topics.follows_deletions = true;
+        self.refresh_at = Instant::default();
+        self.metadata_version = 0;
+        self.session.request_rebalance();
+    }
+
+    /// Returns what it reads.
+    pub fn subscription(&self) -> &Subscription {
+        &self.topics.subscription
+    }
+
+    /// Returns the topics that its subscription stands for.
+    pub fn topics(&self) -> &[String] {
+        &self.topics.names
+    }
+
+    /// Refreshes its topics if that is due, and requests a rebalance if they have changed. As in
+    /// Kafka's consumer, the group's leader watches the topics of all members: a follower that
+    /// joins again with the same subscription starts no rebalance.
+    ///
+    /// # Errors
+    /// The last refresh has failed, and would fail again.
+    pub async fn watch_topics(&mut self) -> Result<(), Error> {
+        if self.client.reactor().now() >= self.refresh_at {
+            let others = Vec::from_iter(self.session.assigned_counts().map(|(name, _)| &**name));
+            self.refreshed = self.topics.refresh(&self.client, &others).await;
+            self.refresh_at = self.client.reactor().now() + self.client.config().metadata_max_age;
+        }
+        self.compare_topics();
+        self.refreshed
+            .clone()
+            .or_else(|error| if error.is_retriable() { Ok(()) } else { Err(error) })
+    }
+
+    /// Returns whether it has to join before it can read.
+    pub fn must_join(&self) -> bool {
+        self.unstarted.is_some() || self.is_subscribed() && !self.session.is_current()
+    }
+
+    /// Returns once [`Self::must_join`] is true because of the group.
+    pub async fn outdated(&self) {
+        outdated(&self.session, self.is_subscribed()).await;
+    }
+
+    /// Joins if it has to, without a commit, and then returns where it begins in each partition.
+    /// With [`Self::watch_topics`] and [`Self::fetch`], it replaces [`Self::poll`] for a caller
+    /// that commits by itself. It can be dropped at any await.
+    ///
+    /// # Errors
+    /// As [`GroupSession::join`].
+    pub async fn join(&mut self) -> Result<Option<Vec<Start>>, Error> {
+        if self.is_subscribed() && !self.session.is_current() {
+            self.used.clear();
+            self.session.subscribe(self.topics.names.clone());
+            self.unstarted = Some(self.session.join().await?);
+            let now = self.client.reactor().now();
+            self.commit_at = self.config.commit_interval.map(|interval| now + interval);
+        }
+        self.start().await
+    }
+
+    /// Makes the next [`Self::join`] return the starts of the same partitions again.
+    pub fn start_again(&mut self) {
+        let mut assigned = BTreeMap::<_, Vec<_>>::new();
+        for (topic, partition, _) in self.consumer.positions() {
+            assigned.entry(topic.to_string()).or_default().push(partition);
+        }
+        self.unstarted.get_or_insert(assigned);
+    }
+
+    /// Returns the next piece without joining or committing, or `None` once it has to join.
+    pub async fn fetch(&mut self) -> Option<Result<Fetched, Error>> {
+        let outdated = outdated(&self.session, self.is_subscribed());
+        match race(self.consumer.poll(), outdated).await {
+            Either::First(fetched) => Some(fetched),
+            Either::Second(()) => None,
+        }
+    }
+
+    /// Returns what commits offsets as this member, or as no member if it has not joined.
+    pub fn committer(&self) -> Committer {
+        let of_member = self.session.committer();
+        of_member.unwrap_or_else(|| Committer::new(&self.client, &self.config.group))
+    }
+
+    /// Returns the consumer that reads its partitions, for a caller of [`Self::fetch`] to move or
+    /// to replace.
+    pub fn consumer(&mut self) -> &mut Consumer {
+        &mut self.consumer
+    }
+
+    fn is_joining(&self) -> bool {
+        self.unstarted.is_some() || self.is_subscribed() && self.session.committer().is_none()
+    }
+
+    fn is_subscribed(&self) -> bool {
+        !matches!(self.topics.subscription, Subscription::Partitions(_))
     }
 
     /// Of the piece handed out last, only what lies before `offset` was used.
@@ -187,7 +311,7 @@ impl GroupConsumer {
     /// # Errors
     /// `Invalid` if the member does not have the partition, or the offset is negative.
     pub fn seek(&mut self, topic: &str, partition: i32, position: Position) -> Result<(), Error> {
-        if self.unstarted.is_some() || self.session.committer().is_none() {
+        if self.is_joining() {
             return Err(Error::Invalid("the member is joining its group: poll first".into()));
         }
         self.consumer.seek(topic, partition, position)?;
@@ -242,8 +366,10 @@ impl GroupConsumer {
     }
 
     async fn commit_used(&mut self) -> Result<(), Error> {
-        let committer = self.session.committer().filter(|_| self.unstarted.is_none());
-        let Some(committer) = committer else { return Ok(()) };
+        if self.is_joining() {
+            return Ok(());
+        }
+        let committer = self.committer();
         self.consumer.follow_topics();
         let mut offsets = self.used.clone();
         for (topic, partition, position) in self.consumer.positions() {
@@ -271,7 +397,7 @@ impl GroupConsumer {
             return Ok(());
         }
         match self.commit_used().await {
-            Err(error) if moved_on(&error) => {
+            Err(error) if moved_on(&error) && self.is_subscribed() => {
                 self.session.request_rebalance();
                 Ok(())
             }
@@ -279,39 +405,18 @@ impl GroupConsumer {
         }
     }
 
-    async fn refresh_topics(&mut self) {
-        let now = self.client.reactor().now();
-        if now < self.refresh_at {
-            return;
-        }
-        self.refresh_at = now + self.client.config().metadata_max_age;
-        let topics: Vec<&str> = self.config.topics.iter().map(String::as_str).collect();
-        // What keeps it from asking shows elsewhere.
-        let _ = self.client.refresh(&topics).await;
-    }
-
-    /// Joins again when one of its topics has other partitions: the leader of the group gives these
-    /// to members only then.
     fn compare_topics(&mut self) {
         let version = self.client.metadata_version();
         if std::mem::replace(&mut self.metadata_version, version) == version {
             return;
         }
-        let is_first = self.topics.is_none();
-        let topics = self.topics.get_or_insert_default();
-        for name in &self.config.topics {
-            let Some(known) = self.client.known_topic(name) else {
-                topics.entry(name.clone()).and_modify(|(_, count)| *count = 0);
-                continue;
-            };
-            let current = (known.id, known.partitions.len());
-            let before = topics.insert(name.clone(), current);
-            if before.is_some_and(|(topic_id, _)| topic_id != known.id) {
-                self.recreated.insert(name.clone());
-            }
-            if !is_first && before != Some(current) {
-                self.session.request_rebalance();
-            }
+        let has_changed = self.topics.compare(&self.client);
+        let differs = |(name, count): (&String, &usize)| {
+            let current = partition_count(&self.client, name);
+            current != *count && (current > 0 || self.topics.follows_deletions)
+        };
+        if has_changed || self.session.assigned_counts().any(differs) {
+            self.session.request_rebalance();
         }
     }
 
@@ -330,10 +435,8 @@ impl GroupConsumer {
     /// Joins if it is no member, or no longer.
     async fn keep_membership(&mut self) -> Result<(), Error> {
         match self.session.verdict() {
-            Verdict::Stays if self.session.is_current() => return self.start().await,
-            Verdict::Stays | Verdict::Lost => {}
             Verdict::Failed(error) => return Err(error),
-            Verdict::Rebalances => {
+            Verdict::Rebalances if self.is_subscribed() => {
                 // While it still is a member; what comes too late is read again by whoever gets the partition.
                 if let Err(error) = self.commit_used().await
                     && !moved_on(&error)
@@ -341,17 +444,14 @@ impl GroupConsumer {
                     return Err(error);
                 }
             }
+            _ => {}
         }
-        self.used.clear();
-        self.unstarted = Some(self.session.join().await?);
-        let now = self.client.reactor().now();
-        self.commit_at = self.config.commit_interval.map(|interval| now + interval);
-        self.start().await
+        self.join().await.map(drop)
     }
 
     /// Reads the partitions of the last join from where the group is, unless it does so already.
-    async fn start(&mut self) -> Result<(), Error> {
-        let Some(assigned) = self.unstarted.clone() else { return Ok(()) };
+    async fn start(&mut self) -> Result<Option<Vec<Start>>, Error> {
+        let Some(assigned) = self.unstarted.clone() else { return Ok(None) };
         let committed = match assigned.is_empty() {
             true => Vec::new(),
             false => {
@@ -360,21 +460,21 @@ impl GroupConsumer {
         };
         // The caller learns of a topic that was created again, even if it is no longer read here.
         self.consumer.follow_topics();
-        if self.topics.is_some() {
-            self.compare_topics();
-        }
+        // The leader joins again if this assignment has missed a change.
+        self.topics.compare(&self.client);
         let offsets = committed.iter().map(|at| ((at.topic.as_str(), at.partition), at.offset));
         let offsets = BTreeMap::from_iter(offsets);
-        let mut positions = Vec::new();
+        let mut starts = Vec::new();
         for (topic, partitions) in &assigned {
-            let is_recreated = self.recreated.contains(topic);
-            let start = if is_recreated { Position::Earliest } else { self.config.start };
-            positions.extend(partitions.iter().map(|&partition| {
-                let offset = offsets.get(&(topic.as_str(), partition));
-                (topic.as_str(), partition, offset.map_or(start, |&at| Position::Offset(at)))
+            let topic_id = self.client.known_topic(topic).map(|known| known.id);
+            starts.extend(partitions.iter().map(|&partition| {
+                let committed = offsets.get(&(topic.as_str(), partition)).copied();
+                let position =
+                    committed.map_or(self.first_position(topic, partition), Position::Offset);
+                Start { topic: topic.clone(), partition, committed, position, topic_id }
             }));
         }
-        self.consumer.assign(positions);
+        self.consumer.assign(starts.iter().map(|at| (&*at.topic, at.partition, at.position)));
         self.unstarted = None;
         self.touched.clear();
         for CommittedOffset { topic, partition, topic_id, .. } in committed {
@@ -384,8 +484,22 @@ impl GroupConsumer {
                 self.touched.insert((topic, partition), topic_id);
             }
         }
-        Ok(())
+        Ok(Some(starts))
     }
+
+    /// Returns where it begins without an offset of the group. All records of a partition that has
+    /// appeared since the subscription are later than that.
+    fn first_position(&self, topic: &str, partition: i32) -> Position {
+        let is_new = self.config.start == Position::Latest && self.topics.is_new(topic, partition);
+        match is_new || self.topics.is_recreated(topic) {
+            true => Position::Earliest,
+            false => self.config.start,
+        }
+    }
+}
+
+async fn outdated(session: &GroupSession, is_subscribed: bool) {
+    if is_subscribed { session.outdated().await } else { std::future::pending().await }
 }
 
 /// The group has gone on without what was asked: joining again is the answer.

@@ -71,12 +71,15 @@ pub use consumer::{
     fetch_once,
 };
 pub use error::{Error, RecordFault, Refusal};
-pub use group::{Assignor, CommittedOffset, Committer, GroupConfig, GroupConsumer, GroupSession};
+pub use group::{
+    Assignor, CommittedOffset, Committer, GroupConfig, GroupConsumer, GroupSession, Start,
+    Subscription,
+};
 pub use metadata::{BrokerInfo, NodeId, PartitionInfo, TopicInfo};
 pub use offsets::{OffsetAt, Position};
 pub use producer::{
     Acknowledged, Acks, Delivery, FailedRecords, Ledger, Producer, ProducerConfig, ProducerRecord,
-    murmur2,
+    RetiredId, murmur2,
 };
 pub use race::{Either, race};
 pub use ringlane_transport::{Dialer, Properties, SecurityProtocol};

@@ -123,6 +123,11 @@ impl ProducerRecord<'_> {
     }
 }
 
+/// The id of a producer that has ended, which one other producer may take over. Partitions remember
+/// each id for a day, so a program that starts many producers reuses them.
+#[derive(Debug)]
+pub struct RetiredId(batch::Identity);
+
 /// See the file's head. Dropping it drops what was not acknowledged yet: [`Self::flush`] first.
 pub struct Producer {
     shared: Rc<Shared>,
@@ -142,6 +147,28 @@ impl Producer {
         let shared = Rc::new(Shared::new(client.clone(), config));
         let sender = client.reactor().spawn(Queue::Client, sender::run(shared.clone()));
         Self { shared, _sender: sender }
+    }
+
+    /// Like [`Self::new`], for unrelated senders: a record that a broker rejects as invalid
+    /// fails alone, and the rest of its batch is stored. It takes over `id`, if there is one.
+    ///
+    /// # Panics
+    /// As [`Self::new`], and with a `transactional_id`.
+    pub fn shared(client: &Client, config: ProducerConfig, id: Option<RetiredId>) -> Self {
+        assert!(config.transactional_id.is_none(), "a transaction fails as a whole");
+        let producer = Self::new(client, config);
+        {
+            let mut state = producer.shared.state.borrow_mut();
+            state.isolates_invalid_records = true;
+            state.identity = id.map(|RetiredId(identity)| identity);
+        }
+        producer
+    }
+
+    /// Drops the producer. Returns its id, unless that is transactional or has no epoch left.
+    pub fn retire(self) -> Option<RetiredId> {
+        let state = self.shared.state.borrow();
+        state.unused_identity().filter(|_| state.transaction.is_none()).map(RetiredId)
     }
 
     /// Takes a record, for `partition` or the one that its key or chance decides. Waits while the buffer is full, and for

@@ -29,6 +29,16 @@ pub(super) struct Membership {
     pub(super) generation: i32,
 }
 
+/// The result of a join.
+pub(super) struct Generation {
+    pub(super) membership: Membership,
+    /// The member's partitions by topic.
+    pub(super) assigned: BTreeMap<String, Vec<i32>>,
+    /// If the member leads the group: the number of partitions that it has seen of each topic of
+    /// all members.
+    pub(super) counts: BTreeMap<String, usize>,
+}
+
 /// What one attempt to join came to.
 enum Joined {
     Leader(Membership, BTreeMap<String, Vec<String>>),
@@ -42,7 +52,7 @@ pub(super) async fn join(
     config: &GroupConfig,
     assignor: Assignor,
     member_id: &mut String,
-) -> Result<(Membership, BTreeMap<String, Vec<i32>>), Error> {
+) -> Result<Generation, Error> {
     let mut retry = client.retry(client.config().retry_timeout + config.rebalance_timeout);
     // A coordinator that is not there is no group that takes its time.
     let mut reach = client.call_retry();
@@ -71,16 +81,16 @@ async fn attempt(
     config: &GroupConfig,
     assignor: Assignor,
     member_id: &mut String,
-) -> Result<(Membership, BTreeMap<String, Vec<i32>>), Error> {
+) -> Result<Generation, Error> {
     let answer = send_join(client, config, assignor, member_id).await?;
-    let (membership, assignments) = match read_join(&answer, config, member_id)? {
-        Joined::Follower(membership) => (membership, Vec::new()),
-        Joined::Leader(membership, members) => {
-            (membership, assign(client, assignor, &members).await?)
-        }
+    let (membership, members) = match read_join(&answer, config, member_id)? {
+        Joined::Follower(membership) => (membership, BTreeMap::new()),
+        Joined::Leader(membership, members) => (membership, members),
     };
-    let assignment = sync(client, config, assignor, &membership, &assignments).await?;
-    Ok((membership, assignment))
+    let counts = count_partitions(client, &members).await?;
+    let assignments = assign(assignor, &members, &counts)?;
+    let assigned = sync(client, config, assignor, &membership, &assignments).await?;
+    Ok(Generation { membership, assigned, counts })
 }
 
 async fn send_join(
@@ -134,25 +144,36 @@ fn read_join(
     Ok(Joined::Leader(membership, members))
 }
 
-/// What each member gets, encoded. A topic that does not exist has no partitions.
-async fn assign(
+/// A topic that does not exist has no partitions.
+async fn count_partitions(
     client: &Client,
-    assignor: Assignor,
     members: &BTreeMap<String, Vec<String>>,
-) -> Result<Vec<(String, Bytes)>, Error> {
+) -> Result<BTreeMap<String, usize>, Error> {
     let mut counts = BTreeMap::new();
     let topics = BTreeSet::from_iter(members.values().flatten().map(String::as_str));
-    // Another member may have joined again because it saw new partitions. Errors recur below.
-    let _ = client.refresh(&Vec::from_iter(topics.iter().copied())).await;
-    for topic in topics {
-        match client.topic(topic).await {
-            Ok(known) => drop(counts.insert(topic.to_owned(), known.partitions.len())),
-            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}
-            Err(error) => return Err(error),
-        }
+    if !topics.is_empty() {
+        // Another member may have joined again because it saw new partitions. Errors recur below.
+        let _ = client.refresh(&Vec::from_iter(topics.iter().copied())).await;
     }
+    for topic in topics {
+        let count = match client.topic(topic).await {
+            Ok(known) => known.partitions.len(),
+            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => 0,
+            Err(error) => return Err(error),
+        };
+        counts.insert(topic.to_owned(), count);
+    }
+    Ok(counts)
+}
+
+/// What each member gets, encoded.
+fn assign(
+    assignor: Assignor,
+    members: &BTreeMap<String, Vec<String>>,
+    counts: &BTreeMap<String, usize>,
+) -> Result<Vec<(String, Bytes)>, Error> {
     let mut encoded_assignments = Vec::new();
-    for (member, topics) in assignor.assign(members, &counts) {
+    for (member, topics) in assignor.assign(members, counts) {
         let partitions = topics.iter();
         let partitions = partitions
             .map(|(topic, partitions)| TopicPartition { topic, partitions: partitions.clone() });

@@ -12,7 +12,7 @@ use ringlane_wire::messages::{HeartbeatRequest, LeaveGroupRequest};
 use super::GroupConfig;
 use super::assignor::Assignor;
 use super::committed::Committer;
-use super::membership::{self, Membership};
+use super::membership::{self, Generation, Membership};
 use crate::client::Client;
 use crate::error::Error;
 
@@ -30,6 +30,8 @@ pub struct GroupSession {
 
 struct Member {
     membership: Membership,
+    /// As [`Generation::counts`].
+    counts: BTreeMap<String, usize>,
     _heartbeat: Task<()>,
 }
 
@@ -74,13 +76,13 @@ impl GroupSession {
         }
         self.member = None;
         let (client, config) = (&self.client, &self.config);
-        let (membership, assigned) =
+        let Generation { membership, assigned, counts } =
             membership::join(client, config, self.assignor, &mut self.member_id).await?;
         self.pulse.verdict.replace(Verdict::Stays);
         let beat =
             heartbeat(client.clone(), config.clone(), membership.clone(), self.pulse.clone());
         let heartbeat = client.reactor().spawn(Queue::Client, beat);
-        self.member = Some(Member { membership, _heartbeat: heartbeat });
+        self.member = Some(Member { membership, counts, _heartbeat: heartbeat });
         Ok(assigned)
     }
 
@@ -102,12 +104,21 @@ impl GroupSession {
         Some(Committer::of_member(&self.client, &self.config.group, membership))
     }
 
+    /// Returns the topics of all members with the numbers of partitions that it has assigned, if it
+    /// leads the group.
+    pub(super) fn assigned_counts(&self) -> impl Iterator<Item = (&String, &usize)> {
+        self.member.iter().flat_map(|member| &member.counts)
+    }
+
     pub(super) fn verdict(&self) -> Verdict {
         self.pulse.verdict.borrow().clone()
     }
 
     pub(super) fn request_rebalance(&self) {
-        self.pulse.verdict.replace(Verdict::Rebalances);
+        let mut verdict = self.pulse.verdict.borrow_mut();
+        if *verdict == Verdict::Stays {
+            *verdict = Verdict::Rebalances;
+        }
     }
 
     /// Leaves, so that the others need not wait for the session to time out.

@@ -59,6 +59,8 @@ pub(super) struct PartitionQueue {
     pub(super) missing_since: Option<Instant>,
     /// New batches stay below this: the leader refused one of twice the size.
     batch_bytes_max: usize,
+    /// Whether a batch with an invalid record is split until that record is alone.
+    pub(super) isolates_invalid_records: bool,
 }
 
 /// Whether the first waiting batch can go.
@@ -119,6 +121,7 @@ impl PartitionQueue {
             abandoned: Vec::new(),
             missing_since: None,
             batch_bytes_max: usize::MAX,
+            isolates_invalid_records: false,
         }
     }
 
@@ -186,6 +189,10 @@ impl PartitionQueue {
         self.first_rejected = None;
     }
 
+    pub(super) fn identity(&self) -> Option<Identity> {
+        self.identity
+    }
+
     /// Nothing is sent under the identity that it has any more.
     pub(super) fn forget_identity(&mut self) {
         assert!(self.is_empty() && self.in_flight.is_empty(), "nothing is on its way");
@@ -239,9 +246,11 @@ impl PartitionQueue {
                 }
                 Answered::Acknowledged(batch, offset)
             }
-            Err(error) if is_too_large(&error) && batch.record_count() > 1 => {
+            Err(error) if self.splits_after(&error) && batch.record_count() > 1 => {
                 let before = batch.len_bytes();
-                self.batch_bytes_max = self.batch_bytes_max.min(before / 2);
+                if is_too_large(&error) {
+                    self.batch_bytes_max = self.batch_bytes_max.min(before / 2);
+                }
                 batch.last_error = Some(Rc::new(error));
                 let parts = batch.split();
                 let after = parts.iter().map(Batch::len_bytes).sum();
@@ -271,6 +280,10 @@ impl PartitionQueue {
             }
         }
         answered
+    }
+
+    fn splits_after(&self, error: &Error) -> bool {
+        is_too_large(error) || self.isolates_invalid_records && is_about_content(error)
     }
 
     /// Returns whether the batch with `number` goes back into the queue, and notes if it has met

@@ -47,6 +47,7 @@ pub(super) struct State {
     fatal: Option<Error>,
     /// Of a transactional producer.
     pub(super) transaction: Option<Transaction>,
+    pub(super) isolates_invalid_records: bool,
 }
 
 #[derive(Default)]
@@ -82,8 +83,18 @@ impl State {
         known.metadata_version = metadata_version;
         for index in known.first_queue.len()..topic.partitions.len() {
             known.first_queue.push(self.queues.len());
-            self.queues.push(PartitionQueue::new(topic.name.clone(), index as i32));
+            let mut queue = PartitionQueue::new(topic.name.clone(), index as i32);
+            queue.isolates_invalid_records = self.isolates_invalid_records;
+            self.queues.push(queue);
         }
+    }
+
+    /// Returns its producer id with an epoch that no partition has seen, if there is one.
+    pub(super) fn unused_identity(&self) -> Option<Identity> {
+        let current = self.identity?;
+        let used = self.queues.iter().filter_map(PartitionQueue::identity);
+        let of_id = used.filter(|identity| identity.id == current.id).chain([current]);
+        of_id.max_by_key(|identity| identity.epoch.0)?.bumped()
     }
 
     /// Returns whether `topic` was learned from this version of the metadata.

@@ -1,13 +1,13 @@
 //! Turns the records of one topic into rows, or into dead letters.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_batch::Record;
 use ringlane_reactor::Instant;
+use ringlane_registry::cache::{SchemaCache, Unusable};
 use ringlane_registry::client::{Client as Registry, Error as RegistryError};
 use ringlane_schemas::columns::{Cell, Column, ColumnType};
 use ringlane_schemas::framing::{self, SchemaId};
@@ -22,8 +22,8 @@ use crate::sink::Sink;
 use crate::table::Table;
 use crate::{dead_letters, envelope};
 
-/// Bytes that only look like a schema id may name any number of them.
-const CACHED_MAX: usize = 256;
+/// Bytes that only look like a schema id may name any number of shapes.
+const ROUTES_MAX: usize = 256;
 /// How long a missing schema or a rejected change is not tried again.
 const REJECTION_AGE_MAX: Duration = Duration::from_secs(30);
 
@@ -33,7 +33,7 @@ pub(crate) struct Converter {
     pub(crate) rows: Sink,
     /// Opened by the first dead letter.
     pub(crate) dead_letters: Option<(Sink, Vec<Binding>)>,
-    schemas: BTreeMap<SchemaId, Result<Arc<Schema>, Unconvertible>>,
+    schemas: SchemaCache<SchemaId>,
     routes: Vec<Route>,
     rejections_expire_at: Instant,
 }
@@ -81,7 +81,8 @@ impl Converter {
         settings: Rc<TableSettings>,
         registry: Registry,
     ) -> Result<Self, Error> {
-        let (dead_letters, schemas, routes, rejections_expire_at) = Default::default();
+        let (dead_letters, routes, rejections_expire_at) = Default::default();
+        let schemas = SchemaCache::new(&table.context.reactor, Duration::MAX);
         let rows = Sink::new(table)?;
         Ok(Self { settings, registry, rows, dead_letters, schemas, routes, rejections_expire_at })
     }
@@ -134,10 +135,8 @@ impl Converter {
             }
             (_, Some(named)) => named,
         };
-        let schema =
-            self.schemas.get(&id).ok_or(Obstacle::Unknown(Unknown(Some(id), Shape::Bytes)))?;
-        let (indexes, payload) =
-            schema.as_ref().map_err(Unconvertible::clone)?.split_indexes(rest)?;
+        let schema = self.schema(id).ok_or(Obstacle::Unknown(Unknown(Some(id), Shape::Bytes)))?;
+        let (indexes, payload) = schema?.split_indexes(rest)?;
         Ok((Shape::Schema(id, indexes.into()), if in_header.is_some() { value } else { payload }))
     }
 
@@ -171,7 +170,7 @@ impl Converter {
         if self.rows.table.context.reactor.now() < self.rejections_expire_at {
             return false;
         }
-        self.schemas.retain(|_, schema| schema.is_ok());
+        self.schemas.forget_unusable();
         self.routes.retain(|route| route.bound.is_ok());
         self.keep_rejections();
         true
@@ -181,25 +180,29 @@ impl Converter {
         self.rejections_expire_at = self.rows.table.context.reactor.now() + REJECTION_AGE_MAX;
     }
 
-    async fn fetch_schema(&mut self, id: SchemaId) -> Result<(), Error> {
-        let schema = match self.registry.schema_of_record((&self.settings.topic, false), id).await {
-            Ok(resolved) => resolved.compile().map(Arc::new).map_err(Unconvertible::from),
-            Err(RegistryError::Api { code: 40400..=40499, .. }) => Err(Unconvertible(format!(
+    fn schema(&self, id: SchemaId) -> Option<Result<Arc<Schema>, Unconvertible>> {
+        Some(match self.schemas.get(&id)? {
+            Ok(found) => Ok(found.schema),
+            Err(Unusable::Missing(_)) => Err(Unconvertible(format!(
                 "the registry has no schema {id}; if the topic has no schemas, use --values bytes"
             ))),
-            Err(error) => return Err(registry_error(&error)),
+            Err(invalid) => Err(Unconvertible(invalid.to_string())),
+        })
+    }
+
+    async fn fetch_schema(&mut self, id: SchemaId) -> Result<(), Error> {
+        let cached = match self.registry.schema_of_record((&self.settings.topic, false), id).await {
+            // A server that is no registry must not turn all records into dead letters.
+            Err(error @ RegistryError::Api { code: 404, .. }) => Err(error),
+            response => self.schemas.insert(id, response).await,
         };
-        if self.schemas.len() >= CACHED_MAX {
-            self.schemas.clear();
-        }
-        self.schemas.insert(id, schema);
-        Ok(())
+        cached.map(drop).map_err(|error| registry_error(&error))
     }
 
     async fn add_route(&mut self, shape: Shape<'static>) -> Result<(), Error> {
         let reader = match &shape {
             Shape::Schema(id, indexes) => {
-                let schema = self.schemas[id].clone();
+                let schema = self.schema(*id).expect("the shape was made from it");
                 schema.and_then(|schema| Ok(Some(RowReader::new(schema, indexes)?)))
             }
             Shape::Tombstone | Shape::Bytes => Ok(None),
@@ -212,7 +215,7 @@ impl Converter {
             let bindings = self.rows.bind(&columns).await?;
             bound = bound.and_then(|(reader, _)| Ok((reader, bindings?)));
         }
-        if self.rows.layout.schema.id != schema_id || self.routes.len() >= CACHED_MAX {
+        if self.rows.layout.schema.id != schema_id || self.routes.len() >= ROUTES_MAX {
             self.routes.clear();
         }
         if let (Err(reason), Shape::Schema(id, _)) = (&bound, &shape) {

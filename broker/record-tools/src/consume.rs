@@ -160,7 +160,7 @@ async fn consume(client: Client, mut args: Consume) -> Result<(), Failure> {
             let client = args.registry.client(&reactor, &args.connect).await?;
             // Scripts that read --json rely on Avro's own JSON encoding.
             let default = if args.json { Logical::None } else { Logical::All };
-            Some(Decoder::new(client, parts, args.logical_types.unwrap_or(default)))
+            Some(Decoder::new(&reactor, client, parts, args.logical_types.unwrap_or(default)))
         }
         None => None,
     };

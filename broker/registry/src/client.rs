@@ -76,6 +76,8 @@ pub struct Resolved {
     pub text: String,
     /// Direct and indirect references, each after those that it needs.
     pub references: Vec<Reference>,
+    /// The subject and the version under which it was found, for a caller that wants them cached.
+    pub subject_version: Option<(String, i32)>,
 }
 
 impl Resolved {
@@ -85,6 +87,11 @@ impl Resolved {
     /// As [`Schema::parse`].
     pub fn compile(&self) -> Result<Schema, SchemaError> {
         Schema::parse(self.schema_type, &self.text, &self.references)
+    }
+
+    /// Returns the size of its text and those of its references.
+    pub fn text_bytes(&self) -> usize {
+        self.text.len() + self.references.iter().map(|other| other.text.len()).sum::<usize>()
     }
 }
 
@@ -135,7 +142,8 @@ impl Client {
         }
     }
 
-    pub(crate) fn in_process(handler: Handler) -> Self {
+    /// Returns a client whose requests `handler` serves, without HTTP.
+    pub fn in_process(handler: Rc<dyn Fn(Request) -> LocalFuture<'static, Response>>) -> Self {
         let (transport, url) = (Transport::InProcess(handler), "http://localhost".to_owned());
         Self {
             servers: vec![Server { transport, url, authorization: None }],
@@ -307,6 +315,7 @@ impl Client {
             schema_type: schema_type.map_err(|error| Error::Invalid(error.to_string()))?,
             text: references.pop().map(|root| root.text).unwrap_or_default(),
             references,
+            subject_version: None,
         })
     }
 

@@ -6,6 +6,7 @@
 //! HTTP. The broker implements [`Log`] and [`Access`]; this crate never sees a shard.
 
 mod access;
+pub mod cache;
 pub mod client;
 mod compiler;
 mod contract;

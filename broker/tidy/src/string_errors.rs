@@ -19,7 +19,7 @@ const RATCHET: &[(&str, usize)] = &[
     ("broker/console", 3),
     ("broker/coordinator", 2),
     ("broker/mirror", 4),
-    ("broker/record-tools", 10),
+    ("broker/record-tools", 9),
     ("broker/registry", 10),
     ("broker/schemas", 1),
     ("broker/sim", 2),

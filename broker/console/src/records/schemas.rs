@@ -2,13 +2,15 @@
 //!
 //! They are looked up with the caller's permissions, again for each request.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ringlane_batch::Record;
 use ringlane_http::Request;
+use ringlane_registry::cache::SchemaCache;
 use ringlane_registry::{Reader, Registry};
 use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
 use ringlane_schemas::{LogicalTypes, Schema, SchemaType};
@@ -16,9 +18,6 @@ use ringlane_service::Session;
 
 /// The most ids that a request looks up. Binary keys can look like many, so keys get only half.
 const SCHEMAS_MAX: usize = 64;
-
-/// The most text that a request compiles. A compiled schema can be 100 times as large.
-const TEXT_BYTES_MAX: usize = 4 << 20;
 
 const TOO_MANY: &str = "this page names too many schemas";
 
@@ -33,12 +32,13 @@ pub(crate) struct Lookup {
     session: Session,
     request: Request,
     known: RefCell<Schemas>,
-    text_bytes: Cell<usize>,
+    cache: SchemaCache<Name>,
 }
 
 impl Lookup {
     pub(crate) fn new(registry: Rc<Registry>, session: Session, request: Request) -> Self {
-        Self { registry, session, request, known: RefCell::default(), text_bytes: Cell::new(0) }
+        let cache = SchemaCache::new(session.client.reactor(), Duration::MAX);
+        Self { registry, session, request, known: RefCell::default(), cache }
     }
 
     pub(crate) async fn reader(&self) -> Result<Reader<'_>, ringlane_registry::Error> {
@@ -51,22 +51,20 @@ impl Lookup {
 
     /// A request reads one topic, so that is no part of what is remembered.
     pub(super) async fn load(&self, topic: &str, name: Name) {
-        let schema = self.compile(topic, name).await.map(Arc::new);
+        let schema = self.compile(topic, name).await;
         self.known.borrow_mut().0.insert(name, schema);
     }
 
-    async fn compile(&self, topic: &str, (part, id): Name) -> Result<Schema, String> {
+    async fn compile(&self, topic: &str, (part, id): Name) -> Result<Arc<Schema>, String> {
         let place = (topic, part == Part::Key);
         let found = self.registry.schema_of_record(&self.session, &self.request, place, id).await;
         let resolved = found.map_err(|error| error.to_string())?;
-        let referenced: usize = resolved.references.iter().map(|it| it.text.len()).sum();
-        let text_bytes = self.text_bytes.get() + resolved.text.len() + referenced;
-        if text_bytes > TEXT_BYTES_MAX {
+        // The request holds on to all its schemas.
+        if !self.cache.has_room_for(resolved.text_bytes()) {
             return Err(TOO_MANY.to_owned());
         }
-        self.text_bytes.set(text_bytes);
-        let compiled = self.session.client.reactor().blocking(move || resolved.compile()).await;
-        compiled.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+        let cached = self.cache.insert((part, id), Ok(resolved)).await;
+        Ok(cached.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?.schema)
     }
 }
 

@@ -1,18 +1,20 @@
 //! Decodes keys and values that name a registered schema to JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
 
 use clap::ValueEnum;
 use ringlane_batch::Record;
 use ringlane_cli::failure::Failure;
 use ringlane_cli::output::tell;
 use ringlane_client::Fetched;
+use ringlane_reactor::Reactor;
+use ringlane_registry::cache::{Cached, SchemaCache};
 use ringlane_registry::client::Client;
+use ringlane_schemas::LogicalTypes;
 use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
-use ringlane_schemas::{LogicalTypes, Schema};
 
-/// Beyond this, the schemas that the current records do not name are forgotten.
-const SCHEMAS_MAX: usize = 1000;
 const WARNINGS_MAX: u64 = 10;
 
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq)]
@@ -56,26 +58,26 @@ impl Decoded {
     }
 }
 
-/// By whether keys name it, and its id. The error says why such records cannot be decoded.
-type Schemas = BTreeMap<(bool, SchemaId), Result<Schema, String>>;
-
 pub(super) struct Decoder {
     client: Client,
     parts: Parts,
     logical: LogicalTypes,
     /// By topic: an id can mean another schema in another topic, whose context differs.
-    schemas: BTreeMap<String, Schemas>,
+    cache: SchemaCache<(Rc<str>, bool, SchemaId)>,
+    /// Those of the current records, by whether keys name them.
+    schemas: BTreeMap<(bool, SchemaId), Cached>,
     failures: u64,
 }
 
 impl Decoder {
-    pub(super) fn new(client: Client, parts: Parts, logical: Logical) -> Self {
+    pub(super) fn new(reactor: &Reactor, client: Client, parts: Parts, logical: Logical) -> Self {
         let logical = match logical {
             Logical::All => LogicalTypes::All,
             Logical::Decimals => LogicalTypes::Decimals,
             Logical::None => LogicalTypes::None,
         };
-        Self { client, parts, logical, schemas: BTreeMap::new(), failures: 0 }
+        let cache = SchemaCache::new(reactor, Duration::MAX);
+        Self { client, parts, logical, cache, schemas: BTreeMap::new(), failures: 0 }
     }
 
     /// Fetches the schemas that the records name. Fails if the registry cannot say whether it has
@@ -87,20 +89,17 @@ impl Decoder {
             let parts = [true, false].into_iter().zip(self.framed(record));
             ids.extend(parts.filter_map(|(is_key, framed)| Some((is_key, framed?.0))));
         });
-        let topic: &str = &fetched.topic;
-        if self.schemas.values().map(BTreeMap::len).sum::<usize>() > SCHEMAS_MAX {
-            self.schemas.retain(|other, _| other == topic);
-            self.schemas.values_mut().for_each(|all| all.retain(|id, _| ids.contains(id)));
-        }
-        let schemas = self.schemas.entry(topic.to_owned()).or_default();
-        ids.retain(|id| !schemas.contains_key(id));
+        self.schemas.clear();
         for (is_key, id) in ids {
-            let schema = match self.client.schema_of_record((topic, is_key), id).await {
-                Ok(resolved) => resolved.compile().map_err(|error| error.to_string()),
-                Err(error) if error.is_not_found() => Err(error.to_string()),
-                Err(error) => return Err(error.into()),
+            let key = (fetched.topic.clone(), is_key, id);
+            let cached = match self.cache.get(&key) {
+                Some(cached) => cached,
+                None => {
+                    let response = self.client.schema_of_record((&key.0, is_key), id).await;
+                    self.cache.insert(key, response).await?
+                }
             };
-            schemas.insert((is_key, id), schema);
+            self.schemas.insert((is_key, id), cached);
         }
         Ok(())
     }
@@ -120,10 +119,12 @@ impl Decoder {
     pub(super) fn decode(&mut self, from: &Fetched, record: &Record<'_>) -> Decoded {
         let [key, value] = self.framed(record);
         let mut decode = |part: &str, (id, payload): (SchemaId, Vec<u8>)| {
-            let schema = self.schemas.get::<str>(&from.topic)?.get(&(part == "key", id))?;
-            let schema = schema.as_ref().map_err(String::clone);
-            let json = schema.and_then(|it| {
-                it.decode_checked(&payload, self.logical).map_err(|error| error.to_string())
+            let cached = self.schemas.get(&(part == "key", id))?;
+            let json = cached.as_ref().map_err(ToString::to_string).and_then(|found| {
+                found
+                    .schema
+                    .decode_checked(&payload, self.logical)
+                    .map_err(|error| error.to_string())
             });
             if let Err(why) = &json {
                 let (topic, partition, offset) = (&from.topic, from.partition, record.offset.0);

@@ -70,10 +70,19 @@ impl Registry {
 
     /// Returns a client for another service of this broker, which has authenticated its caller.
     pub fn client_for(self: Rc<Self>, principal: String, address: SocketAddr) -> Client {
-        let caller = Caller { principal, address };
         Client::in_process(Rc::new(move |request| {
-            self.clone().respond(request, Some(caller.clone()))
+            self.clone().handle_for(request, principal.clone(), address)
         }))
+    }
+
+    /// Serves a request whose caller another service of this broker has authenticated.
+    pub fn handle_for(
+        self: Rc<Self>,
+        request: Request,
+        principal: String,
+        address: SocketAddr,
+    ) -> LocalFuture<'static, Response> {
+        self.respond(request, Some(Caller { principal, address }))
     }
 
     #[inline(never)]
@@ -154,6 +163,7 @@ impl Registry {
             schema_type: definition.schema_type,
             text: definition.text.clone(),
             references: compiler::references(&dependencies)?,
+            subject_version: None,
         })
     }
 

@@ -338,10 +338,19 @@ settings! {
         "The longest body of a produce request to the REST proxy, or the longest record in a \
          stream. A longer one gets 413.";
     fixed rest_consumers_max: i32 = 128, "ringlane.rest.consumers.max", within(0, 65_536),
-        "The most consumer instances of the REST proxy on this broker. A further one gets 429.";
+        "The most consumer instances of one caller of the REST proxy on this broker. A further one \
+         gets 429. All callers together have eight times as many.";
     fixed rest_readers_max: i32 = 128, "ringlane.rest.readers.max", within(0, 65_536),
-        "The most reads without a consumer instance that the REST proxy serves at a time, event \
-         streams included. A further one gets 429.";
+        "The most reads without a consumer instance that the REST proxy serves for one caller at a \
+         time, event streams included. A further one gets 429. All callers together have eight \
+         times as many.";
+    fixed rest_allowed_origins: String = String::new(), "ringlane.rest.allowed.origins",
+        http::origins,
+        "Comma-separated origins whose web pages may call the REST proxy, such as \
+         https://shop.example.com. https://*.example.com allows a domain.";
+    fixed rest_advertised_url: String = String::new(), "ringlane.rest.advertised.url", http::url,
+        "The URL at which callers reach the REST proxy, for the links in its responses. Empty \
+         takes it from each request's Host and X-Forwarded-* headers.";
     fixed http_allowed_hosts: String = String::new(), "ringlane.http.allowed.hosts", http::hosts,
         "Comma-separated host names of the console, the schema registry and the REST proxy, \
          besides IP addresses, localhost and the advertised hosts. *.example.com allows a domain, \

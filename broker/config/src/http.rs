@@ -60,6 +60,45 @@ pub(super) fn hosts(text: &str) -> Result<(), String> {
     Err("must be host names without scheme and port, such as kafka.example.com,*.svc".into())
 }
 
+/// Origins as browsers send them: a check for the rows of a settings table. `*` is refused, because
+/// a browser adds its user's password or certificate to the requests of any page.
+pub(super) fn origins(text: &str) -> Result<(), &'static str> {
+    let is_origin = |origin: &str| {
+        let origin = origin.replacen("://*.", "://", 1);
+        path_of(&origin).is_some_and(|path| path.is_empty())
+    };
+    if text.split(',').map(str::trim).filter(|origin| !origin.is_empty()).all(is_origin) {
+        return Ok(());
+    }
+    Err("must be origins with a scheme and without a path, such as \
+         https://shop.example.com,https://*.example.com:8443")
+}
+
+/// A URL without a query, or nothing: a check for the rows of a settings table.
+pub(super) fn url(text: &str) -> Result<(), &'static str> {
+    if text.is_empty() || path_of(text).is_some_and(|path| !path.contains(['?', '#', ' '])) {
+        return Ok(());
+    }
+    Err("must be a URL such as https://api.example.com/kafka")
+}
+
+/// Returns what follows `http[s]://HOST[:PORT]/`.
+fn path_of(url: &str) -> Option<&str> {
+    let (scheme, rest) = url.split_once("://")?;
+    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || ".-_:[]".contains(c);
+    let is_http = ["http", "https"].iter().any(|known| known.eq_ignore_ascii_case(scheme));
+    (is_http && !authority.is_empty() && authority.chars().all(is_legal)).then_some(path)
+}
+
+#[test]
+fn an_origin_names_its_scheme_and_its_domain() {
+    assert_eq!(origins("https://a.test/, http://*.b.test:81,http://[::1]:1,"), Ok(()));
+    for wrong in ["*", "null", "a.test", "https://*", "https://a.test/page", "https://a*.test"] {
+        assert!(origins(wrong).is_err(), "{wrong}");
+    }
+}
+
 #[test]
 fn only_https_selects_tls() {
     let has_tls = |text| HttpListener::parse(text).map(|listener| listener.has_tls);

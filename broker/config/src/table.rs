@@ -63,7 +63,7 @@ macro_rules! settings {
                 match key {
                     $($key => {
                         let value = <$type as $crate::value::Value>::parse(text)?;
-                        ($check)(&value)?;
+                        ($check)(&value).map_err(|problem| problem.to_string())?;
                         self.$field = value;
                         Ok(())
                     })+

@@ -56,6 +56,13 @@ impl Error {
         json!({ "error_code": self.code, "message": self.message }).to_string()
     }
 
+    /// The inverse of [`Self::to_json`].
+    pub(crate) fn from_json(text: &str) -> Self {
+        let json: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+        let code = json["error_code"].as_u64().map_or(KAFKA, |code| code as u32);
+        Self::new(code, json["message"].as_str().unwrap_or_default())
+    }
+
     pub(crate) fn no_partition(topic: &str, partition: i32) -> Self {
         Self::new(NO_PARTITION, format!("Partition {partition} of {topic} not found."))
     }

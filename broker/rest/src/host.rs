@@ -5,9 +5,14 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use ringlane_client::Dialer;
+use ringlane_reactor::LocalFuture;
 use ringlane_registry::Registry;
+use ringlane_registry::client::Client as RegistryClient;
 use ringlane_service::{Guard, Sessions};
 use serde::{Deserialize, Serialize};
+
+use crate::budget::Budgets;
+use crate::call::{Forwarded, Reply};
 
 /// The sender of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +46,29 @@ pub trait Host {
 
     /// Records in the audit log that a login was rejected.
     fn audit_failed_login(&self, address: SocketAddr, mechanism: &'static str, reason: &str);
+
+    /// Returns whether `topic` exists, and the ACLs let the caller's principal write to it both
+    /// from the caller's address and from `shared`.
+    fn may_share_producer(&self, _caller: &Identity, _shared: SocketAddr, _topic: &str) -> bool {
+        false
+    }
+
+    /// Returns a client of this broker's registry that has the permissions of `caller`. It replaces
+    /// [`Config::registry`].
+    fn registry_for(&self, _caller: &Identity) -> Option<RegistryClient> {
+        None
+    }
+
+    /// Passes `call` to the proxy of the shard [`Forwarded::shard`].
+    ///
+    /// # Errors
+    /// That is this shard, which gets the call back.
+    fn pass_to_shard(
+        &self,
+        call: Box<Forwarded>,
+    ) -> Result<LocalFuture<'static, Option<Reply>>, Box<Forwarded>> {
+        Err(call)
+    }
 }
 
 /// The settings of a proxy.
@@ -62,10 +90,16 @@ pub struct Config {
     pub creates_topics: bool,
     /// The longest body, and the longest record of a stream.
     pub body_bytes_max: usize,
-    /// The most consumer instances.
+    /// The most consumer instances of one caller.
     pub consumers_max: usize,
-    /// The most reads without an instance that are in progress, streams included.
+    /// The most reads without an instance that one caller has in progress, streams included.
     pub readers_max: usize,
+    /// What the proxies of a broker's shards share. Without it, this one has its own.
+    pub budgets: Option<Budgets>,
+    /// The origins whose pages may call, such as `https://*.example.com`.
+    pub allowed_origins: Vec<String>,
+    /// The URL for links in responses. Without it, each request's headers decide.
+    pub advertised_url: Option<String>,
 }
 
 impl Config {
@@ -82,6 +116,9 @@ impl Config {
             body_bytes_max: 8 << 20,
             consumers_max: 128,
             readers_max: 128,
+            budgets: None,
+            allowed_origins: Vec::new(),
+            advertised_url: None,
         }
     }
 }

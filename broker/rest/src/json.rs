@@ -14,33 +14,35 @@ use crate::error::{self, Error, Result};
 /// The most items of one list. An item of two bytes can take a hundred in memory.
 pub(crate) const ITEMS_MAX: usize = 10_000;
 
+/// A number of seconds beyond this is in the year 5138, and as milliseconds in 1973.
+const SECONDS_MAX: f64 = 1e11;
+
+/// Some encoders omit the padding, but none sets the bits after the last byte.
 pub(crate) const BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,
-    GeneralPurposeConfig::new()
-        .with_decode_padding_mode(DecodePaddingMode::Indifferent)
-        .with_decode_allow_trailing_bits(true),
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// A list of at most [`ITEMS_MAX`].
-pub(crate) struct List<T>(pub(crate) Vec<T>);
+/// A list of at most `MAX` items.
+pub(crate) struct List<T, const MAX: usize = ITEMS_MAX>(pub(crate) Vec<T>);
 
 /// A number, which may stand in quotes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Number<T>(pub(crate) T);
 
-impl<T> Default for List<T> {
+impl<T, const MAX: usize> Default for List<T, MAX> {
     fn default() -> Self {
         Self(Vec::new())
     }
 }
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for List<T> {
+impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for List<T, MAX> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> std::result::Result<Self, D::Error> {
-        from.deserialize_any(List::default())
+        from.deserialize_any(Self::default())
     }
 }
 
-impl<'de, T: Deserialize<'de>> Visitor<'de> for List<T> {
+impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for List<T, MAX> {
     type Value = Self;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -53,8 +55,8 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for List<T> {
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> std::result::Result<Self, A::Error> {
         while let Some(item) = items.next_element()? {
-            if self.0.len() == ITEMS_MAX {
-                return Err(de::Error::custom(format!("a list has at most {ITEMS_MAX} items")));
+            if self.0.len() == MAX {
+                return Err(de::Error::custom(format!("a list has at most {MAX} items")));
             }
             self.0.push(item);
         }
@@ -126,6 +128,26 @@ pub(crate) fn decode_base64(text: &str) -> Result<Vec<u8>> {
     })
 }
 
+/// Like [`decode_base64`], for a request that has not said that it is binary. It may hold plain
+/// text, and a word of four or eight letters is valid base64.
+pub(crate) fn decode_presumed_base64(text: &str) -> Result<Vec<u8>> {
+    let is_word = text.bytes().enumerate().all(|(index, byte)| {
+        byte.is_ascii_lowercase()
+            || byte.is_ascii_digit()
+            || index == 0 && byte.is_ascii_uppercase()
+    });
+    let is_text = |bytes: &[u8]| bytes.iter().all(|byte| (b' '..=b'~').contains(byte));
+    let bytes = BASE64.decode(text).ok().filter(|_| text.len().is_multiple_of(4));
+    bytes.filter(|bytes| !is_word || is_text(bytes)).ok_or_else(|| {
+        let advice = "Name the format, as in Content-Type: application/vnd.kafka.json.v2+json, \
+                      or post to /webhooks/TOPIC.";
+        Error::new(
+            error::BAD_REQUEST,
+            format!("\"{text:.80}\" does not look like base64. {advice}"),
+        )
+    })
+}
+
 /// Returns ms since 1970, which `text` may be already, or else a time of RFC 3339.
 pub(crate) fn parse_time(text: &str) -> Result<i64> {
     let of_date = || text.parse().ok().map(jiff::Timestamp::as_millisecond);
@@ -137,10 +159,21 @@ pub(crate) fn parse_time(text: &str) -> Result<i64> {
     })
 }
 
-/// Reads a time that is a string, or seconds since 1970 as for Java's `Instant`.
+/// Reads a time of RFC 3339, or a number with or without quotes. Java's `Instant` is in seconds,
+/// and the timestamps of records are in milliseconds: the size of the number tells which it is.
 pub(crate) fn time_of(value: &serde_json::Value) -> Result<i64> {
-    let of_seconds = value.as_f64().map(|seconds| format!("{}", (seconds * 1000.0).round() as i64));
-    parse_time(of_seconds.as_deref().or(value.as_str()).unwrap_or("this"))
+    let text = value.as_str();
+    match value.as_f64().or_else(|| text?.trim().parse().ok()) {
+        Some(seconds) if (0.0..SECONDS_MAX).contains(&seconds) => {
+            Ok((seconds * 1000.0).round() as i64)
+        }
+        Some(ms) if (SECONDS_MAX..SECONDS_MAX * 1000.0).contains(&ms) => Ok(ms as i64),
+        Some(number) => Err(Error::new(
+            error::BAD_REQUEST,
+            format!("{number:.0} is no time in seconds or milliseconds since 1970."),
+        )),
+        None => parse_time(text.unwrap_or("this")),
+    }
 }
 
 pub(crate) fn push_string(to: &mut Vec<u8>, text: &str) {
@@ -193,9 +226,24 @@ mod tests {
     }
 
     #[test]
+    fn words_are_not_taken_for_base64() {
+        for word in ["order12", "shipped", "paid", "Test", "order123", "booking", "1234"] {
+            assert!(decode_presumed_base64(word).is_err(), "{word}");
+        }
+        for encoded in ["", "AA==", "AQID", "Zm9v", "a2V5", "cmVk", "b3JkZXIxMg=="] {
+            assert_eq!(decode_presumed_base64(encoded), decode_base64(encoded), "{encoded}");
+        }
+        assert!(decode_base64("AA").is_ok() && decode_base64("shipped").is_err());
+    }
+
+    #[test]
     fn a_time_has_an_offset_or_is_a_number() {
         assert_eq!(parse_time("1970-01-01T01:00:01.5+01:00"), Ok(1500));
         assert_eq!(time_of(&1.5.into()), Ok(1500));
+        for ms in [1_767_225_600.into(), "1767225600".into(), 1_767_225_600_000_i64.into()] {
+            assert_eq!(time_of(&ms), Ok(1_767_225_600_000), "{ms}");
+        }
+        assert!(time_of(&1_767_225_600_000_000_i64.into()).is_err());
         assert!(parse_time("1970-01-01T00:00:00").is_err() && parse_time("-1").is_err());
     }
 }

@@ -11,7 +11,7 @@ use ringlane_reactor::Instant;
 use ringlane_registry::WhoAmI;
 use ringlane_service::{LoginError, Sessions};
 
-use crate::caller::Caller;
+use crate::caller::{ANONYMOUS, Caller};
 use crate::error::{self, Error, Result};
 use crate::host::Identity;
 use crate::service::Service;
@@ -42,7 +42,7 @@ pub(crate) async fn caller(service: &Service, request: &Request) -> Result<Rc<Ca
             (Box::pin(log_in(sessions, request)).await, mechanism)
         }
         (None, _) if sessions.is_some() => {
-            let principal = "User:ANONYMOUS".to_owned();
+            let principal = ANONYMOUS.to_owned();
             return Ok(service.caller(Identity { principal, address }, None));
         }
         (None, _) => {

@@ -75,6 +75,12 @@ pub(crate) fn content_format(request: &Request) -> Result<Format> {
     }
 }
 
+/// Returns whether the request's Content-Type is one of Confluent's, whose senders know base64.
+pub(crate) fn is_kafka_type(request: &Request) -> bool {
+    let given = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    given.is_some_and(|given| given.to_ascii_lowercase().contains("vnd.kafka"))
+}
+
 pub(crate) fn accepted(request: &Request) -> impl Iterator<Item = &str> {
     let lists = request.headers().get_all(ACCEPT).into_iter().filter_map(|list| list.to_str().ok());
     lists.flat_map(|list| list.split(',')).map(bare).filter(|media_type| !media_type.is_empty())

@@ -3,12 +3,12 @@
 
 use std::io::Write;
 use std::rc::Rc;
-use std::str::FromStr;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use ringlane_client::{Client, ConsumerConfig, Isolation, Position, fetch_once};
 use ringlane_http::{Query, Request, ResponseBody};
+use ringlane_reactor::{Either, race};
 use ringlane_wire::Uuid;
 
 use crate::budget::Charge;
@@ -17,6 +17,7 @@ use crate::error::{self, Error, Result};
 use crate::json::{self, ITEMS_MAX};
 use crate::login::Recheck;
 use crate::media::Format;
+use crate::parameters::{self, number};
 use crate::render::{Output, Page, Style};
 use crate::service::Service;
 
@@ -42,12 +43,6 @@ struct Reading {
     _place: Charge,
 }
 
-pub(crate) fn parameter<T: FromStr>(value: Option<&str>, name: &str) -> Result<Option<T>> {
-    let invalid =
-        |_| Error::new(error::BAD_REQUEST, format!("{name} is not a number, or is out of range."));
-    value.map(|text| text.trim().parse().map_err(invalid)).transpose()
-}
-
 pub(crate) fn isolation(name: &str) -> Option<Isolation> {
     match name.to_ascii_lowercase().as_str() {
         "read_committed" => Some(Isolation::ReadCommitted),
@@ -56,10 +51,16 @@ pub(crate) fn isolation(name: &str) -> Option<Isolation> {
     }
 }
 
+/// A browser that reconnects sends the first URL again, with this header. Libraries that stand in
+/// for `EventSource` send a parameter.
+fn last_event_id<'a>(request: &'a Request, query: &'a Query) -> Option<&'a str> {
+    let header = request.headers().get("last-event-id").and_then(|value| value.to_str().ok());
+    let all = [header, query.get("lastEventId"), query.get("evs_last_event_id")];
+    all.into_iter().flatten().find(|id| !id.is_empty())
+}
+
 fn start(request: &Request, query: &Query) -> Result<Position> {
-    // A browser that reconnects sends the first URL again, with this header.
-    let resumed = request.headers().get("last-event-id").and_then(|value| value.to_str().ok());
-    if let Some(last) = parameter::<i64>(resumed.filter(|id| !id.is_empty()), "Last-Event-ID")? {
+    if let Some(last) = number::<i64>(last_event_id(request, query), "Last-Event-ID")? {
         return Ok(Position::Offset(last.saturating_add(1)));
     }
     match (query.get("offset"), query.get("timestamp")) {
@@ -70,7 +71,7 @@ fn start(request: &Request, query: &Query) -> Result<Position> {
         (None, Some(time)) => json::parse_time(&time.replace(' ', "+")).map(Position::Timestamp),
         (None | Some("earliest"), None) => Ok(Position::Earliest),
         (Some("latest"), None) => Ok(Position::Latest),
-        (offset, None) => Ok(Position::Offset(parameter(offset, "offset")?.unwrap_or(0))),
+        (offset, None) => Ok(Position::Offset(number(offset, "offset")?.unwrap_or(0))),
     }
 }
 
@@ -82,7 +83,7 @@ pub(crate) async fn read(
     place: (String, i32),
     as_events: bool,
 ) -> Result<ResponseBody> {
-    let is_resumed = as_events && request.headers().contains_key("last-event-id");
+    let is_resumed = as_events && last_event_id(&request, &Query::of(request.uri())).is_some();
     match Box::pin(open(parties, request, place, as_events)).await {
         Err(error) if is_resumed && matches!(error.code, error::TOO_MANY | error::RETRIABLE) => {
             Ok(ResponseBody::Whole(error_event(&error).into()))
@@ -103,9 +104,7 @@ async fn open(
 ) -> Result<ResponseBody> {
     let (query, wrong) =
         (Query::of(request.uri()), |problem: String| Error::new(error::BAD_REQUEST, problem));
-    if let Some((name, _)) = query.iter().find(|(name, _)| !PARAMETERS.contains(name)) {
-        return Err(wrong(format!("{name:.80} is not one of {}.", PARAMETERS.join(", "))));
-    }
+    parameters::check_spelling(&query, &PARAMETERS)?;
     let format = query.get("format").filter(|name| *name != "auto").map(Format::parse);
     let format = format.map(|format| {
         format.ok_or_else(|| {
@@ -115,13 +114,13 @@ async fn open(
     let isolation = isolation(query.get("isolation_level").unwrap_or("read_committed"));
     let isolation = isolation
         .ok_or_else(|| wrong("isolation_level is read_committed or read_uncommitted.".into()))?;
-    let count_max = parameter::<usize>(query.get("count"), "count")?;
-    let bytes_max = parameter(query.get("max_bytes"), "max_bytes")?.unwrap_or(1 << 20);
+    let count_max = number::<usize>(query.get("count"), "count")?;
+    let bytes_max = number(query.get("max_bytes"), "max_bytes")?.unwrap_or(1 << 20);
     let wait =
-        parameter(query.get("timeout"), "timeout")?.map_or(Duration::ZERO, Duration::from_millis);
+        number(query.get("timeout"), "timeout")?.map_or(Duration::ZERO, Duration::from_millis);
     let (format, start) = (format.transpose()?, start(&request, &query)?);
 
-    let (_place, client) = (service.readers.take(1)?, caller.lease());
+    let (_place, client) = (caller.accounts.readers.take(1)?, caller.lease());
     let info = caller::current_topic(&client, &topic).await?;
     caller::check_partition(&info, partition)?;
     let mut reading = Reading {
@@ -143,7 +142,7 @@ async fn open(
     let output = Output::new(count_max.unwrap_or(100).min(ITEMS_MAX), bytes_max);
     let json = reading.read_once(output, end, wait.min(WAIT_MAX)).await?;
     reading.caller.give_back(reading.client);
-    Ok(ResponseBody::Whole(reading.service.pages.hold(json)))
+    Ok(ResponseBody::Whole(reading.caller.accounts.pages.hold(json)))
 }
 
 impl Reading {
@@ -216,7 +215,7 @@ impl Reading {
         output: &mut Output,
     ) -> Result<()> {
         let style = Style::Full { format: self.format, as_events };
-        let rendered = page.render((&self.service, &self.caller.identity), style, output).await;
+        let rendered = page.render((&self.service, &self.caller), style, output).await;
         self.next = page.next;
         rendered
     }
@@ -234,11 +233,12 @@ impl Reading {
             } else {
                 deadline.max(reactor.now()) - reactor.now()
             };
-            let step = async {
-                let mut page = self.fetch(left).await?;
-                self.render(&mut page, false, &mut output).await
+            let rendered = match race(self.fetch(left), self.service.grace_ended()).await {
+                Either::First(Ok(mut page)) => self.render(&mut page, false, &mut output).await,
+                Either::First(Err(error)) => Err(error),
+                Either::Second(_) => break,
             };
-            match step.await {
+            match rendered {
                 Err(error) if output.count == 0 => return Err(error),
                 // The next request gets the error.
                 Err(_) => break,
@@ -269,13 +269,21 @@ impl Reading {
         let next = |events: Option<Box<Events>>| async {
             let mut events = events.filter(|events| events.count_max > 0)?;
             let mut output = Output::new(events.count_max, FETCH_BYTES);
-            let result = events.fill(&mut output).await;
+            let shutdown = events.reading.service.shutdown.clone();
+            // The client resumes at another broker.
+            let Either::Second(result) = race(shutdown.begun(), events.fill(&mut output)).await
+            else {
+                return None;
+            };
             match &result {
                 Err(error) => output.json.extend(error_event(error).bytes()),
                 Ok(()) if output.count == 0 => output.json.extend_from_slice(b":\n\n"),
                 Ok(()) => events.count_max -= output.count,
             }
-            Some((events.reading.service.pages.hold(output.json), result.ok().map(|()| events)))
+            Some((
+                events.reading.caller.accounts.pages.hold(output.json),
+                result.ok().map(|()| events),
+            ))
         };
         let events = stream::unfold(Some(Box::new(events)), next);
         Ok(ResponseBody::Stream(Box::pin(stream::iter([first.into()]).chain(events))))

@@ -12,8 +12,8 @@ use ringlane_schemas::MAX_PAYLOAD_BYTES;
 use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
 use serde::de::IgnoredAny;
 
+use crate::caller::Caller;
 use crate::error::{self, Error, Result};
-use crate::host::Identity;
 use crate::json::{self, BASE64};
 use crate::media::Format;
 use crate::schemas::{Choice, Naming, Registered, Wanted};
@@ -109,7 +109,7 @@ impl Page {
     /// records before the one at fault.
     pub(crate) async fn render(
         &mut self,
-        (service, caller): (&Service, &Identity),
+        (service, caller): (&Service, &Caller),
         style: Style,
         output: &mut Output,
     ) -> Result<()> {
@@ -126,7 +126,7 @@ impl Page {
                 if known.values().any(Result::is_ok) { JSON_BYTES_MAX } else { weights.sum() };
             let (turn, mut page, schemas) =
                 (service.rendering.acquire().await, self.clone(), known.clone());
-            service.pages.take(0)?;
+            caller.accounts.pages.check_room(1)?;
             let mut own = Output { json: Vec::new(), ..*output };
             let limit = JSON_BYTES_MAX.saturating_sub(output.json.len());
             let work = move || (page.advance(style, &schemas, &mut own, limit), page, own);
@@ -145,7 +145,7 @@ impl Page {
                 naming: Naming::Topic,
                 choice: Choice::Stored(id),
             };
-            match Box::pin(service.schemas.find(caller, wanted)).await {
+            match Box::pin(service.schemas.find(&caller.identity, wanted)).await {
                 Err(error) if error.code == error::RETRIABLE => return Err(error),
                 found => {
                     if known.len() >= SCHEMAS_MAX {

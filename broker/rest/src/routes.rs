@@ -7,28 +7,32 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_http::http::{self, HeaderValue, StatusCode, header};
-use ringlane_http::{Peer, Query, Request, RequestBody, ResponseBody, path_segments};
-use ringlane_reactor::{LocalFuture, Queue, Reactor, Task};
+use ringlane_http::{Peer, Query, Request, RequestBody, ResponseBody, ServerConfig, path_segments};
+use ringlane_reactor::{Listener, LocalFuture, OneshotSender, Queue, Reactor, Task};
 use ringlane_registry::client::escape;
+use ringlane_service::{Rejection, forwarded, public_authority};
 use serde_json::json;
 
+use crate::body::Body;
+use crate::call::{Forwarded, Operation, Reply};
 use crate::caller::Caller;
 use crate::consumers::Instances;
-use crate::consumers::forward::{Forwarded, Operation, Reply};
 use crate::error::{self, Error, Result};
 use crate::host::{Config, Host};
 use crate::media::{self, Format};
 use crate::service::Service;
-use crate::{body, login, metadata, produce, read};
+use crate::{cors, login, metadata, parameters, produce, read};
 
 const OPENAPI: &str = include_str!("openapi.json");
 /// Enough for the offsets of some thousand partitions.
 const CONSUMER_BODY_BYTES_MAX: usize = 128 << 10;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+/// How long a response waits for the rest of a chunked body that it does not need.
+const DISCARD_MAX: Duration = Duration::from_secs(1);
 
 type Response = http::Response<ResponseBody>;
 
-/// The REST proxy of one broker.
+/// The REST proxy of one shard.
 pub struct Proxy {
     service: Rc<Service>,
     instances: Rc<Instances>,
@@ -46,9 +50,9 @@ pub struct Statistics {
     pub callers: usize,
     /// Consumer instances.
     pub consumers: usize,
-    /// Reads without an instance that are in progress.
+    /// Reads without an instance that are in progress, on all shards.
     pub readers: usize,
-    /// The bodies of requests and responses in memory.
+    /// The bodies of requests and responses in memory, on all shards.
     pub buffered_bytes: usize,
 }
 
@@ -62,6 +66,7 @@ impl Proxy {
             loop {
                 own_service.reactor.sleep(SWEEP_INTERVAL).await;
                 own_service.callers.drop_idle(own_service.reactor.now());
+                own_service.writers.drop_idle(own_service.reactor.now());
                 own_instances.sweep();
             }
         });
@@ -70,16 +75,39 @@ impl Proxy {
 
     /// Returns the figures for metrics.
     pub fn statistics(&self) -> Statistics {
+        let budgets = &self.service.budgets;
         Statistics {
             responses: self.responses.borrow().clone(),
             callers: self.service.callers.len(),
             consumers: self.instances.sweep(),
-            readers: self.service.readers.used(),
-            buffered_bytes: self.service.bytes.used() + self.service.pages.used(),
+            readers: budgets.readers.used(),
+            buffered_bytes: budgets.bytes.used() + budgets.pages.used(),
         }
     }
 
-    /// Serves a request to a consumer instance that another broker has received.
+    /// Serves the connections of `listener` until [`Self::stop`].
+    #[inline(never)]
+    pub fn listen(
+        self: Rc<Self>,
+        listener: Listener,
+        mut config: ServerConfig,
+    ) -> LocalFuture<'static, ()> {
+        config.shutdown = Some(self.service.shutdown.clone());
+        let (reactor, activity) = (self.service.reactor.clone(), self.service.begin_activity());
+        Box::pin(async move {
+            let handler = Box::new(move |request| self.clone().handle(request));
+            ringlane_http::serve_streaming(&reactor, listener, config, handler).await;
+            drop(activity);
+        })
+    }
+
+    /// Takes no more requests. Returns once those in progress have their responses, and its
+    /// instances have committed and left their groups.
+    pub async fn stop(&self) {
+        self.service.stop().await;
+    }
+
+    /// Serves a request to a consumer instance that another shard or broker has received.
     #[inline(never)]
     pub fn serve_forwarded(self: Rc<Self>, call: Forwarded) -> LocalFuture<'static, Option<Reply>> {
         Box::pin(async move { self.instances.serve(call).await })
@@ -93,15 +121,20 @@ impl Proxy {
     ) -> LocalFuture<'static, Response> {
         Box::pin(async move {
             let (head, body) = request.into_parts();
-            let (request, mut body) = (Request::from_parts(head, Bytes::new()), Some(body));
-            let is_v3 = request.uri().path().starts_with("/v3/");
-            let media_type = if is_v3 { Ok(media::JSON) } else { media::response_type(&request) };
-            let served = async { self.serve(request, &mut body, media_type.clone()?).await };
-            let response = served
-                .await
-                .unwrap_or_else(|error| refusal(&error, media_type.unwrap_or(media::JSON)));
+            let request = Request::from_parts(head, Bytes::new());
+            let mut body = Some(Body::new(&self.service.reactor, body));
+            let origin = cors::allowed_origin(&self.service.config.allowed_origins, &request);
+            let is_v2 =
+                !["/v3/", "/webhooks/"].iter().any(|own| request.uri().path().starts_with(own));
+            let media_type = if is_v2 { media::response_type(&request) } else { Ok(media::JSON) };
+            let served = self.serve(request, &mut body, origin.is_some(), media_type.clone()).await;
+            let mut response =
+                served.unwrap_or_else(|error| refusal(&error, media_type.unwrap_or(media::JSON)));
+            if let Some(origin) = origin {
+                cors::expose(origin, response.headers_mut());
+            }
             if let Some(body) = &mut body {
-                body::discard(&self.service, body).await;
+                body.discard(DISCARD_MAX).await;
             }
             *self.responses.borrow_mut().entry(response.status().as_u16()).or_default() += 1;
             response
@@ -112,29 +145,49 @@ impl Proxy {
     async fn serve(
         &self,
         request: Request,
-        body: &mut Option<RequestBody>,
-        media_type: &'static str,
+        body: &mut Option<Body>,
+        has_allowed_origin: bool,
+        media_type: Result<&'static str>,
     ) -> Result<Response> {
         let service = &self.service;
-        service
-            .config
-            .guard
-            .check(&request)
-            .map_err(|rejection| Error::new(error::FORBIDDEN, rejection))?;
         let segments = path_segments(request.uri());
         let path = Vec::from_iter(segments.iter().map(String::as_str));
-        let whole =
-            |status, json: Vec<u8>| respond(status, media_type, ResponseBody::Whole(json.into()));
-        // Load balancers check these, and they say nothing about the cluster.
-        match (request.method().as_str(), &path[..]) {
-            ("GET" | "HEAD" | "POST", []) => return Ok(whole(200, "{}".into())),
-            ("GET", ["openapi.json"]) => {
-                return Ok(respond(200, media::JSON, ResponseBody::Whole(OPENAPI.into())));
-            }
-            _ => {}
+        let is_preflight = has_allowed_origin && cors::is_preflight(&request);
+        // A health check may lack Host, and the response says nothing about the cluster.
+        if path.is_empty()
+            && !is_preflight
+            && matches!(request.method().as_str(), "GET" | "HEAD" | "POST" | "OPTIONS")
+        {
+            return Ok(respond(
+                200,
+                media_type.unwrap_or(media::JSON),
+                ResponseBody::Whole("{}".into()),
+            ));
+        }
+        let guard = &service.config.guard;
+        let checked = if has_allowed_origin {
+            guard.check_host(&request).map(drop)
+        } else {
+            guard.check(&request)
+        };
+        checked.map_err(forbidden)?;
+        if is_preflight {
+            let mut response = respond(204, media::JSON, ResponseBody::Whole(Bytes::new()));
+            cors::permit(&request, response.headers_mut());
+            return Ok(response);
+        }
+        let media_type = media_type?;
+        if request.method() == "GET" && path == ["openapi.json"] {
+            return Ok(respond(200, media::JSON, ResponseBody::Whole(OPENAPI.into())));
         }
         let caller = login::caller(service, &request).await?;
+        let whole = |status, json: Vec<u8>| {
+            respond(status, media_type, ResponseBody::Whole(caller.accounts.bytes.hold(json)))
+        };
         let unread = body.as_mut().expect("nothing has read it");
+        if path.first() != Some(&"webhooks") {
+            unread.decode(&request)?;
+        }
         match (request.method().as_str(), &path[..]) {
             ("POST", ["topics", topic, rest @ ..]) if matches!(rest, [] | ["partitions", _]) => {
                 let partition =
@@ -146,13 +199,15 @@ impl Proxy {
             }
             ("POST", ["v3", "clusters", _, "topics", topic, "records"]) => {
                 media::content_format(&request)?;
-                let body = body.take().expect("nothing has read it");
-                let reports = produce::v3::produce(
-                    (service.clone(), caller),
-                    (request, body),
-                    (*topic).to_owned(),
-                );
+                let topic = (*topic).to_owned();
+                let reports =
+                    produce::v3::produce((service.clone(), caller), (request, body), topic);
                 Ok(respond(200, media::JSON, Box::pin(reports).await?))
+            }
+            ("POST" | "PUT", ["webhooks", topic]) => {
+                let stored =
+                    produce::webhook::produce((service, &caller), (&request, unread), topic);
+                Ok(whole(200, Box::pin(stored).await?))
             }
             ("GET", ["topics", topic, "partitions", number, "records"]) => {
                 let place = ((*topic).to_owned(), metadata::partition_number(number)?);
@@ -164,22 +219,23 @@ impl Proxy {
                 Ok(respond(200, if as_events { media::EVENTS } else { media::JSON }, body))
             }
             (_, ["consumers", group, rest @ ..]) => {
-                let Reply { status, media_type: own, body } =
+                let (Reply { status, media_type: own, body, .. }, receipt) =
                     Box::pin(self.consumers(&caller, (&request, unread), group, rest)).await?;
                 let own = own.as_deref().and_then(Format::of_media_type).map(Format::media_type);
-                Ok(respond(
-                    status,
-                    own.unwrap_or(media_type),
-                    ResponseBody::Whole(service.pages.hold(body.into_bytes())),
-                ))
+                let bytes = caller.accounts.pages.hold(body.into_bytes());
+                let body = match receipt {
+                    Some(receipt) => ResponseBody::WithReceipt(bytes, receipt),
+                    None => ResponseBody::Whole(bytes),
+                };
+                Ok(respond(status, own.unwrap_or(media_type), body))
             }
-            ("GET", path) => {
-                let (client, base) = (caller.lease(), base_url(&request));
+            ("GET", path) if path.first() != Some(&"webhooks") => {
+                let (client, base) = (caller.lease(), self.base_url(&request));
                 let described = Box::pin(metadata::get(&client, &base, path)).await;
                 caller.give_back(client);
                 Ok(whole(200, described?.to_string().into_bytes()))
             }
-            (_, ["brokers" | "topics", ..]) => Err(Error::wrong_method()),
+            (_, ["brokers" | "topics", ..] | ["webhooks", _]) => Err(Error::wrong_method()),
             _ => Err(Error::no_route()),
         }
     }
@@ -187,65 +243,76 @@ impl Proxy {
     async fn consumers(
         &self,
         caller: &Caller,
-        (request, incoming): (&Request, &mut RequestBody),
+        (request, incoming): (&Request, &mut Body),
         group: &str,
         path: &[&str],
-    ) -> Result<Reply> {
-        let (body, _charge) = body::read(&self.service, incoming, CONSUMER_BODY_BYTES_MAX).await?;
+    ) -> Result<(Reply, Option<OneshotSender<()>>)> {
+        let (body, _charge) =
+            incoming.read(&caller.accounts.bytes, CONSUMER_BODY_BYTES_MAX).await?;
         if !body.is_empty() {
             media::content_format(request)?;
         }
+        let query = Query::of(request.uri());
+        let formats = media::accepted(request).filter_map(Format::of_media_type);
+        let operation = Operation {
+            id: self.service.reactor.random_u64(),
+            abandons: false,
+            will_confirm: true,
+            address: caller.identity.address,
+            method: request.method().to_string(),
+            path: path.get(2..).unwrap_or_default().join("/"),
+            timeout_ms: parameters::number(query.get("timeout"), "timeout")?,
+            max_bytes: parameters::number(query.get("max_bytes"), "max_bytes")?,
+            formats: formats.map(|format| format.media_type().to_owned()).collect(),
+            body: String::from_utf8(body)
+                .map_err(|_| Error::new(error::BAD_REQUEST, "The body is not UTF-8."))?,
+        };
         match (request.method().as_str(), path) {
             ("POST", []) => {
-                let name = self.instances.create(caller, group, &body).await?;
-                let url = format!(
-                    "{}/consumers/{}/instances/{}",
-                    base_url(request),
-                    segment(group),
-                    segment(&name)
-                );
-                let body = json!({ "instance_id": name, "base_uri": url }).to_string();
-                Ok(Reply { status: 200, media_type: None, body })
+                let name = self.instances.create(caller, group, operation).await?;
+                let base = self.base_url(request);
+                let url =
+                    format!("{base}/consumers/{}/instances/{}", segment(group), segment(&name));
+                Ok((Reply::json(json!({ "instance_id": name, "base_uri": url })), None))
             }
-            (method, ["instances", name, rest @ ..]) => {
-                let query = Query::of(request.uri());
-                let formats = media::accepted(request).filter_map(Format::of_media_type);
-                let operation = Operation {
-                    id: self.service.reactor.random_u64(),
-                    abandons: false,
-                    address: caller.identity.address,
-                    method: method.to_owned(),
-                    path: rest.join("/"),
-                    timeout_ms: read::parameter(query.get("timeout"), "timeout")?,
-                    max_bytes: read::parameter(query.get("max_bytes"), "max_bytes")?,
-                    formats: formats.map(|format| format.media_type().to_owned()).collect(),
-                    body: String::from_utf8(body)
-                        .map_err(|_| Error::new(error::BAD_REQUEST, "The body is not UTF-8."))?,
-                };
+            (_, ["instances", name, ..]) => {
                 let key = (caller.identity.principal.clone(), group.to_owned(), (*name).to_owned());
-                if rest == ["records"] {
-                    return self.instances.poll(key, operation, incoming.hangup()).await;
+                if operation.is_poll() {
+                    return self.instances.poll(key, operation, incoming.raw().hangup()).await;
                 }
-                self.instances.call(key, operation).await
+                Ok((self.instances.call(key, operation).await?, None))
             }
             (_, []) => Err(Error::wrong_method()),
             _ => Err(Error::no_route()),
         }
     }
+
+    /// The URL at which the caller has reached the proxy, which may be that of a load balancer.
+    fn base_url(&self, request: &Request) -> String {
+        if let Some(url) = &self.service.config.advertised_url {
+            return url.trim_end_matches('/').to_owned();
+        }
+        let is_encrypted = request.extensions().get::<Peer>().is_some_and(|peer| peer.is_encrypted);
+        let is_https = forwarded(request, "proto")
+            .map_or(is_encrypted, |scheme| scheme.eq_ignore_ascii_case("https"));
+        let scheme = if is_https { "https" } else { "http" };
+        let prefix = forwarded(request, "prefix").unwrap_or_default().trim_matches('/');
+        let url = format!("{scheme}://{}/{prefix}", public_authority(request));
+        url.trim_end_matches('/').to_owned()
+    }
+}
+
+fn forbidden(rejection: Rejection) -> Error {
+    let advice = match rejection {
+        Rejection::Origin => " ringlane.rest.allowed.origins lists the pages that may call.",
+        _ => "",
+    };
+    Error::new(error::FORBIDDEN, format!("{rejection}{advice}"))
 }
 
 /// Escapes a name for a path, and leaves ordinary ones readable.
 fn segment(name: &str) -> String {
     escape(name).replace("%2D", "-").replace("%5F", "_").replace("%2E", ".")
-}
-
-/// The URL at which the caller has reached the proxy, which may be that of a load balancer.
-fn base_url(request: &Request) -> String {
-    let text =
-        |name| request.headers().get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-    let is_encrypted = request.extensions().get::<Peer>().is_some_and(|peer| peer.is_encrypted);
-    let is_https = is_encrypted || text("x-forwarded-proto") == Some("https");
-    format!("{}://{}", if is_https { "https" } else { "http" }, text("host").unwrap_or_default())
 }
 
 fn respond(status: u16, media_type: &'static str, body: ResponseBody) -> Response {

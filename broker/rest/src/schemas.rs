@@ -1,14 +1,13 @@
 //! Finds and registers schemas in this broker's registry, with the caller's permissions.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_http::http::Method;
-use ringlane_reactor::{Instant, Reactor};
+use ringlane_reactor::Reactor;
+use ringlane_registry::cache::{Compiled, SchemaCache, Unusable};
 use ringlane_registry::client::{Client, Error as RegistryError, Resolved, escape};
 use ringlane_registry::{Registry, subject};
 use ringlane_schemas::framing::SchemaId;
@@ -16,13 +15,10 @@ use ringlane_schemas::{Schema, SchemaType};
 use serde_json::json;
 
 use crate::error::{self, Error, Result};
-use crate::host::Identity;
+use crate::host::{Host, Identity};
 
 /// A deletion or a revoked permission shows after this time.
 const AGE_MAX: Duration = Duration::from_secs(30);
-/// A compiled schema can be a hundred times as large as its text.
-const TEXT_BYTES_MAX: usize = 4 << 20;
-const ENTRY_BYTES: usize = 1024;
 
 /// How a request names the schema of its keys or its values.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,7 +50,7 @@ pub(crate) enum Choice {
 
 #[derive(Debug)]
 pub(crate) struct Registered {
-    pub(crate) schema: Schema,
+    pub(crate) schema: Arc<Schema>,
     pub(crate) id: i32,
     /// Absent for a stored record.
     pub(crate) subject_version: Option<(String, i32)>,
@@ -65,8 +61,8 @@ type Key = (String, IpAddr, Wanted);
 pub(crate) struct Schemas {
     reactor: Reactor,
     registry: Option<Rc<Registry>>,
-    cache: RefCell<BTreeMap<Key, (Instant, Arc<Registered>)>>,
-    text_bytes: Cell<usize>,
+    host: Rc<dyn Host>,
+    cache: SchemaCache<Key>,
 }
 
 impl Wanted {
@@ -88,13 +84,12 @@ impl Wanted {
 }
 
 impl Schemas {
-    pub(crate) fn new(reactor: &Reactor, registry: Option<Rc<Registry>>) -> Self {
-        Self {
-            reactor: reactor.clone(),
-            registry,
-            cache: RefCell::default(),
-            text_bytes: Cell::new(0),
-        }
+    pub(crate) fn new(
+        reactor: &Reactor,
+        host: Rc<dyn Host>,
+        registry: Option<Rc<Registry>>,
+    ) -> Self {
+        Self { reactor: reactor.clone(), registry, host, cache: SchemaCache::new(reactor, AGE_MAX) }
     }
 
     pub(crate) async fn find(
@@ -112,22 +107,16 @@ impl Schemas {
             let latest = Box::pin(client.get(&path)).await?;
             wanted.choice = Choice::Version(latest["version"].as_i64().unwrap_or(0) as i32);
         }
-        let (key, now) =
-            ((caller.principal.clone(), caller.address.ip(), wanted), self.reactor.now());
-        if let Some((_, found)) =
-            self.cache.borrow().get(&key).filter(|(since, _)| now - *since < AGE_MAX)
-        {
-            return Ok(found.clone());
-        }
-        let (found, text_bytes) = Box::pin(self.look_up(&self.client(caller)?, &key.2)).await?;
-        let (found, mut cache) = (Arc::new(found), self.cache.borrow_mut());
-        if self.text_bytes.get() + text_bytes > TEXT_BYTES_MAX {
-            cache.clear();
-            self.text_bytes.set(0);
-        }
-        self.text_bytes.set(self.text_bytes.get() + text_bytes + ENTRY_BYTES);
-        cache.insert(key, (now, found.clone()));
-        Ok(found)
+        let key = (caller.principal.clone(), caller.address.ip(), wanted);
+        // A failure is looked up again, because the caller may have registered the schema since.
+        let Compiled { schema, id, subject_version, .. } = match self.cache.get(&key) {
+            Some(Ok(found)) => found,
+            _ => {
+                let resolved = Box::pin(self.look_up(&self.client(caller)?, &key.2)).await?;
+                Box::pin(self.cache.insert(key, Ok(resolved))).await??
+            }
+        };
+        Ok(Arc::new(Registered { schema, id: id.unwrap_or(0), subject_version }))
     }
 
     fn client(&self, caller: &Identity) -> Result<Client> {
@@ -137,16 +126,16 @@ impl Schemas {
                 "Schemas need ringlane.registry.listener on this broker.",
             )
         };
-        let registry = self.registry.clone().ok_or_else(missing)?;
-        Ok(registry.client_for(caller.principal.clone(), caller.address))
+        let own =
+            || Some(self.registry.clone()?.client_for(caller.principal.clone(), caller.address));
+        self.host.registry_for(caller).or_else(own).ok_or_else(missing)
     }
 
-    /// Also returns the size of the schema's texts.
-    async fn look_up(&self, client: &Client, wanted: &Wanted) -> Result<(Registered, usize)> {
+    async fn look_up(&self, client: &Client, wanted: &Wanted) -> Result<Resolved> {
         let Wanted { topic, is_key, choice, .. } = wanted;
         let stored = |id| client.schema_of_record((topic, *is_key), id);
         let (subject, version) = match choice {
-            Choice::Stored(id) => return self.compile(stored(*id).await?, None).await,
+            Choice::Stored(id) => return Ok(stored(*id).await?),
             Choice::Latest => unreachable!("it was replaced by a version"),
             Choice::Version(version) => (wanted.subject(None)?, *version),
             Choice::Text(schema_type, text) => {
@@ -156,17 +145,19 @@ impl Schemas {
                 let subject = match wanted.subject(None) {
                     Ok(subject) => subject,
                     Err(_) => {
-                        let (named, _) =
-                            self.compile(stored(SchemaId::Id(*id)).await?, None).await?;
-                        wanted.subject(Some(&named.schema))?
+                        let resolved = stored(SchemaId::Id(*id)).await?;
+                        let named =
+                            compiled(self.reactor.compute(move || resolved.compile()).await);
+                        wanted.subject(Some(&named?))?
                     }
                 };
                 let version = version_of(client, topic, &subject, *id).await?;
                 (subject, version)
             }
         };
-        let resolved = client.version_for(topic, &subject, Some(version)).await?;
-        self.compile(resolved, Some((subject, version))).await
+        let mut resolved = client.version_for(topic, &subject, Some(version)).await?;
+        resolved.subject_version = Some((subject, version));
+        Ok(resolved)
     }
 
     /// Returns the subject and the version of `text`. A lookup comes first, and needs no Write.
@@ -190,17 +181,6 @@ impl Schemas {
         }
         let version = found?["version"].as_i64().unwrap_or(0) as i32;
         Ok((subject, version))
-    }
-
-    async fn compile(
-        &self,
-        resolved: Resolved,
-        subject_version: Option<(String, i32)>,
-    ) -> Result<(Registered, usize)> {
-        let referenced: usize = resolved.references.iter().map(|of| of.text.len()).sum();
-        let (id, text_bytes) = (resolved.id.unwrap_or(0), resolved.text.len() + referenced);
-        let schema = compiled(self.reactor.compute(move || resolved.compile()).await)?;
-        Ok((Registered { schema, id, subject_version }, text_bytes))
     }
 }
 
@@ -229,6 +209,12 @@ async fn version_of(client: &Client, topic: &str, subject: &str, id: i32) -> Res
             format!("Invalid schema: {id} is not registered under {subject}."),
         )
     })
+}
+
+impl From<Unusable> for Error {
+    fn from(reason: Unusable) -> Self {
+        Self::new(error::INVALID_SCHEMA, format!("Invalid schema: {reason}"))
+    }
 }
 
 impl From<RegistryError> for Error {

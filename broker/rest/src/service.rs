@@ -1,57 +1,60 @@
-//! What all requests share.
+//! What all requests of one shard share.
 
+use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Duration;
 
-use ringlane_reactor::{Reactor, Semaphore};
+use ringlane_client::{Client, ClientConfig};
+use ringlane_http::Shutdown;
+use ringlane_reactor::{Instant, Notify, Reactor, Semaphore};
 
-use crate::budget::Budget;
-use crate::caller::{Caller, Callers};
+use crate::budget::Budgets;
+use crate::caller::{self, Caller, Callers};
 use crate::error::{self, Error, Result};
 use crate::host::{Config, Host, Identity};
 use crate::schemas::Schemas;
+use crate::writer::{SHARED_ADDRESS, Writer, Writers};
 
-/// For the bodies of all requests, unless one may be larger than a quarter of it. Records that wait
-/// for their readers may take as much again.
-const BUFFERED_BYTES_MAX: usize = 128 << 20;
 /// Converting this much takes some tens of microseconds.
 const INLINE_BYTES_MAX: usize = 8 << 10;
+/// After a shutdown has begun, requests may go on sending records for this long.
+pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 
 pub(crate) struct Service {
     pub(crate) reactor: Reactor,
-    pub(crate) host: Box<dyn Host>,
+    pub(crate) host: Rc<dyn Host>,
     pub(crate) config: Config,
     pub(crate) callers: Callers,
+    pub(crate) writers: Writers,
     pub(crate) schemas: Schemas,
-    pub(crate) bytes: Budget,
-    /// For rendered records. It is separate, so that stalled readers do not stop producers.
-    pub(crate) pages: Budget,
+    pub(crate) budgets: Budgets,
     /// A batch's size as JSON is known only afterwards, so few are rendered at a time.
     pub(crate) rendering: Semaphore,
-    pub(crate) readers: Budget,
+    pub(crate) shutdown: Shutdown,
+    grace_ends_at: Cell<Option<Instant>>,
+    activities: Cell<usize>,
+    activity_ended: Notify,
 }
+
+/// Work that a shutdown waits for, until it is dropped.
+pub(crate) struct Activity(Rc<Service>);
 
 impl Service {
     pub(crate) fn new(reactor: &Reactor, host: Box<dyn Host>, config: Config) -> Self {
-        let bytes_max = BUFFERED_BYTES_MAX.max(4 * config.body_bytes_max);
-        let (mebibytes, readers_max) = (bytes_max >> 20, config.readers_max);
+        let host = Rc::<dyn Host>::from(host);
+        let own = || Budgets::new(config.body_bytes_max, config.consumers_max, config.readers_max);
         Self {
             reactor: reactor.clone(),
-            host,
             callers: Callers::default(),
-            schemas: Schemas::new(reactor, config.registry.clone()),
-            bytes: Budget::new(
-                bytes_max,
-                format!("This broker holds {mebibytes} MiB of bodies. Try again."),
-            ),
-            pages: Budget::new(
-                BUFFERED_BYTES_MAX,
-                "Other readers are slow to take their records. Try again.".into(),
-            ),
+            writers: Writers::default(),
+            schemas: Schemas::new(reactor, host.clone(), config.registry.clone()),
+            budgets: config.budgets.clone().unwrap_or_else(own),
             rendering: Semaphore::new(2),
-            readers: Budget::new(
-                readers_max,
-                format!("This broker has {readers_max} readers: see ringlane.rest.readers.max."),
-            ),
+            shutdown: Shutdown::default(),
+            grace_ends_at: Cell::new(None),
+            activities: Cell::new(0),
+            activity_ended: Notify::new(),
+            host,
             config,
         }
     }
@@ -61,7 +64,32 @@ impl Service {
         self.callers.get(identity, self.reactor.now(), |identity| {
             mechanism.inspect(|mechanism| self.host.audit_login(&identity, mechanism));
             let dialer = self.host.dialer_for(&identity);
-            Caller::new(&self.reactor, &self.config, identity, dialer)
+            Caller::new(&self.reactor, (&self.config, &self.budgets), identity, dialer)
+        })
+    }
+
+    /// Returns the writer for the caller's records to `topic`. A stream keeps its `current` one if
+    /// it may, because another could overtake it.
+    pub(crate) fn writer(
+        &self,
+        caller: &Identity,
+        topic: &str,
+        current: Option<Rc<Writer>>,
+    ) -> Rc<Writer> {
+        let may_share = self.host.may_share_producer(caller, SHARED_ADDRESS, topic);
+        let is_usable = |own: &Rc<Writer>| !own.has_failed.get() && (may_share || !own.is_shared);
+        current.filter(is_usable).unwrap_or_else(|| {
+            let address = if may_share { SHARED_ADDRESS } else { caller.address };
+            let identity = Identity { address, ..caller.clone() };
+            self.writers.get(&identity, self.reactor.now(), || {
+                // ACLs and the audit log must see who creates a topic.
+                let allow_auto_topic_creation = self.config.creates_topics && !may_share;
+                let config = ClientConfig {
+                    allow_auto_topic_creation,
+                    ..caller::client_config(&self.config)
+                };
+                Client::new_with(&self.reactor, config, self.host.dialer_for(&identity))
+            })
         })
     }
 
@@ -76,5 +104,48 @@ impl Service {
         }
         let computed = Box::pin(self.reactor.compute(work)).await;
         computed.map_err(|error| Error::new(error::RETRIABLE, error))
+    }
+
+    pub(crate) fn begin_activity(self: &Rc<Self>) -> Activity {
+        self.activities.update(|count| count + 1);
+        Activity(self.clone())
+    }
+
+    /// Begins the shutdown, and returns once all activities have ended.
+    pub(crate) async fn stop(&self) {
+        self.grace_ends_at.set(Some(self.reactor.now() + SHUTDOWN_GRACE));
+        self.shutdown.begin();
+        while self.activities.get() > 0 {
+            self.activity_ended.notified().await;
+        }
+    }
+
+    /// Fails once a shutdown takes no more records.
+    pub(crate) fn check_grace(&self) -> Result<()> {
+        match self.grace_ends_at.get() {
+            Some(end) if self.reactor.now() >= end => Err(stopping()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the error of [`Self::check_grace`] once there is one.
+    pub(crate) async fn grace_ended(&self) -> Error {
+        self.shutdown.begun().await;
+        let end = self.grace_ends_at.get().expect("it is set before the shutdown begins");
+        if self.reactor.now() < end {
+            self.reactor.sleep_until(end).await;
+        }
+        stopping()
+    }
+}
+
+fn stopping() -> Error {
+    Error::new(error::RETRIABLE, "The broker is stopping. No record from here on was stored.")
+}
+
+impl Drop for Activity {
+    fn drop(&mut self) {
+        self.0.activities.update(|count| count - 1);
+        self.0.activity_ended.notify_all();
     }
 }

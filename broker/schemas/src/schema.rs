@@ -4,6 +4,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::str::FromStr;
 
+use crate::avro::QuotedDecimal;
 use crate::avro::{Avro, LogicalTypes};
 use crate::comparison::{Incompatibility, Policy};
 use crate::error::{Result, SchemaError, invalid};
@@ -179,20 +180,31 @@ impl Schema {
     /// Encodes a JSON value as the payload that follows the schema id. For Protobuf, that includes
     /// the indexes of `message`, which defaults to the schema's first.
     pub fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>> {
-        self.encode_json(json, message, false)
+        self.encode_json(json, message, QuotedDecimal::Digits)
     }
 
     /// Like [`Self::encode`], for JSON from [`Self::decode`] or [`Self::decode_checked`]. There an
     /// Avro decimal in quotes is always bytes, whereas people write its digits so.
     pub fn encode_decoded(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>> {
-        self.encode_json(json, message, true)
+        self.encode_json(json, message, QuotedDecimal::Bytes)
     }
 
-    fn encode_json(&self, json: &str, message: Option<&str>, is_decoded: bool) -> Result<Vec<u8>> {
+    /// Like [`Self::encode`], for programs that write Avro's JSON encoding. A decimal in quotes is
+    /// bytes, unless those do not fit its type.
+    pub fn encode_standard(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>> {
+        self.encode_json(json, message, QuotedDecimal::BytesIfTheyFit)
+    }
+
+    fn encode_json(
+        &self,
+        json: &str,
+        message: Option<&str>,
+        quoted: QuotedDecimal,
+    ) -> Result<Vec<u8>> {
         self.check_encodable(message)?;
         limits::check_payload_size(json.len())?;
         contained(|| match &self.compiled {
-            Compiled::Avro(avro) => avro.encode(json, is_decoded),
+            Compiled::Avro(avro) => avro.encode(json, quoted),
             Compiled::Protobuf(protobuf) => protobuf.encode(json, message),
             Compiled::Json(schema) => schema.encode(json),
         })

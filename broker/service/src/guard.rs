@@ -38,11 +38,19 @@ impl Guard {
     /// # Errors
     /// If it must not be served.
     pub fn check(&self, request: &Request) -> Result<(), Rejection> {
-        let header = |name| request.headers().get(name).map(|it| it.to_str().unwrap_or_default());
-        let host = header("host").filter(|host| self.allows(host)).ok_or(Rejection::Host)?;
+        let header = |name| text(request, name);
+        let host = self.check_host(request)?;
+        // A proxy may have replaced Host, or dropped its port. No page of another origin can set
+        // the headers that say so.
+        let is_proxied = |authority: &str| {
+            self.allows(authority)
+                && (header("sec-fetch-site") == Some("same-origin")
+                    || public_authority(request).eq_ignore_ascii_case(authority))
+        };
         // The scheme may differ behind a proxy that terminates TLS.
         let is_own = |origin: &str| {
-            origin.split_once("://").is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(host))
+            let authority = origin.split_once("://").map(|(_, authority)| authority);
+            authority.is_some_and(|own| own.eq_ignore_ascii_case(host) || is_proxied(own))
         };
         // Images and scripts are requested without Origin. Links from other sites stay usable.
         let is_embedded = matches!(header("sec-fetch-site"), Some("cross-site" | "same-site"))
@@ -53,6 +61,14 @@ impl Guard {
         Ok(())
     }
 
+    /// Checks only the Host header, for a page whose origin is allowed. Returns that header.
+    ///
+    /// # Errors
+    /// If `request` must not be served.
+    pub fn check_host<'a>(&self, request: &'a Request) -> Result<&'a str, Rejection> {
+        text(request, "host").filter(|host| self.allows(host)).ok_or(Rejection::Host)
+    }
+
     fn allows(&self, authority: &str) -> bool {
         let Ok(authority) = authority.parse::<Authority>() else { return false };
         let host = normalize(authority.host());
@@ -61,6 +77,32 @@ impl Guard {
             None => host == *allowed,
         };
         host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok() || self.hosts.iter().any(matches)
+    }
+}
+
+fn text<'a>(request: &'a Request, name: &str) -> Option<&'a str> {
+    request.headers().get(name).map(|value| value.to_str().unwrap_or_default())
+}
+
+/// Returns what the outermost proxy has put into `X-Forwarded-NAME`, or into the parameter of that
+/// name in `Forwarded` (RFC 7239). Any client can set these.
+pub fn forwarded<'a>(request: &'a Request, name: &str) -> Option<&'a str> {
+    let first = |header: &str| text(request, header)?.split(',').next();
+    let standard = || {
+        let mut pairs = first("forwarded")?.split(';').filter_map(|pair| pair.split_once('='));
+        pairs.find(|(key, _)| key.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value)
+    };
+    let value = first(&format!("x-forwarded-{name}")).or_else(standard)?;
+    Some(value.trim().trim_matches('"')).filter(|value| !value.is_empty())
+}
+
+/// Returns the host and the port that the client has connected to, which may be those of a proxy.
+pub fn public_authority(request: &Request) -> String {
+    let host = forwarded(request, "host").or(text(request, "host")).unwrap_or_default();
+    let has_port = host.parse::<Authority>().is_ok_and(|authority| authority.port().is_some());
+    match forwarded(request, "port") {
+        Some(port) if !has_port && !matches!(port, "80" | "443") => format!("{host}:{port}"),
+        _ => host.to_owned(),
     }
 }
 
@@ -89,6 +131,22 @@ mod tests {
             assert_eq!(check(&[("host", host)]), Err(Rejection::Host), "{host}");
         }
         assert_eq!(check(&[]), Err(Rejection::Host));
+    }
+
+    #[test]
+    fn a_page_behind_a_proxy_is_its_own_origin() {
+        let origin = ("origin", "https://broker.test:8443");
+        for proxied in [
+            [("host", "broker.test"), ("x-forwarded-port", "8443")],
+            [("host", "broker.test"), ("sec-fetch-site", "same-origin")],
+            [("host", "10.0.0.1:1"), ("x-forwarded-host", "broker.test:8443, inner")],
+            [("host", "10.0.0.1:1"), ("forwarded", "for=a;Host=\"broker.test:8443\"")],
+        ] {
+            assert_eq!(check(&[proxied[0], proxied[1], origin]), Ok(()), "{proxied:?}");
+            assert_eq!(check(&[proxied[0], origin]), Err(Rejection::Origin), "{proxied:?}");
+        }
+        let rebound = [("origin", "http://other.test"), ("x-forwarded-host", "other.test")];
+        assert_eq!(check(&[("host", "10.0.0.1"), rebound[0], rebound[1]]), Err(Rejection::Origin));
     }
 
     #[test]

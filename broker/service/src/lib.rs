@@ -9,5 +9,5 @@ mod guard;
 mod sessions;
 
 pub use cluster::{Cluster, Credentials, LoginError, LoginQuota};
-pub use guard::{Guard, Rejection};
+pub use guard::{Guard, Rejection, forwarded, public_authority};
 pub use sessions::{SESSION_HEADER, Session, Sessions};

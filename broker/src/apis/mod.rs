@@ -15,7 +15,7 @@ mod groups;
 mod isolated;
 mod listeners;
 pub(crate) mod local;
-mod manage;
+pub(crate) mod manage;
 mod metadata_records;
 mod peer;
 mod records;

@@ -1,10 +1,12 @@
-//! Starts the HTTP services on the controller's shard. A service gets a way to reach the cluster as
-//! a client, and nothing of the shard. A taken port costs the service, never the broker.
+//! Starts the HTTP services: the REST proxy on all shards, the others on the controller's. A
+//! service gets a way to reach the cluster as a client, and nothing of the shard. A taken port
+//! costs the service, never the broker.
 
 mod access;
 mod rest;
 
 use std::any::Any;
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use std::time::Duration;
 use ringlane_client::ClientConfig;
 use ringlane_console::Console;
 use ringlane_http::ServerConfig;
-use ringlane_reactor::{Listener, Queue, Task, race};
+use ringlane_reactor::{AddressReservation, Listener, Queue, Task, race};
 use ringlane_registry::Registry;
 use ringlane_service::{Cluster, Guard, Sessions};
 use tracing::{info, warn};
@@ -24,6 +26,8 @@ use crate::config::http::{HttpListener, TLS_LISTENER, second_address};
 use crate::connection::limits::{self, Ticket};
 use crate::registry::{self, ShardAccess};
 use crate::shard::Shard;
+
+pub(super) use rest::stop as stop_rest;
 
 /// An HTTP service that is switched on.
 struct Service {
@@ -183,14 +187,27 @@ impl Service {
     }
 
     async fn listen(&self, needs_login: bool) -> Result<(Listener, ServerConfig), String> {
+        let listener =
+            self.reserve(needs_login).await.and_then(|reserved| self.listen_on(&reserved));
+        Ok((listener.map_err(|error| error.to_string())?, self.server_config()))
+    }
+
+    fn listen_on(&self, reserved: &AddressReservation) -> io::Result<Listener> {
+        ringlane_http::listen_on(&self.shard.reactor, reserved).map_err(|error| {
+            io::Error::other(format!("cannot listen on {}: {error}", reserved.address()))
+        })
+    }
+
+    async fn reserve(&self, needs_login: bool) -> io::Result<AddressReservation> {
         let (name, HttpListener { address, has_tls }) = (self.name, self.at);
         let setting = format!("ringlane.{name}.listener");
-        let listening = ringlane_http::listen_also(&self.shard.reactor, address, self.second).await;
-        let (listener, address) = listening.map_err(|error| {
-            format!(
+        let reserved = ringlane_http::reserve(&self.shard.reactor, address, self.second).await;
+        let reserved = reserved.map_err(|error| {
+            io::Error::other(format!(
                 "cannot listen on {address}: {error}; set {setting} to a free port, or to nothing"
-            )
+            ))
         })?;
+        let address = reserved.address();
         info!("{name}: {}://{}/", if has_tls { "https" } else { "http" }, reachable(address));
         let is_exposed = !address.ip().to_canonical().is_loopback();
         if is_exposed && !needs_login {
@@ -198,8 +215,12 @@ impl Service {
         } else if is_exposed && !has_tls {
             warn!("passwords reach the {name} unencrypted; set {setting}=https://{address}");
         }
+        Ok(reserved)
+    }
+
+    fn server_config(&self) -> ServerConfig {
         let mut config = ServerConfig::default();
-        config.tls = self.shard.transport.acceptor(TLS_LISTENER).filter(|_| has_tls);
+        config.tls = self.shard.transport.acceptor(TLS_LISTENER).filter(|_| self.at.has_tls);
         let shard = self.shard.clone();
         config.admission = Some(Rc::new(move |peer| {
             let shard = shard.clone();
@@ -209,7 +230,7 @@ impl Service {
                 Some(Box::new(ticket.ok()?) as Box<dyn Any>)
             })
         }));
-        Ok((listener, config))
+        config
     }
 }
 

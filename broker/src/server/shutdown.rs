@@ -1,5 +1,5 @@
-//! The steps of a shutdown, on the controller's shard: hand leadership over, close the listeners,
-//! close the logs.
+//! The steps of a shutdown, on the controller's shard: finish the REST proxy's requests, hand
+//! leadership over, close the listeners, close the logs.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -12,6 +12,7 @@ use tracing::info;
 use super::closing::close_logs;
 use super::listeners::stop_listeners;
 use super::probes::Probes;
+use super::services;
 use super::startup::Started;
 use super::tasks::{self, Stop};
 use crate::cluster::liveness::{resignation, waiting};
@@ -53,6 +54,7 @@ pub(super) async fn run(
     probes.is_stopping.set(true);
     let mut handed_over = Ok(());
     if ended.is_ok() {
+        services::stop_rest(shard).await;
         if let Some(directories) = &started.directories {
             generations::advance_at_shutdown(shard, &directories.identities()).await;
         }

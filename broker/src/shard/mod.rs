@@ -19,6 +19,7 @@ mod published;
 mod registry;
 pub(crate) mod replication;
 mod replies;
+mod rest;
 mod router;
 mod settings;
 pub(crate) mod share;
@@ -26,8 +27,8 @@ pub(crate) mod tiering;
 mod transactions;
 mod transport;
 
-use std::cell::{OnceCell, RefCell};
-use std::rc::{Rc, Weak};
+use std::cell::OnceCell;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -116,8 +117,7 @@ pub(crate) struct Shard {
     pub(crate) replication: ReplicationState,
     pub(crate) mirrors: mirrors::Mirrors,
     pub(crate) registry: registry::RegistryState,
-    /// On the controller's shard, if it is on. Its task owns it, because it refers to the shard.
-    pub(crate) rest: RefCell<Weak<ringlane_rest::Proxy>>,
+    pub(crate) rest: rest::RestState,
     pub(crate) tiering: TieringState,
     /// One group coordinator for each partition of `__consumer_offsets` that the shard leads.
     pub(crate) groups: Coordinators<Groups>,
@@ -162,7 +162,7 @@ impl Shard {
             replication: ReplicationState::default(),
             mirrors: mirrors::Mirrors::default(),
             registry: registry::RegistryState::default(),
-            rest: RefCell::default(),
+            rest: rest::RestState::default(),
             tiering: TieringState::new(reactor, &config, pools.tiering),
             groups: Coordinators::default(),
             share: ShareState::default(),

@@ -1,4 +1,4 @@
-"""Three brokers with a proxy each: kills, forwarding, and the caller's identity."""
+"""Three brokers with a proxy each: kills, a rolling restart behind HAProxy, forwarding, and the caller's identity."""
 import atexit
 import concurrent.futures
 import contextlib
@@ -12,7 +12,7 @@ import time
 
 from harness import NODES, RinglaneCluster, binary, check, free_port, wait_until
 from harness.brokers import many_shards
-from proxy import FOLDER, Proxy, media, ringlane, same
+from proxy import FOLDER, V2, Proxy, media, ringlane, same
 
 
 class Cluster(RinglaneCluster):
@@ -88,6 +88,91 @@ def kills():
     cluster.kill_all()
 
 
+def start_haproxy(cluster):
+    """Returns a caller of the balancer, whose settings are those of the manual."""
+    port, path = free_port(), FOLDER / "haproxy.cfg"
+    servers = "".join(f"  server b{node} 127.0.0.1:{cluster.rest + node} check inter 500ms\n" for node in NODES)
+    path.write_text(f"""listen rest
+  bind 127.0.0.1:{port}
+  mode http
+  option httpchk GET /
+  option abortonclose
+  option redispatch
+  timeout connect 3s
+  timeout client 70s
+  timeout server 70s
+{servers}""")
+    atexit.register(subprocess.Popen(["haproxy", "-q", "-db", "-f", path]).kill)
+    return Proxy(f"http://127.0.0.1:{port}")
+
+
+def rolling_restart():
+    cluster = Cluster(FOLDER / "rolling")
+    cluster.rest = free_port(max(NODES) + 1)
+    cluster.start_all()
+    for node in NODES:
+        Proxy(f"http://127.0.0.1:{cluster.rest + node}").wait()
+    cluster.run("topic", "create", "orders", "--partitions", 6)
+    balancer = start_haproxy(cluster)
+    balancer.wait()
+    acknowledged, received, is_produced, is_done = set(), {"true": [], "false": []}, threading.Event(), threading.Event()
+
+    def call(path, *options, body=None, sending=V2):
+        """HAProxy's own errors are HTML."""
+        status, text = balancer.text(path, *options, "-H", f"Content-Type: {sending}", body=body and json.dumps(body))
+        return status, json.loads(text) if status == 200 else None
+
+    def produce(writer):
+        for number in itertools.takewhile(lambda _: not is_produced.is_set(), itertools.count()):
+            values = [f"{writer}-{number}-{index}" for index in range(5)]
+            status, body = call("/topics/orders", body={"records": [{"key": value, "value": value} for value in values]}, sending=media("json"))
+            if status == 200:
+                acknowledged.update(value for value, row in zip(values, body["offsets"], strict=True) if row["error_code"] is None)
+
+    def consume(commits):
+        instance = None
+        while not is_done.is_set():
+            if not instance:
+                status, body = call(f"/consumers/{commits}", body={"format": "json", "auto.offset.reset": "earliest", "auto.commit.enable": commits})
+                instance = status == 200 and body["base_uri"].removeprefix(balancer.url)
+                instance = instance and call(f"{instance}/subscription", body={"topics": ["orders"]})[0] == 204 and instance
+                continue
+            status, records = call(f"{instance}/records?timeout=5000")
+            received[commits] += [record["value"] for record in records or []]
+            if records and commits == "false":
+                call(f"{instance}/offsets", "-X", "POST")
+            instance = status != 404 and instance
+
+    def progress():
+        wanted = set(acknowledged)
+        wait_until("records flow", lambda: len(acknowledged) > len(wanted) + 100 and all(wanted <= set(own) for own in received.values()), 120, 0.2)
+
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        writers, readers = [pool.submit(produce, writer) for writer in range(2)], [pool.submit(consume, commits) for commits in received]
+        try:
+            for node in NODES:
+                progress()
+                cluster.end(node, signal.SIGTERM, 60)
+                progress()
+                cluster.start(node)
+                wait_until("it is in sync", lambda node=node: cluster.is_whole(node), 120, 0.2)
+            progress()
+            is_produced.set()
+            for writer in writers:
+                writer.result()
+            wait_until("all records arrive", lambda: all(acknowledged <= set(own) for own in received.values()), 60, 0.2)
+        finally:
+            is_produced.set()
+            is_done.set()
+        for reader in readers:
+            reader.result()
+    stored = [json.loads(line) for line in cluster.run("consume", "orders", "--until-end").splitlines()]
+    same("a rolling restart stores exactly the acknowledged records", (set(stored) ^ acknowledged, len(stored)), (set(), len(acknowledged)))
+    for commits, own in received.items():
+        same(f"auto.commit.enable={commits}: all {len(stored)} records have arrived, {len(own) - len(stored)} of them again", set(own), acknowledged)
+    cluster.kill_all()
+
+
 def start_secured(keys):
     """Returns the ports of the proxies."""
     port, rest = free_port(30), free_port(3)
@@ -134,6 +219,11 @@ def secured():
     same("a password and a certificate log in", (stored(shop), stored(till)), (3, 3))
     same("no login and a wrong one do not", [stored(proxy(*login)) for login in ([], ["-u", "shop:x"], ["--oauth2-bearer", "x"])], [401] * 3)
     same("ACLs see the caller's name and address", [stored(proxy(*login)) for login in logins.values()], [403, 403])
+    same("a producer that addresses share lets no other address in", stored(proxy(*logins["shop"], "--ipv4", "--interface", "127.0.0.8")), 403)
+    admin("acl", "deny", "User:CN=till", "--producer", "--topic", "orders", "--host", "127.0.0.9")
+    denied = proxy("--cert", keys / "till.pem", "--ipv4", "--interface", "127.0.0.9")
+    wait_until("the denial applies", lambda: stored(denied) == 403, 30, 0.2)
+    same("a webhook needs a login and an ACL", [caller.text("/webhooks/orders", body="1")[0] for caller in (proxy(), denied, till)], [401, 403, 200])
     same("reading needs its own ACL", [till.read("orders", partition=partition)[0] for partition in range(3)], [403] * 3)
     instance = shop.consumer("billing", "orders")
     callers = [proxy(*login, "--ipv4", "--interface", host, index=1) for host in ("127.0.0.7", "127.0.0.8") for login in logins.values()]

@@ -74,15 +74,15 @@ def ringlane(*arguments, text=""):
 
 
 class Lone(Proxy):
-    def __init__(self):
+    def __init__(self, name="lone", *settings):
         port = free_port(2)
         super().__init__(f"http://127.0.0.1:{port}")
         self.port, self.registry = port, f"http://127.0.0.1:{port + 1}"
-        self.broker = Ringlane(FOLDER / "lone", [
+        self.broker = Ringlane(FOLDER / name, [
             f"ringlane.rest.listener=127.0.0.1:{port}", f"ringlane.registry.listener=127.0.0.1:{port + 1}",
             "ringlane.console.listener=", "ringlane.metrics.listener=", "auto.create.topics.enable=false",
             "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=2",
-            "ringlane.rest.body.max.bytes=2000000", "ringlane.rest.consumers.max=4", "ringlane.rest.readers.max=2"])
+            "ringlane.rest.body.max.bytes=2000000", "ringlane.rest.consumers.max=4", "ringlane.rest.readers.max=2", *settings])
         self.wait()
 
     def run(self, *arguments, text=""):

@@ -1,88 +1,22 @@
-//! A request to a consumer instance as a value, and how it reaches another broker.
+//! How a request to a consumer instance reaches another broker.
 
 use std::cell::RefCell;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use ringlane_client::manage::{self, Call};
 use ringlane_client::{ClientConfig, Connection};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::ManageRequest;
-use serde::{Deserialize, Serialize};
 
+use crate::call::{Forwarded, Reply};
 use crate::error::{self, Error, Result};
 use crate::service::Service;
 
 /// A little less than the server's time for a request.
 const CALL_TIMEOUT: Duration = Duration::from_secs(55);
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
-const IDLE_CONNECTIONS_MAX: usize = 32;
-
-/// What a request asks of an instance.
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Operation {
-    pub(crate) id: u64,
-    /// Whether it only says that the caller of the poll with this id has gone.
-    pub(crate) abandons: bool,
-    /// Where the request came from.
-    pub(crate) address: SocketAddr,
-    pub(crate) method: String,
-    /// What follows the instance's name.
-    pub(crate) path: String,
-    pub(crate) timeout_ms: Option<i64>,
-    pub(crate) max_bytes: Option<i64>,
-    /// The media types of formats that it accepts.
-    pub(crate) formats: Vec<String>,
-    pub(crate) body: String,
-}
-
-/// The response of a consumer instance.
-#[derive(Serialize, Deserialize)]
-pub struct Reply {
-    pub(crate) status: u16,
-    /// That of the records in the body, if it has any.
-    pub(crate) media_type: Option<String>,
-    pub(crate) body: String,
-}
-
-/// The call with which a broker passes a request on to the one that has the consumer instance. Its
-/// response is `None` if that does not have it.
-#[derive(Serialize, Deserialize)]
-pub struct Forwarded {
-    pub(super) principal: String,
-    pub(super) group: String,
-    pub(super) name: String,
-    /// Without one, it only asks whether the instance is there.
-    pub(super) operation: Option<Operation>,
-}
-
-impl Call for Forwarded {
-    const NAME: &str = "rest.consumer";
-    type Response = Option<Reply>;
-}
-
-impl Forwarded {
-    pub(super) fn new(key: &(String, String, String), operation: Option<Operation>) -> Self {
-        let (principal, group, name) = key.clone();
-        Self { principal, group, name, operation }
-    }
-}
-
-impl Reply {
-    pub(super) fn empty() -> Self {
-        Self { status: 204, media_type: None, body: String::new() }
-    }
-
-    pub(super) fn json(body: impl ToString) -> Self {
-        Self { status: 200, media_type: None, body: body.to_string() }
-    }
-}
-
-impl From<Error> for Reply {
-    fn from(error: Error) -> Self {
-        Self { status: error.status(), ..Self::json(error.to_json()) }
-    }
-}
+/// Of each shard.
+const IDLE_CONNECTIONS_MAX: usize = 8;
 
 /// Connections to other brokers. Each call has its own, because a poll would hold up the next.
 #[derive(Default)]
@@ -95,7 +29,8 @@ impl Peers {
         address: &str,
         call: &Forwarded,
     ) -> Result<Option<Reply>> {
-        let timeout = if call.operation.is_some() { CALL_TIMEOUT } else { SEARCH_TIMEOUT };
+        let may_wait = call.operation.as_ref().is_some_and(|operation| !operation.is_receipt());
+        let timeout = if may_wait { CALL_TIMEOUT } else { SEARCH_TIMEOUT };
         let unreachable = |cause: &dyn ToString| {
             Error::new(
                 error::RETRIABLE,

@@ -1,9 +1,10 @@
-//! The consumer instances of this broker, and the way to those of the others.
+//! The consumer instances of this shard, and the way to those of other shards and brokers.
 //!
 //! A generated name says which broker has the instance. A caller's own name has to stay as it is,
-//! so all brokers are asked for it once.
+//! so all brokers are asked for it once. Within a broker, a hash of the name says which shard.
 
-pub(crate) mod forward;
+mod cursor;
+mod forward;
 mod instance;
 mod options;
 mod reader;
@@ -14,12 +15,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_client::Committer;
-use ringlane_reactor::{Either, join_all, race};
+use ringlane_reactor::{Either, OneshotSender, Queue, join_all, oneshot, race};
 
+use crate::call::{CREATE, Forwarded, Operation, Reply};
 use crate::caller::Caller;
 use crate::error::{self, Error, Result};
+use crate::host::Identity;
 use crate::service::Service;
-use forward::{Forwarded, Operation, Peers, Reply};
+use forward::Peers;
 use instance::Instance;
 use options::Options;
 
@@ -44,6 +47,10 @@ fn not_found() -> Error {
     Error::new(error::NO_INSTANCE, "Consumer instance not found.")
 }
 
+fn name_taken() -> Error {
+    Error::new(error::NAME_TAKEN, "The group has a consumer instance of that name.")
+}
+
 /// Returns the broker in a generated name.
 fn broker_of(name: &str) -> Option<i32> {
     let (broker, random) = name.strip_prefix(GENERATED_PREFIX)?.split_once('-')?;
@@ -63,8 +70,14 @@ impl Instances {
     }
 
     /// Returns the name of the new instance.
-    pub(crate) async fn create(&self, caller: &Caller, group: &str, body: &[u8]) -> Result<String> {
-        let (Service { reactor, config, .. }, options) = (&*self.service, Options::parse(body)?);
+    pub(crate) async fn create(
+        &self,
+        caller: &Caller,
+        group: &str,
+        request: Operation,
+    ) -> Result<String> {
+        let Service { reactor, config, .. } = &*self.service;
+        let options = Options::parse(request.body.as_bytes())?;
         let random = || format!("{:016x}{:016x}", reactor.random_u64(), reactor.random_u64());
         let name = options
             .name
@@ -77,23 +90,27 @@ impl Instances {
         }
         self.check_access(caller, group).await?;
         let key = (caller.identity.principal.clone(), group.to_owned(), name.clone());
-        let is_elsewhere = options.name.is_some() && self.search(&key).await.is_some();
-        let count = self.sweep();
-        if is_elsewhere || self.own.borrow().contains_key(&key) {
-            return Err(Error::new(
-                error::NAME_TAKEN,
-                "The group has a consumer instance of that name.",
-            ));
+        if options.name.is_some() && self.search(&key).await.is_some() {
+            return Err(name_taken());
         }
-        if count >= config.consumers_max {
-            let problem = format!(
-                "This broker has {count} consumer instances: see ringlane.rest.consumers.max."
-            );
-            return Err(Error::new(error::TOO_MANY, problem));
+        let creation = Operation { method: CREATE.to_owned(), ..request };
+        match self.call_locally(Forwarded::new(&key, Some(creation))).await {
+            Some(Reply { status: 204, .. }) => Ok(name),
+            Some(refusal) => Err(Error::from_json(&refusal.body)),
+            None => Err(Error::new(error::RETRIABLE, "The broker is stopping.")),
         }
-        let instance = Instance::start(self.service.clone(), caller, group, options);
+    }
+
+    fn start(&self, key: Key, creation: &Operation) -> Result<Reply> {
+        let identity = Identity { principal: key.0.clone(), address: creation.address };
+        let caller = self.service.caller(identity, None);
+        if self.find(&key).is_some() {
+            return Err(name_taken());
+        }
+        let options = Options::parse(creation.body.as_bytes())?;
+        let instance = Instance::start(self.service.clone(), caller, &key.1, options)?;
         self.own.borrow_mut().insert(key, instance.into());
-        Ok(name)
+        Ok(Reply::empty())
     }
 
     /// Keeps a user without ACLs from using up the instances. Polls report all other faults.
@@ -112,30 +129,48 @@ impl Instances {
             .map_or(Ok(()), Err)
     }
 
-    /// Like [`Self::call`]. If the caller hangs up first, the poll's records are left for the next.
+    /// Like [`Self::call`]. The records count as consumed once the returned sender is notified, and
+    /// are left for the next poll if it is dropped, or if the caller hangs up first.
     pub(crate) async fn poll(
-        &self,
+        self: &Rc<Self>,
         key: Key,
         poll: Operation,
         hangup: impl Future<Output = ()>,
-    ) -> Result<Reply> {
-        let farewell = Operation { abandons: true, ..poll.clone() };
-        match race(Box::pin(self.call(key.clone(), poll)), hangup).await {
-            Either::First(reply) => reply,
-            Either::Second(()) => {
-                self.call(key, farewell).await?;
+    ) -> Result<(Reply, Option<OneshotSender<()>>)> {
+        let polling = Box::pin(self.call(key.clone(), poll.clone()));
+        let outcome = race(hangup, race(polling, self.service.shutdown.begun())).await;
+        let (sender, has_arrived) = oneshot();
+        let (instances, activity) = (self.clone(), self.service.begin_activity());
+        let send_receipt = async move {
+            // Without a receipt, the instance returns the records again.
+            _ = instances.call(key, poll.receipt(has_arrived.await.is_some())).await;
+            drop(activity);
+        };
+        let spawn = || self.service.reactor.spawn(Queue::Client, Box::pin(send_receipt)).detach();
+        match outcome {
+            Either::First(()) => {
+                spawn();
                 Err(Error::new(error::BAD_REQUEST, "Keep the connection open until the response."))
+            }
+            Either::Second(Either::First(reply)) => {
+                let reply = reply?;
+                let sender = reply.needs_confirmation.then(spawn).map(|()| sender);
+                Ok((reply, sender))
+            }
+            Either::Second(Either::Second(())) => {
+                spawn();
+                Ok((Reply::json("[]"), None))
             }
         }
     }
 
     /// Carries `operation` out, on whichever broker has the instance.
     pub(crate) async fn call(&self, key: Key, operation: Operation) -> Result<Reply> {
-        if let Some(instance) = self.find(&key) {
-            return instance.call(operation).await.ok_or_else(not_found);
+        let call = Forwarded::new(&key, Some(operation));
+        if let Some(reply) = self.call_locally(call.clone()).await {
+            return Ok(reply);
         }
-        let (call, brokers) =
-            (Forwarded::new(&key, Some(operation)), self.service.host.other_brokers());
+        let brokers = self.service.host.other_brokers();
         let remembered = self.locations.borrow_mut().remove(&key);
         let known = broker_of(&key.2).or(remembered);
         for is_search in [false, true] {
@@ -159,12 +194,23 @@ impl Instances {
         Err(not_found())
     }
 
-    /// Serves what another broker has forwarded. Returns `None` if the instance is not here.
+    async fn call_locally(&self, call: Forwarded) -> Option<Reply> {
+        match self.service.host.pass_to_shard(Box::new(call)) {
+            Ok(reply) => reply.await,
+            Err(call) => self.serve(*call).await,
+        }
+    }
+
+    /// Serves a call for this shard. Returns `None` if the instance is not here.
     pub(crate) async fn serve(&self, call: Forwarded) -> Option<Reply> {
-        let instance = self.find(&(call.principal, call.group, call.name))?;
+        let key = (call.principal, call.group, call.name);
         match call.operation {
-            Some(operation) => instance.call(operation).await,
-            None => Some(Reply::empty()),
+            Some(creation) if creation.method == CREATE => {
+                let is_open = !self.service.shutdown.has_begun();
+                is_open.then(|| self.start(key, &creation).unwrap_or_else(Reply::from))
+            }
+            Some(operation) => self.find(&key)?.call(operation).await,
+            None => self.find(&key).map(|_| Reply::empty()),
         }
     }
 

@@ -3,20 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use regex::Regex;
 use ringlane_client::{
-    Assignor, Client, CommittedOffset, Committer, Consumer, ConsumerConfig, GroupConfig,
-    GroupSession, OffsetReset, Position,
+    Client, CommittedOffset, Committer, Consumer, ConsumerConfig, GroupConfig, GroupConsumer,
+    OffsetAt, OffsetReset, Position, Start, Subscription,
 };
-use ringlane_reactor::Instant;
-use ringlane_wire::{ErrorCode, Uuid};
+use ringlane_reactor::{Either, Instant, race};
+use ringlane_wire::ErrorCode;
 use tracing::{debug, info};
 
-use super::forward::{Operation, Reply};
+use super::cursor::Cursor;
 use super::options::Options;
+use crate::call::{Operation, Reply};
 use crate::caller::{self, Caller};
 use crate::error::{self, Error, Result};
 use crate::host::Identity;
@@ -40,65 +41,27 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(15);
 const PROCESSING_GRACE: Duration = Duration::from_secs(10);
 /// What the responses of all leaders may take together.
 const FETCH_BYTES: usize = 1 << 20;
+/// A caller's clock may be this much ahead of the broker's.
+const CLOCK_SKEW_MAX_MS: i64 = 60_000;
 
 /// A topic and a partition.
 pub(super) type Place = (String, i32);
 
-pub(super) enum Topics {
-    Named(Vec<String>),
-    Matching(Regex),
-}
-
-struct Subscription {
-    topics: Topics,
-    session: GroupSession,
-    /// The topics when they were last looked up, with their numbers of partitions.
-    known: BTreeMap<String, usize>,
-    look_at: Instant,
-    /// Whether `partitions` is what the last join has assigned.
-    is_assigned: bool,
-    /// The partitions that it has lost to other members.
-    revoked: BTreeSet<Place>,
-}
-
-#[derive(Clone, Copy)]
-struct Cursor {
-    /// After the last record that a poll has returned.
-    next: i64,
-    /// That offset before the last poll. The caller may still be working on what came after it.
-    processed: i64,
-    /// The group's offset, when it was last seen.
-    committed: Option<i64>,
-    /// Of the topic that these offsets belong to.
-    topic_id: Option<Uuid>,
-    /// When it has last had a page. A new consumer takes up the turns from there.
-    served_at: Instant,
-}
-
-impl Cursor {
-    fn new(next: i64, topic_id: Option<Uuid>) -> Self {
-        Self { next, processed: next, committed: None, topic_id, served_at: Instant::default() }
-    }
-
-    /// Starts over at `next` if its topic was created again.
-    fn follow_topic(&mut self, topic_id: Option<Uuid>, next: i64) {
-        if self.topic_id.zip(topic_id).is_some_and(|(own, current)| own != current) {
-            *self = Self::new(next, topic_id);
-        }
-        self.topic_id = topic_id.or(self.topic_id);
-    }
-}
-
 pub(super) struct Reader {
     pub(super) service: Rc<Service>,
-    identity: Identity,
+    /// The sender of the last request, and the client that fetches for it.
+    caller: Rc<Caller>,
     client: Client,
     group: String,
     options: Options,
-    subscription: Option<Subscription>,
+    /// `None` without a subscription or partitions.
+    member: Option<GroupConsumer>,
+    stage: Stage,
     partitions: BTreeMap<Place, Cursor>,
-    /// `None` when it has to start again from the cursors.
-    consumer: Option<Consumer>,
+    /// The partitions that it has lost to other members.
+    revoked: BTreeSet<Place>,
+    /// Whether one of them had records of the last poll that were not committed.
+    has_lost_records: bool,
     /// What is left of the last fetch.
     page: Option<Page>,
     /// Whether cursors were set since the last poll, so that their records are not fetched yet.
@@ -107,8 +70,24 @@ pub(super) struct Reader {
     polled_at: Instant,
 }
 
+/// How far the cursors and the member's consumer follow its assignment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// The next poll joins.
+    Unassigned,
+    /// The member has an assignment, and the cursors were not made for it.
+    Adopting,
+    /// The consumer has to start from the cursors.
+    Assigned,
+    Fetching,
+}
+
 fn illegal(problem: impl std::fmt::Display) -> Error {
     Error::new(error::ILLEGAL_STATE, format!("Illegal state: {problem}"))
+}
+
+fn revoked() -> Error {
+    illegal("the group has given a partition to another member. Poll again.")
 }
 
 fn by_topic<T>(entries: impl IntoIterator<Item = (String, T)>) -> BTreeMap<String, Vec<T>> {
@@ -120,60 +99,59 @@ fn by_topic<T>(entries: impl IntoIterator<Item = (String, T)>) -> BTreeMap<Strin
 impl Reader {
     pub(super) fn new(
         service: Rc<Service>,
-        caller: &Caller,
+        caller: Rc<Caller>,
         group: &str,
         options: Options,
     ) -> Self {
-        let (identity, client, group) = (caller.identity.clone(), caller.lease(), group.to_owned());
-        let (subscription, partitions, consumer, page, commit_at, polled_at) = Default::default();
         Self {
             service,
-            identity,
-            client,
-            group,
+            client: caller.lease(),
+            caller,
+            group: group.to_owned(),
             options,
-            subscription,
-            partitions,
-            consumer,
-            page,
+            member: None,
+            stage: Stage::Unassigned,
+            partitions: BTreeMap::new(),
+            revoked: BTreeSet::new(),
+            has_lost_records: false,
+            page: None,
             has_moved: false,
-            commit_at,
-            polled_at,
+            commit_at: Instant::default(),
+            polled_at: Instant::default(),
         }
     }
 
     /// Fetches as the caller at `address` from now on, because ACLs may name hosts.
     pub(super) fn act_from(&mut self, address: SocketAddr) {
-        if address.ip() != self.identity.address.ip() {
-            self.identity.address = address;
-            self.client = self.service.caller(self.identity.clone(), None).lease();
-            (self.consumer, self.page) = (None, None);
+        if address.ip() != self.caller.identity.address.ip() {
+            let identity = Identity { address, ..self.caller.identity.clone() };
+            self.caller = self.service.caller(identity, None);
+            self.client = self.caller.lease();
+            if self.stage == Stage::Fetching {
+                self.stage = Stage::Assigned;
+            }
         }
     }
 
-    pub(super) fn positions(&self) -> Vec<(Place, i64)> {
-        self.partitions.iter().map(|(place, cursor)| (place.clone(), cursor.next)).collect()
+    pub(super) fn places(&self) -> impl Iterator<Item = &Place> {
+        self.partitions.keys()
     }
 
-    /// Undoes a poll whose response nobody waits for any more.
-    pub(super) fn take_back(&mut self, before: Vec<(Place, i64)>) {
-        let before = BTreeMap::from_iter(before);
-        for (place, cursor) in &mut self.partitions {
-            cursor.next =
-                before.get(place).map_or(cursor.processed, |next| cursor.processed.min(*next));
-        }
-        self.rewind();
+    /// Notes that the response of the last poll has reached the caller.
+    pub(super) fn confirm(&mut self) {
+        self.partitions.values_mut().for_each(Cursor::confirm);
     }
 
     /// Moves the consumer to the cursors. It keeps what it has fetched of the other partitions.
     fn rewind(&mut self) {
         self.page = None;
         self.has_moved = true;
-        let Some(consumer) = &mut self.consumer else { return };
+        let member = self.member.as_mut().filter(|_| self.stage == Stage::Fetching);
+        let Some(consumer) = member.map(GroupConsumer::consumer) else { return };
         for ((topic, partition), cursor) in &self.partitions {
             let mut rewind = || {
-                if consumer.position(topic, *partition) != Some(cursor.next) {
-                    consumer.seek(topic, *partition, Position::Offset(cursor.next))?;
+                if consumer.position(topic, *partition) != Some(cursor.next()) {
+                    consumer.seek(topic, *partition, Position::Offset(cursor.next()))?;
                 }
                 cursor.topic_id.map_or(Ok(()), |id| consumer.set_topic_id(topic, *partition, id))
             };
@@ -181,50 +159,50 @@ impl Reader {
         }
     }
 
-    fn topic_id(&self, topic: &str) -> Option<Uuid> {
-        self.client.known_topic(topic).map(|known| known.id)
+    fn is_subscribed(&self) -> bool {
+        let subscription = self.member.as_ref().map(GroupConsumer::subscription);
+        !matches!(subscription, None | Some(Subscription::Partitions(_)))
     }
 
-    pub(super) fn subscription(&self) -> Vec<String> {
-        match &self.subscription {
-            Some(Subscription { topics: Topics::Named(names), .. }) => names.clone(),
-            Some(Subscription { known, .. }) => known.keys().cloned().collect(),
-            None => Vec::new(),
-        }
+    pub(super) fn subscription(&self) -> &[String] {
+        self.member.as_ref().filter(|_| self.is_subscribed()).map_or(&[], GroupConsumer::topics)
+    }
+
+    fn new_member(&self, subscription: Subscription) -> GroupConsumer {
+        let is_latest = self.options.reset == OffsetReset::Latest;
+        let config = GroupConfig {
+            start: if is_latest { Position::Latest } else { Position::Earliest },
+            session_timeout: SESSION_TIMEOUT,
+            heartbeat_interval: WAIT,
+            commit_interval: None,
+            ..GroupConfig::new(&self.group, [""; 0])
+        };
+        let mut member = GroupConsumer::new(&self.client, config);
+        member.subscribe(subscription);
+        member
     }
 
     /// The instance joins its group with its next poll.
-    pub(super) async fn subscribe(&mut self, topics: Topics) -> Result<()> {
-        match &mut self.subscription {
-            _ if matches!(&topics, Topics::Named(names) if names.is_empty()) => {
-                self.release().await
+    pub(super) async fn subscribe(&mut self, subscription: Subscription) -> Result<()> {
+        let is_subscribed = self.is_subscribed();
+        match &mut self.member {
+            _ if matches!(&subscription, Subscription::Topics(names) if names.is_empty()) => {
+                self.release().await;
             }
-            Some(subscription) => {
-                (subscription.topics, subscription.look_at) = (topics, Instant::default());
-                subscription.is_assigned = false;
-            }
-            None if !self.partitions.is_empty() => {
+            Some(member) if is_subscribed => member.subscribe(subscription),
+            _ if !self.partitions.is_empty() => {
                 return Err(illegal(
                     "it has partitions of its own choice, so it cannot subscribe.",
                 ));
             }
-            None => {
-                let config = GroupConfig {
-                    session_timeout: SESSION_TIMEOUT,
-                    heartbeat_interval: WAIT,
-                    ..GroupConfig::new(&self.group, [""; 0])
-                };
-                let session = GroupSession::new(&self.client, config, Assignor::Range);
-                let (known, look_at, is_assigned, revoked) = Default::default();
-                self.subscription =
-                    Some(Subscription { topics, session, known, look_at, is_assigned, revoked });
-            }
+            _ => self.member = Some(self.new_member(subscription)),
         }
+        self.stage = Stage::Unassigned;
         Ok(())
     }
 
     pub(super) async fn assign(&mut self, places: Vec<Place>) -> Result<()> {
-        if self.subscription.is_some() {
+        if self.is_subscribed() {
             return Err(illegal("it has a subscription, so its group assigns its partitions."));
         }
         let topics = by_topic(places);
@@ -234,39 +212,52 @@ impl Reader {
                 .iter()
                 .try_for_each(|partition| caller::check_partition(&info, *partition))?;
         }
-        self.commit_automatically(|cursor| cursor.next).await;
-        self.adopt(topics).await
+        self.commit_automatically(Cursor::delivered).await;
+        let mut member = self.new_member(Subscription::Partitions(topics));
+        self.adopt(member.join().await?.unwrap_or_default()).await?;
+        self.member = Some(member);
+        Ok(())
     }
 
     /// Commits, leaves the group, and gives up all partitions.
     pub(super) async fn release(&mut self) {
         let reactor = self.service.reactor.clone();
-        _ = reactor.timeout(CLOSE_TIMEOUT, self.commit_automatically(|cursor| cursor.next)).await;
-        if let Some(subscription) = self.subscription.take() {
-            _ = reactor.timeout(CLOSE_TIMEOUT, subscription.session.leave()).await;
+        _ = reactor.timeout(CLOSE_TIMEOUT, self.commit_automatically(Cursor::delivered)).await;
+        if let Some(member) = self.member.take() {
+            _ = reactor.timeout(CLOSE_TIMEOUT, member.leave()).await;
         }
-        (self.partitions, self.consumer, self.page) = Default::default();
+        self.partitions.clear();
+        self.revoked.clear();
+        self.has_lost_records = false;
+        (self.stage, self.page) = (Stage::Unassigned, None);
     }
 
-    /// Returns once a member has to join again.
-    async fn outdated(&self) {
-        match self.subscription.as_ref().filter(|subscription| subscription.is_assigned) {
-            Some(subscription) => subscription.session.outdated().await,
-            None => pending().await,
-        }
+    /// Returns until when the caller may need to process and commit its last poll, given `grace`.
+    pub(super) fn processing_deadline(&self, grace: Duration) -> Instant {
+        let is_processing = self.partitions.values().any(Cursor::is_processing);
+        if is_processing { self.polled_at + grace } else { Instant::default() }
     }
 
     /// Returns once it has to join again, and its caller has had time for the last poll's records.
-    pub(super) async fn may_rejoin(&self) {
-        self.outdated().await;
-        let is_open = |at: &Cursor| at.next != at.processed && at.committed != Some(at.next);
-        if self.partitions.values().any(is_open) {
-            self.service.reactor.sleep_until(self.polled_at + PROCESSING_GRACE).await;
+    pub(super) async fn rejoin_due(&mut self) {
+        let reactor = &self.service.reactor;
+        let has_joined =
+            self.is_subscribed() && matches!(self.stage, Stage::Assigned | Stage::Fetching);
+        let Some(member) = self.member.as_mut().filter(|_| has_joined) else {
+            return pending().await;
+        };
+        while !member.must_join() {
+            if reactor.timeout(COMMIT_INTERVAL, member.outdated()).await.is_err() {
+                // The next poll reports an error.
+                _ = member.watch_topics().await;
+            }
         }
+        reactor.sleep_until(self.processing_deadline(PROCESSING_GRACE)).await;
     }
 
     /// Joins between two requests. If that fails, the next poll tries again and reports it.
     pub(super) async fn rejoin(&mut self) {
+        self.stage = Stage::Unassigned;
         if let Err(error) = self.keep_membership().await {
             debug!(group = self.group, "a consumer instance has not joined: {}", error.message);
         }
@@ -275,81 +266,73 @@ impl Reader {
     /// Joins unless it is a member whose topics are unchanged.
     async fn keep_membership(&mut self) -> Result<()> {
         let reactor = self.service.reactor.clone();
-        let Some(subscription) = &mut self.subscription else { return Ok(()) };
-        subscription.is_assigned &= subscription.session.is_current();
-        if reactor.now() >= subscription.look_at {
-            let known = look_up(&self.client, &subscription.topics).await?;
-            subscription.is_assigned &= known == subscription.known;
-            subscription.session.subscribe(known.keys().cloned().collect());
-            (subscription.known, subscription.look_at) = (known, reactor.now() + COMMIT_INTERVAL);
+        let is_subscribed = self.is_subscribed();
+        let Some(member) = self.member.as_mut().filter(|_| is_subscribed) else { return Ok(()) };
+        if self.stage == Stage::Adopting {
+            member.start_again();
         }
-        if subscription.is_assigned {
+        member.watch_topics().await?;
+        if !member.must_join() {
             return Ok(());
         }
-        self.commit_automatically(|cursor| cursor.processed).await;
-        let subscription = self.subscription.as_mut().expect("it is subscribed");
+        self.stage = Stage::Unassigned;
+        self.commit_automatically(Cursor::processed).await;
+        let member = self.member.as_mut().expect("it is subscribed");
         let slow = |_| Error::new(error::RETRIABLE, "The group is still rebalancing. Poll again.");
-        let assigned =
-            reactor.timeout(START_TIMEOUT, subscription.session.join()).await.map_err(slow)??;
+        let starts = reactor.timeout(START_TIMEOUT, member.join()).await.map_err(slow)??;
+        let starts = starts.expect("it had to join");
+        self.stage = Stage::Adopting;
         // It must not commit for partitions that are another member's now.
-        let is_own = |(topic, partition): &Place| {
-            assigned.get(topic).is_some_and(|own| own.contains(partition))
-        };
-        subscription.revoked.extend(self.partitions.keys().cloned());
-        subscription.revoked.retain(|place| !is_own(place));
-        self.partitions.retain(|place, _| is_own(place));
-        self.consumer = None;
-        self.adopt(assigned).await?;
-        self.subscription.as_mut().expect("it is subscribed").is_assigned = true;
-        Ok(())
+        let own = BTreeSet::from_iter(starts.iter().map(|at| (at.topic.clone(), at.partition)));
+        for (place, cursor) in self.partitions.iter().filter(|(place, _)| !own.contains(place)) {
+            self.has_lost_records |= cursor.is_processing();
+            self.revoked.insert(place.clone());
+        }
+        self.partitions.retain(|place, _| own.contains(place));
+        self.revoked.retain(|place| !own.contains(place));
+        self.adopt(starts).await
     }
 
     /// Reads these partitions from now on. It stays where it is in those that it had, unless
     /// another member has committed there since.
-    async fn adopt(&mut self, topics: BTreeMap<String, Vec<i32>>) -> Result<()> {
-        let stored = self.committer().fetch_with_ids(&topics).await?.into_iter();
-        let stored = BTreeMap::from_iter(stored.map(|of| ((of.topic, of.partition), of.offset)));
-        let (mut partitions, mut unknown) = (BTreeMap::new(), Vec::new());
-        for place in
-            topics.iter().flat_map(|(topic, all)| all.iter().map(|of| (topic.clone(), *of)))
-        {
-            let committed = stored.get(&place).copied();
-            let topic_id = self.topic_id(&place.0);
+    async fn adopt(&mut self, starts: Vec<Start>) -> Result<()> {
+        let mut partitions = BTreeMap::new();
+        let mut unknown = Vec::new();
+        for Start { topic, partition, committed, position, topic_id, .. } in starts {
+            let place = (topic, partition);
             // A cursor in a deleted topic stays, so that the new one is read from its start.
             let is_valid = |own: &&Cursor| match own.topic_id == topic_id {
                 true => own.committed == committed,
                 false => committed.is_none(),
             };
             let own = self.partitions.get(&place).filter(is_valid).copied();
-            let stored = committed.map(|next| Cursor { committed, ..Cursor::new(next, topic_id) });
-            match (own.or(stored), self.options.reset) {
-                (Some(cursor), _) => drop(partitions.insert(place, cursor)),
-                (None, OffsetReset::Earliest) => unknown.push((place, Position::Earliest)),
-                (None, OffsetReset::Latest) => unknown.push((place, Position::Latest)),
-                (None, OffsetReset::Fail) => {
+            if own.is_none() && committed.is_none() {
+                if self.options.reset == OffsetReset::Fail {
                     return Err(illegal(format!(
-                        "the group has no offset in {}-{}, and auto.offset.reset is none.",
-                        place.0, place.1
+                        "the group has no offset in {}-{partition}, and auto.offset.reset is none.",
+                        place.0
                     )));
                 }
+                unknown.push((place.clone(), position));
             }
+            let stored = Cursor::new(committed.unwrap_or(0), committed, topic_id);
+            partitions.insert(place, own.unwrap_or(stored));
         }
-        for (place, next) in self.resolve(unknown).await? {
-            let cursor = Cursor::new(next, self.topic_id(&place.0));
-            partitions.insert(place, cursor);
+        for (place, found) in self.resolve(unknown).await? {
+            partitions.entry(place).and_modify(|cursor| cursor.seek(None, found.offset));
         }
-        (self.partitions, self.consumer) = (partitions, None);
+        (self.partitions, self.stage) = (partitions, Stage::Assigned);
         Ok(())
     }
 
-    async fn resolve(&self, positions: Vec<(Place, Position)>) -> Result<Vec<(Place, i64)>> {
+    async fn resolve(&self, positions: Vec<(Place, Position)>) -> Result<Vec<(Place, OffsetAt)>> {
         let mut offsets = Vec::new();
         for (topic, wanted) in
             by_topic(positions.into_iter().map(|((topic, partition), at)| (topic, (partition, at))))
         {
             let found =
                 self.client.list_offsets_as(self.options.isolation, &topic, &wanted).await?;
-            offsets.extend(found.into_iter().map(|at| ((topic.clone(), at.partition), at.offset)));
+            offsets.extend(found.into_iter().map(|at| ((topic.clone(), at.partition), at)));
         }
         Ok(offsets)
     }
@@ -366,12 +349,20 @@ impl Reader {
         // A caller means the topics as they are now. An error recurs in the next poll.
         let topics = BTreeSet::from_iter(positions.iter().map(|((topic, _), _)| topic.as_str()));
         _ = self.client.refresh(&Vec::from_iter(topics)).await;
-        for (place, next) in self.resolve(positions).await? {
-            let topic_id = self.topic_id(&place.0);
-            self.partitions.entry(place).and_modify(|cursor| {
-                cursor.follow_topic(topic_id, next);
-                (cursor.next, cursor.processed) = (next, next);
-            });
+        let found = BTreeMap::from_iter(self.resolve(positions.clone()).await?);
+        // Such a time is a mistake, and the end of the partition would skip records.
+        let latest_ms = self.service.reactor.wall_clock_ms() + CLOCK_SKEW_MAX_MS;
+        let is_too_late = |(place, position): &&(Place, Position)| {
+            matches!(position, Position::Timestamp(ms) if *ms > latest_ms)
+                && found[place].timestamp < 0
+        };
+        if let Some(((topic, partition), _)) = positions.iter().find(is_too_late) {
+            let problem = format!("{topic}-{partition} has no record at that time in the future.");
+            return Err(Error::new(error::UNPROCESSABLE, problem));
+        }
+        for (place, at) in found {
+            let topic_id = self.client.known_topic(&place.0).map(|known| known.id);
+            self.partitions.entry(place).and_modify(|cursor| cursor.seek(topic_id, at.offset));
         }
         self.rewind();
         Ok(())
@@ -391,9 +382,8 @@ impl Reader {
     }
 
     fn committer(&self) -> Committer {
-        let member =
-            self.subscription.as_ref().and_then(|subscription| subscription.session.committer());
-        member.unwrap_or_else(|| Committer::new(&self.client, &self.group))
+        let member = self.member.as_ref().filter(|_| self.is_subscribed());
+        member.map_or_else(|| Committer::new(&self.client, &self.group), GroupConsumer::committer)
     }
 
     pub(super) async fn committed(&self, places: Vec<Place>) -> Result<Vec<CommittedOffset>> {
@@ -401,21 +391,26 @@ impl Reader {
         Ok(self.committer().fetch(topics.as_ref()).await?)
     }
 
-    /// Without `offsets`, commits all that polls have returned.
+    /// Without `offsets`, commits all that polls have delivered.
     pub(super) async fn commit(&mut self, offsets: Option<Vec<CommittedOffset>>) -> Result<()> {
-        let returned = |((topic, partition), next)| CommittedOffset::new(topic, partition, next);
-        let mut offsets =
-            offsets.unwrap_or_else(|| self.positions().into_iter().map(returned).collect());
+        let Some(offsets) = offsets else {
+            self.store(self.offsets(Cursor::delivered).collect()).await?;
+            return if std::mem::take(&mut self.has_lost_records) {
+                Err(revoked())
+            } else {
+                Ok(())
+            };
+        };
+        self.store(offsets).await
+    }
+
+    async fn store(&mut self, mut offsets: Vec<CommittedOffset>) -> Result<()> {
         for offset in &mut offsets {
             let cursor = self.partitions.get(&(offset.topic.clone(), offset.partition));
             offset.topic_id = cursor.and_then(|cursor| cursor.topic_id);
         }
-        let is_revoked = |offset: &CommittedOffset| {
-            let place = (offset.topic.clone(), offset.partition);
-            self.subscription.as_ref().is_some_and(|of| of.revoked.contains(&place))
-        };
-        if offsets.iter().any(is_revoked) {
-            return Err(illegal("the group has given a partition to another member. Poll again."));
+        if offsets.iter().any(|at| self.revoked.contains(&(at.topic.clone(), at.partition))) {
+            return Err(revoked());
         }
         self.committer().commit(&offsets).await.map_err(|error| match error.code() {
             Some(
@@ -429,32 +424,28 @@ impl Reader {
             _ => error.into(),
         })?;
         for CommittedOffset { topic, partition, offset, .. } in offsets {
-            self.partitions.entry((topic, partition)).and_modify(|cursor| {
-                cursor.committed = Some(offset);
-                // A later automatic commit must not take this one back.
-                cursor.processed = cursor.processed.max(offset).min(cursor.next);
-            });
+            self.partitions
+                .entry((topic, partition))
+                .and_modify(|cursor| cursor.note_commit(offset));
         }
         Ok(())
     }
 
-    fn uncommitted(&self, offset: fn(&Cursor) -> i64) -> Vec<CommittedOffset> {
-        let changed =
-            self.partitions.iter().filter(|(_, cursor)| cursor.committed != Some(offset(cursor)));
-        changed
-            .map(|((topic, partition), cursor)| {
-                CommittedOffset::new(topic, *partition, offset(cursor))
-            })
-            .collect()
+    fn offsets(&self, offset: fn(&Cursor) -> i64) -> impl Iterator<Item = CommittedOffset> {
+        self.partitions.iter().map(move |((topic, partition), cursor)| {
+            CommittedOffset::new(topic, *partition, offset(cursor))
+        })
     }
 
     /// As in Kafka's consumer, a failure only means that records may be read again.
     async fn commit_automatically(&mut self, offset: fn(&Cursor) -> i64) {
         self.commit_at = self.service.reactor.now() + COMMIT_INTERVAL;
-        let offsets = self.uncommitted(offset);
+        let all = self.offsets(offset).zip(self.partitions.values());
+        let changed = all.filter(|(new, cursor)| cursor.committed != Some(new.offset));
+        let offsets = Vec::from_iter(changed.map(|(new, _)| new));
         if self.options.commits_automatically
             && !offsets.is_empty()
-            && let Err(error) = self.commit(Some(offsets)).await
+            && let Err(error) = self.store(offsets).await
         {
             debug!(group = self.group, "a consumer instance has not committed: {}", error.message);
         }
@@ -470,7 +461,7 @@ impl Reader {
             Ok(Err(error)) if error.code == error::FORBIDDEN => return Err(error),
             ends => ends.ok().and_then(Result::ok),
         };
-        Ok(ends.iter().flatten().any(|(place, end)| self.partitions[place].next < *end))
+        Ok(ends.iter().flatten().any(|(place, end)| self.partitions[place].next() < end.offset))
     }
 
     /// Starts to fetch from the cursors.
@@ -491,13 +482,20 @@ impl Reader {
         let mut cursors = Vec::from_iter(&self.partitions);
         cursors.sort_by_key(|(_, cursor)| cursor.served_at);
         consumer.assign(cursors.into_iter().map(|((topic, partition), at)| {
-            (topic.as_str(), *partition, Position::Offset(at.next))
+            (topic.as_str(), *partition, Position::Offset(at.next()))
         }));
-        self.consumer = Some(consumer);
+        *self.member.as_mut().expect("it has partitions").consumer() = consumer;
+        self.stage = Stage::Fetching;
         self.rewind();
     }
 
-    pub(super) async fn poll(&mut self, operation: &Operation) -> Result<Reply> {
+    /// It waits for records only until `interruption`. It may be cancelled: what it has read counts
+    /// only after [`Self::confirm`].
+    pub(super) async fn poll(
+        &mut self,
+        operation: &Operation,
+        interruption: impl Future<Output = ()>,
+    ) -> Result<Reply> {
         let (reactor, media_type) =
             (self.service.reactor.clone(), self.options.format.media_type());
         if !operation.formats.is_empty() && !operation.formats.iter().any(|of| of == media_type) {
@@ -506,12 +504,17 @@ impl Reader {
                 format!("This instance returns {media_type}."),
             ));
         }
-        if self.subscription.is_none() && self.partitions.is_empty() {
+        if !self.is_subscribed() && self.partitions.is_empty() {
             return Err(illegal("it has neither a subscription nor partitions."));
         }
-        self.partitions.values_mut().for_each(|cursor| cursor.processed = cursor.next);
+        if self.partitions.values_mut().map(Cursor::begin_poll).filter(|is_back| *is_back).count()
+            > 0
+        {
+            self.rewind();
+        }
+        self.has_lost_records = false;
         if reactor.now() >= self.commit_at {
-            self.commit_automatically(|cursor| cursor.processed).await;
+            self.commit_automatically(Cursor::processed).await;
         }
         let positive =
             |number: Option<i64>| number.filter(|number| *number > 0).map(i64::cast_unsigned);
@@ -523,7 +526,7 @@ impl Reader {
             positive(operation.max_bytes).map_or(usize::MAX, |bytes| bytes as usize),
         );
         // The next poll meets the error again.
-        if let Err(error) = Box::pin(self.fill(&mut output, wait)).await {
+        if let Err(error) = Box::pin(self.fill(&mut output, wait, interruption)).await {
             if output.count == 0 {
                 return Err(error);
             }
@@ -532,29 +535,39 @@ impl Reader {
         self.follow_resets();
         self.polled_at = reactor.now();
         let body = format!("[{}]", String::from_utf8_lossy(&output.json));
-        Ok(Reply { status: 200, media_type: Some(media_type.to_owned()), body })
+        let needs_confirmation = output.count > 0;
+        if !needs_confirmation {
+            self.confirm();
+        }
+        Ok(Reply { status: 200, media_type: Some(media_type.to_owned()), needs_confirmation, body })
     }
 
     /// Moves each cursor to where `auto.offset.reset` or a new topic has put the consumer.
     fn follow_resets(&mut self) {
         let has_returned_all = self.page.as_ref().is_none_or(Page::is_done);
-        let Some(consumer) = self.consumer.as_mut().filter(|_| has_returned_all) else { return };
+        let member = self.member.as_mut().filter(|_| has_returned_all);
+        let Some(consumer) = member.map(GroupConsumer::consumer) else { return };
         for reset in consumer.take_resets() {
             info!(group = self.group, "a consumer instance has lost its position: {reset}");
         }
         for ((topic, partition), cursor) in &mut self.partitions {
             if let Some(next) = consumer.position(topic, *partition) {
-                cursor.follow_topic(consumer.topic_id(topic, *partition), next);
-                (cursor.next, cursor.processed) = (next, cursor.processed.min(next));
+                cursor.follow(consumer.topic_id(topic, *partition), next);
             }
         }
     }
 
-    async fn fill(&mut self, output: &mut Output, wait: Duration) -> Result<()> {
+    async fn fill(
+        &mut self,
+        output: &mut Output,
+        wait: Duration,
+        interruption: impl Future<Output = ()>,
+    ) -> Result<()> {
+        let mut interruption = pin!(interruption);
         let (reactor, style) = (self.service.reactor.clone(), Style::V2(self.options.format));
         let began = reactor.now();
         self.keep_membership().await?;
-        if self.consumer.is_none() {
+        if self.stage != Stage::Fetching {
             self.restart();
         }
         let has_backlog = self.has_moved && self.has_backlog().await?;
@@ -564,10 +577,10 @@ impl Reader {
             if has_backlog { deadline.max(reactor.now() + CLOSE_TIMEOUT) } else { deadline };
         while !output.is_full() {
             if let Some(page) = self.page.as_mut().filter(|page| !page.is_done()) {
-                let rendered = page.render((&self.service, &self.identity), style, output).await;
+                let rendered = page.render((&self.service, &self.caller), style, output).await;
                 self.partitions
                     .entry((page.topic.clone(), page.partition))
-                    .and_modify(|at| at.next = page.next);
+                    .and_modify(|cursor| cursor.advance(page.next));
                 rendered?;
                 continue;
             }
@@ -577,48 +590,23 @@ impl Reader {
                 _ if output.bytes < self.options.min_bytes => deadline,
                 _ => deadline.min(now + LINGER),
             };
-            let mut consumer = self.consumer.take().expect("it was started");
-            // The group must not wait for a long poll.
-            let polled = reactor
-                .timeout(
-                    until.max(now) - now,
-                    ringlane_reactor::race(consumer.poll(), self.outdated()),
-                )
-                .await;
-            self.consumer = Some(consumer);
-            match polled {
-                Ok(ringlane_reactor::Either::First(fetched)) => {
+            let member = self.member.as_mut().expect("it has partitions");
+            let wait = (until - now).min(COMMIT_INTERVAL);
+            match reactor.timeout(wait, race(member.fetch(), &mut interruption)).await {
+                Ok(Either::First(Some(fetched))) => {
                     let fetched = fetched?;
                     let place = (fetched.topic.to_string(), fetched.partition);
                     self.partitions.entry(place).and_modify(|cursor| {
-                        cursor.follow_topic(Some(fetched.topic_id()), fetched.from_offset());
+                        cursor.follow(Some(fetched.topic_id()), fetched.from_offset());
                         cursor.served_at = reactor.now();
                     });
                     self.page = Some(Page::of_fetched(&fetched));
                 }
+                Err(_) if reactor.now() < until => member.watch_topics().await?,
+                // The group must not wait for a long poll.
                 _ => break,
             }
         }
         Ok(())
-    }
-}
-
-/// Returns the number of partitions of each topic. One that does not exist yet has none.
-async fn look_up(client: &Client, topics: &Topics) -> Result<BTreeMap<String, usize>> {
-    match topics {
-        Topics::Named(names) => {
-            match client.refresh(&Vec::from_iter(names.iter().map(String::as_str))).await {
-                Err(error) if !error.is_retriable() => return Err(error.into()),
-                _ => {}
-            }
-            let count =
-                |name: &String| client.known_topic(name).map_or(0, |topic| topic.partitions.len());
-            Ok(names.iter().map(|name| (name.clone(), count(name))).collect())
-        }
-        Topics::Matching(pattern) => {
-            let all = client.all_topics().await?.into_iter();
-            let matching = all.filter(|topic| !topic.is_internal && pattern.is_match(&topic.name));
-            Ok(matching.map(|topic| (topic.name.to_string(), topic.partitions.len())).collect())
-        }
     }
 }

@@ -1,29 +1,38 @@
-//! Turns JSON into records, and hands them to the caller's producer, which waits for `acks=all`.
+//! Turns JSON into records, and hands them to a producer, which waits for `acks=all`.
 
+mod backlog;
 mod splitter;
 pub(crate) mod v2;
 pub(crate) mod v3;
+pub(crate) mod webhook;
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_batch::Header;
-use ringlane_client::{Acknowledged, Delivery, Producer, ProducerRecord, TopicInfo, murmur2};
+use ringlane_client::{Acknowledged, ProducerRecord, TopicInfo, murmur2};
 use ringlane_schemas::framing::{self, SchemaId};
 use ringlane_wire::ErrorCode;
 use serde_json::value::RawValue;
 
-use crate::caller::{self, Caller};
+use crate::caller;
 use crate::error::{self, Error, Result};
 use crate::json;
 use crate::media::Format;
 use crate::schemas::Registered;
+use crate::writer::Writer;
+
+/// So many records of one request may wait for their acknowledgement, with so many bytes. More
+/// would expire in the producer under a low quota, and keep other requests waiting.
+const PENDING_MAX: usize = 2000;
+const PENDING_BYTES_MAX: usize = 512 << 10;
 
 /// How the JSON of a key or a value becomes bytes.
 #[derive(Clone)]
 enum Encoding {
     Binary,
+    /// The request names no format.
+    PresumedBinary,
     Json,
     String,
     Schema(Arc<Registered>),
@@ -72,6 +81,7 @@ impl Encoding {
         };
         Ok(Some(match self {
             Self::Binary => json::decode_base64(&string("a base64 string")?)?,
+            Self::PresumedBinary => json::decode_presumed_base64(&string("a base64 string")?)?,
             Self::String => string("a string")?.into_bytes(),
             Self::Json => {
                 let mut bytes = Vec::with_capacity(data.len());
@@ -87,7 +97,7 @@ impl Encoding {
                 };
                 framing::frame(
                     SchemaId::Id(registered.id),
-                    &registered.schema.encode(data, None).map_err(failed)?,
+                    &registered.schema.encode_standard(data, None).map_err(failed)?,
                 )
             }
             Self::Missing { is_key } => {
@@ -114,11 +124,25 @@ impl Outgoing {
         [&self.key, &self.value].into_iter().flatten().map(Vec::len).chain(headers).sum()
     }
 
-    async fn hand_to(
+    /// Chooses its partition, or checks the one that it names.
+    async fn place(&mut self, writer: &Writer, topic: &TopicInfo) -> Result<()> {
+        match (self.partition, &self.key) {
+            (Some(partition), _) => check_partition(writer, topic, partition).await?,
+            (None, Some(key)) => {
+                let hash = (murmur2(key) & 0x7fff_ffff) as usize;
+                self.partition = Some((hash % topic.partitions.len()) as i32);
+            }
+            (None, None) => self.partition = writer.sticky_partition(topic, self.len_bytes()),
+        }
+        Ok(())
+    }
+
+    /// Queues it after the writer's earlier records. The result waits for its acknowledgement.
+    async fn send(
         &self,
-        producer: &Producer,
+        writer: &Rc<Writer>,
         topic: &str,
-    ) -> std::result::Result<Delivery, ringlane_client::Error> {
+    ) -> Result<impl Future<Output = Result<Acknowledged>> + use<>> {
         let headers = self
             .headers
             .iter()
@@ -126,82 +150,32 @@ impl Outgoing {
         let (key, value, headers) =
             (self.key.as_deref(), self.value.as_deref(), Vec::from_iter(headers));
         let record = ProducerRecord { key, value, headers: &headers, timestamp: self.timestamp };
-        producer.send(topic, self.partition, &record).await
+        let delivery = writer.producer().send(topic, self.partition, &record).await;
+        let delivery = delivery.inspect_err(|_| writer.has_failed.set(true))?;
+        let writer = writer.clone();
+        Ok(async move {
+            delivery.await.map_err(|error| {
+                // It has got no producer id, and would never ask again.
+                if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) {
+                    writer.has_failed.set(true);
+                }
+                error.into()
+            })
+        })
     }
 }
 
 /// Returns the topic, which is created if the broker does that for producers.
-async fn topic_for(caller: &Caller, topic: &str) -> Result<Rc<TopicInfo>> {
+async fn topic_for(writer: &Writer, topic: &str) -> Result<Rc<TopicInfo>> {
     caller::check_topic_name(topic)?;
-    Ok(caller.writer.topic(topic).await?)
+    Ok(writer.client.topic(topic).await?)
 }
 
-/// What became of a record.
-struct Sent {
-    result: Result<Acknowledged>,
-    /// The record, if a broker has rejected its batch for an invalid record. That may be one of
-    /// another request.
-    suspect: Option<Outgoing>,
-}
-
-impl From<Error> for Sent {
-    fn from(error: Error) -> Self {
-        Self { result: Err(error), suspect: None }
+/// Asks a broker before it fails, because the topic may have grown.
+async fn check_partition(writer: &Writer, topic: &TopicInfo, partition: i32) -> Result<()> {
+    if caller::check_partition(topic, partition).is_ok() {
+        return Ok(());
     }
-}
-
-/// Queues `record` after the caller's earlier ones. The result waits for its acknowledgement.
-async fn send(
-    caller: &Rc<Caller>,
-    mut topic: Rc<TopicInfo>,
-    mut record: Outgoing,
-) -> Result<impl Future<Output = Sent> + use<>> {
-    match (record.partition, &record.key) {
-        (Some(partition), _) if caller::check_partition(&topic, partition).is_err() => {
-            topic = Box::pin(caller::current_topic(&caller.writer, &topic.name)).await?;
-            caller::check_partition(&topic, partition)?;
-        }
-        // `settle` has to know the partition of a record that has failed.
-        (None, Some(key)) => {
-            record.partition =
-                Some(((murmur2(key) & 0x7fff_ffff) as usize % topic.partitions.len()) as i32);
-        }
-        (None, None) => record.partition = caller.sticky_partition(&topic, record.len_bytes()),
-        _ => {}
-    }
-    let (caller, producer) = (caller.clone(), caller.producer());
-    let delivery = record.hand_to(&producer, &topic.name).await;
-    let delivery = delivery.inspect_err(|_| caller.replace_producer(&producer))?;
-    Ok(async move {
-        let result = delivery.await;
-        let code = result.as_ref().err().and_then(ringlane_client::Error::code);
-        // It has got no producer id, and would never ask again.
-        if code == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) {
-            caller.replace_producer(&producer);
-        }
-        let is_suspect = matches!(result, Err(ringlane_client::Error::Refused(_)))
-            && matches!(code, Some(ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP));
-        Sent { result: result.map_err(Error::from), suspect: is_suspect.then_some(record) }
-    })
-}
-
-/// Returns the results of one request. Each suspect is sent again in a batch of its own, unless
-/// that would put it after a later record of its partition.
-async fn settle(caller: &Caller, topic: &str, mut all: Vec<Sent>) -> Vec<Result<Acknowledged>> {
-    if all.iter().any(|sent| sent.suspect.is_some()) {
-        let stored = all.iter().enumerate();
-        let stored =
-            stored.filter_map(|(at, sent)| Some((sent.result.as_ref().ok()?.partition, at)));
-        let (last_stored, producer) = (BTreeMap::from_iter(stored), caller.lone_producer());
-        for (index, sent) in all.iter_mut().enumerate() {
-            let is_overtaken = |record: &Outgoing| {
-                record.partition.and_then(|of| last_stored.get(&of)).is_some_and(|at| *at > index)
-            };
-            if let Some(record) = sent.suspect.take().filter(|record| !is_overtaken(record)) {
-                let again = async { record.hand_to(&producer, topic).await?.await };
-                sent.result = Box::pin(again).await.map_err(Error::from);
-            }
-        }
-    }
-    all.into_iter().map(|sent| sent.result).collect()
+    let current = Box::pin(caller::current_topic(&writer.client, &topic.name)).await?;
+    caller::check_partition(&current, partition)
 }

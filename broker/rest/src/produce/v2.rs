@@ -1,29 +1,35 @@
 //! `POST /topics/TOPIC` and `POST /topics/TOPIC/partitions/N`: a list of records in one format.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::io::Write;
 use std::rc::Rc;
 
-use ringlane_client::Acknowledged;
-use ringlane_http::{Request, RequestBody};
+use ringlane_client::{Acknowledged, TopicInfo};
+use ringlane_http::{Progress, Request};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::{Encoding, Outgoing};
-use crate::body;
+use super::{Encoding, Outgoing, PENDING_BYTES_MAX, PENDING_MAX};
+use crate::body::{self, Body};
 use crate::caller::Caller;
 use crate::error::{self, Error, Result};
 use crate::json::{self, List, Number};
 use crate::media::{self, Format};
 use crate::schemas::{Choice, Naming, Wanted};
 use crate::service::Service;
+use crate::writer::Writer;
 
+/// A body of the default limit has so many records of 32 bytes.
+const RECORDS_MAX: usize = 1 << 18;
+/// What a record takes beside its bytes: in the list, and in the response.
+const RECORD_OVERHEAD_BYTES: usize = 192;
 const RECORDS_PER_YIELD: usize = 128;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Produce {
     #[serde(default)]
-    records: List<Record>,
+    records: List<Record, RECORDS_MAX>,
     key_schema: Option<String>,
     key_schema_id: Option<Number<i32>>,
     value_schema: Option<String>,
@@ -40,55 +46,81 @@ struct Record {
 
 /// Returns the status and the body. Nothing is produced unless every record can be converted.
 pub(crate) async fn produce(
-    (service, caller): (&Service, &Rc<Caller>),
-    (request, body): (&Request, &mut RequestBody),
+    (service, caller): (&Service, &Caller),
+    (request, body): (&Request, &mut Body),
     topic: &str,
     partition: Option<i32>,
 ) -> Result<(u16, Vec<u8>)> {
     let (format, bytes_max) = (media::content_format(request)?, service.config.body_bytes_max);
-    let (body, mut charge) = body::read(service, body, bytes_max).await?;
-    let len_bytes = body.len();
-    let produce: Produce = service.convert(len_bytes, move || json::parse(&body)).await??;
+    let (bytes, mut charge) = body.read(&caller.accounts.bytes, bytes_max).await?;
+    let len_bytes = bytes.len();
+    let produce: Produce = service.convert(len_bytes, move || json::parse(&bytes)).await??;
     if produce.records.0.is_empty() {
         return Err(Error::new(error::UNPROCESSABLE, "records must not be empty"));
     }
-    let info = super::topic_for(caller, topic).await?;
-    let place = |is_key| (service, &**caller, topic, is_key);
-    let keys = encoding(place(true), format, produce.key_schema_id, produce.key_schema).await?;
-    let values =
+    charge.grow(produce.records.0.len() * RECORD_OVERHEAD_BYTES)?;
+    let writer = service.writer(&caller.identity, topic, None);
+    let info = super::topic_for(&writer, topic).await?;
+    let place = |is_key| (service, caller, topic, is_key);
+    let mut keys = encoding(place(true), format, produce.key_schema_id, produce.key_schema).await?;
+    let mut values =
         encoding(place(false), format, produce.value_schema_id, produce.value_schema).await?;
+    if !media::is_kafka_type(request) {
+        (keys, values) = (Encoding::PresumedBinary, Encoding::PresumedBinary);
+    }
     let (records, encodings) = (produce.records.0, [keys.clone(), values.clone()]);
     let len_bytes = len_bytes + records.len() * (keys.added_bytes() + values.added_bytes());
     let encode = move || encode(records, &encodings, partition, bytes_max);
     let records = service.convert(len_bytes, encode).await??;
     // The defaults of a schema make a record larger than its JSON.
-    service.bytes.grow(&mut charge, records.iter().map(Outgoing::len_bytes).sum())?;
-    if let Some(partition) =
-        partition.filter(|of| crate::caller::check_partition(&info, *of).is_err())
-    {
-        crate::caller::check_partition(
-            &*crate::caller::current_topic(&caller.writer, topic).await?,
-            partition,
-        )?;
+    charge.grow(records.iter().map(Outgoing::len_bytes).sum())?;
+    if let Some(partition) = partition {
+        super::check_partition(&writer, &info, partition).await?;
     }
-    let mut deliveries = Vec::with_capacity(records.len());
-    for record in records {
-        deliveries.push(super::send(caller, info.clone(), record).await);
-        // A yield may end the batch. If that is rejected for another request's record and the next
-        // one is stored, this request's records in it cannot be sent again in order.
-        if deliveries.len().is_multiple_of(RECORDS_PER_YIELD) {
-            service.reactor.yield_if_due().await;
+    let response = send_all((service, &writer), &info, records, body.progress()).await;
+    Ok(response.finish([&keys, &values]))
+}
+
+async fn send_all(
+    (service, writer): (&Service, &Rc<Writer>),
+    topic: &TopicInfo,
+    records: Vec<Outgoing>,
+    progress: Progress,
+) -> Offsets {
+    let mut response = Offsets::new(records.len());
+    let mut records = records.into_iter();
+    let mut pending = VecDeque::new();
+    let mut pending_bytes = 0;
+    // Each further record of such a partition would take as long to fail.
+    let mut unavailable = BTreeSet::new();
+    loop {
+        let has_room = pending.len() < PENDING_MAX && pending_bytes < PENDING_BYTES_MAX;
+        if has_room && let Some(mut record) = records.next() {
+            let sending = async {
+                service.check_grace()?;
+                record.place(writer, topic).await?;
+                if unavailable.contains(&record.partition) {
+                    let problem = "It was not sent, because its partition is unavailable.";
+                    return Err(Error::new(error::RETRIABLE, problem));
+                }
+                record.send(writer, &topic.name).await
+            };
+            pending.push_back((sending.await, record.partition, record.len_bytes()));
+            pending_bytes += record.len_bytes();
+            if (records.len() + 1).is_multiple_of(RECORDS_PER_YIELD) {
+                service.reactor.yield_if_due().await;
+            }
+            continue;
         }
+        let Some((delivery, partition, len_bytes)) = pending.pop_front() else { return response };
+        let result = async { delivery?.await }.await;
+        if result.as_ref().is_err_and(|error| error.code == error::RETRIABLE) {
+            unavailable.insert(partition);
+        }
+        response.push(&result);
+        pending_bytes -= len_bytes;
+        progress.note();
     }
-    let mut sent = Vec::with_capacity(deliveries.len());
-    for delivery in deliveries {
-        sent.push(match delivery {
-            Ok(delivery) => delivery.await,
-            Err(error) => error.into(),
-        });
-    }
-    let results = super::settle(caller, topic, sent).await;
-    Ok(respond(&results, [&keys, &values]))
 }
 
 async fn encoding(
@@ -139,11 +171,21 @@ fn encode(
     records.into_iter().map(encode).collect()
 }
 
-/// As in Confluent's proxy, the status is 200 even if records have failed, unless one was denied.
-fn respond(results: &[Result<Acknowledged>], encodings: [&Encoding; 2]) -> (u16, Vec<u8>) {
-    let (mut status, mut json) = (200, Vec::with_capacity(64 + 80 * results.len()));
-    for (index, result) in results.iter().enumerate() {
-        json.extend_from_slice(if index == 0 { b"{\"offsets\":[" } else { b"," });
+/// A response. As in Confluent's proxy, the status is 200 even if records have failed, unless one
+/// was denied.
+struct Offsets {
+    status: u16,
+    json: Vec<u8>,
+}
+
+impl Offsets {
+    fn new(count: usize) -> Self {
+        Self { status: 200, json: Vec::with_capacity(64 + 80 * count) }
+    }
+
+    fn push(&mut self, result: &Result<Acknowledged>) {
+        let json = &mut self.json;
+        json.extend_from_slice(if json.is_empty() { b"{\"offsets\":[" } else { b"," });
         match result {
             Ok(Acknowledged { partition, offset }) => {
                 _ = write!(
@@ -156,25 +198,29 @@ fn respond(results: &[Result<Acknowledged>], encodings: [&Encoding; 2]) -> (u16,
                     error::FORBIDDEN | error::RETRIABLE => *code,
                     _ => error::KAFKA,
                 };
-                status = if code == error::FORBIDDEN { 403 } else { status };
+                self.status = if code == error::FORBIDDEN { 403 } else { self.status };
                 _ = write!(
                     json,
                     r#"{{"partition":null,"offset":null,"error_code":{code},"error":"#
                 );
-                json::push_string(&mut json, message);
+                json::push_string(json, message);
             }
         }
         json.push(b'}');
     }
-    json.push(b']');
-    for (part, encoding) in ["key", "value"].into_iter().zip(encodings) {
-        _ = match encoding {
-            Encoding::Schema(registered) => {
-                write!(json, r#","{part}_schema_id":{}"#, registered.id)
-            }
-            _ => write!(json, r#","{part}_schema_id":null"#),
-        };
+
+    fn finish(self, encodings: [&Encoding; 2]) -> (u16, Vec<u8>) {
+        let Self { status, mut json } = self;
+        json.push(b']');
+        for (part, encoding) in ["key", "value"].into_iter().zip(encodings) {
+            _ = match encoding {
+                Encoding::Schema(registered) => {
+                    write!(json, r#","{part}_schema_id":{}"#, registered.id)
+                }
+                _ => write!(json, r#","{part}_schema_id":null"#),
+            };
+        }
+        json.push(b'}');
+        (status, json)
     }
-    json.push(b'}');
-    (status, json)
 }

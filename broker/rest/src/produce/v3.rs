@@ -1,24 +1,27 @@
 //! `POST /v3/clusters/ID/topics/TOPIC/records`: any number of records, and a report for each, in
 //! their order. Both flow for as long as the caller keeps the request open.
 
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::{pending, ready};
 use std::io::Write;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, stream};
 use ringlane_client::Acknowledged;
-use ringlane_http::{Request, RequestBody, ResponseBody};
-use ringlane_reactor::{Either, LocalFuture, race};
+use ringlane_http::{Progress, Request, ResponseBody};
+use ringlane_reactor::{Either, LocalFuture, Notify, Queue, race};
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use super::backlog::Backlog;
 use super::splitter::Splitter;
-use super::{Encoding, Outgoing};
-use crate::body;
-use crate::budget::Charge;
+use super::{Encoding, Outgoing, PENDING_BYTES_MAX, PENDING_MAX};
+use crate::body::{self, Body};
+use crate::budget::{Account, Charge};
 use crate::caller::Caller;
 use crate::error::{self, Error, Result};
 use crate::json::{self, List, Number};
@@ -26,12 +29,14 @@ use crate::login::Recheck;
 use crate::media::Format;
 use crate::schemas::{Choice, Naming, Wanted};
 use crate::service::Service;
+use crate::writer::Writer;
 
-/// So many records of one request may wait for their acknowledgement, with so many bytes.
-const PENDING_MAX: usize = 2000;
-const PENDING_BYTES_MAX: usize = 2 << 20;
 /// What a record takes beside its bytes, until it is reported.
 const RECORD_OVERHEAD_BYTES: usize = 512;
+/// A client that pauses this long within a body of known length may be waiting for its reports.
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// How long the rest of a stream is read after its last report.
+const DISCARD_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -74,73 +79,136 @@ struct Producing {
     recheck: Recheck,
     topic: String,
     /// `None` at its end, and after an error that ends the stream.
-    body: Option<RequestBody>,
+    body: Option<Body>,
+    /// The body after such an error.
+    unread: Option<Body>,
+    progress: Progress,
+    /// Chosen again for each chunk, because ACLs change.
+    writer: Rc<Writer>,
     splitter: Splitter,
     /// For the bytes of the chunk and of the object that is not complete.
     unparsed: Charge,
     /// With the size of each record.
     reports: VecDeque<(Report, usize)>,
     pending_bytes: usize,
-    is_first: bool,
     /// The schemas of the last key and value, until the next chunk.
     recent: [Option<(Wanted, Encoding)>; 2],
     /// Why the topic was not found, until the next chunk. Each lookup waits for it a while.
     unavailable: Option<Error>,
 }
 
+/// Passes reports from the task that produces to the response.
+struct Outbox {
+    backlog: RefCell<Backlog>,
+    has_ended: Cell<bool>,
+    changed: Notify,
+}
+
 /// Once a record was read, the status is 200, and only the reports tell what became of them.
 pub(crate) async fn produce(
     (service, caller): (Rc<Service>, Rc<Caller>),
-    (request, body): (Request, RequestBody),
+    (request, body): (Request, &mut Option<Body>),
     topic: String,
 ) -> Result<ResponseBody> {
-    // Such a body gets all its reports at once, because its client may not read before it has sent.
-    let is_small =
-        body.remaining().is_some_and(|bytes| bytes <= service.config.body_bytes_max as u64);
-    let (recheck, unparsed) = (Recheck::new(&service, request), service.bytes.take(0)?);
-    let (splitter, reports, pending_bytes, recent, unavailable) = Default::default();
-    let mut producing = Producing {
-        service,
-        caller,
-        recheck,
-        topic,
-        body: Some(body),
-        splitter,
-        unparsed,
-        reports,
-        pending_bytes,
-        is_first: true,
-        recent,
-        unavailable,
-    };
-    // Reading asks a client that has sent `Expect: 100-continue` for its body.
-    if is_small || producing.body.as_ref().is_some_and(RequestBody::is_withheld) {
-        let chunk = body::next_chunk(producing.body.as_mut().expect("it is new")).await;
+    let len_bytes = body.as_ref().and_then(|body| body.raw().remaining());
+    let is_small = len_bytes.is_some_and(|bytes| bytes <= service.config.body_bytes_max as u64);
+    let stream_charge = (!is_small).then(|| caller.accounts.streams.take(1)).transpose()?;
+    let account = caller.accounts.bytes.clone();
+    let body = body.take().expect("nothing has read it");
+    let is_withheld = body.raw().is_withheld();
+    let mut producing = Box::new(Producing::new((service.clone(), caller), (request, body), topic));
+    let mut backlog = Backlog::new(account.force(0));
+    if len_bytes.is_some() {
+        // nginx stops sending a body once its response has begun.
+        let has_ended = loop {
+            match producing.next_reports().await {
+                Some(reports) if reports.is_empty() => break false,
+                Some(reports) => backlog.push(&reports),
+                None => break true,
+            }
+        };
+        producing.discard_unread().await;
+        if has_ended && !backlog.is_compressed() {
+            let all = Vec::from_iter(std::iter::from_fn(|| backlog.pop())).concat();
+            return match all.is_empty() {
+                true => Err(Error::new(error::EMPTY_PAYLOAD, "Payload error. The body is empty.")),
+                false => Ok(ResponseBody::Whole(account.hold(all))),
+            };
+        }
+    } else if is_withheld {
+        // Reading asks a client that has sent `Expect: 100-continue` for its body.
+        let chunk = producing.body.as_mut().expect("it is new").chunk().await;
         producing.take_chunk(chunk).await;
     }
-    if !is_small {
-        let next = |mut producing: Box<Producing>| async {
-            let reports = producing.next_reports().await?;
-            Some((producing.service.bytes.hold(reports), producing))
-        };
-        return Ok(ResponseBody::Stream(Box::pin(stream::unfold(Box::new(producing), next))));
-    }
-    let empty = || Error::new(error::EMPTY_PAYLOAD, "Payload error. The body is empty.");
-    let mut all = producing.next_reports().await.ok_or_else(empty)?;
-    let (service, mut charge) = (producing.service.clone(), producing.service.bytes.force(0));
-    while let Some(reports) = producing.next_reports().await {
-        if let Err(error) = service.bytes.grow(&mut charge, reports.len())
-            && !(producing.body.is_none() && producing.splitter.is_empty())
-        {
-            producing.end_with(error);
+    let outbox = Rc::new(Outbox {
+        backlog: backlog.into(),
+        has_ended: false.into(),
+        changed: Notify::new(),
+    });
+    // A task, so that the body is read also while the client takes no reports.
+    let task = service.reactor.spawn(Queue::Client, Box::pin(producing.fill(outbox.clone())));
+    let next = |(outbox, account, kept): (Rc<Outbox>, Account, _)| async move {
+        let reports = account.hold(outbox.next().await?);
+        Some((reports, (outbox, account, kept)))
+    };
+    let state = (outbox, account, (task, stream_charge));
+    Ok(ResponseBody::Stream(Box::pin(stream::unfold(state, next))))
+}
+
+impl Outbox {
+    async fn next(&self) -> Option<Vec<u8>> {
+        loop {
+            let reports = self.backlog.borrow_mut().pop();
+            if reports.is_some() || self.has_ended.get() {
+                return reports;
+            }
+            self.changed.notified().await;
         }
-        all.extend(reports);
     }
-    Ok(ResponseBody::Whole(service.bytes.hold(all)))
 }
 
 impl Producing {
-    /// Reads and sends records until a report is ready. Returns all that are, or `None` at the end.
+    fn new(
+        (service, caller): (Rc<Service>, Rc<Caller>),
+        (request, body): (Request, Body),
+        topic: String,
+    ) -> Self {
+        Self {
+            recheck: Recheck::new(&service, request),
+            writer: service.writer(&caller.identity, &topic, None),
+            progress: body.progress(),
+            body: Some(body),
+            unread: None,
+            splitter: Splitter::default(),
+            unparsed: caller.accounts.bytes.force(0),
+            reports: VecDeque::new(),
+            pending_bytes: 0,
+            recent: [None, None],
+            unavailable: None,
+            service,
+            caller,
+            topic,
+        }
+    }
+
+    async fn fill(mut self: Box<Self>, outbox: Rc<Outbox>) {
+        while let Some(reports) = self.next_reports().await {
+            outbox.backlog.borrow_mut().push(&reports);
+            outbox.changed.notify_all();
+        }
+        self.discard_unread().await;
+        outbox.has_ended.set(true);
+        outbox.changed.notify_all();
+    }
+
+    async fn discard_unread(&mut self) {
+        if let Some(mut body) = self.unread.take() {
+            Box::pin(body.discard(DISCARD_MAX)).await;
+        }
+    }
+
+    /// Reads and sends records until a report is ready. Returns all that are, none if the client
+    /// pauses, or `None` at the end.
     async fn next_reports(&mut self) -> Option<Vec<u8>> {
         let mut all = loop {
             let has_room =
@@ -152,23 +220,28 @@ impl Producing {
             if body.is_none() && self.reports.is_empty() {
                 return None;
             }
+            let service = &self.service;
             let report = async {
-                match self.reports.front_mut() {
-                    Some((report, _)) => report.await,
-                    None => pending().await,
-                }
+                let Some((report, _)) = self.reports.front_mut() else {
+                    service.reactor.sleep(PAUSE_MAX).await;
+                    return None;
+                };
+                Some(report.await)
             };
             let chunk = async {
-                match body {
-                    Some(body) => body::next_chunk(body).await,
-                    None => pending().await,
+                let Some(body) = body else { return pending().await };
+                match race(service.grace_ended(), body.chunk()).await {
+                    Either::First(error) => Err(error),
+                    Either::Second(chunk) => chunk,
                 }
             };
             match race(report, chunk).await {
-                Either::First(report) => break report,
+                Either::First(Some(report)) => break report,
+                Either::First(None) => return Some(Vec::new()),
                 Either::Second(chunk) => self.take_chunk(chunk).await,
             }
         };
+        self.progress.note();
         self.pop_report();
         while let Some(report) =
             self.reports.front_mut().and_then(|(report, _)| report.now_or_never())
@@ -185,7 +258,7 @@ impl Producing {
 
     async fn take_chunk(&mut self, chunk: Result<Option<Bytes>>) {
         (self.recent, self.unavailable) = Default::default();
-        self.unparsed = self.service.bytes.force(0);
+        self.unparsed.set(0);
         let taken = async {
             let Some(chunk) = chunk? else {
                 self.body = None;
@@ -193,7 +266,9 @@ impl Producing {
                 return self.splitter.is_empty().then_some(()).ok_or_else(cut);
             };
             self.recheck.check(&self.service).await?;
-            self.unparsed = self.service.bytes.take(self.splitter.partial_bytes() + chunk.len())?;
+            self.writer =
+                self.service.writer(&self.caller.identity, &self.topic, Some(self.writer.clone()));
+            self.unparsed.grow(self.splitter.partial_bytes() + chunk.len())?;
             self.splitter.push(chunk);
             Ok(())
         };
@@ -204,17 +279,9 @@ impl Producing {
 
     /// Reports `error` after the records before it, and takes no more.
     fn end_with(&mut self, error: Error) {
-        let (service, body) = (self.service.clone(), self.body.take());
+        self.unread = self.body.take();
         self.splitter = Splitter::default();
-        self.reports.push_back((
-            Box::pin(async move {
-                if let Some(mut body) = body {
-                    body::discard(&service, &mut body).await;
-                }
-                failure(error)
-            }),
-            0,
-        ));
+        self.reports.push_back((Box::pin(ready(failure(error))), 0));
     }
 
     /// Sends the next complete object, and returns whether there was one.
@@ -225,7 +292,7 @@ impl Producing {
         let object = match next {
             _ if len_bytes > bytes_max => Err(body::too_large(bytes_max)),
             Ok(None) => return false,
-            Ok(Some(object)) => Ok(object),
+            Ok(Some(object)) => self.service.check_grace().map(|()| object),
             Err(error) => Err(error),
         };
         match object {
@@ -244,13 +311,11 @@ impl Producing {
     }
 
     async fn send(&mut self, object: Vec<u8>) -> Result<(Report, usize)> {
-        let has_ended = self.body.as_ref().is_none_or(|body| body.remaining() == Some(0));
-        let is_alone = std::mem::take(&mut self.is_first) && has_ended && self.splitter.is_empty();
         let (service, len_bytes) = (self.service.clone(), object.len());
         let record = service.convert(len_bytes, move || json::parse::<Record>(&object)).await?;
         let mut record = record.map_err(|error| Error { code: error::BAD_REQUEST, ..error })?;
         self.unavailable.clone().map_or(Ok(()), Err)?;
-        let topic = super::topic_for(&self.caller, &self.topic).await;
+        let topic = super::topic_for(&self.writer, &self.topic).await;
         let topic = topic.inspect_err(|error| self.unavailable = Some(error.clone()))?;
         let encodings = [
             self.encoding(record.key.as_mut(), true).await?,
@@ -258,19 +323,15 @@ impl Producing {
         ];
         let (own, now_ms) = (encodings.clone(), service.reactor.wall_clock_ms());
         let len_bytes = len_bytes + own.iter().flatten().map(Encoding::added_bytes).sum::<usize>();
-        let outgoing = service.convert(len_bytes, move || record.encode(&own, now_ms)).await??;
-        let len_bytes = outgoing.len_bytes() + RECORD_OVERHEAD_BYTES;
-        let charge = service.bytes.take(len_bytes)?;
+        let mut outgoing =
+            service.convert(len_bytes, move || record.encode(&own, now_ms)).await??;
+        let len_bytes = outgoing.len_bytes();
+        let charge = self.caller.accounts.bytes.take(len_bytes + RECORD_OVERHEAD_BYTES)?;
         let mut report = self.report_head(&outgoing, &encodings);
-        let (caller, delivery) =
-            (self.caller.clone(), super::send(&self.caller, topic.clone(), outgoing).await?);
+        outgoing.place(&self.writer, &topic).await?;
+        let delivery = outgoing.send(&self.writer, &topic.name).await?;
         let report = async move {
-            let (sent, _charge) = (delivery.await, charge);
-            // The later records of a stream may be stored already.
-            let delivered = match is_alone && sent.suspect.is_some() {
-                true => Box::pin(super::settle(&caller, &topic.name, vec![sent])).await.remove(0),
-                false => sent.result,
-            };
+            let (delivered, _charge) = (delivery.await, charge);
             delivered.map_or_else(failure, |Acknowledged { partition, offset }| {
                 _ = write!(report, "\"partition_id\":{partition},\"offset\":{offset}}}\r\n");
                 report
@@ -302,7 +363,7 @@ impl Producing {
     fn report_head(&self, record: &Outgoing, encodings: &[Option<Encoding>; 2]) -> Vec<u8> {
         let (mut json, topic) = (Vec::with_capacity(320), &self.topic);
         json.extend_from_slice(b"{\"error_code\":200,\"cluster_id\":");
-        json::push_string(&mut json, &self.caller.writer.cluster_id().unwrap_or_default());
+        json::push_string(&mut json, &self.writer.client.cluster_id().unwrap_or_default());
         _ = write!(json, ",\"topic_name\":\"{topic}\",");
         if let Some(Ok(time)) = record.timestamp.map(jiff::Timestamp::from_millisecond) {
             _ = write!(json, "\"timestamp\":\"{time}\",");
@@ -312,7 +373,7 @@ impl Producing {
         {
             let format = match encoding {
                 None | Some(Encoding::Missing { .. }) => continue,
-                Some(Encoding::Binary) => Format::Binary,
+                Some(Encoding::Binary | Encoding::PresumedBinary) => Format::Binary,
                 Some(Encoding::Json) => Format::Json,
                 Some(Encoding::String) => Format::String,
                 Some(Encoding::Schema(registered)) => {

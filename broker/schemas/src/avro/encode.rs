@@ -23,21 +23,28 @@ pub(super) fn encode(
     logical: &[Option<Logical>],
     value: &Datum<'_>,
     json_bytes: usize,
-    is_decoded: bool,
+    quoted: QuotedDecimal,
 ) -> Result<Vec<u8>> {
     let budget = Budget::new(MIN_STEPS + json_bytes * STEPS_PER_BYTE);
-    let mut encoder = Encoder { model, logical, is_decoded, out: Vec::new(), budget };
+    let mut encoder = Encoder { model, logical, quoted, out: Vec::new(), budget };
     encoder.value(model.root, value, 0)?;
     check_payload_size(encoder.out.len())?;
     Ok(encoder.out)
+}
+
+/// What a decimal in quotes is, if it looks like digits.
+#[derive(Clone, Copy)]
+pub(crate) enum QuotedDecimal {
+    Digits,
+    Bytes,
+    BytesIfTheyFit,
 }
 
 struct Encoder<'a> {
     model: &'a Model,
     /// Empty inside a default, which is always written as the underlying type.
     logical: &'a [Option<Logical>],
-    /// A decoder wrote the JSON, so a decimal in quotes is bytes, even if those look like digits.
-    is_decoded: bool,
+    quoted: QuotedDecimal,
     out: Vec<u8>,
     budget: Budget,
 }
@@ -72,7 +79,11 @@ impl Encoder<'_> {
     /// Writes a type that may have a logical type.
     fn annotatable(&mut self, id: NodeId, value: &Datum<'_>) -> Result<()> {
         let (node, logical) = (&self.model.nodes[id], self.logical(id));
-        let written_as = logical.filter(|it| !self.is_decoded || it.is_converted(value));
+        let written_as = logical.filter(|logical| match self.quoted {
+            QuotedDecimal::Digits => true,
+            QuotedDecimal::Bytes => logical.is_converted(value),
+            QuotedDecimal::BytesIfTheyFit => !logical.fits_as_bytes(value),
+        });
         let underlying = match written_as.map(|it| it.parse(value)).transpose()?.flatten() {
             Some(converted) => converted,
             None => {

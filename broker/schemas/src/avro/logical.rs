@@ -92,6 +92,12 @@ impl Logical {
         }
     }
 
+    /// Whether `value` is a string whose characters are the bytes of a decimal of this type.
+    pub(super) fn fits_as_bytes(self, value: &Datum<'_>) -> bool {
+        let Self::Decimal(decimal) = self else { return false };
+        value.as_str().is_some_and(|text| fits(decimal, text))
+    }
+
     /// `None` if `value` is not written as this type, but perhaps as the underlying one.
     pub(super) fn parse(self, value: &Datum<'_>) -> Result<Option<Underlying<Vec<u8>>>> {
         let bytes = match (self, value) {
@@ -192,18 +198,21 @@ fn quoted_decimal(decimal: Decimal, text: &str) -> Result<Option<Underlying<Vec<
     if !text.bytes().all(is_numeric) || !text.contains(|c: char| c.is_ascii_digit()) {
         return Ok(None);
     }
-    let has_size = match decimal {
-        Decimal::Scaled { size: Some(size), .. } => size as usize == text.len(),
-        _ => true,
-    };
-    let may_be_bytes = has_size && decimal.decode(text.as_bytes()).is_ok();
-    if has_fraction || (is_digits(unsigned) && !may_be_bytes) {
+    if has_fraction || (is_digits(unsigned) && !fits(decimal, text)) {
         return decimal.encode(text).map(Underlying::Bytes).map(Some);
     }
     Err(invalid!(
         "\"{text:.80}\" could be the digits of a decimal or its bytes: write a number without \
          quotes, such as 12.50"
     ))
+}
+
+fn fits(decimal: Decimal, text: &str) -> bool {
+    let has_size = match decimal {
+        Decimal::Scaled { size: Some(size), .. } => size as usize == text.len(),
+        _ => true,
+    };
+    has_size && decimal.decode(text.as_bytes()).is_ok()
 }
 
 pub(super) fn uuid(text: &[u8]) -> Result<Vec<u8>> {

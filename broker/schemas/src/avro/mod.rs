@@ -17,6 +17,8 @@ mod resolve;
 mod sameness;
 mod validate;
 
+pub(crate) use encode::QuotedDecimal;
+
 use logical::Logical;
 pub use logical::LogicalTypes;
 use model::Model;
@@ -60,8 +62,8 @@ impl Avro {
         compatibility::check(&self.0, &writer.0)
     }
 
-    pub(crate) fn encode(&self, json: &str, is_decoded: bool) -> Result<Vec<u8>> {
-        encode::encode(&self.0, &self.1, &Datum::parse(json)?, json.len(), is_decoded)
+    pub(crate) fn encode(&self, json: &str, quoted: QuotedDecimal) -> Result<Vec<u8>> {
+        encode::encode(&self.0, &self.1, &Datum::parse(json)?, json.len(), quoted)
     }
 
     pub(crate) fn decode(

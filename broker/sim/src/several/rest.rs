@@ -1,14 +1,16 @@
 //! Callers of the REST proxy that send each request to any broker, as a load balancer would.
 //!
 //! Invariants: a record that got an offset stays at that offset, and no record is stored twice. A
-//! read returns what the log has. A group that commits what it has processed skips no record.
+//! read returns what the log has. A group skips no record, whether it commits by hand or
+//! automatically, also if its polls are abandoned and their responses are slow or lost.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
+use std::time::Duration;
 
-use ringlane_reactor::{Rng, join_all};
+use ringlane_reactor::{Reactor, Rng, join_all};
 use serde_json::{Value, json};
 
 use super::Brokers;
@@ -23,6 +25,8 @@ const STRINGS: &str = "application/vnd.kafka.string.v2+json";
 /// Of each caller. It keeps one run short.
 const REQUESTS_MAX: usize = 40;
 const PAUSE_MS_MAX: u64 = 1_000;
+/// client:tulip, for the secured seeds.
+const LOGIN: &str = "Basic Y2xpZW50OnR1bGlw";
 
 fn rng_of(seed: u64) -> Rng {
     Rng::new(seed ^ 0x7265_7374_0000_0000)
@@ -79,6 +83,7 @@ impl Posted {
                 match role {
                     0 => caller.consume().await,
                     1 => caller.read().await,
+                    2 => caller.send_webhooks().await,
                     writer => caller.produce(writer).await,
                 }
             })
@@ -110,18 +115,49 @@ impl Posted {
     }
 }
 
+/// Polls the instance at `path`, reads `rate` bytes a second, and hangs up after `timeout`. Returns
+/// the status and the body, if the whole response has arrived.
+pub(super) async fn poll_with_timeout(
+    reactor: &Reactor,
+    (host, path): (IpAddr, &str),
+    timeout: Duration,
+    rate: Option<u32>,
+) -> Option<(u16, Value)> {
+    let stream = reactor.connect((host, 8082).into()).await.ok()?;
+    let request = format!(
+        "GET {path}/records HTTP/1.1\r\nHost: {host}\r\nAuthorization: {LOGIN}\r\n\
+         Connection: close\r\n\r\n"
+    );
+    stream.write_all(vec![request.into()]).await.ok()?;
+    let mut received = Vec::new();
+    let reading = async {
+        while let Some(chunk) = stream.read().await.ok().filter(|chunk| !chunk.is_empty()) {
+            received.extend_from_slice(&chunk);
+            if let Some(rate) = rate {
+                reactor.sleep(Duration::from_secs(chunk.len() as u64) / rate).await;
+            }
+        }
+    };
+    _ = reactor.timeout(timeout, reading).await;
+    let (head, body) = str::from_utf8(&received).ok()?.split_once("\r\n\r\n")?;
+    Some((head.get(9..12)?.parse().ok()?, serde_json::from_str(body).ok()?))
+}
+
 impl Caller<'_> {
+    async fn next_host(&mut self) -> IpAddr {
+        pause(self.client, &mut self.rng, PAUSE_MS_MAX).await;
+        self.hosts[self.rng.below(self.hosts.len() as u64) as usize]
+    }
+
     /// Each request has a new connection, so that the HTTP client never repeats a poll.
     async fn call(&mut self, method: &str, path: &str, body: Value) -> (u16, Value) {
-        pause(self.client, &mut self.rng, PAUSE_MS_MAX).await;
-        let host = self.hosts[self.rng.below(self.hosts.len() as u64) as usize];
+        let host = self.next_host().await;
         let mut browser = Browser::new(self.client.reactor(), format!("http://{host}:8082"));
-        // client:tulip, for the secured seeds.
-        browser.headers.insert("authorization", "Basic Y2xpZW50OnR1bGlw".into());
+        browser.headers.insert("authorization", LOGIN.into());
         browser.headers.extend([("content-type", STRINGS.into()), ("accept", STRINGS.into())]);
         let (status, response) = browser.call(method, path, &body).await;
         // A broker that lags behind does not know the topic yet.
-        let is_expected = matches!(status, 0 | 200 | 204 | 404 | 429 | 500);
+        let is_expected = matches!(status, 0 | 200 | 204 | 404 | 409 | 429 | 500);
         assert!(is_expected, "rest: {method} {path} returned {status} {response}");
         (status, response)
     }
@@ -146,6 +182,17 @@ impl Caller<'_> {
         }
     }
 
+    async fn send_webhooks(mut self) {
+        for number in self.turns() {
+            let value = json!(1000 + number);
+            let (_, response) =
+                self.call("POST", &format!("/webhooks/{TOPIC}"), value.clone()).await;
+            if let Some(offset) = response["offset"].as_i64() {
+                self.posted.note(offset, &value.to_string());
+            }
+        }
+    }
+
     async fn read(mut self) {
         let mut next = 0;
         for _ in self.turns() {
@@ -159,7 +206,7 @@ impl Caller<'_> {
         }
     }
 
-    /// Creates a new instance after every failure, as the manual says.
+    /// Keeps its instance for as long as that exists.
     async fn consume(mut self) {
         let (mut instance, mut next) = (None, 0);
         for _ in self.turns() {
@@ -167,19 +214,25 @@ impl Caller<'_> {
                 instance = self.subscribe().await;
                 continue;
             };
-            let (200, Value::Array(records)) =
-                self.call("GET", &format!("{path}/records"), Value::Null).await
-            else {
-                self.call("DELETE", &path, Value::Null).await;
-                continue;
-            };
+            // The short ones end while a response is on its way.
+            let timeout_us_max = [4_000, 40_000, 1_500_000, 20_000_000][self.rng.below(4) as usize];
+            let timeout = Duration::from_micros(self.rng.below(timeout_us_max));
+            let target = (self.next_host().await, path.as_str());
+            let records =
+                match poll_with_timeout(self.client.reactor(), target, timeout, None).await {
+                    Some((200, Value::Array(records))) => records,
+                    Some((404, _)) => continue,
+                    _ => Vec::new(),
+                };
             for record in records {
                 let offset = record["offset"].as_i64().expect("an offset");
                 assert!(offset <= next, "rest: the group has skipped from {next} to {offset}");
                 self.posted.note(offset, record["value"].as_str().expect("a string"));
                 next = next.max(offset + 1);
             }
-            self.call("POST", &format!("{path}/offsets"), Value::Null).await;
+            if self.rng.one_in(2) {
+                self.call("POST", &format!("{path}/offsets"), Value::Null).await;
+            }
             instance = Some(path);
         }
     }
@@ -187,7 +240,8 @@ impl Caller<'_> {
     /// Returns the path of a new instance.
     async fn subscribe(&mut self) -> Option<String> {
         let options = json!({
-            "format": "string", "auto.offset.reset": "earliest", "auto.commit.enable": "false",
+            "format": "string", "auto.offset.reset": "earliest",
+            "auto.commit.enable": self.rng.one_in(2),
         });
         let (_, created) = self.call("POST", "/consumers/callers", options).await;
         let path = format!("/consumers/callers/instances/{}", created["instance_id"].as_str()?);

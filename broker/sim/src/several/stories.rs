@@ -49,6 +49,7 @@ mod quotas;
 mod replaced_transaction_coordinator;
 mod replica_returns;
 mod replication_errors;
+mod rest_proxy;
 mod restored_directory;
 mod rolling_restart;
 mod sasl;

@@ -8,7 +8,7 @@ mod mirror;
 mod monitor;
 mod registry;
 mod remote;
-mod rest;
+pub(crate) mod rest;
 mod share;
 
 use ringlane_client::manage::Call;

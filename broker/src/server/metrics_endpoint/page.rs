@@ -232,6 +232,8 @@ families! {
         "Memory that the REST proxy holds for bodies and records.";
     RestResponses: Counter, "rest_responses_total", ["status"],
         "HTTP responses of the REST proxy.";
+    RestShardResponses: Counter, "rest_shard_responses_total", ["shard"],
+        "HTTP responses of the REST proxy, by the shard that has the connection.";
     RegistryAvailable: Gauge, "registry_available", [],
         "1 if the schema registry's last read of _schemas succeeded, else 0.";
     RegistrySubjects: Gauge, "registry_subjects", [], "Subjects, soft-deleted ones included.";

@@ -1,23 +1,35 @@
-//! Runs the REST proxy, and is its way to the brokers and to the audit log.
+//! Runs the REST proxy on each shard, and is its way to the brokers and to the audit log.
 
+use std::future::{pending, ready};
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
 
 use ringlane_client::Dialer;
-use ringlane_reactor::Queue;
-use ringlane_rest::{Config, Host, Identity, Proxy};
+use ringlane_http::http::StatusCode;
+use ringlane_reactor::{AddressReservation, LocalFuture, Queue, race};
+use ringlane_registry::client::Client as RegistryClient;
+use ringlane_rest::{Budgets, Config, Forwarded, Host, Identity, Proxy, Reply};
 use ringlane_service::Sessions;
+use tracing::warn;
 
 use super::{Service, join_address};
+use crate::apis::manage::rest::serve_on_its_shard;
 use crate::config::BrokerConfig;
 use crate::config::http::TLS_LISTENER;
 use crate::connection::delegation;
 use crate::peers;
-use crate::security::{Principal, Session};
-use crate::shard::Shard;
+use crate::security::{Operation, Principal, Resource, Session};
+use crate::server::tasks;
+use crate::shard::{CONTROLLER_SHARD, Shard};
 
+/// Beside those of reads and streams.
 const CONNECTIONS_MAX: usize = 2048;
+const SHARD_CONNECTIONS_MIN: usize = 256;
+/// How long a shutdown waits for the proxy's requests and instances.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Broker {
     shard: Rc<Shard>,
@@ -33,7 +45,41 @@ pub(super) fn takes_certificates(config: &BrokerConfig) -> bool {
         && own.is_some_and(|mode| !mode.eq_ignore_ascii_case("none"))
 }
 
+/// Starts the proxies of all shards, and then holds their registry.
 pub(super) async fn serve(service: Service) -> io::Result<()> {
+    let (shard, config) = (&service.shard, &service.shard.config);
+    let registry = (!config.registry_listener.is_empty())
+        .then(|| service.registry())
+        .transpose()
+        .map_err(io::Error::other)?;
+    shard.rest.registry.replace(registry.as_ref().map(Rc::downgrade).unwrap_or_default());
+    let needs_login = service.cluster().map_or(true, |cluster| cluster.needs_login());
+    let reserved = Arc::new(service.reserve(needs_login).await?);
+    let budgets = Budgets::new(
+        config.rest_body_max_bytes as usize,
+        config.rest_consumers_max as usize,
+        config.rest_readers_max as usize,
+    );
+    let connections_max = CONNECTIONS_MAX + budgets.connections_max();
+    let Service { name, at, second, .. } = service;
+    let listeners = service.listeners.clone();
+    let here = move |shard: &Rc<Shard>| Service {
+        name,
+        at,
+        second,
+        shard: shard.clone(),
+        listeners: listeners.clone(),
+    };
+    // Any shard may have a request's instance, so all proxies exist before one listens.
+    let own = here.clone();
+    let create = move |shard: &Rc<Shard>| ready(create(&own(shard), budgets.clone()));
+    shard.router.call_all(shard, create).await.into_iter().collect::<io::Result<()>>()?;
+    let listen = move |shard: &Rc<Shard>| ready(listen(&here(shard), &reserved, connections_max));
+    shard.router.call_all(shard, listen).await.into_iter().collect::<io::Result<()>>()?;
+    pending().await
+}
+
+fn create(service: &Service, budgets: Budgets) -> io::Result<()> {
     let (shard, name) = (&service.shard, service.shard.config.inter_broker_listener());
     let own = service.listeners.iter().find(|listener| listener.name == name);
     let own = own.ok_or_else(|| io::Error::other(format!("the listener {name} is not open")))?;
@@ -46,24 +92,60 @@ pub(super) async fn serve(service: Service) -> io::Result<()> {
     let address = join_address(&own.advertised_host, own.advertised_port);
     let mut config = Config::new(shard.broker().0, address, service.guard());
     config.sessions = service.cluster().ok().map(Sessions::new);
-    if !shard.config.registry_listener.is_empty() {
-        config.registry = Some(service.registry().map_err(io::Error::other)?);
-    }
     config.takes_certificates = takes_certificates(&shard.config);
     config.creates_topics = shard.config.auto_create_topics_enable;
     config.body_bytes_max = shard.config.rest_body_max_bytes as usize;
-    config.consumers_max = shard.config.rest_consumers_max as usize;
-    config.readers_max = shard.config.rest_readers_max as usize;
+    config.budgets = Some(budgets);
+    let origins = shard.config.rest_allowed_origins.split(',').map(str::trim);
+    config.allowed_origins = origins.filter(|origin| !origin.is_empty()).map(Into::into).collect();
+    config.advertised_url =
+        Some(shard.config.rest_advertised_url.clone()).filter(|url| !url.is_empty());
 
-    let needs_login = config.sessions.as_ref().is_none_or(|of| of.cluster().needs_login());
-    let (listener, mut server) = service.listen(needs_login).await.map_err(io::Error::other)?;
-    // Its requests are clients' records, and the background queue may get only a tenth of a core.
-    (server.connections_max, server.queue) = (CONNECTIONS_MAX + config.readers_max, Queue::Client);
     let proxy = Rc::new(Proxy::new(&shard.reactor, Box::new(broker), config));
-    shard.rest.replace(Rc::downgrade(&proxy));
-    let handler = Box::new(move |request| proxy.clone().handle(request));
-    ringlane_http::serve_streaming(&shard.reactor, listener, server, handler).await;
+    shard.rest.proxy.replace(Rc::downgrade(&proxy));
+    let closing = shard.lifecycle.closing.notified();
+    let holding = async move {
+        closing.await;
+        drop(proxy);
+    };
+    tasks::keep_until_exit(shard, shard.reactor.spawn(Queue::Background, holding));
     Ok(())
+}
+
+fn listen(
+    service: &Service,
+    reserved: &AddressReservation,
+    connections_max: usize,
+) -> io::Result<()> {
+    let shard = &service.shard;
+    let Some(proxy) = shard.rest.proxy() else { return Ok(()) };
+    let mut server = service.server_config();
+    // The kernel deals connections by a hash, so a shard may get more than its share.
+    let share = 2 * connections_max / usize::from(shard.reactor.shard_count());
+    server.connections_max = share.clamp(SHARD_CONNECTIONS_MIN, connections_max);
+    // Its requests are clients' records, and the background queue may get only a tenth of a core.
+    server.queue = Queue::Client;
+    let serving = proxy.listen(service.listen_on(reserved)?, server);
+    let closing = shard.lifecycle.closing.notified();
+    let serving = async move {
+        race(serving, closing).await;
+    };
+    tasks::keep_until_exit(shard, shard.reactor.spawn(Queue::Client, serving));
+    Ok(())
+}
+
+/// Finishes the requests in progress, and has the instances leave their groups.
+pub(in crate::server) async fn stop(shard: &Rc<Shard>) {
+    if shard.config.rest_listener.is_empty() {
+        return;
+    }
+    let stop = |shard: &Rc<Shard>| {
+        let (reactor, proxy) = (shard.reactor.clone(), shard.rest.proxy());
+        async move { reactor.timeout(STOP_TIMEOUT, proxy?.stop()).await.err() }
+    };
+    if shard.router.call_all(shard, stop).await.iter().any(Option::is_some) {
+        warn!("the REST proxy still has requests after {STOP_TIMEOUT:?}; they get no response");
+    }
 }
 
 impl Host for Broker {
@@ -98,6 +180,49 @@ impl Host for Broker {
     fn principal_of(&self, subject: &str) -> Option<String> {
         let user = self.shard.transport.acceptor(TLS_LISTENER)?.context().user_of(subject)?;
         Some(Principal::user(&user).as_str().to_owned())
+    }
+
+    fn may_share_producer(&self, caller: &Identity, shared: SocketAddr, topic: &str) -> bool {
+        let authorizer = &self.shard.authorizer;
+        let may_write_from = |address| {
+            let session = Session { address, ..delegation::session_of(&self.shard, caller) };
+            let allowed = authorizer.allowed(&session, Resource::topic(topic));
+            allowed.contains(Operation::Write) && allowed.contains(Operation::Describe)
+        };
+        self.shard.image.current().topic(topic).is_some()
+            && (!authorizer.is_enabled()
+                || may_write_from(caller.address) && may_write_from(shared))
+    }
+
+    fn registry_for(&self, caller: &Identity) -> Option<RegistryClient> {
+        if self.shard.config.registry_listener.is_empty() {
+            return None;
+        }
+        let (shard, caller) = (self.shard.clone(), caller.clone());
+        Some(RegistryClient::in_process(Rc::new(move |request| {
+            let (shard, Identity { principal, address, .. }) = (shard.clone(), caller.clone());
+            let handle = move |shard: &Rc<Shard>| {
+                let registry = shard.rest.registry.borrow().upgrade();
+                async move { Some(registry?.handle_for(request, principal, address).await) }
+            };
+            Box::pin(async move {
+                shard.router.call(&shard, CONTROLLER_SHARD, handle).await.unwrap_or_else(|| {
+                    let status = StatusCode::SERVICE_UNAVAILABLE;
+                    ringlane_http::response(status, ringlane_http::TEXT, "the broker is stopping")
+                })
+            })
+        })))
+    }
+
+    fn pass_to_shard(
+        &self,
+        call: Box<Forwarded>,
+    ) -> Result<LocalFuture<'static, Option<Reply>>, Box<Forwarded>> {
+        let reactor = &self.shard.reactor;
+        if call.shard(reactor.shard_count()) == reactor.shard().0 {
+            return Err(call);
+        }
+        Ok(Box::pin(serve_on_its_shard(self.shard.clone(), *call)))
     }
 
     fn audit_login(&self, caller: &Identity, mechanism: &'static str) {

@@ -86,8 +86,13 @@ fn dialed_listeners(config: &BrokerConfig) -> Vec<String> {
 /// Loads the keys of the HTTP services. Returns the task that loads renewed files.
 pub(crate) async fn start_https(shard: &Rc<Shard>) -> Result<Task<()>, String> {
     let keys = Keys::load(shard, TLS_LISTENER, Some(String::new())).await?;
-    let dialer = Err("it serves only HTTP".to_owned());
-    shard.transport.add(TLS_LISTENER, Some(keys.context.clone()), dialer);
+    let context = keys.context.clone();
+    let add = move |shard: &Rc<Shard>| {
+        let dialer = Err("it serves only HTTP".to_owned());
+        shard.transport.add(TLS_LISTENER, Some(context.clone()), dialer);
+        std::future::ready(())
+    };
+    shard.router.call_all(shard, add).await;
     Ok(shard.reactor.spawn(Queue::Background, keys.watch(shard.clone())))
 }
 

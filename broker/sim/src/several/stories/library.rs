@@ -15,11 +15,11 @@ use super::TOPIC;
 use crate::several::Brokers;
 use crate::several::browser::{self, Browser};
 
-const GROUP: &str = "billing";
-const SECOND: Duration = Duration::from_secs(1);
+pub(super) const GROUP: &str = "billing";
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 /// Runs `test` against one broker with one shard, whose topic has `partitions`.
-fn run(partitions: i32, test: impl AsyncFnOnce(&Client, String) + 'static) {
+pub(super) fn run(partitions: i32, test: impl AsyncFnOnce(&Client, String) + 'static) {
     let mut brokers = Brokers::new(Options::seed(1), 1);
     brokers.set_shards(1, 1);
     brokers.set("ringlane.rest.listener=0.0.0.0:8082");
@@ -42,7 +42,7 @@ fn other(client: &Client) -> Client {
 }
 
 /// Appends `count` batches with one record of `len` bytes.
-async fn fill(client: &Client, partition: i32, count: usize, len: usize) {
+pub(super) async fn fill(client: &Client, partition: i32, count: usize, len: usize) {
     let config = ProducerConfig { batch_bytes: 1, ..Default::default() };
     let producer = Producer::new(&other(client), config);
     let value = vec![b'x'; len];
@@ -59,7 +59,7 @@ async fn recreate(client: &Client, partitions: i32) {
     admin.create_topic(&NewTopic::new(TOPIC, partitions)).await.unwrap();
 }
 
-async fn committed(client: &Client) -> Vec<(i32, i64)> {
+pub(super) async fn committed(client: &Client) -> Vec<(i32, i64)> {
     let offsets = Committer::new(&other(client), GROUP).fetch(None).await.unwrap();
     offsets.iter().map(|at| (at.partition, at.offset)).collect()
 }
@@ -162,7 +162,7 @@ fn a_member_commits_its_seek_and_keeps_its_pause_over_a_rebalance() {
 }
 
 /// Returns a caller whose base is a new consumer instance that has subscribed to the topic.
-async fn subscribe(client: &Client, host: &str, reset: &str) -> Browser {
+pub(super) async fn subscribe(client: &Client, host: &str, reset: &str) -> Browser {
     let mut caller =
         Browser::new(client.reactor(), format!("http://{host}:8082/consumers/{GROUP}"));
     let options = json!({ "name": "one", "format": "binary", "auto.offset.reset": reset });
@@ -173,7 +173,7 @@ async fn subscribe(client: &Client, host: &str, reset: &str) -> Browser {
 }
 
 /// Polls `count` times, and returns the partition and offset of each record.
-async fn poll(caller: &Browser, count: usize) -> Vec<(i64, i64)> {
+pub(super) async fn poll(caller: &Browser, count: usize) -> Vec<(i64, i64)> {
     let mut records = Vec::new();
     for _ in 0..count {
         let (status, body) = caller.call("GET", "/records?max_bytes=500000", &Value::Null).await;

@@ -1,0 +1,65 @@
+//! Consumer instances of the REST proxy, with callers that are slow or hang up, and topics that
+//! change.
+
+use ringlane_client::{Admin, NewTopic, Producer, ProducerConfig, ProducerRecord};
+use serde_json::{Value, json};
+
+use super::TOPIC;
+use super::library::{GROUP, SECOND, committed, fill, poll, run, subscribe};
+use crate::several::browser::Browser;
+use crate::several::rest::poll_with_timeout;
+
+const INSTANCE: &str = "/consumers/billing/instances/one";
+
+#[test]
+fn a_response_counts_once_it_has_arrived_however_long_that_takes() {
+    run(1, async |client, host| {
+        fill(client, 0, 1, 400_000).await;
+        let caller = subscribe(client, &host, "earliest").await;
+        let target = (host.parse().unwrap(), INSTANCE);
+        let read =
+            |seconds| poll_with_timeout(client.reactor(), target, SECOND * seconds, Some(5000));
+        assert_eq!(read(20).await, None);
+        assert_eq!(caller.call("POST", "/offsets", &Value::Null).await.0, 200);
+        assert_eq!(committed(client).await, [(0, 0)]);
+        assert_eq!(read(150).await.expect("the whole response").1[0]["offset"], 0);
+        assert_eq!(poll(&caller, 1).await, []);
+        assert_eq!(committed(client).await, [(0, 1)]);
+    });
+}
+
+#[test]
+fn an_instance_reads_topics_that_appear_from_their_start() {
+    run(1, async |client, host| {
+        let leader = subscribe(client, &host, "latest").await;
+        poll(&leader, 1).await;
+        let mut follower =
+            Browser::new(client.reactor(), format!("http://{host}:8082/consumers/{GROUP}"));
+        follower.call("POST", "", &json!({ "name": "two" })).await;
+        follower.base += "/instances/two";
+        follower.call("POST", "/subscription", &json!({ "topics": ["refunds"] })).await;
+        assert_eq!(poll(&follower, 3).await, []);
+        Admin::new(client).create_topic(&NewTopic::new("refunds", 1)).await.unwrap();
+        let producer = Producer::new(client, ProducerConfig::default());
+        producer.send("refunds", None, &ProducerRecord::default()).await.unwrap().await.unwrap();
+        assert_eq!(poll(&follower, 12).await, [(0, 0)]);
+    });
+}
+
+#[test]
+fn a_commit_fails_if_a_rebalance_has_taken_records_of_the_last_poll() {
+    run(2, async |client, host| {
+        fill(client, 0, 1, 1).await;
+        fill(client, 1, 1, 1).await;
+        let first = subscribe(client, &host, "earliest").await;
+        assert_eq!(poll(&first, 1).await.len(), 2);
+        let mut second =
+            Browser::new(client.reactor(), format!("http://{host}:8082/consumers/{GROUP}"));
+        second.call("POST", "", &json!({ "name": "two" })).await;
+        second.base += "/instances/two";
+        second.call("POST", "/subscription", &json!({ "topics": [TOPIC] })).await;
+        second.get("/records").await;
+        client.reactor().sleep(SECOND * 10).await;
+        assert_eq!(first.call("POST", "/offsets", &Value::Null).await.1["error_code"], 40903);
+    });
+}

@@ -64,13 +64,13 @@ pub(super) fn hosts(text: &str) -> Result<(), String> {
 /// a browser adds its user's password or certificate to the requests of any page.
 pub(super) fn origins(text: &str) -> Result<(), &'static str> {
     let is_origin = |origin: &str| {
-        let origin = origin.replacen("://*.", "://", 1);
-        path_of(&origin).is_some_and(|path| path.is_empty())
+        let has_domain = origin.split_once("://*.").is_none_or(|(_, domain)| domain.contains('.'));
+        has_domain && path_of(&origin.replacen("://*.", "://", 1)).is_some_and(str::is_empty)
     };
     if text.split(',').map(str::trim).filter(|origin| !origin.is_empty()).all(is_origin) {
         return Ok(());
     }
-    Err("must be origins with a scheme and without a path, such as \
+    Err("must be origins of http or https without a path, such as \
          https://shop.example.com,https://*.example.com:8443")
 }
 
@@ -94,7 +94,8 @@ fn path_of(url: &str) -> Option<&str> {
 #[test]
 fn an_origin_names_its_scheme_and_its_domain() {
     assert_eq!(origins("https://a.test/, http://*.b.test:81,http://[::1]:1,"), Ok(()));
-    for wrong in ["*", "null", "a.test", "https://*", "https://a.test/page", "https://a*.test"] {
+    for wrong in ["*", "null", "a.test", "https://*.com", "https://a.test/page", "https://a*.test"]
+    {
         assert!(origins(wrong).is_err(), "{wrong}");
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use flate2::write::MultiGzDecoder;
-use ringlane_http::http::header::CONTENT_ENCODING;
+use ringlane_http::http::header::{CONTENT_ENCODING, HeaderName, TRANSFER_ENCODING};
 use ringlane_http::{Progress, Request, RequestBody};
 use ringlane_reactor::Reactor;
 
@@ -33,6 +33,22 @@ pub(crate) fn too_large(bytes_max: usize) -> Error {
     Error::new(error::TOO_LARGE, format!("The request is larger than {bytes_max} bytes."))
 }
 
+/// The server removes only the transfer coding `chunked`.
+pub(crate) fn check_transfer_coding(request: &Request) -> Result<()> {
+    match codings(request, TRANSFER_ENCODING).all(|coding| coding == "chunked") {
+        true => Ok(()),
+        false => Err(Error::new(error::NOT_IMPLEMENTED, "Name compression in Content-Encoding.")),
+    }
+}
+
+fn codings(request: &Request, name: HeaderName) -> impl Iterator<Item = String> {
+    let lists =
+        request.headers().get_all(name).into_iter().map(|list| list.to_str().unwrap_or("?"));
+    let all =
+        lists.flat_map(|list| list.split(',')).map(|coding| coding.trim().to_ascii_lowercase());
+    all.filter(|coding| !matches!(coding.as_str(), "" | "identity"))
+}
+
 impl Body {
     pub(crate) fn new(reactor: &Reactor, raw: RequestBody) -> Self {
         Self { reactor: reactor.clone(), raw, gzip: None }
@@ -40,11 +56,9 @@ impl Body {
 
     /// Makes it decompress as `request` says. After an error, it can still be read as it is.
     pub(crate) fn decode(&mut self, request: &Request) -> Result<()> {
-        let values = request.headers().get_all(CONTENT_ENCODING).into_iter();
-        let mut codings = values
-            .map(|value| String::from_utf8_lossy(value.as_bytes()).trim().to_ascii_lowercase())
-            // Some senders name their character set here.
-            .filter(|coding| !matches!(coding.as_str(), "" | "identity" | "utf-8" | "utf8"));
+        // Some senders name their character set here.
+        let mut codings = codings(request, CONTENT_ENCODING)
+            .filter(|coding| !matches!(coding.as_str(), "utf-8" | "utf8"));
         match (codings.next().as_deref(), codings.next()) {
             (None, _) => {}
             _ if self.raw.remaining() == Some(0) => {}

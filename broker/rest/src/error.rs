@@ -31,6 +31,7 @@ pub(crate) const INVALID_SCHEMA: u32 = 42205;
 pub(crate) const EMPTY_PAYLOAD: u32 = 42206;
 pub(crate) const SERIALIZATION: u32 = 42207;
 pub(crate) const TOO_MANY: u32 = 429;
+pub(crate) const NOT_IMPLEMENTED: u32 = 501;
 pub(crate) const KAFKA: u32 = 50002;
 pub(crate) const RETRIABLE: u32 = 50003;
 

@@ -13,7 +13,7 @@ use ringlane_registry::client::escape;
 use ringlane_service::{Rejection, forwarded, public_authority};
 use serde_json::json;
 
-use crate::body::Body;
+use crate::body::{self, Body};
 use crate::call::{Forwarded, Operation, Reply};
 use crate::caller::Caller;
 use crate::consumers::Instances;
@@ -154,8 +154,10 @@ impl Proxy {
         let path = Vec::from_iter(segments.iter().map(String::as_str));
         let is_preflight = has_allowed_origin && cors::is_preflight(&request);
         // A health check may lack Host, and the response says nothing about the cluster.
+        // A webhook whose URL lacks its path must not seem to succeed.
         if path.is_empty()
             && !is_preflight
+            && body.as_ref().is_some_and(|body| body.raw().remaining() == Some(0))
             && matches!(request.method().as_str(), "GET" | "HEAD" | "POST" | "OPTIONS")
         {
             return Ok(respond(
@@ -176,6 +178,15 @@ impl Proxy {
             cors::permit(&request, response.headers_mut());
             return Ok(response);
         }
+        // The guard lets other sites link here, but a poll consumes records.
+        let site = request.headers().get("sec-fetch-site");
+        if !has_allowed_origin
+            && path.first() == Some(&"consumers")
+            && site.is_some_and(|site| site == "cross-site" || site == "same-site")
+        {
+            return Err(forbidden(Rejection::Origin));
+        }
+        body::check_transfer_coding(&request)?;
         let media_type = media_type?;
         if request.method() == "GET" && path == ["openapi.json"] {
             return Ok(respond(200, media::JSON, ResponseBody::Whole(OPENAPI.into())));
@@ -204,6 +215,8 @@ impl Proxy {
                     produce::v3::produce((service.clone(), caller), (request, body), topic);
                 Ok(respond(200, media::JSON, Box::pin(reports).await?))
             }
+            // Some senders try the URL before they accept it.
+            ("HEAD", ["webhooks", _]) => Ok(whole(200, Vec::new())),
             ("POST" | "PUT", ["webhooks", topic]) => {
                 let stored =
                     produce::webhook::produce((service, &caller), (&request, unread), topic);

@@ -123,6 +123,9 @@ def webhooks(proxy):
          ([base64.b64decode(first[part]["data"]) for part in ("key", "value")], sorted(header["name"] for header in first["headers"])),
          ([b"7", b"a=\xff"], ["content-type", "x-delivery", "x-event"]))
     same("an empty body is no tombstone", empty["value"]["data"], "")
+    strays = [proxy.text("/", body="x"), proxy.text("/webhooks/hooks", "-H", "Transfer-Encoding: gzip, chunked", body="x"),
+              proxy.text("/consumers/g/instances/c/records", "-H", "Sec-Fetch-Site: cross-site", "-H", "Sec-Fetch-Dest: document")]
+    same("a URL without a path, a transfer coding and another site's link are refused", [status for status, _ in strays], [404, 501, 403])
     failures = [("hooks?headers=authorization", b"x"), ("missing", b"x"), ("hooks", b"x" * 1_500_000), ("hooks?partition=1", b"x")]
     same("a webhook that is not stored gets a status of failure",
          ([post(proxy, f"/webhooks/{target}", body, headers)[0] for target, body in failures], end(proxy, "hooks")), ([400, 404, 413, 404], 2))

@@ -16,23 +16,17 @@ use crate::service::Service;
 
 const PARAMETERS: [&str; 4] = ["key", "key_header", "headers", "partition"];
 
-/// A header whose name has one of these parts may hold a credential. A signature is none: it fits
-/// only its own body, and a consumer needs it to check that.
-const CREDENTIAL_PARTS: [&str; 13] = [
-    "authorization",
-    "authentication",
-    "cookie",
-    "token",
-    "secret",
-    "password",
-    "passwd",
-    "credential",
-    "session",
-    "apikey",
-    "accesskey",
-    "jwt",
-    "assertion",
-];
+/// A header whose name has one of these parts, or one of these words, may hold a credential. A
+/// signature is none: it fits only its own body, and a consumer needs it to check that.
+const CREDENTIAL_PARTS: &str = "authorization authentication cookie token secret passw passphrase \
+    credential session jwt assertion verifhash apikey accesskey authkey privatekey applicationkey \
+    subscriptionkey functionskey webhookkey";
+const CREDENTIAL_WORDS: &str = "auth oauth oidc sas bearer pass pwd";
+/// These only look like credentials.
+const HARMLESS_PARTS: &str = "idempotency paypal-auth-algo";
+/// A pattern leaves out a name that ends so. Keys and URLs can hold secrets, and the framing is not
+/// that of the value.
+const EXPLICIT_ENDS: &str = "key uri url referer content-length transfer-encoding";
 
 /// Returns the body of the response. Senders look only at the status, so a failure is an error.
 pub(crate) async fn produce(
@@ -62,20 +56,23 @@ fn describe(query: &Query, headers: &HeaderMap, is_decoded: bool) -> Result<Outg
         (None, Some(name)) => headers.get(header_name(name)?).map(|value| value.as_bytes().into()),
         (key, None) => key.map(Vec::from),
     };
+    if query.get("key").is_some_and(|key| key.contains(char::REPLACEMENT_CHARACTER)) {
+        return Err(Error::new(error::BAD_REQUEST, "The key is not UTF-8."));
+    }
     let lists = query.iter().filter(|(name, _)| *name == "headers");
     let patterns = lists.flat_map(|(_, list)| list.split(',')).map(str::trim);
     let mut names = Vec::new();
     let mut prefixes = Vec::new();
     for pattern in patterns.filter(|pattern| !pattern.is_empty()) {
         match pattern.strip_suffix('*') {
-            Some(prefix) => prefixes.push(prefix.to_ascii_lowercase()),
-            None => names.push(header_name(pattern)?),
+            Some(prefix) if !prefix.contains('*') => prefixes.push(prefix.to_ascii_lowercase()),
+            _ => names.push(header_name(pattern)?),
         }
     }
     let is_chosen = |name: &HeaderName| match name {
         _ if name == CONTENT_ENCODING => !is_decoded,
         _ if names.contains(name) => true,
-        _ => prefixes.iter().any(|own| name.as_str().starts_with(own)) && !is_credential(name),
+        _ => prefixes.iter().any(|own| name.as_str().starts_with(own)) && suits_pattern(name),
     };
     let chosen = headers.iter().filter(|(name, _)| is_chosen(name));
     Ok(Outgoing {
@@ -91,6 +88,7 @@ fn describe(query: &Query, headers: &HeaderMap, is_decoded: bool) -> Result<Outg
 fn header_name(text: &str) -> Result<HeaderName> {
     let wrong = |problem| Error::new(error::BAD_REQUEST, format!("\"{text:.80}\" {problem}"));
     match text.trim().parse() {
+        _ if text.contains('*') => Err(wrong("may have * only at its end, and only in headers.")),
         Ok(name) if is_credential(&name) => {
             Err(wrong("may hold a credential, and is never stored."))
         }
@@ -98,10 +96,17 @@ fn header_name(text: &str) -> Result<HeaderName> {
     }
 }
 
+fn suits_pattern(name: &HeaderName) -> bool {
+    !is_credential(name) && !EXPLICIT_ENDS.split(' ').any(|end| name.as_str().ends_with(end))
+}
+
 fn is_credential(name: &HeaderName) -> bool {
-    let joined = name.as_str().replace(['-', '_'], "");
-    CREDENTIAL_PARTS.iter().any(|part| joined.contains(part))
-        || name.as_str().split(['-', '_']).any(|word| word == "auth")
+    let name = name.as_str();
+    let joined = name.replace(['-', '_'], "");
+    let is_word = |word| CREDENTIAL_WORDS.split(' ').any(|known| known == word);
+    (CREDENTIAL_PARTS.split(' ').any(|part| joined.contains(part))
+        || name.split(['-', '_']).any(is_word))
+        && !HARMLESS_PARTS.split(' ').any(|part| name.contains(part))
 }
 
 #[cfg(test)]
@@ -120,6 +125,11 @@ mod tests {
             ("x-gitlab-token", "hidden"),
             ("x-api-key", "hidden"),
             ("x-auth-key", "hidden"),
+            ("x-functions-key", "hidden"),
+            ("x-other-key", "named"),
+            ("x-amzn-oidc-data", "hidden"),
+            ("x-original-uri", "hidden"),
+            ("content-length", "25"),
             ("content-encoding", "gzip"),
         ] {
             headers.append(name, value.parse().unwrap());
@@ -135,7 +145,11 @@ mod tests {
         assert_eq!(describe_with("own=1").unwrap(), "");
         assert_eq!(describe_with("key=a&headers=X-Event,absent").unwrap(), "a push tag");
         assert_eq!(describe_with("key_header=X-Event&headers=x-hub-*").unwrap(), "push sum");
-        assert!(describe_with("key=a&key_header=x-event").is_err());
+        let named = "key_header=I-Twilio-Idempotency-Token&headers=x-other-key";
+        assert_eq!(describe_with(named).unwrap(), "named");
+        for wrong in ["key=a&key_header=x-event", "headers=x-*-event", "key=%FF"] {
+            assert!(describe_with(wrong).is_err(), "{wrong}");
+        }
     }
 
     #[test]

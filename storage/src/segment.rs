@@ -113,8 +113,8 @@ pub(crate) struct Segment {
     writeout_end: u32,
     /// Space up to here is reserved: see `write_buffer/reserve.rs`.
     reserved: u64,
-    /// Its length when the file last had no space beyond that.
-    trimmed_len: u64,
+    /// Whether it has got batches since its file last had no space beyond them.
+    has_grown: bool,
     /// Open while the segment is appended to, and while index entries wait in memory.
     pub(crate) files: Option<Files>,
     /// The known damage, in order of its position.
@@ -143,7 +143,7 @@ impl Segment {
             bytes_since_index_entry: 0,
             writeout_end: 0,
             reserved: 0,
-            trimmed_len: 0,
+            has_grown: false,
             files: Some(files),
             damage: Vec::new(),
         }
@@ -176,7 +176,7 @@ impl Segment {
             bytes_since_index_entry: 0,
             writeout_end: 0,
             reserved: 0,
-            trimmed_len: len,
+            has_grown: false,
             files: None,
             damage: Vec::new(),
         }

@@ -323,6 +323,7 @@ impl Segment {
         }
         self.bytes_since_index_entry += batch.len;
         self.len += batch.len;
+        self.has_grown = true;
     }
 
     /// Adds the largest timestamp to the time index, if it is new.
@@ -381,7 +382,7 @@ impl Segment {
     /// Returns the file, if it may have space after its last batch. XFS preallocates for a file
     /// that grows, and never takes that back once any process has reserved space in the file.
     pub(crate) fn unused_space(&self) -> Option<&File> {
-        let has_grown = self.len > self.trimmed_len && self.len >= PREALLOCATED_BYTES_MIN;
+        let has_grown = self.has_grown && self.len >= PREALLOCATED_BYTES_MIN;
         self.files
             .as_ref()
             .filter(|_| self.reserved > self.len || has_grown)
@@ -390,7 +391,7 @@ impl Segment {
 
     /// Notes that the file was truncated to its batches.
     pub(crate) fn space_released(&mut self) {
-        (self.reserved, self.trimmed_len) = (0, self.len);
+        (self.reserved, self.has_grown) = (0, false);
     }
 
     /// Returns whether index entries wait in memory.

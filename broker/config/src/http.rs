@@ -94,8 +94,8 @@ fn path_of(url: &str) -> Option<&str> {
 #[test]
 fn an_origin_names_its_scheme_and_its_domain() {
     assert_eq!(origins("https://a.test/, http://*.b.test:81,http://[::1]:1,"), Ok(()));
-    for wrong in ["*", "null", "a.test", "https://*.com", "https://a.test/page", "https://a*.test"]
-    {
+    let wildcards = ["*", "https://*", "https://*.com", "https://a*.test"];
+    for wrong in wildcards.into_iter().chain(["null", "a.test", "https://a.test/page"]) {
         assert!(origins(wrong).is_err(), "{wrong}");
     }
 }

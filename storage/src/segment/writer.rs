@@ -494,4 +494,27 @@ mod tests {
             assert_eq!(file.unwrap().len().unwrap(), batch.len() as u64);
         });
     }
+
+    #[test]
+    fn a_large_segment_that_has_grown_is_trimmed_once_although_it_reserved_nothing() {
+        let mut simulation = Simulation::new(Options::seed(1));
+        let host = simulation.host("broker", IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)), 1);
+        simulation.block_on(host, |reactor| async move {
+            let (disk, dir) = (reactor.disk(), Path::new("/orders-0"));
+            disk.create_dir_all(dir).await.unwrap();
+            let open = Files::open(&disk, dir, Offset(0), OpenOptions::CREATE_EMPTY);
+            let mut segment = Segment::new(Offset(0), open.await.unwrap(), 0);
+            let mut grow = |offset| {
+                let (position, len) = (segment.len, PREALLOCATED_BYTES_MIN / 2);
+                let (last, max_timestamp) = (Offset(offset), TimestampMs(1));
+                let (base, epoch) = (last, ringlane_batch::LeaderEpoch(0));
+                segment
+                    .note(&Located { position, len, base, last, epoch, max_timestamp }, u32::MAX);
+                segment.unused_space().is_some()
+            };
+            assert_eq!([grow(0), grow(1)], [false, true]);
+            segment.space_released();
+            assert!(segment.unused_space().is_none());
+        });
+    }
 }

@@ -27,6 +27,7 @@ struct Gzip {
     decoder: MultiGzDecoder<Vec<u8>>,
     /// What the decoder has not taken yet.
     input: Bytes,
+    has_begun: bool,
 }
 
 pub(crate) fn too_large(bytes_max: usize) -> Error {
@@ -37,7 +38,10 @@ pub(crate) fn too_large(bytes_max: usize) -> Error {
 pub(crate) fn check_transfer_coding(request: &Request) -> Result<()> {
     match codings(request, TRANSFER_ENCODING).all(|coding| coding == "chunked") {
         true => Ok(()),
-        false => Err(Error::new(error::NOT_IMPLEMENTED, "Name compression in Content-Encoding.")),
+        false => Err(Error::new(
+            error::NOT_IMPLEMENTED,
+            "Transfer-Encoding can only be chunked. For a compressed body, use Content-Encoding.",
+        )),
     }
 }
 
@@ -64,7 +68,7 @@ impl Body {
             _ if self.raw.remaining() == Some(0) => {}
             (Some("gzip" | "x-gzip"), None) => {
                 let decoder = MultiGzDecoder::new(Vec::new());
-                self.gzip = Some(Box::new(Gzip { decoder, input: Bytes::new() }));
+                self.gzip = Some(Box::new(Gzip { decoder, input: Bytes::new(), has_begun: false }));
             }
             (Some(coding), _) => {
                 let problem = format!("Content-Encoding {coding:.40} is not supported. Use gzip.");
@@ -97,11 +101,15 @@ impl Body {
             self.reactor.yield_if_due().await;
             if gzip.input.is_empty() {
                 let Some(input) = self.raw.chunk().await.map_err(broken)? else {
-                    gzip.decoder.try_finish().map_err(corrupt)?;
+                    // An empty body is empty whether it has a length or comes in chunks.
+                    if gzip.has_begun {
+                        gzip.decoder.try_finish().map_err(corrupt)?;
+                    }
                     let last = std::mem::take(gzip.decoder.get_mut());
                     self.gzip = None;
                     return Ok((!last.is_empty()).then(|| last.into()));
                 };
+                gzip.has_begun |= !input.is_empty();
                 gzip.input = input;
             }
             let output = gzip.inflate().map_err(corrupt)?;

@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use ringlane_client::murmur2;
+use ringlane_client::{Throttles, murmur2};
 
 use crate::error::{self, Error, Result};
 
@@ -29,6 +29,8 @@ pub struct Budgets {
     pub(crate) readers: Arc<Budget>,
     consumers: Arc<Budget>,
     streams: Arc<Budget>,
+    /// A quota slows all producers of a principal, on whichever shard.
+    pub(crate) throttles: Throttles,
 }
 
 /// One caller's part of each budget.
@@ -76,6 +78,7 @@ impl Budgets {
             readers: Budget::new(readers_max, CALLERS_AT_LIMIT, "readers", readers),
             consumers: Budget::new(consumers_max, CALLERS_AT_LIMIT, "instances", consumers),
             streams: Budget::new(STREAMS_MAX, 2, "open produce streams", "End one."),
+            throttles: Throttles::default(),
         }
     }
 

@@ -127,9 +127,14 @@ impl Proxy {
             let is_v2 =
                 !["/v3/", "/webhooks/"].iter().any(|own| request.uri().path().starts_with(own));
             let media_type = if is_v2 { media::response_type(&request) } else { Ok(media::JSON) };
+            let uri = request.uri().clone();
             let served = self.serve(request, &mut body, origin.is_some(), media_type.clone()).await;
             let mut response =
                 served.unwrap_or_else(|error| refusal(&error, media_type.unwrap_or(media::JSON)));
+            if response.status() == StatusCode::METHOD_NOT_ALLOWED {
+                let methods = HeaderValue::from_static(allowed_methods(&path_segments(&uri)));
+                response.headers_mut().insert(header::ALLOW, methods);
+            }
             if let Some(origin) = origin {
                 cors::expose(origin, response.headers_mut());
             }
@@ -312,6 +317,20 @@ impl Proxy {
         let prefix = forwarded(request, "prefix").unwrap_or_default().trim_matches('/');
         let url = format!("{scheme}://{}/{prefix}", public_authority(request));
         url.trim_end_matches('/').to_owned()
+    }
+}
+
+/// Returns the value of `Allow` for a path that has refused a method.
+fn allowed_methods(path: &[String]) -> &'static str {
+    match Vec::from_iter(path.iter().map(String::as_str))[..] {
+        ["webhooks", _] => "HEAD, POST, PUT",
+        ["consumers", _] | ["consumers", _, "instances", _, "positions"] => "POST",
+        ["consumers", _, "instances", _] => "DELETE",
+        ["consumers", _, "instances", _, "subscription"] => "GET, POST, DELETE",
+        ["consumers", _, "instances", _, "assignments" | "offsets"]
+        | ["topics", _]
+        | ["topics", _, "partitions", _] => "GET, POST",
+        _ => "GET",
     }
 }
 

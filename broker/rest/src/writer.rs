@@ -10,6 +10,7 @@ use std::time::Duration;
 use ringlane_client::{Client, Producer, ProducerConfig, RetiredId, TopicInfo};
 use ringlane_reactor::Instant;
 
+use crate::budget::Budgets;
 use crate::host::Identity;
 
 /// The address at which the brokers see a producer that several addresses share.
@@ -51,6 +52,7 @@ impl Writers {
     pub(crate) fn get(
         &self,
         identity: &Identity,
+        budgets: &Budgets,
         now: Instant,
         connect: impl FnOnce() -> Client,
     ) -> Rc<Writer> {
@@ -73,10 +75,12 @@ impl Writers {
             delivery_timeout: DELIVERY_TIMEOUT,
             ..ProducerConfig::default()
         };
+        let producer = Producer::shared(&client, config, self.retired.borrow_mut().pop());
+        producer.share_throttles(&budgets.throttles, &identity.principal);
         let writer = Rc::new(Writer {
             is_shared: identity.address == SHARED_ADDRESS,
             has_failed: Cell::new(false),
-            producer: Some(Producer::shared(&client, config, self.retired.borrow_mut().pop())),
+            producer: Some(producer),
             retired: self.retired.clone(),
             used_at: Cell::new(now),
             keyless_bytes: Cell::new((client.reactor().random_u64() >> 32) * STICKY_BYTES),

@@ -129,6 +129,10 @@ def webhooks(proxy):
     failures = [("hooks?headers=authorization", b"x"), ("missing", b"x"), ("hooks", b"x" * 1_500_000), ("hooks?partition=1", b"x")]
     same("a webhook that is not stored gets a status of failure",
          ([post(proxy, f"/webhooks/{target}", body, headers)[0] for target, body in failures], end(proxy, "hooks")), ([400, 404, 413, 404], 2))
+    same("an empty body in chunks may name gzip", post(proxy, "/webhooks/hooks", iter([]), {"Content-Encoding": "gzip"})[0], 200)
+    same("HEAD succeeds, and stores nothing", (proxy.text("/webhooks/hooks", "--head")[0], end(proxy, "hooks")), (200, 3))
+    status, text = proxy.text("/webhooks/hooks", "--include")
+    same("another method is told the allowed ones", (status, "allow: head, post, put" in text.lower()), (405, True))
 
 
 def visit(port, proxy):

@@ -79,7 +79,7 @@ pub use metadata::{BrokerInfo, NodeId, PartitionInfo, TopicInfo};
 pub use offsets::{OffsetAt, Position};
 pub use producer::{
     Acknowledged, Acks, Delivery, FailedRecords, Ledger, Producer, ProducerConfig, ProducerRecord,
-    RetiredId, murmur2,
+    RetiredId, Throttles, murmur2,
 };
 pub use race::{Either, race};
 pub use ringlane_transport::{Dialer, Properties, SecurityProtocol};

@@ -14,6 +14,7 @@ mod queue;
 mod request;
 mod sender;
 mod state;
+mod throttles;
 mod transaction;
 mod transactional;
 
@@ -26,11 +27,13 @@ use ringlane_reactor::{Queue, Task};
 pub use batch::{Acknowledged, Delivery};
 pub use ledger::{FailedRecords, Ledger};
 pub use murmur2::murmur2;
+pub use throttles::Throttles;
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::offsets::no_such_partition;
 use sender::Shared;
+use throttles::UserThrottles;
 
 /// When a broker acknowledges a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -163,6 +166,12 @@ impl Producer {
             state.identity = id.map(|RetiredId(identity)| identity);
         }
         producer
+    }
+
+    /// Makes it share its throttle times with the other producers of `user` in `throttles`.
+    pub fn share_throttles(&self, throttles: &Throttles, user: &str) {
+        let own = UserThrottles { all: throttles.clone(), user_hash: murmur2(user.as_bytes()) };
+        self.shared.throttles.replace(Some(own));
     }
 
     /// Drops the producer. Returns its id, unless that is transactional or has no epoch left.

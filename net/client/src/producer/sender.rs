@@ -16,6 +16,7 @@ use super::coordinator::Coordinator;
 use super::queue::{Pace, Readiness};
 use super::request;
 use super::state::{QueueIndex, State};
+use super::throttles::UserThrottles;
 use super::transaction::{EXPLICIT_PRODUCE_VERSION_MAX, Transaction};
 use super::transactional::add_partitions;
 use crate::client::Client;
@@ -33,6 +34,7 @@ pub(super) struct Shared {
     pub(super) ended: Notify,
     /// Of a transactional producer.
     pub(super) coordinator: Option<Rc<Coordinator>>,
+    pub(super) throttles: RefCell<Option<UserThrottles>>,
 }
 
 /// Batches that go into one request.
@@ -44,7 +46,8 @@ impl Shared {
         let id = config.transactional_id.as_deref();
         let coordinator = id.map(|id| Rc::new(Coordinator::new(client.clone(), id)));
         let state = RefCell::new(State::new(id.map(|_| Transaction::default())));
-        Self { client, config, state, wake: Notify::new(), ended: Notify::new(), coordinator }
+        let (wake, ended) = (Notify::new(), Notify::new());
+        Self { client, config, state, wake, ended, coordinator, throttles: RefCell::default() }
     }
 
     /// The highest version in which a transaction's records may be sent.
@@ -87,6 +90,12 @@ impl Shared {
         node: NodeId,
         ends: Vec<(QueueIndex, Batch, Result<i64, Error>)>,
     ) {
+        if let Some(throttles) = &*self.throttles.borrow()
+            && let Some(connection) = self.client.existing_connection(node)
+            && let Some(until) = connection.throttled_until()
+        {
+            throttles.extend(node, until);
+        }
         {
             let mut state = self.state.borrow_mut();
             let to_node = state.nodes.get_mut(&node).expect("a request went there");
@@ -205,8 +214,10 @@ fn send_to(shared: &Rc<Shared>, node: NodeId, mut ready: Vec<QueueIndex>) -> Opt
         return None;
     };
     // Batches wait here and not at the broker, so one that expires is known not to be stored.
-    let in_flight_max = match connection.throttled_until() {
-        Some(until) if shared.client.reactor().now() < until => return Some(until),
+    let now = shared.client.reactor().now();
+    let of_others = shared.throttles.borrow().as_ref().and_then(|throttles| throttles.until(node));
+    let in_flight_max = match connection.throttled_until().max(of_others.filter(|at| now < *at)) {
+        Some(until) if now < until => return Some(until),
         Some(_) => 1,
         None => shared.config.in_flight_max,
     };

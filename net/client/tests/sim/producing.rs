@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ringlane_batch::BatchView;
 use ringlane_client::{
-    Acks, Client, ClientConfig, Error, Ledger, Producer, ProducerConfig, ProducerRecord,
+    Acks, Client, ClientConfig, Error, Ledger, Producer, ProducerConfig, ProducerRecord, Throttles,
 };
 use ringlane_reactor::sim::CrashKind;
 use ringlane_wire::ErrorCode;
@@ -312,6 +312,26 @@ fn a_throttle_time_is_no_request_timeout() {
     assert_eq!(results, Vec::from_iter((0..RECORDS as i64).map(Ok)));
     assert_eq!(stored(&fake, 0).len(), RECORDS);
     assert!(fake.borrow().produce_count <= 6, "one request for each throttle time");
+}
+
+#[test]
+fn producers_that_share_throttles_wait_for_each_other() {
+    let throttle = Duration::from_secs(2);
+    let fake: Shared = Rc::new(RefCell::new(Fake { throttle, ..Default::default() }));
+    let (mut simulation, _, host, client_config) = world(1, &fake);
+    simulation.block_on(host, move |reactor| async move {
+        let mut waited = Vec::new();
+        let throttles = Throttles::default();
+        for user in ["shop", "till", "shop"] {
+            let producer = Producer::new(&Client::new(&reactor, client_config.clone()), config());
+            producer.share_throttles(&throttles, user);
+            let record = ProducerRecord { value: Some(b"1"), ..Default::default() };
+            let began = reactor.now();
+            producer.send(TOPIC, Some(0), &record).await.expect("a topic").await.expect("stored");
+            waited.push(reactor.now() - began > throttle / 2);
+        }
+        assert_eq!(waited, [false, false, true]);
+    });
 }
 
 #[test]

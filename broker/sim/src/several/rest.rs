@@ -2,9 +2,11 @@
 //!
 //! Invariants: a record that got an offset stays at that offset, and no record is stored twice. A
 //! read returns what the log has. A group skips no record, whether it commits by hand or
-//! automatically, also if its polls are abandoned and their responses are slow or lost.
+//! automatically, also if its polls are abandoned and their responses are slow or lost. In half of
+//! the seeds the topic is compacted and its start is deleted, and only what that removes may be
+//! missing.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -15,16 +17,17 @@ use serde_json::{Value, json};
 
 use super::Brokers;
 use super::browser::Browser;
-use super::queues::read_all;
 use super::secured::Security;
-use crate::client::{Client, TopicSpec};
-use crate::workload::{Work, create_topic_with, pause};
+use crate::client::{Client, TopicSpec, admin};
+use crate::workload::{Work, create_topic_with, pause, retry_after};
 
 const TOPIC: &str = "posted";
 const STRINGS: &str = "application/vnd.kafka.string.v2+json";
 /// Of each caller. It keeps one run short.
 const REQUESTS_MAX: usize = 40;
 const PAUSE_MS_MAX: u64 = 1_000;
+/// Records whose value begins with this share one key, so compaction may remove them.
+const REPLACEABLE: &str = "replaceable";
 /// client:tulip, for the secured seeds.
 const LOGIN: &str = "Basic Y2xpZW50OnR1bGlw";
 
@@ -37,9 +40,15 @@ pub(super) fn is_drawn(seed: u64) -> bool {
     rng_of(seed).one_in(5) && Security::of_seed(seed).is_none_or(|it| it.brokers.has_sasl())
 }
 
-/// The values that were acknowledged or read, by their offsets.
 #[derive(Clone, Default)]
-pub(super) struct Posted(Rc<RefCell<BTreeMap<i64, String>>>);
+pub(super) struct Posted {
+    /// The values that were acknowledged or read, by their offsets.
+    values: Rc<RefCell<BTreeMap<i64, String>>>,
+    /// The highest offset that DeleteRecords was asked for.
+    deleted_to: Rc<Cell<i64>>,
+    /// The offsets that a reader has passed over while they were not deleted.
+    skipped: Rc<RefCell<BTreeSet<i64>>>,
+}
 
 struct Caller<'a> {
     posted: &'a Posted,
@@ -73,7 +82,19 @@ impl Posted {
         replicas: i16,
     ) {
         // Clocks jump.
-        let settings = [("message.timestamp.after.max.ms", i64::MAX.to_string())];
+        let mut settings = vec![("message.timestamp.after.max.ms", i64::MAX.to_string())];
+        let is_cleaned = rng.one_in(2);
+        if is_cleaned {
+            settings.extend(
+                [
+                    ("cleanup.policy", "compact,delete"),
+                    ("retention.ms", "-1"),
+                    ("segment.bytes", "1024"),
+                    ("min.cleanable.dirty.ratio", "0.01"),
+                ]
+                .map(|(name, value)| (name, value.to_owned())),
+            );
+        }
         let spec = TopicSpec { replicas, ..TopicSpec::durable(TOPIC, 1) };
         create_topic_with(&work, &mut client, &spec, &settings).await;
         let (posted, work, client, hosts) = (&self, &work, &client, &hosts[..]);
@@ -84,34 +105,62 @@ impl Posted {
                     0 => caller.consume().await,
                     1 => caller.read().await,
                     2 => caller.send_webhooks().await,
+                    5 => caller.delete_records().await,
                     writer => caller.produce(writer).await,
                 }
             })
         };
-        join_all((0..5).map(act).collect()).await;
+        join_all((0..5 + usize::from(is_cleaned)).map(act).collect()).await;
     }
 
     fn note(&self, offset: i64, value: &str) {
-        let earlier = self.0.borrow_mut().insert(offset, value.to_owned());
+        let earlier = self.values.borrow_mut().insert(offset, value.to_owned());
         assert!(
             earlier.as_ref().is_none_or(|it| it == value),
             "rest: {offset} has {earlier:?} and {value}"
         );
     }
 
+    /// Notes that a reader at `next` has got the record at `offset`.
+    fn note_step(&self, next: i64, offset: i64) {
+        self.skipped.borrow_mut().extend(next.max(self.deleted_to.get())..offset);
+    }
+
     pub(super) async fn audit(&self, client: &mut Client) {
-        if self.0.borrow().is_empty() {
+        if self.values.borrow().is_empty() {
             return;
         }
-        let stored = read_all(client, TOPIC).await;
-        for (offset, value) in &*self.0.borrow() {
-            assert_eq!(stored.get(*offset as usize), Some(value), "rest: offset {offset} is lost");
+        let (values, skipped) = (self.values.borrow().clone(), self.skipped.borrow().clone());
+        let stored = read_from(client, self.deleted_to.get()).await;
+        for (offset, value) in values.range(self.deleted_to.get()..) {
+            let found = stored.get(offset);
+            let is_compacted = found.is_none() && value.starts_with(REPLACEABLE);
+            assert!(found == Some(value) || is_compacted, "rest: offset {offset} is lost");
+        }
+        for offset in skipped {
+            let is_kept = values.get(&offset).is_some_and(|value| !value.starts_with(REPLACEABLE));
+            assert!(!is_kept && !stored.contains_key(&offset), "rest: {offset} was skipped");
         }
         assert_eq!(
-            BTreeSet::from_iter(&stored).len(),
+            BTreeSet::from_iter(stored.values()).len(),
             stored.len(),
             "rest: a record is stored twice"
         );
+    }
+}
+
+async fn read_from(client: &mut Client, mut next: i64) -> BTreeMap<i64, String> {
+    let mut values = BTreeMap::new();
+    loop {
+        match client.fetch(TOPIC, 0, next, 0).await {
+            Ok(fetched) if next >= fetched.high_watermark => return values,
+            Ok(fetched) => {
+                next = fetched.next_offset;
+                let records = fetched.records.iter();
+                values.extend(records.map(|it| (it.offset, it.value.escape_ascii().to_string())));
+            }
+            Err(failure) => retry_after(client, &failure, "reading what was posted").await,
+        }
     }
 }
 
@@ -157,7 +206,8 @@ impl Caller<'_> {
         browser.headers.extend([("content-type", STRINGS.into()), ("accept", STRINGS.into())]);
         let (status, response) = browser.call(method, path, &body).await;
         // A broker that lags behind does not know the topic yet.
-        let is_expected = matches!(status, 0 | 200 | 204 | 404 | 409 | 429 | 500);
+        let is_expected = matches!(status, 0 | 200 | 204 | 404 | 409 | 429 | 500)
+            || status == 416 && self.posted.deleted_to.get() > 0;
         assert!(is_expected, "rest: {method} {path} returned {status} {response}");
         (status, response)
     }
@@ -169,9 +219,13 @@ impl Caller<'_> {
 
     async fn produce(mut self, writer: usize) {
         for number in self.turns() {
-            let value = |index| format!("{writer}-{number}-{index}");
+            let kind = ["kept", REPLACEABLE][self.rng.below(2) as usize];
+            let value = |index| format!("{kind}-{writer}-{number}-{index}");
             let values = Vec::from_iter((0..1 + self.rng.below(3)).map(value));
-            let records = Vec::from_iter(values.iter().map(|value| json!({ "value": value })));
+            let shared_key = (kind == REPLACEABLE).then_some(kind);
+            let record =
+                |value: &String| json!({ "key": shared_key.unwrap_or(value), "value": value });
+            let records = Vec::from_iter(values.iter().map(record));
             let body = json!({ "records": records });
             let (_, response) = self.call("POST", &format!("/topics/{TOPIC}"), body).await;
             for (index, value) in values.iter().enumerate() {
@@ -185,10 +239,24 @@ impl Caller<'_> {
     async fn send_webhooks(mut self) {
         for number in self.turns() {
             let value = json!(1000 + number);
-            let (_, response) =
-                self.call("POST", &format!("/webhooks/{TOPIC}"), value.clone()).await;
+            let path = format!("/webhooks/{TOPIC}?key={value}");
+            let (_, response) = self.call("POST", &path, value.clone()).await;
             if let Some(offset) = response["offset"].as_i64() {
                 self.posted.note(offset, &value.to_string());
+            }
+        }
+    }
+
+    /// Deletes the older half of the known records now and then, whether or not they were read.
+    async fn delete_records(mut self) {
+        let mut client = self.client.restarted();
+        for _ in self.turns() {
+            pause(self.client, &mut self.rng, PAUSE_MS_MAX).await;
+            let Posted { values, deleted_to, .. } = self.posted;
+            let offset = values.borrow().keys().next_back().map_or(0, |last| last / 2);
+            if offset > deleted_to.get() && self.rng.one_in(6) {
+                deleted_to.set(offset);
+                _ = admin::delete_records(&mut client, TOPIC, 0, offset).await;
             }
         }
     }
@@ -197,11 +265,17 @@ impl Caller<'_> {
         let mut next = 0;
         for _ in self.turns() {
             let path = format!("/topics/{TOPIC}/partitions/0/records?offset={next}&timeout=500");
-            let (_, page) = self.call("GET", &path, Value::Null).await;
+            let (status, page) = self.call("GET", &path, Value::Null).await;
+            if status == 416 {
+                assert!(next < self.posted.deleted_to.get(), "rest: {next} is not out of range");
+                next = self.posted.deleted_to.get();
+            }
             for record in page["records"].as_array().into_iter().flatten() {
-                assert_eq!(record["offset"], next, "rest: a read has skipped a record");
-                self.posted.note(next, record["value"]["data"].as_str().expect("a string"));
-                next += 1;
+                let offset = record["offset"].as_i64().expect("an offset");
+                assert!(offset >= next, "rest: a read from {next} has returned {offset}");
+                self.posted.note_step(next, offset);
+                self.posted.note(offset, record["value"]["data"].as_str().expect("a string"));
+                next = offset + 1;
             }
         }
     }
@@ -226,7 +300,7 @@ impl Caller<'_> {
                 };
             for record in records {
                 let offset = record["offset"].as_i64().expect("an offset");
-                assert!(offset <= next, "rest: the group has skipped from {next} to {offset}");
+                self.posted.note_step(next, offset);
                 self.posted.note(offset, record["value"].as_str().expect("a string"));
                 next = next.max(offset + 1);
             }

@@ -20,6 +20,7 @@ use crate::{status, worker};
 const EXAMPLES: &str = "\
 Examples:
   ringlane-iceberg run orders --catalog http://127.0.0.1:8181 --table shop.orders
+  ringlane-iceberg run clicks --catalog http://127.0.0.1:8181 --namespace web --json-columns infer
   ringlane-iceberg run --config tables.properties
   ringlane-iceberg status
 
@@ -47,8 +48,9 @@ enum Command {
     /// Load topics from their earliest offsets, and keep up with them
     ///
     /// It keeps no state: each table holds its own offsets. Start more copies of the same command
-    /// to share the partitions. Values with a registered schema become columns, and a record that
-    /// cannot be converted goes to the table TABLE_dead_letters.
+    /// to share the partitions. Values with a registered schema become columns. A single record
+    /// that cannot be converted goes to the table TABLE_dead_letters. A schema that does not fit
+    /// stops its table until you have changed that.
     #[command(after_help = EXAMPLES)]
     Run(Box<Run>),
     /// Show each table's state, rows and lag
@@ -89,6 +91,11 @@ struct Run {
     #[arg(long, value_name = "MODE", value_parser = ["auto", "schema", "bytes"])]
     #[arg(hide_possible_values = true)]
     values: Option<String>,
+    /// Gives JSON without a schema id columns. infer: from the records. table: those that the table
+    /// has. subject: from TOPIC-value or json.subject. What fits none is kept (json.columns).
+    #[arg(long, value_name = "SOURCE", value_parser = ["infer", "table", "subject"])]
+    #[arg(hide_possible_values = true)]
+    json_columns: Option<String>,
     /// How long a record may wait for its commit (commit.interval.ms) [default: 60]
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     commit_interval: Option<u64>,
@@ -157,6 +164,7 @@ impl Run {
             ("namespace", self.namespace.clone()),
             ("partition.by", self.partition_by.clone()),
             ("values", self.values.clone()),
+            ("json.columns", self.json_columns.clone()),
             ("commit.interval.ms", self.commit_interval.map(|seconds| format!("{seconds}000"))),
             ("accept.gaps", switch(self.accept_gaps)),
             ("until.end", switch(self.until_end)),

@@ -23,6 +23,8 @@ use crate::merge::merge;
 use crate::table::Table;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// After this time, the log and `status` say why a commit is being retried.
+const QUIET_RETRIES: Duration = Duration::from_secs(3);
 /// A commit to another branch takes the sequence number, which some catalogs call invalid.
 const INVALID_ATTEMPTS: u32 = 3;
 
@@ -54,7 +56,7 @@ pub(crate) async fn append(
     decide: impl AsyncFn(&Metadata) -> Result<Option<Stamp>, Error>,
 ) -> Result<(), Error> {
     let reactor = &table.context.reactor;
-    let (deadline, mut invalid_attempts) = (reactor.now() + TIMEOUT, 0);
+    let (began, mut invalid_attempts) = (reactor.now(), 0);
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(4));
     for attempt in 0.. {
         let outcome = async {
@@ -70,15 +72,19 @@ pub(crate) async fn append(
             }
             Ok(Some(Outcome::Invalid(reason))) => {
                 invalid_attempts += 1;
-                Error::Stopped(format!("the catalog rejects the commit: {reason}"))
+                Error::Blocked(format!("the catalog rejects the commit: {reason}; see its log"))
             }
             Err(error @ Error::Unavailable(_)) => error,
             Err(error) => return Err(error),
         };
-        if invalid_attempts == INVALID_ATTEMPTS || reactor.now() >= deadline {
+        if invalid_attempts == INVALID_ATTEMPTS || reactor.now() - began >= TIMEOUT {
             return Err(error);
         }
         debug!(table = %table.name, "retrying a commit: {error}");
+        if reactor.now() - began >= QUIET_RETRIES {
+            table.trouble.replace(Some(error));
+            table.context.wake.notify_all();
+        }
         let percent = 50 + (reactor.random_u64() % 100) as u32;
         reactor.sleep(backoff.next_delay() * percent / 100).await;
     }

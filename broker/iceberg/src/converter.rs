@@ -1,90 +1,106 @@
-//! Turns the records of one topic into rows, or into dead letters.
+//! Turns the records of one topic into rows. A single bad record becomes a dead letter, and a
+//! schema that does not fit blocks the table.
 
-use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_batch::Record;
+use ringlane_client::Fetched;
 use ringlane_reactor::Instant;
-use ringlane_registry::cache::{SchemaCache, Unusable};
-use ringlane_registry::client::{Client as Registry, Error as RegistryError};
-use ringlane_schemas::columns::{Cell, Column, ColumnType};
-use ringlane_schemas::framing::{self, SchemaId};
-use ringlane_schemas::{RowReader, Schema, SchemaError};
+use ringlane_registry::client::Client as Registry;
+use ringlane_schemas::columns::{Cell, Column, ColumnType, Mapping, Primitive, UNDECLARED};
+use ringlane_schemas::framing::SchemaId;
 use tracing::warn;
 
 use crate::error::{Error, Unconvertible};
-use crate::rows::evolve::Binding;
+use crate::progress::Progress;
+use crate::readers::{BYTES, Entry, JSON_KEY, JSON_VALUE, Lack, NOTHING, Readers, TEXT};
+use crate::rows::convert::{self, Binding};
 use crate::rows::layout::Row;
-use crate::settings::{TableSettings, Values};
+use crate::settings::{JsonColumns, TableSettings, Values};
+use crate::shape::{self, Part, Shape};
 use crate::sink::Sink;
 use crate::table::Table;
-use crate::{dead_letters, envelope};
+use crate::{dead_letters, envelope, json_columns};
 
-/// Bytes that only look like a schema id may name any number of shapes.
-const ROUTES_MAX: usize = 256;
 /// How long a missing schema or a rejected change is not tried again.
 const REJECTION_AGE_MAX: Duration = Duration::from_secs(30);
+const STRAYS_MAX: usize = 1000;
+
+/// The positions of the readers of a key and of a value.
+type Route = (usize, usize);
 
 pub(crate) struct Converter {
     settings: Rc<TableSettings>,
     registry: Registry,
+    progress: Rc<RefCell<Progress>>,
     pub(crate) rows: Sink,
     /// Opened by the first dead letter.
     pub(crate) dead_letters: Option<(Sink, Vec<Binding>)>,
-    schemas: SchemaCache<SchemaId>,
-    routes: Vec<Route>,
+    readers: Readers,
+    reads_keys: bool,
+    /// Whether the table has the fields of keys, so that the topic's keys are no binary data.
+    has_key_fields: bool,
+    /// How the records of each route become rows of the current schema.
+    routes: BTreeMap<Route, Result<Vec<Binding>, Unconvertible>>,
+    /// For each partition, the offset before which JSON has been searched for new columns.
+    sampled: BTreeMap<i32, i64>,
     rejections_expire_at: Instant,
-}
-
-/// What decides a record's columns.
-#[derive(Clone, PartialEq, Eq)]
-enum Shape<'a> {
-    Tombstone,
-    Bytes,
-    /// With Protobuf's message indexes.
-    Schema(SchemaId, Cow<'a, [u8]>),
-}
-
-/// How the records of one shape become rows of the current schema.
-struct Route {
-    shape: Shape<'static>,
-    bound: Result<(Option<RowReader>, Vec<Binding>), Unconvertible>,
 }
 
 /// Why a record was not appended.
 pub(crate) enum Obstacle {
-    Unconvertible(Unconvertible),
-    /// The registry or the catalog has to be asked.
-    Unknown(Unknown),
+    Lack(Lack),
+    Route(Route),
+    /// It has JSON for which there may be new columns.
+    Sample,
+    /// The table does not fit its schema.
+    Mismatch(Unconvertible),
+    /// It has no value with a schema, and the table does not fit such records.
+    Plain(Unconvertible),
     Failed(Error),
 }
 
-pub(crate) struct Unknown(Option<SchemaId>, Shape<'static>);
-
-impl From<Unconvertible> for Obstacle {
-    fn from(reason: Unconvertible) -> Self {
-        Self::Unconvertible(reason)
+impl From<Lack> for Obstacle {
+    fn from(lack: Lack) -> Self {
+        Self::Lack(lack)
     }
 }
 
-impl From<SchemaError> for Obstacle {
-    fn from(error: SchemaError) -> Self {
-        Self::Unconvertible(error.into())
-    }
+fn malformed(reason: impl Into<Unconvertible>) -> Obstacle {
+    Lack::Malformed(reason.into()).into()
 }
 
 impl Converter {
     pub(crate) fn new(
         table: Rc<Table>,
+        mapping: Mapping,
         settings: Rc<TableSettings>,
         registry: Registry,
+        progress: Rc<RefCell<Progress>>,
     ) -> Result<Self, Error> {
-        let (dead_letters, routes, rejections_expire_at) = Default::default();
-        let schemas = SchemaCache::new(&table.context.reactor, Duration::MAX);
-        let rows = Sink::new(table)?;
-        Ok(Self { settings, registry, rows, dead_letters, schemas, routes, rejections_expire_at })
+        let mut converter = Self {
+            readers: Readers::new(
+                &table.context.reactor,
+                settings.clone(),
+                registry.clone(),
+                mapping,
+            ),
+            reads_keys: settings.reads_keys.unwrap_or(mapping != Mapping::First),
+            rows: Sink::new(table)?,
+            settings,
+            registry,
+            progress,
+            dead_letters: None,
+            has_key_fields: false,
+            routes: BTreeMap::new(),
+            sampled: BTreeMap::new(),
+            rejections_expire_at: Instant::default(),
+        };
+        converter.follow_schema();
+        Ok(converter)
     }
 
     pub(crate) fn sinks(&mut self) -> impl Iterator<Item = &mut Sink> {
@@ -102,128 +118,235 @@ impl Converter {
         partition: i32,
         record: &Record<'_>,
     ) -> Result<(), Obstacle> {
-        let (shape, payload) = self.shape_of(record)?;
-        let Some(route) = self.routes.iter().find(|route| route.shape == shape) else {
-            return Err(Obstacle::Unknown(Unknown(None, shape.into_owned())));
-        };
-        let (reader, bindings) = route.bound.as_ref().map_err(Unconvertible::clone)?;
-        let cell = match reader {
-            Some(reader) => reader.read(payload)?,
-            None => envelope::bytes(record.value),
-        };
-        let value = match (&cell, reader.as_ref().map(RowReader::column_type)) {
-            (Cell::Items(fields), Some(ColumnType::Struct(_))) => fields,
-            _ => std::slice::from_ref(&cell),
-        };
-        let row = Row { envelope: &envelope::cells(partition, record), value };
-        self.rows.layout.check(bindings, row, payload.len())?;
-        self.rows.append(bindings, row).map_err(Obstacle::Failed)
-    }
-
-    /// Returns the record's shape, and its value without the schema id.
-    fn shape_of<'a>(&self, record: &Record<'a>) -> Result<(Shape<'a>, &'a [u8]), Obstacle> {
-        let Some(value) = record.value else { return Ok((Shape::Tombstone, &[])) };
-        let header =
-            record.headers.clone().filter(|of| of.key == framing::VALUE_HEADER.as_bytes()).last();
-        let in_header = header.and_then(|header| framing::split(header.value?));
-        // Registries count from 1, and much other data begins with the byte 1 of a GUID.
-        let in_prefix = || framing::split(value).filter(|(id, _)| matches!(id, SchemaId::Id(1..)));
-        let (id, rest) = match (self.settings.values, in_header.or_else(in_prefix)) {
-            (Values::Bytes, _) | (Values::Auto, None) => return Ok((Shape::Bytes, &[])),
-            (Values::Schema, None) => {
-                return Err(Unconvertible("the value names no schema".into()).into());
+        let is_sampled = self.sampled.get(&partition).is_some_and(|end| record.offset.0 < *end);
+        let (value_index, mut value) = read_value(&self.readers, self.settings.values, record)?;
+        let has_misfit = value_index == JSON_VALUE && value.last() != Some(&Cell::Null);
+        if has_misfit && !is_sampled && self.settings.json_columns != Some(JsonColumns::OfTable) {
+            return Err(Obstacle::Sample);
+        }
+        let Entry { shape, reader, .. } = self.readers.get(value_index);
+        let (key_index, key) = match self.reads_keys {
+            true => {
+                let takes_ids = self.has_key_fields || matches!(shape, Shape::Schema(..));
+                read_key(&self.readers, record, takes_ids, is_sampled)?
             }
-            (_, Some(named)) => named,
+            false => (NOTHING, None),
         };
-        let schema = self.schema(id).ok_or(Obstacle::Unknown(Unknown(Some(id), Shape::Bytes)))?;
-        let (indexes, payload) = schema?.split_indexes(rest)?;
-        Ok((Shape::Schema(id, indexes.into()), if in_header.is_some() { value } else { payload }))
+        let route = (key_index, value_index);
+        let bindings = match self.routes.get(&route).ok_or(Obstacle::Route(route))? {
+            Ok(bindings) => bindings,
+            Err(reason) if value_index == NOTHING => return Err(malformed(reason.clone())),
+            Err(reason) if value_index == BYTES => return Err(Obstacle::Plain(reason.clone())),
+            Err(reason) => return Err(Obstacle::Mismatch(reason.clone())),
+        };
+        let mut envelope = Vec::with_capacity(8);
+        envelope.extend(envelope::cells(partition, record));
+        envelope.extend(key);
+        if self.names_schema(shape) {
+            let name = reader.as_ref().ok().and_then(|reader| reader.as_ref()?.name());
+            envelope.push(registry_id(shape).map_or(Cell::Null, |id| Cell::Long(id.into())));
+            envelope.push(envelope::bytes(name.map(str::as_bytes)));
+        }
+        convert::apply(bindings, &mut envelope, &mut value).map_err(Obstacle::Mismatch)?;
+        let row = Row { envelope: &envelope, value: &value };
+        let len_bytes = [record.key, record.value].into_iter().flatten().map(<[u8]>::len).sum();
+        self.rows.layout.check(bindings, row, len_bytes).map_err(malformed)?;
+        self.rows.append(bindings, row).map_err(Obstacle::Failed)?;
+        if has_misfit {
+            self.count_misfit(partition, record);
+        }
+        Ok(())
     }
 
-    /// Appends the record that met `obstacle`, as a row or as a dead letter. If this is cancelled
-    /// or fails, it has appended nothing.
+    fn names_schema(&self, shape: &Shape<'_>) -> bool {
+        self.readers.mapping != Mapping::First
+            && matches!(shape, Shape::Schema(..) | Shape::Inline(_))
+    }
+
+    fn count_misfit(&self, partition: i32, record: &Record<'_>) {
+        let counts = &mut self.progress.borrow_mut().counts;
+        counts.misfits += 1;
+        if counts.misfits == 1 {
+            let TableSettings { topic, name, .. } = &*self.settings;
+            warn!(
+                "offset {} of {topic}-{partition} has JSON that fits no column of {name}; \
+                 {UNDECLARED} keeps it, and that of later records",
+                record.offset.0
+            );
+        }
+    }
+
+    /// Appends the record of `piece` that met `obstacle`, as a row or as a dead letter. If this is
+    /// cancelled or fails, it has appended nothing.
     pub(crate) async fn overcome(
         &mut self,
         mut obstacle: Obstacle,
-        partition: i32,
+        piece: &Fetched,
         record: &Record<'_>,
     ) -> Result<(), Error> {
         loop {
             match obstacle {
                 Obstacle::Failed(error) => return Err(error),
-                Obstacle::Unknown(Unknown(Some(id), _)) => self.fetch_schema(id).await?,
-                Obstacle::Unknown(Unknown(None, shape)) => self.add_route(shape).await?,
-                Obstacle::Unconvertible(_) if self.expire_rejections() => {}
-                Obstacle::Unconvertible(reason) => {
-                    return self.reject(partition, record, reason).await;
+                Obstacle::Lack(Lack::Schema(part, id)) => {
+                    self.readers.fetch_schema(part, id).await?
+                }
+                Obstacle::Lack(Lack::Reader(part, shape)) => {
+                    if self.readers.add(part, shape) {
+                        self.routes.clear();
+                    }
+                }
+                Obstacle::Route(route) => self.add_route(route).await?,
+                Obstacle::Sample => self.sample(piece).await?,
+                _ if self.expire_rejections() => {}
+                rejection => {
+                    let reason = self.judge(rejection, piece, record)?;
+                    return self.reject(piece.partition, record, reason).await;
                 }
             }
-            match self.try_append(partition, record) {
+            match self.try_append(piece.partition, record) {
                 Ok(()) => return Ok(()),
                 Err(next) => obstacle = next,
             }
         }
     }
 
+    /// Returns why the record is a dead letter, or else why the table has to wait.
+    fn judge(
+        &self,
+        obstacle: Obstacle,
+        piece: &Fetched,
+        record: &Record<'_>,
+    ) -> Result<Unconvertible, Error> {
+        let (reason, is_single) = match obstacle {
+            Obstacle::Lack(Lack::Malformed(reason)) => (reason, true),
+            Obstacle::Lack(Lack::Missing(id)) => {
+                let reason = format!(
+                    "the registry has no schema {id}; check --registry, or import the schema, or \
+                     use --values bytes if the topic has no schemas"
+                );
+                (Unconvertible(reason), self.admit_stray(piece, record, Some(id)))
+            }
+            Obstacle::Plain(reason) => (reason, self.admit_stray(piece, record, None)),
+            Obstacle::Lack(Lack::Invalid(reason)) | Obstacle::Mismatch(reason) => (reason, false),
+            _ => unreachable!("the other obstacles can be overcome"),
+        };
+        if is_single || self.settings.skips_mismatches {
+            return Ok(reason);
+        }
+        Err(Error::Blocked(format!(
+            "at offset {} of {}-{}, {reason}. schema.mismatch=dead-letters goes on without such \
+             records",
+            record.offset.0, piece.topic, piece.partition
+        )))
+    }
+
+    /// Returns whether `record` is the only one that names the schema `id`, or that names none.
+    /// Until another record follows it, it may be the first of many. It notes the one for each id.
+    fn admit_stray(&self, piece: &Fetched, record: &Record<'_>, id: Option<SchemaId>) -> bool {
+        let (mut alike, mut is_followed) = (0, id.is_some_and(|id| !shape::is_plausible(id)));
+        _ = piece.for_each(|other| {
+            let named = Part::Value.framed(other).map(|framed| framed.id);
+            let is_plain = || {
+                self.readers.find(Part::Value, other, true).is_ok_and(|(index, _)| index == BYTES)
+            };
+            alike += usize::from(named == id && (id.is_some() || is_plain()));
+            is_followed |= other.offset > record.offset;
+        });
+        let Some(id) = id.filter(|_| alike == 1 && is_followed) else {
+            return alike == 1 && is_followed;
+        };
+        let strays = &mut self.progress.borrow_mut().strays;
+        if strays.len() >= STRAYS_MAX {
+            strays.clear();
+        }
+        let place = (piece.partition, record.offset.0);
+        *strays.entry(id).or_insert(place) == place
+    }
+
     /// Returns whether the record should be tried again, since an operator may have helped.
     fn expire_rejections(&mut self) -> bool {
-        if self.rows.table.context.reactor.now() < self.rejections_expire_at {
+        let now = self.rows.table.context.reactor.now();
+        if now < self.rejections_expire_at {
             return false;
         }
-        self.schemas.forget_unusable();
-        self.routes.retain(|route| route.bound.is_ok());
-        self.keep_rejections();
+        self.readers.forget_missing();
+        self.routes.retain(|_, bindings| bindings.is_ok());
+        self.rejections_expire_at = now + REJECTION_AGE_MAX;
         true
     }
 
-    fn keep_rejections(&mut self) {
-        self.rejections_expire_at = self.rows.table.context.reactor.now() + REJECTION_AGE_MAX;
-    }
-
-    fn schema(&self, id: SchemaId) -> Option<Result<Arc<Schema>, Unconvertible>> {
-        Some(match self.schemas.get(&id)? {
-            Ok(found) => Ok(found.schema),
-            Err(Unusable::Missing(_)) => Err(Unconvertible(format!(
-                "the registry has no schema {id}; if the topic has no schemas, use --values bytes"
-            ))),
-            Err(invalid) => Err(Unconvertible(invalid.to_string())),
-        })
-    }
-
-    async fn fetch_schema(&mut self, id: SchemaId) -> Result<(), Error> {
-        let cached = match self.registry.schema_of_record((&self.settings.topic, false), id).await {
-            // A server that is no registry must not turn all records into dead letters.
-            Err(error @ RegistryError::Api { code: 404, .. }) => Err(error),
-            response => self.schemas.insert(id, response).await,
+    /// The columns are in the order of the cells of [`Self::try_append`].
+    async fn add_route(&mut self, route @ (key, value): Route) -> Result<(), Error> {
+        let of = |index, part| match (index, &self.readers.get(index).reader) {
+            (BYTES, _) => vec![envelope::bytes_column()],
+            (TEXT, _) => vec![Column::new(envelope::KEY_TEXT, Primitive::String)],
+            (JSON_KEY, _) => vec![key_column(self.json_columns(Part::Key))],
+            (_, Ok(Some(reader))) => json_columns::of_reader(reader, part),
+            _ => Vec::new(),
         };
-        cached.map(drop).map_err(|error| registry_error(&error))
+        let shape = &self.readers.get(value).shape;
+        let schema = envelope::schema_columns().into_iter().filter(|_| self.names_schema(shape));
+        let columns = envelope::columns(
+            of(key, Part::Key).into_iter().chain(schema).chain(of(value, Part::Value)),
+        );
+        if let Some(bindings) = self.bind(&columns, registry_id(shape)).await? {
+            self.routes.insert(route, bindings);
+        }
+        Ok(())
     }
 
-    async fn add_route(&mut self, shape: Shape<'static>) -> Result<(), Error> {
-        let reader = match &shape {
-            Shape::Schema(id, indexes) => {
-                let schema = self.schema(*id).expect("the shape was made from it");
-                schema.and_then(|schema| Ok(Some(RowReader::new(schema, indexes)?)))
+    /// Returns `None` if the table's schema has changed, and with it the columns of JSON.
+    async fn bind(
+        &mut self,
+        columns: &[Column],
+        schema_id: Option<i32>,
+    ) -> Result<Option<Result<Vec<Binding>, Unconvertible>>, Error> {
+        let before = self.rows.layout.clone();
+        let bindings = self.rows.bind((columns, schema_id)).await?;
+        if Rc::ptr_eq(&before, &self.rows.layout) {
+            return Ok(Some(bindings));
+        }
+        self.follow_schema();
+        Ok(None)
+    }
+
+    fn follow_schema(&mut self) {
+        self.routes.clear();
+        self.has_key_fields = !self.json_columns(Part::Key).is_empty();
+        for part in [Part::Key, Part::Value] {
+            self.readers.set_json_columns(part, self.json_columns(part));
+        }
+    }
+
+    fn json_columns(&self, part: Part) -> Vec<Column> {
+        json_columns::of_table(&self.rows.table.metadata(), &self.rows.layout.schema, part)
+    }
+
+    /// Adds the columns that the JSON of `piece` needs. What gets none stays undeclared.
+    async fn sample(&mut self, piece: &Fetched) -> Result<(), Error> {
+        let mut columns = match &self.settings.json_columns {
+            Some(JsonColumns::Inferred) => {
+                json_columns::inferred(self.json_columns(Part::Value), piece, Part::Value)
             }
-            Shape::Tombstone | Shape::Bytes => Ok(None),
+            Some(JsonColumns::OfSubject(subject)) => {
+                let columns =
+                    json_columns::of_subject(&self.registry, &self.settings.topic, subject).await?;
+                columns.ok_or_else(|| json_columns::missing(subject))?
+            }
+            _ => self.json_columns(Part::Value),
         };
-        let (schema_id, mut bound) =
-            (self.rows.layout.schema.id, reader.map(|of| (of, Vec::new())));
-        if let Ok((reader, _)) = &bound {
-            let own = (shape == Shape::Bytes).then(envelope::bytes_column);
-            let columns = envelope::columns(reader.iter().flat_map(value_columns).chain(own));
-            let bindings = self.rows.bind(&columns).await?;
-            bound = bound.and_then(|(reader, _)| Ok((reader, bindings?)));
+        if self.reads_keys {
+            let keys = json_columns::inferred(self.json_columns(Part::Key), piece, Part::Key);
+            columns.extend((!keys.is_empty()).then(|| key_column(keys)));
         }
-        if self.rows.layout.schema.id != schema_id || self.routes.len() >= ROUTES_MAX {
-            self.routes.clear();
+        if let Some(Err(reason)) = self.bind(&envelope::columns(columns), None).await?
+            && !self.settings.skips_mismatches
+        {
+            return Err(Error::Blocked(reason.0));
         }
-        if let (Err(reason), Shape::Schema(id, _)) = (&bound, &shape) {
-            let table = &self.rows.table.name;
-            warn!("records with the schema {id} go to the dead letters of {table}: {reason}");
-            self.keep_rejections();
-        }
-        self.routes.push(Route { shape, bound });
+        // An alias may be new even if no column is.
+        self.follow_schema();
+        self.sampled.insert(piece.partition, piece.next_offset());
         Ok(())
     }
 
@@ -234,78 +357,92 @@ impl Converter {
         reason: Unconvertible,
     ) -> Result<(), Error> {
         let unfit =
-            |reason| Error::Stopped(format!("the dead-letter table does not fit: {reason}"));
+            |reason| Error::Blocked(format!("the dead-letter table does not fit: {reason}"));
         let (sink, bindings) = match &mut self.dead_letters {
             Some(open) => open,
             none => {
                 let mut sink = Sink::new(dead_letters::open(&self.rows.table).await?)?;
                 sink.main = self.rows.table.clone();
-                let bindings = sink.bind(&dead_letters::columns()).await?.map_err(unfit)?;
+                let bindings = sink.bind((&dead_letters::columns(), None)).await?.map_err(unfit)?;
                 let (topic, offset, table) =
                     (&self.settings.topic, record.offset.0, &sink.table.name);
                 warn!("offset {offset} of {topic}-{partition} goes to {table}: {reason}");
                 none.insert((sink, bindings))
             }
         };
-        let value = [envelope::bytes(record.value), Cell::Bytes(reason.0.as_bytes().into())];
-        let row = Row { envelope: &envelope::cells(partition, record), value: &value };
+        let mut envelope = envelope::cells(partition, record);
+        let mut value = [envelope::bytes(record.value), Cell::Bytes(reason.0.as_bytes().into())];
+        convert::apply(bindings, &mut envelope, &mut value).map_err(unfit)?;
+        let row = Row { envelope: &envelope, value: &value };
         sink.layout.check(bindings, row, 0).map_err(unfit)?;
         sink.append(bindings, row)
     }
 }
 
-impl Shape<'_> {
-    fn into_owned(self) -> Shape<'static> {
-        match self {
-            Self::Tombstone => Shape::Tombstone,
-            Self::Bytes => Shape::Bytes,
-            Self::Schema(id, indexes) => Shape::Schema(id, indexes.into_owned().into()),
-        }
+fn registry_id(shape: &Shape<'_>) -> Option<i32> {
+    if let Shape::Schema(SchemaId::Id(id), _) = shape { Some(*id) } else { None }
+}
+
+fn key_column(fields: Vec<Column>) -> Column {
+    Column::new(envelope::KEY_FIELDS, ColumnType::Struct(fields))
+}
+
+/// Returns the cells of a payload's columns.
+fn read<'a>(entry: &'a Entry, payload: &'a [u8]) -> Result<Vec<Cell<'a>>, Lack> {
+    let reader = entry.reader.as_ref().map_err(|reason| Lack::Invalid(reason.clone()))?;
+    let Some(reader) = reader else { return Ok(vec![envelope::bytes(Some(payload))]) };
+    match (
+        reader.read(payload).map_err(|error| Lack::Malformed(error.into()))?,
+        reader.column_type(),
+    ) {
+        (Cell::Items(cells), ColumnType::Struct(_)) => Ok(cells),
+        (cell, _) => Ok(vec![cell]),
     }
 }
 
-/// A schema that is no record, such as a string, has the one column `value`.
-fn value_columns(reader: &RowReader) -> Vec<Column> {
-    match reader.column_type() {
-        ColumnType::Struct(columns) => columns.clone(),
-        other => vec![Column::new("value", other.clone())],
+/// Returns the position of the value's reader, and its cells.
+fn read_value<'a>(
+    readers: &'a Readers,
+    values: Values,
+    record: &Record<'a>,
+) -> Result<(usize, Vec<Cell<'a>>), Obstacle> {
+    let (index, payload) = readers.find(Part::Value, record, true)?;
+    match (index, read(readers.get(index), payload)) {
+        (NOTHING, _) => Ok((NOTHING, Vec::new())),
+        (BYTES, _) | (JSON_VALUE, Err(_)) if values == Values::Schema => {
+            Err(malformed(Unconvertible("the value names no schema".into())))
+        }
+        (JSON_VALUE, Err(_)) => Ok((BYTES, vec![envelope::bytes(record.value)])),
+        (_, cells) => Ok((index, cells?)),
     }
 }
 
-/// Returns the columns of a new table. They include those of the topic's latest schema only if the
-/// table is partitioned by one: all others are added when a record has them.
-pub(crate) async fn first_columns(
-    settings: &TableSettings,
-    registry: &Registry,
-) -> Result<Vec<Column>, Error> {
-    if settings.partition_by.iter().all(|term| term.column.starts_with(envelope::PREFIX)) {
-        return Ok(envelope::columns([]));
+/// Returns the position of the key's reader, and the cell of its column if it has one. A row has
+/// the key's bytes in any case, and binary keys can look like anything, so no key is an error.
+fn read_key<'a>(
+    readers: &'a Readers,
+    record: &Record<'a>,
+    takes_ids: bool,
+    is_sampled: bool,
+) -> Result<(usize, Option<Cell<'a>>), Obstacle> {
+    let fields = match readers.find(Part::Key, record, takes_ids) {
+        Err(lack @ (Lack::Schema(..) | Lack::Reader(..))) => return Err(lack.into()),
+        Ok((NOTHING, _)) => return Ok((NOTHING, None)),
+        Ok((TEXT, text)) => return Ok((TEXT, Some(envelope::bytes(Some(text))))),
+        Ok((index, payload)) => read(readers.get(index), payload).ok().map(|cells| (index, cells)),
+        Err(_) => None,
+    };
+    match fields {
+        Some((JSON_KEY, mut cells)) => match cells.pop() {
+            Some(Cell::Null) if !cells.is_empty() => {
+                return Ok((JSON_KEY, Some(Cell::Items(cells))));
+            }
+            Some(Cell::Bytes(_)) if !is_sampled => return Err(Obstacle::Sample),
+            _ => {}
+        },
+        Some((index, cells)) => return Ok((index, Some(Cell::Items(cells)))),
+        None => {}
     }
-    let subject = format!("{}-value", settings.topic);
-    let latest = registry.version_for(&settings.topic, &subject, None).await;
-    let latest = latest.map_err(|error| match error.is_not_found() {
-        true => {
-            Error::Stopped(format!("to partition by a value's field, register {subject} first"))
-        }
-        false => registry_error(&error),
-    })?;
-    let reader = latest.compile().and_then(|schema| RowReader::new(schema.into(), &[0]));
-    let reader = reader.map_err(|error| Error::Stopped(format!("{subject}: {error}")))?;
-    Ok(envelope::columns(value_columns(&reader)))
-}
-
-fn registry_error(error: &RegistryError) -> Error {
-    let status = |code: u32| if code < 1000 { code } else { code / 100 };
-    match error {
-        RegistryError::Api { code, .. } if matches!(status(*code), 401 | 403) => {
-            Error::Stopped(format!(
-                "the schema registry: {error}; set basic.auth.user.info to a user who may \
-                 read the schema"
-            ))
-        }
-        _ => Error::Unavailable(format!(
-            "a record names a schema, but {error}; name the registry with --registry, or use \
-             --values bytes"
-        )),
-    }
+    let index = Readers::plain(Part::Key, record.key.unwrap_or_default());
+    Ok((index, (index == TEXT).then(|| envelope::bytes(record.key))))
 }

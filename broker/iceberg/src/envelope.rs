@@ -7,6 +7,13 @@ use ringlane_schemas::columns::{Cell, Column, ColumnType, Primitive};
 pub(crate) const PREFIX: &str = "_kafka_";
 pub(crate) const OFFSET: &str = "_kafka_offset";
 pub(crate) const TIMESTAMP: &str = "_kafka_timestamp";
+pub(crate) const KEY_FIELDS: &str = "_kafka_key_fields";
+pub(crate) const KEY_TEXT: &str = "_kafka_key_text";
+/// Ends the name of a value's field whose own name is reserved.
+pub(crate) const RESERVED: &str = "_field";
+const VALUE: &str = "_kafka_value";
+const SCHEMA_ID: &str = "_kafka_schema_id";
+const SCHEMA_NAME: &str = "_kafka_schema_name";
 
 /// Returns the columns of [`cells`], followed by `value`.
 pub(crate) fn columns(value: impl IntoIterator<Item = Column>) -> Vec<Column> {
@@ -23,9 +30,24 @@ pub(crate) fn columns(value: impl IntoIterator<Item = Column>) -> Vec<Column> {
     envelope.into_iter().chain(value).collect()
 }
 
+/// Returns the columns that say which schema a value had.
+pub(crate) fn schema_columns() -> [Column; 2] {
+    [Column::new(SCHEMA_ID, Primitive::Int), Column::new(SCHEMA_NAME, Primitive::String)]
+}
+
+/// Renames a field of a value that has the name of one of these columns.
+pub(crate) fn avoid(mut column: Column) -> Column {
+    let later = [KEY_FIELDS, KEY_TEXT, VALUE, SCHEMA_ID, SCHEMA_NAME];
+    let is_same = |name: &str| name.eq_ignore_ascii_case(&column.name);
+    if later.into_iter().any(is_same) || columns([]).iter().any(|own| is_same(&own.name)) {
+        column.name += RESERVED;
+    }
+    column
+}
+
 /// Returns the column for a value without a schema.
 pub(crate) fn bytes_column() -> Column {
-    Column::new("_kafka_value", Primitive::Binary)
+    Column::new(VALUE, Primitive::Binary)
 }
 
 pub(crate) fn cells<'a>(partition: i32, record: &Record<'a>) -> [Cell<'a>; 5] {

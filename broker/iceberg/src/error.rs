@@ -1,6 +1,7 @@
 //! Why a table is not being loaded, by what has to happen next.
 
 use ringlane_command::failure::Failure;
+use ringlane_registry::client::Error as RegistryError;
 use ringlane_remote::Error as StoreError;
 
 /// The store's messages name the broker's settings. These are ours.
@@ -25,7 +26,10 @@ pub enum Error {
     /// The table or the topic has changed, so it has to be opened again.
     #[error("{0}")]
     Outdated(String),
-    /// An operator has to act.
+    /// An operator has to act on the table, the catalog or the registry. The worker waits for that.
+    #[error("{0}")]
+    Blocked(String),
+    /// An operator has to act, and probably to start the worker with other settings.
     #[error("{0}")]
     Stopped(String),
 }
@@ -46,13 +50,31 @@ impl From<StoreError> for Error {
     }
 }
 
+impl From<RegistryError> for Error {
+    fn from(error: RegistryError) -> Self {
+        let status = |code: u32| if code < 1000 { code } else { code / 100 };
+        match error {
+            RegistryError::Api { code, .. } if matches!(status(code), 401 | 403) => {
+                Self::Blocked(format!(
+                    "the schema registry: {error}; set basic.auth.user.info to a user who may \
+                     read the schema"
+                ))
+            }
+            _ => Self::Unavailable(format!(
+                "a schema is needed, but {error}; name the registry with --registry, or use \
+                 --values bytes"
+            )),
+        }
+    }
+}
+
 impl From<parquet::errors::ParquetError> for Error {
     fn from(error: parquet::errors::ParquetError) -> Self {
         Self::Stopped(format!("cannot write a Parquet file: {error}"))
     }
 }
 
-/// Why a record goes to the dead-letter table.
+/// Why a record or a schema does not fit a table.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Unconvertible(pub(crate) String);

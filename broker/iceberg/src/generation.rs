@@ -24,6 +24,9 @@ const FETCH_BYTES: usize = 32 << 20;
 const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// An operator may have helped a stopped table by then.
 const STOPPED_PAUSE: Duration = Duration::from_secs(60);
+/// A blocked table is tried again this often, and with `until.end` for this long.
+const BLOCKED_PAUSE: Duration = Duration::from_secs(5);
+const BLOCKED_TIMEOUT: Duration = Duration::from_secs(2);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(30));
 
 pub(crate) struct Generation<'a> {
@@ -103,12 +106,14 @@ impl<'a> Generation<'a> {
         for Slot { share, state, failing, .. } in self.slots.values() {
             let (progress, is_waiting) =
                 (share.progress.borrow(), matches!(state, State::Waiting(_)));
+            let is_blocked = matches!(progress.problem, Some(Error::Blocked(_)));
+            let timeout = if is_blocked { BLOCKED_TIMEOUT } else { timeout };
             let has_given_up =
                 settings.until_end && failing.is_some_and(|(since, _)| now - since > timeout);
             match &progress.problem {
                 Some(problem)
                     if is_waiting
-                        && (has_given_up || progress.is_stopped())
+                        && (has_given_up || matches!(problem, Error::Stopped(_)))
                         && failing.is_some() =>
                 {
                     problems.push(format!("{}: {problem}", share.settings.name));
@@ -268,7 +273,9 @@ impl Slot {
                 Ok(loader) => {
                     // With records to load, only a commit shows that the problem has passed.
                     let mut progress = self.share.progress.borrow_mut();
-                    if progress.backlog() == 0 || progress.is_stopped() {
+                    if progress.lag() == Some(0)
+                        || matches!(progress.problem, Some(Error::Stopped(_)))
+                    {
                         progress.problem = None;
                     }
                     self.state = State::Loading(loader.into(), false);
@@ -318,11 +325,15 @@ impl Slot {
         match &error {
             Error::Outdated(cause) => info!("opening {table} again: {cause}"),
             Error::Unavailable(cause) if is_new => warn!("{table} waits: {cause}"),
-            Error::Stopped(cause) if is_new => error!("{table} has stopped: {cause}"),
+            Error::Stopped(cause) | Error::Blocked(cause) if is_new => {
+                error!("{table} has stopped: {cause}")
+            }
             _ => {}
         }
-        if matches!(error, Error::Stopped(_)) {
-            pause = STOPPED_PAUSE;
+        match error {
+            Error::Stopped(_) => pause = STOPPED_PAUSE,
+            Error::Blocked(_) => pause = pause.min(BLOCKED_PAUSE),
+            _ => {}
         }
         if !matches!(error, Error::Outdated(_)) {
             progress.counts.errors += 1;

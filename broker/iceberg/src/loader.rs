@@ -13,8 +13,9 @@ use ringlane_wire::Uuid;
 use tracing::{info, warn};
 
 use crate::context::Context;
-use crate::converter::{self, Converter};
+use crate::converter::Converter;
 use crate::error::Error;
+use crate::first_columns;
 use crate::gaps::{BATCH_BYTES_MAX, Check};
 use crate::job::Job;
 use crate::position::{Advance, Mark, Position, Source};
@@ -112,13 +113,17 @@ impl Share {
         self.find_ends().await?;
         let table = match Table::load(context, &settings.name).await? {
             Some(table) => table,
-            None => {
-                let columns = converter::first_columns(settings, registry).await?;
-                Table::create(context, &settings.name, &columns, &settings.partition_by).await?
-            }
+            None => Box::pin(first_columns::create(context, (client, registry), settings)).await?,
         };
         self.observe(&table);
-        let converter = Converter::new(table.clone(), settings.clone(), registry.clone())?;
+        let mapping = table.mapping().await?;
+        let converter = Converter::new(
+            table.clone(),
+            mapping,
+            settings.clone(),
+            registry.clone(),
+            self.progress.clone(),
+        )?;
         dead_letters::publish(&table, &table.metadata()).await?;
         let check = Check { client, settings, topic: &topic, table: &table };
         let (position, gaps) = Box::pin(check.position(partitions)).await?;
@@ -146,7 +151,9 @@ impl Loader {
         let look_at = reactor.now() + settings.commit_interval.max(LOOK_INTERVAL_MIN);
         let (has_backlog, backlog) = (progress.backlog() > 0, progress.backlog());
         let (topic, table, count) = (&share.settings.topic, &share.settings.name, cursors.len());
-        info!("loading {count} partitions of {topic} into {table}, {backlog} offsets behind");
+        if progress.problem.is_none() {
+            info!("loading {count} partitions of {topic} into {table}, {backlog} offsets behind");
+        }
         drop(progress);
         let (source, (due, commit, upkeep)) = (position.source, Default::default());
         Self {
@@ -187,7 +194,11 @@ impl Loader {
         }
         if cursor.next > cursor.sealed {
             let Context { reactor, settings, .. } = &*self.share.context;
-            self.due.get_or_insert_with(|| reactor.now() + settings.commit_interval);
+            // Only a commit shows that a problem has passed.
+            let has_problem = self.share.progress.borrow().problem.is_some();
+            let interval = settings.commit_interval;
+            let wait = if has_problem { interval.min(LOOK_INTERVAL_MIN) } else { interval };
+            self.due.get_or_insert_with(|| reactor.now() + wait);
         }
         let mut progress = self.share.progress.borrow_mut();
         let offsets = progress.partitions.entry(piece.partition).or_default();
@@ -214,7 +225,7 @@ impl Loader {
                     continue;
                 }
                 if let Err(obstacle) = self.converter.try_append(partition, &record) {
-                    Box::pin(self.converter.overcome(obstacle, partition, &record)).await?;
+                    Box::pin(self.converter.overcome(obstacle, piece, &record)).await?;
                 }
                 cursor.next = record.offset.0 + 1;
                 let pauses =
@@ -233,6 +244,15 @@ impl Loader {
     /// Takes the result of a commit, and starts what is due. Returns when to call it again. After
     /// an error, nothing that was read can be committed.
     pub(crate) fn advance(&mut self, now: Instant) -> Result<Option<Instant>, Error> {
+        if let Some(error) =
+            self.converter.rows.table.trouble.take().filter(|_| self.commit.is_some())
+        {
+            let mut progress = self.share.progress.borrow_mut();
+            if progress.problem.as_ref() != Some(&error) {
+                warn!("{} waits: {error}", self.share.settings.name);
+                progress.problem = Some(error);
+            }
+        }
         if let Some(result) = self.commit.as_mut().and_then(Job::take) {
             self.commit = None;
             self.look_at = now + self.share.context.settings.commit_interval.max(LOOK_INTERVAL_MIN);

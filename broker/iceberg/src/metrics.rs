@@ -22,12 +22,15 @@ const LOGGED_ONE_IN: u64 = 15;
 type Metric = (&'static str, &'static str, fn(&Progress) -> Option<f64>);
 
 /// A name that ends in `_total` is a counter.
-const METRICS: [Metric; 12] = [
+const METRICS: [Metric; 14] = [
     ("lag_records", "Offsets of this worker's partitions that are not in the table.", |of| {
         Some(of.lag()? as f64)
     }),
     ("stopped", "1 if the table needs an operator.", |of| {
         Some(u8::from(of.is_stopped() && !of.partitions.is_empty()).into())
+    }),
+    ("waiting", "1 if the table waits for an operator or for a server.", |of| {
+        Some(u8::from(of.problem.is_some() && !of.partitions.is_empty()).into())
     }),
     ("last_commit_timestamp_seconds", "The time of the table's current snapshot.", |of| {
         Some(of.report.last_commit_ms? as f64 / 1000.0)
@@ -38,6 +41,9 @@ const METRICS: [Metric; 12] = [
     ("bytes_total", "The size of those files.", |of| Some(of.counts.bytes as f64)),
     ("dead_letters_total", "Records that went to the dead-letter table.", |of| {
         Some(of.counts.dead_letters as f64)
+    }),
+    ("undeclared_total", "Records of JSON without a schema that have _undeclared members.", |of| {
+        Some(of.counts.misfits as f64)
     }),
     ("errors_total", "Times that the table had to wait or has stopped.", |of| {
         Some(of.counts.errors as f64)

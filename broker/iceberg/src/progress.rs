@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use ringlane_client::CommittedOffset;
 use ringlane_reactor::Instant;
+use ringlane_schemas::framing::SchemaId;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -22,6 +23,8 @@ pub(crate) struct Progress {
     pub(crate) problem: Option<Error>,
     pub(crate) next_upkeep: Option<Instant>,
     pub(crate) counts: Counts,
+    /// The partition and the offset of the one dead letter that each unknown schema may have.
+    pub(crate) strays: BTreeMap<SchemaId, (i32, i64)>,
 }
 
 /// Since the worker has started.
@@ -33,6 +36,8 @@ pub(crate) struct Counts {
     pub(crate) files: u64,
     pub(crate) commits: u64,
     pub(crate) dead_letters: u64,
+    /// Records with JSON that has fitted no column.
+    pub(crate) misfits: u64,
     pub(crate) errors: u64,
     pub(crate) gaps: u64,
     pub(crate) deleted_files: u64,
@@ -78,17 +83,32 @@ impl Progress {
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
-        matches!(self.problem, Some(Error::Stopped(_)))
+        matches!(self.problem, Some(Error::Stopped(_) | Error::Blocked(_)))
     }
 
-    pub(crate) fn group_offsets(&self, topic: &str) -> Vec<CommittedOffset> {
+    /// A table that could not be loaded reports its problem with what the group has `stored`.
+    pub(crate) fn group_offsets(
+        &self,
+        topic: &str,
+        stored: &[CommittedOffset],
+    ) -> Vec<CommittedOffset> {
         // Brokers take 4,096 characters.
         let problem = self.problem.as_ref().map(|problem| format!("{:.600}", problem.to_string()));
-        let report = Report { problem, is_stopped: self.is_stopped(), ..self.report.clone() };
-        let metadata = json!(report).to_string();
         let offset = |(partition, offsets): (&i32, &Offsets)| {
-            let mut offset = CommittedOffset::new(topic, *partition, offsets.committed?);
-            offset.metadata.clone_from(&metadata);
+            let (offset, report) = match offsets.committed {
+                Some(offset) => (offset, self.report.clone()),
+                None => {
+                    problem.as_ref()?;
+                    let last =
+                        stored.iter().find(|at| at.topic == topic && at.partition == *partition);
+                    let report = last.and_then(|at| serde_json::from_str(&at.metadata).ok());
+                    (last.map_or(0, |at| at.offset), report.unwrap_or_else(|| self.report.clone()))
+                }
+            };
+            let report =
+                Report { problem: problem.clone(), is_stopped: self.is_stopped(), ..report };
+            let mut offset = CommittedOffset::new(topic, *partition, offset);
+            offset.metadata = json!(report).to_string();
             Some(offset)
         };
         self.partitions.iter().filter_map(offset).collect()

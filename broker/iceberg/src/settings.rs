@@ -27,7 +27,16 @@ const KEYS: [&str; 12] = [
     "catalog.uri",
 ];
 /// These also exist for one topic, after `topic.NAME.`.
-const TABLE_KEYS: [&str; 4] = ["table", "partition.by", "values", "accept.gaps"];
+const TABLE_KEYS: [&str; 8] = [
+    "table",
+    "partition.by",
+    "values",
+    "keys",
+    "json.columns",
+    "json.subject",
+    "schema.mismatch",
+    "accept.gaps",
+];
 /// After `catalog.`, with the names that Iceberg's own clients use.
 const CATALOG_KEYS: [&str; 27] = [
     "warehouse",
@@ -99,7 +108,21 @@ pub(crate) struct TableSettings {
     pub(crate) name: TableName,
     pub(crate) partition_by: Vec<Term>,
     pub(crate) values: Values,
+    /// Whether keys become columns. Without the setting, the table's mapping decides.
+    pub(crate) reads_keys: Option<bool>,
+    pub(crate) json_columns: Option<JsonColumns>,
+    /// Whether the records of a schema that does not fit are dead letters, and stop no table.
+    pub(crate) skips_mismatches: bool,
     pub(crate) accepts_gaps: bool,
+}
+
+/// Where the columns come from for JSON that names no schema.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum JsonColumns {
+    Inferred,
+    OfTable,
+    /// The latest version of this subject.
+    OfSubject(String),
 }
 
 /// What becomes of a record's value.
@@ -148,7 +171,10 @@ impl Settings {
         };
         let time = |key, default| number(key, default, 100..=86_400_000).map(Duration::from_millis);
         let catalog = properties.keys().filter_map(|key| {
-            Some((key.strip_prefix("catalog.")?.to_owned(), properties.non_empty(key)?.to_owned()))
+            // An empty header turns one of the worker's own off.
+            let value =
+                properties.non_empty(key).or(key.starts_with("catalog.header.").then_some(""));
+            Some((key.strip_prefix("catalog.")?.to_owned(), value?.to_owned()))
         });
         let topics = properties.list("topics").unwrap_or_default().into_iter();
         let settings = Self {
@@ -223,6 +249,27 @@ impl Settings {
         };
         let forms = "must be none, or a list such as: day, region, bucket(16, id), month(created)";
         let partition_by = own.non_empty("partition.by").unwrap_or("hour");
+        let modes = [("auto", Values::Auto), ("schema", Values::Schema), ("bytes", Values::Bytes)];
+        let values = choice(&own, "values", &modes)?.unwrap_or(Values::Auto);
+        let subject = own.non_empty("json.subject");
+        let of_subject =
+            JsonColumns::OfSubject(subject.map_or(format!("{topic}-value"), String::from));
+        let sources = [
+            ("infer", JsonColumns::Inferred),
+            ("table", JsonColumns::OfTable),
+            ("subject", of_subject),
+        ];
+        let json_columns =
+            choice(&own, "json.columns", &sources)?.filter(|_| values != Values::Bytes);
+        if subject.is_some() && own.non_empty("json.columns").is_none() {
+            return Err(own.error("json.subject", "needs json.columns=subject"));
+        }
+        if own.non_empty("json.columns").is_some()
+            && self.properties.non_empty("values") == Some("bytes")
+            && values == Values::Bytes
+        {
+            return Err(own.error("json.columns", "has no effect with values=bytes"));
+        }
         Ok(TableSettings {
             topic: topic.to_owned(),
             name: TableName::parse(&name).ok_or_else(|| {
@@ -230,15 +277,31 @@ impl Settings {
             })?,
             partition_by: Term::parse_all(partition_by, envelope::TIMESTAMP)
                 .ok_or_else(|| own.error("partition.by", forms))?,
-            values: match own.non_empty("values").unwrap_or("auto").to_ascii_lowercase().as_str() {
-                "auto" => Values::Auto,
-                "schema" => Values::Schema,
-                "bytes" => Values::Bytes,
-                _ => return Err(own.error("values", "must be auto, schema or bytes")),
-            },
+            values,
+            reads_keys: choice(&own, "keys", &[("columns", true), ("bytes", false)])?,
+            json_columns,
+            skips_mismatches: choice(
+                &own,
+                "schema.mismatch",
+                &[("stop", false), ("dead-letters", true)],
+            )?
+            .unwrap_or(false),
             accepts_gaps: own.boolean("accept.gaps")?.unwrap_or(false),
         })
     }
+}
+
+fn choice<T: Clone>(
+    properties: &Properties,
+    key: &str,
+    choices: &[(&str, T)],
+) -> Result<Option<T>, PropertyError> {
+    let Some(text) = properties.non_empty(key) else { return Ok(None) };
+    let found = choices.iter().find(|(name, _)| name.eq_ignore_ascii_case(text));
+    let names = Vec::from_iter(choices.iter().map(|(name, _)| *name)).join(" or ");
+    found
+        .map(|(_, value)| Some(value.clone()))
+        .ok_or_else(|| properties.error(key, format!("must be {names}")))
 }
 
 pub(crate) fn is_for_client(key: &str) -> bool {
@@ -279,10 +342,16 @@ fn listener(properties: &Properties) -> Result<Option<SocketAddr>, PropertyError
     address.map(Some).ok_or_else(|| properties.error("metrics.listener", "must be HOST:PORT"))
 }
 
-/// Workers that load one topic into different catalogs must not share its partitions.
+/// Workers that load one topic into different tables must not share its partitions.
 fn group(properties: &Properties) -> String {
     let value = |key| properties.non_empty(key).unwrap_or_default().trim_end_matches('/');
-    let destination = ["catalog.uri", "catalog.warehouse", "namespace"].map(value).join(" ");
+    let mut destination = ["catalog.uri", "catalog.warehouse", "namespace"].map(value).join(" ");
+    let chooses_table = |key: &&str| {
+        *key == "catalog.prefix" || key.starts_with("topic.") && key.ends_with(".table")
+    };
+    for key in BTreeSet::from_iter(properties.keys().filter(chooses_table)) {
+        destination += &format!(" {key}={}", value(key));
+    }
     let name = ["table", "namespace"].map(value).into_iter().find(|name| !name.is_empty());
     let digest = crc32c::crc32c(destination.as_bytes());
     format!("{GROUP_PREFIX}{}-{digest:08x}", name.unwrap_or("tables"))
@@ -313,7 +382,9 @@ mod tests {
         let group = |more| parse(&format!("topics=t table=a.t {more}")).unwrap().group;
         assert_eq!(group(""), group("catalog.uri=http://catalog/"));
         assert_ne!(group(""), group("catalog.uri=http://staging"));
-        assert_ne!(group(""), group("table=a.u"));
+        for other in ["table=a.u", "topic.t.table=a.u", "catalog.prefix=branch"] {
+            assert_ne!(group(""), group(other), "{other}");
+        }
     }
 
     #[test]
@@ -327,6 +398,8 @@ mod tests {
             ("topics=t namespace=a catalog.tokn=x", "did you mean catalog.token"),
             ("topics=t namespace=a partition.by=week(at)", "must be none"),
             ("topics=t namespace=a commit.interval.ms=0", "must be from 100"),
+            ("topics=t namespace=a json.columns=guess", "must be infer or table or subject"),
+            ("topics=t namespace=a json.subject=s", "needs json.columns=subject"),
             ("topics.regex=a)(b namespace=a", "no regular expression"),
         ] {
             let error = parse(lines).map(drop).unwrap_err().to_string();

@@ -12,7 +12,7 @@ use crate::files::Directory;
 use crate::format::manifest::{self, DataFile};
 use crate::format::partition::{BoundSpec, Tuple};
 use crate::memory::Charge;
-use crate::rows::evolve::Binding;
+use crate::rows::convert::Binding;
 use crate::rows::file::OpenFile;
 use crate::rows::layout::{Layout, Row};
 use crate::table::Table;
@@ -58,7 +58,7 @@ impl Sink {
     /// schema if it has to.
     pub(crate) async fn bind(
         &mut self,
-        columns: &[Column],
+        columns: (&[Column], Option<i32>),
     ) -> Result<Result<Vec<Binding>, Unconvertible>, Error> {
         let evolved = match self.table.schema_for(columns).await? {
             Ok(evolved) => evolved,

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::Instant;
-use ringlane_schemas::columns::Column;
+use ringlane_schemas::columns::{Column, Mapping};
 use serde_json::{Value, json};
 use tracing::info;
 
@@ -14,14 +14,17 @@ use crate::context::Context;
 use crate::error::{Error, Unconvertible};
 use crate::expiry;
 use crate::files::Files;
-use crate::format::metadata::Metadata;
+use crate::format::metadata::{Metadata, POSITION};
 use crate::format::partition::{Spec, Term};
 use crate::format::schema::Schema;
 use crate::rows::evolve::{Evolved, evolve};
+use crate::rows::names::{self, Names};
 use crate::settings::TableName;
 
 /// The property before whose time no file may be committed any more: see `upkeep`.
 pub(crate) const SWEPT_BEFORE: &str = "ringlane.swept-before-ms";
+/// The property with the version of the [`Mapping`].
+const MAPPING: &str = "ringlane.mapping";
 /// Vended credentials may not say when they expire. They last at least a quarter of an hour.
 const CREDENTIALS_AGE_MAX: Duration = Duration::from_secs(300);
 const EXPIRY_MARGIN_MS: i64 = 120_000;
@@ -34,6 +37,8 @@ pub(crate) struct Table {
     metadata: RefCell<Rc<Metadata>>,
     /// With the time at which the table was loaded.
     files: RefCell<(Rc<Files>, Instant)>,
+    /// Why a commit is being retried, until its loader reports that.
+    pub(crate) trouble: RefCell<Option<Error>>,
 }
 
 impl Table {
@@ -48,6 +53,7 @@ impl Table {
             name: name.clone(),
             uuid: loaded.metadata.table_uuid.clone(),
             files: RefCell::new((files, context.reactor.now())),
+            trouble: RefCell::default(),
             metadata: RefCell::new(loaded.metadata.without_history().into()),
         })))
     }
@@ -59,7 +65,7 @@ impl Table {
         columns: &[Column],
         partition_by: &[Term],
     ) -> Result<Rc<Self>, Error> {
-        let evolved = evolve(&Metadata::default(), Schema::default(), columns);
+        let evolved = evolve(&Metadata::default(), Schema::default(), (columns, None));
         let schema = evolved.map_err(|reason| Error::Stopped(reason.to_string()))?.schema;
         let body = json!({
             "partition-spec": Spec::new(partition_by, &schema)?,
@@ -67,6 +73,7 @@ impl Table {
             "stage-create": false,
             "properties": {
                 "format-version": "2",
+                MAPPING: "2",
                 // Java's defaults are for a few commits a day, and this table may get 1,440.
                 expiry::OWN_AGE_MAX: "86400000",
                 "write.metadata.delete-after-commit.enabled": "true",
@@ -77,6 +84,30 @@ impl Table {
         let table = Self::load(context, name).await?.ok_or_else(missing)?;
         info!("created {name} at {}", table.metadata().location);
         Ok(table)
+    }
+
+    /// Returns how records become its columns. A table that release 0.5 has created or loaded keeps
+    /// the first mapping, and any other gets the second before its first record.
+    pub(crate) async fn mapping(&self) -> Result<Mapping, Error> {
+        let metadata = self.metadata();
+        let has = |key| metadata.properties.contains_key(key);
+        match metadata.properties.get(MAPPING).map(|version| version.trim()) {
+            Some("1") => return Ok(Mapping::First),
+            Some("2") => return Ok(Mapping::Second),
+            Some(other) => {
+                let problem =
+                    format!("{MAPPING} is {other:.20}; upgrade the worker, or set it to 2");
+                return Err(Error::Blocked(problem));
+            }
+            None if has(POSITION) || has(expiry::OWN_AGE_MAX) => return Ok(Mapping::First),
+            None => {}
+        }
+        let update = json!({ "action": "set-properties", "updates": { MAPPING: "2" } });
+        match self.commit(Vec::new(), vec![update]).await? {
+            Outcome::Committed(_) => Ok(Mapping::Second),
+            Outcome::Conflict => Err(Error::Outdated("another writer has changed it".into())),
+            Outcome::Invalid(reason) => Err(rejected("a property", &reason)),
+        }
     }
 
     /// Returns what was last loaded or committed, with the current snapshot only.
@@ -141,21 +172,24 @@ impl Table {
     /// Returns a schema of the table that holds `columns`, and commits one if there is none.
     pub(crate) async fn schema_for(
         &self,
-        columns: &[Column],
+        columns: (&[Column], Option<i32>),
     ) -> Result<Result<Evolved, Unconvertible>, Error> {
         let mut metadata = self.metadata();
         for attempt in 0..SCHEMA_ATTEMPTS {
             let schema = metadata.schema()?;
             match evolve(&metadata, schema.clone(), columns) {
-                Ok(evolved) if evolved.schema == schema => return Ok(Ok(evolved)),
+                Ok(evolved)
+                    if evolved.schema == schema && evolved.names == Names::of(&metadata) =>
+                {
+                    return Ok(Ok(evolved));
+                }
                 // An operator may have changed the column since.
                 _ if attempt == 0 => {}
                 Err(reason) => return Ok(Err(reason)),
                 Ok(evolved) => {
                     if let Outcome::Invalid(reason) = self.commit_schema(&metadata, evolved).await?
                     {
-                        let reason = format!("the catalog rejects the new columns: {reason}");
-                        return Ok(Err(Unconvertible(reason)));
+                        return Err(rejected("the new columns", &reason));
                     }
                 }
             }
@@ -165,8 +199,6 @@ impl Table {
     }
 
     async fn commit_schema(&self, base: &Metadata, mut evolved: Evolved) -> Result<Outcome, Error> {
-        let ids = base.schemas.iter().filter_map(|schema| schema["schema-id"].as_i64());
-        evolved.schema.id = ids.max().unwrap_or(0) as i32 + 1;
         let requirements = vec![
             json!({
                 "type": "assert-current-schema-id",
@@ -177,21 +209,31 @@ impl Table {
                 "last-assigned-field-id": base.last_column_id,
             }),
         ];
-        let (schema, last_column_id) = (evolved.schema.to_json(), evolved.last_column_id);
-        let updates = vec![
-            json!({ "action": "add-schema", "schema": schema, "last-column-id": last_column_id }),
-            json!({ "action": "set-current-schema", "schema-id": -1 }),
-        ];
+        let properties = json!({ names::PROPERTY: json!(evolved.names).to_string() });
+        let mut updates = vec![json!({ "action": "set-properties", "updates": properties })];
+        let is_new = evolved.schema != base.schema()?;
+        if is_new {
+            let ids = base.schemas.iter().filter_map(|schema| schema["schema-id"].as_i64());
+            evolved.schema.id = ids.max().unwrap_or(0) as i32 + 1;
+            let (schema, last_id) = (evolved.schema.to_json(), evolved.last_column_id);
+            updates.extend([
+                json!({ "action": "add-schema", "schema": schema, "last-column-id": last_id }),
+                json!({ "action": "set-current-schema", "schema-id": -1 }),
+            ]);
+        }
         let outcome = self.commit(requirements, updates).await?;
-        if matches!(outcome, Outcome::Committed(_)) {
-            info!(
-                "{} has a new schema, with the id {}",
-                self.name,
-                self.metadata().current_schema_id
-            );
+        if is_new && matches!(outcome, Outcome::Committed(_)) {
+            let id = self.metadata().current_schema_id;
+            info!("{} has a new schema, with the id {id}", self.name);
         }
         Ok(outcome)
     }
+}
+
+fn rejected(change: &str, reason: &str) -> Error {
+    Error::Blocked(format!(
+        "the catalog rejects {change}: {reason}; make the change yourself, or see the catalog's log"
+    ))
 }
 
 fn open_files(

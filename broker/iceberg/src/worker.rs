@@ -10,7 +10,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_client::{
-    Assignor, Client, Committer, GroupConfig, GroupSession, Isolation, Position as Place,
+    Assignor, Client, CommittedOffset, Committer, GroupConfig, GroupSession, Isolation,
+    Position as Place,
 };
 use ringlane_reactor::{Either, Queue, race};
 use ringlane_registry::client::Client as Registry;
@@ -44,6 +45,8 @@ struct Worker {
     board: Rc<Board>,
     /// The offsets at which `until.end` ends, by topic and partition.
     goals: RefCell<BTreeMap<String, BTreeMap<i32, i64>>>,
+    /// The group's offsets when the worker has joined.
+    stored: RefCell<Vec<CommittedOffset>>,
 }
 
 /// Loads the topics of `settings` until `stop` is ready, and then commits what it has read.
@@ -67,8 +70,14 @@ pub async fn run(
         ..GroupConfig::new(&settings.group, &settings.topics)
     };
     let mut session = GroupSession::new(&client, config, Assignor::RoundRobin);
-    let worker =
-        Worker { context: context.clone(), client, registry, board, goals: RefCell::default() };
+    let worker = Worker {
+        context: context.clone(),
+        client,
+        registry,
+        board,
+        goals: RefCell::default(),
+        stored: RefCell::default(),
+    };
     let result = Box::pin(worker.take_part(&mut session, stop)).await;
     _ = context.reactor.timeout(FAREWELL_TIMEOUT, session.leave()).await;
     result
@@ -234,13 +243,19 @@ impl Worker {
         }
     }
 
-    fn group_offsets(&self) -> Vec<ringlane_client::CommittedOffset> {
-        let board = self.board.borrow();
-        board.iter().flat_map(|(topic, progress)| progress.borrow().group_offsets(topic)).collect()
+    fn group_offsets(&self) -> Vec<CommittedOffset> {
+        let (board, stored) = (self.board.borrow(), self.stored.borrow());
+        board
+            .iter()
+            .flat_map(|(topic, progress)| progress.borrow().group_offsets(topic, &stored))
+            .collect()
     }
 
     /// Copies the tables' offsets to the group whenever they have changed. Never returns.
     async fn keep_reporting(&self, committer: &Committer) {
+        if let Ok(stored) = committer.fetch(None).await {
+            self.stored.replace(stored);
+        }
         let mut reported = Vec::new();
         loop {
             self.context.reactor.sleep(REPORT_INTERVAL).await;

@@ -7,6 +7,8 @@ use crate::limits::MAX_DECLARATION_DEPTH;
 
 /// The most columns of one schema, nested ones included.
 pub const MAX_COLUMNS: usize = 2000;
+/// The column for the members of a JSON object that have no column of their own, or do not fit it.
+pub const UNDECLARED: &str = "_undeclared";
 /// The most values of one record, nested ones included.
 const MAX_CELLS: usize = 1 << 20;
 /// The most digits of [`Primitive::Decimal`].
@@ -63,6 +65,17 @@ pub enum ColumnType {
     Map(Primitive, Box<ColumnType>),
 }
 
+/// How a schema's types become columns. A table keeps the mapping that it began with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mapping {
+    /// That of release 0.5.
+    First,
+    /// Also the types of Kafka Connect and Debezium, JSON Schemas that are composed of parts, and
+    /// Protobuf's field numbers.
+    Second,
+}
+
 /// A part of a struct.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -71,6 +84,8 @@ pub struct Column {
     pub name: String,
     /// The names that it had in earlier versions, if the schema says so.
     pub aliases: Vec<String>,
+    /// In Protobuf, its message and its number, which a rename keeps.
+    pub tag: Option<(String, u32)>,
     /// Its type.
     pub ty: ColumnType,
 }
@@ -78,7 +93,7 @@ pub struct Column {
 impl Column {
     /// Returns a column without aliases.
     pub fn new(name: impl Into<String>, ty: impl Into<ColumnType>) -> Self {
-        Self { name: name.into(), aliases: Vec::new(), ty: ty.into() }
+        Self { name: name.into(), aliases: Vec::new(), tag: None, ty: ty.into() }
     }
 }
 

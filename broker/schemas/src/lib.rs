@@ -10,6 +10,7 @@
 mod avro;
 pub mod columns;
 mod comparison;
+mod connect;
 mod datum;
 pub mod encoding;
 mod error;
@@ -20,12 +21,15 @@ mod limits;
 mod protobuf;
 mod reference;
 mod row_reader;
+mod scalar;
 mod schema;
 mod varint;
 
 pub use avro::LogicalTypes;
 pub use comparison::{Incompatibility, Policy};
+pub use connect::split_inline;
 pub use error::SchemaError;
+pub use json::infer::Inference;
 pub use json_text::without_whitespace;
 pub use limits::{MAX_PAYLOAD_BYTES, MAX_REFERENCES, MAX_SCHEMA_BYTES};
 pub use protobuf::Numbering;

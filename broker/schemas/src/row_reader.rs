@@ -2,22 +2,23 @@
 
 use std::sync::Arc;
 
-use crate::columns::{Cell, ColumnType};
+use crate::columns::{Cell, Column, ColumnType, Mapping, Primitive, UNDECLARED};
 use crate::error::{Result, invalid};
 use crate::schema::{Compiled, Schema, contained};
-use crate::{avro, json, protobuf};
+use crate::{avro, json, json_text, protobuf};
 
 /// Reads the payloads of one schema, or of one message of a Protobuf schema.
 pub struct RowReader {
-    schema: Arc<Schema>,
+    name: Option<String>,
     ty: ColumnType,
     plan: Plan,
 }
 
 enum Plan {
-    Avro(avro::cells::Plan),
+    Avro(avro::cells::Plan, Arc<Schema>),
     Protobuf(protobuf::cells::Plan),
-    Json(json::cells::Plan),
+    /// With whether the JSON has a schema.
+    Json(json::read::Plan, bool),
 }
 
 impl Schema {
@@ -34,13 +35,51 @@ impl Schema {
 impl RowReader {
     /// `indexes` come from [`Schema::split_indexes`].
     pub fn new(schema: Arc<Schema>, indexes: &[u8]) -> Result<Self> {
-        let (ty, plan) = match &schema.compiled {
-            Compiled::Avro(avro) => avro::cells::plan(avro).map(|(ty, of)| (ty, Plan::Avro(of))),
-            Compiled::Json(json) => json::cells::plan(json).map(|(ty, of)| (ty, Plan::Json(of))),
-            Compiled::Protobuf(file) => contained(|| protobuf::cells::plan(file, indexes))
-                .map(|(ty, of)| (ty, Plan::Protobuf(of))),
-        }?;
-        Ok(Self { schema, ty, plan })
+        Self::with_mapping(schema, indexes, Mapping::First)
+    }
+
+    /// Like [`Self::new`], with another mapping than the first.
+    pub fn with_mapping(schema: Arc<Schema>, indexes: &[u8], mapping: Mapping) -> Result<Self> {
+        let (name, ty, plan) = match &schema.compiled {
+            Compiled::Avro(avro) => {
+                let (ty, plan) = avro::cells::plan(avro, mapping)?;
+                (schema.record_name(), ty, Plan::Avro(plan, schema.clone()))
+            }
+            Compiled::Json(json) => {
+                let (ty, plan) = json::cells::plan(json, mapping)?;
+                (schema.record_name(), ty, Plan::Json(plan, true))
+            }
+            Compiled::Protobuf(file) => {
+                let (ty, plan) = contained(|| protobuf::cells::plan(file, indexes, mapping))?;
+                (Some(plan.name().to_owned()), ty, Plan::Protobuf(plan))
+            }
+        };
+        Ok(Self { name, ty, plan })
+    }
+
+    /// Returns the reader of the values that [`crate::split_inline`] finds beside `schema`.
+    pub fn of_inline(schema: &[u8]) -> Result<Self> {
+        let text = str::from_utf8(schema).map_err(|_| invalid!("the schema is not UTF-8"))?;
+        let schema: serde_json::Value = json_text::parse_document(text)?;
+        let (ty, plan) = json::inline::plan(&schema)?;
+        Ok(Self {
+            name: schema["name"].as_str().map(str::to_owned),
+            ty,
+            plan: Plan::Json(plan, true),
+        })
+    }
+
+    /// Returns a reader of JSON objects without a schema into `columns`. It adds the column
+    /// [`UNDECLARED`], which keeps each member that has no column or does not fit it whole.
+    pub fn of_columns(mut columns: Vec<Column>) -> Self {
+        let plan = Plan::Json(json::read::Plan::of_columns(&columns, true), false);
+        columns.push(Column::new(UNDECLARED, Primitive::String));
+        Self { name: None, ty: ColumnType::Struct(columns), plan }
+    }
+
+    /// Returns the full name of its record or message, or the title of its JSON Schema.
+    pub fn name(&self) -> Option<&str> {
+        self.name.as_deref()
     }
 
     /// Returns the type of the values. A type that contains itself is JSON text from there on.
@@ -59,11 +98,15 @@ impl RowReader {
 
     /// Reads one value from the start of `input`. Only an Avro value can end before its input.
     pub fn read_next<'a>(&'a self, input: &mut &'a [u8]) -> Result<Cell<'a>> {
-        match (&self.plan, &self.schema.compiled) {
-            (Plan::Avro(plan), Compiled::Avro(avro)) => avro::cells::read(avro, plan, input),
-            (Plan::Avro(_), _) => unreachable!("the plan was made for this schema"),
-            (Plan::Json(plan), _) => json::cells::read(plan, std::mem::take(input)),
-            (Plan::Protobuf(plan), _) => {
+        match &self.plan {
+            Plan::Avro(plan, schema) => match &schema.compiled {
+                Compiled::Avro(avro) => avro::cells::read(avro, plan, input),
+                _ => unreachable!("the plan was made for this schema"),
+            },
+            Plan::Json(plan, has_schema) => {
+                json::read::read(plan, std::mem::take(input), *has_schema)
+            }
+            Plan::Protobuf(plan) => {
                 contained(|| protobuf::cells::read(plan, std::mem::take(input)))
             }
         }
@@ -73,7 +116,6 @@ impl RowReader {
 #[test]
 fn each_language_gives_the_same_columns_and_cells() {
     use crate::SchemaType;
-    use crate::columns::{Column, Primitive};
 
     let avro = r#"{"type": "record", "name": "R", "fields": [
         {"name": "id", "type": "long"}, {"name": "note", "type": ["null", "string"]}]}"#;
@@ -101,4 +143,96 @@ fn a_repeated_key_of_a_map_has_its_last_value() {
     let reader = RowReader::new(Arc::new(schema.unwrap()), &[]).unwrap();
     let cells = vec![Cell::text("b"), Cell::Long(2), Cell::text("a"), Cell::Long(3)];
     assert_eq!(reader.read(b"\x06\x02a\x02\x02b\x04\x02a\x06\x00").unwrap(), Cell::Items(cells));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Inference, SchemaType, split_inline};
+
+    /// Returns each column with its type and its value.
+    fn show(ty: &ColumnType, cell: &Cell<'_>) -> String {
+        let all = |parts: Vec<String>| format!("({})", parts.join(" "));
+        match (ty, cell) {
+            (_, Cell::Null) => "-".into(),
+            (ColumnType::Primitive(ty), _) => format!("{ty:?}:{}", ty.format(cell).unwrap()),
+            (ColumnType::Struct(columns), Cell::Items(cells)) => {
+                let part =
+                    |(own, cell): (&Column, _)| format!("{}={}", own.name, show(&own.ty, cell));
+                all(columns.iter().zip(cells).map(part).collect())
+            }
+            (ColumnType::List(ty), Cell::Items(cells)) => {
+                all(cells.iter().map(|cell| show(ty, cell)).collect())
+            }
+            _ => format!("{cell:?}"),
+        }
+    }
+
+    fn read(reader: &RowReader, json: &str) -> String {
+        show(reader.column_type(), &reader.read(json.as_bytes()).unwrap())
+    }
+
+    #[test]
+    fn json_without_a_schema_gets_columns_and_loses_nothing() {
+        let mut inference = Inference::default();
+        inference.add(br#"{"id": 1, "price": 10, "user": {"tags": []}, "any": 1, "none": null}"#);
+        inference
+            .add(br#"{"ID": 2, "price": 0.5, "user": {"tags": ["a"]}, "any": [1], "_own": 1}"#);
+        let reader = RowReader::of_columns(inference.extend(Vec::new(), |name| name == "_own"));
+        assert_eq!(
+            read(
+                &reader,
+                r#"{"price": 3, "Id": 7, "user": {"tags": ["\u00e9"]}, "any": {"a": 1}}"#
+            ),
+            r#"(id=Long:7 price=Double:3 user=(tags=(String:é)) any=String:{"a":1} _undeclared=-)"#
+        );
+        assert_eq!(
+            read(
+                &reader,
+                r#"{"id": 1.5, "price": 9007199254740993, "user": {"age": 3}, "b": null}"#
+            ),
+            "(id=- price=- user=(tags=-) any=- \
+             _undeclared=String:{\"id\":1.5,\"price\":9007199254740993,\"user\":{\"age\":3}})"
+        );
+        assert!(reader.read(b"[1]").is_err() && reader.read(b"{} {}").is_err());
+    }
+
+    #[test]
+    fn debeziums_types_have_their_values() {
+        let record = r#"{"schema": {"type": "struct", "optional": false, "fields": [
+            {"field": "a", "type": "int32", "name": "io.debezium.time.Date"},
+            {"field": "b", "type": "int64", "name": "io.debezium.time.Timestamp"},
+            {"field": "c", "type": "string", "name": "io.debezium.time.ZonedTimestamp"},
+            {"field": "d", "type": "int64", "name": "io.debezium.time.MicroTime"},
+            {"field": "e", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal",
+             "parameters": {"scale": "2", "connect.decimal.precision": "5"}},
+            {"field": "f", "type": "struct", "name": "io.debezium.data.VariableScaleDecimal",
+             "fields": [{"field": "scale", "type": "int32"}, {"field": "value", "type": "bytes"}]}]},
+            "payload": {"a": -1, "b": 9223372036825200000, "c": "2024-03-01T10:22:47.048491Z",
+                "d": 86400000000, "e": "/w==", "f": {"scale": 1, "value": "MDk="}}}"#;
+        let (schema, payload) = split_inline(record.as_bytes()).unwrap();
+        assert_eq!(
+            read(&RowReader::of_inline(schema).unwrap(), str::from_utf8(payload).unwrap()),
+            "(a=Date:1969-12-31 b=Timestamp:9999-12-31T23:59:59.999999 \
+             c=TimestampUtc:2024-03-01T10:22:47.048491Z d=String:24:00:00 \
+             e=Decimal { precision: 5, scale: 2 }:-0.01 f=String:1234.5)"
+        );
+        assert_eq!(split_inline(br#"{"schema": {"type": "order"}, "payload": 1}"#), None);
+    }
+
+    #[test]
+    fn a_json_schema_of_parts_has_the_columns_of_all() {
+        let text = r##"{"definitions": {"Base": {"properties": {"id": {"type": "integer"}}}},
+            "allOf": [{"$ref": "#/definitions/Base"}], "oneOf": [
+                {"properties": {"kind": {"const": "a"}, "size": {"type": "string"}}},
+                {"properties": {"kind": {"const": "b"}, "size": {"type": "number"},
+                    "part": {"allOf": [{"$ref": "#/definitions/Base"}, {"required": ["id"]}]}}}]}"##;
+        let schema = Arc::new(Schema::parse(SchemaType::Json, text, &[]).unwrap());
+        let json = r#"{"id": 1, "kind": "b", "size": 2, "part": {"id": 3}}"#;
+        assert_eq!(
+            read(&RowReader::with_mapping(schema.clone(), &[], Mapping::Second).unwrap(), json),
+            "(id=Long:1 kind=String:b part=(id=Long:3 _undeclared=-) size=String:2 _undeclared=-)"
+        );
+        assert_eq!(*RowReader::new(schema, &[]).unwrap().column_type(), Primitive::String.into());
+    }
 }

@@ -2,6 +2,9 @@
 import sys
 
 import columns
+import debezium
+import plain_json
+import stops
 import surroundings
 from faults import faults
 from harness import finish
@@ -9,8 +12,10 @@ from lake import Catalog
 from topics import Source
 
 PARTS = {part.__name__: part for part in [
-    columns.avro_types, columns.other_languages, columns.evolution, columns.partitions,
-    columns.upkeep, surroundings.gaps, surroundings.rollback, surroundings.location, surroundings.move, surroundings.tiered,
+    columns.avro_types, columns.other_languages, columns.evolution, columns.identity, columns.released_table,
+    columns.partitions, columns.upkeep, plain_json.inferred, plain_json.of_table, plain_json.of_subject, plain_json.keys,
+    stops.mismatch, stops.refusals, stops.plain_catalog, debezium.change_data_capture,
+    surroundings.gaps, surroundings.rollback, surroundings.location, surroundings.move, surroundings.tiered,
     surroundings.many_topics, surroundings.memory, surroundings.stock_kafka,
     surroundings.vended_credentials, surroundings.signatures]}
 

@@ -8,7 +8,9 @@ import uuid
 from harness import check
 from lake import eventually
 from pyiceberg.io.pyarrow import PyArrowFileIO
+from pyiceberg.schema import Schema
 from pyiceberg.transforms import BucketTransform, DayTransform, MonthTransform
+from pyiceberg.types import IntegerType, NestedField, TimeType
 from topics import avro, record, register
 
 NOON = datetime.datetime(2024, 2, 29, 12, 0, 0, 123000, datetime.UTC)
@@ -23,8 +25,8 @@ def own_columns(row):
     return {name: value for name, value in row.items() if not name.startswith("_kafka_")}
 
 
-def check_rows(title, source, topic, expected):
-    code, log = source.load(topic)
+def check_rows(title, source, topic, expected, *arguments):
+    code, log = source.load(topic, *arguments)
     rows = [own_columns(row) for row in source.catalog.rows(f"shop.{topic}")] if code == 0 else log
     check(title, rows == expected, f"{rows}\n{expected}")
 
@@ -43,10 +45,10 @@ def avro_types(source):
         "price": (logical("bytes", "decimal", precision=18, scale=4), decimal.Decimal("12.5000")),
         "huge": (logical("bytes", "decimal", precision=38, scale=0), decimal.Decimal(-10**37)),
         "day": (logical("int", "date"), NOON.date()),
-        "time": (logical("int", "time-millis"), NOON.time()),
+        "time": (logical("int", "time-millis"), NOON.time(), "12:00:00.123"),
         "at": (logical("long", "timestamp-millis"), NOON),
         "local": (logical("long", "local-timestamp-micros"), NOON.replace(tzinfo=None)),
-        "id": (logical("string", "uuid"), uuid.UUID(int=2**100 + 5)),
+        "id": (logical("string", "uuid"), uuid.UUID(int=2**100 + 5), "00000010-0000-0000-0000-000000000005"),
         "points": ({"type": "array", "items": point | {"name": "Point"}},
                    [{"x": 1, "tags": []}, {"x": 2, "tags": ["a", None]}]),
         "counts": ({"type": "map", "values": "long"}, {"a": 1, "b": 2}, [("a", 1), ("b", 2)]),
@@ -120,9 +122,9 @@ def evolution(source):
     send({"age": 3, "name": "c"}, ("age", "int"), ("name", "string"))
     check_rows("columns are added and promoted", source, "people", [
         {"age": 1, "name": "a", "size": None}, {"age": 2**40, "name": None, "size": math.inf},
-        {"age": 3, "name": "c", "size": None}])
+        {"age": 3, "name": "c", "size": None}], "--set", "schema.mismatch=dead-letters")
     dead = [(row["_kafka_offset"], row["reason"]) for row in source.catalog.rows("shop.people_dead_letters")]
-    check("a change that Iceberg cannot take and an unknown schema are dead letters with reasons",
+    check("by a setting, a change that Iceberg cannot take and an unknown schema are dead letters with reasons",
           [offset for offset, _ in dead] == [2, 3] and "age is long" in dead[0][1] and "65536" in dead[1][1],
           str(dead))
 
@@ -140,6 +142,39 @@ def evolution(source):
     table.manage_snapshots().rollback_to_snapshot(table.current_snapshot().parent_snapshot_id).commit()
     source.load("people")
     check("what a rollback removes is loaded again", source.catalog.count("shop.people") == 4)
+
+
+def identity(source):
+    def load(name, number):
+        schema = f'syntax = "proto3"; message Note {{ string {name} = 1; }} message Reply {{ string answer = 1; }}'
+        prefix = register(source.registry, "notes-value", schema, "PROTOBUF")
+        source.send("notes", [prefix + b"\0\x0a\x01" + str(number).encode()])
+        source.load("notes")
+        return prefix
+
+    source.create("notes")
+    load("title", 1)
+    prefix = load("subject", 2)
+    source.catalog.table("shop.notes").update_schema().rename_column("subject", "headline").commit()
+    source.send("notes", [prefix + b"\x02\x02\x0a\x01r"])
+    load("title", 3)
+    found = source.catalog.query("select headline, answer, _kafka_schema_name from lake.shop.notes order by _kafka_offset")
+    check("a Protobuf field keeps its column through renames, and rows name their message",
+          found == [("1", None, "Note"), ("2", None, "Note"), (None, "r", "Reply"), ("3", None, "Note")], str(found))
+
+
+def released_table(source):
+    """Release 0.5 has set this property in each table that it created."""
+    source.catalog.client().create_namespace_if_not_exists("shop")
+    schema = Schema(NestedField(1, "born", IntegerType()), NestedField(2, "time", TimeType()))
+    source.catalog.client().create_table("shop.released", schema, properties={"ringlane.max-snapshot-age-ms": "86400000"})
+    fields = [("born", {"type": "int", "connect.name": "io.debezium.time.Date"}), ("time", logical("int", "time-millis"))]
+    value = avro(source.registry, "released-value", record(*fields))({"born": 7, "time": NOON.time()})
+    source.create("released")
+    source.send("released", [{"value": value, "key": "k"}])
+    check_rows("a table of release 0.5 keeps its types", source, "released", [{"born": 7, "time": NOON.time()}])
+    names = set(source.catalog.table("shop.released").schema().column_names)
+    check("and gets no columns for keys and schemas", not names & {"_kafka_key_text", "_kafka_schema_id"}, str(names))
 
 
 def partitions(source):

@@ -77,7 +77,7 @@ class Catalog:
 
 
 class Gateway:
-    """Serves `handle(request, forward)`, which returns a status and a body, or None to hang up."""
+    """Serves `handle(request, forward)`, which returns a status, a body and perhaps headers, or None to hang up."""
 
     def __init__(self, catalog, handle):
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -102,7 +102,8 @@ class Gateway:
                     return
                 with contextlib.suppress(OSError):
                     self.send_response(result[0])
-                    self.send_header("Content-Length", str(len(result[1])))
+                    for name, value in dict(*result[2:], **{"Content-Length": len(result[1])}).items():
+                        self.send_header(name, str(value))
                     self.end_headers()
                     self.wfile.write(result[1])
 

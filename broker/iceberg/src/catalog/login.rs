@@ -54,8 +54,14 @@ impl Login {
         Ok(Self { reactor, http, properties, signer, token, fetching: Semaphore::new(1) })
     }
 
-    pub(super) async fn authorize(&self, request: &mut Request) -> Result<(), Error> {
-        if let Some(token) = self.token().await? {
+    /// A table's own token takes the place of the worker's.
+    pub(super) async fn authorize(
+        &self,
+        request: &mut Request,
+        table_token: Option<String>,
+    ) -> Result<(), Error> {
+        let token = if table_token.is_some() { table_token } else { self.token().await? };
+        if let Some(token) = token {
             let invalid =
                 |_| Error::Stopped("the catalog's token does not fit into a header".into());
             let value = HeaderValue::from_str(&format!("Bearer {token}")).map_err(invalid)?;
@@ -113,7 +119,7 @@ impl Login {
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
         // Such as the realm of a catalog that is its own identity provider.
         for (key, value) in self.properties.iter().filter(|_| url == own) {
-            if let Some(name) = key.strip_prefix("header.") {
+            if let Some(name) = key.strip_prefix("header.").filter(|_| !value.is_empty()) {
                 request = request.header(name, value);
             }
         }

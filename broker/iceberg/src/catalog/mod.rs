@@ -2,14 +2,15 @@
 
 mod login;
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use ringlane_http::http::{self, Method, StatusCode};
+use ringlane_http::http::{self, Method, StatusCode, header};
 use ringlane_http::{Client, ClientConfig, Response};
-use ringlane_reactor::{Queue, Reactor};
+use ringlane_reactor::{Instant, Queue, Reactor};
 use ringlane_transport::{TlsContext, TlsRole, TlsSource};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -22,15 +23,25 @@ use crate::settings::{Settings, TableName};
 use login::Login;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+const REDIRECTS_MAX: usize = 3;
+const DELEGATION: &str = "x-iceberg-access-delegation";
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 pub(crate) struct Catalog {
+    reactor: Reactor,
     http: Client,
     login: Login,
     /// The user's.
     properties: Properties,
     /// Those, with the catalog's defaults and overrides.
     configured: OnceCell<Properties>,
+    /// Whether it asks for vended credentials. A catalog that has none may refuse that.
+    asks_for_credentials: Cell<bool>,
+    /// The tokens that the catalog has sent for single tables, by their URLs.
+    table_tokens: RefCell<BTreeMap<String, String>>,
+    /// From the last `Retry-After`.
+    paused_until: Cell<Instant>,
 }
 
 #[derive(Deserialize)]
@@ -76,15 +87,30 @@ impl Catalog {
         }
         let http = Client::new(reactor, config);
         let login = Login::new(reactor, &http, settings).await?;
-        Ok(Self { http, login, properties, configured: OnceCell::new() })
+        Ok(Self {
+            reactor: reactor.clone(),
+            http,
+            login,
+            properties,
+            configured: OnceCell::new(),
+            asks_for_credentials: Cell::new(true),
+            table_tokens: RefCell::default(),
+            paused_until: Cell::default(),
+        })
     }
 
     pub(crate) async fn load(&self, table: &TableName) -> Result<Option<Loaded>, Error> {
-        let response = self.call(Method::GET, &self.table_url(table).await?, &Value::Null).await?;
-        match response.status() {
-            StatusCode::NOT_FOUND => Ok(None),
-            _ => parse(&response, &format!("load {table}")).map(Some),
+        let url = self.table_url(table).await?;
+        let response = self.call(Method::GET, &url, &Value::Null).await?;
+        if response.status() == StatusCode::NOT_FOUND {
+            self.table_tokens.borrow_mut().remove(&url);
+            return Ok(None);
         }
+        let loaded: Loaded = parse(&response, &format!("load {table}"))?;
+        if let Some(token) = loaded.config.as_ref().and_then(|config| config.get("token")) {
+            self.table_tokens.borrow_mut().insert(url, token.clone());
+        }
+        Ok(Some(loaded))
     }
 
     /// Creates a table and its namespace, unless another writer has done so.
@@ -133,7 +159,9 @@ impl Catalog {
             json!({ "identifier": identifier, "requirements": requirements, "updates": updates });
         let response = self.call(Method::POST, &self.table_url(table).await?, &body).await?;
         match response.status().as_u16() {
-            404 | 409 => Ok(Outcome::Conflict),
+            409 => Ok(Outcome::Conflict),
+            // The table was dropped. A 404 that is no JSON comes from a proxy.
+            404 if response.body().trim_ascii_start().starts_with(b"{") => Ok(Outcome::Conflict),
             400 | 422 => Ok(Outcome::Invalid(message(&response))),
             _ => parse::<Loaded>(&response, &format!("commit to {table}"))
                 .map(|committed| Outcome::Committed(committed.metadata.into())),
@@ -203,37 +231,93 @@ impl Catalog {
     /// Logs in again, once, if the catalog does not accept the token any more.
     async fn call(&self, method: Method, url: &str, body: &Value) -> Result<Response, Error> {
         let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
-        let response = self.send(method.clone(), url, body.clone()).await?;
-        if matches!(response.status().as_u16(), 401 | 419) && self.login.forget_token() {
-            return self.send(method, url, body).await;
+        let asks = self.asks_for_credentials.get();
+        let send = async |asks| self.send(&method, url, &body, asks).await;
+        let response = send(asks).await?;
+        match response.status().as_u16() {
+            401 | 419 if self.table_tokens.borrow_mut().remove(url).is_some() => send(asks).await,
+            401 | 419 if self.login.forget_token() => send(asks).await,
+            400 if asks => {
+                let response = send(false).await?;
+                // The 400 may have had another cause that has passed, so only a read decides.
+                if method == Method::GET && response.status().is_success() {
+                    self.asks_for_credentials.set(false);
+                }
+                Ok(response)
+            }
+            _ => Ok(response),
+        }
+    }
+
+    /// Follows redirects within the catalog's origin, so that no other gets its credentials.
+    async fn send(
+        &self,
+        method: &Method,
+        url: &str,
+        body: &Bytes,
+        asks: bool,
+    ) -> Result<Response, Error> {
+        let token = self.table_tokens.borrow().get(url).cloned();
+        let origin = Vec::from_iter(url.splitn(4, '/').take(3)).join("/");
+        let mut response = self.send_once(method, (url, &token), body, asks).await?;
+        for _ in 0..REDIRECTS_MAX {
+            let location =
+                response.headers().get(header::LOCATION).and_then(|own| own.to_str().ok());
+            let path = location.map(|location| location.strip_prefix(&origin).unwrap_or(location));
+            let is_moved = matches!(response.status().as_u16(), 307 | 308);
+            let Some(path) = path.filter(|path| is_moved && path.starts_with('/')) else { break };
+            response =
+                self.send_once(method, (&format!("{origin}{path}"), &token), body, asks).await?;
+        }
+        if matches!(response.status().as_u16(), 429 | 503)
+            && let Some(pause) = retry_after(&response, self.reactor.wall_clock_ms())
+        {
+            self.paused_until.set(self.reactor.now() + pause.min(RETRY_AFTER_MAX));
         }
         Ok(response)
     }
 
-    async fn send(&self, method: Method, url: &str, body: Bytes) -> Result<Response, Error> {
+    async fn send_once(
+        &self,
+        method: &Method,
+        (url, token): (&str, &Option<String>),
+        body: &Bytes,
+        asks_for_credentials: bool,
+    ) -> Result<Response, Error> {
+        while self.reactor.now() < self.paused_until.get() {
+            self.reactor.sleep_until(self.paused_until.get()).await;
+        }
         let mut request = http::Request::builder().method(method).uri(url);
         let own = [
             ("content-type", "application/json"),
             ("accept", "application/json"),
             ("user-agent", concat!("ringlane-iceberg/", env!("CARGO_PKG_VERSION"))),
-            ("x-iceberg-access-delegation", "vended-credentials"),
+            (DELEGATION, if asks_for_credentials { "vended-credentials" } else { "" }),
         ];
         let given = self.properties.iter();
         let given = given.filter_map(|(key, value)| Some((key.strip_prefix("header.")?, &**value)));
         let is_given =
             |name: &str| given.clone().any(|(other, _)| other.eq_ignore_ascii_case(name));
-        for (name, value) in
-            own.into_iter().filter(|(name, _)| !is_given(name)).chain(given.clone())
-        {
+        let all = own.into_iter().filter(|(name, _)| !is_given(name)).chain(given.clone());
+        for (name, value) in all.filter(|(_, value)| !value.is_empty()) {
             request = request.header(name, value);
         }
         let invalid =
             |error| Error::Stopped(format!("cannot build a request to the catalog: {error}"));
-        let mut request = request.body(body).map_err(invalid)?;
-        self.login.authorize(&mut request).await?;
+        let mut request = request.body(body.clone()).map_err(invalid)?;
+        self.login.authorize(&mut request, token.clone()).await?;
         let response = self.http.send(request).await;
         response.map_err(|error| unreachable("the catalog", &self.properties["uri"], &error))
     }
+}
+
+/// The header has seconds or a date (RFC 9110).
+fn retry_after(response: &Response, now_ms: i64) -> Option<Duration> {
+    let text = response.headers().get(header::RETRY_AFTER)?.to_str().ok()?.trim();
+    text.parse().ok().map(Duration::from_secs).or_else(|| {
+        let at = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text).ok()?;
+        (at.as_millisecond() - now_ms).try_into().ok().map(Duration::from_millis)
+    })
 }
 
 fn escape(text: &str) -> String {
@@ -259,12 +343,15 @@ fn parse<T: DeserializeOwned>(response: &Response, action: &str) -> Result<T, Er
         200..=299 => serde_json::from_slice(response.body()).map_err(|error| {
             Error::Unavailable(format!("the catalog's response to {action} is malformed: {error}"))
         }),
-        401 | 403 | 419 => Err(Error::Stopped(format!(
+        401 | 403 | 419 => Err(Error::Blocked(format!(
             "{}; check catalog.token, catalog.credential or catalog.rest.sigv4-enabled, and what \
              they are granted",
             failed()
         ))),
         408 | 429 | 500.. => Err(Error::Unavailable(failed())),
-        _ => Err(Error::Stopped(failed())),
+        _ => Err(Error::Blocked(format!(
+            "{}; check catalog.uri, or see the catalog's log",
+            failed()
+        ))),
     }
 }

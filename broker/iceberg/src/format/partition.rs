@@ -93,6 +93,9 @@ impl Spec {
             let transform = transform.to_string();
             let name = match transform.split('[').next().unwrap_or_default() {
                 "identity" => column.clone(),
+                kind if schema.find(&|_, name| name == format!("{column}_{kind}")).is_some() => {
+                    format!("{column}_{kind}_partition")
+                }
                 kind => format!("{column}_{kind}"),
             };
             Ok(SpecField { source_id: source.id, field_id, name, transform })

@@ -44,7 +44,7 @@ fn transforms_round_down_and_count_characters() {
 #[test]
 fn a_merged_manifest_keeps_the_snapshots_and_sequence_numbers_of_its_files() {
     let columns = [Column::new("id", Primitive::Long)];
-    let schema = evolve(&Metadata::default(), Schema::default(), &columns).unwrap().schema;
+    let schema = evolve(&Metadata::default(), Schema::default(), (&columns, None)).unwrap().schema;
     let spec =
         Spec::new(&Term::parse_all("id", "").unwrap(), &schema).unwrap().bind(&schema).unwrap();
     let mut merged = manifest::Writer::new(&schema, &spec, 99, [0; 16]);

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use ringlane_schemas::columns::{Column, ColumnType, MAX_COLUMNS, Primitive};
+use ringlane_schemas::columns::{Column, ColumnType, MAX_COLUMNS};
 
+use super::convert::{self, Binding, Conversion};
+use super::names::Names;
 use crate::envelope;
 use crate::error::Unconvertible;
 use crate::format::metadata::Metadata;
@@ -12,31 +14,32 @@ use crate::format::schema::{Field, Kind, Schema};
 /// Ends the name of a column that would differ from another one only in its case.
 const CASED: &str = "_cased";
 
-/// Where a field of the table gets its value from.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Binding {
-    /// The position in the record's struct. Without one, the field is null.
-    pub(crate) source: Option<usize>,
-    /// One for each child of the field, if it has a source.
-    pub(crate) children: Vec<Binding>,
-}
-
 /// A table's schema as a record needs it.
 #[derive(Debug)]
 pub(crate) struct Evolved {
     pub(crate) schema: Schema,
     pub(crate) last_column_id: i32,
+    pub(crate) names: Names,
     pub(crate) bindings: Vec<Binding>,
 }
 
-/// Returns the schema that holds `columns`. It equals `schema` if nothing has to change.
+/// Returns the schema that holds `columns`, which are those of the registry's `schema_id` if they
+/// have one. It equals `schema` if nothing has to change.
 pub(crate) fn evolve(
     metadata: &Metadata,
     mut schema: Schema,
-    columns: &[Column],
+    (columns, schema_id): (&[Column], Option<i32>),
 ) -> Result<Evolved, Unconvertible> {
-    let last_id = metadata.last_column_id;
-    let mut evolution = Evolution { last_id, former_names: metadata.former_names() };
+    let (last_id, names) = (metadata.last_column_id, Names::of(metadata));
+    let partition_fields = metadata.partition_specs.iter().flat_map(|spec| &spec.fields);
+    let derived = partition_fields.filter(|field| field.transform != "identity");
+    let mut evolution = Evolution {
+        last_id,
+        former_names: metadata.former_names(),
+        reserved: derived.map(|field| field.name.to_lowercase()).collect(),
+        newer_schema_id: schema_id.filter(|id| *id > names.newest_schema_id),
+        names,
+    };
     let before = schema.clone();
     let bindings = evolution.of_struct(&mut schema.fields, columns, "")?;
     if schema != before {
@@ -46,7 +49,7 @@ pub(crate) fn evolve(
     if evolution.last_id > last_id && count > 2 * MAX_COLUMNS {
         return Err(Unconvertible(format!("the table would have {count} columns")));
     }
-    Ok(Evolved { schema, last_column_id: evolution.last_id, bindings })
+    Ok(Evolved { schema, last_column_id: evolution.last_id, names: evolution.names, bindings })
 }
 
 /// Catalogs find a column by its path, so a name with a dot must not equal that of a nested one.
@@ -70,7 +73,13 @@ type Rule<'a> = &'a dyn Fn(&Field, &Column) -> bool;
 
 struct Evolution {
     last_id: i32,
+    /// From the table's schemas.
     former_names: BTreeSet<(i32, String)>,
+    names: Names,
+    /// The names of partition fields, which no column may have.
+    reserved: BTreeSet<String>,
+    /// The id of the record's schema, if the table has seen no later one.
+    newer_schema_id: Option<i32>,
 }
 
 impl Evolution {
@@ -81,6 +90,14 @@ impl Evolution {
         prefix: &str,
     ) -> Result<Vec<Binding>, Unconvertible> {
         let mut sources = self.sources(fields, columns);
+        for (at, source) in sources.iter().enumerate() {
+            let Some(column) = source.map(|index| &columns[index]) else { continue };
+            let is_free = fields.iter().all(|field| !lower(&field.name).eq(lower(&column.name)));
+            if is_free && self.is_rename(&fields[at], column) {
+                self.former_names.insert((fields[at].id, fields[at].name.clone()));
+                fields[at].name.clone_from(&column.name);
+            }
+        }
         for (index, Column { name, ty, .. }) in columns.iter().enumerate() {
             if sources.contains(&Some(index)) {
                 continue;
@@ -88,8 +105,13 @@ impl Evolution {
             // Engines ignore the case of names, and fail on a table where two differ only in that.
             let is_taken = |name: &str| fields.iter().any(|of| lower(&of.name).eq(lower(name)));
             let is_same = fields.iter().any(|field| field.name == *name);
-            let name =
-                &if is_taken(name) && !is_same { format!("{name}{CASED}") } else { name.clone() };
+            let name = &match name {
+                _ if is_taken(name) && !is_same => format!("{name}{CASED}"),
+                _ if self.reserved.contains(&format!("{prefix}{name}").to_lowercase()) => {
+                    format!("{name}{}", envelope::RESERVED)
+                }
+                _ => name.clone(),
+            };
             if name.is_empty() || is_taken(name) {
                 return Err(Unconvertible(format!(
                     "the name \"{prefix}{name}\" is empty or taken"
@@ -103,28 +125,49 @@ impl Evolution {
             sources.insert(at, Some(index));
         }
         let bind = |(field, source): (&mut Field, Option<usize>)| {
-            let Some(index) = source else { return Ok(Binding::default()) };
-            let Column { name, aliases, .. } = &columns[index];
-            // Older records then find the field by its former name.
-            if aliases.contains(&field.name)
-                && !self.former_names.contains(&(field.id, name.clone()))
-            {
-                field.name.clone_from(name);
+            let Some(column) = source.map(|index| &columns[index]) else {
+                let lacking =
+                    Unconvertible(format!("the table requires a value for {prefix}{}", field.name));
+                return if field.is_required { Err(lacking) } else { Ok(Binding::default()) };
+            };
+            self.names.note(field.id, column);
+            if let Some(id) = self.newer_schema_id.filter(|_| column.tag.is_some()) {
+                self.names.newest_schema_id = id;
             }
             let name = format!("{prefix}{}", field.name);
-            Ok(Binding { source, children: self.of_field(field, &columns[index].ty, &name)? })
+            Ok(Binding { source, ..self.of_field(field, &column.ty, &name)? })
         };
         fields.iter_mut().zip(sources).map(bind).collect()
+    }
+
+    fn has_had_name(&self, field: &Field, name: &str) -> bool {
+        self.names.has(field.id, name) || self.former_names.contains(&(field.id, name.to_owned()))
+    }
+
+    /// Returns whether `column` has a newer name than its field. A name that a person has given the
+    /// field stays.
+    fn is_rename(&self, field: &Field, column: &Column) -> bool {
+        let has_same_tag = self.names.has_tag(field.id, column) == Some(true);
+        let is_newer =
+            has_same_tag && self.newer_schema_id.is_some() && self.names.has(field.id, &field.name);
+        (is_newer || column.aliases.contains(&field.name))
+            && !self.has_had_name(field, &column.name)
     }
 
     /// Returns each field's column. A field that was renamed in the table keeps its column, and so
     /// does one whose name a catalog has put into lower case.
     fn sources(&self, fields: &[Field], columns: &[Column]) -> Vec<Option<usize>> {
-        let rules: [Rule<'_>; 5] = [
-            &|field, column| field.name == column.name,
+        let tag = |field: &Field, column: &Column| self.names.has_tag(field.id, column);
+        let rules: [Rule<'_>; 8] = [
+            &|field, column| field.name == column.name && tag(field, column) != Some(false),
             &|field, column| field.name.strip_suffix(CASED) == Some(&column.name),
-            &|field, column| self.former_names.contains(&(field.id, column.name.clone())),
+            &|field, column| tag(field, column) == Some(true),
+            &|field, column| field.name == column.name,
+            &|field, column| {
+                self.has_had_name(field, &column.name) && tag(field, column) != Some(false)
+            },
             &|field, column| column.aliases.contains(&field.name),
+            &|field, column| column.aliases.iter().any(|alias| self.has_had_name(field, alias)),
             &|field, column| field.name.eq_ignore_ascii_case(&column.name),
         ];
         let mut sources = vec![None; fields.len()];
@@ -144,26 +187,39 @@ impl Evolution {
         field: &mut Field,
         ty: &ColumnType,
         name: &str,
-    ) -> Result<Vec<Binding>, Unconvertible> {
+    ) -> Result<Binding, Unconvertible> {
+        let mut binding = Binding::default();
         let parts = match (field.kind, ty) {
             (Kind::Struct, ColumnType::Struct(columns)) => {
-                return self.of_struct(&mut field.children, columns, &format!("{name}."));
+                binding.children =
+                    self.of_struct(&mut field.children, columns, &format!("{name}."))?;
+                Vec::new()
             }
             (Kind::List, ColumnType::List(items)) => vec![(**items).clone()],
             (Kind::Map, ColumnType::Map(key, values)) => vec![(*key).into(), (**values).clone()],
-            (Kind::Primitive(stored), ColumnType::Primitive(new)) => {
-                field.kind = Kind::Primitive(
-                    holding(stored, *new).ok_or_else(|| conflict(field, ty, name))?,
-                );
+            (Kind::Primitive(to), &ColumnType::Primitive(from)) => {
+                match convert::holding(to, from) {
+                    Some(holding) => field.kind = Kind::Primitive(holding),
+                    None if convert::is_convertible(to, from) => {
+                        let Unconvertible(problem) = conflict(field, ty, name);
+                        binding.conversion = Some(Conversion { from, to, problem });
+                    }
+                    None => return Err(conflict(field, ty, name)),
+                }
                 Vec::new()
             }
             _ => return Err(conflict(field, ty, name)),
         };
-        let bind = |(index, (child, ty)): (usize, (&mut Field, &ColumnType))| {
+        binding.is_repeated = !parts.is_empty();
+        for (index, (child, ty)) in field.children.iter_mut().zip(&parts).enumerate() {
             let name = format!("{name}.{}", child.name);
-            Ok(Binding { source: Some(index), children: self.of_field(child, ty, &name)? })
-        };
-        field.children.iter_mut().zip(&parts).enumerate().map(bind).collect()
+            binding
+                .children
+                .push(Binding { source: Some(index), ..self.of_field(child, ty, &name)? });
+        }
+        binding.converts =
+            binding.conversion.is_some() || binding.children.iter().any(|child| child.converts);
+        Ok(binding)
     }
 
     fn new_field(&mut self, name: &str, ty: &ColumnType) -> Field {
@@ -178,7 +234,11 @@ impl Evolution {
                 vec![key, self.new_field("value", values)]
             }
         };
-        Field::new(id, name, kind_of(ty), children)
+        let kind = match kind_of(ty) {
+            Kind::Primitive(primitive) => Kind::Primitive(convert::plain(primitive)),
+            kind => kind,
+        };
+        Field::new(id, name, kind, children)
     }
 }
 
@@ -197,21 +257,8 @@ fn kind_of(ty: &ColumnType) -> Kind {
 
 fn conflict(field: &Field, ty: &ColumnType, name: &str) -> Unconvertible {
     let (stored, new) = (field.kind.name(), kind_of(ty).name());
-    Unconvertible(format!("the column {name} is {stored}, and Iceberg cannot change it to {new}"))
-}
-
-/// Returns the type that a `stored` column needs for `new` values: its own, or a promotion.
-fn holding(stored: Primitive, new: Primitive) -> Option<Primitive> {
-    use Primitive::{Binary, Decimal, Double, Fixed, Float, Int, Long, String};
-    match (stored, new) {
-        _ if stored == new => Some(stored),
-        (Int, Long) | (Float, Double) => Some(new),
-        (Long, Int) | (Double, Float | Int | Long) | (Binary, String | Fixed(_)) => Some(stored),
-        (Decimal { precision, scale }, Decimal { precision: other, scale: same })
-            if scale == same =>
-        {
-            Some(Decimal { precision: precision.max(other), scale })
-        }
-        _ => None,
-    }
+    Unconvertible(format!(
+        "the column {name} is {stored}, and Iceberg cannot change it to {new}; rename the column, \
+         and add one with its old name and the new type"
+    ))
 }

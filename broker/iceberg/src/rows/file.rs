@@ -7,9 +7,10 @@ use parquet::basic::{Compression, ZstdLevel};
 use parquet::errors::ParquetError;
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
+use ringlane_schemas::columns::Primitive;
 
 use super::column::ColumnBuffer;
-use super::evolve::Binding;
+use super::convert::Binding;
 use super::layout::{Layout, Row};
 use super::statistics;
 use crate::envelope;
@@ -62,7 +63,9 @@ impl OpenFile {
             Some(writer) => writer,
             none => {
                 let schema = self.layout.parquet.root_schema_ptr();
-                none.insert(SerializedFileWriter::new(Vec::new(), schema, properties())?.into())
+                none.insert(
+                    SerializedFileWriter::new(Vec::new(), schema, properties(&self.layout))?.into(),
+                )
             }
         };
         let mut group = writer.next_row_group()?;
@@ -82,7 +85,8 @@ impl OpenFile {
         }
         let mut writer = self.writer.expect("a file has a row");
         let metadata = writer.finish()?;
-        let (bytes, groups) = (std::mem::take(writer.inner_mut()), metadata.row_groups());
+        let (mut bytes, groups) = (std::mem::take(writer.inner_mut()), metadata.row_groups());
+        declare_type_order(&mut bytes, self.layout.leaves.len())?;
         let file = DataFile {
             rows: metadata.file_metadata().num_rows(),
             bytes: bytes.len() as i64,
@@ -94,13 +98,38 @@ impl OpenFile {
     }
 }
 
+/// The library declares IEEE 754's total order for floating-point columns, on which readers from
+/// before 2026 fail. Its statistics are valid in the older order too, whose readers take either
+/// zero for both, and ignore a bound that is NaN.
+fn declare_type_order(file: &mut [u8], columns: usize) -> Result<(), ParquetError> {
+    // In Thrift's compact protocol, each is a union's field 1 or 2 with an empty struct.
+    const TYPE_ORDER: [u8; 3] = [0x1c, 0, 0];
+    const TOTAL_ORDER: [u8; 3] = [0x2c, 0, 0];
+    // The orders end the footer. Its stop byte, its length and the magic number follow.
+    let end = file.len() - 9;
+    for order in file[end - 3 * columns..end].as_chunks_mut().0 {
+        if ![TYPE_ORDER, TOTAL_ORDER].contains(order) {
+            return Err(ParquetError::General("the footer does not end with column orders".into()));
+        }
+        *order = TYPE_ORDER;
+    }
+    Ok(())
+}
+
 /// Only encodings of Parquet's first version, which every engine reads.
-fn properties() -> Arc<WriterProperties> {
-    let builder = WriterProperties::builder()
+fn properties(layout: &Layout) -> Arc<WriterProperties> {
+    let mut builder = WriterProperties::builder()
         .set_compression(Compression::ZSTD(ZstdLevel::default()))
         .set_dictionary_page_size_limit(DICTIONARY_BYTES_MAX)
         .set_column_dictionary_enabled(envelope::OFFSET.into(), false)
         .set_statistics_enabled(EnabledStatistics::Chunk)
         .set_statistics_truncate_length(Some(statistics::BOUND_BYTES_MAX));
+    // Iceberg's Java library compares UUIDs with a sign, and would skip files by their bounds.
+    for (column, (_, ty)) in layout.parquet.columns().iter().zip(&layout.leaves) {
+        if *ty == Primitive::Uuid {
+            builder = builder
+                .set_column_statistics_enabled(column.path().clone(), EnabledStatistics::None);
+        }
+    }
     Arc::new(builder.build())
 }

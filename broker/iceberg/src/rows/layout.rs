@@ -9,7 +9,7 @@ use parquet::schema::types::{SchemaDescriptor, Type, TypePtr};
 use ringlane_schemas::columns::{Cell, Primitive};
 
 use super::column::ColumnBuffer;
-use super::evolve::Binding;
+use super::convert::Binding;
 use crate::error::Unconvertible;
 use crate::format::schema::{Field, Kind, Schema};
 

@@ -12,7 +12,7 @@ use crate::format::manifest::ColumnStatistics;
 pub(super) const BOUND_BYTES_MAX: usize = 32;
 /// Of a wider table, only the first columns have statistics, and the last, which are the envelope.
 const FIRST_COLUMNS: usize = 100;
-const LAST_COLUMNS: usize = 8;
+const LAST_COLUMNS: usize = 16;
 
 #[derive(PartialEq, PartialOrd)]
 enum Bound {

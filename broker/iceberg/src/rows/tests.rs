@@ -9,18 +9,20 @@ use ringlane_schemas::columns::{Cell, Column, ColumnType, Primitive};
 use super::evolve::{Evolved, evolve};
 use super::file::OpenFile;
 use super::layout::{Layout, Row};
+use super::{convert, names};
 use crate::error::Unconvertible;
 use crate::format::metadata::Metadata;
 use crate::format::schema::Schema;
 
 fn first(columns: &[Column]) -> Evolved {
-    evolve(&Metadata::default(), Schema::default(), columns).unwrap()
+    evolve(&Metadata::default(), Schema::default(), (columns, None)).unwrap()
 }
 
 fn next(from: &Evolved, columns: &[Column]) -> Result<Evolved, Unconvertible> {
     let mut metadata = Metadata::default();
     metadata.last_column_id = from.last_column_id;
-    evolve(&metadata, from.schema.clone(), columns)
+    metadata.properties.insert(names::PROPERTY.into(), serde_json::json!(from.names).to_string());
+    evolve(&metadata, from.schema.clone(), (columns, Some(from.names.newest_schema_id + 1)))
 }
 
 #[test]
@@ -33,7 +35,7 @@ fn columns_keep_their_ids_and_are_only_promoted() {
     assert_eq!(Vec::from_iter(fields), ["1 a long", "2 b string", "3 c date"]);
     assert_eq!(Vec::from_iter(new.bindings.iter().map(|of| of.source)), [Some(1), None, Some(0)]);
     assert_eq!(next(&new, &[Column::new("a", Primitive::Int)]).unwrap().schema, new.schema);
-    assert!(next(&new, &[Column::new("b", Primitive::Long)]).is_err());
+    assert!(next(&new, &[Column::new("c", Primitive::Long)]).is_err());
 }
 
 #[test]
@@ -74,4 +76,59 @@ fn an_alias_renames_its_column() {
 fn a_name_with_a_dot_must_not_be_that_of_a_nested_column() {
     let nested = Column::new("a", ColumnType::Struct(vec![Column::new("b", Primitive::Long)]));
     assert!(next(&first(&[nested]), &[Column::new("a.b", Primitive::Long)]).is_err());
+}
+
+fn names_and_sources(evolved: &Evolved) -> Vec<(&str, Option<usize>)> {
+    let names = evolved.schema.fields.iter().map(|field| field.name.as_str());
+    names.zip(evolved.bindings.iter().map(|binding| binding.source)).collect()
+}
+
+#[test]
+fn a_column_keeps_its_field_without_the_tables_former_schemas() {
+    let mut renamed = Column::new("title", Primitive::String);
+    renamed.aliases.push("name".into());
+    let mut table = first(&[renamed]);
+    table.schema.fields[0].name = "label".into();
+    for name in ["name", "title"] {
+        let evolved = next(&table, &[Column::new(name, Primitive::String)]).unwrap();
+        assert_eq!(names_and_sources(&evolved), [("label", Some(0))]);
+    }
+}
+
+#[test]
+fn a_protobuf_field_is_known_by_its_number() {
+    let field = |name, message: &str, number| {
+        let mut column = Column::new(name, Primitive::Long);
+        column.tag = Some((message.into(), number));
+        column
+    };
+    let old = first(&[field("a", "Order", 1)]);
+    let new = next(&old, &[field("a", "Order", 2), field("b", "Order", 1)]).unwrap();
+    assert_eq!(names_and_sources(&new), [("b", Some(1)), ("a", Some(0))]);
+    let mixed = next(&new, &[field("a", "Order", 1), field("c", "Refund", 2)]).unwrap();
+    assert_eq!(names_and_sources(&mixed), [("b", Some(0)), ("a", None), ("c", Some(1))]);
+}
+
+#[test]
+fn a_column_of_another_type_takes_the_values_that_fit() {
+    let list = |ty: Primitive| [Column::new("a", ColumnType::List(ColumnType::from(ty).into()))];
+    let evolved = next(&first(&list(Primitive::Int)), &list(Primitive::Double)).unwrap();
+    let converted = |number| {
+        let mut row = [Cell::Items(vec![Cell::Null, Cell::Double(number)])];
+        convert::apply(&evolved.bindings, &mut [], &mut row).map(|()| row)
+    };
+    assert_eq!(converted(3.0), Ok([Cell::Items(vec![Cell::Null, Cell::Long(3)])]));
+    assert!(converted(0.5).unwrap_err().0.contains("a.element is int"));
+}
+
+#[test]
+fn a_floating_point_column_has_the_order_that_all_readers_know() {
+    let evolved = first(&[Column::new("a", Primitive::Double), Column::new("b", Primitive::Uuid)]);
+    assert_eq!(evolved.schema.fields[1].kind.name(), "string");
+    let mut file = OpenFile::new(Rc::new(Layout::new(evolved.schema).unwrap()));
+    let row = Row { envelope: &[], value: &[Cell::Double(1.5)] };
+    file.append(&evolved.bindings, row, usize::MAX).unwrap();
+    let reader = SerializedFileReader::new(Bytes::from(file.close().unwrap().0)).unwrap();
+    let order = reader.metadata().file_metadata().column_order(0);
+    assert!(matches!(order, parquet::basic::ColumnOrder::TYPE_DEFINED_ORDER(_)), "{order}");
 }

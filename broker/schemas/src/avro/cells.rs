@@ -6,11 +6,13 @@ use super::decimal::Decimal;
 use super::logical::{self, Logical, LogicalTypes};
 use super::model::{NodeId, Record, Type, split_name};
 use super::{Avro, decode};
-use crate::columns::{Cell, CellCount, Column, ColumnType, Expansion, MAX_PRECISION, Primitive};
+use crate::columns::{
+    Cell, CellCount, Column, ColumnType, Expansion, MAX_PRECISION, Mapping, Primitive,
+};
+use crate::connect::Semantic;
 use crate::error::{Result, invalid};
+use crate::scalar::DAY_MICROS;
 use crate::varint::{read_zigzag, take};
-
-const DAY_MICROS: i64 = 86_400_000_000;
 
 /// How to read one value.
 pub(crate) enum Plan {
@@ -32,6 +34,7 @@ pub(crate) enum Plan {
     /// Its bytes, and the least value with too many digits.
     Decimal(Box<Plan>, u128),
     UuidText,
+    Semantic(Box<Plan>, Semantic),
     /// A record without fields, which no struct can hold.
     Present,
     Record(Vec<Plan>),
@@ -46,17 +49,29 @@ pub(crate) enum Plan {
 
 type Planned = Result<(ColumnType, Plan)>;
 
-pub(crate) fn plan(avro: &Avro) -> Planned {
-    Planner { avro, expansion: Expansion::default() }.node(avro.0.root)
+pub(crate) fn plan(avro: &Avro, mapping: Mapping) -> Planned {
+    Planner { avro, mapping, expansion: Expansion::default() }.node(avro.0.root)
 }
 
 struct Planner<'a> {
     avro: &'a Avro,
+    mapping: Mapping,
     expansion: Expansion<NodeId>,
 }
 
 impl Planner<'_> {
     fn node(&mut self, id: NodeId) -> Planned {
+        let (ty, plan) = self.underlying(id)?;
+        let node = &self.avro.0.nodes[id];
+        let named = node.attributes.properties.iter().find(|(key, _)| key == "connect.name");
+        let name = named.and_then(|(_, name)| name.as_str()).unwrap_or(&node.name);
+        Ok(match Semantic::of(name, &ty).filter(|_| self.mapping != Mapping::First) {
+            Some((column, semantic)) => (column.into(), Plan::Semantic(plan.into(), semantic)),
+            None => (ty, plan),
+        })
+    }
+
+    fn underlying(&mut self, id: NodeId) -> Planned {
         self.expansion.count_column()?;
         if let Some((primitive, plan)) = self.logical(id).or_else(|| self.primitive(id)) {
             return Ok((primitive.into(), plan));
@@ -132,7 +147,7 @@ impl Planner<'_> {
         for field in &record.fields {
             let (ty, plan) = self.node(field.ty)?;
             let aliases = field.attributes.aliases.clone();
-            columns.push(Column { name: field.name.clone(), aliases, ty });
+            columns.push(Column { aliases, ..Column::new(&field.name, ty) });
             plans.push(plan);
         }
         Ok((ColumnType::Struct(columns), Plan::Record(plans)))
@@ -202,6 +217,7 @@ impl<'a> Reader<'_, 'a> {
             }
             Plan::Decimal(bytes, bound) => Cell::Decimal(decimal(self.bytes(bytes)?, *bound)?),
             Plan::UuidText => Cell::Bytes(Cow::Owned(logical::uuid(self.bytes(&Plan::Bytes)?)?)),
+            Plan::Semantic(plan, semantic) => semantic.apply(&self.value(plan)?)?,
             Plan::Record(fields) => self.record(fields)?,
             Plan::Array(items) => self.blocks(items, false)?,
             Plan::Map(values) => self.blocks(values, true)?,

@@ -62,6 +62,10 @@ pub(super) fn apply(draft: Draft, object: &Map<String, Value>, node: &mut Node) 
         node.scalars.extend(counts.map(|(keyword, count)| (keyword.clone(), count.clone())));
     }
     node.is_connect_bytes = object.get("connect.type").is_some_and(|name| name == "bytes");
+    let annotations =
+        ["title", "aliases", "connect.parameters"].map(|name| object.get_key_value(name));
+    let annotations = annotations.into_iter().flatten();
+    node.annotations.extend(annotations.map(|(name, value)| (name.clone(), value.clone())));
     for (name, [common, older, newer]) in KEYWORDS {
         let mut keywords = common.iter().chain(if is_modern { newer } else { older });
         node.constrained_types.extend(keywords.any(|it| object.contains_key(*it)).then_some(name));

@@ -53,6 +53,8 @@ pub(super) struct Node {
     pub(super) is_repeated: bool,
     /// It has `"connect.type": "bytes"`.
     pub(super) is_connect_bytes: bool,
+    /// `title`, `aliases` and `connect.parameters`, which only say what its columns are.
+    pub(super) annotations: Map<String, Value>,
     /// The steps that looking at all the keywords counts for.
     pub(super) weight: usize,
 }

@@ -3,7 +3,8 @@
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
 
 use super::{Protobuf, clashes, payload};
-use crate::columns::{Cell, CellCount, Column, ColumnType, Expansion, Primitive};
+use crate::columns::{Cell, CellCount, Column, ColumnType, Expansion, Mapping, Primitive};
+use crate::connect::Semantic;
 use crate::error::{Result, SchemaError, invalid};
 use crate::limits::{MAX_PAYLOAD_BYTES, Output};
 
@@ -15,6 +16,12 @@ pub(crate) struct Plan {
     shape: Shape,
 }
 
+impl Plan {
+    pub(crate) fn name(&self) -> &str {
+        self.message.full_name()
+    }
+}
+
 /// What becomes of a field's value, or of each item or map value.
 enum Shape {
     Scalar,
@@ -24,6 +31,7 @@ enum Shape {
     /// A message without fields, which no struct can hold.
     Present,
     Struct(Vec<(FieldDescriptor, Shape)>),
+    Semantic(Box<Shape>, Semantic),
     Json,
 }
 
@@ -36,15 +44,23 @@ pub(crate) fn indexes_len(payload: &[u8]) -> Result<usize> {
     Ok(payload.len() - rest.len())
 }
 
-pub(crate) fn plan(schema: &Protobuf, mut indexes: &[u8]) -> Result<(ColumnType, Plan)> {
+pub(crate) fn plan(
+    schema: &Protobuf,
+    mut indexes: &[u8],
+    mapping: Mapping,
+) -> Result<(ColumnType, Plan)> {
     let indexes = payload::read_indexes(&mut indexes)?;
     let messages = schema.implicit.messages_at(&schema.indexed_file(), &indexes);
     let message = messages.into_iter().next().ok_or_else(payload::no_message)?;
-    let (ty, shape) = plan_message(&message, &mut Expansion::default())?;
+    let (ty, shape) = plan_message(&message, mapping, &mut Expansion::default())?;
     Ok((ty, Plan { message, shape }))
 }
 
-fn plan_message(message: &MessageDescriptor, expansion: &mut Expansion<String>) -> Planned {
+fn plan_message(
+    message: &MessageDescriptor,
+    mapping: Mapping,
+    expansion: &mut Expansion<String>,
+) -> Planned {
     let name = message.full_name().to_owned();
     match (name.strip_prefix("google.protobuf."), message.get_field(1)) {
         (Some("Timestamp"), _) => return Ok((Primitive::TimestampUtc.into(), Shape::Timestamp)),
@@ -65,28 +81,37 @@ fn plan_message(message: &MessageDescriptor, expansion: &mut Expansion<String>) 
     expansion.parents.push(name);
     let (mut columns, mut fields) = (Vec::new(), Vec::new());
     for field in message.fields() {
-        let (ty, shape) = plan_field(&field, expansion)?;
-        columns.push(Column::new(clashes::declared_name(&field), ty));
+        let (ty, shape) = plan_field(&field, mapping, expansion)?;
+        let tag = (mapping != Mapping::First).then(|| (message.full_name().into(), field.number()));
+        columns.push(Column { tag, ..Column::new(clashes::declared_name(&field), ty) });
         fields.push((field, shape));
     }
     expansion.parents.pop();
-    Ok((ColumnType::Struct(columns), Shape::Struct(fields)))
+    let (ty, shape) = (ColumnType::Struct(columns), Shape::Struct(fields));
+    Ok(match Semantic::of(message.full_name(), &ty).filter(|_| mapping != Mapping::First) {
+        Some((column, semantic)) => (column.into(), Shape::Semantic(shape.into(), semantic)),
+        None => (ty, shape),
+    })
 }
 
 fn json() -> (ColumnType, Shape) {
     (Primitive::String.into(), Shape::Json)
 }
 
-fn plan_field(field: &FieldDescriptor, expansion: &mut Expansion<String>) -> Planned {
+fn plan_field(
+    field: &FieldDescriptor,
+    mapping: Mapping,
+    expansion: &mut Expansion<String>,
+) -> Planned {
     expansion.count_column()?;
     let (ty, shape) = match field.kind() {
         Kind::Message(entry) if field.is_map() => {
             let key = primitive(&entry.map_entry_key_field().kind());
             let key = key.ok_or_else(|| invalid!("{} has messages as keys", field.name()))?;
-            let (ty, shape) = plan_field(&entry.map_entry_value_field(), expansion)?;
+            let (ty, shape) = plan_field(&entry.map_entry_value_field(), mapping, expansion)?;
             return Ok((ColumnType::Map(key, ty.into()), shape));
         }
-        Kind::Message(message) => plan_message(&message, expansion)?,
+        Kind::Message(message) => plan_message(&message, mapping, expansion)?,
         kind => (primitive(&kind).expect("it is no message").into(), Shape::Scalar),
     };
     Ok((if field.is_list() { ColumnType::List(ty.into()) } else { ty }, shape))
@@ -129,6 +154,7 @@ fn of_message(
             };
             fields.iter().map(cell).collect::<Result<_>>().map(Cell::Items)
         }
+        Shape::Semantic(shape, semantic) => semantic.apply(&of_message(message, shape, count)?),
         Shape::Timestamp => timestamp(message),
         Shape::Wrapper(field) => of_value(&message.get_field(field), field, &Shape::Scalar, count),
         Shape::Present => Ok(Cell::empty_record()),

@@ -1,11 +1,14 @@
 //! Workers of `ringlane-iceberg` that are stopped and killed while their catalog and their store
-//! fail. In some seeds they ignore each other, as a worker does that was frozen.
+//! fail. In some seeds they ignore each other, as a worker does that was frozen. A schema that
+//! does not fit stops the table until an operator adds a column.
 //!
 //! Invariant: in the end, each committed record is exactly once in the table or, if its payload is
-//! malformed, in the dead letters, and all files of both exist.
+//! malformed, in the dead letters, and all files of both exist. The row of plain JSON has its
+//! value.
 
 mod catalog;
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
@@ -35,6 +38,9 @@ const BATCHES_MAX: usize = 40;
 const BATCHES_MIN: usize = 20;
 /// The id of the catalog's first schema, without the fields that it asks for.
 const MALFORMED: &[u8] = &[0, 0, 0, 0, 1];
+
+/// The value in each record of plain JSON contains this.
+const TOKEN: &str = "70707";
 
 /// A partition and an offset.
 type Place = (i32, i64);
@@ -79,11 +85,20 @@ impl Lake {
             let lives = keep_working(client.restarted(), settings, Rng::new(rng.next_u64()));
             reactor.spawn(Queue::Client, Box::pin(lives))
         }));
+        let (catalog, own) = (self.catalog.clone(), reactor.clone());
+        let patience = Duration::from_millis(rng.below(40_000));
+        let operator = reactor.spawn(Queue::Client, async move {
+            own.sleep(patience).await;
+            while !catalog.replace_first_field(TOPIC) {
+                own.sleep(Duration::from_secs(1)).await;
+            }
+        });
         self.produce(&work, &mut client, &mut rng).await;
         while !work.is_stopping() {
             pause(&client, &mut rng, 1_000).await;
         }
         self.set_faults(0);
+        operator.await;
         drop(workers);
         let expected = self.committed(&mut client).await;
         let last = settings("group.id=iceberg-last until.end=true");
@@ -92,7 +107,12 @@ impl Lake {
             client.back_off().await;
         }
         for (table, expected) in ["shop.lake", "shop.lake_dead_letters"].into_iter().zip(expected) {
-            assert_eq!(rows(&client, &last, table).await, expected, "tables: the rows of {table}");
+            let rows = rows(&client, &last, table).await;
+            let expected_places = Vec::from_iter(expected.keys().copied());
+            assert_eq!(places(&rows), expected_places, "tables: the rows of {table}");
+            for (place, row) in rows.iter().filter(|(place, _)| expected[place].starts_with(b"{")) {
+                assert!(row.contains(TOKEN), "tables: {place:?} has lost its value: {row}");
+            }
         }
     }
 
@@ -103,10 +123,12 @@ impl Lake {
 
     async fn produce(&self, work: &Work, client: &mut Client, rng: &mut Rng) {
         for number in (0..BATCHES_MAX).take_while(|at| *at < BATCHES_MIN || !work.is_stopping()) {
-            let value = |_| match rng.below(8) {
+            let value = |_| match rng.below(12) {
                 0 => MALFORMED.to_vec(),
                 1 => b"without a schema".to_vec(),
                 2 | 3 if number > BATCHES_MIN / 2 => vec![0, 0, 0, 0, 2, 4, 6],
+                4 if number > BATCHES_MIN / 2 => vec![0, 0, 0, 0, catalog::MISFIT_ID, 1],
+                5..=7 => plain_json(rng),
                 _ => vec![0, 0, 0, 0, 1, 4],
             };
             let values = Vec::from_iter((0..1 + number % 5).map(value));
@@ -128,15 +150,15 @@ impl Lake {
         }
     }
 
-    /// Returns the places of the records that can be converted, and those of the others.
-    async fn committed(&self, client: &mut Client) -> [Vec<Place>; 2] {
+    /// Returns the values of the records that can be converted, and those of the others.
+    async fn committed(&self, client: &mut Client) -> [BTreeMap<Place, Vec<u8>>; 2] {
         // That aborts a transaction that a failure has left open.
         while self.has_transactions
             && TransactionalProducer::begin(client, TOPIC, 10_000).await.is_err()
         {
             client.back_off().await;
         }
-        let mut places = [Vec::new(), Vec::new()];
+        let mut places = [BTreeMap::new(), BTreeMap::new()];
         for partition in 0..PARTITIONS {
             let mut next = 0;
             loop {
@@ -146,7 +168,7 @@ impl Lake {
                     Ok(fetched) => {
                         for record in fetched.records {
                             places[usize::from(record.value == MALFORMED)]
-                                .push((partition, record.offset));
+                                .insert((partition, record.offset), record.value);
                         }
                         next = fetched.next_offset;
                     }
@@ -156,6 +178,13 @@ impl Lake {
         }
         places
     }
+}
+
+/// The same member has values of several types, so workers compete for its column.
+fn plain_json(rng: &mut Rng) -> Vec<u8> {
+    let forms = ["#", "#.5", "\"#x\"", "[#]", "{\"a\": #}", "{\"b\": [\"#\"]}"];
+    let value = forms[rng.below(forms.len() as u64) as usize].replace('#', TOKEN);
+    format!("{{\"m{}\": {value}}}", rng.below(4)).into_bytes()
 }
 
 async fn transact(
@@ -176,14 +205,15 @@ async fn transact(
 fn settings(own: &str) -> Settings {
     let all = format!(
         "topics={TOPIC} namespace=shop commit.interval.ms=500 upkeep.interval.ms=2000 \
-         session.timeout.ms=6000 catalog.uri=http://{CATALOG} catalog.s3.endpoint=http://{STORE} \
+         session.timeout.ms=6000 json.columns=infer \
+         catalog.uri=http://{CATALOG} catalog.s3.endpoint=http://{STORE} \
          catalog.s3.region=test catalog.s3.access-key-id=id catalog.s3.secret-access-key=key {own}"
     );
     let properties = all.split(' ').filter_map(|setting| setting.split_once('=')).collect();
     Settings::parse(&properties).expect("valid settings")
 }
 
-/// Nothing in a run needs an operator, so a worker ends only if it cannot reach the cluster.
+/// Nothing in a run needs other settings, so a worker ends only if it cannot reach the cluster.
 async fn work_until(
     client: &Client,
     settings: Settings,
@@ -207,19 +237,24 @@ async fn keep_working(client: Client, settings: Settings, mut rng: Rng) {
     }
 }
 
-async fn rows(client: &Client, settings: &Settings, table: &str) -> Vec<Place> {
+fn places(rows: &[(Place, String)]) -> Vec<Place> {
+    rows.iter().map(|(place, _)| *place).collect()
+}
+
+async fn rows(client: &Client, settings: &Settings, table: &str) -> Vec<(Place, String)> {
     let contents = Box::pin(ringlane_iceberg::contents(client.reactor(), settings, table)).await;
-    let mut places = Vec::new();
+    let mut rows = Vec::new();
     for file in contents.unwrap_or_else(|error| panic!("tables: {table}: {error}")).data_files {
         let file = SerializedFileReader::new(file).expect("a Parquet file");
         for row in file.get_row_iter(None).expect("rows").map(|row| row.expect("a row")) {
             let at = |name| row.get_column_iter().position(|(own, _)| own == name).expect(name);
             let partition = row.get_int(at("_kafka_partition")).expect("a partition");
-            places.push((partition, row.get_long(at("_kafka_offset")).expect("an offset")));
+            let offset = row.get_long(at("_kafka_offset")).expect("an offset");
+            rows.push(((partition, offset), row.to_string()));
         }
     }
-    places.sort_unstable();
-    places
+    rows.sort_unstable();
+    rows
 }
 
 #[test]
@@ -245,7 +280,7 @@ fn a_running_worker_that_accepts_gaps_loads_a_recreated_topic_from_its_start() {
                 expected.extend((0..count as i64).map(|offset| (0, offset)));
                 expected.sort_unstable();
                 while ringlane_iceberg::contents(&reactor, &settings, "shop.lake").await.is_err()
-                    || rows(&client, &settings, "shop.lake").await != expected
+                    || places(&rows(&client, &settings, "shop.lake").await) != expected
                 {
                     client.back_off().await;
                 }

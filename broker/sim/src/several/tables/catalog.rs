@@ -1,4 +1,4 @@
-//! A simulated REST catalog, and a schema registry with two schemas.
+//! A simulated REST catalog, and a schema registry with a few schemas.
 //!
 //! It may fail before or after carrying a request out, lose the response, or carry a request out
 //! long after its client gave up. Now and then another engine commits first.
@@ -20,6 +20,9 @@ use crate::several::object_store::lost;
 /// Longer than a file may wait for its commit, so that a late commit meets a sweep.
 const DELAY_MS_MAX: u64 = 12_000;
 
+/// The schema whose first field is a boolean, which the column of the others cannot take.
+pub(super) const MISFIT_ID: u8 = 9;
+
 #[derive(Default)]
 pub(super) struct Catalog {
     /// The metadata of each table.
@@ -32,6 +35,22 @@ impl Catalog {
     pub(super) fn start(self: &Rc<Self>, brokers: &mut Brokers, address: SocketAddr) {
         let (host, catalog) = (brokers.simulation.host("catalog", address.ip(), 1), self.clone());
         brokers.simulation.start(host, move |reactor| catalog.clone().serve(reactor, address));
+    }
+
+    /// Does what the manual asks of an operator: renames the first field's column, and adds one
+    /// with its name that takes all its types. Returns false if the table does not exist yet.
+    pub(super) fn replace_first_field(&self, name: &str) -> bool {
+        let mut tables = self.tables.borrow_mut();
+        let Some(table) = tables.get_mut(name) else { return false };
+        let mut schema = items(table, "schemas").last().expect("one").clone();
+        let id = table["last-column-id"].as_i64().expect("an id") + 1;
+        schema["schema-id"] = (schema["schema-id"].as_i64().expect("an id") + 1).into();
+        let fields = items(&mut schema, "fields");
+        fields.iter_mut().filter(|it| it["name"] == "f0").for_each(|it| it["name"] = "old".into());
+        fields.push(json!({ "id": id, "name": "f0", "required": false, "type": "string" }));
+        update(table, &json!({ "action": "add-schema", "schema": schema, "last-column-id": id }));
+        update(table, &json!({ "action": "set-current-schema" }));
+        true
     }
 
     async fn serve(self: Rc<Self>, reactor: Reactor, address: SocketAddr) -> std::io::Result<()> {
@@ -111,10 +130,14 @@ fn items<'a>(table: &'a mut Value, key: &str) -> &'a mut Vec<Value> {
     table[key].as_array_mut().expect("a list")
 }
 
-/// The schema with the id N has N fields.
+/// Any other schema with the id N has N fields.
 fn schema(id: &str) -> Value {
-    let field = |number| json!({ "name": format!("f{number}"), "type": "long" });
-    let fields = Vec::from_iter((0..id.parse::<u8>().expect("an id")).map(field));
+    let (count, ty) = match id.parse().expect("an id") {
+        MISFIT_ID => (1, "boolean"),
+        count => (count, "long"),
+    };
+    let field = |number| json!({ "name": format!("f{number}"), "type": ty });
+    let fields = Vec::from_iter((0..count).map(field));
     json!({ "schema": json!({ "type": "record", "name": "Row", "fields": fields }).to_string() })
 }
 

@@ -1,0 +1,174 @@
+//! The types that Kafka Connect and Debezium name, and JSON that carries its Connect schema.
+
+use serde::Deserialize;
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use crate::columns::{Cell, Column, ColumnType, MAX_PRECISION, Primitive};
+use crate::error::{Result, invalid};
+use crate::scalar::{self, DAY_MICROS};
+
+/// PostgreSQL's infinities become the ends of the years 1 to 9999, which every engine reads.
+const FIRST_DAY: i64 = -719_162;
+const LAST_DAY: i64 = 2_932_896;
+const FIRST_MICROS: i64 = FIRST_DAY * DAY_MICROS;
+const LAST_MICROS: i64 = (LAST_DAY + 1) * DAY_MICROS - 1;
+/// Debezium's numbers for them. Those of dates have overflowed.
+const INFINITE_TIMESTAMP: i64 = 9_223_372_036_825_200_000;
+const MINUS_INFINITE_TIMESTAMP: i64 = -9_223_372_036_832_400_000;
+const INFINITE_DATE: i64 = -2_147_472_692;
+const MINUS_INFINITE_DATE: i64 = -2_147_472_691;
+
+/// What a named type makes of the value of its underlying type.
+#[derive(Clone, Copy)]
+pub(crate) enum Semantic {
+    Date,
+    /// With its digits after the second. It becomes text, because it may exceed a day.
+    Time(u32),
+    /// With the microseconds of its unit.
+    Timestamp(i64),
+    DateText,
+    TimestampText,
+    /// From bytes. Without a precision that a column can have, it becomes text.
+    Decimal {
+        precision: Option<u8>,
+        scale: i64,
+    },
+    /// From a struct, with the positions of its scale and its bytes.
+    VariableDecimal(usize, usize),
+}
+
+impl Semantic {
+    /// Returns the column of the type `name`, if it has a better one than its `underlying` type.
+    pub(crate) fn of(name: &str, underlying: &ColumnType) -> Option<(Primitive, Self)> {
+        use Primitive::{Binary, Date, Int, Long, String, Timestamp, TimestampUtc};
+        let debezium = name.strip_prefix("io.debezium.time.");
+        let connect = name.strip_prefix("org.apache.kafka.connect.data.");
+        Some(match (debezium.or(connect).unwrap_or(name), underlying) {
+            (
+                "io.debezium.data.VariableScaleDecimal" | "confluent.type.Decimal",
+                ColumnType::Struct(parts),
+            ) => {
+                let find = |name: &str, types: &[Primitive]| {
+                    let fits = |part: &Column| types.iter().any(|ty| part.ty == (*ty).into());
+                    parts.iter().position(|part| part.name == name && fits(part))
+                };
+                (
+                    String,
+                    Self::VariableDecimal(find("scale", &[Int, Long])?, find("value", &[Binary])?),
+                )
+            }
+            _ if debezium.or(connect).is_none() => return None,
+            (name, ColumnType::Primitive(Int | Long)) => match name {
+                "Date" => (Date, Self::Date),
+                "Time" => (String, Self::Time(3)),
+                "MicroTime" => (String, Self::Time(6)),
+                "NanoTime" => (String, Self::Time(9)),
+                "Timestamp" if connect.is_some() => (TimestampUtc, Self::Timestamp(1000)),
+                "Timestamp" => (Timestamp, Self::Timestamp(1000)),
+                "MicroTimestamp" => (Timestamp, Self::Timestamp(1)),
+                _ => return None,
+            },
+            ("IsoDate", ColumnType::Primitive(String)) => (Date, Self::DateText),
+            ("IsoTimestamp", ColumnType::Primitive(String)) => (Timestamp, Self::TimestampText),
+            ("ZonedTimestamp", ColumnType::Primitive(String)) => {
+                (TimestampUtc, Self::TimestampText)
+            }
+            _ => return None,
+        })
+    }
+
+    /// Returns the column of Connect's `Decimal`, if `name` is that.
+    pub(crate) fn of_decimal(name: &str, parameters: &Value) -> Option<(Primitive, Self)> {
+        let number = |key: &str| parameters[key].as_str()?.parse::<i64>().ok();
+        let scale = number("scale").filter(|_| name == "org.apache.kafka.connect.data.Decimal")?;
+        let fits = |precision: &i64| {
+            (1..=MAX_PRECISION.into()).contains(precision) && (0..=*precision).contains(&scale)
+        };
+        let precision = number("connect.decimal.precision").filter(fits).map(|digits| digits as u8);
+        let column = |precision| Primitive::Decimal { precision, scale: scale as u8 };
+        Some((precision.map_or(Primitive::String, column), Self::Decimal { precision, scale }))
+    }
+
+    pub(crate) fn apply(self, cell: &Cell<'_>) -> Result<Cell<'static>> {
+        let converted = match (self, cell) {
+            (_, Cell::Null) => Some(Cell::Null),
+            (Self::Date, Cell::Long(INFINITE_DATE)) => Some(Cell::Long(LAST_DAY)),
+            (Self::Date, Cell::Long(MINUS_INFINITE_DATE)) => Some(Cell::Long(FIRST_DAY)),
+            (Self::Date, Cell::Long(days)) => i32::try_from(*days).ok().map(|_| Cell::Long(*days)),
+            (Self::Time(digits), Cell::Long(count)) => {
+                Some(Cell::text(scalar::time_text((*count).into(), digits)))
+            }
+            (Self::Timestamp(_), Cell::Long(INFINITE_TIMESTAMP..)) => Some(Cell::Long(LAST_MICROS)),
+            (Self::Timestamp(_), Cell::Long(..=MINUS_INFINITE_TIMESTAMP)) => {
+                Some(Cell::Long(FIRST_MICROS))
+            }
+            (Self::Timestamp(unit), Cell::Long(count)) => count.checked_mul(unit).map(Cell::Long),
+            (Self::DateText, Cell::Bytes(text)) => {
+                micros_of(text).map(|micros| Cell::Long(micros.div_euclid(DAY_MICROS)))
+            }
+            (Self::TimestampText, Cell::Bytes(text)) => micros_of(text).map(Cell::Long),
+            (Self::Decimal { scale, .. }, Cell::Bytes(unscaled)) => {
+                scalar::decimal_text(unscaled, scale).and_then(|text| self.of_digits(&text))
+            }
+            (Self::VariableDecimal(scale, value), Cell::Items(parts)) => {
+                match (&parts[scale], &parts[value]) {
+                    (Cell::Long(scale), Cell::Bytes(unscaled)) => {
+                        scalar::decimal_text(unscaled, *scale).map(Cell::text)
+                    }
+                    _ => None,
+                }
+            }
+            _ => None,
+        };
+        converted
+            .ok_or_else(|| invalid!("the payload has a date, a time or a decimal out of range"))
+    }
+
+    /// Returns a decimal that is written as a number.
+    pub(crate) fn of_digits(self, text: &str) -> Option<Cell<'static>> {
+        match self {
+            Self::Decimal { precision: Some(precision), scale } => {
+                Primitive::Decimal { precision, scale: scale as u8 }.parse(text)
+            }
+            _ => Some(Cell::text(text)),
+        }
+    }
+}
+
+/// Nanoseconds are dropped, as in Protobuf's `Timestamp`.
+fn micros_of(text: &[u8]) -> Option<i64> {
+    match str::from_utf8(text).ok()? {
+        "infinity" => Some(LAST_MICROS),
+        "-infinity" => Some(FIRST_MICROS),
+        text => scalar::nanos_since_epoch(text)?.div_euclid(1000).try_into().ok(),
+    }
+}
+
+/// Returns the schema and the value of what Connect's `JsonConverter` has written with
+/// `schemas.enable=true`. A null without a schema has an empty one.
+pub fn split_inline(json: &[u8]) -> Option<(&[u8], &[u8])> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Envelope<'a> {
+        #[serde(borrow)]
+        schema: &'a RawValue,
+        #[serde(borrow)]
+        payload: &'a RawValue,
+    }
+
+    let members = json.trim_ascii_start().strip_prefix(b"{")?.trim_ascii_start();
+    if !members.starts_with(b"\"schema\"") && !members.starts_with(b"\"payload\"") {
+        return None;
+    }
+    let Envelope { schema, payload } = serde_json::from_str(str::from_utf8(json).ok()?).ok()?;
+    match (schema.get(), payload.get()) {
+        ("null", "null") => Some((&[], &[])),
+        (schema, payload) => {
+            let is_connect = schema.starts_with('{')
+                && schema.contains("\"type\"")
+                && (schema.contains("\"optional\"") || schema.contains("\"field\""));
+            is_connect.then_some((schema.as_bytes(), payload.as_bytes()))
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! The text of a value without parts, and the value that a text stands for.
+
+use bigdecimal::num_bigint::BigInt;
+use bigdecimal::{BigDecimal, ToPrimitive};
+use jiff::civil::{self, DateTime};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::columns::{Cell, Primitive};
+use crate::datum;
+
+const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
+pub(crate) const DAY_MICROS: i64 = 86_400_000_000;
+
+impl Primitive {
+    /// Returns the text of a value of this type, unless it has none. Times are in ISO 8601.
+    pub fn format(self, cell: &Cell<'_>) -> Option<String> {
+        let at = |micros: i64| EPOCH.checked_add(SignedDuration::from_micros(micros)).ok();
+        Some(match (self, cell) {
+            (_, Cell::Boolean(value)) => value.to_string(),
+            (Self::Date, Cell::Long(days)) => at(days.checked_mul(DAY_MICROS)?)?.date().to_string(),
+            (Self::Time, Cell::Long(micros)) => time_text((*micros).into(), 6),
+            (Self::Timestamp, Cell::Long(micros)) => at(*micros)?.to_string(),
+            (Self::TimestampUtc, Cell::Long(micros)) => format!("{}Z", at(*micros)?),
+            (_, Cell::Long(number)) => number.to_string(),
+            (Self::Float, Cell::Double(number)) => (*number as f32).to_string(),
+            (_, Cell::Double(number)) => number.to_string(),
+            (Self::Decimal { scale, .. }, Cell::Decimal(digits)) => {
+                BigDecimal::new((*digits).into(), scale.into()).to_plain_string()
+            }
+            (Self::Uuid, Cell::Bytes(bytes)) => {
+                let hex = format!("{:032x}", u128::from_be_bytes((**bytes).try_into().ok()?));
+                [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+            }
+            (_, Cell::Bytes(bytes)) => str::from_utf8(bytes).ok()?.to_owned(),
+            (_, Cell::Null | Cell::Decimal(_) | Cell::Items(_)) => return None,
+        })
+    }
+
+    /// Returns the value of this type that `text` stands for, unless that would lose anything. A
+    /// timestamp is in UTC unless it has an offset.
+    pub fn parse(self, text: &str) -> Option<Cell<'static>> {
+        let micros = |nanos: i128| (nanos % 1000 == 0).then(|| i64::try_from(nanos / 1000).ok())?;
+        Some(match self {
+            Self::Boolean => Cell::Boolean(text.parse().ok()?),
+            Self::Int => Cell::Long(i32::try_from(datum::integer(number(text)?)?).ok()?.into()),
+            Self::Long => Cell::Long(datum::integer(number(text)?)?.try_into().ok()?),
+            Self::Float => Cell::Double(exact::<f32>(text)?.into()),
+            Self::Double => Cell::Double(exact(text)?),
+            Self::Decimal { precision, scale } => {
+                let exact = datum::decimal(number(text)?)?;
+                let scaled = Some(exact.with_scale(scale.into())).filter(|own| *own == exact)?;
+                let digits = scaled.into_bigint_and_scale().0.to_i128()?;
+                (digits.unsigned_abs() < 10u128.pow(precision.into()))
+                    .then_some(Cell::Decimal(digits))?
+            }
+            Self::Date => {
+                let micros = micros(nanos_since_epoch(text)?)?;
+                (micros % DAY_MICROS == 0).then_some(Cell::Long(micros / DAY_MICROS))?
+            }
+            Self::Time => {
+                let is_plain = |byte: u8| byte.is_ascii_digit() || b":.".contains(&byte);
+                let time: civil::Time = text.bytes().all(is_plain).then(|| text.parse().ok())??;
+                Cell::Long(micros(time.duration_since(civil::Time::midnight()).as_nanos())?)
+            }
+            Self::Timestamp | Self::TimestampUtc => Cell::Long(micros(nanos_since_epoch(text)?)?),
+            Self::Uuid => {
+                let is_shaped = text.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+                let digits = text.replace('-', "");
+                let is_hex = is_shaped && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+                let bits = u128::from_str_radix(&digits, 16).ok().filter(|_| is_hex)?;
+                Cell::Bytes(bits.to_be_bytes().to_vec().into())
+            }
+            Self::Fixed(size) if text.len() != size as usize => return None,
+            Self::String | Self::Binary | Self::Fixed(_) => Cell::text(text),
+        })
+    }
+}
+
+/// Text such as `007` or `+1` is more than its number.
+fn number(text: &str) -> Option<&str> {
+    match text.strip_prefix('-').unwrap_or(text).as_bytes() {
+        [b'0', b'0'..=b'9', ..] => None,
+        [b'0'..=b'9', ..] if !text.contains('_') => Some(text),
+        _ => None,
+    }
+}
+
+/// Returns the floating-point number that prints as the same value.
+fn exact<T: std::str::FromStr + ToString>(text: &str) -> Option<T> {
+    let parsed: T = text.parse().ok()?;
+    let printed = parsed.to_string();
+    (printed == text || datum::decimal(&printed)? == datum::decimal(number(text)?)?)
+        .then_some(parsed)
+}
+
+pub(crate) fn nanos_since_epoch(text: &str) -> Option<i128> {
+    // The parser also takes the basic format, in which any eight digits may be a date.
+    if text.as_bytes().get(4) != Some(&b'-') && !text.starts_with(['-', '+']) {
+        return None;
+    }
+    let (local, offset_seconds) = match text.strip_suffix(['Z', 'z']) {
+        Some(local) => (local.parse().ok()?, 0),
+        None => match text.parse::<Timestamp>() {
+            Ok(instant) => return Some(instant.as_nanosecond()),
+            Err(_) => {
+                let pieces = jiff::fmt::temporal::Pieces::parse(text).ok()?;
+                let local = pieces.date().to_datetime(pieces.time().unwrap_or_default());
+                (local, pieces.to_numeric_offset().map_or(0, |offset| offset.seconds()))
+            }
+        },
+    };
+    Some(
+        DateTime::duration_since(local, EPOCH).as_nanos()
+            - i128::from(offset_seconds) * 1_000_000_000,
+    )
+}
+
+/// Returns a time of day, or a longer or negative one, from a count with `digits` after the second.
+pub(crate) fn time_text(count: i128, digits: u32) -> String {
+    let (sign, unit) = (if count < 0 { "-" } else { "" }, 10u128.pow(digits));
+    let (seconds, fraction) = (count.unsigned_abs() / unit, count.unsigned_abs() % unit);
+    let text = format!("{sign}{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
+    match fraction {
+        0 => text,
+        _ => format!("{text}.{fraction:0width$}", width = digits as usize)
+            .trim_end_matches('0')
+            .into(),
+    }
+}
+
+/// Returns the digits of a decimal whose unscaled value is in big-endian two's complement.
+pub(crate) fn decimal_text(unscaled: &[u8], scale: i64) -> Option<String> {
+    // PostgreSQL's `numeric` has at most 147,455 digits.
+    let is_bounded = unscaled.len() <= 64 << 10 && scale.unsigned_abs() <= 1 << 17;
+    is_bounded
+        .then(|| BigDecimal::new(BigInt::from_signed_bytes_be(unscaled), scale).to_plain_string())
+}
+
+#[test]
+fn text_becomes_a_value_only_without_loss() {
+    use Primitive::{Date, Decimal, Double, Float, Int, Long, Time, Timestamp, TimestampUtc, Uuid};
+
+    let money = Decimal { precision: 4, scale: 2 };
+    let id = "00000010-0000-0000-0000-0000000000ff";
+    for (ty, text, printed) in [
+        (Int, "3.0", Some("3")),
+        (Int, "2147483648", None),
+        (Long, "0.5", None),
+        (Long, "007", None),
+        (Float, "16777217", None),
+        (Double, "0.10", Some("0.1")),
+        (Double, "9007199254740993", None),
+        (money, "-12.5", Some("-12.50")),
+        (money, "0.125", None),
+        (money, "100", None),
+        (Date, "1969-12-31", Some("1969-12-31")),
+        (Date, "2024-03-01T00:00:01", None),
+        (Date, "20240301", None),
+        (Time, "10:22:47.048", Some("10:22:47.048")),
+        (Time, "10:22:47+01:00", None),
+        (Timestamp, "2024-03-01 10:22:47", Some("2024-03-01T10:22:47")),
+        (TimestampUtc, "2024-03-01T10:22:47.5+01:00", Some("2024-03-01T09:22:47.5Z")),
+        (TimestampUtc, "9999-12-31T23:59:59+00:00", Some("9999-12-31T23:59:59Z")),
+        (TimestampUtc, "2024-03-01T10:22:47.0000001Z", None),
+        (Uuid, id, Some(id)),
+        (Uuid, "tea", None),
+    ] {
+        assert_eq!(ty.parse(text).and_then(|cell| ty.format(&cell)).as_deref(), printed, "{text}");
+    }
+}

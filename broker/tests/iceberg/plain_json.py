@@ -1,0 +1,73 @@
+"""Columns for JSON that names no schema, and for keys."""
+import datetime
+import decimal
+import json
+
+from columns import check_rows
+from harness import check
+from pyiceberg.schema import Schema
+from pyiceberg.types import DecimalType, IntegerType, NestedField, TimestamptzType
+from topics import avro, record, register
+
+
+def texts(*values):
+    return [json.dumps(value) for value in values]
+
+
+def inferred(source):
+    source.create("views")
+    first = {"id": 1, "price": 10, "user": {"name": "a", "tags": ["x"]}}
+    source.send("views", [{"key": "k", "value": json.dumps(first)}, *texts({"id": 2, "price": 0.5})])
+    source.load("views", "--json-columns", "infer")
+    later = '\ufeff{"id": 1.5, "user": {"age": 3}, "seen": true}\r\n'
+    source.send("views", [{"key": '{"shop": 7}', "value": later}, "no JSON", None])
+    code, log = source.load("views", "--json-columns", "infer")
+    found = source.catalog.query(
+        "select id, price, \"user\".tags, \"user\".age, seen, _undeclared, _kafka_value, _kafka_key_text, "
+        "_kafka_key_fields.shop from lake.shop.views order by _kafka_offset")
+    expected = [(1, 10.0, ["x"], *[None] * 4, "k", None), (2, 0.5, *[None] * 7),
+                (None, None, None, 3, True, '{"id":1.5}', None, None, 7), (*[None] * 6, b"no JSON", None, None), (None,) * 9]
+    check("JSON and its keys get columns, and what fits none is kept", code == 0 and found == expected, f"{log}{found}")
+    check("the log says that a value did not fit", "_undeclared keeps it" in log, log)
+    check("pyiceberg reads the same", [row["id"] for row in source.catalog.rows("shop.views")] == [1, 2, None, None, None])
+
+
+def of_table(source):
+    source.create("bills")
+    source.send("bills", texts({"ID": 1, "total": 12.5, "at": "2024-03-01T11:00:00+01:00"},
+                               {"id": 2**40, "total": "0.125", "at": 1709287200000, "note": "n"}))
+    code, log = source.load("bills", "--json-columns", "table")
+    check("a missing table has no columns to take", code == 1 and "create it" in log, log)
+    source.catalog.client().create_namespace_if_not_exists("shop")
+    source.catalog.client().create_table("shop.bills", Schema(
+        NestedField(1, "id", IntegerType()), NestedField(2, "total", DecimalType(9, 2)), NestedField(3, "at", TimestamptzType())))
+    at = datetime.datetime(2024, 3, 1, 10, tzinfo=datetime.UTC)
+    check_rows("a person's table takes the values that fit without loss", source, "bills", [
+        {"id": 1, "total": decimal.Decimal("12.50"), "at": at, "_undeclared": None},
+        {"id": None, "total": None, "at": at, "_undeclared": '{"id":1099511627776,"total":"0.125","note":"n"}'},
+    ], "--json-columns", "table")
+
+
+def of_subject(source):
+    arguments = ["--json-columns", "subject", "--partition-by", "day(at)"]
+    source.create("visits")
+    source.send("visits", texts({"id": 1, "at": "2024-03-01T10:00:00Z", "more": 2}))
+    code, log = source.load("visits", *arguments)
+    check("a missing subject stops the table", code == 1 and "visits-value" in log, log)
+    properties = {"id": {"type": "integer"}, "at": {"type": "string", "format": "date-time"}}
+    register(source.registry, "visits-value", {"type": "object", "properties": properties}, "JSON")
+    check_rows("a subject gives the columns, and a time in a string partitions the table", source, "visits", [
+        {"id": 1, "at": datetime.datetime(2024, 3, 1, 10, tzinfo=datetime.UTC), "_undeclared": '{"more":2}'}], *arguments)
+
+
+def keys(source):
+    key = avro(source.registry, "stock-keys-key", record(("shop", "int"), ("item", "string")))
+    value = avro(source.registry, "stock-keys-value", record(("count", "long")))({"count": 3})
+    source.create("keyed")
+    source.send("keyed", [{"key": key({"shop": 1, "item": "tea"}), "value": each} for each in (value, None)])
+    source.send("keyed", [{"key": (5).to_bytes(8), "value": value}])
+    code, log = source.load("keyed")
+    found = source.catalog.query("select _kafka_key_fields, count from lake.shop.keyed order by _kafka_offset")
+    fields = {"shop": 1, "item": "tea"}
+    check("a key with a schema has its fields, also in a tombstone, and a binary one stays bytes",
+          code == 0 and found == [(fields, 3), (fields, None), (None, 3)], f"{log}{found}")

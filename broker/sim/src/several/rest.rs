@@ -44,6 +44,7 @@ pub(super) fn is_drawn(seed: u64) -> bool {
 pub(super) struct Posted {
     /// The values that were acknowledged or read, by their offsets.
     values: Rc<RefCell<BTreeMap<i64, String>>>,
+    is_cleaned: Rc<Cell<bool>>,
     /// The highest offset that DeleteRecords was asked for.
     deleted_to: Rc<Cell<i64>>,
     /// The offsets that a reader has passed over while they were not deleted.
@@ -84,6 +85,7 @@ impl Posted {
         // Clocks jump.
         let mut settings = vec![("message.timestamp.after.max.ms", i64::MAX.to_string())];
         let is_cleaned = rng.one_in(2);
+        self.is_cleaned.set(is_cleaned);
         if is_cleaned {
             settings.extend(
                 [
@@ -111,6 +113,10 @@ impl Posted {
             })
         };
         join_all((0..5 + usize::from(is_cleaned)).map(act).collect()).await;
+    }
+
+    pub(super) fn removes_records_of(&self, topic: &str) -> bool {
+        self.is_cleaned.get() && topic == TOPIC
     }
 
     fn note(&self, offset: i64, value: &str) {

@@ -468,6 +468,7 @@ impl Run {
             self.clients.cleaned.iter().find_map(cleanup::Topic::name_if_nothing_is_removed);
         partitions.retain(|one| !is_cleaned(&one.topic) || whole == Some(&one.topic));
         partitions.retain(|partition| !self.clients.work.may_tier(&partition.topic));
+        partitions.retain(|partition| !self.clients.posted.removes_records_of(&partition.topic));
         super::library::forget_elections(brokers);
         let ledger = self.clients.work.oracle.facts();
         let checked = replicas_are_equal::check(&partitions, &replicas)

@@ -48,6 +48,7 @@ pub(crate) struct Converter {
     /// For each partition, the offset before which JSON has been searched for new columns.
     sampled: BTreeMap<i32, i64>,
     rejections_expire_at: Instant,
+    has_warned_of_bytes: bool,
 }
 
 /// Why a record was not appended.
@@ -98,6 +99,7 @@ impl Converter {
             routes: BTreeMap::new(),
             sampled: BTreeMap::new(),
             rejections_expire_at: Instant::default(),
+            has_warned_of_bytes: false,
         };
         converter.follow_schema();
         Ok(converter)
@@ -154,6 +156,16 @@ impl Converter {
         self.rows.append(bindings, row).map_err(Obstacle::Failed)?;
         if has_misfit {
             self.count_misfit(partition, record);
+        }
+        if value_index == BYTES
+            && self.settings.json_columns.is_some()
+            && !std::mem::replace(&mut self.has_warned_of_bytes, true)
+        {
+            let (offset, topic) = (record.offset.0, &self.settings.topic);
+            warn!(
+                "offset {offset} of {topic}-{partition} is no valid JSON object; _kafka_value \
+                 keeps it, and later ones"
+            );
         }
         Ok(())
     }
@@ -331,7 +343,9 @@ impl Converter {
             Some(JsonColumns::OfSubject(subject)) => {
                 let columns =
                     json_columns::of_subject(&self.registry, &self.settings.topic, subject).await?;
-                columns.ok_or_else(|| json_columns::missing(subject))?
+                let mut columns = columns.ok_or_else(|| json_columns::missing(subject))?;
+                json_columns::keep_types(&mut columns, &self.json_columns(Part::Value));
+                columns
             }
             _ => self.json_columns(Part::Value),
         };

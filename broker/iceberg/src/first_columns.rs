@@ -41,11 +41,17 @@ pub(crate) async fn create(
     }
     let columns = envelope::columns(of_values(client, registry, settings).await?);
     let mut stored = columns.clone();
-    partition_by.iter().for_each(|term| make_time(&mut stored, term, ""));
+    let is_json = settings.json_columns.is_some();
+    partition_by.iter().for_each(|term| make_time(&mut stored, term, "", is_json));
     let table = Table::create(context, name, &stored, partition_by).await?;
     // That stores their aliases, which a record of an older schema needs.
     _ = table.schema_for((&columns, None)).await?;
     Ok(table)
+}
+
+/// Returns why the table of an empty topic is not created yet.
+pub(crate) fn no_record() -> Error {
+    Error::Unavailable("its first record decides its columns".into())
 }
 
 async fn of_values(
@@ -74,9 +80,7 @@ async fn of_values(
             match inferred {
                 Some(columns) if !columns.is_empty() => return Ok(columns),
                 Some(_) => format!("{topic}-value"),
-                None => {
-                    return Err(Error::Unavailable("its first record decides its columns".into()));
-                }
+                None => return Err(no_record()),
             }
         }
         None => format!("{topic}-value"),
@@ -110,17 +114,21 @@ async fn sample(client: &Client, topic: &str) -> Result<Option<Fetched>, Error> 
     client.reactor().timeout(SAMPLE_TIMEOUT, first).await.ok().transpose()
 }
 
-/// JSON has no type for times. A string that partitions a table by time gets a column of one.
-fn make_time(columns: &mut [Column], term: &Term, prefix: &str) {
+/// JSON has no type for times. A string that partitions a table by time gets a column of one, and
+/// so do the milliseconds in JSON without a schema.
+fn make_time(columns: &mut [Column], term: &Term, prefix: &str, is_json: bool) {
     use Transform::{Day, Hour, Month, Year};
     for column in columns.iter_mut().filter(|_| matches!(term.transform, Year | Month | Day | Hour))
     {
         let path = format!("{prefix}{}", column.name);
         match &mut column.ty {
-            ColumnType::Primitive(ty @ Primitive::String) if path == term.column => {
+            ColumnType::Primitive(ty)
+                if path == term.column
+                    && (*ty == Primitive::String || is_json && *ty == Primitive::Long) =>
+            {
                 *ty = Primitive::TimestampUtc
             }
-            ColumnType::Struct(columns) => make_time(columns, term, &format!("{path}.")),
+            ColumnType::Struct(columns) => make_time(columns, term, &format!("{path}."), is_json),
             _ => {}
         }
     }

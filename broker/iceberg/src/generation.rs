@@ -13,6 +13,7 @@ use tracing::{error, info, warn};
 
 use crate::context::Context;
 use crate::error::Error;
+use crate::first_columns::no_record;
 use crate::gaps::BATCH_BYTES_MAX;
 use crate::job::Job;
 use crate::loader::{Loader, Share};
@@ -110,7 +111,9 @@ impl<'a> Generation<'a> {
             let timeout = if is_blocked { BLOCKED_TIMEOUT } else { timeout };
             let has_given_up =
                 settings.until_end && failing.is_some_and(|(since, _)| now - since > timeout);
+            let is_empty = progress.partitions.values().all(|of| of.goal == Some(0));
             match &progress.problem {
+                Some(problem) if settings.until_end && is_empty && *problem == no_record() => {}
                 Some(problem)
                     if is_waiting
                         && (has_given_up || matches!(problem, Error::Stopped(_)))

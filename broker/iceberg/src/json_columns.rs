@@ -10,6 +10,7 @@ use crate::envelope;
 use crate::error::Error;
 use crate::format::metadata::Metadata;
 use crate::format::schema::Schema;
+use crate::rows::convert::holding;
 use crate::rows::names::Names;
 use crate::shape::{self, Part};
 
@@ -67,6 +68,30 @@ pub(crate) async fn of_subject(
         .and_then(|schema| RowReader::with_mapping(schema.into(), &[0], Mapping::Second));
     let reader = reader.map_err(|error| Error::Blocked(format!("{subject}: {error}")))?;
     Ok(Some(of_reader(&reader, Part::Value)))
+}
+
+/// Gives those of `columns` that the table has the table's types, unless it can promote these. JSON
+/// is read by the table's types, so a subject's other type is no reason to stop.
+pub(crate) fn keep_types(columns: &mut [Column], known: &[Column]) {
+    for column in columns {
+        let has_name = |name: &String| {
+            column.aliases.iter().chain([&column.name]).any(|own| own.eq_ignore_ascii_case(name))
+        };
+        let renamed = || known.iter().find(|of| of.aliases.iter().chain([&of.name]).any(has_name));
+        if let Some(stored) = known.iter().find(|of| of.name == column.name).or_else(renamed) {
+            keep_type(&mut column.ty, &stored.ty);
+        }
+    }
+}
+
+fn keep_type(ty: &mut ColumnType, stored: &ColumnType) {
+    use ColumnType::{List, Primitive, Struct};
+    match (&mut *ty, stored) {
+        (Struct(columns), Struct(known)) => keep_types(columns, known),
+        (List(items), List(stored)) => keep_type(items, stored),
+        (Primitive(new), Primitive(stored)) if holding(*stored, *new).is_some() => {}
+        _ => ty.clone_from(stored),
+    }
 }
 
 pub(crate) fn missing(subject: &str) -> Error {

@@ -13,11 +13,12 @@ const FIRST_DAY: i64 = -719_162;
 const LAST_DAY: i64 = 2_932_896;
 const FIRST_MICROS: i64 = FIRST_DAY * DAY_MICROS;
 const LAST_MICROS: i64 = (LAST_DAY + 1) * DAY_MICROS - 1;
-/// Debezium's numbers for them. Those of dates have overflowed.
+/// Debezium's numbers for them, in microseconds.
 const INFINITE_TIMESTAMP: i64 = 9_223_372_036_825_200_000;
 const MINUS_INFINITE_TIMESTAMP: i64 = -9_223_372_036_832_400_000;
-const INFINITE_DATE: i64 = -2_147_472_692;
-const MINUS_INFINITE_DATE: i64 = -2_147_472_691;
+/// Those of dates have overflowed. A snapshot has the second, give or take its time zone.
+const INFINITE_DATES: (i64, i64) = (-2_147_472_692, -622_191_234);
+const MINUS_INFINITE_DATES: (i64, i64) = (-2_147_472_691, -625_821_272);
 
 /// What a named type makes of the value of its underlying type.
 #[derive(Clone, Copy)]
@@ -93,17 +94,25 @@ impl Semantic {
     pub(crate) fn apply(self, cell: &Cell<'_>) -> Result<Cell<'static>> {
         let converted = match (self, cell) {
             (_, Cell::Null) => Some(Cell::Null),
-            (Self::Date, Cell::Long(INFINITE_DATE)) => Some(Cell::Long(LAST_DAY)),
-            (Self::Date, Cell::Long(MINUS_INFINITE_DATE)) => Some(Cell::Long(FIRST_DAY)),
-            (Self::Date, Cell::Long(days)) => i32::try_from(*days).ok().map(|_| Cell::Long(*days)),
+            (Self::Date, Cell::Long(days)) => {
+                let is =
+                    |(streamed, read): (i64, i64)| *days == streamed || days.abs_diff(read) <= 2;
+                match days {
+                    _ if is(INFINITE_DATES) => Some(Cell::Long(LAST_DAY)),
+                    _ if is(MINUS_INFINITE_DATES) => Some(Cell::Long(FIRST_DAY)),
+                    _ => i32::try_from(*days).ok().map(|_| Cell::Long(*days)),
+                }
+            }
             (Self::Time(digits), Cell::Long(count)) => {
                 Some(Cell::text(scalar::time_text((*count).into(), digits)))
             }
-            (Self::Timestamp(_), Cell::Long(INFINITE_TIMESTAMP..)) => Some(Cell::Long(LAST_MICROS)),
-            (Self::Timestamp(_), Cell::Long(..=MINUS_INFINITE_TIMESTAMP)) => {
-                Some(Cell::Long(FIRST_MICROS))
+            (Self::Timestamp(unit), Cell::Long(count)) => {
+                Some(Cell::Long(match count.saturating_mul(unit) {
+                    INFINITE_TIMESTAMP.. => LAST_MICROS,
+                    ..=MINUS_INFINITE_TIMESTAMP => FIRST_MICROS,
+                    micros => micros,
+                }))
             }
-            (Self::Timestamp(unit), Cell::Long(count)) => count.checked_mul(unit).map(Cell::Long),
             (Self::DateText, Cell::Bytes(text)) => {
                 micros_of(text).map(|micros| Cell::Long(micros.div_euclid(DAY_MICROS)))
             }
@@ -141,7 +150,7 @@ fn micros_of(text: &[u8]) -> Option<i64> {
     match str::from_utf8(text).ok()? {
         "infinity" => Some(LAST_MICROS),
         "-infinity" => Some(FIRST_MICROS),
-        text => scalar::nanos_since_epoch(text)?.div_euclid(1000).try_into().ok(),
+        text => scalar::micros_since_epoch(text),
     }
 }
 

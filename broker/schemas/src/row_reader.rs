@@ -198,6 +198,42 @@ mod tests {
     }
 
     #[test]
+    fn a_column_gets_its_own_member_and_a_truncated_one_is_kept() {
+        let types =
+            [("e", Primitive::String), ("at", Primitive::Timestamp), ("n", Primitive::Double)];
+        let reader = RowReader::of_columns(types.map(|(name, ty)| Column::new(name, ty)).into());
+        let (at, number) = (r#""at":"2024-03-01T10:00:00.1234567""#, r#""n":9007199254740993.0"#);
+        assert_eq!(
+            read(&reader, &format!(r#"{{"E": 17, "e": "trade", {at}, {number}}}"#)),
+            format!(
+                "(e=String:trade at=Timestamp:2024-03-01T10:00:00.123456 n=- \
+                 _undeclared=String:{{{at},{number},\"E\":17}})"
+            )
+        );
+    }
+
+    #[test]
+    fn a_map_leaves_room_for_later_members_and_no_path_is_taken_twice() {
+        let mut inference = Inference::default();
+        for user in 0..90 {
+            let members = r#"{"a": 1, "b": 1, "c": 1, "d": 1, "e": 1}"#;
+            inference.add(format!(r#"{{"by": {{"u{user}": {members}}}}}"#).as_bytes());
+        }
+        inference.add(br#"{"tags": ["a"], "tags.element": 1}"#);
+        let columns = inference.extend(Vec::new(), |_| false);
+        assert_eq!(Vec::from_iter(columns.iter().map(|column| &*column.name)), ["by", "tags"]);
+    }
+
+    #[test]
+    fn a_decimal_that_avro_cannot_name_has_its_digits() {
+        let text = r#"{"type": "bytes", "connect.name": "org.apache.kafka.connect.data.Decimal",
+            "connect.parameters": {"scale": "-2"}}"#;
+        let schema = Arc::new(Schema::parse(SchemaType::Avro, text, &[]).unwrap());
+        let reader = RowReader::with_mapping(schema, &[], Mapping::Second).unwrap();
+        assert_eq!(reader.read(b"\x0c").unwrap(), Cell::text("1200"));
+    }
+
+    #[test]
     fn debeziums_types_have_their_values() {
         let record = r#"{"schema": {"type": "struct", "optional": false, "fields": [
             {"field": "a", "type": "int32", "name": "io.debezium.time.Date"},
@@ -207,7 +243,8 @@ mod tests {
             {"field": "e", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal",
              "parameters": {"scale": "2", "connect.decimal.precision": "5"}},
             {"field": "f", "type": "struct", "name": "io.debezium.data.VariableScaleDecimal",
-             "fields": [{"field": "scale", "type": "int32"}, {"field": "value", "type": "bytes"}]}]},
+             "fields": [{"field": "scale", "type": "int32"},
+                {"field": "value", "type": "bytes"}]}]},
             "payload": {"a": -1, "b": 9223372036825200000, "c": "2024-03-01T10:22:47.048491Z",
                 "d": 86400000000, "e": "/w==", "f": {"scale": 1, "value": "MDk="}}}"#;
         let (schema, payload) = split_inline(record.as_bytes()).unwrap();
@@ -226,7 +263,8 @@ mod tests {
             "allOf": [{"$ref": "#/definitions/Base"}], "oneOf": [
                 {"properties": {"kind": {"const": "a"}, "size": {"type": "string"}}},
                 {"properties": {"kind": {"const": "b"}, "size": {"type": "number"},
-                    "part": {"allOf": [{"$ref": "#/definitions/Base"}, {"required": ["id"]}]}}}]}"##;
+                    "part": {"allOf": [{"$ref": "#/definitions/Base"},
+                        {"required": ["id"]}]}}}]}"##;
         let schema = Arc::new(Schema::parse(SchemaType::Json, text, &[]).unwrap());
         let json = r#"{"id": 1, "kind": "b", "size": 2, "part": {"id": 3}}"#;
         assert_eq!(

@@ -10,6 +10,10 @@ use crate::datum;
 
 const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 pub(crate) const DAY_MICROS: i64 = 86_400_000_000;
+const CYCLE_NANOS: i128 = 146_097 * DAY_MICROS as i128 * 1000;
+/// Beyond this scale a decimal's text has an exponent, so that a few bytes cannot become many
+/// zeros.
+const PLAIN_SCALE_MAX: u64 = 100;
 
 impl Primitive {
     /// Returns the text of a value of this type, unless it has none. Times are in ISO 8601.
@@ -74,6 +78,14 @@ impl Primitive {
             Self::String | Self::Binary | Self::Fixed(_) => Cell::text(text),
         })
     }
+
+    /// Like [`Self::parse`], but a timestamp may lose its digits beyond the microseconds.
+    pub fn parse_truncating(self, text: &str) -> Option<Cell<'static>> {
+        match self {
+            Self::Timestamp | Self::TimestampUtc => micros_since_epoch(text).map(Cell::Long),
+            _ => self.parse(text),
+        }
+    }
 }
 
 /// Text such as `007` or `+1` is more than its number.
@@ -93,9 +105,20 @@ fn exact<T: std::str::FromStr + ToString>(text: &str) -> Option<T> {
         .then_some(parsed)
 }
 
-pub(crate) fn nanos_since_epoch(text: &str) -> Option<i128> {
+pub(crate) fn micros_since_epoch(text: &str) -> Option<i64> {
+    nanos_since_epoch(text)?.div_euclid(1000).try_into().ok()
+}
+
+fn nanos_since_epoch(text: &str) -> Option<i128> {
+    // The parser's years end at 9999, and Java's do not. The calendar repeats every 400 years.
+    if text.starts_with(['-', '+']) {
+        let (year, rest) = text.split_at(1 + text[1..].find('-').filter(|digits| *digits >= 4)?);
+        let year: i32 = year.parse().ok()?;
+        let nanos = nanos_since_epoch(&format!("{:04}{rest}", year.rem_euclid(400)))?;
+        return Some(nanos + i128::from(year.div_euclid(400)) * CYCLE_NANOS);
+    }
     // The parser also takes the basic format, in which any eight digits may be a date.
-    if text.as_bytes().get(4) != Some(&b'-') && !text.starts_with(['-', '+']) {
+    if text.as_bytes().get(4) != Some(&b'-') {
         return None;
     }
     let (local, offset_seconds) = match text.strip_suffix(['Z', 'z']) {
@@ -105,7 +128,11 @@ pub(crate) fn nanos_since_epoch(text: &str) -> Option<i128> {
             Err(_) => {
                 let pieces = jiff::fmt::temporal::Pieces::parse(text).ok()?;
                 let local = pieces.date().to_datetime(pieces.time().unwrap_or_default());
-                (local, pieces.to_numeric_offset().map_or(0, |offset| offset.seconds()))
+                match (pieces.to_numeric_offset(), pieces.time_zone_annotation()) {
+                    (Some(offset), _) => (local, offset.seconds()),
+                    (None, None) => (local, 0),
+                    (None, Some(_)) => return None,
+                }
             }
         },
     };
@@ -132,8 +159,22 @@ pub(crate) fn time_text(count: i128, digits: u32) -> String {
 pub(crate) fn decimal_text(unscaled: &[u8], scale: i64) -> Option<String> {
     // PostgreSQL's `numeric` has at most 147,455 digits.
     let is_bounded = unscaled.len() <= 64 << 10 && scale.unsigned_abs() <= 1 << 17;
-    is_bounded
-        .then(|| BigDecimal::new(BigInt::from_signed_bytes_be(unscaled), scale).to_plain_string())
+    let number =
+        is_bounded.then(|| BigDecimal::new(BigInt::from_signed_bytes_be(unscaled), scale))?;
+    Some(match scale.unsigned_abs() {
+        ..=PLAIN_SCALE_MAX => number.to_plain_string(),
+        _ => number.to_scientific_notation(),
+    })
+}
+
+#[test]
+fn timestamps_of_other_languages_have_their_instants() {
+    let micros = |text| Primitive::TimestampUtc.parse_truncating(text);
+    assert_eq!(micros("1970-01-01T00:00:00.000001999Z"), Some(Cell::Long(1)));
+    assert_eq!(micros("+10000-01-01T04:59:59.000000Z"), micros("9999-12-31T23:59:59-05:00"));
+    assert_eq!(micros("-0001-12-31T23:00:00-01:00"), Some(Cell::Long(-719_528 * DAY_MICROS)));
+    assert_eq!(micros("2024-03-01T10:00:00[Europe/Paris]"), None);
+    assert_eq!(decimal_text(&[12], 100_000).unwrap(), "1.2e-99999");
 }
 
 #[test]

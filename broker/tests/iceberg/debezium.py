@@ -11,8 +11,10 @@ from harness import ROOT, VENV, check, free_port, wait_until
 from lake import FOLDER, HERE, LIMIT_S, eventually, status
 
 TOPIC, TABLE = "db.public.customers", "shop.customers"
-COLUMNS = """id int, region text, name text, balance numeric(10, 2), rate numeric, born date, created timestamp,
-    paid timestamptz, opens time, token uuid, primary key (id, region)"""
+COLUMNS = """id int, region text, name text default 'none', balance numeric(10, 2), rate numeric, born date, created timestamp,
+    paid timestamptz, opens time, token uuid, ends timestamp(3), primary key (id, region)"""
+INFINITIES = """insert into customers (id, region, born, created, paid, ends) values
+    ({0}, '+', 'infinity', 'infinity', 'infinity', 'infinity'), ({0}, '-', '-infinity', '-infinity', '-infinity', '-infinity');"""
 ROW = """{id}, 'r{region}', 'né''{id}', {cents} / 100.0, {cents} / 8.0, date '1969-12-01' + {id},
     timestamp '2024-03-01 10:22:47.048491' + interval '{id} minutes', '2024-03-01 00:00:00.5+02', '08:30:01.25', gen_random_uuid()"""
 
@@ -45,12 +47,13 @@ def start(command, name):
 
 
 def start_connect(source, postgres):
-    """Debezium and Connect's JSON converter have their default settings."""
+    """Debezium and Connect's JSON converter have their default settings, but for the one of the guide."""
     jars = subprocess.run([HERE / "catalog", "jars", "debezium"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
     files = {FOLDER / "connect.properties": {
         "bootstrap.servers": source.bootstrap, "listeners": f"http://127.0.0.1:{free_port()}",
         "key.converter": "org.apache.kafka.connect.json.JsonConverter", "plugin.discovery": "service_load",
         "value.converter": "org.apache.kafka.connect.json.JsonConverter", "offset.storage.file.filename": FOLDER / "offsets",
+        "value.converter.replace.null.with.default": "false",
     }, FOLDER / "debezium.properties": {
         "name": "customers", "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "topic.prefix": "db",
         "database.hostname": "127.0.0.1", "database.port": postgres.port, "database.user": "postgres",
@@ -76,7 +79,7 @@ def changes(draw, count):
 
 def comparable(name, value):
     """Takes a value of either database."""
-    if value is None or name not in ("balance", "rate", "born", "created", "paid"):
+    if value is None or name not in ("balance", "rate", "born", "created", "paid", "ends"):
         return value
     if name in ("balance", "rate"):
         return decimal.Decimal(value)
@@ -92,7 +95,7 @@ def by_key(lines):
 
 def change_data_capture(source):
     postgres, draw = Postgres(), random.Random(1)
-    postgres.run(f"create table customers ({COLUMNS});" + "".join(changes(draw, 100)))
+    postgres.run(f"create table customers ({COLUMNS});" + INFINITIES.format(-1) + "".join(changes(draw, 100)))
     source.create(TOPIC, 3)
     connect = start_connect(source, postgres)
     worker = source.worker(TOPIC, "--table", TABLE, "--commit-interval", 1, "--set", "session.timeout.ms=3000",
@@ -105,9 +108,9 @@ def change_data_capture(source):
         postgres.run("".join(changes(draw, 300)))
         worker.kill()
         worker.start()
-    postgres.run("""alter table customers add column level int;
-        insert into customers (id, region, born, created, paid, level) values
-          (-1, '', 'infinity', 'infinity', 'infinity', 1), (-2, '', '-infinity', '-infinity', '-infinity', 2);""")
+    # The keys' inline schema changes, and with it their partitions.
+    postgres.run("alter table customers add column level int, alter id type bigint;"
+                 + "".join(changes(draw, 300)) + INFINITIES.format(-2) + "update customers set level = 1 where id = -2;")
     expected = by_key(postgres.run("select row_to_json(customers) from customers").splitlines())
     query = re.search(r"```sql\n(select \"after\".*?);", (ROOT / "docs/iceberg-json.md").read_text(), re.DOTALL)[1]
 

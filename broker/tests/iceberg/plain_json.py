@@ -28,7 +28,7 @@ def inferred(source):
     expected = [(1, 10.0, ["x"], *[None] * 4, "k", None), (2, 0.5, *[None] * 7),
                 (None, None, None, 3, True, '{"id":1.5}', None, None, 7), (*[None] * 6, b"no JSON", None, None), (None,) * 9]
     check("JSON and its keys get columns, and what fits none is kept", code == 0 and found == expected, f"{log}{found}")
-    check("the log says that a value did not fit", "_undeclared keeps it" in log, log)
+    check("the log says what did not fit", "_undeclared keeps it" in log and "_kafka_value keeps it" in log, log)
     check("pyiceberg reads the same", [row["id"] for row in source.catalog.rows("shop.views")] == [1, 2, None, None, None])
 
 
@@ -58,6 +58,30 @@ def of_subject(source):
     register(source.registry, "visits-value", {"type": "object", "properties": properties}, "JSON")
     check_rows("a subject gives the columns, and a time in a string partitions the table", source, "visits", [
         {"id": 1, "at": datetime.datetime(2024, 3, 1, 10, tzinfo=datetime.UTC), "_undeclared": '{"more":2}'}], *arguments)
+
+
+def times(source):
+    at = datetime.datetime(2024, 3, 1, 10, 0, 0, 123000, datetime.UTC)
+    source.create("ticks")
+    code, log = source.load("ticks", "--json-columns", "infer", "--partition-by", "day(at)")
+    check("an empty topic has nothing to load", code == 0, log)
+    source.send("ticks", texts({"at": 1709287200123}))
+    check_rows("milliseconds partition a table", source, "ticks", [{"at": at, "_undeclared": None}],
+               "--json-columns", "infer", "--partition-by", "day(at)")
+    register(source.registry, "ticks-value", record(("at", "long")))
+    prefix = register(source.registry, "other", {"properties": {"at": {"type": "string"}}, "additionalProperties": False}, "JSON")
+    source.send("ticks", [*texts({"at": 1709287200123, "x": 1}), prefix + b'{"at": "2024-03-01T10:00:00.123000999Z"}'])
+    check_rows("neither a subject's other type nor nanoseconds stop it", source, "ticks",
+               [{"at": at, "_undeclared": text} for text in (None, '{"x":1}', None)], "--json-columns", "subject")
+
+
+def reserved(source):
+    source.create("marks")
+    for flag in True, False:
+        source.send("marks", texts({"_deleted": flag}))
+        source.load("marks", "--json-columns", "infer")
+    check_rows("no column has the name of one of Iceberg's metadata columns", source, "marks",
+               [{"_deleted_field": flag, "_undeclared": None} for flag in (True, False)])
 
 
 def keys(source):

@@ -17,7 +17,7 @@ pub(crate) struct Binding {
     pub(super) converts: bool,
 }
 
-/// Turns values into those of a column, each only if it loses nothing.
+/// Turns values into those of a column, each only if it loses nothing but nanoseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Conversion {
     pub(super) from: Primitive,
@@ -62,7 +62,7 @@ impl Conversion {
             (Primitive::Uuid, Cell::Bytes(bytes)) if self.from == Primitive::Binary => {
                 (bytes.len() == 16).then(|| Cell::Bytes(bytes.to_vec().into()))
             }
-            _ => self.from.format(cell).and_then(|text| self.to.parse(&text)),
+            _ => self.from.format(cell).and_then(|text| self.to.parse_truncating(&text)),
         };
         converted.ok_or_else(|| Unconvertible(self.problem.clone()))
     }
@@ -76,7 +76,7 @@ pub(super) fn plain(ty: Primitive) -> Primitive {
 
 /// Returns the type that a `stored` column needs to take `new` cells as they are: its own, or a
 /// promotion.
-pub(super) fn holding(stored: Primitive, new: Primitive) -> Option<Primitive> {
+pub(crate) fn holding(stored: Primitive, new: Primitive) -> Option<Primitive> {
     use Primitive::{
         Binary, Date, Decimal, Double, Fixed, Float, Int, Long, String, Timestamp, TimestampUtc,
         Uuid,

@@ -13,6 +13,16 @@ use crate::format::schema::{Field, Kind, Schema};
 
 /// Ends the name of a column that would differ from another one only in its case.
 const CASED: &str = "_cased";
+/// Spark cannot read a table that has a column with the name of one of Iceberg's metadata columns.
+const METADATA_COLUMNS: [&str; 7] = [
+    "_file",
+    "_pos",
+    "_deleted",
+    "_spec_id",
+    "_partition",
+    "_row_id",
+    "_last_updated_sequence_number",
+];
 
 /// A table's schema as a record needs it.
 #[derive(Debug)]
@@ -36,7 +46,11 @@ pub(crate) fn evolve(
     let mut evolution = Evolution {
         last_id,
         former_names: metadata.former_names(),
-        reserved: derived.map(|field| field.name.to_lowercase()).collect(),
+        reserved: derived
+            .map(|field| &*field.name)
+            .chain(METADATA_COLUMNS)
+            .map(str::to_lowercase)
+            .collect(),
         newer_schema_id: schema_id.filter(|id| *id > names.newest_schema_id),
         names,
     };
@@ -76,7 +90,7 @@ struct Evolution {
     /// From the table's schemas.
     former_names: BTreeSet<(i32, String)>,
     names: Names,
-    /// The names of partition fields, which no column may have.
+    /// The names of partition fields and metadata columns, which no column may have.
     reserved: BTreeSet<String>,
     /// The id of the record's schema, if the table has seen no later one.
     newer_schema_id: Option<i32>,

@@ -63,9 +63,15 @@ impl Planner<'_> {
     fn node(&mut self, id: NodeId) -> Planned {
         let (ty, plan) = self.underlying(id)?;
         let node = &self.avro.0.nodes[id];
-        let named = node.attributes.properties.iter().find(|(key, _)| key == "connect.name");
-        let name = named.and_then(|(_, name)| name.as_str()).unwrap_or(&node.name);
-        Ok(match Semantic::of(name, &ty).filter(|_| self.mapping != Mapping::First) {
+        let property = |name: &str| {
+            node.attributes.properties.iter().find(|(key, _)| key == name).map(|(_, value)| value)
+        };
+        let name = property("connect.name").and_then(|name| name.as_str()).unwrap_or(&node.name);
+        // Avro's own decimal has no negative scale, and none above its precision.
+        let parameters = property("connect.parameters").filter(|_| ty == Primitive::Binary.into());
+        let decimal = parameters.and_then(|own| Semantic::of_decimal(name, &own.to_value()));
+        let semantic = decimal.or_else(|| Semantic::of(name, &ty));
+        Ok(match semantic.filter(|_| self.mapping != Mapping::First) {
             Some((column, semantic)) => (column.into(), Plan::Semantic(plan.into(), semantic)),
             None => (ty, plan),
         })

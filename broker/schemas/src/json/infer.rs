@@ -14,6 +14,8 @@ const DEPTH_MAX: usize = 8;
 const NESTED_MEMBERS_MAX: usize = 100;
 /// No column is added beyond so many, nested ones included.
 const COLUMNS_MAX: usize = 500;
+/// Nested columns end earlier, so that a map whose keys are data leaves room for other members.
+const NESTED_COLUMNS_MAX: usize = 400;
 const NAME_BYTES_MAX: usize = 255;
 
 /// The types that a sample of JSON objects has shown.
@@ -53,7 +55,7 @@ impl Inference {
 
 fn add_members(members: &mut Vec<(String, Seen)>, text: &str, depth: usize) -> Result<()> {
     for_each_member(text, |name, value| {
-        let index = members.iter().position(|(own, _)| own.eq_ignore_ascii_case(&name));
+        let index = members.iter().position(|(own, _)| *own == name);
         let index = index.unwrap_or(members.len());
         if index == members.len() && index < COLUMNS_MAX {
             members.push((name.into_owned(), Seen::Nothing));
@@ -104,7 +106,10 @@ impl Seen {
             Self::Nothing => None,
             Self::Scalar(primitive) => Some(primitive.into()),
             Self::List(items) => {
-                Some(ColumnType::List(items.into_type(&format!("{path}.element"), paths)?.into()))
+                let path = Some(format!("{path}.element")).filter(|path| !paths.contains(path))?;
+                let items = items.into_type(&path, paths)?;
+                paths.insert(path);
+                Some(ColumnType::List(items.into()))
             }
             Self::Object(members) => {
                 let mut columns = Vec::new();
@@ -150,7 +155,7 @@ fn extend(
         let path = format!("{prefix}{name}").to_lowercase();
         let is_legal = (1..=NAME_BYTES_MAX).contains(&name.trim().len());
         if is_legal
-            && paths.len() < COLUMNS_MAX
+            && paths.len() < if prefix.is_empty() { COLUMNS_MAX } else { NESTED_COLUMNS_MAX }
             && !paths.contains(&path)
             && let Some(ty) = seen.into_type(&path, paths)
         {
@@ -166,6 +171,7 @@ fn add_paths(columns: &[Column], prefix: &str, paths: &mut BTreeSet<String>) {
         paths.insert(path.clone());
         while let ColumnType::List(items) = ty {
             (path, ty) = (path + ".element", items);
+            paths.insert(path.clone());
         }
         if let ColumnType::Struct(columns) = ty {
             add_paths(columns, &format!("{path}."), paths);

@@ -64,10 +64,13 @@ impl Object {
         Self { names, plans, is_open }
     }
 
-    fn position(&self, name: &str, ignores_case: bool) -> Option<usize> {
+    fn position(&self, name: &str) -> Option<usize> {
         let found = self.names.binary_search_by(|(own, _)| sort_key(own).cmp(&sort_key(name)));
-        let similar = || self.names.iter().position(|(own, _)| own.eq_ignore_ascii_case(name));
-        Some(self.names[found.ok().or_else(|| ignores_case.then(similar)?)?].1)
+        Some(self.names[found.ok()?].1)
+    }
+
+    fn position_in_any_case(&self, name: &str) -> Option<usize> {
+        self.names.iter().find(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, index)| *index)
     }
 }
 
@@ -112,7 +115,10 @@ impl Reader {
             (_, b'n') => Some(Cell::Null),
             (Plan::Scalar(Primitive::String), b'"') => string(text).map(bytes),
             (Plan::Scalar(ty), _) if self.has_schema => declared(*ty, text),
-            (Plan::Scalar(ty), _) => undeclared(*ty, text),
+            (Plan::Scalar(ty), _) => undeclared(*ty, text).or_else(|| {
+                self.has_misfit = true;
+                ty.parse_truncating(&text.starts_with('"').then(|| string(text))??)
+            }),
             (Plan::Json, _) => Some(Cell::text(sorted_text(&Datum::parse(text)?))),
             (Plan::Base64, b'"') => string(text)
                 .and_then(|encoded| STANDARD.decode(&*encoded).ok())
@@ -164,9 +170,10 @@ impl Reader {
         self.cells.add(count)?;
         let mut cells = Vec::from_iter(std::iter::repeat_with(|| Cell::Null).take(count));
         let mut others = String::new();
-        for_each_member(text, |name, value| {
+        let ignores_case = !self.has_schema;
+        let mut place = |name: Cow<'a, str>, value: &'a str, position: Option<usize>| {
             let had_misfit = std::mem::take(&mut self.has_misfit);
-            match object.position(&name, !self.has_schema) {
+            match position {
                 Some(index) if self.has_schema || matches!(cells[index], Cell::Null) => {
                     let cell = self.value(&object.plans[index], value);
                     cells[index] = cell.map_err(|error| error.within(&name))?;
@@ -183,7 +190,17 @@ impl Reader {
             }
             self.has_misfit |= had_misfit;
             Ok(())
+        };
+        // A member with exactly a column's name goes before one that differs in case.
+        let mut similar = Vec::new();
+        for_each_member(text, |name, value| match object.position(&name) {
+            None if ignores_case && let Some(index) = object.position_in_any_case(&name) => {
+                similar.push((name, value, index));
+                Ok(())
+            }
+            position => place(name, value, position),
         })?;
+        similar.into_iter().try_for_each(|(name, value, index)| place(name, value, Some(index)))?;
         if !others.is_empty() {
             others.push('}');
             let text = if self.has_schema { sorted_text(&Datum::parse(&others)?) } else { others };
@@ -215,10 +232,11 @@ fn undeclared(ty: Primitive, text: &str) -> Option<Cell<'static>> {
         return ty.parse(&string(text)?);
     }
     let integer = |range: std::ops::Range<i64>| text.parse().ok().filter(|own| range.contains(own));
+    // Some programs print more digits than a `double` needs, but never more than 17.
+    let digits_max = if text.ends_with(".0") { 15 } else { 17 };
     match ty {
         Primitive::Long => declared(ty, text),
-        // Some programs print more digits than a `double` needs, but never more than 17.
-        Primitive::Double if text.contains('.') && significant_digits(text) <= 17 => {
+        Primitive::Double if text.contains('.') && significant_digits(text) <= digits_max => {
             declared(ty, text)
                 .filter(|cell| matches!(cell, Cell::Double(own) if own.is_normal()))
                 .or_else(|| ty.parse(text))

@@ -4,6 +4,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::avro::cells::decimal;
 use crate::columns::{Cell, Column, ColumnType, MAX_PRECISION, Primitive};
 use crate::error::{Result, invalid};
 use crate::scalar::{self, DAY_MICROS};
@@ -117,8 +118,11 @@ impl Semantic {
                 micros_of(text).map(|micros| Cell::Long(micros.div_euclid(DAY_MICROS)))
             }
             (Self::TimestampText, Cell::Bytes(text)) => micros_of(text).map(Cell::Long),
+            (Self::Decimal { precision: Some(precision), .. }, Cell::Bytes(unscaled)) => {
+                decimal(unscaled, 10u128.pow(precision.into())).ok().map(Cell::Decimal)
+            }
             (Self::Decimal { scale, .. }, Cell::Bytes(unscaled)) => {
-                scalar::decimal_text(unscaled, scale).and_then(|text| self.of_digits(&text))
+                scalar::decimal_text(unscaled, scale).map(Cell::text)
             }
             (Self::VariableDecimal(scale, value), Cell::Items(parts)) => {
                 match (&parts[scale], &parts[value]) {

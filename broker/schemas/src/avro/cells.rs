@@ -322,7 +322,7 @@ fn with_unique_keys(mut cells: Vec<Cell<'_>>) -> Vec<Cell<'_>> {
 }
 
 /// Reads big-endian two's complement of any length.
-fn decimal(bytes: &[u8], bound: u128) -> Result<i128> {
+pub(crate) fn decimal(bytes: &[u8], bound: u128) -> Result<i128> {
     let sign = -i128::from(bytes.first().is_some_and(|first| first & 0x80 != 0));
     let append = |digits: i128, byte: &u8| Some(digits.checked_mul(256)? | i128::from(*byte));
     let digits = bytes.iter().try_fold(sign, append).filter(|all| all.unsigned_abs() < bound);

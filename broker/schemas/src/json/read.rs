@@ -40,6 +40,8 @@ pub(crate) enum Plan {
 pub(crate) struct Object {
     /// Each name with its position, in the order of [`sort_key`].
     names: Vec<(String, usize)>,
+    /// The columns' own names, in their order, which is usually that of the members.
+    in_order: Vec<String>,
     plans: Vec<Plan>,
     /// Whether a last cell takes the other members.
     is_open: bool,
@@ -61,12 +63,18 @@ impl Object {
         let mut names = Vec::from_iter(own.chain(aliases));
         names.sort_by(|a, b| sort_key(&a.0).cmp(&sort_key(&b.0)));
         names.dedup_by(|a, b| a.0 == b.0);
-        Self { names, plans, is_open }
+        let in_order = indexed().map(|(_, column)| column.name.clone()).collect();
+        Self { names, in_order, plans, is_open }
     }
 
-    fn position(&self, name: &str) -> Option<usize> {
-        let found = self.names.binary_search_by(|(own, _)| sort_key(own).cmp(&sort_key(name)));
-        Some(self.names[found.ok()?].1)
+    /// Tries the column `next` first, and moves that past the one that it finds.
+    fn find(&self, name: &str, next: &mut usize) -> Option<usize> {
+        if self.in_order.get(*next).is_none_or(|own| own != name) {
+            let found = self.names.binary_search_by(|(own, _)| sort_key(own).cmp(&sort_key(name)));
+            *next = self.names[found.ok()?].1;
+        }
+        *next += 1;
+        Some(*next - 1)
     }
 
     fn position_in_any_case(&self, name: &str) -> Option<usize> {
@@ -192,8 +200,8 @@ impl Reader {
             Ok(())
         };
         // A member with exactly a column's name goes before one that differs in case.
-        let mut similar = Vec::new();
-        for_each_member(text, |name, value| match object.position(&name) {
+        let (mut similar, mut next) = (Vec::new(), 0);
+        for_each_member(text, |name, value| match object.find(&name, &mut next) {
             None if ignores_case && let Some(index) = object.position_in_any_case(&name) => {
                 similar.push((name, value, index));
                 Ok(())

@@ -79,6 +79,10 @@ impl RecordKind {
     pub const REMOTE_DELETIONS: Self = Self(48);
     /// With an empty key: the lowest producer id that no restored topic has used.
     pub const RESTORED_PRODUCER_IDS: Self = Self(49);
+    /// By topic id: empty markers of the topics that `ringlane apply` manages.
+    pub const MANAGED_TOPICS: Self = Self(64);
+    /// By user name: empty markers of the users that `ringlane apply` manages.
+    pub const MANAGED_USERS: Self = Self(65);
 }
 
 /// The value of a record.

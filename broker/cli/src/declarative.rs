@@ -1,13 +1,24 @@
 //! `ringlane apply` and `ringlane export`: topics and users as Strimzi's `KafkaTopic` and
-//! `KafkaUser` resources. There is no state file: the files are compared with the cluster.
+//! `KafkaUser` resources. There is no state file: the files are compared with the cluster, which
+//! records what was declared.
 
 mod execute;
 mod export;
+mod field;
 mod files;
+mod json;
+mod kustomize;
 mod model;
+mod outages;
+mod ownership;
 mod passwords;
 mod plan;
+mod pruning;
 mod resources;
+mod rollback;
+mod scalars;
+mod secrets;
+mod step;
 mod survey;
 mod yaml;
 
@@ -16,26 +27,28 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use ringlane_client::Client;
+use ringlane_client::managed::Names;
 use serde_json::{Value, json};
 
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::{Table, print, print_json, print_line, tell};
-use model::Declared;
-use plan::Step;
+use model::{Declared, Scope};
+use step::Step;
 
 /// Make topics, users, ACLs and quotas what files say. The files are Strimzi's KafkaTopic and
 /// KafkaUser resources.
 ///
 /// It prints the plan, has the cluster validate it, and carries it out. A topic or user in the
 /// files loses the settings, ACLs and quotas that they lack. Other topics and users stay, unless
-/// --prune selects them.
+/// --prune selects them. A note names whatever is skipped, spared or cannot be made equal.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   ringlane export > cluster.yaml
   ringlane apply -f cluster.yaml --dry-run            exit code 3 if anything would change
   ringlane apply -f kafka/ --secrets /run/secrets
-  ringlane apply -f shop/ --prune shop.               also deletes other topics named shop.*
+  ringlane apply -f shop/ --prune shop.               also deletes shop.* that left the files
+  kubectl kustomize prod/ | ringlane apply -f -
 
 A SCRAM user's password is the first of:
   the variable RINGLANE_PASSWORD_NAME   the user's name in capitals, with _ for other characters
@@ -50,10 +63,18 @@ pub struct Apply {
     /// Show and validate the plan, and change nothing. The exit code is 3 if it is not empty.
     #[arg(long)]
     dry_run: bool,
-    /// Delete the topics and users whose names begin with this and that the files lack, with all
-    /// their records. Only kinds that occur in the files are deleted. May be given more than once.
+    /// Delete the topics, with all their records, and the users whose names begin with this, that
+    /// an earlier run has applied, and that no file names any more. Only kinds that occur in the
+    /// files are deleted. May be given more than once.
     #[arg(long, value_name = "PREFIX", value_parser = NonEmptyStringValueParser::new())]
     prune: Vec<String>,
+    /// Let --prune also delete what no run has applied, such as the topics of applications.
+    #[arg(long, requires = "prune")]
+    prune_unmanaged: bool,
+    /// The files are those of an earlier revision: delete no topic, user or record, and leave what
+    /// cannot be undone. What --prune selects stays, and is no longer managed.
+    #[arg(long)]
+    rollback: bool,
     /// A directory with one directory for each Secret, and in it one file for each key.
     #[arg(long, value_name = "DIR")]
     secrets: Option<PathBuf>,
@@ -95,8 +116,18 @@ pub struct Export {
 impl Apply {
     /// Runs the command.
     pub fn run(self) -> Result<(), Failure> {
-        let documents = files::read(&self.files)?;
+        let files::Input { mut files, skipped } = files::read(&self.files)?;
+        kustomize::remove_plain(&mut files, self.cluster.is_some())?;
+        let documents: Vec<_> = files.into_iter().flat_map(|file| file.documents).collect();
         let (mut declared, secrets) = resources::parse(&documents, self.cluster.as_deref())?;
+        for path in skipped {
+            let note = format!("{} is hidden or no .yaml, .yml or .json: skipped", path.display());
+            if !self.prune.is_empty() {
+                let remedy = "rename, expand or remove it, or --prune could delete what it names";
+                return Err(format!("{note}; {remedy}").into());
+            }
+            declared.notes.push(note);
+        }
         passwords::resolve(&mut declared, &secrets, self.secrets.as_deref())?;
         declared.notes.iter().for_each(|note| tell(format!("note: {note}")));
         self.connect.clone().run(move |client| apply(client, declared.clone(), self.clone()))
@@ -104,24 +135,54 @@ impl Apply {
 }
 
 async fn apply(client: Client, declared: Declared, args: Apply) -> Result<(), Failure> {
-    let found = survey::compare(&client, &declared, !args.prune.is_empty()).await?;
-    let steps = plan::plan(&declared, &found, &args.prune)?;
-    print_plan(&steps, args.json)?;
-    execute::validate(&client, &steps).await.map_err(|it| it.and("nothing was changed"))?;
-    let count = steps.iter().filter(|step| step.is_drift()).flat_map(Step::rows).count();
-    let changes = format!("{count} change{}", if count == 1 { "" } else { "s" });
-    let summary = match count {
-        0 => "the cluster matches the files".to_owned(),
-        _ if args.dry_run => format!("dry run: {changes} to make"),
-        _ => format!("made {changes}"),
+    let scope = Scope {
+        prefixes: args.prune,
+        takes_unmanaged: args.prune_unmanaged,
+        is_rollback: args.rollback,
     };
-    if !args.dry_run {
-        execute::carry_out(&client, &steps).await?;
+    let found = survey::compare(&client, &declared, &scope.prefixes).await?;
+    let mut plan = plan::plan(&declared, &found, &scope)?;
+    let warnings = execute::validate(&client, &mut plan, scope.is_rollback).await;
+    if args.dry_run && !plan.steps.iter().all(Step::is_drift) {
+        plan.notes.push("passwords are not compared without SCRAM-SHA-512 on this listener".into());
     }
+    print_plan(&plan.steps, args.json)?;
+    plan.notes.iter().for_each(|note| tell(format!("note: {note}")));
+    let warnings = warnings.map_err(|failure| failure.and("nothing was changed"))?;
+    warnings.iter().for_each(|warning| tell(format!("warning: {warning}")));
+    if !args.dry_run {
+        let done = execute::carry_out(&client, &plan.steps).await;
+        // After a failure, too: what was created is managed, and what was not deleted still is.
+        let released = if done.is_ok() { &plan.released } else { &Names::default() };
+        let calls = ownership::changes(&declared, &found, released);
+        let refused = ownership::record(&client, &calls).await;
+        done?;
+        let refused = refused?.join(", ");
+        if !refused.is_empty() && !scope.prefixes.is_empty() {
+            let needs = "that needs an upgraded cluster, and the permission to delete them";
+            tell(format!("warning: cannot record whether {refused} are managed: {needs}"));
+        }
+    }
+    let count = plan.steps.iter().filter(|step| step.is_drift()).flat_map(Step::rows).count();
     if !args.json {
-        print_line(summary)?;
+        print_line(summary(count, declared.notes.len() + plan.notes.len(), args.dry_run))?;
     }
     if args.dry_run && count > 0 { Err(Failure::Drift) } else { Ok(()) }
+}
+
+fn summary(changes: usize, notes: usize, is_dry_run: bool) -> String {
+    let counted = format!("{changes} change{}", if changes == 1 { "" } else { "s" });
+    let outcome = match changes {
+        0 if notes == 0 => "the cluster matches the files".to_owned(),
+        0 => "no changes".to_owned(),
+        _ if is_dry_run => format!("dry run: {counted} to make"),
+        _ => format!("made {counted}"),
+    };
+    match notes {
+        0 => outcome,
+        1 => format!("{outcome}; the note names what is left as it is"),
+        _ => format!("{outcome}; {notes} notes name what is left as it is"),
+    }
 }
 
 fn print_plan(steps: &[Step], is_json: bool) -> Result<(), Failure> {
@@ -153,7 +214,11 @@ async fn export(client: Client, args: Export) -> Result<(), Failure> {
     }
     if args.only.as_deref() != Some("topics") {
         let users = survey::users(&client).await?.0;
-        let wanted = users.iter().filter(|(name, _)| model::has_prefix(name, &args.prefix));
+        let is_wanted = |name: &str| !name.is_empty() && model::has_prefix(name, &args.prefix);
+        let wanted = users.iter().filter(|(name, _)| is_wanted(name));
+        for principal in survey::other_principals(&client).await? {
+            tell(format!("note: the ACLs of {principal} are left out: no KafkaUser can have them"));
+        }
         items.extend(wanted.map(|(name, user)| export::user(name, user, cluster)));
     }
     if args.json {

@@ -133,7 +133,8 @@ apis! {
     UnregisterController => admin::unregister_controller, [Alter Cluster] audited;
     Manage => manage,
         [Describe Cluster, Alter Cluster, ClusterAction Cluster, DescribeConfigs Cluster,
-         AlterConfigs Cluster, Describe Topic, Describe Group] audited;
+         AlterConfigs Cluster, Delete Cluster, Describe Topic, Delete Topic,
+         Describe Group] audited;
 }
 
 /// Begins the request in `frame`, which came from `client` and whose bytes `held` has.

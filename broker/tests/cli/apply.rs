@@ -121,10 +121,90 @@ fn only_a_prune_deletes_and_never_a_super_user_or_the_login_of_the_nodes() {
     fs::write(it.directory.path("git/team/shop.yaml"), utf16).expect("a file");
     let apply = format!("apply -f {}", it.directory.path("git").display());
     assert!(!it.admin(0, &apply, "", Some("first")).contains("shop-old"));
-    it.admin(0, &format!("{apply} --prune shop-"), "", None);
+    let spared = it.admin(0, &format!("{apply} --prune shop-"), "", None);
+    for name in ["the topic shop-old stays", "the user shop-old stays", "shop-admin stays"] {
+        assert!(spared.contains(name) && !spared.contains("matches"), "{spared}");
+    }
+    it.admin(0, &format!("{apply} --prune shop- --prune-unmanaged"), "", None);
     let left = it.admin(0, "topic list", "", None) + &it.admin(0, "user list", "", None);
     assert!(!left.contains("shop-old") && left.contains("other") && left.contains("shop-admin"));
-    for line in [&format!("{apply} --prune node"), "user delete node"] {
+    for line in [&format!("{apply} --prune node --prune-unmanaged"), "user delete node"] {
         assert!(it.admin(1, line, "", None).contains("log in to each other as this user"));
+    }
+}
+
+fn topics(names: &[&str]) -> String {
+    let head = "---\napiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic";
+    names
+        .iter()
+        .map(|name| format!("{head}\nmetadata: {{name: {name}}}\n"))
+        .collect::<Vec<_>>()
+        .concat()
+}
+
+#[test]
+fn a_prune_deletes_only_the_topics_that_were_applied() {
+    let it = Secured::start();
+    it.admin(0, "topic create s-adopted s-app", "", None);
+    let all = ["s-kept", "s-adopted", "s-created", "s-recreated", "s-newer"];
+    it.admin(0, "apply -f -", &topics(&all), None);
+    it.admin(0, "topic delete s-recreated", "", None);
+    it.admin(0, "topic create s-recreated", "", None);
+    it.admin(0, "apply -f - --prune s- --rollback", &topics(&all[..3]), None);
+    let plan = it.admin(0, "apply -f - --prune s-", &topics(&all[..1]), None);
+    let left = it.admin(0, "topic list", "", None);
+    for (name, stays) in [
+        ("s-adopted", false),
+        ("s-created", false),
+        ("s-app", true),
+        ("s-recreated", true),
+        ("s-newer", true),
+    ] {
+        assert!(left.contains(name) == stays && plan.contains(name), "{name}: {plan}");
+    }
+}
+
+#[test]
+fn a_user_who_may_not_delete_a_topic_cannot_hand_it_to_a_prune() {
+    let it = Secured::start();
+    let files = FILES.replace("Write]", "DescribeConfigs]");
+    it.admin(0, "apply -f -", &files, Some("first"));
+    it.admin(0, "topic create shop-other", "", None);
+    let claim = topics(&["shop-other"]);
+    let ended =
+        it.run_as(&login("shop-app", "first"), "apply -f - --prune x", claim.as_bytes(), None);
+    assert!(ended.code == Some(0) && ended.stderr.contains("cannot record"), "{}", ended.stderr);
+    assert!(it.admin(0, "apply -f - --prune shop-o", &files, None).contains("shop-other stays"));
+}
+
+#[test]
+fn a_kustomization_is_refused_unless_it_only_lists_the_files() {
+    let it = Secured::start();
+    let write = |name: &str, text: &str| {
+        let path = it.directory.path(name);
+        fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+        fs::write(path, text).expect("a file");
+    };
+    let apply = |code, name| {
+        it.admin(code, &format!("apply -f {}", it.directory.path(name).display()), "", None)
+    };
+    write("base/topics.yaml", &topics(&["a"]));
+    write("base/kustomization.yaml", "resources: [topics.yaml]\nnamespace: kafka");
+    write("prod/more.yaml", &topics(&["b"]));
+    apply(0, "base");
+    assert_eq!(apply(0, "base"), "the cluster matches the files\n");
+    write("base/more.tpl", &topics(&["b"]));
+    assert!(apply(0, "base").contains("no changes; the note"));
+    let prune = format!("apply --prune b -f {}", it.directory.path("base").display());
+    assert!(it.admin(1, &prune, "", None).contains("more.tpl"));
+    for (kustomization, problem) in [
+        ("patches: [{path: more.yaml}]", "has patches"),
+        ("resources: [more.yaml]\nnamePrefix: prod-", "has namePrefix"),
+        ("resources: [../base, more.yaml]", "lists ../base"),
+        ("resources: []", "leaves out"),
+    ] {
+        write("prod/kustomization.yaml", kustomization);
+        let error = apply(1, "prod");
+        assert!(error.contains(problem) && error.contains("kubectl kustomize"), "{error}");
     }
 }

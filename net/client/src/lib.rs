@@ -44,6 +44,7 @@ pub mod health;
 pub mod load;
 pub mod log_dirs;
 pub mod manage;
+pub mod managed;
 mod metadata;
 pub mod mirror;
 mod offsets;

@@ -3,7 +3,9 @@
 use ringlane_acl::Acl;
 use ringlane_client::{Admin, Client, ConfigChange, ConfigResource, ScramUsers};
 
-use super::plan::{Step, TopicChange};
+use super::outages;
+use super::plan::Plan;
+use super::step::{Step, TopicChange};
 use crate::failure::Failure;
 use crate::output::{overwrite_line, tell};
 use crate::topic::{replicas, validate};
@@ -13,21 +15,49 @@ use crate::{acl, quota};
 /// Keeps one request small.
 const ACLS_AT_ONCE: usize = 500;
 
-/// Checks the steps for which Kafka's API has a dry run: those of topics and quotas.
-pub(super) async fn validate(client: &Client, steps: &[Step]) -> Result<(), Failure> {
-    for (at, step) in steps.iter().enumerate() {
-        overwrite_line(&format!("validating {} of {}", at + 1, steps.len()));
-        match step {
-            Step::CreateTopic(topic) => validate::creation(client, topic).await?,
-            Step::AlterTopic(change) => validate_change(client, change).await?,
-            Step::SetQuota { user, key, after, .. } => {
-                quota::alter_user(client, user, (key, *after), true).await?;
+/// Returns the warnings of the steps, or the first error of one. A rollback leaves a step with
+/// either out of the plan instead.
+pub(super) async fn validate(
+    client: &Client,
+    plan: &mut Plan,
+    is_rollback: bool,
+) -> Result<Vec<String>, Failure> {
+    let mut warnings = Vec::new();
+    let mut left_out = Vec::new();
+    for (at, step) in plan.steps.iter().enumerate() {
+        overwrite_line(&format!("validating {} of {}", at + 1, plan.steps.len()));
+        let obstacle = match validate_step(client, step).await {
+            Ok(own) if !is_rollback || own.is_empty() => {
+                warnings.extend(own);
+                continue;
             }
-            _ => {}
-        }
+            Ok(own) => own.join("; "),
+            Err(failure) if is_rollback => failure.to_string(),
+            Err(failure) => return Err(failure),
+        };
+        let [action, kind, name, _] = &step.rows()[0];
+        plan.notes.push(format!("the rollback does not {action} the {kind} {name}: {obstacle}"));
+        left_out.push(at);
     }
+    left_out.into_iter().rev().for_each(|at| drop(plan.steps.remove(at)));
     overwrite_line("");
-    Ok(())
+    Ok(warnings)
+}
+
+/// Checks a step for which Kafka's API has a dry run: those of topics and quotas.
+async fn validate_step(client: &Client, step: &Step) -> Result<Vec<String>, Failure> {
+    match step {
+        Step::CreateTopic(topic) => validate::creation(client, topic).await?,
+        Step::AlterTopic(change) => {
+            validate_change(client, change).await?;
+            return Ok(outages::warnings(client, change).await?);
+        }
+        Step::SetQuota { user, key, after, .. } => {
+            quota::alter_user(client, user, (key, *after), true).await?;
+        }
+        _ => {}
+    }
+    Ok(Vec::new())
 }
 
 async fn validate_change(client: &Client, change: &TopicChange) -> Result<(), Failure> {

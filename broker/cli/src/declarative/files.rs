@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use ringlane_properties::Utf16;
 use ringlane_reactor::{host_files, read_small};
 
+use super::kustomize;
 use super::yaml::{self, Document};
 use crate::failure::Failure;
 
@@ -14,33 +15,57 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 /// Symbolic links can make a loop of directories.
 const DEPTH_MAX: usize = 16;
 
-/// Returns the documents of files, of the YAML and JSON files below directories, and of `-`.
-pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Document>, Failure> {
-    let mut documents = Vec::new();
-    paths.iter().try_for_each(|path| add(path, 0, &mut documents))?;
-    Ok(documents)
+/// A file that was read, or standard input.
+pub(super) struct File {
+    pub(super) path: PathBuf,
+    pub(super) documents: Vec<Document>,
 }
 
-fn add(path: &Path, depth: usize, documents: &mut Vec<Document>) -> Result<(), Failure> {
+/// What the paths hold.
+#[derive(Default)]
+pub(super) struct Input {
+    pub(super) files: Vec<File>,
+    /// The files in directories that look like resources, but are hidden or have another suffix.
+    pub(super) skipped: Vec<PathBuf>,
+}
+
+/// Reads files, the YAML and JSON files below directories, and `-`.
+pub(super) fn read(paths: &[PathBuf]) -> Result<Input, Failure> {
+    let mut input = Input::default();
+    paths.iter().try_for_each(|path| add(path, 0, &mut input))?;
+    Ok(input)
+}
+
+fn add(path: &Path, depth: usize, input: &mut Input) -> Result<(), Failure> {
     let name = path.display().to_string();
     let failed = |error: io::Error| Failure::from(format!("cannot read {name}: {error}"));
     if !path.is_dir() {
         let text = decode(&bytes_of(path).map_err(failed)?);
         let text = text.ok_or_else(|| format!("{name} is not text: save it as UTF-8"))?;
-        documents.extend(yaml::read(&name, &text)?);
+        input.files.push(File { path: path.to_owned(), documents: yaml::read(&name, &text)? });
         return Ok(());
     }
     if depth == DEPTH_MAX {
         return Err(format!("{name} is nested too deeply; is there a loop of links?").into());
     }
-    // Hidden names include .git, and the second copy in a mounted ConfigMap.
-    for name in host_files::list(path).map_err(failed)?.iter().filter(|it| !it.starts_with('.')) {
-        let (inner, name) = (path.join(name), name.to_ascii_lowercase());
-        if inner.is_dir() || [".yaml", ".yml", ".json"].iter().any(|end| name.ends_with(end)) {
-            add(&inner, depth + 1, documents)?;
+    for name in host_files::list(path).map_err(failed)? {
+        let (inner, name) = (path.join(&name), name.to_ascii_lowercase());
+        let is_data = [".yaml", ".yml", ".json"].iter().any(|end| name.ends_with(end));
+        // Hidden names include .git, and the second copy in a mounted ConfigMap.
+        if !name.starts_with('.') && (inner.is_dir() || is_data || kustomize::has_its_name(&inner))
+        {
+            add(&inner, depth + 1, input)?;
+        } else if !name.ends_with(".md") && looks_like_resources(&inner) {
+            input.skipped.push(inner);
         }
     }
     Ok(())
+}
+
+fn looks_like_resources(path: &Path) -> bool {
+    let text = path.is_file().then(|| decode(&bytes_of(path).ok()?)).flatten().unwrap_or_default();
+    text.contains("kafka.strimzi.io/")
+        && (text.contains("KafkaTopic") || text.contains("KafkaUser"))
 }
 
 fn bytes_of(path: &Path) -> io::Result<Vec<u8>> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_acl::Acl;
+use ringlane_client::managed::Names;
 use ringlane_properties::Secret;
 use ringlane_sasl::scram::Hash;
 
@@ -42,6 +43,8 @@ pub(super) struct User {
 pub(super) struct Password {
     /// The name of a Kubernetes Secret, and a key in it.
     pub(super) source: (String, String),
+    /// Whether the KafkaUser names that Secret itself.
+    pub(super) is_referenced: bool,
     /// That of the KafkaUser, if it has one.
     pub(super) namespace: Option<String>,
     /// `None` if neither that nor a variable has it.
@@ -54,22 +57,20 @@ pub(super) struct Declared {
     pub(super) topics: BTreeMap<String, Topic>,
     pub(super) users: BTreeMap<String, User>,
     pub(super) passwords: BTreeMap<String, Password>,
-    /// Paused and unmanaged resources, which are neither changed nor deleted.
-    pub(super) paused_topics: BTreeSet<String>,
-    pub(super) paused_users: BTreeSet<String>,
+    /// What must not be deleted because a resource names it, also one that is skipped.
+    pub(super) named: Names,
+    /// What the files give up, so that it stays when its resource is removed.
+    pub(super) unmanaged: Names,
+    /// What is skipped.
     pub(super) notes: Vec<String>,
 }
 
 impl Declared {
-    pub(super) fn has_user(&self, principal: &str) -> bool {
-        self.users.contains_key(principal) || self.paused_users.contains(principal)
-    }
-
     /// Returns whether `principal` is what a declared user would be with another authentication.
     pub(super) fn replaces(&self, principal: &str) -> bool {
         let certified = format!("{CERTIFICATE_PREFIX}{principal}");
         let other = principal.strip_prefix(CERTIFICATE_PREFIX).unwrap_or(&certified);
-        self.users.contains_key(other) && !self.has_user(principal)
+        self.users.contains_key(other) && !self.users.contains_key(principal)
     }
 
     /// Returns whether `existing` has Strimzi's SCRAM login, and is declared without it.
@@ -100,6 +101,19 @@ pub(super) struct Found {
     /// Known only if a user may be deleted.
     pub(super) super_users: BTreeSet<String>,
     pub(super) logins: BTreeMap<String, Login>,
+    /// What earlier runs have managed. `None` if the cluster keeps no such record.
+    pub(super) managed: Option<Names>,
+}
+
+/// What a run may delete.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Scope {
+    /// They select what is deleted if the files lack it.
+    pub(super) prefixes: Vec<String>,
+    /// Whether that includes what no run has managed.
+    pub(super) takes_unmanaged: bool,
+    /// The files are those of an earlier revision. Nothing is done that cannot be undone.
+    pub(super) is_rollback: bool,
 }
 
 /// Returns whether the user of a principal's name begins with `prefix`.

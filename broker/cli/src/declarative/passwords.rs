@@ -6,7 +6,7 @@ use std::path::{Component, Path};
 use ringlane_properties::Secret;
 
 use super::model::{Declared, Password};
-use super::resources::Secrets;
+use super::secrets::SecretResource;
 use crate::failure::Failure;
 use crate::user::read_password;
 
@@ -19,7 +19,7 @@ pub(super) fn variable(user: &str) -> String {
 /// Takes each password from its variable, from `secrets`, or from a file below `directory`.
 pub(super) fn resolve(
     declared: &mut Declared,
-    secrets: &Secrets,
+    secrets: &[SecretResource],
     directory: Option<&Path>,
 ) -> Result<(), Failure> {
     if let Some(directory) = directory.filter(|directory| !directory.is_dir()) {
@@ -34,33 +34,85 @@ pub(super) fn resolve(
             let problem = format!("{name} would be the password of both {user} and {other}");
             return Err(format!("{problem}; use --secrets instead").into());
         }
-        password.value = if given.is_some() { given } else { from_secrets(secrets, password)? };
-        if let Some(directory) = directory.filter(|_| password.value.is_none()) {
-            password.value = from_file(directory, &password.source)?;
-            let (secret, key) = &password.source;
-            let note = format!("--secrets has no {secret}/{key}, so {user} gets no new password");
-            declared.notes.extend(password.value.is_none().then_some(note));
-        }
-        if password.value.as_ref().is_some_and(|value| value.expose().is_empty()) {
+        let found = choose(user, password, given, secrets, directory, &mut declared.notes)?;
+        if found.as_ref().is_some_and(|value| value.expose().is_empty()) {
             return Err(format!("the password of {user} is empty").into());
+        }
+        password.value = found;
+    }
+    for secret in secrets {
+        let is_used = declared.passwords.values().any(|password| is_source(secret, password));
+        let unused = (!is_used).then_some("is the source of no user's password");
+        if let Some(why) = secret.obstacle.or(unused) {
+            let SecretResource { place, name, .. } = secret;
+            declared.notes.push(format!("{place}: the Secret {name} {why}, and is skipped"));
         }
     }
     Ok(())
 }
 
-fn from_secrets(secrets: &Secrets, password: &Password) -> Result<Option<Secret>, Failure> {
-    let is_elsewhere = |namespace: &Option<String>| {
-        namespace.as_ref().zip(password.namespace.as_ref()).is_some_and(|(a, b)| a != b)
-    };
-    let all = secrets.get(&password.source).into_iter().flatten();
-    let mut values = all.filter(|(namespace, _)| !is_elsewhere(namespace)).map(|(_, value)| value);
-    let Some(first) = values.next() else { return Ok(None) };
-    if values.any(|other| other.expose() != first.expose()) {
-        let (name, key) = &password.source;
-        let remedy = "remove one, or give them and their users a metadata.namespace";
-        return Err(format!("two Secrets named {name} differ in {key}: {remedy}").into());
+/// Returns the first password of the three sources. A note says if a rotation may have no effect.
+fn choose(
+    user: &str,
+    password: &Password,
+    given: Option<Secret>,
+    secrets: &[SecretResource],
+    directory: Option<&Path>,
+    notes: &mut Vec<String>,
+) -> Result<Option<Secret>, Failure> {
+    let (secret, key) = &password.source;
+    let in_files = from_secrets(secrets, password);
+    let mounted = directory.map_or(Ok(None), |directory| from_file(directory, &password.source));
+    let mut sources = [
+        (variable(user), Ok(given)),
+        (format!("the Secret {secret}"), in_files),
+        (format!("--secrets {secret}/{key}"), mounted),
+    ]
+    .into_iter();
+    while let Some((name, value)) = sources.next() {
+        let Some(value) = value? else { continue };
+        let differs = |other: &Secret| other.expose() != value.expose();
+        for (other, _) in sources.filter(|(_, it)| it.iter().flatten().any(differs)) {
+            notes.push(format!("{user} gets the password of {name}, and not that of {other}"));
+        }
+        return Ok(Some(value));
     }
-    Ok(Some(first.clone()))
+    let lack = if secrets.iter().any(|it| is_source(it, password) && it.obstacle.is_none()) {
+        format!("the Secret {secret} has no key {key}")
+    } else if directory.is_some() {
+        format!("--secrets has no {secret}/{key}")
+    } else if password.is_referenced {
+        format!("the files have no Secret {secret}")
+    } else {
+        return Ok(None);
+    };
+    notes.push(format!("{lack}, so {user} gets no new password"));
+    Ok(None)
+}
+
+fn is_source(secret: &SecretResource, password: &Password) -> bool {
+    let namespaces = secret.namespace.as_ref().zip(password.namespace.as_ref());
+    secret.name == password.source.0 && namespaces.is_none_or(|(own, wanted)| own == wanted)
+}
+
+fn from_secrets(
+    secrets: &[SecretResource],
+    password: &Password,
+) -> Result<Option<Secret>, Failure> {
+    let (name, key) = &password.source;
+    let mut first: Option<&Secret> = None;
+    for secret in secrets.iter().filter(|secret| is_source(secret, password)) {
+        let Some(value) = secret.values.get(key) else { continue };
+        let value = value.as_ref().ok_or_else(|| {
+            let problem = format!("data.{key} of the Secret {name} is not text in base64");
+            format!("{}: {problem}; encode it, or move it to stringData", secret.place)
+        })?;
+        if first.get_or_insert(value).expose() != value.expose() {
+            let remedy = "remove one, or give them and their users a metadata.namespace";
+            return Err(format!("two Secrets named {name} differ in {key}: {remedy}").into());
+        }
+    }
+    Ok(first.cloned())
 }
 
 fn from_file(directory: &Path, (name, key): &(String, String)) -> Result<Option<Secret>, Failure> {

@@ -1,109 +1,134 @@
 //! Compares the files with the cluster, and returns the steps in a safe order: access is granted
 //! before any is revoked, and deletions come last.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use ringlane_acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use ringlane_client::NewTopic;
-use ringlane_properties::Secret;
+use ringlane_client::managed::Names;
 use ringlane_sasl::scram::Hash;
 
-use super::model::{Declared, Found, Login, Topic, User, has_prefix};
-use super::{passwords, survey};
+use super::model::{Declared, Found, Login, Scope, Topic, User};
+use super::pruning::{self, Verdict};
+use super::step::{Step, TopicChange};
+use super::{passwords, rollback, survey};
 use crate::failure::Failure;
 
-/// One request, or a few that belong together.
-#[derive(Clone, Debug)]
-pub(super) enum Step {
-    CreateTopic(NewTopic),
-    AlterTopic(TopicChange),
-    Grant(Acl),
-    /// `login` is `None` for a new credential.
-    SetPassword {
-        user: String,
-        hash: Hash,
-        password: Secret,
-        login: Option<Login>,
-    },
-    SetQuota {
-        user: String,
-        key: String,
-        before: Option<f64>,
-        after: Option<f64>,
-    },
-    DeleteCredential {
-        user: String,
-        hash: Hash,
-    },
-    Revoke(Acl),
-    DeleteTopic(String),
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    pub(super) steps: Vec<Step>,
+    /// What is skipped, spared, or cannot be made equal.
+    pub(super) notes: Vec<String>,
+    /// What is no longer managed afterwards.
+    pub(super) released: Names,
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct TopicChange {
-    pub(super) name: String,
-    pub(super) set: Vec<(String, String)>,
-    pub(super) unset: Vec<String>,
-    pub(super) partitions: Option<i32>,
-    pub(super) replicas: Option<i16>,
-    before: Topic,
-}
-
-/// Returns the steps. `prefixes` select what is deleted if the files lack it.
-pub(super) fn plan(
-    declared: &Declared,
-    found: &Found,
-    prefixes: &[String],
-) -> Result<Vec<Step>, Failure> {
-    let mut steps = Vec::new();
+pub(super) fn plan(declared: &Declared, found: &Found, scope: &Scope) -> Result<Plan, Failure> {
+    let mut plan = Plan { released: declared.unmanaged.clone(), ..Plan::default() };
     for (name, wanted) in &declared.topics {
-        match found.topics.get(name) {
-            // Strimzi's older operators wrote resources for the internal topics, too.
-            _ if is_internal(name, found) => {}
-            Some(topic) => steps.extend(alteration(name, topic, wanted)?.map(Step::AlterTopic)),
-            None => steps.push(Step::CreateTopic(NewTopic {
-                name: name.clone(),
+        plan.topic(name, wanted, found, scope)?;
+    }
+    for (name, wanted) in &declared.users {
+        match plan.user(name, wanted, declared, found, scope) {
+            Err(failure) if scope.is_rollback => plan.notes.push(format!("left out: {failure}")),
+            planned => planned?,
+        }
+    }
+    plan.prune(declared, found, scope);
+    plan.released.topics.retain(|name| !declared.topics.contains_key(name));
+    plan.released.users.retain(|name| !declared.users.contains_key(name));
+    plan.steps.sort_by_key(Step::phase);
+    Ok(plan)
+}
+
+impl Plan {
+    fn topic(
+        &mut self,
+        name: &str,
+        wanted: &Topic,
+        found: &Found,
+        scope: &Scope,
+    ) -> Result<(), Failure> {
+        // Strimzi's older operators wrote resources for the internal topics, too.
+        if pruning::is_internal(name, found) {
+            self.notes.push(format!("the topic {name} is internal, and its resource is skipped"));
+            return Ok(());
+        }
+        let Some(topic) = found.topics.get(name) else {
+            self.steps.push(Step::CreateTopic(NewTopic {
+                name: name.to_owned(),
                 partition_count: wanted.partitions,
                 replication_factor: wanted.replicas,
                 configs: wanted.config.clone().into_iter().collect(),
-            })),
+            }));
+            return Ok(());
+        };
+        for key in wanted.config.keys().filter(|key| survey::is_throttle(key)) {
+            self.notes.push(format!("{key} of {name} is skipped, because reassignments set it"));
         }
+        let mut change = alteration(name, topic, wanted);
+        if scope.is_rollback {
+            self.notes.extend(rollback::restrict(&mut change));
+        } else {
+            check(&change, wanted)?;
+        }
+        self.steps.extend((!change.lines().is_empty()).then_some(Step::AlterTopic(change)));
+        Ok(())
     }
-    let nobody = User::default();
-    for (name, wanted) in &declared.users {
+
+    fn user(
+        &mut self,
+        name: &str,
+        wanted: &User,
+        declared: &Declared,
+        found: &Found,
+        scope: &Scope,
+    ) -> Result<(), Failure> {
         if !wanted.acls.is_empty() && !found.has_authorizer {
             let remedy = "set authorizer.class.name on the brokers, or remove spec.authorization";
             return Err(
                 format!("{name} has ACLs, but the cluster has no authorizer: {remedy}").into()
             );
         }
+        let nobody = User::default();
         let user = found.users.get(name).unwrap_or(&nobody);
-        steps.extend(password_steps(name, user, declared, found)?);
-        if declared.loses_password(name, user) && !is_protected(name, user, found) {
-            steps.extend(deletions(name, user));
+        self.steps.extend(password_steps(name, user, declared, found)?);
+        if declared.loses_password(name, user) {
+            match pruning::protection(name, user, found, scope) {
+                Some(why) => self.notes.push(format!("the password of {name} stays: {why}")),
+                None => self.steps.extend(deletions(name, user)),
+            }
         }
-        steps.extend(access_steps(name, user, wanted));
+        self.steps.extend(access_steps(name, user, wanted));
+        Ok(())
     }
-    for (name, user) in found.users.iter().filter(|(name, user)| {
-        let is_selected = prefixes.iter().any(|prefix| has_prefix(name, prefix));
-        (is_selected && !declared.has_user(name) || declared.replaces(name))
-            && !is_protected(name, user, found)
-    }) {
-        steps.extend(deletions(name, user));
-        steps.extend(access_steps(name, user, &nobody));
+
+    fn prune(&mut self, declared: &Declared, found: &Found, scope: &Scope) {
+        for (name, user) in &found.users {
+            let Some(verdict) = pruning::of_user(name, user, declared, found, scope) else {
+                continue;
+            };
+            if let Verdict::Spare(why) | Verdict::Release(why) = verdict {
+                self.notes.push(format!("the user {name} stays: {why}"));
+            } else {
+                self.steps.extend(deletions(name, user));
+                self.steps.extend(access_steps(name, user, &User::default()));
+            }
+            if !matches!(verdict, Verdict::Spare(_)) {
+                self.released.users.insert(name.clone());
+            }
+        }
+        for name in found.names.keys() {
+            let Some(verdict) = pruning::of_topic(name, declared, found, scope) else { continue };
+            if let Verdict::Spare(why) | Verdict::Release(why) = verdict {
+                self.notes.push(format!("the topic {name} stays: {why}"));
+            } else {
+                self.steps.push(Step::DeleteTopic(name.clone()));
+            }
+            if matches!(verdict, Verdict::Release(_)) {
+                self.released.topics.insert(name.clone());
+            }
+        }
     }
-    let pruned = found.names.keys().filter(|name| {
-        let is_declared =
-            declared.topics.contains_key(*name) || declared.paused_topics.contains(*name);
-        let is_selected = prefixes.iter().any(|prefix| name.starts_with(prefix));
-        is_selected
-            && !is_declared
-            && !is_internal(name, found)
-            && *name != ringlane_registry::TOPIC
-    });
-    steps.extend(pruned.cloned().map(Step::DeleteTopic));
-    steps.sort_by_key(Step::phase);
-    Ok(steps)
 }
 
 fn deletions(name: &str, user: &User) -> Vec<Step> {
@@ -111,21 +136,22 @@ fn deletions(name: &str, user: &User) -> Vec<Step> {
     user.mechanisms.iter().map(delete).collect()
 }
 
-fn is_internal(name: &str, found: &Found) -> bool {
-    const KAFKAS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
-    KAFKAS.contains(&name) || found.names.get(name) == Some(&true)
+fn alteration(name: &str, topic: &Topic, wanted: &Topic) -> TopicChange {
+    let set = wanted.config.iter().filter(|(key, value)| {
+        !survey::is_throttle(key) && topic.config.get(*key).is_none_or(|has| !is_same(has, value))
+    });
+    TopicChange {
+        name: name.to_owned(),
+        set: set.map(|(key, value)| (key.clone(), value.clone())).collect(),
+        unset: topic.config.keys().filter(|it| !wanted.config.contains_key(*it)).cloned().collect(),
+        partitions: wanted.partitions.filter(|_| wanted.partitions != topic.partitions),
+        replicas: wanted.replicas.filter(|_| wanted.replicas != topic.replicas),
+        before: topic.clone(),
+    }
 }
 
-/// Returns whether a user is a super user, or may be the principal of nodes.
-fn is_protected(name: &str, user: &User, found: &Found) -> bool {
-    let is_of_node = |acl: &Acl| {
-        (acl.resource_type, acl.permission) == (ResourceType::Cluster, Permission::Allow)
-            && [Operation::ClusterAction, Operation::All].contains(&acl.operation)
-    };
-    found.super_users.contains(name) || user.acls.iter().any(is_of_node)
-}
-
-fn alteration(name: &str, topic: &Topic, wanted: &Topic) -> Result<Option<TopicChange>, Failure> {
+fn check(change: &TopicChange, wanted: &Topic) -> Result<(), Failure> {
+    let TopicChange { name, before: topic, .. } = change;
     if let Some((has, wants)) = topic.partitions.zip(wanted.partitions)
         && wants < has
     {
@@ -147,18 +173,7 @@ fn alteration(name: &str, topic: &Topic, wanted: &Topic) -> Result<Option<TopicC
         )
         .into());
     }
-    let set = wanted.config.iter().filter(|(key, value)| {
-        !survey::is_throttle(key) && topic.config.get(*key).is_none_or(|has| !is_same(has, value))
-    });
-    let change = TopicChange {
-        name: name.to_owned(),
-        set: set.map(|(key, value)| (key.clone(), value.clone())).collect(),
-        unset: topic.config.keys().filter(|it| !wanted.config.contains_key(*it)).cloned().collect(),
-        partitions: wanted.partitions.filter(|_| wanted.partitions != topic.partitions),
-        replicas: wanted.replicas.filter(|_| wanted.replicas != topic.replicas),
-        before: topic.clone(),
-    };
-    Ok((!change.lines().is_empty()).then_some(change))
+    Ok(())
 }
 
 /// Kafka reports a value in its own notation, such as `0.5` for `0.50`.
@@ -213,96 +228,6 @@ fn access_steps(name: &str, user: &User, wanted: &User) -> Vec<Step> {
         (before != after).then_some(Step::SetQuota { user, key, before, after })
     });
     grants.chain(revocations).chain(quotas).collect()
-}
-
-impl TopicChange {
-    fn lines(&self) -> Vec<String> {
-        let Topic { partitions, replicas, config } = &self.before;
-        let settings = self.set.iter().map(|(key, value)| (key, Some(value)));
-        let settings = settings.chain(self.unset.iter().map(|key| (key, None)));
-        let settings: BTreeMap<_, _> = settings.collect();
-        let replicas = replicas.map_or("mixed".to_owned(), |count| count.to_string());
-        let counts = [
-            self.partitions.map(|count| transition("partitions", *partitions, Some(count))),
-            self.replicas.map(|count| format!("replicas: {replicas} -> {count}")),
-        ];
-        let settings = settings.into_iter().map(|(key, it)| transition(key, config.get(key), it));
-        counts.into_iter().flatten().chain(settings).collect()
-    }
-}
-
-fn transition<T: ToString>(name: &str, before: Option<T>, after: Option<T>) -> String {
-    let [before, after] = [before, after].map(|it| it.map_or("unset".into(), |it| it.to_string()));
-    format!("{name}: {before} -> {after}")
-}
-
-impl Step {
-    /// At no moment does a user have more than it had before or will have afterwards, so denials
-    /// are added first and removed last. A credential goes before the ACLs of its user, because the
-    /// cluster refuses to delete the nodes' own.
-    pub(super) fn phase(&self) -> u8 {
-        match self {
-            Self::CreateTopic(_) | Self::AlterTopic(_) => 0,
-            Self::Grant(acl) => 1 + u8::from(acl.permission == Permission::Allow),
-            Self::SetQuota { after: Some(_), .. } => 3,
-            Self::SetPassword { .. } => 4,
-            Self::DeleteCredential { .. } => 5,
-            Self::Revoke(acl) => 6 + u8::from(acl.permission == Permission::Deny),
-            Self::SetQuota { after: None, .. } => 8,
-            Self::DeleteTopic(_) => 9,
-        }
-    }
-
-    /// Returns whether the cluster is known to differ from the files here.
-    pub(super) fn is_drift(&self) -> bool {
-        !matches!(self, Self::SetPassword { login: Some(Login::Unknown), .. })
-    }
-
-    /// Returns the action, the kind, the name and the change, once for each thing that changes.
-    pub(super) fn rows(&self) -> Vec<[String; 4]> {
-        let row = |action: &str, kind: &str, name: &str, change: String| {
-            [action.to_owned(), kind.to_owned(), name.to_owned(), change]
-        };
-        let of_acl = |action, acl: &Acl| {
-            let user = acl.principal.strip_prefix("User:").unwrap_or(&acl.principal);
-            let prefix = if acl.pattern == PatternType::Prefixed { "prefix " } else { "" };
-            let Acl { permission, operation, resource_type, resource_name, host, .. } = acl;
-            let rule =
-                format!("{permission} {operation} on {resource_type} {prefix}{resource_name}");
-            row(action, "acl", user, if host == "*" { rule } else { format!("{rule} from {host}") })
-        };
-        vec![match self {
-            Self::CreateTopic(topic) => {
-                let partitions = topic.partition_count.map(|it| format!("partitions={it}"));
-                let replicas = topic.replication_factor.map(|it| format!("replicas={it}"));
-                let settings = topic.configs.iter().map(|(key, value)| format!("{key}={value}"));
-                let all = Vec::from_iter(partitions.into_iter().chain(replicas).chain(settings));
-                row("create", "topic", &topic.name, all.join(" "))
-            }
-            Self::AlterTopic(change) => {
-                let lines = change.lines().into_iter();
-                return lines.map(|line| row("alter", "topic", &change.name, line)).collect();
-            }
-            Self::Grant(acl) => of_acl("create", acl),
-            Self::Revoke(acl) => of_acl("delete", acl),
-            Self::SetPassword { user, hash, login: None, .. } => {
-                row("create", "user", user, hash.mechanism_name().into())
-            }
-            Self::SetPassword { user, hash, .. } if self.is_drift() => {
-                row("alter", "user", user, format!("password for {}", hash.mechanism_name()))
-            }
-            Self::SetPassword { user, .. } => {
-                row("set", "user", user, "password, which this listener cannot compare".into())
-            }
-            Self::SetQuota { user, key, before, after } => {
-                row("alter", "quota", user, transition(key, *before, *after))
-            }
-            Self::DeleteCredential { user, hash } => {
-                row("delete", "user", user, hash.mechanism_name().into())
-            }
-            Self::DeleteTopic(name) => row("delete", "topic", name, "with all its records".into()),
-        }]
-    }
 }
 
 #[cfg(test)]

@@ -1,102 +1,39 @@
 //! Turns Strimzi's resources into what they declare. The fields are those of its CRDs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
-use std::str::FromStr;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use ringlane_acl::{Acl, PatternType, Permission, Resource, ResourceType};
-use ringlane_properties::Secret;
 use ringlane_sasl::scram::Hash;
 use serde_json::Value;
 
+use super::field::Field;
 use super::model::{CERTIFICATE_PREFIX, CLUSTER_LABEL, Declared, Password, QUOTAS, Topic, User};
+use super::secrets::{self, SecretResource};
 use super::yaml::Document;
 use crate::failure::Failure;
 
 const VERSIONS: [&str; 4] = ["v1", "v1beta2", "v1beta1", "v1alpha1"];
 
-/// The values of the Secrets among the files, by name and key, each with its namespace.
-pub(super) type Secrets = BTreeMap<(String, String), Vec<(Option<String>, Secret)>>;
+const LISTS: [&str; 3] = ["List", "KafkaTopicList", "KafkaUserList"];
 
-/// A value, and where it stands.
-#[derive(Clone)]
-struct Field<'a> {
-    place: &'a str,
-    path: String,
-    value: &'a Value,
-}
-
-impl<'a> Field<'a> {
-    fn error(&self, problem: impl Display) -> Failure {
-        let path = if self.path.is_empty() { "the document" } else { &self.path[1..] };
-        format!("{}: {path} {problem}", self.place).into()
-    }
-
-    fn get(&self, key: &str) -> Self {
-        Self { place: self.place, path: format!("{}.{key}", self.path), value: &self.value[key] }
-    }
-
-    /// Returns the entries of a mapping, which may be absent.
-    fn entries(&self) -> Result<Vec<(&'a str, Self)>, Failure> {
-        match self.value {
-            Value::Null => Ok(Vec::new()),
-            Value::Object(fields) => Ok(fields.keys().map(|key| (&**key, self.get(key))).collect()),
-            _ => Err(self.error("must be a mapping")),
-        }
-    }
-
-    /// Returns the fields that a mapping may have, and refuses any other.
-    fn fields<const N: usize>(&self, known: [&str; N]) -> Result<[Self; N], Failure> {
-        match self.entries()?.into_iter().find(|(key, _)| !known.contains(key)) {
-            Some((_, field)) => {
-                Err(field.error(format!("is unknown; known: {}", known.join(", "))))
-            }
-            None => Ok(known.map(|key| self.get(key))),
-        }
-    }
-
-    fn items(&self) -> Result<Vec<Self>, Failure> {
-        let item = |(at, value)| Self { path: format!("{}[{at}]", self.path), value, ..*self };
-        match self.value {
-            Value::Null => Ok(Vec::new()),
-            Value::Array(items) => Ok(items.iter().enumerate().map(item).collect()),
-            _ => Err(self.error("must be a list")),
-        }
-    }
-
-    fn text(&self) -> Result<Option<&'a str>, Failure> {
-        match self.value {
-            Value::Null => Ok(None),
-            Value::String(text) => Ok(Some(text)),
-            _ => Err(self.error("must be one value")),
-        }
-    }
-
-    fn required(&self) -> Result<&'a str, Failure> {
-        self.text()?.filter(|text| !text.is_empty()).ok_or_else(|| self.error("is missing"))
-    }
-
-    fn positive<T: FromStr + PartialOrd + Default>(&self) -> Result<Option<T>, Failure> {
-        let parse = |text: &str| text.parse().ok().filter(|number| *number > T::default());
-        let number = |text| parse(text).ok_or_else(|| self.error("must be a number above 0"));
-        self.text()?.map(number).transpose()
-    }
-
-    fn parsed<T: FromStr<Err: Display>>(&self) -> Result<T, Failure> {
-        self.required()?.parse().map_err(|error| self.error(format!("is invalid: {error}")))
-    }
+/// What the annotations say of a resource.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Managed,
+    Paused,
+    Unmanaged,
 }
 
 #[derive(Default)]
 struct Reader {
     declared: Declared,
-    secrets: Secrets,
+    secrets: Vec<SecretResource>,
     /// The values of the cluster label that have occurred.
     clusters: BTreeSet<String>,
-    /// Those of the resources that `--cluster` has left out.
-    other_clusters: BTreeSet<String>,
+    /// The names of the resources that `--cluster` has left out, by their label.
+    other_clusters: BTreeMap<String, Vec<String>>,
+    /// Whether a topic or a user is for this cluster.
+    has_resource: bool,
     /// Where each kind and name was declared.
     places: BTreeMap<(&'static str, String), String>,
 }
@@ -105,20 +42,30 @@ struct Reader {
 pub(super) fn parse(
     documents: &[Document],
     cluster: Option<&str>,
-) -> Result<(Declared, Secrets), Failure> {
+) -> Result<(Declared, Vec<SecretResource>), Failure> {
     let mut reader = Reader::default();
-    for Document { place, value } in documents {
-        reader.resource(&Field { place, path: String::new(), value }, cluster)?;
+    for document in documents {
+        let kind = document.value["kind"].as_str().unwrap_or_default();
+        let is_read =
+            ["KafkaTopic", "KafkaUser", "Secret"].contains(&kind) || LISTS.contains(&kind);
+        if let Some(error) = document.repeated.clone().filter(|_| is_read) {
+            return Err(error.into());
+        }
+        reader.resource(&Field::of(document), cluster)?;
     }
     // With --prune, a mistyped name would delete every topic that has the label.
     if let Some(wanted) = cluster.filter(|_| reader.clusters.is_empty())
-        && let Some(other) = reader.other_clusters.first()
+        && let Some(other) = reader.other_clusters.keys().next()
     {
         let problem = format!("--cluster: no resource has the label {CLUSTER_LABEL}={wanted}");
         return Err(format!("{problem}; some have {other}").into());
     }
-    if reader.places.is_empty() {
+    if !reader.has_resource {
         return Err("the files have no KafkaTopic and no KafkaUser to apply".to_owned().into());
+    }
+    for (label, names) in &reader.other_clusters {
+        let names = names.join(", ");
+        reader.declared.notes.push(format!("skipped for their {CLUSTER_LABEL}={label}: {names}"));
     }
     Ok((reader.declared, reader.secrets))
 }
@@ -126,35 +73,54 @@ pub(super) fn parse(
 impl Reader {
     fn resource(&mut self, resource: &Field<'_>, cluster: Option<&str>) -> Result<(), Failure> {
         resource.entries()?;
-        let (kind, metadata) = (resource.get("kind").text()?, resource.get("metadata"));
         let version = resource.get("apiVersion");
         let strimzi = version.text()?.and_then(|it| it.strip_prefix("kafka.strimzi.io/"));
-        match kind {
-            Some("List" | "KafkaTopicList" | "KafkaUserList") => {
+        match resource.get("kind").text()? {
+            Some(kind) if LISTS.contains(&kind) => {
                 let items = resource.get("items").items()?;
-                return items.iter().try_for_each(|item| self.resource(item, cluster));
+                items.iter().try_for_each(|item| self.resource(item, cluster))
             }
-            Some("Secret") => return self.secret(resource, cluster),
-            Some("KafkaTopic" | "KafkaUser")
-                if strimzi.is_some_and(|it| VERSIONS.contains(&it)) => {}
+            Some("Secret") => secrets::read(resource, cluster).map(|it| self.secrets.extend(it)),
+            Some(kind @ ("KafkaTopic" | "KafkaUser"))
+                if strimzi.is_some_and(|it| VERSIONS.contains(&it)) =>
+            {
+                self.topic_or_user(resource, kind == "KafkaTopic", cluster)
+            }
             Some("KafkaTopic" | "KafkaUser") => {
-                return Err(
-                    version.error("must be kafka.strimzi.io/v1 or kafka.strimzi.io/v1beta2")
-                );
+                Err(version.error("must be kafka.strimzi.io/v1 or kafka.strimzi.io/v1beta2"))
             }
             // With --prune, skipping a resource whose kind is mistyped would delete its topic.
-            _ if strimzi.is_some() && kind.is_none_or(is_mistyped) => {
-                return Err(resource.get("kind").error("must be KafkaTopic or KafkaUser"));
+            kind if kind.map_or(strimzi.is_some() || has_name(resource.value), is_mistyped) => {
+                Err(resource.get("kind").error("must be KafkaTopic or KafkaUser"))
             }
-            _ => {
+            kind => {
                 let kind = kind.unwrap_or("a document without a kind");
+                if holds_resource(resource.value) {
+                    let remedy = "give this command what its own tool makes of it, or a List";
+                    return Err(format!(
+                        "{}: {kind} holds topics or users: {remedy}",
+                        resource.place
+                    )
+                    .into());
+                }
                 self.declared.notes.push(format!("{}: {kind} is skipped", resource.place));
-                return Ok(());
+                Ok(())
             }
         }
+    }
+
+    fn topic_or_user(
+        &mut self,
+        resource: &Field<'_>,
+        is_topic: bool,
+        cluster: Option<&str>,
+    ) -> Result<(), Failure> {
+        let metadata = resource.get("metadata");
         if let Some(label) = metadata.get("labels").get(CLUSTER_LABEL).text()? {
             if cluster.is_some_and(|wanted| wanted != label) {
-                self.other_clusters.insert(label.to_owned());
+                self.remember_names(resource.value, is_topic);
+                let name = metadata.get("name").text()?.unwrap_or(resource.place).to_owned();
+                self.other_clusters.entry(label.to_owned()).or_default().push(name);
                 return Ok(());
             }
             if self.clusters.insert(label.to_owned()) && self.clusters.len() > 1 {
@@ -164,17 +130,33 @@ impl Reader {
         }
         let [.., spec, _] =
             resource.fields(["apiVersion", "kind", "metadata", "spec", "status"])?;
-        let (name, annotations) = (metadata.get("name").required()?, metadata.get("annotations"));
-        let is_paused = annotations.get("strimzi.io/pause-reconciliation").text()? == Some("true")
-            || annotations.get("strimzi.io/managed").text()? == Some("false");
-        if is_paused {
+        let name = metadata.get("name").required()?;
+        if name.contains("${") || name.contains("{{") {
+            return Err(metadata.get("name").error("has a placeholder; expand the template first"));
+        }
+        let mode = mode(&metadata.get("annotations").resolved())?;
+        if mode != Mode::Managed {
             let note = format!("{}: {name} is paused or unmanaged, and stays as it is", spec.place);
             self.declared.notes.push(note);
         }
-        if kind == Some("KafkaTopic") {
-            self.topic(name, &spec, is_paused)
+        self.has_resource = true;
+        if is_topic {
+            self.remember_names(resource.value, true);
+            self.topic(name, &spec, mode)
         } else {
-            self.user(name, metadata.get("namespace").text()?, &spec, is_paused)
+            self.user(name, metadata.get("namespace").text()?, &spec, mode)
+        }
+    }
+
+    /// The names of a topic differ after a mistake in `topicName`, which Strimzi does not follow.
+    fn remember_names(&mut self, resource: &Value, is_topic: bool) {
+        let Some(name) = resource["metadata"]["name"].as_str() else { return };
+        let named = &mut self.declared.named;
+        if is_topic {
+            let others = ["spec", "status"].map(|part| resource[part]["topicName"].as_str());
+            named.topics.extend(others.into_iter().flatten().chain([name]).map(str::to_owned));
+        } else {
+            named.users.extend([name.to_owned(), format!("{CERTIFICATE_PREFIX}{name}")]);
         }
     }
 
@@ -185,45 +167,21 @@ impl Reader {
         }
     }
 
-    fn secret(&mut self, resource: &Field<'_>, cluster: Option<&str>) -> Result<(), Failure> {
-        let metadata = resource.get("metadata");
-        let label = metadata.get("labels").get(CLUSTER_LABEL).text()?;
-        let is_for_another = cluster.zip(label).is_some_and(|(wanted, label)| wanted != label);
-        let Some(name) = metadata.get("name").text()?.filter(|_| !is_for_another) else {
-            return Ok(());
-        };
-        // Its ciphertext, which anybody can read in git, would become the password.
-        if !resource.get("sops").value.is_null() {
-            self.declared
-                .notes
-                .push(format!("{}: {name} is encrypted, and skipped", resource.place));
-            return Ok(());
-        }
-        let mut values = BTreeMap::new();
-        for (key, field) in resource.get("data").entries()? {
-            // Other keys may hold anything, such as a key store.
-            let bytes = STANDARD.decode(field.text()?.unwrap_or_default().trim()).ok();
-            values.extend(bytes.and_then(|it| String::from_utf8(it).ok()).map(|text| (key, text)));
-        }
-        for (key, field) in resource.get("stringData").entries()? {
-            values.insert(key, field.text()?.unwrap_or_default().to_owned());
-        }
-        let namespace = metadata.get("namespace").text()?.map(str::to_owned);
-        for (key, text) in values {
-            let all = self.secrets.entry((name.into(), key.into())).or_default();
-            all.push((namespace.clone(), Secret::new(text)));
-        }
-        Ok(())
-    }
-
-    fn topic(&mut self, name: &str, spec: &Field<'_>, is_paused: bool) -> Result<(), Failure> {
+    fn topic(&mut self, name: &str, spec: &Field<'_>, mode: Mode) -> Result<(), Failure> {
         let [topic_name, partitions, replicas, config] =
             spec.fields(["topicName", "partitions", "replicas", "config"])?;
         let name = topic_name.text()?.unwrap_or(name);
-        self.claim("topic", name, spec.place)?;
+        if mode == Mode::Unmanaged {
+            self.declared.unmanaged.topics.insert(name.to_owned());
+        } else {
+            self.claim("topic", name, spec.place)?;
+        }
         let (partitions, replicas) = (partitions.positive()?, replicas.positive()?);
         let mut topic = Topic { partitions, replicas, config: BTreeMap::new() };
         for (key, field) in config.entries()? {
+            // A version such as 3.0 is no number, and no setting is a list of numbers.
+            let is_text = key == "message.format.version" || field.value.is_array();
+            let field = if is_text { field } else { field.resolved() };
             let value = if field.value.is_array() {
                 let items =
                     field.items()?.iter().map(Field::required).collect::<Result<Vec<_>, _>>();
@@ -233,9 +191,7 @@ impl Reader {
             };
             topic.config.extend(value.map(|value| (key.to_owned(), value)));
         }
-        if is_paused {
-            self.declared.paused_topics.insert(name.to_owned());
-        } else {
+        if mode == Mode::Managed {
             self.declared.topics.insert(name.to_owned(), topic);
         }
         Ok(())
@@ -246,7 +202,7 @@ impl Reader {
         name: &str,
         namespace: Option<&str>,
         spec: &Field<'_>,
-        is_paused: bool,
+        mode: Mode,
     ) -> Result<(), Failure> {
         let [authentication, authorization, quotas, template] =
             spec.fields(["authentication", "authorization", "quotas", "template"])?;
@@ -267,7 +223,11 @@ impl Reader {
                 return Err(authentication.get("type").error(problem));
             }
         };
-        self.claim("user", &principal, spec.place)?;
+        if mode == Mode::Unmanaged {
+            self.declared.unmanaged.users.insert(principal.clone());
+        } else {
+            self.claim("user", &principal, spec.place)?;
+        }
         let [authorizer, acls] = authorization.fields(["type", "acls"])?;
         if !authorization.value.is_null() && authorizer.required()? != "simple" {
             return Err(authorizer.error("must be simple"));
@@ -278,9 +238,9 @@ impl Reader {
         for ((_, key), field) in QUOTAS.iter().zip(quotas.fields(QUOTAS.map(|(field, _)| field))?) {
             user.quotas.extend(field.positive()?.map(|value: f64| ((*key).to_owned(), value)));
         }
-        let Declared { users, passwords, paused_users, notes, .. } = &mut self.declared;
-        if is_paused {
-            paused_users.insert(principal);
+        let Declared { users, passwords, named, notes, .. } = &mut self.declared;
+        if mode != Mode::Managed {
+            named.users.extend([name.to_owned(), format!("{CERTIFICATE_PREFIX}{name}")]);
             return Ok(());
         }
         if kind == Some("tls") {
@@ -294,10 +254,42 @@ impl Reader {
         }
         if let Some(source) = source {
             let namespace = namespace.map(str::to_owned);
-            passwords.insert(principal.clone(), Password { source, namespace, value: None });
+            let is_referenced = !password.value.is_null();
+            let password = Password { source, is_referenced, namespace, value: None };
+            passwords.insert(principal.clone(), password);
         }
         users.insert(principal, user);
         Ok(())
+    }
+}
+
+fn mode(annotations: &Field<'_>) -> Result<Mode, Failure> {
+    let is = |key, wanted: &str| {
+        let text = annotations.get(key).text()?;
+        Ok::<_, Failure>(text.is_some_and(|text| text.trim().eq_ignore_ascii_case(wanted)))
+    };
+    Ok(if is("strimzi.io/managed", "false")? {
+        Mode::Unmanaged
+    } else if is("strimzi.io/pause-reconciliation", "true")? {
+        Mode::Paused
+    } else {
+        Mode::Managed
+    })
+}
+
+fn has_name(resource: &Value) -> bool {
+    resource["metadata"]["name"].is_string()
+}
+
+/// Returns whether a topic or a user is nested in another kind, such as a template.
+fn holds_resource(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(holds_resource),
+        Value::Object(fields) => {
+            has_name(value) && ["KafkaTopic", "KafkaUser"].iter().any(|kind| value["kind"] == *kind)
+                || fields.values().any(holds_resource)
+        }
+        _ => false,
     }
 }
 

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_client::cluster::{self, Reassignment};
+use ringlane_client::managed::{ListManaged, Names};
 use ringlane_client::{Admin, Client, ConfigResource, ConfigSource, Connection, Error};
-use ringlane_client::{ScramUsers, TopicInfo, route};
+use ringlane_client::{ScramUsers, TopicInfo, manage, route};
 use ringlane_properties::Secret;
 use ringlane_reactor::join_bounded;
 use ringlane_sasl::scram::Hash;
 use ringlane_wire::ErrorCode;
 
-use super::model::{Declared, Found, Login, Topic, User};
+use super::model::{Declared, Found, Login, Topic, User, has_prefix};
 use crate::configs::Resource;
 use crate::failure::Failure;
 use crate::{acl, quota};
@@ -25,19 +26,24 @@ const THROTTLES: [&str; 2] =
 pub(super) async fn compare(
     client: &Client,
     declared: &Declared,
-    prunes: bool,
+    prefixes: &[String],
 ) -> Result<Found, Failure> {
-    let mut found = Found::default();
-    if !declared.topics.is_empty() {
+    let mut found = Found { managed: managed(client).await?, ..Found::default() };
+    if !declared.topics.is_empty() || !prefixes.is_empty() {
         (found.topics, found.names) =
             topics(client, &|name| declared.topics.contains_key(name)).await?;
     }
     if declared.users.is_empty() {
+        // Only to name the users that stay, which is no reason to fail.
+        let mut managed = found.managed.iter().flat_map(|names| &names.users);
+        if managed.any(|name| prefixes.iter().any(|prefix| has_prefix(name, prefix))) {
+            found.users = users(client).await.unwrap_or_default().0;
+        }
         return Ok(found);
     }
     (found.users, found.has_authorizer) = users(client).await?;
     let mut existing = found.users.iter();
-    if prunes
+    if !prefixes.is_empty()
         || existing.any(|(name, it)| declared.replaces(name) || declared.loses_password(name, it))
     {
         found.super_users = super_users(client).await?;
@@ -49,6 +55,19 @@ pub(super) async fn compare(
         }
     }
     Ok(found)
+}
+
+async fn managed(client: &Client) -> Result<Option<Names>, Error> {
+    match manage::call(client, &ListManaged::default()).await {
+        Err(error) if is_unsupported(&error) => Ok(None),
+        listed => listed.map(Some),
+    }
+}
+
+/// Returns whether a call has reached Kafka, or a release that lacks it.
+pub(super) fn is_unsupported(error: &Error) -> bool {
+    matches!(error, Error::Unsupported { .. })
+        || error.code() == Some(ErrorCode::UNSUPPORTED_VERSION)
 }
 
 /// Returns the wanted topics that are not internal, and of all topics whether they are internal.
@@ -110,6 +129,12 @@ pub(super) async fn users(client: &Client) -> Result<(BTreeMap<String, User>, bo
         }
     }
     Ok((users, acls.is_some()))
+}
+
+/// Returns the principals with ACLs that no KafkaUser can stand for, such as groups.
+pub(super) async fn other_principals(client: &Client) -> Result<BTreeSet<String>, Failure> {
+    let principals = acl::requests::all(client).await?.into_iter().flatten().map(|it| it.principal);
+    Ok(principals.filter(|it| it.strip_prefix("User:").is_none_or(str::is_empty)).collect())
 }
 
 /// Returns the super users of all live brokers.

@@ -1,11 +1,12 @@
 //! Reads YAML documents into JSON values, and writes such values as YAML. Every scalar that is read
-//! stays text, except null: a topic's setting reaches the broker as it was written.
+//! stays text, except null: a name or a password is used as it was written.
 
 use std::collections::BTreeMap;
 
 use saphyr_parser::{Event, Parser, ScalarStyle};
 use serde_json::{Map, Value};
 
+use super::{json, scalars};
 use crate::failure::Failure;
 
 const DEPTH_MAX: usize = 64;
@@ -17,24 +18,56 @@ const ALIASED_BYTES_MAX: usize = 16 << 20;
 pub(super) struct Document {
     pub(super) place: String,
     pub(super) value: Value,
+    /// The same, with the numbers and booleans that kubectl finds in it, in Kafka's notation.
+    pub(super) resolved: Value,
+    /// The error for a key that is given twice. It matters only in a kind that is not skipped.
+    pub(super) repeated: Option<String>,
 }
 
 struct Reader<'a> {
     name: &'a str,
     events: &'a mut dyn Iterator<Item = Result<(Event<'a>, usize), Failure>>,
     line: usize,
+    resolves: bool,
+    repeated: Option<String>,
     anchors: BTreeMap<usize, Value>,
     aliased_bytes: usize,
 }
 
 /// Returns the documents of the file `name` that are not empty.
 pub(super) fn read(name: &str, text: &str) -> Result<Vec<Document>, Failure> {
+    let parts = json::as_yaml(text).unwrap_or_else(|| vec![(0, text.to_owned())]);
+    let mut documents = Vec::new();
+    for (lines_before, text) in &parts {
+        let written = read_part(name, *lines_before, text, false)?;
+        let pairs = written.into_iter().zip(read_part(name, *lines_before, text, true)?);
+        documents.extend(pairs.map(|(own, other)| Document { resolved: other.value, ..own }));
+    }
+    Ok(documents)
+}
+
+fn read_part(
+    name: &str,
+    lines_before: usize,
+    text: &str,
+    resolves: bool,
+) -> Result<Vec<Document>, Failure> {
     let mut events = Parser::new_from_str(text).map(|event| match event {
-        Ok((event, span)) => Ok((event, span.start.line())),
-        Err(error) => Err(format!("{name}:{}: {}", error.marker().line(), error.info()).into()),
+        Ok((event, span)) => Ok((event, lines_before + span.start.line())),
+        Err(error) => {
+            let line = lines_before + error.marker().line();
+            Err(format!("{name}:{line}: {}", error.info()).into())
+        }
     });
-    let mut reader =
-        Reader { name, events: &mut events, line: 1, anchors: BTreeMap::new(), aliased_bytes: 0 };
+    let mut reader = Reader {
+        name,
+        events: &mut events,
+        line: 1,
+        resolves,
+        repeated: None,
+        anchors: BTreeMap::new(),
+        aliased_bytes: 0,
+    };
     let mut documents = Vec::new();
     loop {
         match reader.next()? {
@@ -42,7 +75,10 @@ pub(super) fn read(name: &str, text: &str) -> Result<Vec<Document>, Failure> {
             Event::DocumentStart(_) => {
                 let (first, place) = (reader.next()?, format!("{name}:{}", reader.line));
                 let value = reader.node(first, 0)?;
-                documents.extend((!value.is_null()).then_some(Document { place, value }));
+                let repeated = reader.repeated.take();
+                if !value.is_null() {
+                    documents.push(Document { place, value, resolved: Value::Null, repeated });
+                }
             }
             _ => {}
         }
@@ -63,10 +99,13 @@ impl<'a> Reader<'a> {
     fn node(&mut self, first: Event<'a>, depth: usize) -> Result<Value, Failure> {
         let (value, anchor) = match first {
             _ if depth > DEPTH_MAX => return Err(self.error("this is nested too deeply")),
-            Event::Scalar(text, style, anchor, _) => {
-                let is_null = style == ScalarStyle::Plain
-                    && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
-                (if is_null { Value::Null } else { text.into_owned().into() }, anchor)
+            Event::Scalar(text, style, anchor, tag) => {
+                let is_plain = style == ScalarStyle::Plain;
+                let is_typed = tag.map_or(is_plain, |tag| tag.suffix != "str");
+                let is_null = is_plain && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
+                let resolved = self.resolves.then(|| scalars::resolve(&text, is_typed)).flatten();
+                let text = resolved.unwrap_or_else(|| text.into_owned());
+                (if is_null { Value::Null } else { text.into() }, anchor)
             }
             Event::SequenceStart(anchor, _) => (self.sequence(depth + 1)?, anchor),
             Event::MappingStart(anchor, _) => (self.mapping(depth + 1)?, anchor),
@@ -100,18 +139,31 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// A key stays as it was written, so that both readings of a document have the same ones.
+    fn key(&mut self, first: Event<'a>, depth: usize) -> Result<Value, Failure> {
+        let resolves = std::mem::take(&mut self.resolves);
+        let key = self.node(first, depth);
+        self.resolves = resolves;
+        key
+    }
+
     fn mapping(&mut self, depth: usize) -> Result<Value, Failure> {
         let (mut fields, mut merged) = (Map::new(), Vec::new());
         loop {
             let key = match self.next()? {
                 Event::MappingEnd => break,
-                first => self.node(first, depth)?,
+                first => self.key(first, depth)?,
             };
             let Value::String(key) = key else {
                 return Err(self.error("a key must be text; expand a template first"));
             };
             if fields.contains_key(&key) {
-                return Err(self.error(&format!("{key} is given twice; is a --- missing?")));
+                let error = self.error(&format!("{key} is given twice; is a --- missing?"));
+                // The second kind could hide a resource.
+                if key == "kind" {
+                    return Err(error);
+                }
+                self.repeated.get_or_insert(error.to_string());
             }
             let first = self.next()?;
             match (key.as_str(), self.node(first, depth)?) {
@@ -212,6 +264,15 @@ mod tests {
     }
 
     #[test]
+    fn json_objects_may_follow_each_other_and_escape_any_character() {
+        let text = "{\"a\":\t\"\\ud83d\\ude80 \\\\ud83d\"}{\"b\": 1e3}\n\n{\"c\": 1}";
+        let documents = read("f", text).unwrap();
+        assert_eq!(documents[0].value, json!({"a": "🚀 \\ud83d"}));
+        assert_eq!(documents[1].resolved, json!({"b": "1000"}));
+        assert_eq!(documents[2].place, "f:3");
+    }
+
+    #[test]
     fn what_is_written_is_read_back() {
         let texts = ["no", "1e3", "*", "a: b", "a\nb", "é", "", "- x", "#", "null", "a,b"];
         let value = json!({"k": {"list": [{"a": texts, "b": {"c": "d"}}, {"e": {}}]}, "1": []});
@@ -220,7 +281,10 @@ mod tests {
 
     #[test]
     fn mistakes_name_their_line_and_cost_little() {
-        assert_eq!(error("a: 1\nb: 2\na: 3\n"), "f:3: a is given twice; is a --- missing?");
+        assert_eq!(
+            error("kind: 1\nb: 2\nkind: 3\n"),
+            "f:3: kind is given twice; is a --- missing?"
+        );
         assert!(error("a: {{ .Values.name }}\n").contains("expand a template"));
         assert!(error("a: [\n").starts_with("f:"));
         assert!(error(&"- ".repeat(100)).contains("nested too deeply"));

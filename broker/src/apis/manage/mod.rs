@@ -4,6 +4,7 @@
 mod balance;
 mod health;
 mod load;
+mod managed;
 mod mirror;
 mod monitor;
 mod registry;
@@ -26,12 +27,14 @@ type Failure = (ErrorCode, String);
 /// Parsed JSON takes several times its size in memory.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
-/// A row is a handler and the operation that it requires on the cluster.
+/// A row is a handler and the operation that it requires on the cluster. A handler without one
+/// authorizes each resource itself.
 macro_rules! calls {
-    ($($handler:path, $operation:ident;)*) => {
+    ($($handler:path $(, $operation:ident)?;)*) => {
         async fn dispatch(request: &Request, name: &str, body: &[u8]) -> Result<Vec<u8>, Failure> {
             $(if name == name_of(&$handler) {
-                return Box::pin(run(request, Operation::$operation, body, $handler)).await;
+                $(require(request, Operation::$operation)?;)?
+                return Box::pin(run(request, body, $handler)).await;
             })*
             let message = format!("This release does not have the call {name:.64}.");
             Err((ErrorCode::UNSUPPORTED_VERSION, message))
@@ -65,6 +68,8 @@ calls! {
     health::condition, ClusterAction;
     health::faults, Describe;
     load::describe, Describe;
+    managed::alter;
+    managed::list;
     monitor::health, Describe;
     monitor::sample, Describe;
     monitor::usage, Describe;
@@ -98,15 +103,17 @@ fn name_of<'a, C: Call, F>(_: &impl Fn(&'a Request, C) -> F) -> &'static str {
     C::NAME
 }
 
+fn require(request: &Request, operation: Operation) -> Result<(), Failure> {
+    request
+        .require(operation, Resource::CLUSTER)
+        .map_err(|code| (code, format!("This needs {operation} on the cluster.")))
+}
+
 async fn run<'a, C: Call, F: Future<Output = Result<C::Response, Failure>>>(
     request: &'a Request,
-    operation: Operation,
     body: &[u8],
     handler: impl Fn(&'a Request, C) -> F,
 ) -> Result<Vec<u8>, Failure> {
-    request
-        .require(operation, Resource::CLUSTER)
-        .map_err(|code| (code, format!("This needs {operation} on the cluster.")))?;
     // A batch for `_schemas` is one string in base64.
     let bytes_max = if C::NAME == Append::NAME { 2 * BATCH_BYTES_MAX } else { BODY_BYTES_MAX };
     if body.len() > bytes_max {

@@ -35,6 +35,41 @@ pub struct Condition {
     pub lags: Vec<Lag>,
     /// Whether it is shutting down. Without a controller, the image cannot say so.
     pub is_stopping: bool,
+    /// The partitions that it leads and cannot serve. A single broker's image has no faults.
+    pub unserved: Vec<Unserved>,
+}
+
+/// A partition whose leader refuses writes or reads because of a disk fault.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Unserved {
+    topic: String,
+    index: i32,
+    cause: Cause,
+}
+
+impl Unserved {
+    /// Returns the report of one partition.
+    pub fn new(topic: String, index: PartitionIndex, cause: Cause) -> Self {
+        Self { topic, index: index.0, cause }
+    }
+}
+
+/// Why a leader cannot serve a partition.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Cause {
+    /// The log cannot be used.
+    Offline,
+    /// Its disk does not respond.
+    Hung,
+    /// Appends fail for lack of space or file descriptors.
+    Full,
+    /// Some records cannot be read.
+    Damaged,
+    /// A cause that only a newer release knows.
+    #[serde(other)]
+    Other,
 }
 
 /// A member of an ISR that lacks committed records.
@@ -133,8 +168,33 @@ pub fn judge(
         let text = format!("broker {id} lags by up to {seconds:.1} s in {}", partitions(count));
         add(FaultKind::Lagging, Some(id), text);
     }
-    faults.sort_by_key(|fault| fault.kind);
+    for (broker, condition) in conditions {
+        faults.extend(condition.iter().flat_map(|known| leader_faults(*broker, &known.unserved)));
+    }
+    faults.sort_by_key(|fault| FaultKind::KNOWN.iter().position(|kind| *kind == fault.kind));
     faults
+}
+
+/// Returns one fault for each cause that keeps `broker` from serving partitions that it leads.
+pub fn leader_faults(broker: BrokerId, unserved: &[Unserved]) -> Vec<Fault> {
+    let mut by_cause = BTreeMap::<Cause, BTreeSet<(String, i32)>>::new();
+    for Unserved { topic, index, cause } in unserved {
+        by_cause.entry(*cause).or_default().insert((topic.clone(), *index));
+    }
+    let fault = |(cause, affected): (Cause, BTreeSet<_>)| {
+        let reason = match cause {
+            Cause::Offline => "with an offline log",
+            Cause::Hung => "on a disk that hangs",
+            Cause::Full => "on a full disk",
+            Cause::Damaged => "with damaged records",
+            Cause::Other => "with a disk fault",
+        };
+        let text = format!("broker {} leads {} {reason}", broker.0, partitions(affected.len()));
+        let mut fault = Fault::new(FaultKind::FaultyLeader, Some(broker.0), text);
+        fault.partitions.extend(affected);
+        fault
+    };
+    by_cause.into_iter().map(fault).collect()
 }
 
 fn partition_faults(image: &ClusterImage) -> Vec<Fault> {

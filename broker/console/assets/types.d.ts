@@ -87,6 +87,7 @@ interface Sample {
   version: string;
   commit: string | null;
   problem: string | null;
+  unserved: string[];
   volume: [number, number] | null;
   cores: Core[];
   bounds_us: number[];

@@ -114,6 +114,8 @@ pub struct Sample {
     pub commit: Option<String>,
     /// Why its `/health` fails.
     pub problem: Option<String>,
+    /// A sentence for each cause that keeps it from serving partitions that it leads.
+    pub unserved: Vec<String>,
     /// The used and the total bytes of its fullest volume.
     pub volume: Option<(u64, u64)>,
     /// One for each shard.

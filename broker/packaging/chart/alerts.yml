@@ -86,6 +86,16 @@ groups:
           summary: "{{ $value }} partitions have no leader."
           description: "Start the brokers that hold them. `ringlane cluster status` lists them."
 
+      - alert: RinglanePartitionsNotServed
+        expr: ringlane_health_faults{kind="faulty_leader"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} leads partitions that it cannot serve."
+          description: >-
+            Their logs are offline or damaged, or their disk is full or hangs, and no other replica
+            has taken over. `ringlane cluster status` lists them.
+
       - alert: RinglaneBelowMinIsr
         expr: sum by (job) (ringlane_partitions_below_min_isr) > 0
         for: 1m

@@ -11,6 +11,7 @@ use ringlane_reactor::join_all;
 use ringlane_wire::ErrorCode;
 
 use crate::cluster::{calls, liveness};
+use crate::logs::disks;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// A node that takes longer counts as silent.
@@ -88,6 +89,7 @@ pub(crate) async fn condition(shard: &Rc<Shard>) -> Condition {
         shard.router.call(shard, CONTROLLER_SHARD, own).await;
     let of_shard = |shard: &Rc<Shard>| ready(lags(shard));
     condition.lags = shard.router.call_all(shard, of_shard).await.concat();
+    condition.unserved = disks::unserved(shard).await;
     condition
 }
 

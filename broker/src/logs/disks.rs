@@ -14,6 +14,7 @@ mod peer;
 mod probes;
 mod repair;
 mod reporting;
+mod unserved;
 mod watchdog;
 
 use std::pin::Pin;
@@ -30,6 +31,7 @@ use crate::partition::PartitionKey;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) use reporting::{recall_damage, report_at_startup};
+pub(crate) use unserved::unserved;
 
 /// How often watched replicas are looked at.
 const TICK: Duration = Duration::from_millis(200);
@@ -76,18 +78,26 @@ pub(super) fn is_in_cluster(image: &ClusterImage) -> bool {
     image.brokers().len() > 1 || image.records(RecordKind::NODE_FEATURES).nth(1).is_some()
 }
 
-/// Waits until watched replicas are to be looked at again. A single node has nobody to report to.
+/// Waits until watched replicas are to be looked at again. A single node has nobody to report to,
+/// and only tests its symptoms until they end.
 async fn next_tick(shard: &Shard) {
     loop {
         let (added, image) = (shard.logs.disks.changed.notified(), shard.image.changed());
         let is_idle = shard.logs.disks.watched.borrow().is_empty()
             && shard.logs.disks.transfers.borrow().is_empty();
-        if !is_idle && is_in_cluster(&shard.image.current()) {
+        if !is_idle && (is_in_cluster(&shard.image.current()) || has_symptoms(shard)) {
             shard.reactor.sleep(TICK).await;
             return;
         }
         race(added, image).await;
     }
+}
+
+fn has_symptoms(shard: &Shard) -> bool {
+    shard.logs.disks.watched.borrow().iter().any(|(key, health)| {
+        (health.writes.is_present() || health.reads.is_present())
+            && shard.partitions.find(*key).is_some()
+    })
 }
 
 /// Returns whether the command was applied, and every shard has the resulting roles. It does not

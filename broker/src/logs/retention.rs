@@ -1,12 +1,11 @@
 //! The task of each shard that removes old segments of its partitions, again and again (`LogManager.cleanupLogs`).
 
-use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::HighWatermark;
-use ringlane_reactor::join_all;
-use ringlane_storage::StorageError;
+use ringlane_reactor::{join_all, race};
+use ringlane_storage::{LogManager, StorageError};
 
 use super::disks::is_in_cluster;
 use crate::partition::Partition;
@@ -15,6 +14,9 @@ use crate::{cluster, share};
 
 /// How long retention waits for the controller. A broker that is cut off has noticed by then.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The time between the passes over a full disk, where producers wait for the space.
+const FULL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Applies retention to partitions, with settings that are current. A broker that was frozen or is
 /// cut off may have missed a longer retention, and its log start spreads once it leads.
@@ -69,18 +71,43 @@ async fn catch_up(shard: &Rc<Shard>) -> bool {
     !shard.cluster.isolation.is_isolated()
 }
 
-/// Looks after the shard's partitions for as long as the shard lives: every `log.retention.check.interval.ms`.
+/// Looks after the shard's partitions for as long as the shard lives.
 pub(crate) async fn run(shard: Rc<Shard>) {
     // A disk that hangs must not keep the others from freeing space.
     let directories = shard.partitions.directories();
-    join_all(directories.map(|(_, logs)| Box::pin(run_in(&shard, logs.directory()))).collect())
-        .await;
+    join_all(directories.map(|(_, logs)| Box::pin(run_in(&shard, logs))).collect()).await;
 }
 
-async fn run_in(shard: &Rc<Shard>, directory: &Path) {
+/// Waits for `log.retention.check.interval.ms`, or briefly if the disk is full. A change of the
+/// metadata may have lowered a retention, and a refused append shows that the disk has filled up.
+async fn next_pass(shard: &Shard, logs: &LogManager) {
     let interval = Duration::from_millis(shard.config.log_retention_check_interval_ms as u64);
+    let until_full = async {
+        while !is_full(shard, logs) {
+            race(shard.image.changed(), shard.logs.disks.changed.notified()).await;
+            // One look at the disk covers a burst of changes.
+            shard.reactor.sleep(FULL_INTERVAL / 4).await;
+        }
+        shard.reactor.sleep(FULL_INTERVAL).await;
+    };
+    _ = shard.reactor.timeout(interval, until_full).await;
+}
+
+/// Refused appends count, too, because the free space does not show a quota.
+fn is_full(shard: &Shard, logs: &LogManager) -> bool {
+    let disks = &shard.logs.disks;
+    let is_refusing =
+        disks.watched.borrow().iter().any(|(key, health)| {
+            health.writes.is_present() && shard.partitions.find(*key).is_some()
+        });
+    // Asking a hung file system could block the shard.
+    is_refusing || disks.hangs.is_empty() && logs.device().is_filling()
+}
+
+async fn run_in(shard: &Rc<Shard>, logs: &LogManager) {
+    let directory = logs.directory();
     loop {
-        shard.reactor.sleep(interval).await;
+        next_pass(shard, logs).await;
         let mut pass = RetentionPass::default();
         for partition in shard.partitions.all() {
             // A tiered log loses a segment only after its upload, in `tiering`.

@@ -104,6 +104,11 @@ impl Partitions {
         self.offline.borrow().contains_key(&key)
     }
 
+    /// Returns the partitions that the shard owns and whose logs it cannot open.
+    pub(crate) fn offline_keys(&self) -> Vec<PartitionKey> {
+        self.offline.borrow().keys().copied().collect()
+    }
+
     /// Returns the partitions that the shard cannot serve, or not write, though they have a place,
     /// by directory, and why.
     pub(crate) fn offline(&self) -> Vec<(usize, PartitionKey, String)> {

@@ -22,8 +22,10 @@ fn a_broker_alone_is_a_cluster_that_is_well() {
     }]);
     assert_eq!(state["brokers"], expected);
     assert_eq!(state["quorum"]["active"], 7);
-    let expected =
-        json!({ "count": 3, "without_leader": [], "below_min_isr": [], "out_of_sync": [] });
+    let expected = json!({
+        "count": 3, "without_leader": [], "faulty_leader": [], "below_min_isr": [],
+        "out_of_sync": [],
+    });
     assert_eq!(state["partitions"], expected);
 
     let text = run(&broker, &["cluster", "status"]);

@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
 use crate::support::broker::{Directory, Launch, wait_until};
+use crate::support::command::end;
 use crate::support::members::{BROKERS, addresses, launch, signal};
 use crate::support::ports::free_ports;
 
@@ -63,4 +64,37 @@ fn a_rolling_restart_stops_at_a_doubt_and_is_resumed() {
     wait_until("it is fenced", || run("cluster status").1.contains("fenced").then_some(()));
     fails("cluster restart --command false", "broker 3 is fenced");
     fails("cluster restart --command false --dead-first --nodes 1,3", "resume with --nodes 3,1");
+}
+
+#[test]
+fn a_broker_with_an_offline_log_restarts_first_and_without_maintenance() {
+    let (directory, port) = (Directory::new(), free_ports(2 * BROKERS));
+    let mut brokers: Vec<Launch> =
+        (0..BROKERS).map(|index| launch(&directory, port, index, 1)).collect();
+    brokers.iter_mut().for_each(|broker| drop(wait_until("it is ready", || broker.address())));
+    let run = |line: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ringlane"));
+        command.args(line.split(' ')).args(["--bootstrap", &addresses(port)]);
+        let output = command.output().expect("the binary starts");
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    };
+    run("topic create single -p 3 -r 1");
+    let index = wait_until("broker 2 has its log", || {
+        (0..3).find(|index| directory.path(&format!("data-1/single-{index}")).exists())
+    });
+    // A broker watches only the segments that it has open.
+    let mut produce = Command::new(env!("CARGO_BIN_EXE_ringlane"));
+    produce.args(["produce", "single", "--partition", &index.to_string(), "-b", &addresses(port)]);
+    produce.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    assert_eq!(end(produce, b"one\n").code, Some(0));
+    std::fs::remove_dir_all(directory.path(&format!("data-1/single-{index}")))
+        .expect("it is there");
+    wait_until("the status names it", || {
+        run("cluster status").contains("broker 2 leads 1 partition with an offline").then_some(())
+    });
+    let restart = "cluster restart --allow-outage --command false --nodes 1,2,3";
+    assert!(run(restart).contains("the cluster is not healthy"));
+    let stopped = run(&format!("{restart} --dead-first"));
+    assert!(stopped.contains("has failed") && stopped.contains("--nodes 2,1,3"), "{stopped}");
+    assert!(!run("cluster status").contains("maintenance"));
 }

@@ -71,6 +71,24 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: ringlane_health_faults{job="ringlane",instance="a",kind="faulty_leader"}
+        values: 1+0x40
+      - series: ringlane_health_faults{job="ringlane-ok",instance="a",kind="faulty_leader"}
+        values: 0+0x40
+    alert_rule_test:
+      - { alertname: RinglanePartitionsNotServed, eval_time: 0m }
+      - alertname: RinglanePartitionsNotServed
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ringlane, instance: a, kind: faulty_leader }
+            exp_annotations:
+              summary: "a leads partitions that it cannot serve."
+              description: >-
+                Their logs are offline or damaged, or their disk is full or hangs, and no other
+                replica has taken over. `ringlane cluster status` lists them.
+
+  - interval: 1m
+    input_series:
       - series: ringlane_partitions_below_min_isr{job="ringlane",instance="a"}
         values: 2+0x40
       - series: ringlane_partitions_below_min_isr{job="ringlane-ok",instance="a"}

@@ -19,7 +19,7 @@ impl Call for DescribeFaults {
     type Response = Vec<Fault>;
 }
 
-/// The kinds of [`Fault`], the worst first.
+/// The kinds of [`Fault`]. [`FaultKind::KNOWN`] has them in the order of their severity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -42,16 +42,19 @@ pub enum FaultKind {
     OutOfSync,
     /// A broker is in ISRs, but lacks records that a quorum has committed without it.
     Lagging,
+    /// A broker leads partitions whose logs are offline, damaged, or on a full or hung disk.
+    FaultyLeader = 10,
     /// A kind that only a newer release knows.
     #[serde(other)]
-    Other,
+    Other = 9,
 }
 
 impl FaultKind {
-    /// The kinds that this release reports.
+    /// The kinds that this release reports, the worst first.
     pub const KNOWN: &[Self] = &[
         Self::NoController,
         Self::NoLeader,
+        Self::FaultyLeader,
         Self::BelowMinimum,
         Self::BrokerDown,
         Self::BrokerSilent,
@@ -78,12 +81,15 @@ pub struct Fault {
     pub node: Option<NodeId>,
     /// The same for people. It names no topic.
     pub text: String,
+    /// For [`FaultKind::FaultyLeader`], the partitions of the topics that the caller may describe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partitions: Vec<(String, i32)>,
 }
 
 impl Fault {
     /// Returns a fault.
     pub fn new(kind: FaultKind, node: Option<NodeId>, text: String) -> Self {
-        Self { kind, node, text }
+        Self { kind, node, text, partitions: Vec::new() }
     }
 }
 

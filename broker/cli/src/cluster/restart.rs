@@ -6,14 +6,16 @@ use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
-use ringlane_client::balance::{self, BrokerState, Change};
+use ringlane_client::balance::{self, BrokerState, BrokerStatus, Change};
 use ringlane_client::cluster::{self, BrokerDescription};
+use ringlane_client::health::FaultKind;
 use ringlane_client::{Client, Connection, NodeId};
-use ringlane_reactor::{Queue, Reactor};
+use ringlane_reactor::{Instant, Queue, Reactor};
 use ringlane_wire::messages::ApiVersionsRequest;
 
 use super::balance::{explain, watch};
 use super::quorum::{self, Quorum};
+use super::state::State;
 use super::survey;
 use crate::connect::Connect;
 use crate::failure::Failure;
@@ -44,8 +46,8 @@ pub(super) struct Restart {
     /// Only these nodes, in this order. The first may be in maintenance already, which then ends.
     #[arg(long, value_name = "ID,...", value_delimiter = ',')]
     nodes: Vec<NodeId>,
-    /// Accept a cluster with nodes that are down or in maintenance, and restart those first. The
-    /// others follow once it is healthy.
+    /// Accept a cluster with nodes that are down, faulty, out of sync or in maintenance, and
+    /// restart those first. The others follow once it is healthy.
     #[arg(long)]
     dead_first: bool,
     /// How long each step may wait, such as a node until it is in sync again, in seconds.
@@ -69,8 +71,17 @@ struct Node {
     host: String,
     /// `None` for a controller-only node.
     broker: Option<BrokerDescription>,
-    /// With `--dead-first`, whether it is down.
-    is_dead: bool,
+    /// Without `--dead-first`, every node has to be well.
+    condition: Condition,
+}
+
+/// In the order in which nodes restart.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Condition {
+    Dead,
+    /// It runs, but has a fault of its own. The cluster may not become healthy before it restarts.
+    Sick,
+    Well,
 }
 
 /// Why a node cannot be stopped now.
@@ -111,22 +122,30 @@ async fn run(client: Client, args: Restart) -> Result<(), Failure> {
     let mut in_maintenance = BTreeSet::new();
     if args.dead_first {
         let state = survey::survey_with_modes(&client).await?;
-        nodes.iter_mut().for_each(|node| node.is_dead = state.is_dead(node.id));
-        in_maintenance = state.in_maintenance;
-        nodes.sort_by_key(|node| (!node.is_dead, !in_maintenance.contains(&node.id)));
+        nodes.iter_mut().for_each(|node| node.condition = condition(&state, node));
+        in_maintenance.clone_from(&state.in_maintenance);
+        sort(&mut nodes, &state, &in_maintenance);
         resumed = nodes.first().map(|node| node.id);
     }
-    let dead_count = nodes.iter().take_while(|node| node.is_dead).count();
-    if dead_count == 0 {
+    let unwell = nodes.iter().take_while(|node| node.condition != Condition::Well).count();
+    if unwell == 0 {
         // An obstacle of a later node must not show only when half of the cluster is upgraded.
         let check = async || check_all(&client, &nodes, resumed, args.allow_outage).await;
         let is_awaited = |it: &Obstacle| !args.dry_run && it.is_lag;
         wait_for(&client, patience, is_awaited, check).await?;
+    } else if args.dry_run && nodes[0].condition == Condition::Sick {
+        let checked = check_sick(&client, &nodes[0], args.allow_outage).await;
+        checked.map_err(|obstacle| obstacle.failure)?;
     }
     let Some(command) = args.command.as_deref().filter(|_| !args.dry_run) else {
         return print(plan(&nodes));
     };
-    for (at, node) in nodes.iter().enumerate() {
+    for at in 0..nodes.len() {
+        if at > 0 && nodes[at].condition == Condition::Sick {
+            // The last restart may have changed which of them is needed.
+            sort(&mut nodes[at..], &survey::survey(&client).await?, &in_maintenance);
+        }
+        let node = &nodes[at];
         let left = list(&Vec::from_iter(nodes[at..].iter().map(|node| node.id)));
         tell(format!(
             "node {}: restarting ({} of {}; left: --nodes {left})",
@@ -136,15 +155,17 @@ async fn run(client: Client, args: Restart) -> Result<(), Failure> {
         ));
         let resume =
             format!("stopped at node {}; once it runs, resume with --nodes {left}", node.id);
-        if !node.is_dead {
-            restart(&client, node, command, &args).await.map_err(|failure| failure.and(&resume))?;
+        let restarted = match node.condition {
+            Condition::Dead => execute(&client, node, command).await,
+            Condition::Sick => restart_sick(&client, node, command, &args).await,
+            Condition::Well => restart(&client, node, command, &args).await,
+        };
+        restarted.map_err(|failure| failure.and(&resume))?;
+        if node.condition == Condition::Well {
             tell(format!("node {}: back in service", node.id));
-            continue;
-        }
-        execute(&client, node, command).await.map_err(|failure| failure.and(&resume))?;
-        // One of them may need the others to come back.
-        if at + 1 == dead_count {
-            let ids = nodes[..dead_count].iter().map(|node| node.id);
+        } else if at + 1 == unwell {
+            // One of them may need the others to come back.
+            let ids = nodes[..unwell].iter().map(|node| node.id);
             let away: Vec<_> = ids.filter(|id| in_maintenance.contains(id)).collect();
             revive(&client, &away, patience).await.map_err(|failure| failure.and(&resume))?;
         }
@@ -153,6 +174,25 @@ async fn run(client: Client, args: Restart) -> Result<(), Failure> {
         "restarted the nodes {}",
         list(&Vec::from_iter(nodes.iter().map(|it| it.id)))
     ))
+}
+
+/// Puts the dead nodes first, then the sick ones that can stop, and keeps the order otherwise.
+fn sort(nodes: &mut [Node], state: &State, in_maintenance: &BTreeSet<NodeId>) {
+    nodes.sort_by_cached_key(|node| {
+        let is_needed =
+            node.condition == Condition::Sick && state.degraded_needing(node.id).is_some();
+        (node.condition, is_needed, !in_maintenance.contains(&node.id))
+    });
+}
+
+fn condition(state: &State, node: &Node) -> Condition {
+    if state.is_dead(node.id) {
+        Condition::Dead
+    } else if node.broker.is_some() && state.is_sick(node.id) {
+        Condition::Sick
+    } else {
+        Condition::Well
+    }
 }
 
 /// Returns the nodes that are `wanted`, or all of them in the default order.
@@ -164,13 +204,13 @@ fn order(
     let of_broker = |broker: BrokerDescription| {
         let host = broker.address.rsplit_once(':').map_or(&*broker.address, |(host, _)| host);
         let host = host.trim_matches(['[', ']']).to_owned();
-        Node { id: broker.id, host, broker: Some(broker), is_dead: false }
+        Node { id: broker.id, host, broker: Some(broker), condition: Condition::Well }
     };
     let mut all: Vec<Node> = brokers.into_iter().map(of_broker).collect();
     for id in quorum.voters.iter().map(|voter| voter.replica_id) {
         if all.iter().all(|node| node.id != id) {
             let host = quorum.hosts.get(&id).cloned().unwrap_or_default();
-            all.push(Node { id, host, broker: None, is_dead: false });
+            all.push(Node { id, host, broker: None, condition: Condition::Well });
         }
     }
     all.sort_by_key(|node| (node.broker.is_some(), quorum.active == Some(node.id), node.id));
@@ -221,6 +261,20 @@ async fn check_healthy(client: &Client, except: Option<NodeId>) -> Result<(), Ob
     Err(Obstacle { failure: failure.into(), is_lag })
 }
 
+/// Checks that the stop of a sick broker makes no degraded partition worse, whatever the flags.
+async fn check_sick(client: &Client, node: &Node, allows_outage: bool) -> Result<(), Obstacle> {
+    let (id, state) = (node.id, survey::survey(client).await?);
+    if let Some(partition) = state.degraded_needing(id) {
+        let remedy = "bring its other replicas back first";
+        return Err(format!("broker {id} is faulty, but {partition} needs it: {remedy}").into());
+    }
+    let mut lags = state.reported.iter().filter(|fault| fault.kind == FaultKind::Lagging);
+    if let Some(lag) = lags.find(|fault| fault.node != Some(id)) {
+        return Err(Obstacle { failure: lag.text.clone().into(), is_lag: true });
+    }
+    check_dispensable(client, node, allows_outage).await
+}
+
 /// Checks, without a change, that neither a partition nor the quorum needs the node.
 async fn check_dispensable(
     client: &Client,
@@ -228,9 +282,10 @@ async fn check_dispensable(
     allows_outage: bool,
 ) -> Result<(), Obstacle> {
     let id = node.id;
-    if node.broker.is_some() && !allows_outage {
+    let brokers = balance::status(client).await.map_err(explain)?.brokers;
+    if node.broker.is_some() && !is_in(&brokers, id, BrokerState::Decommissioned) {
         let plan = balance::plan(client, Change::StartMaintenance(id)).await.map_err(explain)?;
-        if let Some(first) = plan.blocked.first() {
+        if let Some(first) = plan.blocked.first().filter(|_| !allows_outage) {
             let failure = format!(
                 "broker {id} cannot be stopped without an outage of {}-{}: {}; `ringlane cluster \
                  maintenance {id} --dry-run` lists all such partitions, and --allow-outage \
@@ -240,9 +295,12 @@ async fn check_dispensable(
             return Err(Obstacle { failure: failure.into(), is_lag: plan.waits_for_lag });
         }
     }
-    let brokers = balance::status(client).await?.brokers;
     quorum::check_majority(&quorum::voters(client).await?, &brokers, id)
         .map_err(|why| format!("node {id} cannot be stopped: {why}").into())
+}
+
+fn is_in(brokers: &[BrokerStatus], id: NodeId, state: BrokerState) -> bool {
+    brokers.iter().any(|broker| broker.id == id && broker.state == state)
 }
 
 async fn restart(
@@ -251,18 +309,29 @@ async fn restart(
     command: &str,
     args: &Restart,
 ) -> Result<(), Failure> {
-    let (reactor, id, patience) = (client.reactor(), node.id, Duration::from_secs(args.wait));
+    let (id, patience) = (node.id, Duration::from_secs(args.wait));
     let may_stop = async || {
         check_healthy(client, Some(id)).await?;
         check_dispensable(client, node, args.allow_outage).await
     };
-    wait_for(client, patience, |_| true, may_stop).await?;
-    let Some(broker) = &node.broker else {
-        execute(client, node, command).await?;
-        return wait_until_healthy(client, patience).await;
+    let enter = async || {
+        may_stop().await?;
+        let brokers = balance::status(client).await?.brokers;
+        // A decommissioned broker leads nothing, and cannot enter maintenance.
+        let has_partitions =
+            node.broker.is_some() && !is_in(&brokers, id, BrokerState::Decommissioned);
+        if has_partitions {
+            enter_maintenance(client, id).await?;
+        }
+        Ok(has_partitions)
     };
+    if !wait_for(client, patience, |_| true, enter).await? {
+        let deadline = stop(client, node, command, patience).await?;
+        return wait_until_healthy(client, deadline.saturating_since(client.reactor().now())).await;
+    }
     let stays =
         format!("broker {id} stays in maintenance until `ringlane cluster maintenance {id} --end`");
+    tell(format!("node {id}: in maintenance; if this is interrupted, {stays}"));
     let in_maintenance = async {
         if args.allow_outage {
             hand_over_what_can_move(client, id).await?;
@@ -271,30 +340,88 @@ async fn restart(
         } else {
             watch::apply(client, Change::StartMaintenance(id), patience).await?;
         }
-        // The end of this connection shows that the process has ended, whatever its release.
-        let config = survey::probe_config(broker);
-        let open = async || {
-            Ok(Connection::open_with(reactor, &broker.address, &config, client.dialer()).await?)
-        };
-        let witness = wait_for(client, patience, |_| true, open).await?;
-        let _busy = reactor.spawn(Queue::Client, keep_busy(reactor.clone(), witness.clone()));
-        execute(client, node, command).await?;
-        let deadline = reactor.now() + patience;
-        while !witness.is_closed() {
-            if reactor.now() >= deadline {
-                return Err(
-                    format!("the command has succeeded, but broker {id} has not stopped").into()
-                );
-            }
-            reactor.sleep(POLL_INTERVAL).await;
-        }
-        wait_until_healthy(client, deadline.saturating_since(reactor.now())).await
+        let deadline = stop(client, node, command, patience).await?;
+        wait_until_healthy(client, deadline.saturating_since(client.reactor().now())).await
     };
     in_maintenance.await.map_err(|failure: Failure| failure.and(&stays))?;
     watch::apply(client, Change::EndMaintenance(id), patience).await
 }
 
-/// Waits for the dead nodes that were restarted, and ends the maintenance of those that are `away`.
+/// Two restarts may begin at the same moment, and would wait for each other. The one that finds
+/// another broker in maintenance steps back, and the one with the higher id waits longer.
+async fn enter_maintenance(client: &Client, id: NodeId) -> Result<(), Obstacle> {
+    let version = balance::change(client, Change::StartMaintenance(id)).await?;
+    let status = balance::status(client).await?;
+    let mut away = status.brokers.iter().filter(|it| it.state == BrokerState::Maintenance);
+    if let Some(other) = away.find(|other| other.id != id) {
+        balance::change(client, Change::EndMaintenance(id)).await?;
+        let failure = format!("broker {} is in maintenance", other.id).into();
+        return Err(Obstacle { failure, is_lag: id > other.id });
+    }
+    if status.version < version {
+        return Err(format!("the maintenance of broker {id} is not known everywhere yet").into());
+    }
+    Ok(())
+}
+
+/// It gets no maintenance, which it might never be able to finish. Its shutdown hands over.
+async fn restart_sick(
+    client: &Client,
+    node: &Node,
+    command: &str,
+    args: &Restart,
+) -> Result<(), Failure> {
+    let (id, patience) = (node.id, Duration::from_secs(args.wait));
+    let may_stop = async || check_sick(client, node, args.allow_outage).await;
+    wait_for(client, patience, |_| true, may_stop).await?;
+    if survey::survey(client).await?.unreachable.contains(&id) {
+        execute(client, node, command).await?;
+    } else {
+        stop(client, node, command, patience).await?;
+    }
+    let is_back = async || {
+        let state = survey::survey(client).await?;
+        let is_down = state.is_dead(id) || state.unreachable.contains(&id);
+        if is_down { Err(format!("broker {id} is down").into()) } else { Ok(()) }
+    };
+    wait_for(client, patience, |_| true, is_back).await
+}
+
+/// Runs the command, and waits until a broker's old process has ended. Returns when the node has
+/// to be back.
+async fn stop(
+    client: &Client,
+    node: &Node,
+    command: &str,
+    patience: Duration,
+) -> Result<Instant, Failure> {
+    let reactor = client.reactor();
+    let Some(broker) = &node.broker else {
+        execute(client, node, command).await?;
+        return Ok(reactor.now() + patience);
+    };
+    // The end of this connection shows that the process has ended, whatever its release.
+    let config = survey::probe_config(broker);
+    let open = async || {
+        Ok(Connection::open_with(reactor, &broker.address, &config, client.dialer()).await?)
+    };
+    let witness = wait_for(client, patience, |_| true, open).await?;
+    let _busy = reactor.spawn(Queue::Client, keep_busy(reactor.clone(), witness.clone()));
+    execute(client, node, command).await?;
+    let deadline = reactor.now() + patience;
+    while !witness.is_closed() {
+        if reactor.now() >= deadline {
+            let id = node.id;
+            return Err(
+                format!("the command has succeeded, but broker {id} has not stopped").into()
+            );
+        }
+        reactor.sleep(POLL_INTERVAL).await;
+    }
+    Ok(deadline)
+}
+
+/// Waits for the dead and sick nodes, and ends the maintenance of those that are `away`.
 async fn revive(client: &Client, away: &[NodeId], patience: Duration) -> Result<(), Failure> {
     wait_until_healthy(client, patience).await?;
     for id in away {

@@ -40,6 +40,7 @@ pub(super) struct State {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Problem {
     NoLeader,
+    FaultyLeader,
     BelowMinIsr,
     BelowMajority,
     OutOfSync,
@@ -49,6 +50,7 @@ impl Problem {
     fn words(self) -> &'static str {
         match self {
             Self::NoLeader => "no leader",
+            Self::FaultyLeader => "disk fault on the leader",
             Self::BelowMinIsr => "below min.insync.replicas",
             Self::BelowMajority => "below the majority (ringlane.commit)",
             Self::OutOfSync => "out of sync",
@@ -68,6 +70,11 @@ impl Case<'_> {
     fn missing(&self) -> Vec<NodeId> {
         let is_missing = |replica: &&NodeId| !self.info.isr.contains(replica);
         self.info.replicas.iter().filter(is_missing).copied().collect()
+    }
+
+    /// Returns whether the replica on `id` is out of sync, although there is a leader to follow.
+    fn is_missed(&self, id: NodeId) -> bool {
+        self.problem != Problem::NoLeader && self.missing().contains(&id)
     }
 
     fn json(&self) -> Value {
@@ -122,7 +129,8 @@ impl State {
     /// Returns the reported faults that Kafka's APIs do not reveal.
     fn hidden_faults(&self) -> impl Iterator<Item = &Fault> {
         self.reported.iter().filter(|fault| match fault.kind {
-            FaultKind::BrokerUnhealthy | FaultKind::Lagging | FaultKind::Other => true,
+            FaultKind::BrokerUnhealthy | FaultKind::FaultyLeader => true,
+            FaultKind::Lagging | FaultKind::Other => true,
             FaultKind::BrokerSilent => fault.node.is_none_or(|id| !self.unreachable.contains(&id)),
             _ => false,
         })
@@ -141,6 +149,44 @@ impl State {
             Some(it) => it.is_fenced || self.lacks_controller() && self.unreachable.contains(&id),
             None => self.voters.iter().any(|it| it.id == id && it.state == VoterState::Down),
         }
+    }
+
+    /// Returns whether a broker that runs has a fault that its restart may repair.
+    pub(super) fn is_sick(&self, id: NodeId) -> bool {
+        let is_own = |fault: &Fault| fault.node == Some(id) && fault.kind != FaultKind::Lagging;
+        let is_faulty_leader =
+            |case: &Case| case.problem == Problem::FaultyLeader && case.info.leader == Some(id);
+        let Some(load) = self.loads().remove(&id) else { return false };
+        !self.is_dead(id)
+            && !self.lacks_controller()
+            && (self.unreachable.contains(&id)
+                || self.reported.iter().any(is_own)
+                || load.out_of_sync > 0 && self.cases().iter().any(|case| case.is_missed(id))
+                || self.cases().iter().any(is_faulty_leader))
+    }
+
+    /// Returns a degraded partition that is still served, and would not be without broker `id`.
+    pub(super) fn degraded_needing(&self, id: NodeId) -> Option<String> {
+        let has_disk_fault = self.partitions.values().any(|info| info.offline.contains(&id))
+            || self
+                .reported
+                .iter()
+                .any(|it| (it.kind, it.node) == (FaultKind::FaultyLeader, Some(id)));
+        let is_needed = |case: &&Case| {
+            let left = case.info.isr.len().saturating_sub(1);
+            let minimum = self.min_in_sync.get(case.topic).copied().unwrap_or(1);
+            let needs_majority = self.by_majority.iter().any(|topic| topic == case.topic);
+            case.info.isr.contains(&id)
+                && match case.problem {
+                    Problem::NoLeader | Problem::FaultyLeader => false,
+                    // It is still read. But when all disks are full, one broker has to be first.
+                    Problem::BelowMinIsr | Problem::BelowMajority => left == 0 && !has_disk_fault,
+                    Problem::OutOfSync => {
+                        left < minimum || needs_majority && left <= case.info.replicas.len() / 2
+                    }
+                }
+        };
+        self.cases().iter().find(is_needed).map(|case| format!("{}-{}", case.topic, case.partition))
     }
 
     /// The replicas that a move replaces do not raise the minimum, and those that it adds are not
@@ -173,8 +219,16 @@ impl State {
     fn cases(&self) -> Vec<Case<'_>> {
         let moving: BTreeMap<_, _> =
             self.moving.iter().map(|it| ((&it.topic, it.partition), it)).collect();
-        let found = self.partitions.iter().filter_map(|((topic, partition), info)| {
-            let problem = self.problem(topic, info, moving.get(&(topic, *partition)).copied())?;
+        let unserved: BTreeSet<_> = self.reported.iter().flat_map(|it| &it.partitions).collect();
+        let found = self.partitions.iter().filter_map(|(name, info)| {
+            let (topic, partition) = name;
+            // Older brokers report nothing, but list a leader with an offline log as offline.
+            let is_faulty = |leader| info.offline.contains(&leader) || unserved.contains(name);
+            let problem = if info.leader.is_some_and(is_faulty) {
+                Problem::FaultyLeader
+            } else {
+                self.problem(topic, info, moving.get(&(topic, *partition)).copied())?
+            };
             Some(Case { problem, topic, partition: *partition, info })
         });
         let mut cases: Vec<_> = found.collect();
@@ -297,6 +351,7 @@ impl State {
             "partitions": {
                 "count": self.partitions.len(),
                 "without_leader": with(Problem::NoLeader),
+                "faulty_leader": with(Problem::FaultyLeader),
                 "below_min_isr": ([Problem::BelowMinIsr, Problem::BelowMajority].map(with).concat()),
                 "out_of_sync": with(Problem::OutOfSync),
             },
@@ -491,6 +546,38 @@ mod tests {
         assert!(state.text(false).ends_with("\nbroker 1 lags\n"));
         state.unreachable.insert(1);
         assert!(!state.has_only_lag() && !state.is_dead(1));
+    }
+
+    #[test]
+    fn a_leader_with_a_disk_fault_is_named_although_its_isr_is_complete() {
+        let alone = PartitionInfo { replicas: vec![1], ..partition(Some(1), &[1]) };
+        let offline = PartitionInfo { offline: vec![1], ..alone.clone() };
+        let mut state = state(vec![alone.clone(), offline, alone]);
+        state.cluster.brokers.pop();
+        assert_eq!(state.faults(), ["1 partition degraded"]);
+        let mut full = Fault::new(FaultKind::FaultyLeader, Some(1), "it is full".to_owned());
+        full.partitions.push(("t".to_owned(), 2));
+        state.reported.push(full);
+        assert_eq!(state.faults(), ["2 partitions degraded", "it is full"]);
+        assert!(state.text(false).contains("t-2        disk fault on the leader"));
+        assert_eq!(state.json()["partitions"]["faulty_leader"][0]["partition"], 1);
+        assert!(state.is_sick(1) && state.degraded_needing(1).is_none());
+    }
+
+    #[test]
+    fn a_sick_broker_is_needed_only_where_it_is_in_sync_and_others_are_not() {
+        let mut state = state(vec![partition(Some(1), &[1, 3]), partition(Some(1), &[1, 2, 3])]);
+        state.cluster.brokers[1].is_fenced = false;
+        assert_eq!([1, 2].map(|id| state.is_sick(id)), [false, true]);
+        assert_eq!([1, 2].map(|id| state.degraded_needing(id)), [Some("t-0".to_owned()), None]);
+    }
+
+    #[test]
+    fn the_last_replica_in_sync_may_restart_only_for_a_disk_fault_of_its_broker() {
+        let last = partition(Some(1), &[1]);
+        assert!(state(vec![last.clone()]).degraded_needing(1).is_some());
+        let full = PartitionInfo { offline: vec![1, 3], ..partition(Some(2), &[2]) };
+        assert_eq!(state(vec![last, full]).degraded_needing(1), None);
     }
 
     #[test]

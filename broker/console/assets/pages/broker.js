@@ -72,6 +72,7 @@ function loadPanel(view, id) {
     const problem = broker.is_fenced ? "This broker is fenced." : (error ?? sample?.problem);
     update(
       summary,
+      sample?.unserved.map((text) => notice("bad", `Partitions are not served: ${text}.`)),
       problem && notice("warn", problem),
       broker.is_in_maintenance && notice("warn", "This broker is in maintenance."),
       figures({

@@ -20,7 +20,7 @@ import {
 
 /**
  * @typedef {import("../history.js").Load} Load
- * @typedef {{version?: string, disk?: number, problem?: string}} Reported
+ * @typedef {{version?: string, disk?: number, problem?: string, unserved: string[]}} Reported
  * @typedef {Broker & Reported & {isController: boolean, loads: Load[]}} Row
  * @typedef {{tone: Tone, content: Child}} Problem
  */
@@ -69,6 +69,7 @@ const COLUMNS = [
 function state(row) {
   const maintenance = row.is_in_maintenance && badge("Maintenance", "warn");
   if (row.is_fenced) return [badge("Fenced", "bad"), " ", maintenance];
+  if (row.unserved.length) return [badge("Disk fault", "bad"), " ", maintenance];
   if (maintenance) return maintenance;
   return row.problem ? badge("Unhealthy", "warn") : badge("Live", "good");
 }
@@ -90,6 +91,7 @@ function brokerRows({ health, reports }, loads) {
       version: sample?.commit ? `${sample.version} (${sample.commit})` : sample?.version,
       disk: sample?.volume?.[1] ? sample.volume[0] / sample.volume[1] : undefined,
       problem: error ?? sample?.problem ?? undefined,
+      unserved: sample?.unserved ?? [],
     };
   });
 }
@@ -103,6 +105,8 @@ function problemsOf(health, brokers) {
     problems.push({ tone, content: [h("strong", title), " ", detail] });
   if (health.controller === null)
     add("bad", "No controller is active.", "Start a majority of the controllers.");
+  for (const text of brokers.flatMap(({ unserved }) => unserved))
+    add("bad", "Partitions are not served:", `${text}.`);
   for (const [fault, tone, text] of FAULTS) {
     const affected = health.faults[fault];
     const examples = health.examples.filter(([kind]) => kind === fault);

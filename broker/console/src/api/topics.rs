@@ -54,7 +54,8 @@ fn rows<'a>(partitions: &'a Partitions, usage: &[Usage]) -> Vec<Row<'a>> {
         row.partitions += 1;
         // A partition that is being moved has additional replicas.
         row.replication = row.replication.min(replication);
-        row.offline += usize::from(partition.leader.is_none());
+        row.offline +=
+            usize::from(partition.leader.is_none_or(|id| partition.offline.contains(&id)));
         row.under_replicated += usize::from(partition.isr.len() < replication);
     }
     for (name, records, bytes) in usage.iter().flatten() {

@@ -62,6 +62,7 @@ mod tiered;
 mod topic_becomes_durable;
 mod transaction_markers;
 mod unknown_partitions_in_a_fetch;
+mod unserved;
 mod wrong_directory;
 
 use ringlane_batch::Codec;

@@ -6,9 +6,14 @@ use ringlane_client::health::{DescribeFaults, Fault};
 use super::Failure;
 use crate::apis::Request;
 use crate::balancing::health;
+use crate::security::{Operation, Resource};
 
 pub(super) async fn faults(request: &Request, _: DescribeFaults) -> Result<Vec<Fault>, Failure> {
-    Ok(health::faults(&request.shard).await)
+    let mut faults = health::faults(&request.shard).await;
+    let may_describe =
+        |topic: &str| request.is_allowed(Operation::Describe, Resource::topic(topic));
+    faults.iter_mut().for_each(|fault| fault.partitions.retain(|(topic, _)| may_describe(topic)));
+    Ok(faults)
 }
 
 pub(super) async fn condition(

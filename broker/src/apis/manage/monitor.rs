@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::rc::Rc;
 
+use ringlane_balancer::health::leader_faults;
 use ringlane_client::health::FaultKind;
 use ringlane_console::monitor::{
     Broker, Core, DescribeTopicHealth, DescribeUsage, Fault, Health, Sample, TakeSample,
@@ -14,6 +15,7 @@ use ringlane_wire::ErrorCode;
 
 use crate::apis::Request;
 use crate::cluster::{liveness, nodes};
+use crate::logs::disks;
 use crate::security::{Operation, Resource};
 use crate::shard::metrics::ProduceStage;
 use crate::shard::{CONTROLLER_SHARD, Shard};
@@ -120,6 +122,8 @@ pub(super) async fn sample(request: &Request, _: TakeSample) -> Result<Sample, F
     let shard = &request.shard;
     let of_broker = |shard: &Rc<Shard>| ready(sample_broker(shard));
     let mut sample = shard.router.call(shard, CONTROLLER_SHARD, of_broker).await;
+    let faults = leader_faults(shard.broker(), &disks::unserved(shard).await);
+    sample.unserved = faults.into_iter().map(|fault| fault.text).collect();
     let of_shard =
         |shard: &Rc<Shard>| ready((sample_core(shard), shard.metrics.by_api(), stages(shard)));
     for (core, by_api, stages) in shard.router.call_all(shard, of_shard).await {

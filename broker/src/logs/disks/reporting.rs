@@ -140,7 +140,7 @@ fn assess_all(shard: &Shard, image: &ClusterImage) -> Vec<(PartitionId, ReplicaF
     faults
 }
 
-fn assess(shard: &Shard, key: PartitionKey, health: &Health) -> Option<ReplicaFault> {
+pub(super) fn assess(shard: &Shard, key: PartitionKey, health: &Health) -> Option<ReplicaFault> {
     let Some(partition) = shard.partitions.find(key) else {
         return shard.partitions.is_offline(key).then_some(ReplicaFault::Offline);
     };

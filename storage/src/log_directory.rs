@@ -165,6 +165,24 @@ impl LogDirectory {
         claimed.identify(&cluster_id).await
     }
 
+    /// Checks the identity of the directory `path` as [`Self::open`] does, without a lock or a
+    /// write. Returns it, or `None` for a new directory.
+    ///
+    /// # Errors
+    /// It cannot be read, or belongs to another node, cluster or newer version.
+    pub async fn check_identity(
+        reactor: &Reactor,
+        path: &Path,
+        node_id: i32,
+        cluster_id: Option<&str>,
+    ) -> Result<Option<MetaProperties>, StorageError> {
+        let found = read_identity(&reactor.disk(), path, node_id).await?;
+        if let Some(meta) = &found {
+            meta.check(&meta_properties::path(path), node_id, cluster_id)?;
+        }
+        Ok(found)
+    }
+
     /// Returns the identity of the directory `path`. `None` for one that is new or cannot be read.
     pub async fn identity(reactor: &Reactor, path: &Path) -> Option<MetaProperties> {
         let path = meta_properties::path(path);

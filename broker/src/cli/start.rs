@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -20,9 +20,11 @@ use ringlane_tuning::{Root, ShardPlan, Topology};
 use tracing::{info, warn};
 
 mod checks;
+mod directories;
 mod exposure;
 mod listening;
 mod logging;
+mod preflight;
 mod sources;
 mod supervisors;
 
@@ -53,10 +55,21 @@ pub(crate) struct Start {
     /// Show every setting with its default and meaning, and end.
     #[arg(long)]
     list_settings: bool,
-    /// Check the settings, and the key stores and other files that they name, and end. Unknown
-    /// names are errors here. It touches neither the data nor a port.
+    /// Check that the node would start on this host and join its cluster, and end.
+    ///
+    /// This covers the settings, the files that they name, the data directories and their ids, the
+    /// addresses, the certificates, and a handshake with the other controllers. Unknown names are
+    /// errors here. It writes nothing, and the node may be running.
     #[arg(long, conflicts_with = "list_settings")]
     check: bool,
+    /// With --check: the user who runs the node. Root checks as that user [default: the owner of
+    /// the data, or `ringlane` for settings in /etc/ringlane]
+    #[arg(long, value_name = "NAME|ID", requires = "check")]
+    user: Option<String>,
+    /// With --check: only the settings and the files that they name, for a host that is not the
+    /// node's.
+    #[arg(long, requires = "check", conflicts_with = "user")]
+    settings_only: bool,
 }
 
 impl Start {
@@ -75,11 +88,10 @@ impl Start {
     }
 
     fn serve(&self, log_filter: LogFilter) -> Result<(), String> {
-        let loaded = self.load()?;
         if self.check {
-            return checks::settings(loaded).map_err(|failure| failure.to_string());
+            return preflight::run(self).map_err(|failure| failure.to_string());
         }
-        let mut config = loaded.config;
+        let mut config = self.load()?.config;
         checks::mounts(&config).map_err(|failure| failure.to_string())?;
         // Not fatal: some platforms give a container another user id at each start.
         if let Err(warning) = ringlane_cli::owner::keep(&config.metadata_directory()) {
@@ -135,9 +147,12 @@ impl Start {
         outcome.map_err(|error| error.to_string())
     }
 
+    fn path(&self) -> Option<&Path> {
+        self.file.as_deref().or(self.config.as_deref())
+    }
+
     fn load(&self) -> Result<Loaded, String> {
-        let mut loaded =
-            sources::load(self.file.as_deref().or(self.config.as_deref()), &self.settings)?;
+        let mut loaded = sources::load(self.path(), &self.settings)?;
         let java_options = ringlane_transport::JavaOptions::from_environment();
         loaded.apply_java_options(&java_options).map_err(|error| error.to_string())?;
         take_disk_profile(&mut loaded);

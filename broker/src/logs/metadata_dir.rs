@@ -9,9 +9,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::{ClusterImage, Controller, DIRECTORY_NAME, Options};
-use ringlane_reactor::Disk;
+use ringlane_reactor::{Disk, Reactor};
 use ringlane_storage::LogDirectory;
 
+use crate::config::BrokerConfig;
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
 
@@ -30,14 +31,24 @@ pub(crate) async fn refuse_a_new_place(
     paths: &[PathBuf],
     metadata: &Path,
 ) -> Result<(), StartError> {
-    let disk = shard.reactor.disk();
+    check_place(&shard.reactor, paths, metadata, command_to_write_it(shard, metadata)).await
+}
+
+/// Like [`refuse_a_new_place`]. `remedy` is awaited only if `meta.properties` is missing.
+pub(crate) async fn check_place(
+    reactor: &Reactor,
+    paths: &[PathBuf],
+    metadata: &Path,
+    remedy: impl Future<Output = Option<String>>,
+) -> Result<(), StartError> {
+    let disk = reactor.disk();
     let place = metadata.display();
     let is_new = is_missing(&disk, &metadata.join("meta.properties")).await;
     if !is_empty(&disk, &metadata.join(DIRECTORY_NAME)).await {
         return match is_new {
             true => Err(failed(format!(
                 "{place} has {DIRECTORY_NAME}, but no meta.properties, which says whose it is: put that back from a copy{}",
-                command_to_write_it(shard, metadata).await.unwrap_or_default()
+                remedy.await.unwrap_or_default()
             ))),
             false => Ok(()),
         };
@@ -51,7 +62,7 @@ pub(crate) async fn refuse_a_new_place(
                 "the controller's data is in {path}, and not in {place}: put {path} first in log.dirs, or set metadata.log.dir to it"
             )));
         }
-        if let Some(meta) = LogDirectory::identity(&shard.reactor, path).await
+        if let Some(meta) = LogDirectory::identity(reactor, path).await
             && is_new
         {
             return Err(failed(format!(
@@ -96,17 +107,17 @@ pub(crate) async fn declare_cluster(
     if let Some((id, path)) = &named {
         refuse_mixed_clusters(controller, id, path)?;
     }
-    let expected = expected_cluster(shard, named.as_ref().map(|(id, _)| id.as_str()))?;
+    let expected = expected_cluster(&shard.config, named.as_ref().map(|(id, _)| id.as_str()))?;
     controller.expect_cluster(expected.map(String::from), log.is_some());
     Ok(log)
 }
 
 /// Returns the `stored` cluster id or else the configured one. Fails if the two differ.
 pub(crate) fn expected_cluster<'a>(
-    shard: &'a Shard,
+    config: &'a BrokerConfig,
     stored: Option<&'a str>,
 ) -> Result<Option<&'a str>, StartError> {
-    let configured = Some(shard.config.cluster_id.as_str()).filter(|id| !id.is_empty());
+    let configured = Some(config.cluster_id.as_str()).filter(|id| !id.is_empty());
     match (stored, configured) {
         (Some(stored), Some(configured)) if stored != configured => Err(failed(format!(
             "this node's data belongs to the cluster {stored}, but ringlane.cluster.id \

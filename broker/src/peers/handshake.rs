@@ -4,7 +4,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_controller::{BrokerId, Endpoint};
+use ringlane_controller::{BrokerId, Endpoint, Lane};
 use ringlane_reactor::Reactor;
 use ringlane_transport::Dialer;
 use ringlane_transport::tcp::{self, within};
@@ -72,6 +72,36 @@ async fn own_hello(shard: &Rc<Shard>, purpose: Purpose) -> Hello {
         })
     };
     shard.router.call(shard, CONTROLLER_SHARD, describe).await
+}
+
+/// Performs a handshake with a controller as a node of `cluster_id` would, and closes the
+/// connection.
+///
+/// # Errors
+/// As [`connect`].
+pub(crate) async fn try_controller(
+    reactor: &Reactor,
+    dialer: &Dialer,
+    endpoint: &Endpoint,
+    expected: Option<BrokerId>,
+    cluster_id: &str,
+) -> io::Result<()> {
+    let purpose = Purpose::Controller(Lane::Control);
+    let own = Hello { cluster_id: cluster_id.to_owned(), ..Hello::anonymous(purpose) };
+    dial(reactor, dialer, endpoint, &own, expected).await.map(drop)
+}
+
+/// Returns whether a handshake failed at a process that listens, not for want of one.
+pub(crate) fn is_rejection(error: &io::Error) -> bool {
+    use io::ErrorKind as Kind;
+    let rejections = [
+        Kind::PermissionDenied,
+        Kind::InvalidData,
+        Kind::UnexpectedEof,
+        Kind::ConnectionReset,
+        Kind::BrokenPipe,
+    ];
+    rejections.contains(&error.kind())
 }
 
 /// Like [`connect`], for a caller that introduces itself as `own`.

@@ -30,7 +30,7 @@ use crate::config::BrokerConfig;
 
 pub(crate) use authorization::{authorize_node, node_revoked};
 pub(crate) use callback::{NodeLinks, call_back};
-pub(crate) use handshake::{accept, connect};
+pub(crate) use handshake::{accept, connect, is_rejection, try_controller};
 pub(crate) use hello::{Purpose, is_preamble};
 pub(crate) use link::Link;
 pub(crate) use listeners::declared_listener;

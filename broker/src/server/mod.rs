@@ -18,7 +18,7 @@ use crate::cluster::credentials;
 use crate::config::BrokerConfig;
 use crate::loggers::LogFilter;
 use crate::logs::metadata_dir;
-use crate::peers::Links;
+use crate::peers::{Links, is_rejection};
 use crate::shard::descriptors::Descriptors;
 use crate::shard::{self, CONTROLLER_SHARD, MAILBOX_JOBS_MAX, Message, Pools, Shard};
 use crate::start_error::failed;
@@ -32,6 +32,7 @@ mod load_metrics;
 mod metrics;
 mod metrics_endpoint;
 mod mirror_metrics;
+mod preflight;
 mod probes;
 mod registry_metrics;
 mod remote_metrics;
@@ -50,6 +51,7 @@ pub use crate::start_error::StartError;
 pub use deprecated::Addresses;
 
 pub use listeners::ListenerAddresses;
+pub use preflight::{Prospect, check_startup};
 pub use transport::check_security;
 
 use tasks::Stop;
@@ -199,14 +201,6 @@ pub async fn controller_rejection(
     dialer: Dialer,
     endpoint: &Endpoint,
 ) -> Option<io::Error> {
-    use io::ErrorKind as Kind;
     let error = Links::new(reactor, move |_| Ok(dialer.clone())).probe(endpoint).await.err()?;
-    let rejections = [
-        Kind::PermissionDenied,
-        Kind::InvalidData,
-        Kind::UnexpectedEof,
-        Kind::ConnectionReset,
-        Kind::BrokenPipe,
-    ];
-    rejections.contains(&error.kind()).then_some(error)
+    is_rejection(&error).then_some(error)
 }

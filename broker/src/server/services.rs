@@ -22,10 +22,12 @@ use tracing::{info, warn};
 
 use super::listeners::join_address;
 use super::{ListenerAddresses, transport};
+use crate::config::BrokerConfig;
 use crate::config::http::{HttpListener, TLS_LISTENER, second_address};
 use crate::connection::limits::{self, Ticket};
 use crate::registry::{self, ShardAccess};
 use crate::shard::Shard;
+use crate::start_error::{StartError, failed};
 
 pub(super) use rest::stop as stop_rest;
 
@@ -46,6 +48,7 @@ pub(super) async fn start(
     listeners: &Arc<[ListenerAddresses]>,
 ) -> Result<Vec<Task<()>>, String> {
     let mut tasks = Vec::new();
+    check(&shard.config).map_err(|error| error.to_string())?;
     let service = |name, setting: &str| {
         let at = HttpListener::parse(setting).filter(|_| shard.config.is_broker())?;
         let second = second_address(setting);
@@ -57,20 +60,41 @@ pub(super) async fn start(
     }
     if let Some(registry) = service("registry", &shard.config.registry_listener) {
         tasks.extend(registry.prepare().await?);
-        // Applications depend on it, so settings under which it cannot work fail the startup.
-        access::choose(&shard.config).map_err(|it| format!("ringlane.registry.listener: {it}"))?;
         tasks.push(registry.spawn(serve_registry));
     }
     if let Some(proxy) = service("rest", &shard.config.rest_listener) {
         tasks.extend(proxy.prepare().await?);
-        if !rest::takes_certificates(&shard.config) {
-            let or = "for certificates, use https and set listener.name.https.ssl.client.auth";
-            let chosen = access::choose(&shard.config);
-            chosen.map_err(|problem| format!("ringlane.rest.listener: {problem}; {or}"))?;
-        }
         tasks.push(proxy.spawn(rest::serve));
     }
     Ok(tasks)
+}
+
+/// Refuses settings under which a service cannot work. Returns whether one of them uses TLS.
+pub(super) fn check(config: &BrokerConfig) -> Result<bool, StartError> {
+    let mut has_tls = false;
+    for (name, setting) in [
+        ("console", &config.console_listener),
+        ("registry", &config.registry_listener),
+        ("rest", &config.rest_listener),
+    ] {
+        let Some(at) = HttpListener::parse(setting).filter(|_| config.is_broker()) else {
+            continue;
+        };
+        has_tls |= at.has_tls;
+        let Err(problem) = access::choose(config) else { continue };
+        // Applications depend on the registry and the proxy, but not on the console.
+        let problem = match name {
+            _ if !config.http_broker_listener_name.is_empty() => problem,
+            "registry" => format!("ringlane.registry.listener: {problem}"),
+            "rest" if !rest::takes_certificates(config) => format!(
+                "ringlane.rest.listener: {problem}; for certificates, use https and set \
+                 listener.name.https.ssl.client.auth"
+            ),
+            _ => continue,
+        };
+        return Err(failed(problem));
+    }
+    Ok(has_tls)
 }
 
 async fn serve_console(service: Service) -> Result<(), String> {
@@ -117,9 +141,6 @@ impl Service {
 
     /// Fails the startup on wrong settings. Returns the task that reloads the keys.
     async fn prepare(&self) -> Result<Option<Task<()>>, String> {
-        if !self.shard.config.http_broker_listener_name.is_empty() {
-            access::choose(&self.shard.config)?;
-        }
         if !self.at.has_tls || self.shard.transport.is_encrypted(TLS_LISTENER) {
             return Ok(None);
         }

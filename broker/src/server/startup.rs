@@ -113,7 +113,7 @@ async fn join(
     }
     let claimed = LogDirectory::claim(&shard.reactor, &metadata, config.node_id).await;
     let known = claimed.as_ref().ok().and_then(|claimed| claimed.cluster_id());
-    let own_id = match metadata_dir::expected_cluster(shard, known)? {
+    let own_id = match metadata_dir::expected_cluster(config, known)? {
         Some(id) => id.to_owned(),
         None => new_cluster_id(&shard.reactor),
     };

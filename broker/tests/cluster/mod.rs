@@ -2,6 +2,7 @@
 //! Nothing that was acknowledged is lost, nothing is doubled, and the order stays.
 //! `RINGLANE_ROUNDS` says how many rounds, `RINGLANE_SEED` which.
 
+mod check;
 mod load;
 mod recover;
 mod restart;

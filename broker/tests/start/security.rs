@@ -117,7 +117,8 @@ fn init_writes_private_files_and_overwrites_nothing() {
 fn a_check_refuses_what_would_stop_a_start_and_touches_no_data() {
     let directory = Directory::new();
     let data = format!("--set=log.dirs={}", directory.path("data").display());
-    let check = |more: &[&str]| ringlane(&[&["start", "--check", &data], more].concat());
+    let any_port = "--set=listeners=PLAINTEXT://127.0.0.1:0";
+    let check = |more: &[&str]| ringlane(&[&["start", "--check", &data, any_port], more].concat());
     let valid = check(&["--set=num.io.threads=8"]);
     assert!(valid.status.success(), "{}", String::from_utf8_lossy(&valid.stderr));
     assert_fails(&check(&["--set=log.retention.hours=72h"]), "72h");

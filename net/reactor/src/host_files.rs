@@ -5,6 +5,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{Access, FlockOperation, access, flock};
+
 /// Atomically replaces a file with one that has the permissions `mode`. Creates its directory.
 ///
 /// # Errors
@@ -37,6 +39,27 @@ pub fn list(directory: &Path) -> io::Result<Vec<String>> {
     }
     names.sort();
     Ok(names)
+}
+
+/// Checks, without a change, that this user could read and write `path`, or else create it.
+///
+/// # Errors
+/// As access(2).
+pub fn check_writable(path: &Path) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let is_absent = |place: &&Path| {
+        fs::symlink_metadata(place).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+    };
+    let nearest = path.ancestors().find(|place| !is_absent(place)).unwrap_or(&path);
+    let search = if nearest.is_dir() { Access::EXEC_OK } else { Access::empty() };
+    Ok(access(nearest, Access::READ_OK | Access::WRITE_OK | search)?)
+}
+
+/// Returns whether a process holds the lock of [`crate::Disk::lock`] on `path`.
+pub fn is_locked(path: &Path) -> bool {
+    fs::File::open(path).is_ok_and(|file| {
+        flock(&file, FlockOperation::NonBlockingLockShared) == Err(rustix::io::Errno::WOULDBLOCK)
+    })
 }
 
 /// Removes a file.

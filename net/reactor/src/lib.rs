@@ -8,6 +8,7 @@
 //! others), these `side`, that the three drivers, and those the plain types (`shard`, `metadata`,
 //! `part` and others).
 
+mod account;
 mod aligned;
 mod backoff;
 mod buffer;
@@ -59,6 +60,7 @@ mod token_bucket;
 mod uring;
 mod workers;
 
+pub use account::Account;
 pub use backoff::Backoff;
 pub use buffer::DirectBuffer;
 pub use cgroup::{ContainerLimits, container_limits};

@@ -1,28 +1,10 @@
-//! What is checked before a broker runs: the settings, for `--check`, and the mounts of its data.
+//! What a startup checks of the file systems that hold the data.
 
 use std::path::Path;
 
-use ringlane::config::{BrokerConfig, Loaded};
-use ringlane::server::check_security;
-use ringlane_cli::connect::run_on_shard;
+use ringlane::config::BrokerConfig;
 use ringlane_cli::failure::Failure;
-use ringlane_cli::output::print_line;
 use tracing::warn;
-
-/// Completes the checks of settings that were loaded without an error.
-pub(super) fn settings(loaded: Loaded) -> Result<(), Failure> {
-    if !loaded.unknown_keys.is_empty() {
-        let keys = loaded.unknown_keys.join(", ");
-        let remedy = "correct or remove them; `ringlane start --list-settings` has the names";
-        return Err(format!("unknown settings, which a broker ignores: {keys}; {remedy}").into());
-    }
-    let config = loaded.config;
-    run_on_shard(move |reactor| {
-        let config = config.clone();
-        async move { check_security(&reactor, &config).await.map_err(|it| it.to_string().into()) }
-    })?;
-    print_line("the settings are valid")
-}
 
 /// Refuses to begin the controller's data on the disk below a missing mount: a single broker would
 /// found an empty cluster there.

@@ -6,6 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ringlane::config::{BrokerConfig, Endpoint, Served};
 use ringlane::server::ListenerAddresses;
+use ringlane_cli::failure::Failure;
+use ringlane_controller::Quorum;
 use ringlane_reactor::{AddressReservation, hostname, reserve_address, reserve_port, resolve_all};
 use tracing::warn;
 
@@ -21,7 +23,7 @@ pub(super) fn reserve(
     let mut all = Vec::new();
     let mut further = Vec::new();
     for Served { endpoint, advertised, .. } in &served {
-        let (shared, others) = reserve_shared(config, endpoint)?;
+        let (shared, others) = reserve_shared(config, endpoint, endpoint.port)?;
         further.push(others);
         let (host, port) = advertised_address(endpoint, advertised.as_ref())?;
         all.push(ListenerAddresses {
@@ -43,6 +45,45 @@ pub(super) fn reserve(
     }
     extend(&mut all, &further);
     Ok(all)
+}
+
+/// Checks that [`reserve`] would succeed, and that the nodes could find each other. A node that
+/// runs holds its ports, so only its addresses are tried. Returns each listener's advertised host.
+pub(super) fn check(
+    config: &BrokerConfig,
+    shards: u16,
+    is_running: bool,
+) -> Result<Vec<(String, String)>, Failure> {
+    if !is_running {
+        reserve(config, shards)?;
+    }
+    let mut hosts = Vec::new();
+    for Served { endpoint, advertised, .. } in &config.served_listeners() {
+        reserve_shared(config, endpoint, 0)?;
+        hosts.push((endpoint.name.clone(), advertised_address(endpoint, advertised.as_ref())?.0));
+    }
+    let controllers: Vec<_> = match config.quorum() {
+        Quorum::Alone => return Ok(hosts),
+        Quorum::Voters(voters) => {
+            let others = voters.into_iter().filter(|(id, _)| id.0 != config.node_id);
+            others.map(|(_, endpoint)| endpoint.host).collect()
+        }
+        Quorum::Servers(servers) => servers.into_iter().map(|endpoint| endpoint.host).collect(),
+    };
+    for (name, host) in hosts.iter().filter(|(name, _)| config.node_listeners().contains(name)) {
+        resolve_all(host, 0).map_err(|error| {
+            format!(
+                "other nodes would dial {name} at {host}, which has no address ({error}): correct \
+                 advertised.listeners, or add the name to the DNS"
+            )
+        })?;
+    }
+    if controllers.iter().all(|host| resolve_all(host, 0).is_err()) {
+        let names = controllers.join(", ");
+        let remedy = "correct the settings, or add the names to the DNS";
+        return Err(format!("none of the controllers has an address ({names}): {remedy}").into());
+    }
+    Ok(hosts)
 }
 
 /// Adds the `further` addresses of each listener. They come last, so that none takes a port that
@@ -80,18 +121,19 @@ pub(super) fn shown(address: SocketAddr, config: &BrokerConfig) -> SocketAddr {
 fn reserve_shared(
     config: &BrokerConfig,
     endpoint: &Endpoint,
+    port: u16,
 ) -> Result<(AddressReservation, Vec<IpAddr>), String> {
-    let Endpoint { host, port, .. } = endpoint;
+    let host = &endpoint.host;
     if host.is_empty() {
-        let every_address = (Ipv4Addr::UNSPECIFIED, *port).into();
-        let reserved = reserve_port(*port).map_err(|error| not_reserved(every_address, &error))?;
+        let every_address = (Ipv4Addr::UNSPECIFIED, port).into();
+        let reserved = reserve_port(port).map_err(|error| not_reserved(every_address, &error))?;
         return Ok((reserved, Vec::new()));
     }
     let is_default = !config.listeners.0.contains(endpoint);
     let resolved = if is_default || host.eq_ignore_ascii_case("localhost") {
         vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]
     } else {
-        let resolved = resolve_all(host, *port)
+        let resolved = resolve_all(host, port)
             .map_err(|error| format!("listeners: the host {host} has no address: {error}"))?;
         // A link-local address is complete only with its scope.
         if let [only @ SocketAddr::V6(_)] = resolved[..] {
@@ -100,7 +142,7 @@ fn reserve_shared(
         resolved.iter().map(SocketAddr::ip).collect()
     };
     let (first, further) = choose_addresses(&resolved);
-    Ok((reserve_one(SocketAddr::new(first, *port))?, further))
+    Ok((reserve_one(SocketAddr::new(first, port))?, further))
 }
 
 /// Returns the address that a listener needs, and those that it takes where it can. As in Java, the

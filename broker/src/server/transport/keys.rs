@@ -63,13 +63,13 @@ async fn read(shard: &Shard, properties: &Properties) -> Result<TlsSource, Strin
     TlsSource::read(&shard.reactor, properties).await.map_err(|error| error.to_string())
 }
 
-/// Loads the keys of a listener as a startup would, and discards them.
+/// Loads the keys of a listener as a startup would.
 pub(super) async fn check(
     reactor: &Reactor,
     config: &BrokerConfig,
     listener: &str,
     is_served: bool,
-) -> Result<(), StartError> {
+) -> Result<TlsContext, StartError> {
     let of_listener = |problem: &dyn Display| failed(format!("listener {listener}: {problem}"));
     let source = TlsSource::read(reactor, &tls_properties(config, listener)).await;
     let role = if is_served { TlsRole::Server } else { TlsRole::Client };
@@ -77,7 +77,23 @@ pub(super) async fn check(
     let context = context.map_err(|it| of_listener(&it))?;
     let invalid = context.certificate().and_then(|it| it.validity_problem(reactor.wall_clock_ms()));
     let is_between_nodes = config.node_listeners().iter().any(|name| name == listener);
-    invalid.filter(|_| is_between_nodes).map_or(Ok(()), |problem| Err(of_listener(&problem)))
+    invalid.filter(|_| is_between_nodes).map_or(Ok(context), |problem| Err(of_listener(&problem)))
+}
+
+/// Returns why nodes with the same settings would reject the one that advertises `host`.
+pub(super) fn objection(
+    context: &TlsContext,
+    config: &BrokerConfig,
+    listener: &str,
+    host: &str,
+    now_ms: i64,
+) -> Option<String> {
+    let subject = &context.certificate()?.subject;
+    let is_unmapped = context.authenticates_clients()
+        && !config.security_protocol(listener).has_sasl()
+        && context.user_of(subject).is_none();
+    let unmapped = || format!("no rule of ssl.principal.mapping.rules maps {subject:?}");
+    context.peer_objection(host, now_ms).or_else(|| is_unmapped.then(unmapped))
 }
 
 impl Keys {
@@ -133,12 +149,7 @@ impl Keys {
         now_ms: i64,
     ) -> Option<String> {
         let host = self.host.as_ref().filter(|_| self.is_between_nodes)?;
-        let subject = &context.certificate()?.subject;
-        let is_unmapped = context.authenticates_clients()
-            && !config.security_protocol(&self.listener).has_sasl()
-            && context.user_of(subject).is_none();
-        let unmapped = || format!("no rule of ssl.principal.mapping.rules maps {subject:?}");
-        context.peer_objection(host, now_ms).or_else(|| is_unmapped.then(unmapped))
+        objection(context, config, &self.listener, host, now_ms)
     }
 
     /// Loads renewed files for as long as the node runs.

@@ -79,7 +79,41 @@ pub fn check_security<'a>(
     })
 }
 
-fn dialed_listeners(config: &BrokerConfig) -> Vec<String> {
+/// Loads the keys of the HTTP services as a startup would, and discards them.
+pub(super) async fn check_https(
+    reactor: &Reactor,
+    config: &BrokerConfig,
+) -> Result<(), StartError> {
+    keys::check(reactor, config, TLS_LISTENER, true).await.map(drop)
+}
+
+/// Returns the dialer with which this node would reach others on `listener`. `host` is the one that
+/// it advertises there, if it serves that listener.
+///
+/// # Errors
+/// It cannot log in, or nodes with the same settings would reject its certificate.
+pub(super) async fn checked_dialer(
+    reactor: &Reactor,
+    config: &BrokerConfig,
+    listener: &str,
+    host: Option<&str>,
+) -> Result<Dialer, StartError> {
+    let of_listener = |problem: String| failed(format!("listener {listener}: {problem}"));
+    let mut context = None;
+    if config.security_protocol(listener).has_tls() {
+        let own = keys::check(reactor, config, listener, host.is_some()).await?;
+        let now_ms = reactor.wall_clock_ms();
+        if let Some(why) =
+            host.and_then(|host| keys::objection(&own, config, listener, host, now_ms))
+        {
+            return Err(of_listener(format!("the other nodes would reject this one: {why}")));
+        }
+        context = Some(own);
+    }
+    dialer(reactor, config, listener, context).await.map_err(of_listener)
+}
+
+pub(super) fn dialed_listeners(config: &BrokerConfig) -> Vec<String> {
     if config.quorum() == Quorum::Alone { Vec::new() } else { config.node_listeners() }
 }
 
@@ -98,13 +132,17 @@ pub(crate) async fn start_https(shard: &Rc<Shard>) -> Result<Task<()>, String> {
 
 /// Returns why this node cannot dial the listener, if it cannot.
 async fn add(shard: Rc<Shard>, listener: String, context: Option<TlsContext>) -> Option<String> {
-    let dialer = dialer(&shard, &listener, context.clone()).await;
+    let dialer = dialer(&shard.reactor, &shard.config, &listener, context.clone()).await;
     shard.transport.add(&listener, context, dialer.clone());
     dialer.err()
 }
 
-async fn dialer(shard: &Shard, listener: &str, tls: Option<TlsContext>) -> Result<Dialer, String> {
-    let config = &shard.config;
+async fn dialer(
+    reactor: &Reactor,
+    config: &BrokerConfig,
+    listener: &str,
+    tls: Option<TlsContext>,
+) -> Result<Dialer, String> {
     let dialer = tls.map(|context| Dialer::default().with_tls(context)).unwrap_or_default();
     if !config.security_protocol(listener).has_sasl() {
         return Ok(dialer);
@@ -114,5 +152,5 @@ async fn dialer(shard: &Shard, listener: &str, tls: Option<TlsContext>) -> Resul
     let failed =
         |cause: String| format!("cannot log in to other nodes ({key}={mechanism}): {cause}");
     let properties = client_properties(config, listener, mechanism).map_err(failed)?;
-    dialer.with_sasl(&shard.reactor, &properties).await.map_err(|error| failed(error.to_string()))
+    dialer.with_sasl(reactor, &properties).await.map_err(|error| failed(error.to_string()))
 }

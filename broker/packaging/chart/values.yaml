@@ -39,8 +39,11 @@ topics: {}
 # A SCRAM user's password is in the Secret of its secretKeyRef: by default the user's name, with the
 # key `password`.
 users: {}
-# Name prefixes. Topics and users that have one and are not listed above are deleted.
+# Name prefixes. Topics and users that have one, and were listed above but no longer are, are
+# deleted. A rollback deletes nothing.
 prune: []
+# Also delete those that were never listed, such as the topics that applications create.
+pruneUnmanaged: false
 
 rack:
   # Take broker.rack from a label of the pod's node. This adds a ClusterRole that may get nodes.
@@ -76,7 +79,7 @@ upgrade:
   # Refuse `helm upgrade` unless the new settings are valid, the cluster is healthy, and the brokers
   # that it removes are empty.
   check: true
-  # With OnDelete, a Job replaces the pods through `ringlane cluster restart`, dead ones first. With
+  # With OnDelete, a Job replaces the pods through `ringlane cluster restart`, sick ones first. With
   # RollingUpdate, and with one voter, the StatefulSet replaces them from the highest ordinal down.
   strategy: OnDelete
   # If false, that Job refuses to stop a broker that a partition needs, such as its only replica.
@@ -118,6 +121,9 @@ tolerations: []
 priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
+# For the pods of the Jobs, for example to turn a service mesh's sidecar off.
+jobPodLabels: {}
+jobPodAnnotations: {}
 serviceAccountAnnotations: {}
 clusterDomain: cluster.local
 

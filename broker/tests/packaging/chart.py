@@ -41,9 +41,8 @@ class Release:
 
     def roll(self, uids, **variables):
         """Runs the roll's Job, restarts the pods that it deletes, and returns their numbers and its exit code."""
-        selector = f"app.kubernetes.io/component=roll,app.kubernetes.io/instance={self.name}"
-        jobs = json.loads(run("kubectl", "get", "jobs", "-l", selector, "-o", "json"))["items"]
-        (spec,) = [it["spec"]["template"]["spec"] for it in jobs if "deletionTimestamp" not in it["metadata"]]
+        current = get("statefulset", self.name)["metadata"]["annotations"]["ringlane/roll"]
+        spec = get("job", current)["spec"]["template"]["spec"]
         job, order = Pod("roll"), []
         command = job.prepare(spec)
         job.variables |= variables
@@ -153,6 +152,23 @@ def roll_without_the_cluster(release):
     until(release.status)
 
 
+def interrupted_roll(release):
+    """All pods are current, but a broker is in maintenance, and a Job of other values is left."""
+    uids = [pod.report(True) for pod in release.pods]
+    assert release.roll(uids) == ([2, 1], 0)
+    release.pods[0].ringlane("cluster", "maintenance", 2)
+    job = get("job", get("statefulset", release.name)["metadata"]["annotations"]["ringlane/roll"])
+    containers = [{"name": "roll", "image": "none"}]
+    template = {"spec": {"restartPolicy": "Never", "containers": containers}}
+    metadata = {"name": "earlier", "labels": job["metadata"]["labels"]}
+    create("Job", metadata, apiVersion="batch/v1", spec={"template": template})
+    create("Job", {"name": "foreign"}, apiVersion="batch/v1", spec={"template": template})
+    assert release.roll(uids) == ([], 0)
+    assert release.status()["in_maintenance"] == []
+    jobs = run("kubectl", "get", "jobs", "-o", "name")
+    assert "earlier" not in jobs and "foreign" in jobs and job["metadata"]["name"] in jobs, jobs
+
+
 def invalid_settings(release):
     for values, error in {r"config.log\.retention\.hours=72h": "72h", r"config.num\.partition=3": "num.partition"}.items():
         release.apply(values)
@@ -168,14 +184,25 @@ def topics_and_users(release):
     topics = {"shop.orders": {"partitions": 2, "config": {"retention.bytes": 10**12}}}
     values = {"topics": topics, "users": {"billing": user}, "prune": ["shop.", "admin", "node"]}
     ringlane = release.pods[0].ringlane
-    ringlane("topic", "create", "shop.old")
-    release.apply("", "-f", write(WORK / "declared.json", json.dumps(values)))
-    job, hook = release.hook("apply")
-    job.run(*hook)
-    assert "the cluster matches the files" in job.run(*hook)
-    exported = {it["metadata"]["name"]: it["spec"] for it in json.loads(ringlane("export", "--json"))["items"]}
-    assert sorted(exported) == ["admin", "billing", "node", "orders", "shop.orders"], exported
+
+    def declare(hook_name, **more):
+        release.apply("", "-f", write(WORK / "declared.json", json.dumps(values | more)))
+        job, hook = release.hook(hook_name)
+        job.run(*hook)
+        items = json.loads(ringlane("export", "--json"))["items"]
+        return {item["metadata"]["name"]: item["spec"] for item in items}
+
+    ringlane("topic", "create", "shop.own")
+    assert "shop.old" in declare("apply", topics=topics | {"shop.old": {}})
+    exported = declare("apply")
+    assert sorted(exported) == ["admin", "billing", "node", "orders", "shop.orders", "shop.own"]
     assert str(exported["shop.orders"]["config"]["retention.bytes"]) == str(10**12)
+    larger = topics["shop.orders"] | {"partitions": 3}
+    grown = declare("apply", topics={"shop.orders": larger, "shop.new": {}})
+    assert declare("rollback") == grown
+    topics["shop.orders"]["partitions"] = 3
+    assert declare("apply") == grown, "what a rollback has spared is no longer managed"
+    assert not {"shop.own", "shop.new"} & declare("apply", pruneUnmanaged=True).keys()
 
 
 def iceberg_workers(release):
@@ -261,6 +288,9 @@ def rendering():
     objects = render(f"{rule}[0].topologyKey=row,prometheusRule.enabled=true")
     (rules,) = objects["StatefulSet"]["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"].values()
     assert [it["topologyKey"] for it in rules] == ["row", "kubernetes.io/hostname"]
+    job = render("jobPodLabels.mesh=none,jobPodAnnotations.inject=never")["Job"]
+    pod = job["spec"]["template"]["metadata"]
+    assert pod["labels"]["mesh"] == "none" and pod["annotations"] == {"inject": "never"}
     assert objects["PrometheusRule"]["spec"] == yaml.safe_load((PACKAGING / "../monitoring/alerts.yml").read_text())
 
 
@@ -286,6 +316,7 @@ def checks():
     check("racks and external access", from_outside, release)
     check("a rolling upgrade to a new chart version takes the dead pod first", upgrade, release)
     check("a roll that cannot ask the cluster", roll_without_the_cluster, release)
+    check("a roll ends a maintenance, and removes earlier Jobs", interrupted_roll, release)
     check("the hook refuses invalid settings", invalid_settings, release)
     check("topics and users from values", topics_and_users, release)
     check("a worker for Iceberg tables logs in", iceberg_workers, release)

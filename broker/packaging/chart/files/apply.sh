@@ -3,6 +3,11 @@
 # have all its replicas only once every broker has registered.
 set -euo pipefail
 
+if [[ ${1:-} == --rollback && $(ringlane apply --help) != *--rollback* ]]; then
+  echo "this image cannot roll topics and users back without deleting, so they stay as they are"
+  exit
+fi
+
 count_brokers() { ringlane cluster status --json --timeout 5 | grep -c '"leaders":'; }
 
 while ((SECONDS < 240 && $(count_brokers || true) < REPLICAS)); do

@@ -20,10 +20,11 @@ if ! is_running && ! has_secrets; then
   echo "no broker runs, and the Secrets do not exist yet: nothing to check"
   exit
 fi
-# An older image cannot check settings.
-if [[ $(ringlane start --help) == *--check* ]]; then
-  POD_NAME=$STATEFUL_SET-0 bash /etc/ringlane/start.sh --check
-fi
+# This pod has no volumes. An older image checks only the settings anyway, or nothing.
+case $(ringlane start --help) in
+*--settings-only*) POD_NAME=$STATEFUL_SET-0 bash /etc/ringlane/start.sh --check --settings-only ;;
+*--check*) POD_NAME=$STATEFUL_SET-0 bash /etc/ringlane/start.sh --check ;;
+esac
 if ! is_running; then
   echo "no broker runs, so the upgrade can interrupt nothing"
   exit

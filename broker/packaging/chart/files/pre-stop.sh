@@ -14,9 +14,17 @@ is_vote_needed() {
   (($? == 1))
 }
 
+# Succeeds if waiting cannot help: the fault is this broker's own, and nothing else needs it.
+is_own_fault() {
+  (($(ringlane cluster status --json --timeout 5 | grep -c '"leaders":') == 1)) ||
+    ringlane cluster restart --dry-run --dead-first --allow-outage --nodes "$id" \
+      --timeout 5 &>/dev/null
+}
+
 while ((SECONDS < $1)); do
   if probe ready && probe health; then
     ringlane cluster status --check --timeout 5 && exit 0
+    is_own_fault && exit 0
   else
     # A broker that is not ready or not healthy protects no partition by staying, but it may vote.
     is_vote_needed || exit 0

@@ -18,12 +18,22 @@ eventually() {
   done
 }
 
-# Sets `revision`, once the controller has seen the latest template.
+# Sets `revision` and `current_job`, once the controller has seen the latest template.
 read_revision() {
   local set
   set=$(api GET "/apis/apps/v1/namespaces/$NAMESPACE/statefulsets/$STATEFUL_SET") &&
     [[ $(field generation "$set") == "$(field observedGeneration "$set")" ]] &&
-    revision=$(field updateRevision "$set")
+    revision=$(field updateRevision "$set") &&
+    current_job=$(field ringlane/roll "$set")
+}
+
+# A rendered chart names its Job after its values. A finished Job that stayed would keep the same
+# values from being rolled out again. This also ends an earlier roll, or this one if it is outdated.
+delete_other_jobs() {
+  local own="app.kubernetes.io/instance%3D$RELEASE,app.kubernetes.io/component%3Droll"
+  api DELETE "/apis/batch/v1/namespaces/$NAMESPACE/jobs" \
+    "labelSelector=$own&fieldSelector=metadata.name!%3D$current_job&propagationPolicy=Background" \
+    >/dev/null
 }
 
 # Sets `pod`. It fails between the deletion of a pod and its replacement.
@@ -32,6 +42,14 @@ read_pod() { pod=$(api GET "$pods-$1"); }
 is_current() { [[ $(field controller-revision-hash "$pod") == "$revision" ]]; }
 
 is_ready() { tr '{' '\n' <<<"$pod" | grep '"type":"Ready"' | grep '"status":"True"' >/dev/null; }
+
+is_pod_ready() { read_pod "$1" 2>/dev/null && is_ready; }
+
+read_status() { status=$(ringlane cluster status --json | tr -d ' \n'); }
+
+in_maintenance() {
+  [[ ! $status =~ \"in_maintenance\":\[([0-9,]+) ]] || echo "${BASH_REMATCH[1]//,/ }"
+}
 
 is_replaced() { read_pod "$1" 2>/dev/null && [[ $(field uid "$pod") != "$2" ]]; }
 
@@ -47,39 +65,64 @@ if [[ ${1:-} == replace ]]; then
   exit
 fi
 
-eventually "the StatefulSet has a revision" read_revision
-outdated=() unready=()
-for ((id = REPLICAS - 1; id >= 0; id--)); do
-  eventually "pod $id exists" read_pod "$id"
-  ! is_current || continue
-  outdated+=("$id")
-  is_ready || unready+=("$id")
-done
-if ((${#outdated[@]} == 0)); then
-  echo "all pods are up to date"
-  exit
-fi
-
-# `cluster restart` needs a controller, and knows only registered brokers.
-status=$(ringlane cluster status --json | tr -d ' \n') || status=
-registered=$(tr '{' '\n' <<<"$status" | grep '"leaders":') || true
-[[ $(field active "$status") == [0-9]* ]] || registered=
-nodes=()
-for id in "${outdated[@]}"; do
-  if [[ " ${unready[*]} " == *" $id "* && ! $registered =~ \"id\":${id}[,\}] ]]; then
-    replace "$id"
-  else
-    nodes+=("$id")
-  fi
-done
-((${#nodes[@]} > 0)) || exit 0
-
-# An attempt that was interrupted may have left a broker in maintenance.
-if [[ $status =~ \"in_maintenance\":\[([0-9,]+) ]]; then
-  for id in ${BASH_REMATCH[1]//,/ }; do
-    [[ " ${nodes[*]} " == *" $id "* ]] || nodes+=("$id")
+# Sorts the pods into `current` and `outdated`. `unready` has those of the latter.
+survey() {
+  eventually "the StatefulSet has a revision" read_revision
+  delete_other_jobs
+  current=() outdated=() unready=()
+  for ((id = REPLICAS - 1; id >= 0; id--)); do
+    eventually "pod $id exists" read_pod "$id"
+    if is_current; then
+      current+=("$id")
+    else
+      outdated+=("$id")
+      is_ready || unready+=("$id")
+    fi
   done
-fi
-IFS=,
-exec ringlane cluster restart --dead-first --nodes "${nodes[*]}" "$@" \
-  --command "bash /etc/ringlane/roll.sh replace \$RINGLANE_NODE_ID"
+}
+
+roll() {
+  # `cluster restart` needs a controller, and knows only registered brokers.
+  read_status || status=
+  registered=$(tr '{' '\n' <<<"$status" | grep '"leaders":') || true
+  [[ $(field active "$status") == [0-9]* ]] || registered=
+  nodes=()
+  for id in "${outdated[@]}"; do
+    if [[ " ${unready[*]} " == *" $id "* && ! $registered =~ \"id\":${id}[,\}] ]]; then
+      replace "$id"
+    else
+      nodes+=("$id")
+    fi
+  done
+  ((${#nodes[@]} == ${#outdated[@]})) || return 0
+  # The first to restart may be in maintenance, and no other. One that is down cannot lead yet.
+  local first=
+  for id in $(in_maintenance); do
+    if [[ -z $first && " ${nodes[*]} " == *" $id "* ]]; then
+      first=$id
+    else
+      ringlane cluster maintenance "$id" --end || true
+    fi
+  done
+  ringlane cluster restart --dead-first --nodes "$(IFS=, && echo "${nodes[*]}")" "$@" \
+    --command "bash /etc/ringlane/roll.sh replace \$RINGLANE_NODE_ID"
+}
+
+# An attempt that was interrupted may have left a new pod starting, and its broker in maintenance.
+# The template may also change meanwhile.
+while :; do
+  survey
+  # A new pod may need an outdated one that is down.
+  if ((${#unready[@]} == 0)); then
+    for id in "${current[@]}"; do
+      eventually "pod $id is ready" is_pod_ready "$id"
+    done
+  fi
+  ((${#outdated[@]} > 0)) || break
+  roll "$@"
+done
+eventually "the cluster responds" read_status
+for id in $(in_maintenance); do
+  eventually "broker $id has left its maintenance" ringlane cluster maintenance "$id" --end
+done
+echo "all pods are up to date"

@@ -134,3 +134,20 @@ env:
   - {name: REPLICAS, value: {{ quote $root.Values.replicas }}}
   {{- include "ringlane.profileEnv" $root | nindent 2 }}
 {{- end }}
+
+{{/* Takes the root and a Job's name. Not the brokers' labels, which the Services select. */}}
+{{- define "ringlane.jobPodMetadata" -}}
+{{- $values := (first .).Values -}}
+{{- $own := dict "app.kubernetes.io/name" (print "ringlane-" (last .)) -}}
+labels: {{ merge $own ($values.jobPodLabels | default dict) | toJson }}
+{{- with $values.jobPodAnnotations }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* A Job cannot change, so each revision has another name. Argo CD always renders revision 1. */}}
+{{- define "ringlane.rollSuffix" -}}
+{{- $files := include "ringlane.jobFiles" . -}}
+{{- $inputs := list .Release.Revision .Chart.Version .Chart.AppVersion .Values $files -}}
+-roll-{{ $inputs | toJson | sha256sum | trunc 8 }}
+{{- end }}

@@ -5,24 +5,32 @@
     {{- $secrets = dig "authentication" "password" "valueFrom" "secretKeyRef" "name" $name $user | append $secrets }}
   {{- end }}
 {{- end }}
-{{- $secrets = uniq $secrets -}}
+{{- $secrets = uniq $secrets }}
+{{- /* Helm runs the hooks of the revision that it returns to, so a rollback needs its own. */}}
+{{- range $job, $hooks := dict "apply" "post-install,post-upgrade" "rollback" "post-rollback" }}
+{{- with $ }}
+---
 apiVersion: batch/v1
 kind: Job
-metadata: {{- include "ringlane.metadata" (list . "-apply") | nindent 2 }}
+metadata: {{- include "ringlane.metadata" (list . (print "-" $job)) | nindent 2 }}
   annotations:
-    helm.sh/hook: post-install,post-upgrade,post-rollback
+    helm.sh/hook: {{ $hooks }}
     helm.sh/hook-delete-policy: before-hook-creation
 spec:
   backoffLimit: 3
   template:
-    metadata:
-      labels: {app.kubernetes.io/name: ringlane-apply}
+    metadata: {{- include "ringlane.jobPodMetadata" (list . "apply") | nindent 6 }}
     spec:
       {{- include "ringlane.pod" . | nindent 6 }}
       restartPolicy: Never
       containers:
         - {{ include "ringlane.jobContainer" (list . "apply") | indent 10 | trim }}
-          args: [{{ range .Values.prune }}{{ print "--prune=" . | quote }},{{ end }}]
+          {{- $args := eq $job "rollback" | ternary (list "--rollback") list }}
+          {{- range .Values.prune }}{{ $args = print "--prune=" . | append $args }}{{ end }}
+          {{- if and .Values.prune .Values.pruneUnmanaged }}
+          {{- $args = append $args "--prune-unmanaged" }}
+          {{- end }}
+          args: {{ toJson $args }}
           volumeMounts:
             {{- include "ringlane.mounts" . | nindent 12 }}
             {{- range $index, $secret := $secrets }}
@@ -35,4 +43,6 @@ spec:
         - name: password-{{ $index }}
           secret: {secretName: {{ quote $secret }}, defaultMode: 0440, optional: true}
         {{- end }}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -9,6 +9,7 @@ kind: Role
 metadata: {{- include "ringlane.metadata" (list . "-roll") | nindent 2 }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}], verbs: [get]}
+  - {apiGroups: [batch], resources: [jobs], verbs: [deletecollection]}
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, delete]
@@ -24,26 +25,28 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-rol
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}-roll, namespace: {{ quote .Release.Namespace }}}
 ---
-{{- /* Not a hook, so that it also runs with --no-hooks, and outlasts Helm's timeout. A Job cannot
-change, so each revision has another name. Argo CD always renders revision 1. */}}
+{{- /* Not a hook, so that it also runs with --no-hooks, and outlasts Helm's timeout. */}}
 {{- $files := include "ringlane.jobFiles" . }}
-{{- $revision := list .Release.Revision .Chart.Version .Chart.AppVersion .Values $files | toJson | sha256sum }}
 apiVersion: batch/v1
 kind: Job
-metadata: {{- include "ringlane.metadata" (list . (print "-roll-" (trunc 8 $revision))) | nindent 2 }}
+metadata: {{- include "ringlane.metadata" (list . (include "ringlane.rollSuffix" .)) | nindent 2 }}
     app.kubernetes.io/component: roll
+  # Each sync runs it again, also after it has failed.
+  annotations: {argocd.argoproj.io/sync-options: "Force=true,Replace=true"}
 spec:
   backoffLimit: 6
   template:
-    metadata:
-      labels: {app.kubernetes.io/name: ringlane-roll}
+    metadata: {{- include "ringlane.jobPodMetadata" (list . "roll") | nindent 6 }}
     spec:
       {{- include "ringlane.pod" . | nindent 6 }}
       serviceAccountName: {{ $name }}-roll
       restartPolicy: Never
+      # The script ignores SIGTERM as process 1, and must not go on beside the next roll.
+      terminationGracePeriodSeconds: 1
       containers:
         - {{ include "ringlane.jobContainer" (list . "roll") | indent 10 | trim }}
             - {name: NAMESPACE, value: {{ quote .Release.Namespace }}}
+            - {name: RELEASE, value: {{ quote .Release.Name }}}
           args: [{{ if dig "allowOutage" true .Values.upgrade }}--allow-outage{{ end }}]
           volumeMounts:
             - {name: api, mountPath: /run/api, readOnly: true}

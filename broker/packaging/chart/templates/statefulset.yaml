@@ -4,6 +4,7 @@ kind: StatefulSet
 metadata: {{- include "ringlane.metadata" (list . "") | nindent 2 }}
   annotations:
     ringlane/fixed: {{ include "ringlane.fixed" . | quote }}
+    ringlane/roll: {{ include "ringlane.name" . }}{{ include "ringlane.rollSuffix" . }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "ringlane.name" . }}-pods

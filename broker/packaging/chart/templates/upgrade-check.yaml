@@ -19,9 +19,7 @@ metadata: {{- include "ringlane.metadata" (list . "-check") | nindent 2 }}
 spec:
   backoffLimit: 2
   template:
-    metadata:
-      # Not the brokers' labels, which the Services and the disruption budget select.
-      labels: {app.kubernetes.io/name: ringlane-check}
+    metadata: {{- include "ringlane.jobPodMetadata" (list . "check") | nindent 6 }}
     spec:
       {{- include "ringlane.pod" . | nindent 6 }}
       restartPolicy: Never

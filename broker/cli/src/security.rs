@@ -22,6 +22,10 @@ use certificates::Authority;
 use nodes::{Address, Node};
 use settings::Cluster;
 
+/// Where the packages' systemd unit reads its settings, and where it may write data.
+const PACKAGED_DIR: &str = "/etc/ringlane";
+const PACKAGED_DATA_DIR: &str = "/var/lib/ringlane/data";
+
 /// Set up TLS, SASL and ACLs.
 #[derive(Args)]
 pub struct Security {
@@ -44,7 +48,7 @@ enum Command {
   ringlane security init
   ringlane security init --nodes localhost,localhost,localhost --out three
   ringlane security init --nodes 10.0.0.1,10.0.0.2,10.0.0.3 \\
-    --install-dir /etc/ringlane --data-dir /var/lib/ringlane")]
+    --install-dir /etc/ringlane --data-dir /var/lib/ringlane/data")]
 struct Init {
     /// The directory to write. It must be new or empty.
     #[arg(long, value_name = "DIR", default_value = "ringlane-security")]
@@ -63,7 +67,8 @@ struct Init {
     /// The directory into which you will copy node-N on each host [default: --out]
     #[arg(long, value_name = "DIR")]
     install_dir: Option<PathBuf>,
-    /// Each node stores its data in DIR/node-N [default: node-N/data beside its settings]
+    /// Each node stores its data in DIR/node-N [default: node-N/data beside its settings, or
+    /// /var/lib/ringlane/data with --install-dir /etc/ringlane]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// Print the paths and addresses as JSON.
@@ -83,7 +88,7 @@ impl Security {
 impl Init {
     fn run(self) -> Result<(), Failure> {
         let (now, password) = time_and_password()?;
-        let cluster = Cluster {
+        let mut cluster = Cluster {
             nodes: nodes::assign(&self.nodes).map_err(Failure::Usage)?,
             out: absolute(&self.out)?,
             install_dir: absolute(self.install_dir.as_ref().unwrap_or(&self.out))?,
@@ -91,6 +96,9 @@ impl Init {
             admin: self.admin,
             password,
         };
+        if is_packaged(&cluster) {
+            cluster.data_dir.get_or_insert_with(|| PACKAGED_DATA_DIR.to_owned());
+        }
         let files = files(&cluster, now, self.days)
             .map_err(|error| format!("cannot create the certificates: {error}"))?;
         let out = &cluster.out;
@@ -183,12 +191,30 @@ fn as_json(cluster: &Cluster) -> serde_json::Value {
     })
 }
 
+/// Returns whether the nodes are to run in the packages' systemd unit, which starts one on a host.
+fn is_packaged(cluster: &Cluster) -> bool {
+    cluster.install_dir == PACKAGED_DIR && cluster.nodes.iter().all(|node| node.index_on_host == 0)
+}
+
 fn guide(cluster: &Cluster) -> String {
     let Cluster { out, admin, install_dir, .. } = cluster;
     let start = |node: &Node| {
         let home = cluster.home(node);
         format!("  ringlane start --config '{home}/server.properties'    # on {}\n", node.host)
     };
+    let start_packaged = |node: &Node| {
+        format!(
+            "  # on {host}, as root
+  chown -R ringlane: {home}
+  ln -sf {home}/server.properties {PACKAGED_DIR}/server.properties
+  ringlane start --config {PACKAGED_DIR}/server.properties --check
+  systemctl enable ringlane; systemctl restart --no-block ringlane
+",
+            host = node.host,
+            home = cluster.home(node)
+        )
+    };
+    let start = |node| if is_packaged(cluster) { start_packaged(node) } else { start(node) };
     let first_step = if out == install_dir && cluster.nodes.iter().all(Node::is_loopback) {
         "Start each node".to_owned()
     } else {

@@ -69,6 +69,7 @@ fn a_check_fails_where_the_node_would_not_start_or_join() {
         (&second, "--set=ringlane.cluster.id=other", "could not join"),
         (&second, &other_voter, "not node 7"),
         (&second, &file, "is no directory"),
+        (&second, "--set=log.dirs=/proc/data", "is no directory"),
         (&second, &file.replace("/meta.properties", ""), "belongs to node.id 1"),
         (&second, "--set=listeners=PLAINTEXT://192.0.2.1:9092", "no address of this host"),
     ] {

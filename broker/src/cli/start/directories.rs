@@ -28,7 +28,9 @@ pub(super) fn are_in_use(config: &BrokerConfig) -> bool {
 pub(super) fn check(config: &BrokerConfig, account: &Account) -> Result<(), Failure> {
     for directory in all(config) {
         let shown = directory.display();
-        if directory.exists() && !directory.is_dir() {
+        // Root seems to have write access there, but nobody can create a directory.
+        let is_virtual = ["/proc", "/sys"].iter().any(|root| directory.starts_with(root));
+        if (directory.exists() || is_virtual) && !directory.is_dir() {
             return Err(format!("{shown} is no directory: correct log.dirs").into());
         }
         let unusable = |(path, error): (PathBuf, io::Error)| {

@@ -1,9 +1,9 @@
 //! What differs between the topics of two images. A broker works it out once, and its shards then
 //! visit only those partitions.
 
-use std::cmp::Ordering;
 use std::sync::Arc;
 
+use imbl::ordmap::DiffItem;
 use ringlane_batch::{PartitionIndex, TopicId};
 
 use crate::image::{ClusterImage, Partition, Topic};
@@ -23,29 +23,23 @@ pub struct TopicDelta {
 }
 
 impl TopicDelta {
-    /// Returns the topics that `before` and `image` do not share, in order of name. The images need
+    /// Returns the topics in which `before` and `image` differ, in order of name. The images need
     /// not be consecutive. A name that was reused appears as a deletion and then as a creation.
     pub fn between(before: &ClusterImage, image: &ClusterImage) -> Vec<Self> {
         let mut all = Vec::new();
-        if Arc::ptr_eq(&before.topics, &image.topics) {
-            return all;
-        }
-        let (mut olds, mut news) = (before.topics().peekable(), image.topics().peekable());
-        loop {
-            let order = match (olds.peek(), news.peek()) {
-                (None, None) => return all,
-                (Some(old), Some(new)) if Arc::ptr_eq(old, new) => {
-                    _ = (olds.next(), news.next());
-                    continue;
+        for item in before.topics.by_name.diff(&image.topics.by_name) {
+            match item {
+                DiffItem::Add(_, new) => all.push(Self::of(None, Some(new))),
+                DiffItem::Remove(_, old) => all.push(Self::of(Some(old), None)),
+                DiffItem::Update { old: (_, old), new: (_, new) } if old.id == new.id => {
+                    all.push(Self::of(Some(old), Some(new)));
                 }
-                (Some(old), Some(new)) if old.id == new.id => Ordering::Equal,
-                (Some(old), Some(new)) => old.name.cmp(&new.name).then(Ordering::Less),
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-            };
-            let (old, new) = (olds.next_if(|_| order.is_le()), news.next_if(|_| order.is_ge()));
-            all.push(Self::of(old, new));
+                DiffItem::Update { old: (_, old), new: (_, new) } => {
+                    all.extend([Self::of(Some(old), None), Self::of(None, Some(new))]);
+                }
+            }
         }
+        all
     }
 
     fn of(old: Option<&Arc<Topic>>, new: Option<&Arc<Topic>>) -> Self {
@@ -71,6 +65,8 @@ impl TopicDelta {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use ringlane_batch::LeaderEpoch;
 
     use super::*;
@@ -122,5 +118,30 @@ mod tests {
             Vec::from_iter(TopicDelta::between(&before, &image).iter().map(summary)),
             expected
         );
+    }
+
+    #[test]
+    fn a_delta_between_large_images_is_what_a_comparison_of_all_topics_finds() {
+        let mut rng = ringlane_reactor::Rng::new(1);
+        let mut images = vec![ClusterImage::default()];
+        for _ in 0..40 {
+            let mut image = images.last().unwrap().clone();
+            for _ in 0..1 << rng.below(11) {
+                let number = rng.below(3000);
+                let id = TopicId(u128::from(number).to_be_bytes());
+                match image.topic_mut(id) {
+                    Some(known) if rng.one_in(2) => known.partitions[0].partition_epoch += 1,
+                    Some(_) => _ = image.remove_topic(id),
+                    None => image.put_topic(Topic { id, ..topic(0, &number.to_string(), 1) }),
+                }
+            }
+            for before in images.iter().rev().take(3) {
+                let all = before.topics().chain(image.topics()).map(|topic| topic.id);
+                let differ = all.filter(|id| before.topic_by_id(*id) != image.topic_by_id(*id));
+                let found = TopicDelta::between(before, &image).into_iter().map(|delta| delta.id);
+                assert_eq!(BTreeSet::from_iter(found), BTreeSet::from_iter(differ));
+            }
+            images.push(image);
+        }
     }
 }

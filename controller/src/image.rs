@@ -1,5 +1,7 @@
 //! The cluster image: everything the controller decides, immutable and numbered by the Raft index it reflects. Shards read
-//! it through an `Arc`; a change copies the spine and shares every topic that it does not touch.
+//! it through an `Arc`; a change shares every topic that it does not touch.
+
+mod topics;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +13,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use crate::features::MetadataLevel;
 use crate::metadata::{LeaderEpochRecord, TopicIdRecord};
 use crate::record::{RecordKind, RecordTable, RecordValue, Records};
-use crate::topic_name;
+use topics::Topics;
 
 /// A broker's number (`node.id`), not negative.
 #[derive(
@@ -169,28 +171,21 @@ impl Topic {
     }
 }
 
-/// The topics, found by name, by id, and by the name that collides with theirs.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Topics {
-    by_name: BTreeMap<Arc<str>, Arc<Topic>>,
-    /// Images share these two until a topic is created or deleted.
-    name_by_id: Arc<BTreeMap<TopicId, Arc<str>>>,
-    name_by_unified: Arc<BTreeMap<Arc<str>, Arc<str>>>,
-}
-
 /// The state of the cluster at one Raft index.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ClusterImage {
     pub(crate) version: u64,
     pub(crate) cluster_id: String,
     pub(crate) brokers: BTreeMap<BrokerId, Arc<Broker>>,
-    pub(crate) topics: Arc<Topics>,
+    pub(crate) topics: Topics,
     /// By broker; `None` holds the cluster-wide defaults.
     pub(crate) broker_configs: BTreeMap<Option<BrokerId>, BTreeMap<String, String>>,
     pub(crate) next_producer_id: i64,
     /// The finalized level of each feature (KIP-584).
     pub(crate) features: BTreeMap<String, i16>,
     pub(crate) records: Records,
+    /// Only in [`Self::for_elections`]: by setting, one broker for each value that it has.
+    pub(crate) distinct_brokers: BTreeMap<String, Vec<Arc<Broker>>>,
 }
 
 static NO_CONFIGS: BTreeMap<String, String> = BTreeMap::new();
@@ -233,7 +228,7 @@ impl ClusterImage {
 
     /// The topic of that id.
     pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
-        self.topics.by_name.get(self.topics.name_by_id.get(&id)?)
+        self.topics.by_name.get(&**self.topics.name_by_id.get(&id)?)
     }
 
     /// A partition of a topic.
@@ -281,7 +276,10 @@ impl ClusterImage {
     fn values<'a>(&'a self, topic: &'a Topic, key: &'a str) -> impl Iterator<Item = &'a str> {
         let of_topic = topic.configs.get(key);
         let is_v2 = self.metadata_level() >= MetadataLevel::V2;
-        let brokers = self.brokers.values().take_while(move |_| of_topic.is_none());
+        let distinct = self.distinct_brokers.get(key);
+        let all = self.brokers.values().take_while(move |_| distinct.is_none());
+        let brokers = distinct.into_iter().flatten().chain(all);
+        let brokers = brokers.take_while(move |_| of_topic.is_none());
         let of_brokers = brokers.filter_map(move |broker| self.value_on(broker, key, is_v2));
         let values = of_topic.into_iter().chain(of_brokers);
         values.map(move |value| if is_v2 { value.trim() } else { value.as_str() })
@@ -369,62 +367,29 @@ impl ClusterImage {
             version: self.version,
             cluster_id: self.cluster_id.clone(),
             brokers: self.brokers.clone(),
-            topics: Arc::default(),
+            topics: Topics::default(),
             broker_configs: self.broker_configs.clone(),
             next_producer_id: self.next_producer_id,
             features: self.features.clone(),
             records: self.records.clone(),
+            distinct_brokers: BTreeMap::new(),
         }
+    }
+
+    /// Like [`Self::without_topics`], for elections in all partitions. Each of them reads settings
+    /// of every broker, and brokers mostly agree, so it notes their distinct values once.
+    pub(crate) fn for_elections<'a>(&self, keys: impl Iterator<Item = &'a str>) -> Self {
+        let is_v2 = self.metadata_level() >= MetadataLevel::V2;
+        let with_brokers = |key: &str| {
+            let by_value = self.brokers().map(|broker| (self.value_on(broker, key, is_v2), broker));
+            let distinct = BTreeMap::from_iter(by_value).into_values().cloned().collect();
+            (key.to_owned(), distinct)
+        };
+        Self { distinct_brokers: keys.map(with_brokers).collect(), ..self.without_topics() }
     }
 
     /// The first producer id that no block has given out.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
-    }
-
-    /// The existing topic whose metric names would collide with those of `name`, if another has that spelling.
-    pub(crate) fn colliding_topic(&self, name: &str) -> Option<&str> {
-        self.topics.name_by_unified.get(&*topic_name::unify(name)).map(|found| &**found)
-    }
-
-    /// Adds a topic or replaces the one of that id.
-    pub(crate) fn put_topic(&mut self, topic: Topic) {
-        let topics = Arc::make_mut(&mut self.topics);
-        assert!(!topic.partitions.is_empty(), "topic {} has partitions", topic.name);
-        let name: Arc<str> = topic.name.as_str().into();
-        if let Some(before) = topics.name_by_id.get(&topic.id) {
-            assert_eq!(*before, name, "a topic keeps its name");
-        } else {
-            Arc::make_mut(&mut topics.name_by_id).insert(topic.id, name.clone());
-            if topic_name::has_collision_chars(&name) {
-                let unified = topic_name::unify(&name).into();
-                Arc::make_mut(&mut topics.name_by_unified).insert(unified, name.clone());
-            }
-        }
-        topics.by_name.insert(name, Arc::new(topic));
-        assert_eq!(topics.by_name.len(), topics.name_by_id.len(), "one id for each name");
-    }
-
-    /// Returns a topic for a change in place, which must leave its name and id alone. Only the
-    /// first call copies what an earlier image shares, so n changes cost O(n).
-    pub(crate) fn topic_mut(&mut self, id: TopicId) -> Option<&mut Topic> {
-        let topics = Arc::make_mut(&mut self.topics);
-        topics.by_name.get_mut(topics.name_by_id.get(&id)?).map(Arc::make_mut)
-    }
-
-    /// Removes the topic of that id.
-    pub(crate) fn remove_topic(&mut self, id: TopicId) -> Option<Arc<Topic>> {
-        let topics = Arc::make_mut(&mut self.topics);
-        let name = Arc::make_mut(&mut topics.name_by_id).remove(&id)?;
-        Arc::make_mut(&mut topics.name_by_unified).remove(&*topic_name::unify(&name));
-        let topic = topics.by_name.remove(&name);
-        assert_eq!(topics.by_name.len(), topics.name_by_id.len(), "one id for each name");
-        topic
-    }
-
-    /// Gives every topic to `change`, in order of name, which answers the topic's new state where there is one.
-    pub(crate) fn change_topics(&mut self, mut change: impl FnMut(&Topic) -> Option<Topic>) {
-        let changed: Vec<Topic> = self.topics().filter_map(|topic| change(topic)).collect();
-        changed.into_iter().for_each(|topic| self.put_topic(topic));
     }
 }

@@ -21,12 +21,11 @@ impl CoreLoads {
         let idle = |cores: u16| vec![0; usize::from(cores)];
         let mut loads: BTreeMap<_, _> =
             image.brokers().map(|broker| (broker.id, idle(broker.core_count))).collect();
-        for partition in image.topics().flat_map(|topic| &topic.partitions) {
-            for replica in &partition.replicas {
-                let core = usize::from(replica.core.0);
-                let load = loads.get_mut(&replica.broker).and_then(|cores| cores.get_mut(core));
-                *load.expect("a replica is placed on a core of a registered broker") += 1;
-            }
+        debug_assert!(image.has_true_counts());
+        for (replica, count) in image.core_counts() {
+            let core = usize::from(replica.core.0);
+            let load = loads.get_mut(&replica.broker).and_then(|cores| cores.get_mut(core));
+            *load.expect("a replica is placed on a core of a registered broker") = count.replicas;
         }
         Self(loads)
     }

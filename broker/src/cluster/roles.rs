@@ -62,11 +62,12 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>, deltas: &
 /// An open partition with its topic in the new image.
 type Open<'a> = (&'a Arc<Topic>, Rc<Partition>);
 
+/// Returns them in order of name and index, as deltas have them.
 fn all_open<'a>(shard: &Shard, image: &'a ClusterImage) -> Vec<Open<'a>> {
-    let of_topic = |topic: &'a Arc<Topic>| {
-        shard.partitions.of_topic(topic.id).into_iter().map(move |partition| (topic, partition))
-    };
-    image.topics().flat_map(of_topic).collect()
+    let with_topic = |open: Rc<Partition>| Some((image.topic_by_id(open.key.0)?, open));
+    let mut all: Vec<_> = shard.partitions.all().into_iter().filter_map(with_topic).collect();
+    all.sort_by_key(|&(topic, _)| &topic.name);
+    all
 }
 
 /// Returns the open partitions whose state or settings have changed.

@@ -5,6 +5,9 @@
 //! process, so the process has ended. A firewall or a broken network on one side could look the same:
 //! the broker is fenced early only if a third one is refused, too. Everything else takes the session
 //! timeout. To fence a live broker is safe, as epochs protect the data.
+//!
+//! Only the brokers that follow it in order of `node.id` report an exit, and they ask only each
+//! other. Each leaves out those that it cannot reach, so a rack that exits together is reported, too.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -26,6 +29,12 @@ const SLOW_PAUSE: Duration = Duration::from_millis(250);
 
 /// For how long it is tried at the fast pace.
 const FAST_ATTEMPTS: u32 = 100;
+
+/// So many brokers report an exit at once. Two more do after [`RESERVE_ATTEMPTS`], because the first
+/// ones may hang.
+const FIRST_REPORTERS: usize = 3;
+const REPORTERS: usize = 5;
+const RESERVE_ATTEMPTS: u32 = 30;
 
 /// A live broker that stays unreachable is logged after this time, and then at the interval.
 const WARNING_DELAY: Duration = Duration::from_secs(5);
@@ -74,8 +83,7 @@ async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint)
         shard.cluster.liveness.unreachable.borrow_mut().insert(broker);
         if is_refusal(&error) {
             shard.controller().note_end(broker, true);
-            if attempts < FAST_ATTEMPTS && is_refused_elsewhere(&shard, broker).await {
-                fence(&shard, broker, epoch).await;
+            if attempts < FAST_ATTEMPTS && report(&shard, broker, epoch, attempts).await {
                 // The next process registers again, which begins another watch.
                 attempts = FAST_ATTEMPTS;
             }
@@ -112,11 +120,48 @@ async fn doubt(shard: &Rc<Shard>, broker: BrokerId, is_doubted: bool) {
     shard.router.call_all(shard, note).await;
 }
 
+/// Returns the brokers that report the exit of `broker`, from those that are `candidates` in order.
+fn reporters(
+    broker: BrokerId,
+    candidates: impl Iterator<Item = BrokerId> + Clone,
+) -> Vec<BrokerId> {
+    let after = candidates.clone().filter(|id| *id > broker);
+    after.chain(candidates.filter(|id| *id < broker)).take(REPORTERS).collect()
+}
+
+/// Has `broker` fenced, if that is up to this one and a witness agrees. Returns whether no further
+/// report is needed.
+async fn report(shard: &Rc<Shard>, broker: BrokerId, epoch: i64, attempts: u32) -> bool {
+    let image = shard.controller().image();
+    if !image.is_live(broker) {
+        return true;
+    }
+    let mut candidates = Vec::from_iter(image.brokers().map(|other| other.id));
+    candidates.retain(|id| {
+        let is_reachable = !shard.cluster.liveness.unreachable.borrow().contains(id);
+        image.is_live(*id) && is_reachable
+    });
+    let reporters = reporters(broker, candidates.iter().copied());
+    let count = if attempts < RESERVE_ATTEMPTS { FIRST_REPORTERS } else { REPORTERS };
+    // A node that is no live broker has no place in the order, and helps out in a small cluster.
+    let is_due = reporters.len() < FIRST_REPORTERS
+        || reporters.iter().take(count).any(|id| *id == shard.broker());
+    let witnesses = reporters.iter().filter(|id| **id != shard.broker());
+    let witnesses = witnesses.filter_map(|id| endpoint(&image, &shard.config, *id, None).cloned());
+    let witnesses = Vec::from_iter(witnesses);
+    drop(image);
+    if !is_due || !is_refused_at_any(shard, broker, witnesses).await {
+        return false;
+    }
+    fence(shard, broker, epoch).await;
+    true
+}
+
 async fn fence(shard: &Shard, broker: BrokerId, epoch: i64) {
-    let is_alive = shard.controller().image().broker(broker).is_some_and(|known| !known.fenced);
-    if !is_alive {
+    if !shard.controller().image().is_live(broker) {
         return;
     }
+    shard.metrics.broker_exits_reported.increment();
     info!(broker = broker.0, "broker process exited: electing new leaders for its partitions");
     let command = Command::FenceBroker { broker, epoch, fenced: true };
     if let Err(error) = shard.controller().submit(command).await {
@@ -124,16 +169,8 @@ async fn fence(shard: &Shard, broker: BrokerId, epoch: i64) {
     }
 }
 
-/// Asks the other live brokers whether they are refused, too.
-async fn is_refused_elsewhere(shard: &Rc<Shard>, broker: BrokerId) -> bool {
-    let image = shard.controller().image();
-    let others = image
-        .brokers()
-        .map(|other| other.id)
-        .filter(|other| *other != broker && *other != shard.broker() && image.is_live(*other));
-    let asked: Vec<_> = others
-        .filter_map(|other| endpoint(&image, &shard.config, other, None).cloned())
-        .map(|at| Box::pin(ask_if_refused(shard, at, broker)))
-        .collect();
-    join_all(asked).await.contains(&true)
+/// Asks `witnesses` whether they are refused, too.
+async fn is_refused_at_any(shard: &Rc<Shard>, broker: BrokerId, witnesses: Vec<Endpoint>) -> bool {
+    let asked = witnesses.into_iter().map(|at| Box::pin(ask_if_refused(shard, at, broker)));
+    join_all(asked.collect()).await.contains(&true)
 }

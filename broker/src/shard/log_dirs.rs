@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ringlane_batch::PartitionIndex;
-use ringlane_controller::{BrokerId, ClusterImage, Topic};
+use ringlane_controller::{BrokerId, ClusterImage, Topic, TopicDelta};
 use ringlane_sorted::{SortedMap, SortedSet};
 
 use crate::partition::PartitionKey;
@@ -253,17 +253,16 @@ impl LogDirs {
         if self.is_single() {
             return Places::Only;
         }
-        for topic in before.topics().filter(|topic| image.topic_by_id(topic.id).is_none()) {
+        let deltas = TopicDelta::between(before, image);
+        for topic in deltas.iter().filter(|delta| delta.new.is_none()).flat_map(|delta| &delta.old)
+        {
             self.forget(topic);
         }
         let is_first = before.version() == 0;
         let core_count = image.broker(broker).map_or(1, |own| usize::from(own.core_count));
         let mut assigned = SortedMap::new();
-        for topic in image.topics() {
-            let old = before.topic(&topic.name).filter(|old| old.id == topic.id);
-            if old.is_some_and(|old| Arc::ptr_eq(old, topic)) {
-                continue;
-            }
+        for TopicDelta { old, new, .. } in &deltas {
+            let Some(topic) = new else { continue };
             for (index, partition) in (0..).zip(old.iter().flat_map(|old| &old.partitions)) {
                 let index = PartitionIndex(index);
                 let is_here = topic.partition(index).is_some_and(|now| now.is_on(broker));

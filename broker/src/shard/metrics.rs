@@ -93,6 +93,7 @@ counters! {
     damaged_ranges_repaired, "Damaged ranges that were repaired from another replica.";
     logs_replaced, "Faulty logs that were deleted, to be replicated again.";
     core_moves, "Replicas that moved to another core of this broker.";
+    broker_exits_reported, "Times that this node has asked to fence a broker whose process exited.";
     metadata_partitions_visited, "Partitions that shards looked at to apply metadata changes.";
     sasl_logins, "Successful first SASL logins of connections.";
     sasl_logins_failed, "Failed first SASL logins of connections.";

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::apply::PRODUCER_ID_BLOCK_SIZE;
 use crate::apply::elections::{AFTER_CRASH, BEGAN, Restart, is_in_doubt, reconsider_all};
-use crate::command::{BrokerRegistration, CoreMove};
+use crate::command::{BrokerRegistration, CoreMove, PartitionId};
 use crate::features::MetadataLevel;
 use crate::image::{Broker, BrokerId, ClusterImage, CoreIndex, Topic};
 use crate::outcome::{CommandError, Outcome};
@@ -178,15 +178,12 @@ pub(super) fn place(image: &mut ClusterImage, core_move: &CoreMove) -> Result<()
         );
         return Err(CommandError::InvalidReplicaAssignment(message));
     }
-    let topic = image.topic_mut(topic.id).expect("the topic was found before");
-    let replica = usize::try_from(core_move.partition.0)
-        .ok()
-        .and_then(|index| topic.partitions.get_mut(index))
-        .and_then(|partition| {
-            partition.replicas.iter_mut().find(|replica| replica.broker == core_move.broker)
-        })
-        .ok_or_else(CommandError::unknown_topic)?;
-    replica.core = core_move.core;
+    let found = topic.partition(core_move.partition).cloned();
+    let mut partition = found.ok_or_else(CommandError::unknown_topic)?;
+    let replica = partition.replicas.iter_mut().find(|replica| replica.broker == core_move.broker);
+    replica.ok_or_else(CommandError::unknown_topic)?.core = core_move.core;
+    let id = PartitionId { topic: topic.id, partition: core_move.partition };
+    image.put_partition(id, partition);
     Ok(())
 }
 

@@ -146,7 +146,7 @@ pub(super) fn reconsider(
 
 /// Elects leaders anew wherever the state of brokers or settings asks for it.
 pub(super) fn reconsider_all(image: &mut ClusterImage, restart: Option<Restart>) {
-    let deciding = image.without_topics();
+    let deciding = image.for_elections(DECIDING.into_iter().chain([COMMIT]));
     let electorate = Electorate { image: &deciding, restart };
     image.change_topics(|topic| {
         let change = |(index, partition): (i32, &Partition)| {
@@ -181,8 +181,7 @@ pub(super) fn find(image: &ClusterImage, id: PartitionId) -> Result<(&Topic, usi
 
 /// Puts one changed partition into the image.
 pub(super) fn put(image: &mut ClusterImage, id: PartitionId, partition: Partition) {
-    let topic = image.topic_mut(id.topic).expect("the topic was found before");
-    topic.partitions[id.partition.0 as usize] = partition;
+    image.put_partition(id, partition);
 }
 
 /// Makes the preferred replica the leader, or with `unclean` a live replica where none leads.

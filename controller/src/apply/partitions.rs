@@ -23,8 +23,8 @@ pub(super) struct Placer {
 
 impl Placer {
     pub(super) fn new(image: &ClusterImage) -> Self {
-        let leaders = (image.metadata_level() >= MetadataLevel::V6)
-            .then(|| LeaderCounts::of(image.topics().flat_map(|topic| &topic.partitions)));
+        let leaders =
+            (image.metadata_level() >= MetadataLevel::V6).then(|| LeaderCounts::in_image(image));
         Self { loads: CoreLoads::of(image), leaders, room: PARTITIONS_PER_COMMAND_MAX }
     }
 
@@ -170,8 +170,7 @@ fn create(
     let added =
         placer.partitions(image, &topic.partitions, assignments, new.assignments.is_none())?;
     assert_eq!(added.len(), additional, "as many partitions as asked for");
-    let topic = image.topic_mut(topic.id).expect("the topic was found before");
-    topic.partitions.extend(added);
+    image.add_partitions(topic.id, added);
     Ok(())
 }
 

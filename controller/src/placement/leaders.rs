@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::CoreLoads;
-use crate::image::{BrokerId, CoreIndex, Partition, Replica};
+use crate::image::{BrokerId, ClusterImage, CoreIndex, Partition, Replica};
 
 /// From this many cores on, core 0 leads less: it also runs the controller and the heartbeats.
 const LIGHTER_FIRST_CORE_FROM: usize = 8;
@@ -18,14 +18,20 @@ impl LeaderCounts {
     pub(crate) fn of<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Self {
         let mut counts = Self::default();
         let leaders = partitions.into_iter().filter_map(|partition| partition.replicas.first());
-        leaders.for_each(|leader| counts.add(*leader));
+        leaders.for_each(|leader| counts.add(*leader, 1));
         counts
     }
 
-    fn add(&mut self, leader: Replica) {
+    pub(crate) fn in_image(image: &ClusterImage) -> Self {
+        let mut counts = Self::default();
+        image.core_counts().for_each(|(core, count)| counts.add(core, count.preferred_leaders));
+        counts
+    }
+
+    fn add(&mut self, leader: Replica, count: u32) {
         let (counts, core) = (self.0.entry(leader.broker).or_default(), usize::from(leader.core.0));
         counts.resize(counts.len().max(core + 1), 0);
-        counts[core] += 1;
+        counts[core] += count;
     }
 
     fn on(&self, broker: BrokerId) -> impl Fn(usize) -> u32 {
@@ -61,7 +67,7 @@ pub(crate) fn place_by_leader(
     };
     let replicas: Vec<Replica> = brokers.iter().map(place).collect();
     loads.replace(&[], &replicas);
-    all.add(replicas[0]);
-    of_topic.add(replicas[0]);
+    all.add(replicas[0], 1);
+    of_topic.add(replicas[0], 1);
     replicas
 }

@@ -32,6 +32,7 @@ mod leadership_checks;
 mod library;
 mod load;
 mod lost_disk;
+mod many_brokers;
 mod metadata_change_costs;
 mod metadata_level;
 mod min_insync_replicas;

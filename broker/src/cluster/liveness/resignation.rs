@@ -159,6 +159,7 @@ pub(crate) async fn hand_over(shard: &Rc<Shard>) -> Result<(), StartError> {
 async fn wait_for_successors(shard: &Rc<Shard>) -> Result<(), StartError> {
     let (own, began) = (shard.broker(), shard.reactor.now());
     let (mut stopping, mut asked_at) = (Vec::new(), began);
+    let (mut duties, mut basis) = (Duties::default(), None);
     loop {
         if shard.reactor.now() >= asked_at + ASK_INTERVAL {
             stopping.extend(also_stopping(shard, &shard.image.current()).await);
@@ -167,9 +168,15 @@ async fn wait_for_successors(shard: &Rc<Shard>) -> Result<(), StartError> {
         // The shard's image, not the controller's: requests are refused by the roles that it gives.
         let (changed, image) = (shard.image.changed(), shard.image.current());
         let stays = |broker| stays(shard, &image, broker) && !stopping.contains(&broker);
-        let duties = Duties::of(&image, own, &stays);
+        let staying =
+            Vec::from_iter(image.brokers().map(|broker| broker.id).filter(|id| stays(*id)));
+        let others_stay = !staying.is_empty();
+        // The duties take a pass over all partitions, and follow from these two alone.
+        let now_basis = Some((image.version(), staying));
+        if basis != now_basis {
+            (duties, basis) = (Duties::of(&image, own, &stays), now_basis);
+        }
         let is_known = image.broker(own).is_none_or(|it| it.is_stopping);
-        let others_stay = image.brokers().any(|broker| stays(broker.id));
         let waited = shard.reactor.now() - began;
         let has_controller = is_known && shard.controller().quorum().active.is_some();
         let cause = if !others_stay {

@@ -15,6 +15,7 @@ mod guarded;
 mod images_are_equal;
 mod library;
 mod logins;
+mod managed;
 mod mirroring;
 mod mixed_group;
 pub mod network;

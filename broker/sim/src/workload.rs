@@ -22,7 +22,9 @@ use ringlane_wire::ErrorCode;
 use crate::client::{Client, Failure, TopicSpec};
 use crate::cluster::{World, run_process};
 use crate::oracle::Oracle;
-pub(crate) use admin::{create as create_topic, create_with as create_topic_with, move_logs};
+pub(crate) use admin::{
+    create as create_topic, create_with as create_topic_with, delete as delete_topic, move_logs,
+};
 
 /// What one run's clients do.
 #[derive(Clone, Debug)]

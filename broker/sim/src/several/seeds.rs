@@ -250,6 +250,7 @@ impl Clients {
         let schemas = Schemas::start(brokers, &work);
         let posted = Posted::start(brokers, &work, replicas);
         super::library::start(brokers, &work, replicas);
+        super::managed::start(brokers, &work, replicas_max);
         super::tables::start(brokers, &work, replicas, shop.is_some());
         Self { work, shop, cleaned, guarded, logins, queues, schemas, posted }
     }

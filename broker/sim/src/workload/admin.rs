@@ -109,7 +109,7 @@ pub(crate) async fn create_with(
     at_once
 }
 
-async fn delete(work: &Work, client: &mut Client, name: &str) {
+pub(crate) async fn delete(work: &Work, client: &mut Client, name: &str) {
     work.oracle.topic_is(name, TopicState::Deleting);
     let mut first = true;
     loop {

@@ -3,7 +3,7 @@
 //! saw. Now and then it also asks a broker for its rates, as `ringlane top` does, and for the
 //! cluster's faults.
 
-use ringlane_client::health::DescribeFaults;
+use ringlane_client::health::{DescribeFaults, FaultKind};
 use ringlane_client::load::{DescribeLoad, Load, ROWS_MAX};
 use ringlane_reactor::Rng;
 
@@ -31,7 +31,8 @@ pub(super) async fn watch(work: Work, mut client: Client, mut rng: Rng) {
         {
             check_sums(&load);
             let faults = call(&mut client, &DescribeFaults::default()).await.unwrap_or_default();
-            assert!(faults.is_sorted_by_key(|fault| fault.kind), "health: {faults:?}");
+            let severity = |kind| FaultKind::KNOWN.iter().position(|known| *known == kind);
+            assert!(faults.is_sorted_by_key(|fault| severity(fault.kind)), "health: {faults:?}");
         }
         pause(&client, &mut rng, work.poll_ms(200)).await;
     }

@@ -87,9 +87,11 @@ pub(crate) async fn condition(shard: &Rc<Shard>) -> Condition {
     };
     (condition.problem, condition.is_stopping) =
         shard.router.call(shard, CONTROLLER_SHARD, own).await;
-    let of_shard = |shard: &Rc<Shard>| ready(lags(shard));
-    condition.lags = shard.router.call_all(shard, of_shard).await.concat();
-    condition.unserved = disks::unserved(shard).await;
+    let of_shard = |shard: &Rc<Shard>| ready((lags(shard), disks::unserved_on_shard(shard)));
+    for (lags, unserved) in shard.router.call_all(shard, of_shard).await {
+        condition.lags.extend(lags);
+        condition.unserved.extend(unserved);
+    }
     condition
 }
 

@@ -31,7 +31,7 @@ use crate::partition::PartitionKey;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) use reporting::{recall_damage, report_at_startup};
-pub(crate) use unserved::unserved;
+pub(crate) use unserved::{unserved, unserved_on_shard};
 
 /// How often watched replicas are looked at.
 const TICK: Duration = Duration::from_millis(200);

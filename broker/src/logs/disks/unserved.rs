@@ -15,10 +15,10 @@ use crate::shard::Shard;
 
 /// Asks every shard.
 pub(crate) async fn unserved(shard: &Rc<Shard>) -> Vec<Unserved> {
-    shard.router.call_all(shard, |shard: &Rc<Shard>| ready(of_shard(shard))).await.concat()
+    shard.router.call_all(shard, |shard: &Rc<Shard>| ready(unserved_on_shard(shard))).await.concat()
 }
 
-fn of_shard(shard: &Shard) -> Vec<Unserved> {
+pub(crate) fn unserved_on_shard(shard: &Shard) -> Vec<Unserved> {
     let directories = shard.partitions.devices().map(|(path, _)| path);
     let full: Vec<_> = directories.filter(|path| lacks_space(shard, path)).collect();
     let open = shard.partitions.all().into_iter().filter(|partition| partition.leads());

@@ -7,7 +7,8 @@
 //! timeout. To fence a live broker is safe, as epochs protect the data.
 //!
 //! Only the brokers that follow it in order of `node.id` report an exit, and they ask only each
-//! other. Each leaves out those that it cannot reach, so a rack that exits together is reported, too.
+//! other. Each leaves out those that it cannot reach, so a rack that exits together is reported,
+//! too.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -30,8 +31,8 @@ const SLOW_PAUSE: Duration = Duration::from_millis(250);
 /// For how long it is tried at the fast pace.
 const FAST_ATTEMPTS: u32 = 100;
 
-/// So many brokers report an exit at once. Two more do after [`RESERVE_ATTEMPTS`], because the first
-/// ones may hang.
+/// So many brokers report an exit at once. Two more do after [`RESERVE_ATTEMPTS`], because the
+/// first ones may hang.
 const FIRST_REPORTERS: usize = 3;
 const REPORTERS: usize = 5;
 const RESERVE_ATTEMPTS: u32 = 30;

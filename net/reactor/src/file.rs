@@ -243,7 +243,7 @@ impl Disk {
         })
     }
 
-    /// Replaces a small file so that a crash leaves either the old or the new one: a temporary file beside it is written,
+    /// Replaces a file so that a crash leaves either the old or the new one: a temporary file beside it is written,
     /// synced, renamed over it, and the directory synced.
     ///
     /// # Errors
@@ -257,7 +257,11 @@ impl Disk {
         Box::pin(async move {
             let temporary = temporary(path);
             let file = self.open(&temporary, OpenOptions::CREATE_EMPTY).await?;
-            file.write_behind(Arc::new(content.to_vec()), 0).await?;
+            // The copy of a large file would stall the shard.
+            const PIECE_BYTES: usize = 1 << 20;
+            for (offset, piece) in (0..).step_by(PIECE_BYTES).zip(content.chunks(PIECE_BYTES)) {
+                file.write_behind(Arc::new(piece.to_vec()), offset).await?;
+            }
             file.sync_data().await?;
             drop(file);
             self.rename(&temporary, path).await?;

@@ -17,7 +17,7 @@ use crate::side::Side;
 use crate::stalls::{StallDetector, Stalls};
 use crate::stream::{DetachedStream, Stream};
 use crate::timer::{Elapsed, Sleep};
-use crate::workers::{BLOCKING, BLOCKING_THREADS_MAX, COMPUTE, Pool};
+use crate::workers::{BLOCKING, BLOCKING_THREADS_MAX, COMPUTE, OFFLOAD, OFFLOAD_THREADS_MAX, Pool};
 
 /// A shard's reactor. Cheap to clone; stays on its shard (not `Send`).
 #[derive(Clone)]
@@ -210,6 +210,22 @@ impl Reactor {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
         self.run_in(&BLOCKING, BLOCKING_THREADS_MAX, work).await
+    }
+
+    /// Runs `work` whose size depends on the input: on another thread if it `is_long`, and
+    /// otherwise, or if no thread can be created, on this shard. Other tasks may run first.
+    pub async fn offload<T: Send + 'static>(
+        &self,
+        is_long: bool,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        if let Side::Sim(_) = &self.0 {
+            // Simulated inputs are small, and callers must still meet the suspension.
+            self.yield_if_due().await;
+        } else if is_long {
+            return OFFLOAD.run_anywhere(OFFLOAD_THREADS_MAX, work).await;
+        }
+        work()
     }
 
     async fn run_in<T: Send + 'static>(

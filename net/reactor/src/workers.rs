@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustix::process::{getpid, nice};
@@ -21,6 +21,11 @@ pub(crate) static COMPUTE: Pool = Pool::new("compute", 5);
 pub(crate) static BLOCKING: Pool = Pool::new("blocking", 0);
 
 pub(crate) const BLOCKING_THREADS_MAX: usize = 16;
+
+/// For work that a shard depends on. It waits neither for handshakes nor for calls that hang.
+pub(crate) static OFFLOAD: Pool = Pool::new("offload", 0);
+
+pub(crate) const OFFLOAD_THREADS_MAX: usize = 8;
 
 /// For file operations that the ring lacks. A hung disk must not occupy all of its threads.
 pub(crate) static FILES: Pool = Pool::new("files", 0);
@@ -77,6 +82,20 @@ impl Pool {
         let _ticket = self.submit(threads_max, Box::new(job))?;
         let result = receiver.await.ok_or_else(|| io::Error::other("the work was abandoned"))?;
         Ok(result.unwrap_or_else(|panic| resume_unwind(panic)))
+    }
+
+    /// Like [`Pool::run`], but the caller does the work if no thread can be created.
+    pub(crate) async fn run_anywhere<T: Send + 'static>(
+        &'static self,
+        threads_max: usize,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let work = Arc::new(Mutex::new(Some(work)));
+        let run_once = move || {
+            let work = work.lock().unwrap_or_else(PoisonError::into_inner).take();
+            work.expect("a job that was refused has not run")()
+        };
+        self.run(threads_max, run_once.clone()).await.unwrap_or_else(|_| run_once())
     }
 
     fn submit(&'static self, threads_max: usize, job: Job) -> io::Result<Ticket> {

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Waker;
 
+use super::cpu::Cpu;
 use super::disk::Disk;
 use super::shard::Shard;
 use super::time::WallClock;
@@ -27,6 +28,7 @@ pub(super) struct Host {
     pub(super) name: String,
     pub(super) ip: IpAddr,
     pub(super) shard_count: u16,
+    pub(super) cpu: Cpu,
     pub(super) disk: Disk,
     /// What each process assumes of the disk, in bytes a second.
     pub(super) assumed_bandwidth: Option<u64>,
@@ -68,6 +70,7 @@ impl Host {
             name: name.to_string(),
             ip,
             shard_count,
+            cpu: Cpu::default(),
             disk,
             assumed_bandwidth: None,
             wall_clock,

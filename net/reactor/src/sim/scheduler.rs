@@ -66,6 +66,8 @@ pub(super) struct Slot {
     pub(super) future: Option<Body>,
     pub(super) waker: Waker,
     flag: Arc<TaskWaker>,
+    /// It is ready, and waits or has waited for the CPU of a slow host.
+    has_turn: bool,
 }
 
 pub(super) struct Scheduler {
@@ -103,7 +105,7 @@ impl Scheduler {
         });
         let waker = Waker::from(flag.clone());
         waker.wake_by_ref();
-        let slot = Slot { shard, future: Some(future), waker, flag };
+        let slot = Slot { shard, future: Some(future), waker, flag, has_turn: false };
         self.tasks.borrow_mut().insert(task, slot);
         task
     }
@@ -131,13 +133,21 @@ impl Scheduler {
     }
 
     /// Chooses a ready task and takes its future for a poll; [`Scheduler::put_back`] or [`Scheduler::ended`] follows.
-    pub(super) fn start_step(&self) -> Option<(TaskId, Rc<Shard>, Waker, Body)> {
+    /// A task that `must_wait` for the CPU is not ready until [`Scheduler::give_turn`].
+    pub(super) fn start_step(
+        &self,
+        must_wait: impl Fn(TaskId, &Shard) -> bool,
+    ) -> Option<(TaskId, Rc<Shard>, Waker, Body)> {
         loop {
             let mut ready = self.ready();
             let task = ready.take(&mut self.rng.borrow_mut())?;
             // A wake may outlive its task.
             let mut tasks = self.tasks.borrow_mut();
             let Some(slot) = tasks.get_mut(&task) else { continue };
+            slot.has_turn = !slot.has_turn && must_wait(task, &slot.shard);
+            if slot.has_turn {
+                continue;
+            }
             assert!(
                 slot.flag.queued.swap(false, Ordering::Relaxed),
                 "a ready task is marked queued"
@@ -145,6 +155,13 @@ impl Scheduler {
             ready.running = Some(task);
             let future = slot.future.take().expect("a task is polled by one step at a time");
             return Some((task, slot.shard.clone(), slot.waker.clone(), future));
+        }
+    }
+
+    /// Makes a task ready that has waited for the CPU, unless it was cancelled.
+    pub(super) fn give_turn(&self, task: TaskId) {
+        if let Some(slot) = self.tasks.borrow().get(&task) {
+            self.ready().push(task, slot.shard.key());
         }
     }
 

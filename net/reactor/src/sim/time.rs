@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use super::network::NetworkEvent;
+use super::scheduler::TaskId;
 use super::shard::Shard;
 use crate::{Instant, Rng};
 
@@ -65,6 +66,8 @@ fn either_way(rng: &mut Rng, max: u64) -> i64 {
 /// What happens at a moment.
 pub(super) enum Event {
     Wake(Waker),
+    /// A task of a slow host has waited for its turn.
+    Turn(TaskId),
     Network(NetworkEvent),
 }
 

@@ -105,7 +105,11 @@ impl World {
     }
 
     fn poll_one(&self) -> bool {
-        let Some((task, shard, waker, mut future)) = self.scheduler.start_step() else {
+        let must_wait = |task, shard: &Shard| {
+            let turn = self.with_host(shard.host(), |host| host.cpu.reserve(self.now()));
+            turn.map(|at| self.timeline.borrow_mut().schedule(at, Event::Turn(task))).is_some()
+        };
+        let Some((task, shard, waker, mut future)) = self.scheduler.start_step(must_wait) else {
             return false;
         };
         self.trace.add(Kind::Step, &[task, shard.key()]);
@@ -137,6 +141,7 @@ impl World {
         while let Some(event) = due {
             match event {
                 Event::Wake(waker) => waker.wake(),
+                Event::Turn(task) => self.scheduler.give_turn(task),
                 Event::Network(event) => {
                     let mut network = self.network.borrow_mut();
                     network.happen(event, &mut self.timeline.borrow_mut(), &self.trace);
@@ -156,6 +161,7 @@ impl World {
             host.incarnation += 1;
             host.powered = true;
             host.exit = None;
+            host.cpu.clear();
             host.shard_count
         });
         let incarnation = self.with_host(id, |host| host.incarnation);

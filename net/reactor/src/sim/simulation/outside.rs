@@ -63,6 +63,17 @@ impl Simulation {
         self.world.network.borrow_mut().names.entry(name).delay = delay;
     }
 
+    /// From now on each step of a task takes `host` this long, and all its shards share one CPU.
+    /// Zero ends that.
+    pub fn set_step_time(&mut self, host: HostId, step_time: Duration) {
+        self.world.with_host(host, |host| host.cpu.step_time = step_time);
+    }
+
+    /// Returns how many steps the tasks of `host` have taken: a measure of its work.
+    pub fn steps_of(&self, host: HostId) -> u64 {
+        self.world.with_host(host, |host| host.cpu.steps)
+    }
+
     /// From now on the disk of `host` fails like this.
     pub fn set_disk_faults(&mut self, host: HostId, faults: DiskFaults) {
         self.world.with_host(host, |host| host.disk.set_faults(faults));

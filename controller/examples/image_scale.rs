@@ -1,31 +1,37 @@
-//! What the cluster image costs at a size and at ten times that size. Every node pays this for each
-//! change: it applies the command, and finds the topics that differ.
-//!
-//! `cargo run --release -p ringlane-controller --example image_scale`
-#![expect(clippy::disallowed_methods, reason = "it measures the real clock and memory")]
+//! What the controller and the image cost at a size and at ten times that size, on a real shard and
+//! real files. Every node pays this for each change: it applies the command, and finds the topics
+//! that differ. `broker/benches/scale` runs it, with an empty directory as the argument.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
-use std::time::{Duration, Instant};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_controller::{
-    BrokerId, BrokerRegistration, ClusterImage, Command, IsrChange, MetadataLevel, NewTopic,
-    Outcome, PartitionId, TopicDelta, apply,
+    BrokerId, BrokerRegistration, ClusterImage, Command, Controller, Extension, IsrChange,
+    MetadataLevel, NewTopic, Options, Outcome, PartitionId, TopicDelta,
 };
+use ringlane_reactor::{BUCKETS_US, Reactor, ShardConfig, run_shards};
+use rustix::time::{ClockId, clock_gettime};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Brokers and topics. Each broker has 30,000 replicas in both.
 const SIZES: [(i32, u32); 2] = [(10, 10_000), (100, 100_000)];
 const PARTITIONS_PER_TOPIC: i32 = 10;
-const CHANGES: [&str; 4] =
-    ["one more topic", "one ISR change", "a broker's death", "a broker's clean shutdown"];
-const ROUNDS: usize = 5;
+/// Small changes are measured this often, and those of brokers for this many brokers.
+const ROUNDS: u32 = 200;
+const BROKER_ROUNDS: u32 = 3;
+const PAUSE: Duration = Duration::from_millis(10);
 
-fn next(image: ClusterImage, command: &Command) -> ClusterImage {
-    let version = image.version() + 1;
-    let (image, outcome) = apply(image, version, command);
-    assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
-    image
+struct Row {
+    name: &'static str,
+    amount: f64,
+    /// The upper bound of the shard's longest stall, in milliseconds.
+    stall_ms: Option<u64>,
 }
 
 fn topic(number: u32) -> NewTopic {
@@ -39,84 +45,177 @@ fn topic(number: u32) -> NewTopic {
     }
 }
 
-fn cluster(brokers: i32, topics: u32) -> ClusterImage {
-    let level = [(MetadataLevel::FEATURE.to_owned(), MetadataLevel::LATEST.0)];
-    let mut image = next(ClusterImage::default(), &Command::UpdateFeatures(level.into()));
-    for id in 1..=brokers {
-        let registration = BrokerRegistration {
-            broker: BrokerId(id),
-            core_count: 32,
-            endpoints: Vec::new(),
-            core_endpoints: Vec::new(),
-            rack: None,
-            fenced: false,
-            is_clean: true,
-            settings: [("min.insync.replicas".to_owned(), "2".to_owned())].into(),
-        };
-        image = next(image, &Command::RegisterBroker(registration));
-    }
-    for first in (0..topics).step_by(1000) {
-        image = next(image, &Command::CreateTopics((first..first + 1000).map(topic).collect()));
-    }
-    image
+fn register(broker: BrokerId) -> Command {
+    Command::RegisterBroker(BrokerRegistration {
+        broker,
+        core_count: 32,
+        endpoints: Vec::new(),
+        core_endpoints: Vec::new(),
+        rack: Some(format!("rack-{}", broker.0 % 5)),
+        fenced: false,
+        is_clean: true,
+        settings: [("min.insync.replicas".to_owned(), "2".to_owned())].into(),
+    })
 }
 
-/// Returns the commands of [`CHANGES`].
-fn changes(image: &ClusterImage) -> [Command; 4] {
-    let first = image.topics().next().expect("a topic");
-    let partition = &first.partitions[0];
-    let epoch_of = |broker| image.broker(broker).expect("it is registered").epoch;
-    let broker = partition.leader.expect("a leader");
-    let epoch = epoch_of(broker);
-    let shrink = IsrChange {
-        id: PartitionId { topic: first.id, partition: PartitionIndex(0) },
+fn epoch_of(image: &ClusterImage, broker: BrokerId) -> i64 {
+    image.broker(broker).expect("it is registered").epoch
+}
+
+/// Sets the ISR of a topic's first partition to its first two replicas, or to all again.
+fn change_isr(image: &ClusterImage, round: u32) -> Command {
+    let topic = image.topic(&format!("topic-{}", round / 2)).expect("it was created");
+    let partition = &topic.partitions[0];
+    let members = partition.replicas.iter().take(2 + round as usize % 2);
+    let change = IsrChange {
+        id: PartitionId { topic: topic.id, partition: PartitionIndex(0) },
         leader_epoch: partition.leader_epoch.0,
         partition_epoch: partition.partition_epoch,
-        isr: partition.isr[..2].iter().map(|member| (*member, epoch_of(*member))).collect(),
+        isr: members.map(|it| (it.broker, epoch_of(image, it.broker))).collect(),
     };
-    [
-        Command::CreateTopics(vec![topic(u32::MAX)]),
-        Command::AlterIsrs { broker, epoch, changes: vec![shrink] },
-        Command::FenceBroker { broker, epoch, fenced: true },
-        Command::StopBroker { broker, epoch },
-    ]
+    let broker = partition.leader.expect("a leader");
+    Command::AlterIsrs { broker, epoch: epoch_of(image, broker), changes: vec![change] }
 }
 
-/// Returns the median. The earlier image stays shared, as it does with the shards.
-fn cost(image: &ClusterImage, command: &Command) -> Duration {
-    let mut times = [(); ROUNDS].map(|()| {
-        let began = Instant::now();
-        let changed = next(image.clone(), command);
-        assert!(!black_box(TopicDelta::between(image, &changed)).is_empty());
-        drop(changed);
-        began.elapsed()
-    });
-    times.sort_unstable();
-    times[ROUNDS / 2]
-}
-
-fn resident_megabytes() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").expect("Linux");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("its size");
-    line.trim_end_matches("kB").trim().parse::<u64>().expect("a number") * 1024 / 1_000_000
-}
-
-fn main() {
-    let [small, large] = SIZES.map(|(brokers, topics)| {
-        eprintln!("measuring {brokers} brokers with {topics} topics");
-        let before = resident_megabytes();
-        let image = cluster(brokers, topics);
-        let megabytes = resident_megabytes() - before;
-        // The image stays, so that the next one cannot reuse its memory.
-        (megabytes, changes(&image).map(|command| cost(&image, &command)), image)
-    });
-    let [small_size, large_size] = SIZES.map(|(brokers, topics)| {
-        format!("{brokers} brokers, {} partitions", topics as i32 * PARTITIONS_PER_TOPIC)
-    });
-    println!("| | {small_size} | {large_size} | ratio |\n|---|---|---|---|");
-    let ratio = large.0 as f64 / small.0 as f64;
-    println!("| memory | {} MB | {} MB | {ratio:.1} |", small.0, large.0);
-    for (change, (small, large)) in CHANGES.iter().zip(small.1.into_iter().zip(large.1)) {
-        println!("| {change} | {small:.1?} | {large:.1?} | {:.1} |", large.div_duration_f64(small));
+/// Submits `command`, and then does what a broker does once for all its shards.
+async fn change(controller: &Controller, command: Command) {
+    let (reactor, before) = (Reactor::current(), controller.image());
+    let outcome = controller.submit(command).await.expect("the controller runs");
+    assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+    let mut count = 0;
+    for delta in TopicDelta::each_between(&before, &controller.image()) {
+        count += black_box(delta).partitions.len();
+        reactor.yield_if_due().await;
     }
+    reactor.offload(count > 1000, move || drop(before)).await;
+}
+
+fn cpu_ms() -> f64 {
+    let time = clock_gettime(ClockId::ProcessCPUTime);
+    time.tv_sec as f64 * 1e3 + time.tv_nsec as f64 / 1e6
+}
+
+async fn resident_megabytes() -> io::Result<f64> {
+    let status = Reactor::current().disk().read(Path::new("/proc/self/status"), 1 << 20).await?;
+    let status = String::from_utf8_lossy(&status);
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("its size");
+    Ok(line.trim_end_matches("kB").trim().parse::<f64>().expect("a number") * 1024.0 / 1e6)
+}
+
+/// Returns the mean CPU time that all threads take for `work`.
+async fn cost(name: &'static str, rounds: u32, work: impl AsyncFn(u32)) -> Row {
+    let reactor = Reactor::current();
+    // A turn of the shard counts once it has ended.
+    reactor.sleep(PAUSE).await;
+    let (before, stalled) = (cpu_ms(), reactor.stall_durations().buckets);
+    for round in 0..rounds {
+        work(round).await;
+    }
+    let amount = (cpu_ms() - before) / f64::from(rounds);
+    reactor.sleep(PAUSE).await;
+    let now = reactor.stall_durations().buckets;
+    let longest = (0..BUCKETS_US.len()).rfind(|at| now[*at] > stalled[*at]);
+    Row { name, amount, stall_ms: Some(longest.map_or(1, |at| BUCKETS_US[at].div_ceil(1000))) }
+}
+
+async fn start(dir: &Path) -> io::Result<Controller> {
+    let options = Options::new(BrokerId(1));
+    Controller::start(&Reactor::current(), dir, options).await.map_err(io::Error::other)
+}
+
+async fn create(dir: &Path, brokers: i32, topics: u32) -> io::Result<Controller> {
+    let controller = start(dir).await?;
+    let level = Extension::finalize(MetadataLevel::LATEST);
+    controller.submit_extension(level).await.map_err(io::Error::other)?;
+    for id in 1..=brokers {
+        change(&controller, register(BrokerId(id))).await;
+    }
+    for first in (0..topics).step_by(1000) {
+        let topics = (first..first + 1000).map(topic).collect();
+        change(&controller, Command::CreateTopics(topics)).await;
+    }
+    Ok(controller)
+}
+
+/// Brings the log to the length at which the first snapshot is taken.
+async fn snapshot(controller: &Controller, dir: &Path) -> Row {
+    let (reactor, due) = (Reactor::current(), Options::new(BrokerId(1)).snapshot_every);
+    let filler =
+        async || change(controller, Command::AllocateProducerIds { broker: BrokerId(1) }).await;
+    while controller.image().version() + 2 < due {
+        filler().await;
+    }
+    let wait = async |_| {
+        filler().await;
+        while reactor.disk().metadata(&dir.join("snapshot")).await.is_err() {
+            reactor.sleep(PAUSE).await;
+        }
+    };
+    cost("a snapshot (ms)", 1, wait).await
+}
+
+async fn measure(dir: &Path, brokers: i32, topics: u32) -> io::Result<Vec<Row>> {
+    let (reactor, empty) = (Reactor::current(), resident_megabytes().await?);
+    let controller = create(dir, brokers, topics).await?;
+    let memory = resident_megabytes().await? - empty;
+    let submit = async |command| change(&controller, command).await;
+    let victim = |round: u32| {
+        let broker = BrokerId(2 + round as i32);
+        (broker, epoch_of(&controller.image(), broker))
+    };
+    let new_topic = async |round| submit(Command::CreateTopics(vec![topic(topics + round)])).await;
+    let new_isr = async |round| submit(change_isr(&controller.image(), round)).await;
+    let death = async |round| {
+        let (broker, epoch) = victim(round);
+        submit(Command::FenceBroker { broker, epoch, fenced: true }).await;
+    };
+    let restart = async |round| submit(register(victim(round).0)).await;
+    let shutdown = async |round| {
+        let (broker, epoch) = victim(BROKER_ROUNDS + round);
+        submit(Command::StopBroker { broker, epoch }).await;
+    };
+    let mut rows = vec![
+        Row { name: "memory (MB)", amount: memory, stall_ms: None },
+        cost("one more topic (ms)", ROUNDS, new_topic).await,
+        cost("one ISR change (ms)", ROUNDS, new_isr).await,
+        cost("a broker's death (ms)", BROKER_ROUNDS, death).await,
+        cost("its registration (ms)", BROKER_ROUNDS, restart).await,
+        cost("a clean shutdown (ms)", BROKER_ROUNDS, shutdown).await,
+        snapshot(&controller, dir).await,
+    ];
+    controller.stop().await;
+    let began = reactor.now();
+    let controller = start(dir).await?;
+    let amount = (reactor.now() - began).as_secs_f64() * 1e3;
+    rows.push(Row { name: "startup from the snapshot (elapsed ms)", amount, stall_ms: None });
+    assert_eq!(controller.image().topics().len(), (topics + ROUNDS) as usize);
+    controller.stop().await;
+    Ok(rows)
+}
+
+async fn print_table(dir: PathBuf) -> io::Result<()> {
+    let (mut columns, mut titles) = (Vec::new(), Vec::new());
+    for (brokers, topics) in SIZES {
+        let title =
+            format!("{brokers} brokers, {} partitions", topics as i32 * PARTITIONS_PER_TOPIC);
+        eprintln!("measuring the controller with {title}");
+        columns.push(measure(&dir.join(brokers.to_string()), brokers, topics).await?);
+        titles.push(title);
+    }
+    println!("| controller and image | {} | ratio | longest stall (ms) |", titles.join(" | "));
+    println!("|---|---|---|---|---|");
+    for (small, large) in columns[0].iter().zip(&columns[1]) {
+        let (name, ratio) = (small.name, large.amount / small.amount);
+        let stall = large.stall_ms.map_or("–".to_owned(), |ms| format!("≤ {ms}"));
+        let digits = if small.amount < 10.0 { 2 } else { 0 };
+        let [small, large] = [small, large].map(|row| format!("{:.digits$}", row.amount));
+        println!("| {name} | {small} | {large} | {ratio:.1} | {stall} |");
+    }
+    Ok(())
+}
+
+fn main() -> io::Result<()> {
+    let usage = || io::Error::other("usage: image_scale EMPTY-DIRECTORY");
+    let dir = PathBuf::from(std::env::args_os().nth(1).ok_or_else(usage)?);
+    run_shards(&ShardConfig::single(), move |_| print_table(dir.clone()))
 }

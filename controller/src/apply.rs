@@ -13,6 +13,7 @@ mod quorum;
 mod reassignment;
 mod records;
 pub(crate) mod recovery;
+mod scope;
 mod topics;
 mod transition;
 mod unclean;
@@ -20,12 +21,15 @@ mod unclean;
 use std::collections::BTreeMap;
 
 pub use elections::{AFTER_CRASH, AFTER_STOP, BEGAN};
+pub(crate) use scope::partitions_visited;
 
 use crate::command::Command;
 use crate::extension::{Extension, Proposal};
 use crate::features::MetadataLevel;
 use crate::image::ClusterImage;
 use crate::outcome::{CommandError, Outcome};
+use crate::record::RecordKind;
+use scope::Scope;
 
 /// How many producer ids a block holds (KIP-360's manager: `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const PRODUCER_ID_BLOCK_SIZE: i32 = 1000;
@@ -83,7 +87,7 @@ pub fn apply(mut image: ClusterImage, version: u64, command: &Command) -> (Clust
         ),
         Command::UpdateFeatures(levels) => update_features(&mut image, levels),
     };
-    unclean::elect_where_due(&mut image);
+    finish(&mut image, &Scope::of_command(command));
     (image, outcome)
 }
 
@@ -118,8 +122,20 @@ pub fn apply_extension(
         Extension::AlterQuorums(changes) => quorum::alter_all(&mut image, changes),
         Extension::GrowTopic(growth) => growth::grow(&mut image, growth),
     };
-    unclean::elect_where_due(&mut image);
+    finish(&mut image, &Scope::of_extension(extension));
     (image, outcome)
+}
+
+/// Holds the elections that a command has made due.
+fn finish(image: &mut ClusterImage, scope: &Scope) {
+    unclean::elect_where_due(image, scope);
+    if cfg!(debug_assertions) {
+        // Earlier releases look at all open elections, and all images must be equal.
+        let open = image.record_table(RecordKind::ELECTIONS);
+        unclean::elect_where_due(image, &Scope::All);
+        assert!(open.is_same(&image.record_table(RecordKind::ELECTIONS)), "no other was due");
+        assert!(image.has_true_broker_values(), "every change of their settings is noted");
+    }
 }
 
 /// Applies an entry of the Raft log.
@@ -170,6 +186,7 @@ fn update_features(image: &mut ClusterImage, levels: &BTreeMap<String, i16>) -> 
         return Outcome::Refused(CommandError::FeatureUpdateFailed(message));
     }
     image.features.extend(levels.clone());
+    image.note_broker_values();
     if image.metadata_level() < MetadataLevel::V2 {
         // Older nodes drop level 0, and all images must be equal.
         image.features.retain(|_, level| *level != 0);

@@ -56,6 +56,7 @@ pub fn avoid_cordoned(
     }
     let mut open = image.without_topics();
     open.brokers.retain(|id, _| !is_cordoned(image, *id));
+    open.note_broker_values();
     let mut screen = Screen { image, open, room: PARTITIONS_PER_COMMAND_MAX };
     let errors = match &mut command {
         Command::CreateTopics(topics) => {

@@ -26,20 +26,26 @@ impl TopicDelta {
     /// Returns the topics in which `before` and `image` differ, in order of name. The images need
     /// not be consecutive. A name that was reused appears as a deletion and then as a creation.
     pub fn between(before: &ClusterImage, image: &ClusterImage) -> Vec<Self> {
-        let mut all = Vec::new();
-        for item in before.topics.by_name.diff(&image.topics.by_name) {
-            match item {
-                DiffItem::Add(_, new) => all.push(Self::of(None, Some(new))),
-                DiffItem::Remove(_, old) => all.push(Self::of(Some(old), None)),
-                DiffItem::Update { old: (_, old), new: (_, new) } if old.id == new.id => {
-                    all.push(Self::of(Some(old), Some(new)));
-                }
-                DiffItem::Update { old: (_, old), new: (_, new) } => {
-                    all.extend([Self::of(Some(old), None), Self::of(None, Some(new))]);
-                }
+        Self::each_between(before, image).collect()
+    }
+
+    /// Like [`Self::between`], one topic at a time, so that the caller can yield in between.
+    pub fn each_between<'a>(
+        before: &'a ClusterImage,
+        image: &'a ClusterImage,
+    ) -> impl Iterator<Item = Self> {
+        let items = before.topics.by_name.diff(&image.topics.by_name);
+        let pairs = items.flat_map(|item| match item {
+            DiffItem::Add(_, new) => [Some((None, Some(new))), None],
+            DiffItem::Remove(_, old) => [Some((Some(old), None)), None],
+            DiffItem::Update { old: (_, old), new: (_, new) } if old.id == new.id => {
+                [Some((Some(old), Some(new))), None]
             }
-        }
-        all
+            DiffItem::Update { old: (_, old), new: (_, new) } => {
+                [Some((Some(old), None)), Some((None, Some(new)))]
+            }
+        });
+        pairs.flatten().map(|(old, new)| Self::of(old, new))
     }
 
     fn of(old: Option<&Arc<Topic>>, new: Option<&Arc<Topic>>) -> Self {

@@ -1,6 +1,7 @@
 //! The cluster image: everything the controller decides, immutable and numbered by the Raft index it reflects. Shards read
 //! it through an `Arc`; a change shares every topic that it does not touch.
 
+mod settings;
 mod topics;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,8 @@ use rkyv::{Archive, Deserialize, Serialize};
 use crate::features::MetadataLevel;
 use crate::metadata::{LeaderEpochRecord, TopicIdRecord};
 use crate::record::{RecordKind, RecordTable, RecordValue, Records};
+use settings::BrokerValues;
+pub(crate) use topics::CoreCounts;
 use topics::Topics;
 
 /// A broker's number (`node.id`), not negative.
@@ -184,9 +187,11 @@ pub struct ClusterImage {
     /// The finalized level of each feature (KIP-584).
     pub(crate) features: BTreeMap<String, i16>,
     pub(crate) records: Records,
-    /// Only in [`Self::for_elections`]: by setting, one broker for each value that it has.
-    pub(crate) distinct_brokers: BTreeMap<String, Vec<Arc<Broker>>>,
+    pub(crate) broker_values: BrokerValues,
 }
+
+/// From this many partitions on, a pass over them may take a shard some milliseconds.
+const LARGE_FROM: usize = 5_000;
 
 static NO_CONFIGS: BTreeMap<String, String> = BTreeMap::new();
 
@@ -219,6 +224,16 @@ impl ClusterImage {
     /// The topics, in order of name.
     pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<Topic>> {
         self.topics.by_name.values()
+    }
+
+    /// How many partitions all topics have.
+    pub fn partition_count(&self) -> usize {
+        self.topics.partition_count
+    }
+
+    /// Whether a pass over all partitions is too long for a shard: see `Reactor::offload`.
+    pub fn is_large(&self) -> bool {
+        self.partition_count() >= LARGE_FROM
     }
 
     /// The topic of that name.
@@ -271,96 +286,6 @@ impl ClusterImage {
         self.records.of_kind(kind)
     }
 
-    /// The values of a setting that brokers use for `topic`. The first of these counts: the
-    /// topic's, the broker's dynamic one (from level 2 on), the cluster's, the broker's file.
-    fn values<'a>(&'a self, topic: &'a Topic, key: &'a str) -> impl Iterator<Item = &'a str> {
-        let of_topic = topic.configs.get(key);
-        let is_v2 = self.metadata_level() >= MetadataLevel::V2;
-        let distinct = self.distinct_brokers.get(key);
-        let all = self.brokers.values().take_while(move |_| distinct.is_none());
-        let brokers = distinct.into_iter().flatten().chain(all);
-        let brokers = brokers.take_while(move |_| of_topic.is_none());
-        let of_brokers = brokers.filter_map(move |broker| self.value_on(broker, key, is_v2));
-        let values = of_topic.into_iter().chain(of_brokers);
-        values.map(move |value| if is_v2 { value.trim() } else { value.as_str() })
-    }
-
-    /// The value that `broker` uses for topics that do not set `key`.
-    fn value_on<'a>(&'a self, broker: &'a Broker, key: &str, is_v2: bool) -> Option<&'a String> {
-        let dynamic = self.broker_configs(Some(broker.id)).get(key).filter(|_| is_v2);
-        dynamic.or_else(|| self.broker_configs(None).get(key)).or_else(|| broker.settings.get(key))
-    }
-
-    /// Whether a boolean setting is `word` on any broker. Brokers ignore case; level 1 does not.
-    fn is_anywhere(&self, topic: &Topic, key: &str, word: &str) -> bool {
-        let is_v2 = self.metadata_level() >= MetadataLevel::V2;
-        self.values(topic, key)
-            .any(|value| value == word || (is_v2 && value.eq_ignore_ascii_case(word)))
-    }
-
-    /// How many replicas of a partition must be in sync before its high watermark moves
-    /// (`min.insync.replicas`), at most as many as it has. Where the brokers differ, the greatest
-    /// number counts. Under quorum commit it is a majority at least.
-    pub fn min_in_sync(&self, topic: &Topic, replica_count: usize) -> usize {
-        self.commit_quorum(topic, replica_count, replica_count)
-    }
-
-    /// `voters` is the number of replicas of which quorum commit needs a majority.
-    fn commit_quorum(&self, topic: &Topic, replica_count: usize, voters: usize) -> usize {
-        let values = self.values(topic, "min.insync.replicas");
-        let asked = values.filter_map(|value| value.parse::<usize>().ok()).max();
-        let least = if self.commits_by_quorum(topic) { voters / 2 + 1 } else { 1 };
-        asked.unwrap_or(1).max(least).min(replica_count.max(1))
-    }
-
-    /// Whether `ringlane.commit=quorum` is in force: the topic or, if it sets nothing, any broker
-    /// asks for it, the topic is durable, and the metadata level is 7 or higher.
-    pub fn commits_by_quorum(&self, topic: &Topic) -> bool {
-        self.is_anywhere(topic, "ringlane.commit", "quorum")
-            && self.metadata_level() >= MetadataLevel::V7
-            && self.is_durable(topic)
-    }
-
-    /// The highest slack that the settings let the leader of `partition` propose.
-    pub(crate) fn slack_max(&self, topic: &Topic, partition: &Partition) -> usize {
-        if !self.commits_by_quorum(topic) {
-            return 0;
-        }
-        let original = partition.replicas.len() - partition.adding.len();
-        original.saturating_sub(self.min_in_sync_of(topic, partition))
-    }
-
-    /// Like [`Self::min_in_sync`], for `partition`. From level 3 on, a replica and its replacement
-    /// count as one: a move would otherwise stop the writes to a partition with few replicas.
-    pub fn min_in_sync_of(&self, topic: &Topic, partition: &Partition) -> usize {
-        let replaced = partition.adding.len().min(partition.removing.len());
-        let counts_once = replaced > 0 && self.metadata_level() >= MetadataLevel::V3;
-        let count = partition.replicas.len() - if counts_once { replaced } else { 0 };
-        // A new replica does not raise the majority before its reassignment is complete.
-        self.commit_quorum(topic, count, partition.replicas.len() - partition.adding.len())
-    }
-
-    /// Whether a replica that may lack committed records may lead where no other is alive.
-    pub(crate) fn allows_unclean_leader(&self, topic: &Topic) -> bool {
-        const KEY: &str = "unclean.leader.election.enable";
-        let is_anywhere = self.is_anywhere(topic, KEY, "true");
-        if !is_anywhere
-            || self.metadata_level() < MetadataLevel::V5
-            || topic.configs.contains_key(KEY)
-        {
-            return is_anywhere;
-        }
-        // Kafka reads the file of its active controller. Any live node may be that here.
-        let mut live = self.brokers.values().filter(|broker| !broker.fenced).peekable();
-        let is_true = |value: &String| value.trim().eq_ignore_ascii_case("true");
-        live.peek().is_some() && live.all(|it| self.value_on(it, KEY, true).is_some_and(is_true))
-    }
-
-    /// Whether the replicas of a topic keep what they acknowledged through a crash.
-    pub(crate) fn is_durable(&self, topic: &Topic) -> bool {
-        !self.is_anywhere(topic, "ringlane.durable", "false")
-    }
-
     /// This image without its topics: what decides about them.
     pub(crate) fn without_topics(&self) -> Self {
         Self {
@@ -372,20 +297,8 @@ impl ClusterImage {
             next_producer_id: self.next_producer_id,
             features: self.features.clone(),
             records: self.records.clone(),
-            distinct_brokers: BTreeMap::new(),
+            broker_values: self.broker_values.clone(),
         }
-    }
-
-    /// Like [`Self::without_topics`], for elections in all partitions. Each of them reads settings
-    /// of every broker, and brokers mostly agree, so it notes their distinct values once.
-    pub(crate) fn for_elections<'a>(&self, keys: impl Iterator<Item = &'a str>) -> Self {
-        let is_v2 = self.metadata_level() >= MetadataLevel::V2;
-        let with_brokers = |key: &str| {
-            let by_value = self.brokers().map(|broker| (self.value_on(broker, key, is_v2), broker));
-            let distinct = BTreeMap::from_iter(by_value).into_values().cloned().collect();
-            (key.to_owned(), distinct)
-        };
-        Self { distinct_brokers: keys.map(with_brokers).collect(), ..self.without_topics() }
     }
 
     /// The first producer id that no block has given out.

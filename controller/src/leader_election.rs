@@ -65,7 +65,7 @@ pub(crate) fn reconsider(
     rules: Rules,
 ) -> Option<Partition> {
     let mut after = partition.clone();
-    let is_steady = |broker| brokers.is_eligible(broker) && !brokers.has_restarted(broker);
+    let is_steady = |broker| is_steady(brokers, broker);
     let serves = |broker| brokers.is_live(broker) && !brokers.has_restarted(broker);
     let handing_over = partition.leader.filter(|leader| rules.awaits_handover && serves(*leader));
     if partition.isr.iter().any(|&broker| is_steady(broker)) {
@@ -76,6 +76,19 @@ pub(crate) fn reconsider(
     let keeps_leading = partition.leader.filter(|it| serves(*it) && after.isr.contains(it));
     let leader = keeps_leading.or_else(|| successor(partition, &after, brokers, rules));
     settle(partition, after, leader, brokers, rules)
+}
+
+/// Whether `broker` may stay in an ISR beside others.
+pub(crate) fn is_steady(brokers: &impl Brokers, broker: BrokerId) -> bool {
+    brokers.is_eligible(broker) && !brokers.has_restarted(broker)
+}
+
+/// Whether [`reconsider`] is certain to change nothing, which holds for most partitions of a large
+/// cluster. `unsteady` has, in order, the brokers that fail [`is_steady`].
+pub(crate) fn stays_under_any_rules(partition: &Partition, unsteady: &[BrokerId]) -> bool {
+    partition.elr.is_empty()
+        && partition.leader.is_some_and(|leader| partition.isr.contains(&leader))
+        && partition.isr.iter().all(|broker| unsteady.binary_search(broker).is_err())
 }
 
 /// Whether a replica that had every committed record still has it.
@@ -110,7 +123,7 @@ fn successor(
     };
     let was_in_sync = |broker: BrokerId| after.isr.contains(&broker);
     let in_sync = |broker| was_in_sync(broker) && !is_in_doubt(before, brokers, rules, broker);
-    let steady = |broker| brokers.is_eligible(broker) && !brokers.has_restarted(broker);
+    let steady = |broker| is_steady(brokers, broker);
     let unclean = |broker| rules.allow_unclean && brokers.is_eligible(broker);
     first(&|broker| in_sync(broker) && steady(broker) && !brokers.is_in_maintenance(broker))
         .or_else(|| first(&|broker| in_sync(broker) && steady(broker)))

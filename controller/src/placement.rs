@@ -3,37 +3,39 @@
 
 mod leaders;
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use ringlane_batch::TopicId;
 
 use crate::balancing::BrokerMode;
-use crate::image::{BrokerId, ClusterImage, CoreIndex, Replica};
+use crate::image::{BrokerId, ClusterImage, CoreCounts, CoreIndex, Replica};
 
 pub(crate) use leaders::{LeaderCounts, place_by_leader};
 
-/// How many replicas each core of each broker owns.
-pub(crate) struct CoreLoads(BTreeMap<BrokerId, Vec<u32>>);
+/// How many replicas each core of each broker owns. Only the brokers that are asked for are read.
+pub(crate) struct CoreLoads {
+    in_image: CoreCounts,
+    /// With each broker's number of cores.
+    by_broker: BTreeMap<BrokerId, (u16, OnceCell<Vec<u32>>)>,
+}
 
 impl CoreLoads {
     /// The loads in `image`.
     pub(crate) fn of(image: &ClusterImage) -> Self {
-        let idle = |cores: u16| vec![0; usize::from(cores)];
-        let mut loads: BTreeMap<_, _> =
-            image.brokers().map(|broker| (broker.id, idle(broker.core_count))).collect();
         debug_assert!(image.has_true_counts());
-        for (replica, count) in image.core_counts() {
-            let core = usize::from(replica.core.0);
-            let load = loads.get_mut(&replica.broker).and_then(|cores| cores.get_mut(core));
-            *load.expect("a replica is placed on a core of a registered broker") = count.replicas;
-        }
-        Self(loads)
+        let unread = image.brokers().map(|it| (it.id, (it.core_count, OnceCell::new())));
+        Self { in_image: image.core_counts(), by_broker: unread.collect() }
+    }
+
+    fn on(&self, broker: BrokerId) -> &[u32] {
+        let (cores, loads) = self.by_broker.get(&broker).expect("it is a registered broker");
+        loads.get_or_init(|| self.in_image.on(broker, usize::from(*cores), |it| it.replicas))
     }
 
     /// Returns the place of a new replica on `broker`: the first of its least loaded cores.
     pub(crate) fn next_on(&self, broker: BrokerId) -> Replica {
-        let loads = self.0.get(&broker).expect("replicas go to registered brokers");
-        Replica { broker, core: CoreIndex(least_loaded(loads) as u16) }
+        Replica { broker, core: CoreIndex(least_loaded(self.on(broker)) as u16) }
     }
 
     /// Places one more replica on `broker`.
@@ -50,8 +52,9 @@ impl CoreLoads {
     }
 
     fn load_of(&mut self, replica: Replica) -> &mut u32 {
-        let loads = self.0.get_mut(&replica.broker).expect("replicas are on registered brokers");
-        &mut loads[usize::from(replica.core.0)]
+        self.on(replica.broker);
+        let loads = self.by_broker.get_mut(&replica.broker).and_then(|(_, loads)| loads.get_mut());
+        &mut loads.expect("they were just read")[usize::from(replica.core.0)]
     }
 }
 
@@ -132,10 +135,13 @@ pub(crate) fn choose_brokers(
     }
     let start = topic.0.iter().fold(0, |sum, &byte| sum + usize::from(byte));
     let from_live = replication_factor.min(live.len());
+    let racks = racks(image, &live);
     Ok((first..first + count)
         .map(|partition| {
-            let mut chosen = spread_over_racks(image, &live, start, partition, from_live);
-            chosen.extend(stripe(&fenced, start, partition, replication_factor - from_live));
+            let chosen = spread_over_racks(&racks, start, partition, from_live);
+            let mut chosen: Vec<_> = chosen.into_iter().map(|at| live[at]).collect();
+            let spare = stripe(fenced.len(), start, partition);
+            chosen.extend(spare.take(replication_factor - from_live).map(|at| fenced[at]));
             chosen
         })
         .collect())
@@ -149,38 +155,37 @@ fn candidates(image: &ClusterImage, replication_factor: usize) -> Vec<BrokerId> 
     if suffice { stay } else { all().collect() }
 }
 
-/// Returns `count` of `brokers` for one partition, from as many racks as possible.
-fn spread_over_racks(
-    image: &ClusterImage,
-    brokers: &[BrokerId],
-    start: usize,
-    partition: usize,
-    count: usize,
-) -> Vec<BrokerId> {
-    let mut candidates = stripe(brokers, start, partition, brokers.len());
-    let rack = |broker: BrokerId| image.broker(broker).and_then(|broker| broker.rack.as_deref());
-    let mut chosen: Vec<BrokerId> = Vec::with_capacity(count);
-    while chosen.len() < count {
-        let uses = |broker: BrokerId| chosen.iter().filter(|&&b| rack(b) == rack(broker)).count();
-        // The first of those whose rack has the fewest replicas so far.
-        let next = (0..candidates.len()).min_by_key(|&at| uses(candidates[at]));
-        chosen.push(candidates.remove(next.expect("there are enough brokers")));
-    }
-    chosen
+/// Returns the rack of each of `brokers`, numbered densely from 0. No rack counts as one rack.
+fn racks(image: &ClusterImage, brokers: &[BrokerId]) -> Vec<usize> {
+    let mut numbers = BTreeMap::new();
+    let number = |id: &BrokerId| {
+        let next = numbers.len();
+        *numbers.entry(image.broker(*id).and_then(|it| it.rack.as_deref())).or_insert(next)
+    };
+    brokers.iter().map(number).collect()
 }
 
-/// `count` of `brokers` for one partition.
-fn stripe(brokers: &[BrokerId], start: usize, partition: usize, count: usize) -> Vec<BrokerId> {
-    assert!(count <= brokers.len(), "no broker holds two replicas of a partition");
-    let total = brokers.len();
-    let leader = start + partition;
-    let follower = |place: usize| {
-        let shift = 1 + (start + partition / total + place) % (total - 1);
-        brokers[(leader + shift) % total]
+/// Returns the indexes of `count` brokers for one partition, from as many of `racks` as possible.
+fn spread_over_racks(racks: &[usize], start: usize, partition: usize, count: usize) -> Vec<usize> {
+    let mut candidates: Vec<usize> = stripe(racks.len(), start, partition).collect();
+    let mut uses = vec![0; racks.len()];
+    let choose = |_| {
+        // The first of those whose rack has the fewest replicas so far.
+        let next = (0..candidates.len()).min_by_key(|&at| uses[racks[candidates[at]]]);
+        let chosen = candidates.remove(next.expect("there are enough brokers"));
+        uses[racks[chosen]] += 1;
+        chosen
     };
-    (0..count)
-        .map(|place| if place == 0 { brokers[leader % total] } else { follower(place - 1) })
-        .collect()
+    (0..count).map(choose).collect()
+}
+
+/// The indexes of all `total` brokers, in the order in which one partition prefers them.
+fn stripe(total: usize, start: usize, partition: usize) -> impl Iterator<Item = usize> {
+    let shift = move |place: usize| match place {
+        0 => 0,
+        _ => 1 + (start + partition / total + place - 1) % (total - 1),
+    };
+    (0..total).map(move |place| (start + partition + shift(place)) % total)
 }
 
 #[cfg(test)]

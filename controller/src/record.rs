@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use rkyv::{Archive, Deserialize, Serialize};
 
 /// What a record counts for beside its key and value, so that tiny records are bounded too.
@@ -135,7 +137,8 @@ impl RecordChange {
     }
 }
 
-type Table = BTreeMap<Arc<[u8]>, Arc<RecordValue>>;
+/// Persistent, because some kinds have a record for each partition.
+type Table = OrdMap<Arc<[u8]>, Arc<RecordValue>>;
 
 /// The records of one kind in one image. It lets a cache find what a later image has changed.
 #[derive(Clone, Debug, Default)]
@@ -156,13 +159,15 @@ impl RecordTable {
         })
     }
 
-    /// Returns the keys that were written since `earlier`, in order and in linear time.
+    /// Returns, in order, the keys that have another value than in `earlier`, or had none. It skips
+    /// what both tables share.
     pub fn keys_changed_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a [u8]> {
-        let mut old = earlier.0.iter().flat_map(|table| table.iter()).peekable();
-        self.0.iter().flat_map(|table| table.iter()).filter_map(move |(key, value)| {
-            while old.next_if(|(other, _)| *other < key).is_some() {}
-            old.next_if(|(_, other)| Arc::ptr_eq(other, value)).is_none().then_some(&**key)
-        })
+        let both = earlier.0.iter().zip(&self.0).flat_map(|(old, new)| old.diff(new));
+        let changed = both.filter_map(|item| match item {
+            DiffItem::Add(key, _) | DiffItem::Update { new: (key, _), .. } => Some(&**key),
+            DiffItem::Remove(..) => None,
+        });
+        changed.chain(self.keys().take_while(|_| earlier.0.is_none()))
     }
 
     fn keys(&self) -> impl Iterator<Item = &[u8]> {

@@ -39,6 +39,7 @@ pub(super) fn register(image: &mut ClusterImage, registration: &BrokerRegistrati
     };
     let previous = image.clone();
     image.brokers.insert(id, Arc::new(broker));
+    image.note_broker_values();
     if let Some(before) = before {
         unsynced::note_durable_topics(image, &previous);
         reconsider_all(image, Some(Restart { broker: id, is_clean: registration.is_clean }));
@@ -138,6 +139,7 @@ pub(super) fn unregister(image: &mut ClusterImage, id: BrokerId) -> Outcome {
     let before = image.clone();
     image.brokers.remove(&id);
     image.broker_configs.remove(&Some(id));
+    image.note_broker_values();
     image.records.remove(RecordKind::BROKER_MODES, &id.0.to_be_bytes());
     unsynced::forget_broker(image, id);
     unsynced::note_durable_topics(image, &before);

@@ -53,6 +53,7 @@ fn alter(image: &mut ClusterImage, alteration: &ConfigAlteration) -> Result<(), 
             if configs.is_empty() {
                 image.broker_configs.remove(broker);
             }
+            image.note_broker_values();
         }
     }
     Ok(())

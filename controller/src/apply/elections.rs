@@ -146,24 +146,23 @@ pub(super) fn reconsider(
 
 /// Elects leaders anew wherever the state of brokers or settings asks for it.
 pub(super) fn reconsider_all(image: &mut ClusterImage, restart: Option<Restart>) {
-    let deciding = image.for_elections(DECIDING.into_iter().chain([COMMIT]));
+    let deciding = image.without_topics();
     let electorate = Electorate { image: &deciding, restart };
+    let all = deciding.brokers().map(|broker| broker.id);
+    let unsteady = Vec::from_iter(all.filter(|id| !leader_election::is_steady(&electorate, *id)));
     image.change_topics(|topic| {
-        let change = |(index, partition): (i32, &Partition)| {
+        let mut changed: Option<Topic> = None;
+        for (index, partition) in (0..).zip(&topic.partitions) {
             let id = PartitionId { topic: topic.id, partition: PartitionIndex(index) };
-            let rules = rules(&deciding, topic, id, partition);
-            reconsider(id, partition, &electorate, rules)
-        };
-        let changes: Vec<_> = (0..).zip(&topic.partitions).map(change).collect();
-        changes.iter().any(Option::is_some).then(|| {
-            let mut topic = topic.clone();
-            for (partition, change) in topic.partitions.iter_mut().zip(changes) {
-                if let Some(change) = change {
-                    *partition = change;
-                }
+            let elect =
+                || reconsider(id, partition, &electorate, rules(&deciding, topic, id, partition));
+            if leader_election::stays_under_any_rules(partition, &unsteady) {
+                debug_assert_eq!(elect(), None);
+            } else if let Some(elected) = elect() {
+                changed.get_or_insert_with(|| topic.clone()).partitions[index as usize] = elected;
             }
-            topic
-        })
+        }
+        changed
     });
 }
 

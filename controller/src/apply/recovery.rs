@@ -45,6 +45,7 @@ impl Recovery {
         // Log ends are reported from level 2 on. A recovered quorum admits no older release anyway.
         let level = image.metadata_level().max(MetadataLevel::V2);
         image.features.insert(MetadataLevel::FEATURE.to_owned(), level.0);
+        image.note_broker_values();
         image.next_producer_id =
             self.jump(image.next_producer_id, PRODUCER_IDS_PER_GENERATION, PRODUCER_IDS_PER_SECOND);
         for broker in image.brokers.values_mut() {

@@ -1,7 +1,10 @@
 //! Unclean elections from metadata level 2 on: the live replicas of a leaderless partition report
 //! their log ends, and the best log leads.
 
+use std::collections::BTreeSet;
+
 use crate::apply::elections::{self, Electorate};
+use crate::apply::scope::Scope;
 use crate::apply::{brokers, isr, reassignment};
 use crate::command::PartitionId;
 use crate::features::MetadataLevel;
@@ -57,15 +60,23 @@ pub(super) fn report_stale(image: &mut ClusterImage, stale: &StaleReplicas) -> O
 
 /// Runs after every command: holds the elections that are due, and deletes the reports of
 /// partitions that have a leader or are gone.
-pub(super) fn elect_where_due(image: &mut ClusterImage) {
-    let records = image.records(RecordKind::ELECTIONS);
-    let open: Vec<Election> = records.filter_map(|(_, value)| Election::decode(value)).collect();
+pub(super) fn elect_where_due(image: &mut ClusterImage, scope: &Scope) {
+    const KIND: RecordKind = RecordKind::ELECTIONS;
+    let records: Vec<_> = match scope {
+        Scope::All => image.records(KIND).map(|(_, value)| value).collect(),
+        Scope::New(_) => return,
+        Scope::Only(ids) => {
+            let keys = BTreeSet::from_iter(ids.iter().map(|id| Election::key(*id)));
+            keys.iter().filter_map(|key| image.record(KIND, key)).collect()
+        }
+    };
+    let open: Vec<Election> = records.into_iter().filter_map(Election::decode).collect();
     for mut election in open {
         let id = election.id;
         let is_elected = elections::elect_by_log_ends(image, &election)
             || is_due(image, &election) && elect(image, id).is_ok();
         let Some((_, partition)) = leaderless(image, id).filter(|_| !is_elected) else {
-            image.records.remove(RecordKind::ELECTIONS, &Election::key(id));
+            image.records.remove(KIND, &Election::key(id));
             continue;
         };
         // A replica that was moved away has deleted the log that it reported.

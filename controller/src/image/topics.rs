@@ -16,8 +16,29 @@ pub(crate) struct Topics {
     pub(crate) by_name: OrdMap<Arc<str>, Arc<Topic>>,
     pub(super) name_by_id: OrdMap<TopicId, Arc<str>>,
     name_by_unified: OrdMap<Arc<str>, Arc<str>>,
-    /// Only cores that own a replica, so that equal topics give equal counts.
-    counts: OrdMap<(BrokerId, CoreIndex), CoreCount>,
+    counts: CoreCounts,
+    pub(super) partition_count: usize,
+}
+
+/// Has only cores that own a replica, so that equal topics give equal counts.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct CoreCounts(OrdMap<(BrokerId, CoreIndex), CoreCount>);
+
+impl CoreCounts {
+    /// Returns the `field` of each of the `core_count` cores of `broker`.
+    pub(crate) fn on(
+        &self,
+        broker: BrokerId,
+        core_count: usize,
+        field: fn(&CoreCount) -> u32,
+    ) -> Vec<u32> {
+        let mut all = vec![0; core_count];
+        let cores = (broker, CoreIndex(0))..=(broker, CoreIndex(u16::MAX));
+        for ((_, core), count) in self.0.range(cores) {
+            *all.get_mut(usize::from(core.0)).expect("its broker has that core") = field(count);
+        }
+        all
+    }
 }
 
 /// What one core owns. Placement would otherwise count all partitions for each new one.
@@ -33,18 +54,19 @@ impl Topics {
         let moved = |count: u32| count.checked_add_signed(step).expect("it was counted before");
         for (index, replica) in replicas.iter().enumerate() {
             let key = (replica.broker, replica.core);
-            let count = self.counts.entry(key).or_default();
+            let count = self.counts.0.entry(key).or_default();
             count.replicas = moved(count.replicas);
             if index == 0 {
                 count.preferred_leaders = moved(count.preferred_leaders);
             }
             if count.replicas == 0 {
-                self.counts.remove(&key);
+                self.counts.0.remove(&key);
             }
         }
     }
 
     fn recount(&mut self, before: &[Partition], after: &[Partition]) {
+        self.partition_count = self.partition_count + after.len() - before.len();
         for index in 0..before.len().max(after.len()) {
             let [old, new] =
                 [before, after].map(|all| all.get(index).map_or(&[][..], |own| &own.replicas));
@@ -63,16 +85,15 @@ impl ClusterImage {
         self.topics.name_by_unified.get(&*topic_name::unify(name)).map(|found| &**found)
     }
 
-    /// Returns each core that owns a replica.
-    pub(crate) fn core_counts(&self) -> impl Iterator<Item = (Replica, CoreCount)> {
-        self.topics.counts.iter().map(|(&(broker, core), count)| (Replica { broker, core }, *count))
+    pub(crate) fn core_counts(&self) -> CoreCounts {
+        self.topics.counts.clone()
     }
 
     /// Returns whether the counts are those of the partitions.
     pub(crate) fn has_true_counts(&self) -> bool {
         let mut fresh = Topics::default();
         self.topics().for_each(|topic| fresh.recount(&[], &topic.partitions));
-        fresh.counts == self.topics.counts
+        (&fresh.counts, fresh.partition_count) == (&self.topics.counts, self.partition_count())
     }
 
     /// Adds a topic or replaces the one of that id.

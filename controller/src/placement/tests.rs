@@ -49,6 +49,24 @@ fn leaders_go_round_the_brokers() {
     assert_eq!(leaders, [0, 1, 2]);
 }
 
+/// Every release must choose these, because each node places for itself.
+#[test]
+fn followers_shift_with_every_lap_and_avoid_the_racks_in_use() {
+    let mut image = brokers(5, 0);
+    let of = |image: &ClusterImage, partition| {
+        let chosen = choose_brokers(image, TopicId([0; 16]), partition, 1, 3).expect("enough");
+        Vec::from_iter(chosen[0].iter().map(|broker| broker.0))
+    };
+    assert_eq!(
+        [0, 4, 5, 15].map(|at| of(&image, at)),
+        [[0, 1, 2], [4, 0, 1], [0, 2, 3], [0, 4, 1]]
+    );
+    for (broker, rack) in image.brokers.values_mut().zip(["a", "a", "a", "b", "b"]) {
+        Arc::make_mut(broker).rack = Some(rack.to_owned());
+    }
+    assert_eq!([0, 3].map(|at| of(&image, at)), [[0, 3, 1], [3, 0, 4]]);
+}
+
 #[test]
 fn too_few_brokers_are_refused_in_kafkas_words() {
     let of = |image, replicas| choose_brokers(&image, TopicId([7; 16]), 0, 1, replicas);

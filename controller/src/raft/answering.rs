@@ -4,7 +4,6 @@ use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest,
 };
-use openraft::storage::Snapshot;
 
 use super::describe;
 use super::election;
@@ -13,7 +12,7 @@ use super::membership::leaving;
 use super::membership::voters;
 use super::node::Node;
 use super::rpc::message::{AppendReply, Envelope, Heartbeat, HeartbeatReply, Question, Reply};
-use super::rpc::trailer;
+use super::rpc::trailer::{self, Sender};
 use super::store::frame::FrameError;
 use super::store::identity::node_of;
 use super::store::records::{Ballot, EntryRecord, LogIdRecord};
@@ -26,8 +25,8 @@ use crate::outcome::{CommandError, Outcome};
 impl Node {
     /// Answers one message of another controller.
     pub(crate) async fn answer(&self, message: &[u8]) -> Vec<u8> {
-        let sender = trailer::read(message).sender;
-        let reply = match (Envelope::decode(message), self.0.network.accept(sender.as_ref())) {
+        let (sender, envelope) = self.decode(message).await;
+        let reply = match (envelope, self.0.network.accept(sender.as_ref())) {
             (Err(error), _) => Reply::Failed(format!("no valid message: {error:?}")),
             (Ok(Envelope { to: Some(to), .. }), _) if to != self.0.id => Reply::WrongController,
             // A greeting changes nothing, and shows a stranger that it is in the wrong place.
@@ -43,6 +42,20 @@ impl Node {
         };
         let status = matches!(reply, Reply::Greeting(_)).then(|| describe::status(self));
         trailer::append(reply.encode(), &self.0.network.sender(), status.as_ref())
+    }
+
+    /// Decodes a request, off the shard if it is as large as a snapshot can be.
+    async fn decode(&self, message: &[u8]) -> (Option<Sender>, Result<Envelope, FrameError>) {
+        let decode = |bytes: &[u8]| (trailer::read(bytes).sender, Envelope::decode(bytes));
+        if message.len() < snapshot::LARGE_BYTES {
+            return decode(message);
+        }
+        let mut copy = Vec::with_capacity(message.len());
+        for piece in message.chunks(snapshot::LARGE_BYTES) {
+            copy.extend_from_slice(piece);
+            self.0.reactor.yield_if_due().await;
+        }
+        self.0.reactor.offload(true, move || decode(&copy)).await
     }
 
     /// Notes a request of the active controller when it arrives: the response waits for the disk.
@@ -178,9 +191,9 @@ impl Node {
     }
 
     async fn install(&self, leader: Ballot, bytes: Vec<u8>) -> Result<Reply, String> {
-        let (meta, _) = snapshot::decode(&bytes).map_err(|error| format!("{error:?}"))?;
-        self.check_history(leader, meta.last_log_id.into_iter())?;
-        let snapshot = Snapshot { meta, snapshot: bytes };
+        let snapshot = snapshot::check(&self.0.reactor, bytes).await;
+        let snapshot = snapshot.map_err(|error| format!("{error:?}"))?;
+        self.check_history(leader, snapshot.meta.last_log_id.into_iter())?;
         let installed = self.0.raft.install_full_snapshot(Vote::from(leader), snapshot).await;
         let response = installed.map_err(|error| error.to_string())?;
         Ok(Reply::Installed((&response.vote).into()))
@@ -247,14 +260,13 @@ impl Node {
         }
         let image = self.0.published.image();
         let (is_fenced, is_stopping) = state(&image).unwrap_or((true, true));
-        let leads = || {
+        let is_large = image.is_large();
+        let leads = move || {
             let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
-            partitions.any(|partition| {
-                let others =
-                    partition.isr.iter().any(|&other| other != broker && image.is_eligible(other));
-                partition.leader == Some(broker) && others
-            })
+            let can_follow = |other: &_| *other != broker && image.is_eligible(*other);
+            partitions.any(|it| it.leader == Some(broker) && it.isr.iter().any(can_follow))
         };
-        Some(HeartbeatReply::Known { is_fenced, may_stop: is_stopping && !leads() })
+        let may_stop = is_stopping && !self.0.reactor.offload(is_large, leads).await;
+        Some(HeartbeatReply::Known { is_fenced, may_stop })
     }
 }

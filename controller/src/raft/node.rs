@@ -2,7 +2,7 @@
 //! that is, and waits until their result is here.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
@@ -76,6 +76,8 @@ pub(super) struct Inner {
     pub(super) voted_at: Cell<Option<Instant>>,
     /// Whether a change of the membership is in progress.
     pub(super) is_changing: Cell<bool>,
+    /// The nodes that wait to become members, while this controller is the active one.
+    pub(super) arrivals: RefCell<BTreeMap<u64, Member>>,
     /// Whether the settings list this node among several controllers.
     pub(super) is_listed: Cell<bool>,
     pub(super) has_joined: Cell<bool>,
@@ -126,6 +128,7 @@ impl Node {
             confirmed: Cell::default(),
             voted_at: Cell::default(),
             is_changing: Cell::default(),
+            arrivals: RefCell::default(),
             is_listed: Cell::default(),
             has_joined: Cell::default(),
             log,

@@ -217,7 +217,7 @@ async fn replay(
     dir: &Path,
 ) -> Result<(SnapshotMeta, ClusterImage, u64), ControllerError> {
     let loaded = snapshot::load(disk, &dir.join("snapshot")).await?;
-    let (mut meta, mut image) = loaded.map(|(meta, image, _)| (meta, image)).unwrap_or_default();
+    let (mut meta, mut image) = loaded.unwrap_or_default();
     let path = dir.join("log");
     let state = State::of(log_file::read(disk, &path).await?, &path)?;
     let (applied, committed, mut unconfirmed) = (meta.last_log_id, state.committed(), 0);

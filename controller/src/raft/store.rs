@@ -5,6 +5,7 @@ pub(super) mod format1;
 pub(super) mod frame;
 pub(super) mod generation;
 pub(super) mod identity;
+mod in_place;
 pub(super) mod log;
 pub(super) mod log_file;
 pub(super) mod on_disk;

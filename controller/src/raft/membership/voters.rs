@@ -96,7 +96,9 @@ pub(in crate::raft) async fn admit(node: &Node, joiner: Joiner) -> Result<Reply,
     }
     check_unique(node, &joiner).await?;
     check_reachable(node, &joiner).await?;
+    let _arrival = Arrival::note(node, &joiner);
     let _permit = permit(node).await?;
+    add_arrivals(node).await?;
     record_address(node, joiner.id, &joiner.member).await?;
     let replaced = namesakes(node, joiner.id);
     let before = target_voters(node);
@@ -110,9 +112,39 @@ pub(in crate::raft) async fn admit(node: &Node, joiner: Joiner) -> Result<Reply,
     if !replaced.is_empty() {
         change(node, ChangeMembers::RemoveNodes(replaced), false).await?;
     }
-    // A returning node waits for a heartbeat.
-    node.0.raft.trigger().heartbeat().await.map_err(|error| error.to_string())?;
+    // A returning node waits for a heartbeat. It goes to all members, so the last arrival sends it.
+    if node.0.arrivals.borrow().len() <= 1 {
+        node.0.raft.trigger().heartbeat().await.map_err(|error| error.to_string())?;
+    }
     Ok(Reply::Joined)
+}
+
+/// A joiner that has passed its checks, and waits for the permit.
+struct Arrival<'a>(&'a Node, u64);
+
+impl<'a> Arrival<'a> {
+    fn note(node: &'a Node, joiner: &Joiner) -> Self {
+        node.0.arrivals.borrow_mut().insert(joiner.id, joiner.member.clone());
+        Self(node, joiner.id)
+    }
+}
+
+impl Drop for Arrival<'_> {
+    fn drop(&mut self) {
+        self.0.0.arrivals.borrow_mut().remove(&self.1);
+    }
+}
+
+/// Adds all waiting nodes with a new `node.id` as observers. Each change of the membership goes to
+/// every member and restarts replication to all of them, so nodes that start together share one.
+async fn add_arrivals(node: &Node) -> Result<(), String> {
+    let mut known: BTreeSet<i32> = node.membership().nodes().map(|(id, _)| node_of(*id)).collect();
+    let mut new = node.0.arrivals.borrow().clone();
+    new.retain(|id, _| known.insert(node_of(*id)));
+    if new.is_empty() {
+        return Ok(());
+    }
+    change(node, ChangeMembers::AddNodes(new), true).await
 }
 
 /// Adds a member as an observer, or updates its address.

@@ -224,7 +224,13 @@ impl Network {
         if self.0.lineage.is_excluded() {
             return Err(CallError::Unreachable("this node has left the quorum".to_owned()));
         }
-        let request = trailer::append(envelope.encode(), &self.sender(), None);
+        let is_snapshot = matches!(envelope.question, Question::Snapshot { .. });
+        let sender = self.sender();
+        let encode = move || trailer::append(envelope.encode(), &sender, None);
+        let request = match is_snapshot {
+            true => self.0.reactor.offload(true, encode).await,
+            false => encode(),
+        };
         let response = self.0.transport.call(endpoint, lane, request, timeout).await?;
         match Reply::decode(&response) {
             Ok(reply) => Ok((reply, trailer::read(&response))),

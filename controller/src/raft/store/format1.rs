@@ -204,7 +204,7 @@ impl From<Snapshot1> for SnapshotRecord {
             version: image.version,
             cluster_id: image.cluster_id,
             brokers: image.brokers.into_iter().map(Broker::from).collect(),
-            topics: image.topics.into_iter().map(Topic::from).collect(),
+            topics: image.topics.into_iter().map(|topic| Topic::from(topic).into()).collect(),
             broker_configs: configs.map(|(id, configs)| (id.map(BrokerId), configs)).collect(),
             next_producer_id: image.next_producer_id,
             features: BTreeMap::new(),

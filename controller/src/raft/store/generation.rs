@@ -55,7 +55,7 @@ pub(in crate::raft) async fn open(disk: &Disk, dir: &Path) -> Result<Option<u64>
 
 async fn of_snapshot(disk: &Disk, dir: &Path) -> Result<u64, ControllerError> {
     let loaded = snapshot::load(disk, &dir.join("snapshot")).await?;
-    Ok(loaded.map_or(0, |(_, image, _)| quorum_generation(image.version())))
+    Ok(loaded.map_or(0, |(_, image)| quorum_generation(image.version())))
 }
 
 /// The marker is renamed last, so the startup after a crash repeats all of this.

@@ -28,7 +28,7 @@ pub async fn image_on_disk(
         return Ok(None);
     }
     let state = State::of(groups, &path)?;
-    let (meta, mut image) = loaded.map(|(meta, image, _)| (meta, image)).unwrap_or_default();
+    let (meta, mut image) = loaded.unwrap_or_default();
     let voters =
         state.newest_voters().unwrap_or_else(|| meta.last_membership.voter_ids().collect());
     let end =

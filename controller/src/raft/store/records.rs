@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openraft::EntryPayload;
+use rkyv::with::Map;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use super::frame::{self, FrameError};
+use super::in_place::InPlace;
 use crate::command::Command;
 use crate::extension::{Extension, Proposal};
 use crate::features::MetadataLevel;
@@ -234,7 +236,8 @@ pub(in crate::raft) struct ImageRecord {
     pub(in crate::raft) version: u64,
     pub(in crate::raft) cluster_id: String,
     pub(in crate::raft) brokers: Vec<Broker>,
-    pub(in crate::raft) topics: Vec<Topic>,
+    #[rkyv(with = Map<InPlace>)]
+    pub(in crate::raft) topics: Vec<Arc<Topic>>,
     pub(in crate::raft) broker_configs: Vec<(Option<BrokerId>, BTreeMap<String, String>)>,
     pub(in crate::raft) next_producer_id: i64,
     pub(in crate::raft) features: BTreeMap<String, i16>,
@@ -251,7 +254,7 @@ impl SnapshotRecord {
                 version: image.version,
                 cluster_id: image.cluster_id.clone(),
                 brokers: image.brokers().map(|broker| Broker::clone(broker)).collect(),
-                topics: image.topics().map(|topic| Topic::clone(topic)).collect(),
+                topics: image.topics().cloned().collect(),
                 broker_configs: configs.map(|(&id, configs)| (id, configs.clone())).collect(),
                 next_producer_id: image.next_producer_id,
                 features: image.features.clone(),
@@ -291,8 +294,9 @@ impl ImageRecord {
             if image.topic_by_id(topic.id).is_some() {
                 return Err(format!("topic id {} is there twice", topic.id));
             }
-            image.put_topic(topic);
+            image.put_topic(Arc::unwrap_or_clone(topic));
         }
+        image.note_broker_values();
         Ok(image)
     }
 }

@@ -9,7 +9,7 @@ use openraft::RaftSnapshotBuilder;
 use openraft::rt::Mutex as _;
 use openraft::storage::Snapshot;
 use openraft::type_config::alias::{MutexOf, SnapshotOf};
-use ringlane_reactor::Disk;
+use ringlane_reactor::{Disk, Reactor};
 
 use super::format1::Snapshot1;
 use super::frame::{self, FrameError, Kind, frame_error};
@@ -27,18 +27,30 @@ type RecordList = Vec<(RecordKind, Vec<u8>, RecordValue)>;
 /// More than an image can take.
 const MAX_BYTES: u64 = 1 << 30;
 
-/// The snapshot at `path`, if there is one: the position, the image, and the bytes as they are on disk.
+/// From this size on, checking or decoding takes too long for a shard.
+pub(in crate::raft) const LARGE_BYTES: usize = 256 << 10;
+
+/// The snapshot at `path`, if there is one. It is decoded on the shard, so this is for startup.
 pub(in crate::raft) async fn load(
     disk: &Disk,
     path: &Path,
-) -> Result<Option<(SnapshotMeta, ClusterImage, Vec<u8>)>, ControllerError> {
+) -> Result<Option<(SnapshotMeta, ClusterImage)>, ControllerError> {
     let bytes = match disk.read(path, MAX_BYTES).await {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(io_error(path)(error)),
     };
-    let (meta, image) = decode(&bytes).map_err(|error| frame_error(path, error))?;
-    Ok(Some((meta, image, bytes)))
+    decode(&bytes).map(Some).map_err(|error| frame_error(path, error))
+}
+
+/// Checks a whole snapshot, off the shard if it is large, and returns it with its position.
+pub(in crate::raft) async fn check(
+    reactor: &Reactor,
+    bytes: Vec<u8>,
+) -> Result<SnapshotOf<TypeConfig, Vec<u8>>, FrameError> {
+    let is_large = bytes.len() >= LARGE_BYTES;
+    let check = move || Ok(Snapshot { meta: decode(&bytes)?.0, snapshot: bytes });
+    reactor.offload(is_large, check).await
 }
 
 /// What the bytes of a snapshot say.
@@ -113,9 +125,8 @@ impl SnapshotFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             bytes => bytes?,
         };
-        let (meta, _) =
-            decode(&snapshot).map_err(|error| io::Error::other(frame_error(&self.path, error)))?;
-        Ok(Some(Snapshot { meta, snapshot }))
+        let checked = check(self.space.reactor(), snapshot).await;
+        checked.map(Some).map_err(|error| io::Error::other(frame_error(&self.path, error)))
     }
 }
 
@@ -130,7 +141,11 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = Vec<u8>;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, Vec<u8>>, io::Error> {
-        let bytes = encode(&self.meta, &self.image);
+        // The thread drops the image, of which it may have the last reference by then.
+        let (meta, image) = (self.meta.clone(), std::mem::take(&mut self.image));
+        let is_large = image.is_large() || image.records.bytes() >= LARGE_BYTES;
+        let reactor = self.file.space.reactor();
+        let bytes = reactor.offload(is_large, move || encode(&meta, &image)).await;
         self.file.write(self.meta.last_log_id, &bytes).await?;
         Ok(Snapshot { meta: self.meta.clone(), snapshot: bytes })
     }

@@ -10,15 +10,23 @@ use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{EntryPayload, OptionalSend};
-use ringlane_reactor::Notify;
+use ringlane_reactor::{Notify, Reactor};
 
 use super::snapshot::{self, Builder, SnapshotFile};
 use super::space::Space;
-use crate::apply::apply_proposal;
+use crate::apply::{apply_proposal, partitions_visited};
 use crate::error::ControllerError;
+use crate::extension::Proposal;
 use crate::image::ClusterImage;
 use crate::outcome::Outcome;
 use crate::raft::types::{Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
+
+/// Commands that visit this many partitions are applied off the shard.
+const OFFLOAD_FROM: usize = 500;
+
+/// The snapshot of a large image waits until commands have visited one in so many partitions.
+/// Otherwise each small change would pay for a share of the whole image.
+const SNAPSHOT_AFTER_ONE_IN: usize = 32;
 
 /// The newest image, for whoever reads it on this shard.
 #[derive(Clone, Default)]
@@ -52,16 +60,21 @@ impl Published {
         }
     }
 
-    fn publish(&self, image: ClusterImage) {
+    /// Returns the image before.
+    fn publish(&self, image: ClusterImage) -> Arc<ClusterImage> {
         let before = self.0.image.replace(Arc::new(image));
         assert!(before.version() <= self.image().version(), "images only move forward");
         self.0.bell.notify_all();
+        before
     }
 }
 
 /// The image with the Raft position it reflects.
 pub(in crate::raft) struct StateMachine {
+    reactor: Reactor,
     file: Rc<SnapshotFile>,
+    /// How many partitions the commands since the last snapshot have visited.
+    visited: usize,
     last_applied: Option<LogId>,
     membership: StoredMembership,
     published: Published,
@@ -76,9 +89,11 @@ impl StateMachine {
     ) -> Result<Self, ControllerError> {
         let snapshot_path = dir.join("snapshot");
         let loaded = snapshot::load(&space.disk(), &snapshot_path).await?;
-        let (meta, image) = loaded.map(|(meta, image, _)| (meta, image)).unwrap_or_default();
+        let (meta, image) = loaded.unwrap_or_default();
         published.publish(image);
         Ok(Self {
+            reactor: space.reactor().clone(),
+            visited: 0,
             file: Rc::new(SnapshotFile::new(space, snapshot_path, meta.last_log_id)),
             last_applied: meta.last_log_id,
             membership: meta.last_membership,
@@ -91,20 +106,42 @@ impl StateMachine {
         self.membership.voter_ids().collect()
     }
 
-    /// Applies one entry to `image`.
-    fn apply_entry(&mut self, image: ClusterImage, entry: Entry) -> (ClusterImage, Outcome) {
+    /// Takes the position and the membership of an entry, and returns its command.
+    fn take_entry(&mut self, entry: Entry) -> Option<(u64, Proposal)> {
         let log_id = entry.log_id;
         assert!(self.last_applied < Some(log_id), "entries are applied once, in order");
         self.last_applied = Some(log_id);
         match entry.payload {
-            EntryPayload::Normal(command) => apply_proposal(image, log_id.index, &command),
+            EntryPayload::Normal(command) => return Some((log_id.index, command)),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(log_id), membership);
-                (image, Outcome::Done)
             }
-            EntryPayload::Blank => (image, Outcome::Done),
+            EntryPayload::Blank => {}
+        }
+        None
+    }
+
+    /// Publishes `image`. What only the image before it had is freed off the shard if `is_long`.
+    async fn publish(&self, image: ClusterImage, is_long: bool) {
+        let before = self.published.publish(image);
+        if is_long {
+            self.reactor.offload(true, move || drop(before)).await;
         }
     }
+}
+
+/// Applies the commands of some entries, and returns the outcome of each entry.
+fn apply_all(
+    mut image: ClusterImage,
+    commands: Vec<Option<(u64, Proposal)>>,
+) -> (ClusterImage, Vec<Outcome>) {
+    let mut outcomes = vec![Outcome::Done; commands.len()];
+    for (outcome, command) in outcomes.iter_mut().zip(commands) {
+        if let Some((index, command)) = command {
+            (image, *outcome) = apply_proposal(image, index, &command);
+        }
+    }
+    (image, outcomes)
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
@@ -120,22 +157,39 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut image = ClusterImage::clone(&self.published.image());
-        let before = image.version();
-        let mut answers = Vec::new();
+        let (mut commands, mut responders) = (Vec::new(), Vec::new());
         while let Some(entry) = entries.next().await {
             let (entry, responder) = entry?;
-            let outcome;
-            (image, outcome) = self.apply_entry(image, entry);
-            answers.extend(responder.map(|responder| (responder, outcome)));
+            commands.push(self.take_entry(entry));
+            responders.push(responder);
         }
+        let image = ClusterImage::clone(&self.published.image());
+        let all = commands.iter().flatten();
+        let visited: usize = all.map(|(_, command)| partitions_visited(&image, command)).sum();
+        self.visited = self.visited.saturating_add(visited.max(commands.len()));
+        let (before, is_long) = (image.version(), visited >= OFFLOAD_FROM);
+        let applied = self.reactor.offload(is_long, move || apply_all(image, commands));
+        let (image, outcomes) = applied.await;
         if image.version() > before {
-            self.published.publish(image);
+            self.publish(image, is_long).await;
         }
-        for (responder, outcome) in answers {
-            responder.send(outcome);
+        for (responder, outcome) in responders.into_iter().zip(outcomes) {
+            if let Some(responder) = responder {
+                responder.send(outcome);
+            }
         }
         Ok(())
+    }
+
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
+        let image = self.published.image();
+        let can_wait =
+            image.is_large() && self.visited < image.partition_count() / SNAPSHOT_AFTER_ONE_IN;
+        if can_wait && !force {
+            return None;
+        }
+        self.visited = 0;
+        Some(self.get_snapshot_builder().await)
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
@@ -154,12 +208,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &SnapshotMeta,
         bytes: Vec<u8>,
     ) -> Result<(), io::Error> {
-        let (_, image) = snapshot::decode(&bytes)
+        let is_large = bytes.len() >= snapshot::LARGE_BYTES;
+        let decode = move || snapshot::decode(&bytes).map(|(_, image)| (image, bytes));
+        let (image, bytes) = (self.reactor.offload(is_large, decode).await)
             .map_err(|error| io::Error::other(format!("the snapshot is invalid: {error:?}")))?;
         self.file.write(meta.last_log_id, &bytes).await?;
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
-        self.published.publish(image);
+        self.publish(image, is_large).await;
         Ok(())
     }
 

@@ -105,7 +105,7 @@ fn a_snapshot_that_contradicts_itself_is_refused() {
     twice.image.topics.push(twice.image.topics[0].clone());
     assert!(twice.into_parts().is_err());
     let mut empty = SnapshotRecord::new(&meta, &image);
-    empty.image.topics[0].partitions.clear();
+    Arc::make_mut(&mut empty.image.topics[0]).partitions.clear();
     assert!(empty.into_parts().is_err());
 }
 

@@ -26,7 +26,13 @@ pub(crate) async fn faults(shard: &Rc<Shard>) -> Vec<Fault> {
     let controllers = shard.router.submit(shard, CONTROLLER_SHARD, ask).await;
     let conditions = conditions(shard, &shard.image.current()).await;
     let controllers = controllers.await;
-    health::judge(&shard.image.current(), &controllers, &conditions)
+    judge(shard, controllers, conditions).await
+}
+
+async fn judge(shard: &Shard, controllers: Controllers, conditions: Conditions) -> Vec<Fault> {
+    let image = shard.image.current();
+    let is_large = image.is_large();
+    shard.reactor.offload(is_large, move || health::judge(&image, &controllers, &conditions)).await
 }
 
 /// Returns the faults that this node knows without asking another. Those of all nodes together
@@ -34,7 +40,7 @@ pub(crate) async fn faults(shard: &Rc<Shard>) -> Vec<Fault> {
 pub(crate) async fn known_faults(shard: &Rc<Shard>) -> Vec<Fault> {
     let controllers = controllers(shard.clone(), false).await;
     let own = Conditions::from([(shard.broker(), Some(condition(shard).await))]);
-    health::judge(&shard.image.current(), &controllers, &own)
+    judge(shard, controllers, own).await
 }
 
 /// Only the active controller knows which voters are down.

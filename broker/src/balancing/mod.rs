@@ -48,7 +48,11 @@ pub(crate) async fn run(shard: Rc<Shard>) {
             continue;
         }
         let settings = settings(&shard, &image);
-        match balancer.next(&image, &settings, survey::now(&shard)) {
+        let next;
+        let (basis, now) = (image.clone(), survey::now(&shard));
+        let decide = move || (balancer.next(&basis, &settings, now), balancer);
+        (next, balancer) = shard.reactor.offload(image.is_large(), decide).await;
+        match next {
             Next::Idle => changed.await,
             Next::Wait(time) => shard.reactor.sleep(time).await,
             Next::Survey => {

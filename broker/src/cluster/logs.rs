@@ -34,8 +34,6 @@ pub(super) async fn settle(
 ) {
     let before = shard.image.settled();
     let settings = shard.settings(image);
-    let (shards, now) = (shard.reactor.shard_count(), shard.reactor.now());
-    shard.replication.throttles.set_rates(&settings, image, shards, now);
     let settings_changed = settings != shard.settings(&before);
     if settings_changed {
         shard.logs.cleaner.set_config(cleaner_config(&settings));

@@ -39,6 +39,7 @@ use ringlane_reactor::{Instant, Queue};
 use tracing::error;
 
 use crate::coordinator::internal_topic;
+use crate::shard::replication::throttles::CopyingCores;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) use internal_topics::grow_internal_topics;
@@ -49,6 +50,9 @@ pub(crate) use unsynced::confirm_synced_topics;
 
 /// How often to look whether there is space for logs that found none.
 const SPACE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// From this many partitions on, replaced topics are freed off the shard.
+const RELEASE_ELSEWHERE_FROM: usize = 5_000;
 
 /// Runs on the controller's shard as long as it lives: gives every new image to every shard.
 pub(crate) async fn publish(shard: Rc<Shard>) {
@@ -63,14 +67,37 @@ pub(crate) async fn publish(shard: Rc<Shard>) {
         }
         let acls = shard.authorizer.refresh(&image);
         // All shards have the same image here, so they can share one comparison.
-        let deltas: Arc<[_]> = TopicDelta::between(&shard.image.current(), &image).into();
+        let before = shard.image.current();
+        let deltas = compare(&shard, &before, &image).await;
+        let shared = deltas.clone();
         let take = move |shard: &Rc<Shard>| {
             shard.authorizer.install(&acls);
-            roles::take_roles(shard, &image, &deltas);
+            roles::take_roles(shard, &image, &shared);
             std::future::ready(())
         };
         shard.router.call_all(&shard, take).await;
         shard.image.note_roles(version);
+        release(&shard, before, deltas);
+    }
+}
+
+async fn compare(shard: &Shard, before: &ClusterImage, image: &ClusterImage) -> Arc<[TopicDelta]> {
+    let mut deltas = Vec::new();
+    for delta in TopicDelta::each_between(before, image) {
+        deltas.push(delta);
+        shard.reactor.yield_if_due().await;
+    }
+    deltas.into()
+}
+
+/// Drops an image that was replaced. Its last owner frees every topic that has changed, which takes
+/// too long for a shard after a broker's death in a large cluster.
+fn release(shard: &Shard, before: Arc<ClusterImage>, deltas: Arc<[TopicDelta]>) {
+    let old = deltas.iter().flat_map(|delta| &delta.old);
+    if old.map(|topic| topic.partitions.len()).sum::<usize>() >= RELEASE_ELSEWHERE_FROM {
+        let reactor = shard.reactor.clone();
+        let free = async move { reactor.offload(true, move || drop((before, deltas))).await };
+        shard.reactor.spawn(Queue::Controller, free).detach();
     }
 }
 
@@ -120,7 +147,7 @@ async fn create_again(shard: &Rc<Shard>) -> bool {
 async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     let version = image.version();
     let before = shard.image.settled();
-    let deltas: Arc<[_]> = TopicDelta::between(&before, &image).into();
+    let deltas = compare(shard, &before, &image).await;
     let hands_over = logs::has_changed_cores(shard, &deltas) || shard.logs.handovers.has_pending();
     // Removals must not wait for the handover: a later image may bring a replica back. And no shard
     // may find a deleted topic's directory in the place of a new one.
@@ -134,10 +161,15 @@ async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
         Box::pin(handover::run(shard, &image)).await;
     }
     let places = placing::places(shard, &before, &image, &deltas).await;
+    let copying = copying_cores(shard, &before, &image, &deltas).await;
+    let shared = deltas.clone();
     let settle = move |shard: &Rc<Shard>| {
         let (shard, image, places) = (shard.clone(), image.clone(), places.clone());
-        let deltas = deltas.clone();
+        let deltas = shared.clone();
         async move {
+            let (shards, now) = (shard.reactor.shard_count(), shard.reactor.now());
+            let (throttles, settings) = (&shard.replication.throttles, shard.settings(&image));
+            throttles.set_rates(&settings, &image, copying, shards, now);
             logs::settle(&shard, &image, &deltas, &places).await;
             shard.image.settle(image);
             shard.partitions.wait_for_space()
@@ -145,7 +177,35 @@ async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     };
     let is_waiting = shard.router.call_all(shard, settle).await.contains(&true);
     shard.image.note_logs(version);
+    release(shard, before, deltas);
     is_waiting
+}
+
+/// Counts the cores that divide the replication throttles. That takes a pass over all partitions,
+/// so it returns `None` while no throttle is set, or if the last count still holds.
+async fn copying_cores(
+    shard: &Shard,
+    before: &ClusterImage,
+    image: &Arc<ClusterImage>,
+    deltas: &[TopicDelta],
+) -> Option<CopyingCores> {
+    let is_throttled = |image| {
+        let settings = shard.settings(image);
+        settings.leader_replication_throttled_rate < i64::MAX
+            || settings.follower_replication_throttled_rate < i64::MAX
+    };
+    let own = shard.broker();
+    let has_own_replica = |delta: &TopicDelta| {
+        let mut topics = delta.old.iter().chain(&delta.new);
+        topics.any(|topic| {
+            delta.partitions.iter().filter_map(|at| topic.partition(*at)).any(|it| it.is_on(own))
+        })
+    };
+    if !is_throttled(image) || is_throttled(before) && !deltas.iter().any(has_own_replica) {
+        return None;
+    }
+    let image = image.clone();
+    Some(shard.reactor.offload(image.is_large(), move || CopyingCores::of(&image, own)).await)
 }
 
 /// Gives the controller the command that `build` makes on the controller's shard, changed so that

@@ -52,7 +52,10 @@ pub(crate) async fn keep(shard: Rc<Shard>) {
         if image.brokers().len() == 1 || controller.quorum().active != Some(shard.broker()) {
             continue;
         }
-        let partitions = misplaced(&image, config.leader_imbalance_per_broker_percentage);
+        let (percentage, is_large) =
+            (config.leader_imbalance_per_broker_percentage, image.is_large());
+        let partitions =
+            shard.reactor.offload(is_large, move || misplaced(&image, percentage)).await;
         if partitions.is_empty() {
             continue;
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ringlane_balancer::health::{fault_of, out_of_sync};
 use ringlane_client::health::FaultKind;
-use ringlane_controller::{BrokerMode, ClusterImage, MetadataLevel, ReplicaFault};
+use ringlane_controller::{BrokerId, BrokerMode, ClusterImage, MetadataLevel, ReplicaFault};
 use ringlane_reactor::{Queue, Stalls, Task};
 use ringlane_sorted::SortedMap;
 use ringlane_storage::journal::JournalStats;
@@ -56,7 +56,7 @@ async fn respond(shard: Rc<Shard>, probes: Rc<Probes>, route: Route) -> Body {
                 return Err(faults);
             }
         }
-        Route::Ready => probes.ready(&shard).map_err(line)?,
+        Route::Ready => probes.ready(&shard).await.map_err(line)?,
         Route::Live => probes::live(&shard).await,
     }
     Ok("ok\n".to_owned())
@@ -177,7 +177,7 @@ async fn page(shard: Rc<Shard>) -> String {
     }
     let mut page = Page::new(|name| counters.get(name).copied().unwrap_or_default());
     add_requests(&mut page, &all);
-    add_cluster(&mut page, &shard);
+    add_cluster(&mut page, &shard).await;
     add_health(&mut page, &shard).await;
     load_metrics::add_memory(&mut page, &shard).await;
     add_faults(&mut page, &all);
@@ -232,8 +232,8 @@ struct Roles {
 }
 
 impl Roles {
-    fn count(shard: &Shard, image: &ClusterImage) -> Self {
-        let (own, mut roles) = (shard.broker(), Self::default());
+    fn count(own: BrokerId, image: &ClusterImage) -> Self {
+        let mut roles = Self::default();
         for topic in image.topics() {
             for partition in &topic.partitions {
                 roles.held += usize::from(partition.is_on(own));
@@ -250,7 +250,7 @@ impl Roles {
     }
 }
 
-fn add_cluster(page: &mut Page, shard: &Shard) {
+async fn add_cluster(page: &mut Page, shard: &Shard) {
     let image = shard.image.current();
     let level = MetadataLevel::LATEST.0.to_string();
     page.add(Family::BuildInfo, &[env!("CARGO_PKG_VERSION"), &level], 1);
@@ -267,15 +267,16 @@ fn add_cluster(page: &mut Page, shard: &Shard) {
     let is_active = shard.controller().quorum().active == Some(shard.broker());
     page.add(Family::ActiveController, &[], u8::from(is_active));
     page.add(Family::Healthy, &[], u8::from(health::problem(shard).is_none()));
-    let unreachable = shard.cluster.liveness.unreachable.borrow();
+    let unreachable = shard.cluster.liveness.unreachable.borrow().clone();
     page.add(Family::Unreachable, &[], unreachable.iter().filter(|id| image.is_live(**id)).count());
-    let roles = Roles::count(shard, &image);
+    let (own, is_large) = (shard.broker(), image.is_large());
+    let count = move || (Roles::count(own, &image), ringlane_balancer::gauges(&image));
+    let (roles, balancer) = shard.reactor.offload(is_large, count).await;
     page.add(Family::Leaders, &[], roles.led);
     page.add(Family::Replicas, &[], roles.held);
     page.add(Family::OutOfSync, &[], roles.out_of_sync);
     page.add(Family::BelowMinIsr, &[], roles.below_min_isr);
     page.add(Family::WithoutLeader, &[], roles.without_leader);
-    let balancer = ringlane_balancer::gauges(&shard.image.current());
     page.add(Family::BalancerMoves, &[], balancer.moves);
     page.add(Family::BalancerBlocked, &[], balancer.blocked);
 }

@@ -44,7 +44,7 @@ impl Probes {
     }
 
     /// Succeeds once a rolling restart may go on to the next node.
-    pub(super) fn ready(&self, shard: &Shard) -> Result<(), String> {
+    pub(super) async fn ready(&self, shard: &Shard) -> Result<(), String> {
         self.serving(shard)?;
         require(!self.is_stopping.get(), "this node is shutting down")?;
         let (controller, own) = (shard.controller(), shard.broker());
@@ -57,7 +57,7 @@ impl Probes {
         require(!shard.cluster.isolation.is_isolated(), "this broker is cut off from the cluster")?;
         require(image.is_live(own), "this broker is fenced")?;
         if !self.has_caught_up.get() {
-            in_sync(&image, own)?;
+            shard.reactor.offload(image.is_large(), move || in_sync(&image, own)).await?;
             self.has_caught_up.set(true);
         }
         Ok(())

@@ -37,8 +37,10 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let image = shard.image.current();
     let mut topics = match &message.topics {
         // Version 0 has no null: an empty list asks for all topics.
-        None => all_topics(&request, &image),
-        Some(asked) if asked.is_empty() && request.version == 0 => all_topics(&request, &image),
+        None => all_topics(&request, &image).await,
+        Some(asked) if asked.is_empty() && request.version == 0 => {
+            all_topics(&request, &image).await
+        }
         Some(asked) => {
             // A topic is answered once, however often it is named.
             let mut named = SortedSet::new();
@@ -148,10 +150,20 @@ async fn create(shard: &Rc<Shard>, names: &[String]) -> Vec<ErrorCode> {
     }
 }
 
-fn all_topics<'a>(request: &Request, image: &'a ClusterImage) -> Vec<MetadataResponseTopic<'a>> {
-    let is_visible = |name: &str| request.is_allowed(Operation::Describe, Resource::topic(name));
-    let visible = image.topics().filter(|topic| is_visible(&topic.name));
-    visible.map(|topic| describe(image, topic)).collect()
+async fn all_topics<'a>(
+    request: &Request,
+    image: &'a ClusterImage,
+) -> Vec<MetadataResponseTopic<'a>> {
+    let mut described = Vec::new();
+    for topic in image.topics() {
+        if request.is_allowed(Operation::Describe, Resource::topic(&topic.name)) {
+            described.push(describe(image, topic));
+        }
+        if image.is_large() {
+            request.shard.reactor.yield_if_due().await;
+        }
+    }
+    described
 }
 
 fn asked_topic<'a>(

@@ -1,6 +1,7 @@
 //! The controlled shutdown: a broker stays until other brokers lead its partitions.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_balancer::health::DescribeCondition;
@@ -46,6 +47,13 @@ struct Duties {
 }
 
 impl Duties {
+    /// Like [`Self::of`], off the shard in a large cluster. `staying` is in order.
+    async fn find(shard: &Shard, image: Arc<ClusterImage>, staying: Vec<BrokerId>) -> Self {
+        let (own, is_large) = (shard.broker(), image.is_large());
+        let find = move || Self::of(&image, own, &|broker| staying.binary_search(&broker).is_ok());
+        shard.reactor.offload(is_large, find).await
+    }
+
     fn of(image: &ClusterImage, own: BrokerId, stays: &dyn Fn(BrokerId) -> bool) -> Self {
         let mut duties = Self::default();
         for topic in image.topics() {
@@ -146,7 +154,8 @@ pub(crate) async fn hand_over(shard: &Rc<Shard>) -> Result<(), StartError> {
     if !shard.config.controlled_shutdown_enable {
         return Ok(());
     }
-    let has_led = Duties::of(&image, own, &|_| true).led > 0;
+    let all = image.brokers().map(|broker| broker.id).collect();
+    let has_led = Duties::find(shard, image, all).await.led > 0;
     shard.cluster.liveness.is_stopping.set(true);
     shard.cluster.liveness.news.notify_all();
     let result = waiting::on_successors(shard, wait_for_successors(shard)).await;
@@ -172,9 +181,9 @@ async fn wait_for_successors(shard: &Rc<Shard>) -> Result<(), StartError> {
             Vec::from_iter(image.brokers().map(|broker| broker.id).filter(|id| stays(*id)));
         let others_stay = !staying.is_empty();
         // The duties take a pass over all partitions, and follow from these two alone.
-        let now_basis = Some((image.version(), staying));
+        let now_basis = Some((image.version(), staying.clone()));
         if basis != now_basis {
-            (duties, basis) = (Duties::of(&image, own, &stays), now_basis);
+            (duties, basis) = (Duties::find(shard, image.clone(), staying).await, now_basis);
         }
         let is_known = image.broker(own).is_none_or(|it| it.is_stopping);
         let waited = shard.reactor.now() - began;

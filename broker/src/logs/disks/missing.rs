@@ -62,9 +62,13 @@ pub(crate) async fn end_report_when_in_sync(shard: Rc<Shard>) {
         if !is_reported(&image, broker) {
             return;
         }
-        let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
-        let is_in_sync = shard.logs.dirs.borrow().are_all_there()
-            && partitions.all(|state| !state.is_on(broker) || state.isr.contains(&broker));
+        let (are_all_there, is_large) =
+            (shard.logs.dirs.borrow().are_all_there(), image.is_large());
+        let is_in_every_isr = move || {
+            let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
+            partitions.all(|state| !state.is_on(broker) || state.isr.contains(&broker))
+        };
+        let is_in_sync = are_all_there && shard.reactor.offload(is_large, is_in_every_isr).await;
         let change = RecordChange::delete(KIND, broker.0.to_be_bytes().into());
         if !is_in_sync {
             changed.await;

@@ -60,33 +60,52 @@ pub(crate) struct Throttles {
     pub(crate) moved_by_commands: Throttle,
     /// To the new replicas of the balancer's moves, and of those of Ringlane's commands.
     pub(crate) balancer: Paces,
+    copying: Cell<CopyingCores>,
+}
+
+/// How many cores of a broker send to replicas that are catching up, and how many catch up.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct CopyingCores {
+    sending: u16,
+    receiving: u16,
+}
+
+impl CopyingCores {
+    pub(crate) fn of(image: &ClusterImage, own: BrokerId) -> Self {
+        let count = |is_copying: &dyn Fn(&Partition) -> bool| {
+            let all = image.topics().flat_map(|topic| &topic.partitions);
+            let cores = all.filter(|it| is_copying(it)).filter_map(|it| it.core_on(own));
+            cores.collect::<SortedSet<_>>().len() as u16
+        };
+        Self {
+            sending: count(&|it| it.leader == Some(own) && it.isr.len() < it.replicas.len()),
+            receiving: count(&|it| it.leader.is_some() && !it.isr.contains(&own)),
+        }
+    }
 }
 
 impl Throttles {
     /// Takes over the broker's settings. A replication rate is divided among the shards that have
-    /// something to catch up, so that a single busy partition gets all of it.
+    /// something to catch up, so that a single busy partition gets all of it. Without `copying`,
+    /// the last count of those holds.
     pub(crate) fn set_rates(
         &self,
         settings: &BrokerConfig,
         image: &ClusterImage,
+        copying: Option<CopyingCores>,
         shards: u16,
         now: Instant,
     ) {
         let own = BrokerId(settings.node_id);
-        let set = |throttle: &Throttle, rate: i64, is_copying: &dyn Fn(&Partition) -> bool| {
-            let topics = image.topics().take_while(|_| rate < i64::MAX);
-            let copying = topics.flat_map(|topic| &topic.partitions).filter(|it| is_copying(it));
-            let cores: SortedSet<_> = copying.filter_map(|state| state.core_on(own)).collect();
-            throttle.set_rate(
-                rate,
-                if cores.is_empty() { shards } else { cores.len() as u16 },
-                now,
-            );
-        };
-        let sends = |it: &Partition| it.leader == Some(own) && it.isr.len() < it.replicas.len();
-        set(&self.sent, settings.leader_replication_throttled_rate, &sends);
-        let receives = |it: &Partition| it.leader.is_some() && !it.isr.contains(&own);
-        set(&self.received, settings.follower_replication_throttled_rate, &receives);
+        self.copying.set(copying.unwrap_or(self.copying.get()));
+        let CopyingCores { sending, receiving } = self.copying.get();
+        let or_all = |cores| if cores == 0 { shards } else { cores };
+        self.sent.set_rate(settings.leader_replication_throttled_rate, or_all(sending), now);
+        self.received.set_rate(
+            settings.follower_replication_throttled_rate,
+            or_all(receiving),
+            now,
+        );
         let moved = settings.replica_alter_log_dirs_io_max_bytes_per_second;
         // The shards that copy at the same time divide it.
         self.moved.set_rate(moved, 1, now);

@@ -77,6 +77,8 @@ pub enum Fault {
     LinkedLogs,
     /// A log directory is removed under its running broker.
     RemovedDirectory,
+    /// One broker, the controllers or all brokers are short of CPU, and their tasks queue.
+    SlowCpu,
 }
 
 /// The name on the command line.

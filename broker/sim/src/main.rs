@@ -26,8 +26,11 @@ struct Arguments {
     #[arg(long)]
     seed: Option<u64>,
     /// With a cluster of that many brokers.
-    #[arg(long, value_parser = clap::value_parser!(i32).range(1..=5))]
+    #[arg(long, value_parser = clap::value_parser!(i32).range(1..=100))]
     brokers: Option<i32>,
+    /// Instead of seeds, count what a broker does for each event among 10 and 100 brokers.
+    #[arg(long, exclusive = true)]
+    scale: bool,
     /// Switch on exactly these kinds of faults, instead of those that each seed draws.
     #[arg(long, value_delimiter = ',', num_args = 0.., requires = "brokers")]
     faults: Option<Vec<Fault>>,
@@ -65,6 +68,10 @@ fn range(text: &str) -> Result<(u64, u64), String> {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    if arguments.scale {
+        print!("{}", several::scale::table());
+        return ExitCode::SUCCESS;
+    }
     if let Some(seed) = arguments.seed {
         let filter = EnvFilter::try_from_env("RINGLANE_LOG");
         let filter = filter.unwrap_or_else(|_| EnvFilter::new("info,openraft=error"));

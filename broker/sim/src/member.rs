@@ -66,6 +66,8 @@ pub(crate) struct Member {
     pub(crate) name: Option<String>,
     /// Whether it runs as a broker does by default: without voters or a controller listener.
     pub(crate) is_standalone: bool,
+    /// Whether it is a controller of a cluster, too.
+    pub(crate) is_controller: bool,
     shards: u16,
     /// Where its data is. A broker that lost its disk gets an empty one elsewhere.
     pub(crate) data: String,
@@ -89,6 +91,7 @@ impl Member {
             address,
             name: None,
             is_standalone: node.is_none(),
+            is_controller: node.is_some(),
             shards,
             data: DATA.to_owned(),
             has_second: false,
@@ -126,6 +129,9 @@ impl Member {
         }
         arguments.extend(SETTINGS.iter().map(|setting| (*setting).to_owned()));
         arguments.extend_from_slice(settings);
+        if !self.is_standalone && !self.is_controller {
+            arguments.push("process.roles=broker".to_owned());
+        }
         let config = config::load(None, &arguments).expect("good settings").config;
         self.ready = Arc::default();
         let ready = self.ready.clone();
@@ -137,7 +143,7 @@ impl Member {
     /// Returns its listeners, and the value of the setting that lists them.
     fn listeners(&self) -> (Vec<ListenerAddresses>, String) {
         let mut ports = vec![("PLAINTEXT", self.address.port())];
-        ports.extend((!self.is_standalone).then_some(("CONTROLLER", CONTROLLER_PORT)));
+        ports.extend(self.is_controller.then_some(("CONTROLLER", CONTROLLER_PORT)));
         ports.extend(self.name.is_some().then_some(("INTERNAL", INTERNAL_PORT)));
         let (mut listeners, mut urls) = (Vec::new(), Vec::new());
         for (name, port) in ports {

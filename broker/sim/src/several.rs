@@ -26,6 +26,7 @@ mod proxies;
 mod queues;
 mod replicas_are_equal;
 mod rest;
+pub mod scale;
 mod schemas;
 mod secured;
 pub mod seeds;
@@ -55,6 +56,8 @@ use disks::StoredLog;
 
 /// The virtual time that replicas may take to be in sync once nothing keeps them from it.
 const SYNC_MAX: Duration = Duration::from_secs(120);
+/// Further brokers are no controllers.
+const CONTROLLERS_MAX: i32 = 5;
 /// Part of the error with which a broker exits that could not hand over.
 const NO_SUCCESSOR: &str = "are left without a successor";
 /// How often it is looked whether they are.
@@ -74,7 +77,7 @@ pub struct Brokers {
 /// What a `server.properties` for a cluster of `count` brokers says.
 fn settings(count: i32) -> Vec<String> {
     let voter = |node| format!("{node}@{}", address(node, CONTROLLER_PORT));
-    let voters: Vec<String> = (1..=count).map(voter).collect();
+    let voters: Vec<String> = (1..=count.min(CONTROLLERS_MAX)).map(voter).collect();
     let replicas = count.min(3);
     vec![
         "process.roles=broker,controller".to_owned(),
@@ -91,7 +94,10 @@ fn settings(count: i32) -> Vec<String> {
 impl Brokers {
     /// A world with `count` brokers of two shards each, not started.
     pub fn new(options: Options, count: i32) -> Self {
-        Self::of(options, (1..=count).map(Some), settings(count))
+        let mut brokers = Self::of(options, (1..=count).map(Some), settings(count));
+        let others = brokers.members.iter_mut().skip(CONTROLLERS_MAX as usize);
+        others.for_each(|member| member.is_controller = false);
+        brokers
     }
 
     /// A world with one broker that has no quorum configured, not started. It is node 1 here.
@@ -116,6 +122,11 @@ impl Brokers {
     /// The `node.id` of each broker.
     pub fn nodes(&self) -> RangeInclusive<i32> {
         1..=self.members.len() as i32
+    }
+
+    /// The `node.id` of each broker that is a controller, too.
+    fn controllers(&self) -> RangeInclusive<i32> {
+        1..=CONTROLLERS_MAX.min(*self.nodes().end())
     }
 
     /// The `node.id` of the broker with that address.
@@ -299,6 +310,12 @@ impl Brokers {
         let host = self.member(node).host;
         let faults = DiskFaults { latency_max, ..self.simulation.disk_faults(host) };
         self.simulation.set_disk_faults(host, faults);
+    }
+
+    /// From now on each step of a broker's tasks takes that long, one after the other.
+    pub fn set_step_time(&mut self, node: i32, step_time: Duration) {
+        let host = self.member(node).host;
+        self.simulation.set_step_time(host, step_time);
     }
 
     /// Moves a broker's wall clock.

@@ -15,7 +15,7 @@ pub fn name(node: i32) -> String {
 /// told IP addresses.
 pub fn use_names(brokers: &mut Brokers) {
     let voter = |node| format!("{node}@{}:{CONTROLLER_PORT}", name(node));
-    let voters: Vec<String> = brokers.nodes().map(voter).collect();
+    let voters: Vec<String> = brokers.controllers().map(voter).collect();
     brokers.set(&format!("controller.quorum.voters={}", voters.join(",")));
     brokers.set("inter.broker.listener.name=INTERNAL");
     let protocols = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,INTERNAL:PLAINTEXT";

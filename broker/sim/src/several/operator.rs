@@ -16,6 +16,7 @@ use crate::workload::{Work, pause, retry_after};
 
 /// Keeps one run short, and lets all replicas be in sync in the end.
 const REASSIGNMENTS_MAX: u32 = 16;
+const REPLICAS_MAX: usize = 5;
 const VOTER_CHANGE_MAX: Duration = Duration::from_secs(6);
 
 /// Starts, changes and cancels reassignments of any partition, without waiting for them.
@@ -33,6 +34,7 @@ pub(super) async fn reassign(
         }
         let mut replicas: Vec<i32> = nodes.clone().collect();
         replicas.sort_by_cached_key(|_| rng.next_u64());
+        replicas.truncate(REPLICAS_MAX);
         let choices = replicas.len() - replicas_min + 1;
         replicas.truncate(replicas_min + rng.below(choices as u64) as usize);
         match reassign_some(&mut client, &mut rng, replicas).await {
@@ -145,9 +147,9 @@ pub(super) fn lead_everything(brokers: &mut Brokers, node: i32) {
     });
 }
 
-/// Gives every partition with fewer than three replicas one on each broker.
+/// Gives every partition with fewer than three replicas one on each of the first brokers.
 pub(super) fn replicate_everything(brokers: &mut Brokers) {
-    let nodes = brokers.nodes();
+    let nodes = brokers.nodes().take(REPLICAS_MAX);
     converge(brokers, |partition| (partition.replicas.len() < 3).then(|| nodes.clone().collect()));
 }
 
@@ -194,7 +196,7 @@ pub(super) fn try_set_voter(
 /// Makes every controller a voter.
 pub(super) fn restore_voters(brokers: &mut Brokers) {
     let deadline = brokers.simulation.now() + SYNC_MAX;
-    for node in brokers.nodes() {
+    for node in brokers.controllers() {
         while let Err(failure) = try_set_voter(brokers, node, true) {
             assert!(brokers.simulation.now() < deadline, "bounded: {node} cannot vote: {failure}");
             brokers.simulation.run_for(LOOK_INTERVAL);

@@ -41,6 +41,8 @@ use standby::Standby;
 
 /// The most faults that are injected in one run.
 const INJECTIONS_MAX: u64 = 8;
+/// So many brokers are made leaders for an audit, one after the other.
+const AUDITED_MAX: usize = 5;
 /// So many partitions give each shard of a broker several of one consumer's fetch.
 const WIDE_PARTITIONS: i32 = 18;
 /// More pieces travel between brokers than between them and clients, and each may fail.
@@ -435,9 +437,11 @@ impl Run {
         nemesis.wait_in_sync();
     }
 
-    /// Lets each broker lead all its replicas, internal topics included, and audits it.
+    /// Lets each broker lead all its replicas, internal topics included, and audits it. A large
+    /// cluster has a sample audited; [`Self::compare_disks`] covers all replicas.
     fn audit_every_replica(&mut self) {
-        for node in self.nemesis.brokers.nodes() {
+        let nodes = self.nemesis.brokers.nodes();
+        for node in nodes.clone().step_by(nodes.count().div_ceil(AUDITED_MAX)) {
             operator::lead_everything(&mut self.nemesis.brokers, node);
             self.audit();
         }

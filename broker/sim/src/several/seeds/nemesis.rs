@@ -76,7 +76,10 @@ impl Nemesis {
     }
 
     pub(super) fn draw_node(&mut self) -> i32 {
-        1 + self.rng.below(self.brokers.nodes().count() as u64) as i32
+        // In a large cluster, few faults would meet a controller otherwise.
+        let (all, controllers) = (self.brokers.nodes(), self.brokers.controllers());
+        let nodes = if all != controllers && self.rng.one_in(3) { controllers } else { all };
+        1 + self.rng.below(nodes.count() as u64) as i32
     }
 
     pub(super) fn pause(&mut self) {
@@ -103,6 +106,7 @@ impl Nemesis {
                 let latency_max = Duration::from_millis(1 << self.rng.below(11));
                 self.brokers.set_disk_latency(node, latency_max);
             }
+            Fault::SlowCpu => self.slow_down(node),
             Fault::Latency => self.add_latency(node),
             Fault::SlowDns => {
                 let delay = Duration::from_millis(self.rng.below(10_000));
@@ -142,6 +146,23 @@ impl Nemesis {
         }
     }
 
+    /// From a busy host, with steps of 50 µs, to one that cannot even keep up with its timers.
+    fn slow_down(&mut self, node: i32) {
+        let step_time = Duration::from_micros(50 << self.rng.below(8));
+        let all = [node..=node, self.brokers.controllers(), self.brokers.nodes()];
+        let slow = all[self.rng.below(3) as usize].clone();
+        slow.clone().for_each(|node| self.brokers.set_step_time(node, step_time));
+        self.pause();
+        if self.rng.one_in(2) {
+            let victim = self.draw_node();
+            self.kill(victim, CrashKind::Process);
+        }
+        (0..3).for_each(|_| self.pause());
+        // The next faults meet brokers that are merely busy: some of those wait for a startup.
+        let lasting = step_time.min(Duration::from_micros(100));
+        slow.for_each(|node| self.brokers.set_step_time(node, lasting));
+    }
+
     fn change_address(&mut self, node: i32) {
         self.end_process(node);
         // Resets and closes leave from the old address.
@@ -150,6 +171,7 @@ impl Nemesis {
     }
 
     fn change_voter(&mut self, node: i32) {
+        let node = (node - 1) % self.brokers.controllers().end() + 1;
         let votes = !self.removed_voters.insert(node);
         let changed = operator::try_set_voter(&mut self.brokers, node, votes);
         tracing::info!(node, votes, ?changed, "voter change");
@@ -280,6 +302,7 @@ impl Nemesis {
             self.repair_disk(node);
             self.brokers.simulation.set_lookup_delay(&network::name(node), Duration::ZERO);
             self.brokers.set_disk_latency(node, DiskFaults::default().latency_max);
+            self.brokers.set_step_time(node, Duration::ZERO);
         }
         for node in &self.need_restart | &self.started_badly {
             self.brokers.stop_or_kill(node, STOP_PATIENCE);

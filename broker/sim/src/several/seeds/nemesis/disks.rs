@@ -82,7 +82,7 @@ impl Nemesis {
 
     /// Restores the broker's first backup of this run.
     pub(super) fn restore(&mut self, node: i32) {
-        let mut others = self.brokers.nodes().filter(|other| *other != node);
+        let mut others = self.brokers.controllers().filter(|other| *other != node);
         let votes_alone = others.all(|other| self.removed_voters.contains(&other));
         self.backups
             .entry(node)

@@ -160,6 +160,11 @@ impl Controller {
         self.0.node.quorum()
     }
 
+    /// The `node.id` of each voter.
+    pub fn voters(&self) -> Vec<BrokerId> {
+        self.0.node.voters()
+    }
+
     /// Gives a controller that learns a vote, or takes it away.
     ///
     /// # Errors

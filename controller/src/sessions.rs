@@ -1,4 +1,8 @@
 //! Which brokers are alive, as the active controller hears of them. Plain state over `now`.
+//!
+//! A short session replaces a dead host quickly. In a cluster that is short of CPU it would fence
+//! brokers that are only slow, and each election adds to the load. So sessions last as long as
+//! Kafka's while the whole cluster shows signs of overload.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,42 +11,97 @@ use ringlane_reactor::Instant;
 
 use crate::image::{BrokerId, ClusterImage};
 
+/// Kafka's default of `broker.session.timeout.ms`.
+const OVERLOADED_TIMEOUT: Duration = Duration::from_secs(9);
+
+/// How long a late heartbeat counts as a sign of overload.
+const LATENESS_MEMORY: Duration = Duration::from_secs(10);
+
+/// One late broker has a problem of its own.
+const LATE_MIN: usize = 2;
+
+/// Fewer silent brokers are no sign of overload, even where they are most of the cluster.
+const SILENT_MIN: usize = 3;
+
 /// Stores when each broker was last heard of. An unknown broker gets a full session from the first
 /// check on. So a new active controller fences no broker at once.
 #[derive(Default, Debug)]
-pub(crate) struct Sessions(BTreeMap<BrokerId, (i64, Instant)>);
+pub(crate) struct Sessions(BTreeMap<BrokerId, Session>);
+
+#[derive(Debug)]
+struct Session {
+    epoch: i64,
+    heard: Instant,
+    /// When a heartbeat last came after more than half of the session.
+    late_at: Option<Instant>,
+    /// As of the last check.
+    is_fenced: bool,
+}
+
+impl Session {
+    fn new(epoch: i64, now: Instant) -> Self {
+        Self { epoch, heard: now, late_at: None, is_fenced: false }
+    }
+}
 
 impl Sessions {
     /// Notes that a registered broker lives.
-    pub(crate) fn heard_of(&mut self, broker: BrokerId, epoch: i64, now: Instant) {
-        self.0.insert(broker, (epoch, now));
+    pub(crate) fn heard_of(
+        &mut self,
+        broker: BrokerId,
+        epoch: i64,
+        now: Instant,
+        timeout: Duration,
+    ) {
+        let Some(session) = self.0.get_mut(&broker).filter(|known| known.epoch == epoch) else {
+            self.0.insert(broker, Session::new(epoch, now));
+            return;
+        };
+        // A longer silence was an outage, which no longer session would have bridged.
+        if (timeout / 2..OVERLOADED_TIMEOUT).contains(&now.saturating_since(session.heard)) {
+            session.late_at = Some(now);
+        }
+        session.heard = now;
     }
 
     /// Extends all sessions by the time that this controller was stalled and read no heartbeats.
     pub(crate) fn extend(&mut self, stall: Duration, now: Instant) {
-        self.0.values_mut().for_each(|(_, heard)| *heard = (*heard + stall).min(now));
+        self.0.values_mut().for_each(|session| session.heard = (session.heard + stall).min(now));
     }
 
-    /// Returns the live brokers of `image`, with their registrations, that were not heard of for
-    /// `timeout`.
+    /// Returns how long sessions last now: longer than `timeout` if several brokers were late
+    /// recently, or most are silent. A rack that loses its power causes neither.
+    pub(crate) fn timeout(&self, now: Instant, timeout: Duration) -> Duration {
+        let late = self.0.values().filter_map(|session| session.late_at);
+        let late = late.filter(|at| now < *at + LATENESS_MEMORY).count();
+        let live = self.0.values().filter(|session| !session.is_fenced);
+        let silent =
+            live.clone().filter(|it| now.saturating_since(it.heard) >= timeout / 2).count();
+        let is_overloaded = late >= LATE_MIN || silent >= SILENT_MIN && silent * 2 > live.count();
+        if is_overloaded { timeout.max(OVERLOADED_TIMEOUT) } else { timeout }
+    }
+
+    /// Returns the live brokers of `image`, with their registrations, whose sessions have expired.
     pub(crate) fn expired(
         &mut self,
         image: &ClusterImage,
         now: Instant,
         timeout: Duration,
     ) -> Vec<(BrokerId, i64)> {
-        // A broker sends no heartbeat while it waits to be unfenced, so its session starts then.
-        self.0.retain(|&id, (epoch, _)| {
-            image.broker(id).is_some_and(|b| b.epoch == *epoch && !b.fenced)
-        });
-        let mut expired = Vec::new();
-        for broker in image.brokers().filter(|broker| !broker.fenced) {
-            let (_, heard) = *self.0.entry(broker.id).or_insert((broker.epoch, now));
-            if now.saturating_since(heard) >= timeout {
-                expired.push((broker.id, broker.epoch));
+        self.0.retain(|id, session| image.broker(*id).is_some_and(|it| it.epoch == session.epoch));
+        for broker in image.brokers() {
+            if !broker.fenced {
+                self.0.entry(broker.id).or_insert(Session::new(broker.epoch, now));
+            }
+            let Some(session) = self.0.get_mut(&broker.id) else { continue };
+            // A broker sends no heartbeat while it waits to be unfenced, so its session starts then.
+            if std::mem::replace(&mut session.is_fenced, broker.fenced) && !broker.fenced {
+                session.heard = session.heard.max(now);
             }
         }
-        expired
+        let timeout = self.timeout(now, timeout);
+        let is_over = |it: &Session| !it.is_fenced && now.saturating_since(it.heard) >= timeout;
+        self.0.iter().filter(|(_, it)| is_over(it)).map(|(id, it)| (*id, it.epoch)).collect()
     }
 }
 

@@ -128,6 +128,11 @@ impl Link {
         self.version
     }
 
+    /// Returns whether the link was closed because the peer was silent.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.shared.has_timed_out.get()
+    }
+
     /// Sends `parts` as one message, which must not be empty. Waits while the peer does not read.
     /// Cancelling this in the middle of the write closes the link.
     ///

@@ -18,6 +18,11 @@ use super::link::Link;
 use super::outbox::{MESSAGES_MAX, Outbox};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
+/// The first connections of a node lead to the voters, and stay open for the next election. Further
+/// ones, as to each node for its features, are closed after an idle time.
+const LASTING_MAX: usize = 8;
+const IDLE_TIME: Duration = Duration::from_secs(10);
+
 type Key = (String, u16, Lane);
 
 type ChooseDialer = Box<dyn Fn(&Endpoint) -> io::Result<Dialer>>;
@@ -76,11 +81,15 @@ impl Links {
             return channel.clone();
         }
         let channel = Rc::new(Channel::default());
+        let is_lasting = self.0.open.borrow().len() < LASTING_MAX;
         self.0.open.borrow_mut().insert(key.clone(), channel.clone());
         let (inner, running, endpoint) = (self.0.clone(), channel.clone(), endpoint.clone());
         let run = async move {
             let error = match inner.connect(&endpoint, lane).await {
-                Ok(link) => running.run(&link).await,
+                Ok(link) if is_lasting => running.run(&link).await,
+                Ok(link) => match race(running.run(&link), running.idle(&inner.reactor)).await {
+                    Either::First(error) | Either::Second(error) => error,
+                },
                 Err(error) => error,
             };
             if error.kind() == io::ErrorKind::PermissionDenied {
@@ -153,6 +162,17 @@ impl Channel {
     pub(super) async fn run(&self, link: &Link) -> io::Error {
         match race(self.outbox.write_to(link), self.read(link)).await {
             Either::First(error) | Either::Second(error) => error,
+        }
+    }
+
+    /// Returns once no request was made or awaited for [`IDLE_TIME`].
+    async fn idle(&self, reactor: &Reactor) -> io::Error {
+        loop {
+            let number = self.next_number.get();
+            reactor.sleep(IDLE_TIME).await;
+            if number == self.next_number.get() && self.callers.borrow().is_empty() {
+                return io::Error::other("the connection was idle");
+            }
         }
     }
 

@@ -1,26 +1,26 @@
 //! Notices at once when another broker's process ends, where Kafka waits for its session to time out.
 //!
-//! Each broker keeps a connection open to each other one. When it breaks, the other is tried again
-//! every 10 ms until it greets or refuses. A refusal comes from a host that lives without the
-//! process, so the process has ended. A firewall or a broken network on one side could look the same:
-//! the broker is fenced early only if a third one is refused, too. Everything else takes the session
-//! timeout. To fence a live broker is safe, as epochs protect the data.
-//!
-//! Only the brokers that follow it in order of `node.id` report an exit, and they ask only each
-//! other. Each leaves out those that it cannot reach, so a rack that exits together is reported,
-//! too.
+//! A broker keeps a probe connection open to its [neighbours](super::neighbours), a voter also to
+//! the other voters, and any broker to one whose replication connection has failed, until that is
+//! reachable again or fenced. When a probe breaks, the other broker is tried again until it greets
+//! or refuses. A refusal comes from a host that lives without the process, so the process has
+//! ended. A firewall or a broken network on one side could look the same: the broker is fenced
+//! early only if a third one is refused, too. Everything else takes the session timeout. To fence a
+//! live broker is safe, as epochs protect the data.
 
+use std::future::ready;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_controller::{BrokerId, Command, Endpoint};
-use ringlane_reactor::{Queue, Task, join_all};
-use ringlane_sorted::SortedMap;
+use ringlane_controller::{BrokerId, ClusterImage, Command, Endpoint};
+use ringlane_reactor::{Either, Notify, Queue, Task, join_all, race};
+use ringlane_sorted::{SortedMap, SortedSet};
 use tracing::{info, warn};
 
+use super::neighbours::{Neighbours, WATCHERS};
 use super::witness::{ask_if_refused, is_refusal};
 use super::{Link, Purpose, connect, endpoint};
-use crate::shard::Shard;
+use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// How long the watcher waits between two attempts to reach a broker whose connection broke.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
@@ -31,31 +31,43 @@ const SLOW_PAUSE: Duration = Duration::from_millis(250);
 /// For how long it is tried at the fast pace.
 const FAST_ATTEMPTS: u32 = 100;
 
-/// So many brokers report an exit at once. Two more do after [`RESERVE_ATTEMPTS`], because the
-/// first ones may hang.
-const FIRST_REPORTERS: usize = 3;
-const REPORTERS: usize = 5;
+/// After this many attempts, all neighbours report an exit.
 const RESERVE_ATTEMPTS: u32 = 30;
+
+/// A change of the voters comes without a new image.
+const VOTERS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A live broker that stays unreachable is logged after this time, and then at the interval.
 const WARNING_DELAY: Duration = Duration::from_secs(5);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Watches every other broker of the cluster, on the controller's shard, as long as that lives.
+/// Watches other brokers, on the controller's shard, as long as that lives.
 pub(crate) async fn watch(shard: Rc<Shard>) {
-    let mut watched: SortedMap<BrokerId, (i64, Task<()>)> = SortedMap::new();
+    let liveness = &shard.cluster.liveness;
+    let mut watches: SortedMap<BrokerId, (i64, Task<()>)> = SortedMap::new();
     loop {
-        let changed = shard.controller().changed();
+        let changed = race(shard.controller().changed(), liveness.probes_changed.notified());
         let image = shard.controller().image();
-        watched.retain(|id, (epoch, _)| image.broker(*id).is_some_and(|b| b.epoch == *epoch));
-        for broker in image.brokers().filter(|broker| broker.id != shard.broker()) {
-            if watched.contains_key(&broker.id) {
+        let wanted = wanted(&shard, &image);
+        for id in liveness.watched.replace(wanted.clone()).iter().filter(|id| !wanted.contains(id))
+        {
+            liveness.unreachable.borrow_mut().remove(id);
+            if image.broker(*id).is_some() {
+                // Nothing would tell of its return.
+                shard.controller().note_end(*id, false);
+            }
+        }
+        watches.retain(|id, (epoch, _)| {
+            wanted.contains(id) && image.broker(*id).is_some_and(|it| it.epoch == *epoch)
+        });
+        for broker in wanted.iter().filter_map(|id| image.broker(*id)) {
+            if watches.contains_key(&broker.id) {
                 continue;
             }
             if let Some(at) = endpoint(&image, &shard.config, broker.id, None) {
                 let watching = watch_one(shard.clone(), broker.id, broker.epoch, at.clone());
                 let task = shard.reactor.spawn(Queue::Controller, watching);
-                watched.insert(broker.id, (broker.epoch, task));
+                watches.insert(broker.id, (broker.epoch, task));
             } else if !broker.fenced {
                 warn!(
                     "cannot replicate from broker {}: it has no listener {}; add that to all \
@@ -65,8 +77,51 @@ pub(crate) async fn watch(shard: Rc<Shard>) {
                 );
             }
         }
-        changed.await;
+        let watches_all = image.brokers().len() <= WATCHERS + 1;
+        drop(image);
+        match watches_all {
+            true => _ = changed.await,
+            false => _ = shard.reactor.timeout(VOTERS_INTERVAL, changed).await,
+        }
     }
+}
+
+/// Returns the brokers to be watched.
+fn wanted(shard: &Shard, image: &ClusterImage) -> SortedSet<BrokerId> {
+    let liveness = &shard.cluster.liveness;
+    let mut wanted: SortedSet<_> = neighbours(shard, image).all().collect();
+    wanted.extend(other_voters(shard).into_iter().filter(|id| image.broker(*id).is_some()));
+    liveness.doubted.borrow_mut().retain(|id| image.is_live(*id));
+    wanted.extend(liveness.doubted.borrow().iter().copied());
+    wanted
+}
+
+fn neighbours(shard: &Shard, image: &ClusterImage) -> Neighbours {
+    Neighbours::of(shard.broker(), image, &shard.cluster.liveness.unreachable.borrow())
+}
+
+/// Voters elect another active controller as soon as they know of an exit. Other nodes get none.
+fn other_voters(shard: &Shard) -> Vec<BrokerId> {
+    let mut voters = shard.controller().voters();
+    let votes = voters.contains(&shard.broker());
+    voters.retain(|id| votes && *id != shard.broker());
+    voters
+}
+
+/// Has `broker` watched until it is reachable or fenced, because a connection to it has failed.
+pub(crate) async fn check(shard: &Rc<Shard>, broker: BrokerId) {
+    if shard.cluster.suspected.contains(broker) {
+        return;
+    }
+    let request = move |shard: &Rc<Shard>| {
+        let liveness = &shard.cluster.liveness;
+        if !liveness.watched.borrow().contains(&broker) {
+            liveness.doubted.borrow_mut().insert(broker);
+            liveness.probes_changed.notify_all();
+        }
+        ready(())
+    };
+    shard.router.call(shard, CONTROLLER_SHARD, request).await;
 }
 
 async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint) {
@@ -81,7 +136,7 @@ async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint)
             }
             Err(error) => error,
         };
-        shard.cluster.liveness.unreachable.borrow_mut().insert(broker);
+        note_unreachable(&shard, broker).await;
         if is_refusal(&error) {
             shard.controller().note_end(broker, true);
             if attempts < FAST_ATTEMPTS && report(&shard, broker, epoch, attempts).await {
@@ -98,36 +153,44 @@ async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint)
             );
         }
         attempts += 1;
-        let pause = if attempts < FAST_ATTEMPTS { RETRY_PAUSE } else { SLOW_PAUSE };
-        shard.reactor.sleep(pause).await;
+        let is_urgent = attempts < FAST_ATTEMPTS && must_act_on_exit(&shard, broker);
+        shard.reactor.sleep(if is_urgent { RETRY_PAUSE } else { SLOW_PAUSE }).await;
     }
+}
+
+fn must_act_on_exit(shard: &Shard, broker: BrokerId) -> bool {
+    let neighbours = neighbours(shard, &shard.controller().image());
+    neighbours.all().chain(other_voters(shard)).any(|id| id == broker)
 }
 
 /// Counts `broker` as reachable until its probe connection ends.
 async fn hold(shard: &Rc<Shard>, broker: BrokerId, link: Link) {
+    let liveness = &shard.cluster.liveness;
     shard.controller().note_end(broker, false);
-    shard.cluster.liveness.unreachable.borrow_mut().remove(&broker);
-    doubt(shard, broker, false).await;
+    liveness.unreachable.borrow_mut().remove(&broker);
+    suspect(shard, broker, false).await;
+    // Only now, because this may end the watch.
+    liveness.doubted.borrow_mut().remove(&broker);
+    liveness.probes_changed.notify_all();
     while link.next().await.is_ok() {}
-    shard.cluster.liveness.unreachable.borrow_mut().insert(broker);
-    doubt(shard, broker, true).await;
+    note_unreachable(shard, broker).await;
 }
 
-async fn doubt(shard: &Rc<Shard>, broker: BrokerId, is_doubted: bool) {
+async fn note_unreachable(shard: &Rc<Shard>, broker: BrokerId) {
+    let liveness = &shard.cluster.liveness;
+    liveness.doubted.borrow_mut().insert(broker);
+    if liveness.unreachable.borrow_mut().insert(broker) {
+        liveness.probes_changed.notify_all();
+        suspect(shard, broker, true).await;
+    }
+}
+
+async fn suspect(shard: &Rc<Shard>, broker: BrokerId, is_suspected: bool) {
     let note = move |shard: &Rc<Shard>| {
-        shard.cluster.suspected.note(broker, is_doubted.then(|| shard.reactor.now()));
-        std::future::ready(())
+        shard.cluster.suspected.note(broker, is_suspected.then(|| shard.reactor.now()));
+        ready(())
     };
     shard.router.call_all(shard, note).await;
-}
-
-/// Returns the brokers that report the exit of `broker`, from those that are `candidates` in order.
-fn reporters(
-    broker: BrokerId,
-    candidates: impl Iterator<Item = BrokerId> + Clone,
-) -> Vec<BrokerId> {
-    let after = candidates.clone().filter(|id| *id > broker);
-    after.chain(candidates.filter(|id| *id < broker)).take(REPORTERS).collect()
 }
 
 /// Has `broker` fenced, if that is up to this one and a witness agrees. Returns whether no further
@@ -137,19 +200,11 @@ async fn report(shard: &Rc<Shard>, broker: BrokerId, epoch: i64, attempts: u32) 
     if !image.is_live(broker) {
         return true;
     }
-    let mut candidates = Vec::from_iter(image.brokers().map(|other| other.id));
-    candidates.retain(|id| {
-        let is_reachable = !shard.cluster.liveness.unreachable.borrow().contains(id);
-        image.is_live(*id) && is_reachable
-    });
-    let reporters = reporters(broker, candidates.iter().copied());
-    let count = if attempts < RESERVE_ATTEMPTS { FIRST_REPORTERS } else { REPORTERS };
-    // A node that is no live broker has no place in the order, and helps out in a small cluster.
-    let is_due = reporters.len() < FIRST_REPORTERS
-        || reporters.iter().take(count).any(|id| *id == shard.broker());
-    let witnesses = reporters.iter().filter(|id| **id != shard.broker());
-    let witnesses = witnesses.filter_map(|id| endpoint(&image, &shard.config, *id, None).cloned());
-    let witnesses = Vec::from_iter(witnesses);
+    let neighbours = neighbours(shard, &image);
+    let is_overdue = attempts >= RESERVE_ATTEMPTS;
+    let is_due = neighbours.must_report(broker, image.is_live(shard.broker()), is_overdue);
+    let at = |id| endpoint(&image, &shard.config, id, None).cloned();
+    let witnesses = Vec::from_iter(neighbours.working().filter_map(at));
     drop(image);
     if !is_due || !is_refused_at_any(shard, broker, witnesses).await {
         return false;
@@ -170,8 +225,19 @@ async fn fence(shard: &Shard, broker: BrokerId, epoch: i64) {
     }
 }
 
-/// Asks `witnesses` whether they are refused, too.
+/// Asks `witnesses` whether they are refused, too. One that hangs does not delay another's yes.
 async fn is_refused_at_any(shard: &Rc<Shard>, broker: BrokerId, witnesses: Vec<Endpoint>) -> bool {
-    let asked = witnesses.into_iter().map(|at| Box::pin(ask_if_refused(shard, at, broker)));
-    join_all(asked.collect()).await.contains(&true)
+    let confirmed = Notify::new();
+    let ask = async |at| {
+        let is_refused = ask_if_refused(shard, at, broker).await;
+        if is_refused {
+            confirmed.notify_all();
+        }
+        is_refused
+    };
+    let all = join_all(witnesses.into_iter().map(|at| Box::pin(ask(at))).collect());
+    match race(confirmed.notified(), all).await {
+        Either::First(()) => true,
+        Either::Second(responses) => responses.contains(&true),
+    }
 }

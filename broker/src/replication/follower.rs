@@ -19,7 +19,7 @@ use tracing::{debug, warn};
 use super::errors::Cause;
 use super::message::{FollowerFrame, Introduction, LeaderMessage};
 use crate::partition::Partition;
-use crate::peers::{Link, Purpose, connect, endpoint};
+use crate::peers::{self, Link, Purpose, connect, endpoint};
 use crate::shard::Shard;
 use crate::shard::replication::Header;
 use crate::shard::replication::followings::{Following, Source};
@@ -93,6 +93,7 @@ impl Follower {
             };
             let Err(error) = ended else { continue };
             Cause::ConnectionLost.emit();
+            peers::check(&self.shard, self.source.0).await;
             if reactor.now() >= warn_at {
                 warn_at = reactor.now() + WARNING_INTERVAL;
                 warn!(leader, "{error}; check the network and its advertised.listeners");

@@ -14,7 +14,7 @@ use super::errors::Cause;
 use super::message::{Align, FollowerMessage, Introduction, LeaderFrame, Position};
 use super::restarted_leader;
 use crate::partition::{Ack, Divergence, LogSummary, Observer, Partition, PartitionKey};
-use crate::peers::Link;
+use crate::peers::{self, Link};
 use crate::shard::Shard;
 use crate::shard::replication::Header;
 use crate::shard::replication::feeds::{Feed, State, Subscription};
@@ -64,12 +64,17 @@ impl Drop for OpenFeed<'_> {
     }
 }
 
-async fn serve_here(shard: &Shard, link: &Link) {
+async fn serve_here(shard: &Rc<Shard>, link: &Link) {
     let Ok(first) = link.next().await else { return };
     let Some(Introduction { broker, broker_epoch }) = Introduction::decode(first) else { return };
     let stream = shard.replication.feeds.open(broker, broker_epoch, link.version());
-    let _open = OpenFeed { shard, stream };
+    let open = OpenFeed { shard, stream };
     race(receive(shard, stream, link), send(shard, stream, link)).await;
+    drop(open);
+    // A follower closes its connection whenever it needs no more, so only silence is a sign.
+    if link.has_timed_out() {
+        peers::check(shard, broker).await;
+    }
 }
 
 async fn receive(shard: &Shard, stream: u64, link: &Link) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use openraft::errors::Fatal;
 use openraft::rt::WatchReceiver;
-use ringlane_reactor::{Backoff, Queue};
+use ringlane_reactor::{Backoff, Instant, Queue};
 
 use super::election;
 use super::node::{Inner, LOOK_INTERVAL, Node};
@@ -142,6 +142,7 @@ async fn tick_with_others(node: Weak<Inner>) {
 /// controller and has others beside it.
 async fn fence_silent_brokers(node: Weak<Inner>) {
     let Some(mut metrics) = node.upgrade().map(|node| node.raft.server_metrics()) else { return };
+    let mut was_extended = false;
     loop {
         let Some(inner) = node.upgrade() else { return };
         let has_others = {
@@ -160,15 +161,15 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
             // It accepts no heartbeats now, so their absence says nothing about the brokers.
             *inner.sessions.borrow_mut() = Default::default();
         }
-        let image = inner.published.image();
         let now = inner.reactor.now();
-        let expired = inner.sessions.borrow_mut().expired(&image, now, inner.session_timeout);
-        for (broker, epoch) in expired {
-            tracing::warn!(broker = broker.0, "a broker is silent: others take over what it led");
-            let command = Command::FenceBroker { broker, epoch, fenced: true };
-            if inner.raft.client_write(command.into()).await.is_err() {
-                break;
-            }
+        fence_expired(&inner, now).await;
+        let timeout = inner.sessions.borrow().timeout(now, inner.session_timeout);
+        let is_extended = timeout > inner.session_timeout;
+        if !std::mem::replace(&mut was_extended, is_extended) && is_extended {
+            tracing::warn!(
+                "heartbeats of several brokers are late, so sessions last {timeout:?} for now; \
+                 check the CPU and the network of the brokers and of this controller"
+            );
         }
         // From before the writes: while they wait for a majority, no heartbeat is accepted.
         let due = now + inner.session_timeout / 10;
@@ -178,5 +179,20 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
         let Some(inner) = node.upgrade() else { return };
         let now = inner.reactor.now();
         inner.sessions.borrow_mut().extend(now.saturating_since(due), now);
+    }
+}
+
+/// Fences the brokers whose sessions had expired at `now`. Each commit takes time, in which the
+/// next broker may be heard of.
+async fn fence_expired(inner: &Inner, now: Instant) {
+    let expired = || {
+        inner.sessions.borrow_mut().expired(&inner.published.image(), now, inner.session_timeout)
+    };
+    for (broker, epoch) in expired().into_iter().filter(|it| expired().contains(it)) {
+        tracing::warn!(broker = broker.0, "a broker is silent: others take over what it led");
+        let command = Command::FenceBroker { broker, epoch, fenced: true };
+        if inner.raft.client_write(command.into()).await.is_err() {
+            return;
+        }
     }
 }

@@ -207,6 +207,10 @@ impl Node {
         metrics.membership_config.clone()
     }
 
+    pub(crate) fn voters(&self) -> Vec<BrokerId> {
+        self.membership().voter_ids().map(|id| BrokerId(node_of(id))).collect()
+    }
+
     /// The last leader that this node knows of. It may be gone.
     pub(crate) fn active(&self) -> Option<(u64, Member)> {
         let metrics = self.0.raft.server_metrics();

@@ -15,8 +15,10 @@ use tracing::{info, warn};
 use crate::peers::{Standing, ask_standing, endpoint};
 use crate::shard::{DiskState, Shard};
 
-/// The pause between two surveys of the other nodes.
+/// The pause between two surveys of the other nodes, for each [`BROKERS_PER_INTERVAL`] brokers. All
+/// of them ask at the same time when the controllers are overloaded.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
+const BROKERS_PER_INTERVAL: usize = 20;
 
 /// What the other nodes said.
 struct Survey {
@@ -98,10 +100,13 @@ async fn survey_repeatedly(shard: &Rc<Shard>) {
             publish(shard, successors.clone()).await;
             published = Some(successors);
         }
-        shard.reactor.sleep(SURVEY_INTERVAL).await;
+        let intervals = shard.controller().image().brokers().len().div_ceil(BROKERS_PER_INTERVAL);
+        shard.reactor.sleep(SURVEY_INTERVAL * intervals.max(1) as u32).await;
     }
 }
 
+/// Asks the voters and the watched brokers. Those include every broker whose replication with this
+/// one has failed, and only such a broker can have taken over a partition unseen.
 async fn survey(shard: &Rc<Shard>) -> Survey {
     let (image, quorum) = (shard.controller().image(), shard.controller().quorum());
     let members = quorum.members.iter().filter(|voter| voter.votes).map(|voter| &voter.member);
@@ -109,8 +114,8 @@ async fn survey(shard: &Rc<Shard>) -> Survey {
     let voters = members.map(|member| (BrokerId(member.node), member.endpoints.first()));
     let mut nodes: Vec<_> = voters.filter(|(id, _)| *id != shard.broker()).collect();
     let other_voters = nodes.len();
-    let brokers = image.brokers().map(|broker| broker.id).filter(|id| *id != shard.broker());
-    nodes.extend(brokers.map(|id| (id, endpoint(&image, &shard.config, id, None))));
+    let watched = shard.cluster.liveness.watched.borrow().clone();
+    nodes.extend(watched.iter().copied().map(|id| (id, endpoint(&image, &shard.config, id, None))));
     let asked = nodes.iter().map(|(id, at)| Box::pin(ask_standing(shard, *id, *at)));
     let mut voters = join_all(asked.collect()).await;
     let standings = nodes[other_voters..].iter().zip(voters.split_off(other_voters));
@@ -120,7 +125,9 @@ async fn survey(shard: &Rc<Shard>) -> Survey {
         Standing::Silent if !unreachable.contains(id) => (*id, Standing::Unchanged),
         _ => (*id, standing),
     });
-    Survey { voter_count, voters, brokers: brokers.collect() }
+    let others = image.brokers().map(|broker| broker.id).filter(|id| *id != shard.broker());
+    let unasked = others.filter(|id| !watched.contains(id)).map(|id| (id, Standing::Unchanged));
+    Survey { voter_count, voters, brokers: brokers.chain(unasked).collect() }
 }
 
 async fn publish(shard: &Rc<Shard>, successors: SortedSet<BrokerId>) {

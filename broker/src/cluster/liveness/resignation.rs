@@ -14,6 +14,7 @@ use tracing::warn;
 
 use super::waiting;
 use crate::cluster::calls;
+use crate::peers;
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
 
@@ -134,7 +135,11 @@ async fn also_stopping(shard: &Rc<Shard>, image: &ClusterImage) -> Vec<BrokerId>
     let ask = async |broker| {
         let call = DescribeCondition::default();
         let condition = shard.reactor.timeout(ASK_INTERVAL, calls::call(shard, broker, &call));
-        condition.await.ok()?.ok()?.is_stopping.then_some(broker)
+        let Ok(Ok(condition)) = condition.await else {
+            peers::check(shard, broker).await;
+            return None;
+        };
+        condition.is_stopping.then_some(broker)
     };
     let others = image.brokers().map(|broker| broker.id).filter(|it| stays(shard, image, *it));
     join_all(others.map(|it| Box::pin(ask(it))).collect()).await.into_iter().flatten().collect()

@@ -31,7 +31,13 @@ pub(crate) struct Liveness {
     pub(crate) renewed: Notify,
     /// Why the last heartbeat failed, if it did.
     pub(crate) heartbeat_error: RefCell<Option<String>>,
-    /// The other brokers whose probe connection is down.
+    /// The brokers to which this one keeps a probe connection (`crate::peers`).
+    pub(crate) watched: RefCell<SortedSet<BrokerId>>,
+    /// Those that are watched, neighbours or not, because a connection to them has failed.
+    pub(crate) doubted: RefCell<SortedSet<BrokerId>>,
+    /// Notifies when `doubted` or `unreachable` has changed.
+    pub(crate) probes_changed: Notify,
+    /// The watched brokers whose probe connection is down.
     pub(crate) unreachable: RefCell<SortedSet<BrokerId>>,
 }
 

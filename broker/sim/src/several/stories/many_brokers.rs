@@ -1,23 +1,57 @@
-//! In a larger cluster, few brokers report an exit, and failover is still quick.
+//! In a larger cluster, few brokers watch each other and report an exit, failover is still quick,
+//! and overload ends by itself.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use ringlane_reactor::sim::{CrashKind, Options};
 
-use super::create;
-use crate::several::Brokers;
+use super::{create, describe_quorum};
+use crate::client::{PartitionDescription, TopicSpec};
+use crate::several::{Brokers, network};
 
 const COUNT: i32 = 12;
 /// A fenced broker stays listed for three of these seconds.
 const FAILOVER_MAX: Duration = Duration::from_secs(5);
 
 fn serving() -> Brokers {
-    let mut brokers = Brokers::new(Options::seed(1), COUNT);
+    serving_with(COUNT)
+}
+
+fn serving_with(count: i32) -> Brokers {
+    let mut brokers = Brokers::new(Options::seed(1), count);
     brokers.set("ringlane.metrics.listener=0.0.0.0:9404");
     brokers.start();
     create(&mut brokers, 3);
     brokers.simulation.run_for(Duration::from_secs(1));
     brokers
+}
+
+/// Lets every broker lead a partition, and returns all partitions.
+fn spread(brokers: &mut Brokers) -> Vec<PartitionDescription> {
+    let topic = TopicSpec { replicas: 3, ..TopicSpec::durable("wide", *brokers.nodes().end()) };
+    brokers.client(async move |mut client| client.create_topic(&topic).await).expect("a topic");
+    brokers.wait_in_sync()
+}
+
+fn partitions(brokers: &mut Brokers) -> Vec<PartitionDescription> {
+    brokers.client_of(1, async |mut client| client.partitions().await).expect("a response")
+}
+
+fn run_for_ms(brokers: &mut Brokers, ms: u64) {
+    brokers.simulation.run_for(Duration::from_millis(ms));
+}
+
+/// Holds all that `nodes` send and are sent, for a while.
+fn hold(brokers: &mut Brokers, nodes: RangeInclusive<i32>, ms: u64) {
+    nodes.for_each(|node| brokers.stall(node));
+    run_for_ms(brokers, ms);
+    brokers.heal();
+    run_for_ms(brokers, 500);
+}
+
+fn leads_any(brokers: &mut Brokers, nodes: &RangeInclusive<i32>) -> bool {
+    partitions(brokers).iter().any(|one| one.leader.is_some_and(|node| nodes.contains(&node)))
 }
 
 /// Kills `victims`, and returns how many reports the brokers `asked` have made of that.
@@ -54,4 +88,120 @@ fn an_exit_is_reported_while_its_first_reporters_hang() {
     (7..=9).for_each(|node| brokers.stall(node));
     let reports = kill(&mut brokers, &[6], (1..6).chain(10..=COUNT));
     assert!((1..=2).contains(&reports), "{reports} reports");
+}
+
+#[test]
+fn an_idle_broker_is_connected_to_few_others() {
+    let mut brokers = Brokers::new(Options::seed(1), 30);
+    brokers.start();
+    run_for_ms(&mut brokers, 25_000);
+    let connected = (6..30).filter(|other| network::silence(&mut brokers, 30, *other) > 0).count();
+    assert!(
+        connected <= 10,
+        "it is connected to {connected} of 24 brokers that are no controllers"
+    );
+}
+
+#[test]
+fn brokers_that_start_together_share_changes_of_the_membership() {
+    let entries = |count| {
+        let mut brokers = Brokers::new(Options::seed(1), count);
+        brokers.start();
+        run_for_ms(&mut brokers, 2_000);
+        let quorum = brokers.client(async |mut client| describe_quorum(&mut client).await);
+        quorum.voters[0].log_end_offset
+    };
+    // Each registers, stores its features and is unfenced.
+    let for_membership = entries(25) - entries(5) - 3 * 20;
+    assert!(for_membership <= 8, "20 brokers took {for_membership} changes");
+}
+
+#[test]
+fn a_rack_of_neighbours_fails_over_long_before_its_sessions_expire() {
+    let (mut brokers, rack) = (serving_with(30), 8..=21);
+    spread(&mut brokers);
+    rack.clone().for_each(|node| brokers.crash(node, CrashKind::Process));
+    run_for_ms(&mut brokers, 300);
+    assert!(!leads_any(&mut brokers, &rack));
+}
+
+#[test]
+fn a_rack_without_power_fails_over_when_its_sessions_expire() {
+    let (mut brokers, rack) = (serving(), 8..=11);
+    spread(&mut brokers);
+    rack.clone().for_each(|node| brokers.crash(node, CrashKind::Power));
+    run_for_ms(&mut brokers, 2_500);
+    assert!(!leads_any(&mut brokers, &rack));
+}
+
+#[test]
+fn a_pause_of_most_brokers_elects_nobody() {
+    let mut brokers = serving();
+    let before = spread(&mut brokers);
+    hold(&mut brokers, 6..=COUNT, 4_000);
+    assert_eq!(brokers.wait_in_sync(), before);
+}
+
+#[test]
+fn brokers_that_are_late_together_get_longer_sessions_until_they_are_punctual_again() {
+    let (mut brokers, late) = (serving(), 6..=9);
+    let before = spread(&mut brokers);
+    [1_500, 2_500, 4_000].into_iter().for_each(|ms| hold(&mut brokers, late.clone(), ms));
+    assert_eq!(brokers.wait_in_sync(), before);
+    run_for_ms(&mut brokers, 15_000);
+    brokers.stall(7);
+    run_for_ms(&mut brokers, 2_500);
+    assert!(!leads_any(&mut brokers, &(7..=7)));
+}
+
+#[test]
+fn a_cluster_that_is_short_of_cpu_replaces_only_the_broker_that_died() {
+    let mut brokers = serving_with(20);
+    let before = spread(&mut brokers);
+    for ms in [1, 2, 4, 8, 12, 16] {
+        (6..=20).for_each(|node| brokers.set_step_time(node, Duration::from_millis(ms)));
+        run_for_ms(&mut brokers, 3_000);
+    }
+    brokers.crash(10, CrashKind::Process);
+    run_for_ms(&mut brokers, 15_000);
+    for (before, after) in before.iter().zip(partitions(&mut brokers)) {
+        assert_eq!(before.leader == Some(10), before.epoch != after.epoch, "{after:?}");
+    }
+}
+
+#[test]
+fn a_cluster_settles_once_its_overload_has_ended() {
+    for slow in [1..=5, 1..=20] {
+        let mut brokers = serving_with(20);
+        spread(&mut brokers);
+        slow.clone().for_each(|node| brokers.set_step_time(node, Duration::from_millis(10)));
+        brokers.crash(10, CrashKind::Process);
+        run_for_ms(&mut brokers, 30_000);
+        slow.for_each(|node| brokers.set_step_time(node, Duration::ZERO));
+        run_for_ms(&mut brokers, 6_000);
+        for one in partitions(&mut brokers) {
+            let running = one.replicas.iter().filter(|node| **node != 10).count();
+            assert!(one.leader.is_some() && one.in_sync.len() == running, "{one:?}");
+        }
+    }
+}
+
+#[test]
+fn a_leader_that_is_cut_off_with_its_neighbours_sends_its_clients_away() {
+    let mut brokers = serving_with(20);
+    let shared = spread(&mut brokers);
+    for (inside, outside) in (10..=20).flat_map(|node| (1..10).map(move |other| (node, other))) {
+        brokers.cut(inside, outside);
+        brokers.cut(outside, inside);
+    }
+    run_for_ms(&mut brokers, 15_000);
+    let is_split = |one: &&PartitionDescription| {
+        one.leader >= Some(10) && one.in_sync.iter().any(|node| *node < 10)
+    };
+    assert!(shared.iter().any(|one| is_split(&one)));
+    for (at, one) in shared.iter().enumerate().filter(|(_, one)| is_split(one)) {
+        let leader = one.leader.expect("it was in sync");
+        let told = brokers.client_of(leader, async |mut client| client.partitions().await);
+        assert_eq!(told.expect("one response")[at].leader, None, "{one:?}");
+    }
 }

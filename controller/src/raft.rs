@@ -7,6 +7,7 @@ mod election;
 pub(crate) mod features;
 mod liveness;
 mod membership;
+mod merging;
 mod node;
 mod quorum;
 mod recovery;

@@ -55,6 +55,23 @@ fn submit(cluster: &mut Controllers, at: usize, command: Command) -> Outcome {
 }
 
 #[test]
+fn nodes_that_start_together_share_changes_of_the_membership() {
+    let mut cluster = Controllers::new(Simulation::new(Options::seed(0)), 23);
+    let voters = Vec::from_iter((1..=3).map(|node| (BrokerId(node), endpoint(node))));
+    (0..23).for_each(|at| cluster.set_quorum(at, Quorum::Voters(voters.clone())));
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.wait("the founders serve", |all| {
+        all[..3].iter().all(|it| it.controller.borrow().is_some())
+    });
+    let founder = cluster.controller(0).expect("it runs");
+    let before = founder.quorum().committed;
+    (3..23).for_each(|at| cluster.start(at));
+    wait_for_all(&mut cluster);
+    let entries = founder.quorum().committed - before;
+    assert!((1..=6).contains(&entries), "20 nodes took {entries} entries");
+}
+
+#[test]
 fn three_empty_controllers_found_one_cluster_within_a_second() {
     for seed in 0..20 {
         let mut cluster = three(seed);

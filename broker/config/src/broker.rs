@@ -84,7 +84,7 @@ settings! {
         "The rack or zone of this broker. The replicas of a partition are spread over racks.";
     fixed broker_session_timeout_ms: i32 = 2000, "broker.session.timeout.ms", within(1, i32::MAX),
         "Time without a heartbeat after which the controller fences a broker and elects new \
-         leaders for its partitions (Kafka: 9000).";
+         leaders for its partitions (Kafka: 9000). At least 9000 while several brokers are late.";
     fixed broker_heartbeat_interval_ms: i32 = 200, "broker.heartbeat.interval.ms", within(1, i32::MAX),
         "Time between a broker's heartbeats to the active controller (Kafka: 2000).";
     fixed controlled_shutdown_enable: bool = true, "controlled.shutdown.enable", any,

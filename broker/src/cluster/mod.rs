@@ -54,6 +54,9 @@ const SPACE_INTERVAL: Duration = Duration::from_secs(1);
 /// From this many partitions on, replaced topics are freed off the shard.
 const RELEASE_ELSEWHERE_FROM: usize = 5_000;
 
+/// By then the tasks that still read a replaced image have let go of it.
+const RELEASE_DELAY: Duration = Duration::from_secs(1);
+
 /// Runs on the controller's shard as long as it lives: gives every new image to every shard.
 pub(crate) async fn publish(shard: Rc<Shard>) {
     let _logs = shard.reactor.spawn(Queue::Controller, keep_logs(shard.clone()));
@@ -96,7 +99,10 @@ fn release(shard: &Shard, before: Arc<ClusterImage>, deltas: Arc<[TopicDelta]>) 
     let old = deltas.iter().flat_map(|delta| &delta.old);
     if old.map(|topic| topic.partitions.len()).sum::<usize>() >= RELEASE_ELSEWHERE_FROM {
         let reactor = shard.reactor.clone();
-        let free = async move { reactor.offload(true, move || drop((before, deltas))).await };
+        let free = async move {
+            reactor.sleep(RELEASE_DELAY).await;
+            reactor.offload(true, move || drop((before, deltas))).await;
+        };
         shard.reactor.spawn(Queue::Controller, free).detach();
     }
 }

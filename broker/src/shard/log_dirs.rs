@@ -243,25 +243,25 @@ impl LogDirs {
         None
     }
 
-    /// Where the logs of `image` belong that `before` did not have on `broker`.
+    /// Where the logs of `image` belong that the last image did not have on `broker`. `deltas` lead
+    /// from that one, and may omit topics that have no replica on `broker` in either.
     pub(crate) fn assign(
         &mut self,
         broker: BrokerId,
-        before: &ClusterImage,
+        is_first: bool,
         image: &ClusterImage,
+        deltas: &[&TopicDelta],
     ) -> Places {
         if self.is_single() {
             return Places::Only;
         }
-        let deltas = TopicDelta::between(before, image);
         for topic in deltas.iter().filter(|delta| delta.new.is_none()).flat_map(|delta| &delta.old)
         {
             self.forget(topic);
         }
-        let is_first = before.version() == 0;
         let core_count = image.broker(broker).map_or(1, |own| usize::from(own.core_count));
         let mut assigned = SortedMap::new();
-        for TopicDelta { old, new, .. } in &deltas {
+        for TopicDelta { old, new, .. } in deltas {
             let Some(topic) = new else { continue };
             for (index, partition) in (0..).zip(old.iter().flat_map(|old| &old.partitions)) {
                 let index = PartitionIndex(index);

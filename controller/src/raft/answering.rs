@@ -10,6 +10,7 @@ use super::election;
 use super::features;
 use super::membership::leaving;
 use super::membership::voters;
+use super::merging;
 use super::node::Node;
 use super::rpc::message::{AppendReply, Envelope, Heartbeat, HeartbeatReply, Question, Reply};
 use super::rpc::trailer::{self, Sender};
@@ -84,7 +85,7 @@ impl Node {
             Question::Snapshot { leader, bytes } => self.install(leader, bytes).await,
             Question::TakeOver { leader, to, last } => self.take_over(leader, to, last).await,
             Question::Submit(command) => match Proposal::try_from(command) {
-                Ok(command) => self.apply_for(command).await,
+                Ok(command) => merging::write(self, command).await,
                 Err(error) => Err(format!("{error:?}")),
             },
             Question::Heartbeat(heartbeat) => Ok(match self.hear(heartbeat).await {
@@ -212,7 +213,7 @@ impl Node {
     }
 
     /// Replicates and applies a command that another broker was asked for.
-    async fn apply_for(&self, command: Proposal) -> Result<Reply, String> {
+    pub(super) async fn apply_for(&self, command: Proposal) -> Result<Reply, String> {
         let written = self.in_time(self.0.raft.client_write(command.clone())).await;
         match written.map_err(|error| error.to_string())? {
             Ok(written) => {

@@ -143,7 +143,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         let (changed, image) = (shard.image.changed(), shard.image.current());
         is_due = is_due
             || !eligible(&before, shard.broker()).eq(eligible(&image, shard.broker()))
-            || has_isr_shrunk(&before, &image, shard.broker());
+            || has_isr_shrunk(&shard, &before, &image).await;
         before = image.clone();
         if !is_due || !is_needed(&image) {
             changed.await;
@@ -161,11 +161,16 @@ fn eligible(image: &ClusterImage, own: BrokerId) -> impl Iterator<Item = (Broker
     others.map(|broker| (broker.id, broker.epoch))
 }
 
-/// Returns whether a replica has left an ISR that has `own` now.
-fn has_isr_shrunk(before: &ClusterImage, image: &ClusterImage, own: BrokerId) -> bool {
-    TopicDelta::between(before, image).iter().flat_map(TopicDelta::updates).any(|(old, new)| {
-        new.isr.contains(&own) && old.isr.iter().any(|broker| !new.isr.contains(broker))
-    })
+/// Returns whether a replica has left an ISR that has this broker now.
+async fn has_isr_shrunk(shard: &Shard, before: &ClusterImage, image: &ClusterImage) -> bool {
+    for delta in TopicDelta::each_between(before, image) {
+        let mut own = delta.updates().filter(|(_, new)| new.isr.contains(&shard.broker()));
+        if own.any(|(old, new)| old.isr.iter().any(|broker| !new.isr.contains(broker))) {
+            return true;
+        }
+        shard.reactor.yield_if_due().await;
+    }
+    false
 }
 
 /// Outdates the snapshots that were taken while this process ran.

@@ -87,7 +87,7 @@ families! {
     HealthFaults: Gauge, "health_faults", ["kind"],
         "The faults of GET /health/cluster that this node knows without asking another.";
     Unreachable: Gauge, "brokers_unreachable", [],
-        "Brokers that count as live, but that this broker cannot connect to.";
+        "Live neighbours and replication peers that this broker cannot connect to.";
     Leaders: Gauge, "partitions_led", [], "Partitions that this broker leads.";
     Replicas: Gauge, "partitions_held", [], "Partitions that this broker has a replica of.";
     OutOfSync: Gauge, "replicas_out_of_sync", [], "Replicas that are not in sync, of the partitions led here.";

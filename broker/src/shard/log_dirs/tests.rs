@@ -47,11 +47,16 @@ fn key(n: u8) -> PartitionKey {
     (TopicId([n; 16]), PartitionIndex(0))
 }
 
+fn assign(dirs: &mut LogDirs, before: &ClusterImage, image: &ClusterImage) -> Places {
+    let deltas = TopicDelta::between(before, image);
+    dirs.assign(BROKER, before.version() == 0, image, &Vec::from_iter(&deltas))
+}
+
 #[test]
 fn one_directory_keeps_no_account() {
     let mut dirs = dirs(1);
     assert_eq!(dirs.found(key(1), 0), None);
-    assert_eq!(dirs.assign(BROKER, &ClusterImage::default(), &image(3)), Places::Only);
+    assert_eq!(assign(&mut dirs, &ClusterImage::default(), &image(3)), Places::Only);
     assert!(dirs.places.is_empty());
 }
 
@@ -60,11 +65,11 @@ fn a_new_log_goes_where_the_fewest_are_and_a_found_one_stays() {
     let mut dirs = dirs(3);
     assert_eq!(dirs.found(key(1), 1), None);
     assert_eq!(dirs.found(key(1), 2), Some(1), "it is in two directories");
-    let places = dirs.assign(BROKER, &ClusterImage::default(), &image(4));
+    let places = assign(&mut dirs, &ClusterImage::default(), &image(4));
     let of: Vec<_> = (1..=4).map(|n| places.of(key(n))).collect();
     assert_eq!(of, [1, 0, 2, 0].map(|index| Some(Place::In(index))));
     dirs.take_offline(2, "gone");
-    let places = dirs.assign(BROKER, &image(4), &image(6));
+    let places = assign(&mut dirs, &image(4), &image(6));
     let of: Vec<_> = (5..=6).map(|n| places.of(key(n))).collect();
     assert_eq!(of, [1, 0].map(|index| Some(Place::In(index))));
 }
@@ -73,9 +78,9 @@ fn a_new_log_goes_where_the_fewest_are_and_a_found_one_stays() {
 fn a_deleted_log_is_not_counted_any_more() {
     let mut dirs = dirs(2);
     let before = image(2);
-    dirs.assign(BROKER, &ClusterImage::default(), &before);
+    assign(&mut dirs, &ClusterImage::default(), &before);
     assert_eq!(dirs.all.iter().map(|dir| dir.logs).collect::<Vec<_>>(), [1, 1]);
-    dirs.assign(BROKER, &before, &image(0));
+    assign(&mut dirs, &before, &image(0));
     assert_eq!(dirs.all.iter().map(|dir| dir.logs).collect::<Vec<_>>(), [0, 0]);
 }
 
@@ -83,16 +88,16 @@ fn a_deleted_log_is_not_counted_any_more() {
 fn what_may_be_in_a_missing_directory_is_not_created_anew() {
     let mut failed = self::dirs(2);
     failed.take_offline(1, "EIO");
-    let places = failed.assign(BROKER, &ClusterImage::default(), &image(1));
+    let places = assign(&mut failed, &ClusterImage::default(), &image(1));
     assert_eq!(places.of(key(1)), Some(Place::Missing));
     let mut dirs = dirs(1);
     dirs.note_missing();
     dirs.found(key(1), 0);
     let before = image(2);
-    let places = dirs.assign(BROKER, &ClusterImage::default(), &before);
+    let places = assign(&mut dirs, &ClusterImage::default(), &before);
     assert_eq!(places.of(key(1)), Some(Place::In(0)));
     assert_eq!(places.of(key(2)), Some(Place::Missing));
-    let places = dirs.assign(BROKER, &before, &image(3));
+    let places = assign(&mut dirs, &before, &image(3));
     assert_eq!(places.of(key(3)), Some(Place::In(0)), "a topic of today was never elsewhere");
 }
 
@@ -118,10 +123,10 @@ fn a_log_goes_where_it_was_wanted_and_counts_where_it_moved() {
     let mut dirs = dirs(2);
     dirs.want("topic-1", PartitionIndex(0), 1);
     let first = image(1);
-    let places = dirs.assign(BROKER, &ClusterImage::default(), &first);
+    let places = assign(&mut dirs, &ClusterImage::default(), &first);
     assert_eq!(places.of(key(1)), Some(Place::In(1)));
     dirs.moved(key(1), 0);
-    let places = dirs.assign(BROKER, &first, &image(2));
+    let places = assign(&mut dirs, &first, &image(2));
     assert_eq!(places.of(key(2)), Some(Place::In(1)), "the other one has a log now");
     assert!(dirs.wanted.is_empty());
 }
@@ -151,7 +156,7 @@ fn placed(core_count: u16, partition_count: i32, dirs: &mut LogDirs) -> Vec<(u16
     let commands = (1..=3).map(registration).chain([Command::CreateTopics(vec![topic])]);
     let next = |image, (version, command)| apply(image, version, &command).0;
     let image = (1..).zip(commands).fold(ClusterImage::default(), next);
-    let places = dirs.assign(BROKER, &ClusterImage::default(), &image);
+    let places = assign(&mut dirs, &ClusterImage::default(), &image);
     let partitions = (0..).zip(&image.topic("orders").expect("it was created").partitions);
     let describe = |(index, state): (i32, &ringlane_controller::Partition)| {
         let Some(Place::In(dir)) = places.of((key(1).0, PartitionIndex(index))) else { panic!() };
@@ -215,7 +220,7 @@ fn a_copy_goes_where_it_fits_after_the_copies_before_it() {
     let mut dirs = on_volumes(&[(100, 100), (100, 100)]);
     (10..20).for_each(|n| assert_eq!(dirs.found(key(n), 1), None));
     dirs.conditions.sizes = (1..=3).map(|n| (key(n), 40 << 30)).collect();
-    let places = dirs.assign(BROKER, &ClusterImage::default(), &image(3));
+    let places = assign(&mut dirs, &ClusterImage::default(), &image(3));
     assert_eq!([1, 2, 3].map(|n| places.of(key(n))), [0, 0, 1].map(|at| Some(Place::In(at))));
 }
 

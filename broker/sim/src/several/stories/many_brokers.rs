@@ -103,17 +103,18 @@ fn an_idle_broker_is_connected_to_few_others() {
 }
 
 #[test]
-fn brokers_that_start_together_share_changes_of_the_membership() {
-    let entries = |count| {
-        let mut brokers = Brokers::new(Options::seed(1), count);
-        brokers.start();
-        run_for_ms(&mut brokers, 2_000);
-        let quorum = brokers.client(async |mut client| describe_quorum(&mut client).await);
+fn a_death_takes_few_entries_of_the_metadata_log() {
+    let mut brokers = serving_with(30);
+    spread(&mut brokers);
+    let log_end = |brokers: &mut Brokers| {
+        run_for_ms(brokers, 2_000);
+        let quorum = brokers.client_of(1, async |mut client| describe_quorum(&mut client).await);
         quorum.voters[0].log_end_offset
     };
-    // Each registers, stores its features and is unfenced.
-    let for_membership = entries(25) - entries(5) - 3 * 20;
-    assert!(for_membership <= 8, "20 brokers took {for_membership} changes");
+    let before = log_end(&mut brokers);
+    brokers.crash(20, CrashKind::Process);
+    let entries = log_end(&mut brokers) - before;
+    assert!((1..=6).contains(&entries), "{entries} entries");
 }
 
 #[test]

@@ -47,7 +47,10 @@ class LargeCluster:
             f"controller.quorum.voters={voters}", f"ringlane.metrics.listener={address(METRICS)}",
             f"ringlane.console.listener={address(CONSOLE)}", "ringlane.journal.file.bytes=1048576",
             "ringlane.disk.reserve.bytes=0", "group.initial.rebalance.delay.ms=0"]
-        command = [str(binary()), "start", *(word for one in settings for word in ("--set", one))]
+        # Each broker would pin its first shard to the same CPU.
+        cpus = sorted(os.sched_getaffinity(0))
+        command = ["taskset", "-c", str(cpus[node % len(cpus)])] * (self.shards == 1)
+        command += [str(binary()), "start", *(word for one in settings for word in ("--set", one))]
         with open(self.folder / f"{node}.log", "ab") as log:
             self.processes[node] = subprocess.Popen(command, stdout=log, stderr=log)
 

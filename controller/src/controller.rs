@@ -4,6 +4,7 @@ use std::path::Path;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ringlane_batch::TopicId;
 pub use ringlane_reactor::Notified;
@@ -82,6 +83,11 @@ impl Controller {
     /// then joins no cluster but `cluster_id`. With `has_logs` it lets no new cluster be founded.
     pub fn expect_cluster(&self, cluster_id: Option<String>, has_logs: bool) {
         self.0.node.expect_cluster(cluster_id, has_logs);
+    }
+
+    /// States how often brokers send heartbeats, so that only a longer pause counts as late.
+    pub fn expect_heartbeats(&self, interval: Duration) {
+        self.0.node.expect_heartbeats(interval);
     }
 
     /// Waits until this node has to exit, because its data belongs to another cluster or is from

@@ -130,6 +130,10 @@ impl RecordChange {
         Self { kind, key, value: None, precondition: Precondition::Any }
     }
 
+    pub(crate) fn bytes(&self) -> usize {
+        self.value.as_ref().map_or(OVERHEAD_BYTES, |value| size(&self.key, value))
+    }
+
     /// Makes the command fail unless the record is still `current`, for a read-modify-write.
     #[must_use]
     pub fn expecting(self, current: Option<RecordValue>) -> Self {
@@ -189,6 +193,10 @@ impl Records {
 
     pub(crate) fn table(&self, kind: RecordKind) -> RecordTable {
         RecordTable(self.tables.get(&kind).cloned())
+    }
+
+    pub(crate) fn count(&self, kind: RecordKind) -> usize {
+        self.tables.get(&kind).map_or(0, |table| table.len())
     }
 
     pub(crate) fn kinds(&self) -> impl Iterator<Item = RecordKind> {

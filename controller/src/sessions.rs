@@ -23,6 +23,20 @@ const LATE_MIN: usize = 2;
 /// Fewer silent brokers are no sign of overload, even where they are most of the cluster.
 const SILENT_MIN: usize = 3;
 
+/// The settings of a session.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timing {
+    pub(crate) timeout: Duration,
+    pub(crate) heartbeat_interval: Duration,
+}
+
+impl Timing {
+    /// The silence after which a broker is halfway from its next heartbeat to its timeout.
+    fn late_from(self) -> Duration {
+        (self.timeout + self.heartbeat_interval) / 2
+    }
+}
+
 /// Stores when each broker was last heard of. An unknown broker gets a full session from the first
 /// check on. So a new active controller fences no broker at once.
 #[derive(Default, Debug)]
@@ -32,7 +46,9 @@ pub(crate) struct Sessions(BTreeMap<BrokerId, Session>);
 struct Session {
     epoch: i64,
     heard: Instant,
-    /// When a heartbeat last came after more than half of the session.
+    /// False until its first heartbeat here, which may have waited for the controller before.
+    was_heard: bool,
+    /// When a heartbeat last came late.
     late_at: Option<Instant>,
     /// As of the last check.
     is_fenced: bool,
@@ -40,28 +56,23 @@ struct Session {
 
 impl Session {
     fn new(epoch: i64, now: Instant) -> Self {
-        Self { epoch, heard: now, late_at: None, is_fenced: false }
+        Self { epoch, heard: now, was_heard: false, late_at: None, is_fenced: false }
     }
 }
 
 impl Sessions {
     /// Notes that a registered broker lives.
-    pub(crate) fn heard_of(
-        &mut self,
-        broker: BrokerId,
-        epoch: i64,
-        now: Instant,
-        timeout: Duration,
-    ) {
-        let Some(session) = self.0.get_mut(&broker).filter(|known| known.epoch == epoch) else {
-            self.0.insert(broker, Session::new(epoch, now));
-            return;
-        };
+    pub(crate) fn heard_of(&mut self, broker: BrokerId, epoch: i64, now: Instant, timing: Timing) {
+        let session = self.0.entry(broker).or_insert(Session::new(epoch, now));
+        if session.epoch != epoch {
+            *session = Session::new(epoch, now);
+        }
         // A longer silence was an outage, which no longer session would have bridged.
-        if (timeout / 2..OVERLOADED_TIMEOUT).contains(&now.saturating_since(session.heard)) {
+        let late = timing.late_from()..OVERLOADED_TIMEOUT;
+        if session.was_heard && late.contains(&now.saturating_since(session.heard)) {
             session.late_at = Some(now);
         }
-        session.heard = now;
+        (session.heard, session.was_heard) = (now, true);
     }
 
     /// Extends all sessions by the time that this controller was stalled and read no heartbeats.
@@ -69,16 +80,16 @@ impl Sessions {
         self.0.values_mut().for_each(|session| session.heard = (session.heard + stall).min(now));
     }
 
-    /// Returns how long sessions last now: longer than `timeout` if several brokers were late
+    /// Returns how long sessions last now: longer than their setting if several brokers were late
     /// recently, or most are silent. A rack that loses its power causes neither.
-    pub(crate) fn timeout(&self, now: Instant, timeout: Duration) -> Duration {
+    pub(crate) fn timeout(&self, now: Instant, timing: Timing) -> Duration {
         let late = self.0.values().filter_map(|session| session.late_at);
         let late = late.filter(|at| now < *at + LATENESS_MEMORY).count();
         let live = self.0.values().filter(|session| !session.is_fenced);
         let silent =
-            live.clone().filter(|it| now.saturating_since(it.heard) >= timeout / 2).count();
+            live.clone().filter(|it| now.saturating_since(it.heard) >= timing.late_from()).count();
         let is_overloaded = late >= LATE_MIN || silent >= SILENT_MIN && silent * 2 > live.count();
-        if is_overloaded { timeout.max(OVERLOADED_TIMEOUT) } else { timeout }
+        if is_overloaded { timing.timeout.max(OVERLOADED_TIMEOUT) } else { timing.timeout }
     }
 
     /// Returns the live brokers of `image`, with their registrations, whose sessions have expired.
@@ -86,7 +97,7 @@ impl Sessions {
         &mut self,
         image: &ClusterImage,
         now: Instant,
-        timeout: Duration,
+        timing: Timing,
     ) -> Vec<(BrokerId, i64)> {
         self.0.retain(|id, session| image.broker(*id).is_some_and(|it| it.epoch == session.epoch));
         for broker in image.brokers() {
@@ -99,7 +110,7 @@ impl Sessions {
                 session.heard = session.heard.max(now);
             }
         }
-        let timeout = self.timeout(now, timeout);
+        let timeout = self.timeout(now, timing);
         let is_over = |it: &Session| !it.is_fenced && now.saturating_since(it.heard) >= timeout;
         self.0.iter().filter(|(_, it)| is_over(it)).map(|(id, it)| (*id, it.epoch)).collect()
     }

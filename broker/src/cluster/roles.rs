@@ -35,7 +35,6 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>, deltas: &
     if is_cluster && have_brokers_changed {
         shard.cluster.brokers_changed_at.set(Some(shard.reactor.now()));
         shard.cluster.departed.note(&before, image, shard.reactor.now());
-        shard.cluster.suspected.forget_replaced(&before, image);
         shard.replication.followings.wake_all();
     }
     // All of these decide `min.insync.replicas`, and the brokers also whom a partition can follow.

@@ -51,7 +51,10 @@ pub(crate) async fn watch(shard: Rc<Shard>) {
         let wanted = wanted(&shard, &image);
         for id in liveness.watched.replace(wanted.clone()).iter().filter(|id| !wanted.contains(id))
         {
-            liveness.unreachable.borrow_mut().remove(id);
+            if liveness.unreachable.borrow_mut().remove(id) {
+                let clear = clear_suspicion(shard.clone(), *id, image.version());
+                shard.reactor.spawn(Queue::Controller, clear).detach();
+            }
             if image.broker(*id).is_some() {
                 // Nothing would tell of its return.
                 shard.controller().note_end(*id, false);
@@ -191,6 +194,15 @@ async fn suspect(shard: &Rc<Shard>, broker: BrokerId, is_suspected: bool) {
         ready(())
     };
     shard.router.call_all(shard, note).await;
+}
+
+/// Ends the suspicion of a broker that is no longer watched, once every shard knows its successors
+/// from the image `version`.
+async fn clear_suspicion(shard: Rc<Shard>, broker: BrokerId, version: u64) {
+    shard.image.wait_for_roles(version).await;
+    if !shard.cluster.liveness.unreachable.borrow().contains(&broker) {
+        suspect(&shard, broker, false).await;
+    }
 }
 
 /// Has `broker` fenced, if that is up to this one and a witness agrees. Returns whether no further

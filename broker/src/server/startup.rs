@@ -122,8 +122,12 @@ async fn join(
     let path = metadata.join(ringlane_controller::DIRECTORY_NAME);
     let open = async || {
         let links = Rc::new(NodeLinks::new(shard, options.member.endpoints.first()));
-        let opened = Controller::open(&shard.reactor, &path, &options, links).await;
-        opened.inspect(|opened| opened.advertise(features::advertised(config))).map_err(failed)
+        let opened =
+            Controller::open(&shard.reactor, &path, &options, links).await.map_err(failed)?;
+        opened.advertise(features::advertised(config));
+        let interval_ms = config.broker_heartbeat_interval_ms.unsigned_abs();
+        opened.expect_heartbeats(Duration::from_millis(interval_ms.into()));
+        Ok::<_, StartError>(opened)
     };
     if quorum == Quorum::Alone {
         let directories = LogDirectories::open(shard, claimed, &own_id).await?;

@@ -1,15 +1,26 @@
 //! Which partitions a command can affect. That decides which open elections are looked at again,
 //! whether a shard has time to apply the command, and when the log is worth a snapshot.
 
+use std::collections::BTreeSet;
+
 use crate::command::{Command, NewTopic, PartitionId};
 use crate::extension::{Extension, Proposal};
 use crate::image::ClusterImage;
+use crate::record::{RecordChange, RecordKind};
+
+/// A change copies the other partitions of its topic, which is this much cheaper.
+const COPIES_PER_VISIT: usize = 10;
+
+/// About what a partition takes in the image.
+const RECORD_BYTES_PER_VISIT: usize = 200;
 
 pub(crate) enum Scope {
     /// It changes these partitions, and nothing that decides about others.
     Only(Vec<PartitionId>),
     /// It creates this many partitions, and changes none.
     New(usize),
+    /// It writes records of this many bytes, which may decide any open election.
+    Records(usize),
     /// It may change brokers, settings or records that decide about any partition.
     All,
 }
@@ -31,6 +42,12 @@ impl Scope {
             Extension::AllocateProducerIdsFrom(_) => Self::New(0),
             Extension::AlterQuorums(all) => Self::only(&all.changes, |change| change.isr.id),
             Extension::ReportLogEnds(all) => Self::only(&all.reports, |report| report.id),
+            Extension::AlterRecords(all) => {
+                Self::Records(all.iter().map(RecordChange::bytes).sum())
+            }
+            Extension::AlterLeaderRecords(all) => {
+                Self::Records(all.iter().map(|record| record.change.bytes()).sum())
+            }
             _ => Self::All,
         }
     }
@@ -47,7 +64,14 @@ pub(crate) fn partitions_visited(image: &ClusterImage, proposal: &Proposal) -> u
         Proposal::Extension(extension) => Scope::of_extension(extension),
     };
     let count = match scope {
-        Scope::Only(ids) => ids.len(),
+        Scope::Only(ids) => {
+            let topics = BTreeSet::from_iter(ids.iter().map(|id| id.topic));
+            let topics = topics.into_iter().filter_map(|id| image.topic_by_id(id));
+            ids.len() + topics.map(|topic| topic.partitions.len()).sum::<usize>() / COPIES_PER_VISIT
+        }
+        Scope::Records(bytes) => {
+            bytes / RECORD_BYTES_PER_VISIT + image.records.count(RecordKind::ELECTIONS)
+        }
         Scope::New(count) => count,
         Scope::All => image.partition_count(),
     };

@@ -63,7 +63,7 @@ pub(super) fn report_stale(image: &mut ClusterImage, stale: &StaleReplicas) -> O
 pub(super) fn elect_where_due(image: &mut ClusterImage, scope: &Scope) {
     const KIND: RecordKind = RecordKind::ELECTIONS;
     let records: Vec<_> = match scope {
-        Scope::All => image.records(KIND).map(|(_, value)| value).collect(),
+        Scope::All | Scope::Records(_) => image.records(KIND).map(|(_, value)| value).collect(),
         Scope::New(_) => return,
         Scope::Only(ids) => {
             let keys = BTreeSet::from_iter(ids.iter().map(|id| Election::key(*id)));

@@ -244,8 +244,8 @@ impl Node {
             None if self.0.published.image().version() < epoch.unsigned_abs() => return None,
             None => return Some(HeartbeatReply::Unknown),
         };
-        let (now, timeout) = (self.0.reactor.now(), self.0.session_timeout);
-        self.0.sessions.borrow_mut().heard_of(broker, epoch, now, timeout);
+        let (now, timing) = (self.0.reactor.now(), self.0.timing.get());
+        self.0.sessions.borrow_mut().heard_of(broker, epoch, now, timing);
         let command = if is_stopping && !was_stopping {
             Some(Command::StopBroker { broker, epoch })
         } else if is_ready && !is_stopping && is_fenced {

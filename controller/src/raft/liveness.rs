@@ -163,8 +163,9 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
         }
         let now = inner.reactor.now();
         fence_expired(&inner, now).await;
-        let timeout = inner.sessions.borrow().timeout(now, inner.session_timeout);
-        let is_extended = timeout > inner.session_timeout;
+        let timing = inner.timing.get();
+        let timeout = inner.sessions.borrow().timeout(now, timing);
+        let is_extended = timeout > timing.timeout;
         if !std::mem::replace(&mut was_extended, is_extended) && is_extended {
             tracing::warn!(
                 "heartbeats of several brokers are late, so sessions last {timeout:?} for now; \
@@ -172,8 +173,8 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
             );
         }
         // From before the writes: while they wait for a majority, no heartbeat is accepted.
-        let due = now + inner.session_timeout / 10;
-        let pause = inner.reactor.sleep(inner.session_timeout / 10);
+        let due = now + timing.timeout / 10;
+        let pause = inner.reactor.sleep(timing.timeout / 10);
         drop(inner);
         pause.await;
         let Some(inner) = node.upgrade() else { return };
@@ -185,9 +186,8 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
 /// Fences the brokers whose sessions had expired at `now`. Each commit takes time, in which the
 /// next broker may be heard of.
 async fn fence_expired(inner: &Inner, now: Instant) {
-    let expired = || {
-        inner.sessions.borrow_mut().expired(&inner.published.image(), now, inner.session_timeout)
-    };
+    let expired =
+        || inner.sessions.borrow_mut().expired(&inner.published.image(), now, inner.timing.get());
     for (broker, epoch) in expired().into_iter().filter(|it| expired().contains(it)) {
         tracing::warn!(broker = broker.0, "a broker is silent: others take over what it led");
         let command = Command::FenceBroker { broker, epoch, fenced: true };

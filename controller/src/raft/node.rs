@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
 use openraft::{Config, Raft, ServerState, SnapshotPolicy};
-use ringlane_reactor::{Disk, Instant, Reactor};
+use ringlane_reactor::{Disk, Either, Instant, Reactor, race};
 
 use super::election;
 use super::membership::leaving;
@@ -36,7 +36,7 @@ use crate::image::BrokerId;
 use crate::member::Member;
 use crate::options::{Options, QuorumState, Voter};
 use crate::outcome::Outcome;
-use crate::sessions::Sessions;
+use crate::sessions::{Sessions, Timing};
 use crate::transport::{CallError, Lane, Transport};
 
 /// How long a command looks for an active controller that takes it.
@@ -63,7 +63,7 @@ pub(super) struct Inner {
     pub(super) raft: Raft<TypeConfig, StateMachine>,
     pub(super) network: Network,
     pub(super) published: Published,
-    pub(super) session_timeout: Duration,
+    pub(super) timing: Cell<Timing>,
     /// The brokers that were heard of, while this controller is the active one.
     pub(super) sessions: RefCell<Sessions>,
     /// The `node.id`s whose processes are known to have ended.
@@ -123,7 +123,10 @@ impl Node {
             raft: raft.await.map_err(stopped)?,
             network,
             published,
-            session_timeout: options.session_timeout,
+            timing: Cell::new(Timing {
+                timeout: options.session_timeout,
+                heartbeat_interval: Duration::ZERO,
+            }),
             sessions: RefCell::default(),
             ended: RefCell::default(),
             features: RefCell::default(),
@@ -154,6 +157,10 @@ impl Node {
 
     pub(crate) fn expect_cluster(&self, cluster_id: Option<String>, has_logs: bool) {
         self.0.lineage.expect(cluster_id, has_logs);
+    }
+
+    pub(crate) fn expect_heartbeats(&self, heartbeat_interval: Duration) {
+        self.0.timing.set(Timing { heartbeat_interval, ..self.0.timing.get() });
     }
 
     pub(crate) fn expected_cluster_id(&self) -> Option<String> {
@@ -356,12 +363,27 @@ impl Node {
         }
         let (id, member) =
             self.active().filter(|(id, _)| *id != self.0.id).ok_or(ControllerError::NoQuorum)?;
-        let timeout = self.0.session_timeout;
+        let timeout = self.0.timing.get().timeout;
         let question = Question::Heartbeat(heartbeat);
-        match self.0.network.ask(id, &member, Lane::Control, question, timeout).await {
+        let asked = self.0.network.ask(id, &member, Lane::Control, question, timeout);
+        // The session at the next controller runs while this waits for one whose host has died.
+        let Either::First(response) = race(asked, self.replacement_of(id)).await else {
+            return Err(ControllerError::NoQuorum);
+        };
+        match response {
             Ok(Reply::Heartbeat(reply)) => Ok(reply),
             Ok(_) => Err(ControllerError::NoQuorum),
             Err(error) => Err(ControllerError::Unanswered(error.to_string())),
+        }
+    }
+
+    /// Returns once another controller than `id` is known to be the active one.
+    async fn replacement_of(&self, id: u64) {
+        let mut metrics = self.0.raft.server_metrics();
+        while self.active().is_none_or(|(active, _)| active == id) {
+            if openraft::rt::WatchReceiver::changed(&mut metrics).await.is_err() {
+                return;
+            }
         }
     }
 

@@ -56,6 +56,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
             topic.topic_authorized_operations =
                 request.authorized_operations(is_requested, Resource::topic(name));
         }
+        if image.is_large() {
+            shard.reactor.yield_if_due().await;
+        }
     }
     let is_kept = |broker| {
         shard.cluster.departed.contains(broker, shard.reactor.now())

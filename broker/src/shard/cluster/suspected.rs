@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use ringlane_controller::{BrokerId, ClusterImage};
+use ringlane_controller::BrokerId;
 use ringlane_reactor::Instant;
 use ringlane_sorted::SortedMap;
 
@@ -32,14 +32,6 @@ impl Suspected {
             Some(since) => suspected.insert(broker, since),
             None => suspected.remove(&broker),
         };
-    }
-
-    /// Forgets the brokers that were fenced or have restarted: they may no longer be watched.
-    pub(crate) fn forget_replaced(&self, before: &ClusterImage, image: &ClusterImage) {
-        let epoch =
-            |image: &ClusterImage, id| image.broker(id).filter(|it| !it.fenced).map(|it| it.epoch);
-        let is_same = |id| epoch(image, id).is_some() && epoch(image, id) == epoch(before, id);
-        self.0.borrow_mut().retain(|id, _| is_same(*id));
     }
 
     /// Waits until the cluster has decided what becomes of the partitions that such brokers lead,

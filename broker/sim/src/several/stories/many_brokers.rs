@@ -136,6 +136,21 @@ fn a_rack_without_power_fails_over_when_its_sessions_expire() {
 }
 
 #[test]
+fn the_partitions_of_an_active_controller_without_power_wait_only_for_its_successors_session() {
+    for seed in 0..4 {
+        let mut brokers = Brokers::serving(seed);
+        spread(&mut brokers);
+        run_for_ms(&mut brokers, 1_000 + 130 * seed);
+        let active = brokers.client(async |mut client| describe_quorum(&mut client).await).active;
+        brokers.crash(active, CrashKind::Power);
+        run_for_ms(&mut brokers, 7_000);
+        let seen = brokers.client_of(active % 3 + 1, async |mut client| client.partitions().await);
+        let mut leaders = seen.expect("a response").into_iter().map(|one| one.leader);
+        assert!(leaders.all(|leader| leader.is_some_and(|node| node != active)), "seed {seed}");
+    }
+}
+
+#[test]
 fn a_pause_of_most_brokers_elects_nobody() {
     let mut brokers = serving();
     let before = spread(&mut brokers);

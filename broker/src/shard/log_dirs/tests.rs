@@ -156,7 +156,7 @@ fn placed(core_count: u16, partition_count: i32, dirs: &mut LogDirs) -> Vec<(u16
     let commands = (1..=3).map(registration).chain([Command::CreateTopics(vec![topic])]);
     let next = |image, (version, command)| apply(image, version, &command).0;
     let image = (1..).zip(commands).fold(ClusterImage::default(), next);
-    let places = assign(&mut dirs, &ClusterImage::default(), &image);
+    let places = assign(dirs, &ClusterImage::default(), &image);
     let partitions = (0..).zip(&image.topic("orders").expect("it was created").partitions);
     let describe = |(index, state): (i32, &ringlane_controller::Partition)| {
         let Some(Place::In(dir)) = places.of((key(1).0, PartitionIndex(index))) else { panic!() };

@@ -122,7 +122,6 @@ async fn run_in(shard: &Rc<Shard>, logs: &LogManager) {
             match pass.enforce(shard, &partition).await {
                 Ok(0) => {}
                 Ok(count) => {
-                    partition.log_start_moved();
                     let (topic, index) = (&partition.topic, partition.key.1);
                     let start = partition.log.log_start();
                     tracing::info!(

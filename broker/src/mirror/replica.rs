@@ -127,9 +127,7 @@ impl Replica for Led {
         let trim = async move {
             led.check_epoch()?;
             let deleted = tiering::delete_records_before(&led.shard, &led.partition, start).await;
-            deleted.map_err(Error::unavailable)?;
-            led.partition.log_start_moved();
-            Ok(())
+            deleted.map(drop).map_err(Error::unavailable)
         };
         // A deletion must not be dropped half-way.
         Box::pin(detach(&self.shard, trim, ()))

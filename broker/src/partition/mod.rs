@@ -687,6 +687,7 @@ impl AcknowledgeableListener for Partition {
 
     fn start_moved(&self) {
         self.tell_readers();
+        self.tell_observers();
     }
 }
 

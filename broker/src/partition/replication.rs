@@ -201,12 +201,6 @@ impl Partition {
         self.log.set_purge_limit(self.with_replicas(|replicas| replicas.purge_limit()).flatten());
     }
 
-    /// Sends the log start to the followers after it has moved, and outdates earlier reads.
-    pub(crate) fn log_start_moved(&self) {
-        self.tell_readers();
-        self.tell_observers();
-    }
-
     /// Waits until no replica that could be elected now serves records before `offset`, which this
     /// leader has deleted (KIP-107).
     ///
@@ -214,7 +208,6 @@ impl Partition {
     /// When the partition was deleted or another broker was elected first.
     pub(crate) async fn deleted_on_followers(&self, offset: Offset) -> Result<(), Unacknowledged> {
         self.with_replicas(|replicas| replicas.require_deleted_before(offset));
-        self.log_start_moved();
         loop {
             let changed = self.changed.notified();
             match self.with_replicas(|replicas| replicas.have_deleted_before(offset)) {

@@ -64,9 +64,6 @@ pub(super) async fn evict(
         let end = partition.log_end().plus(-i64::from(partition.is_mirror()));
         log.retain(local_retention(config), limit(head.end.min(end))).await?;
     }
-    if partition.local_log_start() > before {
-        partition.log_start_moved();
-    }
     Ok(())
 }
 

@@ -227,7 +227,6 @@ impl Follower {
             if let Err(error) = trimmed {
                 self.fail(header, &partition, Cause::TruncateFailed, &error);
             }
-            partition.log_start_moved();
         }
     }
 

@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_client::{Client, Producer, ProducerConfig, RetiredId, TopicInfo};
+use ringlane_client::{Client, Producer, ProducerConfig, RetiredId};
 use ringlane_reactor::Instant;
 
 use crate::budget::Budgets;
@@ -20,10 +20,6 @@ const WRITERS_MAX: usize = 256;
 const IDLE_MAX: Duration = Duration::from_secs(300);
 /// Less than the server's timeout, so that the caller learns of each record.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Java's producer sends so much to one partition before it moves on.
-const STICKY_BYTES: u64 = 16 << 10;
-/// What a record takes in its batch beside its key, value and headers, roughly.
-const RECORD_OVERHEAD_BYTES: u64 = 16;
 
 #[derive(Default)]
 pub(crate) struct Writers {
@@ -42,8 +38,6 @@ pub(crate) struct Writer {
     producer: Option<Producer>,
     retired: Rc<RefCell<Vec<RetiredId>>>,
     used_at: Cell<Instant>,
-    /// Counts the bytes of records without a key, from a random start.
-    keyless_bytes: Cell<u64>,
 }
 
 impl Writers {
@@ -83,7 +77,6 @@ impl Writers {
             producer: Some(producer),
             retired: self.retired.clone(),
             used_at: Cell::new(now),
-            keyless_bytes: Cell::new((client.reactor().random_u64() >> 32) * STICKY_BYTES),
             client,
         });
         all.insert(key, writer.clone());
@@ -98,15 +91,6 @@ impl Writers {
 impl Writer {
     pub(crate) fn producer(&self) -> &Producer {
         self.producer.as_ref().expect("it is not being dropped")
-    }
-
-    /// Returns a partition with a leader for a record without a key. The producer would stay on one
-    /// for a whole batch, and its batches are larger than Java's.
-    pub(crate) fn sticky_partition(&self, topic: &TopicInfo, len_bytes: usize) -> Option<i32> {
-        let (before, count) = (self.keyless_bytes.get(), topic.partitions.len());
-        self.keyless_bytes.set(before + len_bytes as u64 + RECORD_OVERHEAD_BYTES);
-        let mut order = (0..count).map(|step| ((before / STICKY_BYTES) as usize + step) % count);
-        order.find(|index| topic.partitions[*index].leader.is_some()).map(|index| index as i32)
     }
 }
 

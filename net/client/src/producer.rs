@@ -153,7 +153,8 @@ impl Producer {
     }
 
     /// Like [`Self::new`], for unrelated senders: a record that a broker rejects as invalid
-    /// fails alone, and the rest of its batch is stored. It takes over `id`, if there is one.
+    /// fails alone, and the rest of its batch is stored. Records without a key take the partitions
+    /// in turn, 16 KiB at a time. It takes over `id`, if there is one.
     ///
     /// # Panics
     /// As [`Self::new`], and with a `transactional_id`.
@@ -162,7 +163,7 @@ impl Producer {
         let producer = Self::new(client, config);
         {
             let mut state = producer.shared.state.borrow_mut();
-            state.isolates_invalid_records = true;
+            (state.isolates_invalid_records, state.takes_turns) = (true, true);
             state.identity = id.map(|RetiredId(identity)| identity);
         }
         producer
@@ -194,12 +195,7 @@ impl Producer {
     ) -> Result<Delivery, Error> {
         let shared = &self.shared;
         shared.wait_for_room().await;
-        // The client may have learned that the topic has other partitions now.
-        let is_known = shared.state.borrow().knows(topic, shared.client.metadata_version());
-        if !is_known || shared.client.is_stale(topic) {
-            let known = shared.client.topic(topic).await?;
-            shared.state.borrow_mut().learn(&known, shared.client.metadata_version());
-        }
+        self.learn(topic).await?;
         let timestamp = record.timestamp.unwrap_or_else(|| shared.client.reactor().wall_clock_ms());
         let mut state = shared.state.borrow_mut();
         if let Some(error) = state.fatal() {
@@ -209,13 +205,12 @@ impl Producer {
             transaction.check_open()?;
         }
         let count = state.partition_count(topic);
-        let partition = match (partition, record.key) {
-            (Some(partition), _) => usize::try_from(partition)
+        let partition = match partition {
+            Some(partition) => usize::try_from(partition)
                 .ok()
                 .filter(|&index| index < count)
                 .ok_or_else(|| no_such_partition(topic, partition, count))?,
-            (None, Some(key)) => partitioner::of_key(key, count),
-            (None, None) => state.sticky_partition(shared, topic, record.len_bytes()),
+            None => state.choose_partition(shared, topic, record.key, record.len_bytes()),
         };
         let (delivery, is_news) =
             state.append(shared, topic, partition, record, TimestampMs(timestamp));
@@ -224,6 +219,33 @@ impl Producer {
             shared.wake.notify_all();
         }
         Ok(delivery)
+    }
+
+    /// Chooses the partition for a record with this key and size, as [`Self::send`] would. The
+    /// caller then names it there.
+    ///
+    /// # Errors
+    /// When the topic does not exist, or cannot be asked for.
+    pub async fn choose_partition(
+        &self,
+        topic: &str,
+        key: Option<&[u8]>,
+        len_bytes: usize,
+    ) -> Result<i32, Error> {
+        self.learn(topic).await?;
+        let mut state = self.shared.state.borrow_mut();
+        Ok(state.choose_partition(&self.shared, topic, key, len_bytes) as i32)
+    }
+
+    /// The client may have learned that the topic has other partitions now.
+    async fn learn(&self, topic: &str) -> Result<(), Error> {
+        let Shared { client, state, .. } = &*self.shared;
+        let is_known = state.borrow().knows(topic, client.metadata_version());
+        if !is_known || client.is_stale(topic) {
+            let known = client.topic(topic).await?;
+            state.borrow_mut().learn(&known, client.metadata_version());
+        }
+        Ok(())
     }
 
     /// Sends everything without lingering, and waits until all is acknowledged or given up.

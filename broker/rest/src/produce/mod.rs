@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_batch::Header;
-use ringlane_client::{Acknowledged, ProducerRecord, TopicInfo, murmur2};
+use ringlane_client::{Acknowledged, ProducerRecord, TopicInfo};
 use ringlane_schemas::framing::{self, SchemaId};
 use ringlane_wire::ErrorCode;
 use serde_json::value::RawValue;
@@ -126,14 +126,11 @@ impl Outgoing {
 
     /// Chooses its partition, or checks the one that it names.
     async fn place(&mut self, writer: &Writer, topic: &TopicInfo) -> Result<()> {
-        match (self.partition, &self.key) {
-            (Some(partition), _) => check_partition(writer, topic, partition).await?,
-            (None, Some(key)) => {
-                let hash = (murmur2(key) & 0x7fff_ffff) as usize;
-                self.partition = Some((hash % topic.partitions.len()) as i32);
-            }
-            (None, None) => self.partition = writer.sticky_partition(topic, self.len_bytes()),
+        if let Some(partition) = self.partition {
+            return check_partition(writer, topic, partition).await;
         }
+        let (producer, key) = (writer.producer(), self.key.as_deref());
+        self.partition = Some(producer.choose_partition(&topic.name, key, self.len_bytes()).await?);
         Ok(())
     }
 

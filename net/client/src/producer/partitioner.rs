@@ -3,6 +3,12 @@
 
 use super::murmur2::murmur2;
 
+/// Java's producer sends so much to one partition before it moves on.
+const TURN_BYTES: usize = 16 << 10;
+
+/// What a record takes in its batch beside its key, value and headers, roughly.
+const RECORD_OVERHEAD_BYTES: usize = 16;
+
 /// The partition of a key.
 pub(super) fn of_key(key: &[u8], partition_count: usize) -> usize {
     assert!(partition_count > 0, "a topic has a partition");
@@ -38,11 +44,35 @@ impl Sticky {
         self.bytes += bytes;
         partition
     }
+
+    /// Like [`Self::next`], but the following partition of `count` that `is_led` takes over after
+    /// [`TURN_BYTES`]. Only the first one is drawn.
+    pub(super) fn next_in_turn(
+        &mut self,
+        count: usize,
+        is_led: impl Fn(usize) -> bool,
+        bytes: usize,
+        random: impl FnOnce() -> u64,
+    ) -> usize {
+        let current = self.current.unwrap_or_else(|| random() as usize % count);
+        let due = (current + usize::from(self.bytes >= TURN_BYTES)) % count;
+        let partition = (due..count).chain(0..due).find(|index| is_led(*index)).unwrap_or(due);
+        self.current = Some(partition);
+        self.bytes = self.bytes % TURN_BYTES + bytes + RECORD_OVERHEAD_BYTES;
+        partition
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn turns_go_round_the_partitions_that_have_a_leader() {
+        let mut sticky = Sticky::default();
+        let turns = [(); 8].map(|()| sticky.next_in_turn(4, |index| index != 3, 8 << 10, || 5));
+        assert_eq!(turns, [1, 1, 2, 2, 0, 0, 1, 1]);
+    }
 
     /// What `Utils.toPositive(Utils.murmur2(key)) % 12` of Kafka 4.4.0 gives.
     #[test]

@@ -8,7 +8,7 @@ use ringlane_reactor::Instant;
 use ringlane_wire::ErrorCode;
 
 use super::batch::{Batch, Delivery, Identity};
-use super::partitioner::Sticky;
+use super::partitioner::{self, Sticky};
 use super::queue::{Answered, PartitionQueue};
 use super::sender::Shared;
 use super::transaction::Transaction;
@@ -48,6 +48,8 @@ pub(super) struct State {
     /// Of a transactional producer.
     pub(super) transaction: Option<Transaction>,
     pub(super) isolates_invalid_records: bool,
+    /// Whether records without a key go round the partitions, whatever the size of a batch.
+    pub(super) takes_turns: bool,
 }
 
 #[derive(Default)]
@@ -107,16 +109,31 @@ impl State {
     }
 
     /// The partition for a record without a key: one that has a leader, if any has.
-    pub(super) fn sticky_partition(&mut self, shared: &Shared, topic: &str, bytes: usize) -> usize {
+    pub(super) fn choose_partition(
+        &mut self,
+        shared: &Shared,
+        topic: &str,
+        key: Option<&[u8]>,
+        bytes: usize,
+    ) -> usize {
         let count = self.partition_count(topic);
-        let led = shared.client.known_topic(topic).map_or_else(Vec::new, |known| {
-            let led = known.partitions.iter().take(count).enumerate();
-            led.filter(|(_, info)| info.leader.is_some()).map(|(index, _)| index).collect()
-        });
-        let candidates = if led.is_empty() { (0..count).collect() } else { led };
-        let known = self.topics.get_mut(topic).expect("the topic was learned");
+        if let Some(key) = key {
+            return partitioner::of_key(key, count);
+        }
+        let info = shared.client.known_topic(topic);
+        let is_led = |index: usize| {
+            info.as_ref()
+                .and_then(|it| it.partitions.get(index))
+                .is_some_and(|it| it.leader.is_some())
+        };
+        let sticky = &mut self.topics.get_mut(topic).expect("the topic was learned").sticky;
         let random = || shared.client.reactor().random_u64();
-        known.sticky.next(&candidates, bytes, shared.config.batch_bytes, random)
+        if self.takes_turns {
+            return sticky.next_in_turn(count, is_led, bytes, random);
+        }
+        let led = Vec::from_iter((0..count).filter(|index| is_led(*index)));
+        let candidates = if led.is_empty() { (0..count).collect() } else { led };
+        sticky.next(&candidates, bytes, shared.config.batch_bytes, random)
     }
 
     /// Puts a record into the last batch of a partition, or a new one. Also whether the sender has to look: there is a new

@@ -63,7 +63,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Balancing", "ringlane.balance."),
     ("Compaction", "log.cleaner."),
     ("Tiered storage", "remote. ringlane.remote. log.local. log.remote."),
-    ("Fetches", "fetch. max.incremental. ringlane.fetch. ringlane.tail."),
+    ("Fetches", "fetch. max.incremental. ringlane.fetch."),
     ("Share groups", "group.share. share. ringlane.share. errors."),
     ("Streams groups", "group.streams."),
     ("Consumer groups", "group. ringlane.group. offset"),
@@ -72,13 +72,33 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Console", "ringlane.console. ringlane.http."),
     ("Schema registry", "ringlane.registry. confluent."),
     ("REST proxy", "ringlane.rest."),
-    ("Shards", "ringlane.shards ringlane.reactor ringlane.core. ringlane.spin. ringlane.receive."),
-    ("Memory", "ringlane.memory. ringlane.log.buffer."),
+    ("Shards", "ringlane.shards ringlane.reactor ringlane.core. ringlane.spin."),
+    ("Memory", "ringlane.memory."),
+    (SELF_TUNING, ""),
     ("Accepted for compatibility", "preallocate internal. max.decompressed. message."),
 ];
 
+const SELF_TUNING: &str = "Chosen by the broker";
+
+/// Settings that operators need not change. They stay accepted.
+const SELF_TUNED: [&str; 9] = [
+    "ringlane.journal.auto.size",
+    "ringlane.journal.bypass.auto",
+    "ringlane.journal.group.bytes",
+    "ringlane.journal.pacing.enable",
+    "ringlane.log.buffer.bytes",
+    "ringlane.receive.buffer.bytes",
+    "ringlane.remote.sweep.interval.ms",
+    "ringlane.segment.direct.bytes",
+    "ringlane.tail.bytes",
+];
+
 fn subject(name: &str) -> &'static str {
-    let found = SUBJECTS.iter().find(|it| it.1.split(' ').any(|prefix| name.starts_with(prefix)));
+    if SELF_TUNED.contains(&name) {
+        return SELF_TUNING;
+    }
+    let found =
+        SUBJECTS.iter().find(|it| it.1.split_whitespace().any(|prefix| name.starts_with(prefix)));
     found.unwrap_or_else(|| panic!("{name} needs a prefix in SUBJECTS")).0
 }
 

@@ -123,6 +123,9 @@ impl Advance {
             ));
         }
         let position = self.apply(stored.unwrap_or_default(), metadata.last_sequence_number + 1);
+        let ends_at =
+            |(partition, [_, end]): (&i32, &[i64; 2])| position.offset(*partition) == *end;
+        assert!(self.ranges.iter().all(ends_at), "the table goes on where its files end");
         let mut stamp = Stamp { position: json!(position).to_string(), ..Stamp::default() };
         let mut marks = Mark::all(metadata);
         marks.retain(|partition, _| !self.marks.contains_key(partition));

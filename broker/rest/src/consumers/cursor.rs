@@ -45,7 +45,10 @@ impl Cursor {
 
     /// Takes back what was not delivered. Returns whether there was any.
     pub(super) fn begin_poll(&mut self) -> bool {
-        assert!(self.processed <= self.delivered && self.delivered <= self.next);
+        assert!(
+            self.processed <= self.delivered && self.delivered <= self.next,
+            "offsets in order"
+        );
         self.processed = self.delivered;
         std::mem::replace(&mut self.next, self.delivered) != self.delivered
     }

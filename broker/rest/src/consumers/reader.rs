@@ -578,9 +578,11 @@ impl Reader {
         while !output.is_full() {
             if let Some(page) = self.page.as_mut().filter(|page| !page.is_done()) {
                 let rendered = page.render((&self.service, &self.caller), style, output).await;
-                self.partitions
-                    .entry((page.topic.clone(), page.partition))
-                    .and_modify(|cursor| cursor.advance(page.next));
+                if let Some(cursor) = self.partitions.get_mut(&(page.topic.clone(), page.partition))
+                {
+                    cursor.advance(page.next);
+                    assert_eq!(cursor.next(), page.next, "the next poll continues this response");
+                }
                 rendered?;
                 continue;
             }

@@ -77,6 +77,11 @@ fn acknowledge(partition: &Partition, current: &mut Subscription, frame: &mut Fo
     let start = partition.log.log_start().offset();
     let start = current.trimming_from.map_or(start, |durable| durable.min(start));
     let ack = Ack { end: partition.log.acknowledgeable_end(), start: Some(start) };
+    debug_assert!(ack.end <= partition.log_end(), "a follower has what it acknowledges");
+    debug_assert!(
+        !partition.log.config().durable || ack.end <= partition.log.durable_end().offset(),
+        "a follower of a durable topic acknowledges only what is on its disk"
+    );
     if current.ack.replace(ack) != Some(ack) {
         frame.push(current.header, &FollowerMessage::Ack(ack));
     }

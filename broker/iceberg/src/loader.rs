@@ -331,7 +331,7 @@ impl Loader {
         let mut advance = Advance::within(&self.source);
         for (partition, cursor) in self.cursors.iter_mut().filter(|(_, of)| of.next > of.sealed) {
             advance.ranges.insert(*partition, [cursor.sealed, cursor.next]);
-            let is_within = |Mark(offset, ..): Mark| (cursor.sealed..cursor.next).contains(&offset);
+            let is_within = |mark: Mark| (cursor.sealed..cursor.next).contains(&mark.0);
             debug_assert!(cursor.mark.is_none_or(is_within), "a commit covers its last record");
             advance.marks.extend(cursor.mark.take().map(|mark| (*partition, Some(mark))));
             cursor.sealed = cursor.next;

@@ -43,11 +43,13 @@ impl Writing {
         if bytes <= 4096 && !rng.one_in(3) {
             return Self { settings, padding_bytes_max: 14_000, disk_latency: None };
         }
-        settings[0] = format!("ringlane.journal.bypass.bytes={}", 12_000 << rng.below(3));
+        // At 21,000, batches that bypass the journal alternate with those that no buffer takes.
+        let bytes = [12_000, 21_000, 21_000, 48_000][rng.below(4) as usize];
+        settings[0] = format!("ringlane.journal.bypass.bytes={bytes}");
         settings.push("ringlane.journal.bypass.auto=true".to_owned());
         let disk_latency = rng.one_in(2).then(|| Duration::from_millis(20 + rng.below(60)));
         // The write buffer takes no batch above 16 KiB.
-        Self { settings, padding_bytes_max: 22_000, disk_latency }
+        Self { settings, padding_bytes_max: 26_000, disk_latency }
     }
 }
 
@@ -72,12 +74,10 @@ mod tests {
         panic!("never reached: {unreached:?}");
     }
 
-    /// A cluster's seed takes ten times as long, so those need not repeat the rare steps. Two
-    /// changes of route take a hundred such seeds, and are left to the storage's crash tests.
+    /// A cluster's seed takes ten times as long, so those need not repeat the rare steps.
     #[test]
     fn the_seeds_bypass_the_journal_and_recover_from_that() {
-        const LEFT_OUT: [&str; 2] = ["route direct>plain", "route cached>plain"];
-        run_until(|seed| _ = crate::seeds::run(seed), |step| !LEFT_OUT.contains(&step));
+        run_until(|seed| _ = crate::seeds::run(seed), |_| true);
         let is_rare = |step: &str| step.starts_with("route") || step == "remainder-recovered";
         run_until(|seed| _ = crate::several::seeds::run(seed, 3), |step| !is_rare(step));
     }

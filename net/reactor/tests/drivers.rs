@@ -494,9 +494,11 @@ fn queues_share_the_time_and_none_starves_the_ring(driver: Driver) {
             reactor.spawn(queue, busy).detach();
             count
         });
-        reactor.sleep(Duration::from_millis(100)).await;
+        // Background work goes on, and timers fire, or this never ends.
+        while counts[1].get() < 20_000 {
+            reactor.sleep(Duration::from_millis(10)).await;
+        }
         let [client, background] = counts.map(|count| count.get());
-        assert!(background > 100, "background work goes on: {background}");
         assert!(client > 2 * background, "clients come first: {client} to {background}");
     });
 }

@@ -123,13 +123,17 @@ mod tests {
 
     #[test]
     fn a_meter_sees_what_is_used() {
+        let outer = Instant::now();
         let meter = Meter::start(std::process::id());
+        let inner = Instant::now();
         // By CPU time, because a busy host may give this thread any share of a core.
         let before = of("self").total();
         while of("self").total() < before + Duration::from_millis(20) {}
-        let used = meter.stop();
+        let (shortest, used, longest) = (inner.elapsed(), meter.stop(), outer.elapsed());
         assert!(used.broker >= Duration::from_millis(20), "{used:?}");
-        assert!(used.broker_cores > 0.0 && used.client_cores > 0.0, "{used:?}");
+        let [least, most] = [longest, shortest].map(|time| used.broker.div_duration_f64(time));
+        assert!((least..=most).contains(&used.broker_cores), "{used:?} in {longest:?}");
+        assert!(used.client_cores >= 0.02 / longest.as_secs_f64(), "{used:?} in {longest:?}");
         assert!(peak_mib(std::process::id()).is_some_and(|mib| mib > 1.0));
     }
 }

@@ -29,7 +29,7 @@ const PAUSE_MS_MAX: u64 = 1_000;
 /// Records whose value begins with this share one key, so compaction may remove them.
 const REPLACEABLE: &str = "replaceable";
 /// client:tulip, for the secured seeds.
-const LOGIN: &str = "Basic Y2xpZW50OnR1bGlw";
+pub(super) const LOGIN: &str = "Basic Y2xpZW50OnR1bGlw";
 
 fn rng_of(seed: u64) -> Rng {
     Rng::new(seed ^ 0x7265_7374_0000_0000)

@@ -38,9 +38,9 @@ EXCLUSIVE = {
 LEFT_OUT = {
     # They need a TLS listener or an OIDC provider.
     "0097", "0126",
-    # They bound the latency of produces, which here includes a sync of the disk.
-    "0055", "0174",
 }
+# They bound the latency of produces, which by default includes a sync of the disk.
+LATENCY = {"0055", "0174"}
 # Entries of the table that need no broker, or that the runner itself passes over.
 UNSELECTED = re.compile(r"TEST_F_(LOCAL|MANUAL|KNOWN_ISSUE)\b|_mock,")
 SUBSCRIPTION = re.compile(r"(test_consumer_|rd_kafka_|->|Test::)subscribe\(")
@@ -62,7 +62,7 @@ def test_numbers(scenario: str) -> list[str]:
         scenarios = named[1].split(",") if named else ["default"]
         if scenario in scenarios and not UNSELECTED.search(entry):
             numbers.add(entry[:4])
-    return sorted(numbers - LEFT_OUT)
+    return sorted(numbers - LEFT_OUT - LATENCY)
 
 
 def is_slow(number: str) -> bool:
@@ -101,6 +101,7 @@ class Librdkafka(Suite):
     concurrency = 16
     scenario = "default"
     group_protocol = "classic"
+    is_durable = True
 
     def install(self) -> None:
         packages.debian_packages("cmake", "g++", "make", "libssl-dev", "libzstd-dev", "rapidjson-dev",
@@ -128,6 +129,7 @@ class Librdkafka(Suite):
             "default.replication.factor=3",
             "group.share.min.record.lock.duration.ms=1000",
             "num.partitions=4",
+            f"ringlane.durable={str(self.is_durable).lower()}",
         ]
         return Brokers(folder, [1, 2, 3], lambda node: f"PLAINTEXT://127.0.0.1:{9090 + node}",
                        lambda node: [*settings, f"broker.rack=RACK{node}"])
@@ -152,6 +154,19 @@ class WithoutAutoCreation(Librdkafka):
     passed_min = 3
     timeout_s = 600
     scenario = "noautocreate"
+
+
+class WithoutSyncs(Librdkafka):
+    """The tests of latency, one at a time, with Kafka's durability."""
+
+    name = "librdkafka-latency"
+    passed_min = 2
+    timeout_s = 900
+    concurrency = 1
+    is_durable = False
+
+    def numbers(self) -> list[str]:
+        return sorted(LATENCY)
 
 
 class WithConsumerProtocol(Librdkafka):

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::TOPIC;
 use super::library::{GROUP, SECOND, committed, fill, poll, run, subscribe};
 use crate::several::browser::Browser;
-use crate::several::rest::poll_with_timeout;
+use crate::several::rest::{LOGIN, poll_with_timeout};
 
 const INSTANCE: &str = "/consumers/billing/instances/one";
 
@@ -61,5 +61,40 @@ fn a_commit_fails_if_a_rebalance_has_taken_records_of_the_last_poll() {
         second.get("/records").await;
         client.reactor().sleep(SECOND * 10).await;
         assert_eq!(first.call("POST", "/offsets", &Value::Null).await.1["error_code"], 40903);
+    });
+}
+
+#[test]
+fn readers_that_stall_are_refused_at_the_memory_bound_until_they_hang_up() {
+    const RECORD_BYTES: usize = 400_000;
+    const RECORDS: usize = 10;
+    run(1, async |client, host| {
+        fill(client, 0, RECORDS, RECORD_BYTES).await;
+        let request = format!(
+            "GET /topics/{TOPIC}/partitions/0/records?offset=0&format=binary&max_bytes=8000000 \
+             HTTP/1.1\r\nHost: {host}\r\nAuthorization: {LOGIN}\r\n\r\n"
+        );
+        let read_status = async || {
+            let address = format!("{host}:8082").parse().unwrap();
+            let stream = client.reactor().connect(address).await.unwrap();
+            stream.write_all(vec![request.clone().into()]).await.unwrap();
+            let mut head = Vec::new();
+            while head.len() < 12 {
+                head.extend_from_slice(&stream.read().await.unwrap());
+            }
+            (String::from_utf8_lossy(&head[9..12]).into_owned(), stream)
+        };
+        // Base64 takes four bytes for three.
+        let fitting = (128_usize << 20).div_ceil(RECORDS * RECORD_BYTES / 3 * 4);
+        let mut stalled = Vec::new();
+        for _ in 0..fitting {
+            let (status, stream) = read_status().await;
+            assert_eq!(status, "200", "after {} readers", stalled.len());
+            stalled.push(stream);
+        }
+        assert_eq!(read_status().await.0, "429");
+        drop(stalled);
+        client.reactor().sleep(SECOND).await;
+        assert_eq!(read_status().await.0, "200");
     });
 }

@@ -2,18 +2,21 @@
 
 use std::time::Duration;
 
+use ringlane_batch::Codec;
 use ringlane_reactor::Rng;
 use ringlane_sasl::scram::{Client, Hash};
 use ringlane_wire::ErrorCode;
-use ringlane_wire::frame::encode_request;
+use ringlane_wire::frame::{decode_response, encode_request};
+use ringlane_wire::messages::create_topics::CreatableTopic;
 use ringlane_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use ringlane_wire::messages::{
-    ApiVersionsRequest, FindCoordinatorRequest, SaslAuthenticateRequest,
+    ApiVersionsRequest, CreateTopicsRequest, FindCoordinatorRequest, ProduceRequest,
+    SaslAuthenticateRequest,
 };
 
 use super::session::{CLOSED, HANDSHAKE, Session, prove};
-use super::{connected, secured};
-use crate::client::decode;
+use super::{connected, logged_in, secured};
+use crate::client::{Acks, ProduceSpec, batch_of, decode, produce_request};
 
 const REJECTED: ErrorCode = ErrorCode::SASL_AUTHENTICATION_FAILED;
 
@@ -132,6 +135,48 @@ fn a_waiting_request_gets_its_response_during_reauthentication() {
         let proof = session.begin("admin", "first", false).await.unwrap();
         session.authenticate(&proof).await.unwrap();
         assert_eq!(session.metadata().await, Ok(()));
+    });
+}
+
+#[test]
+fn a_backlog_of_produces_keeps_its_order_through_reauthentication() {
+    const BACKLOG: i64 = 40;
+    let mut brokers = secured(0, 1);
+    brokers.set("connections.max.reauth.ms=10000");
+    brokers.start();
+    logged_in(&mut brokers, 1, "admin", async |mut session| {
+        let topic = CreatableTopic {
+            name: "t",
+            num_partitions: 1,
+            replication_factor: 1,
+            ..Default::default()
+        };
+        session
+            .call(&CreateTopicsRequest { topics: vec![topic], ..Default::default() })
+            .await
+            .unwrap();
+    });
+    brokers.set_disk_latency(1, Duration::from_millis(100));
+    logged_in(&mut brokers, 1, "admin", async |mut session| {
+        let batch = batch_of(&[b"value".to_vec()], Codec::None, None);
+        let request =
+            produce_request(&ProduceSpec { topic: "t", partition: 0, acks: Acks::All, batch });
+        // Together the rounds outlast two sessions.
+        for round in 0..4 {
+            session.reactor.sleep(Duration::from_secs(6)).await;
+            for _ in 0..BACKLOG {
+                session.send(9, &request).await;
+            }
+            session.send(1, &HANDSHAKE).await;
+            for offset in round * BACKLOG..(round + 1) * BACKLOG {
+                let frame = session.receive().await.unwrap();
+                let (_, response) = decode_response::<ProduceRequest<'_>>(&frame, 9).unwrap();
+                assert_eq!(response.responses[0].partition_responses[0].base_offset, offset);
+            }
+            session.receive().await.unwrap();
+            let proof = session.begin("admin", "first", false).await.unwrap();
+            assert_eq!(session.authenticate(&proof).await.unwrap().1, 10_000);
+        }
     });
 }
 

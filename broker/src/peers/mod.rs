@@ -36,7 +36,7 @@ pub(crate) use hello::{Purpose, is_preamble};
 pub(crate) use link::Link;
 pub(crate) use listeners::declared_listener;
 pub(crate) use transport::{Links, serve_controller};
-pub(crate) use watch::{check, watch};
+pub(crate) use watch::{check, note_silence, watch};
 pub(crate) use witness::{Standing, answer_witness, ask_standing};
 
 /// Returns where a broker is reached by others: its core's own address, or that of all.

@@ -127,6 +127,23 @@ pub(crate) async fn check(shard: &Rc<Shard>, broker: BrokerId) {
     shard.router.call(shard, CONTROLLER_SHARD, request).await;
 }
 
+/// Like [`check`], after a link was silent for as long as a probe may be.
+pub(crate) async fn note_silence(shard: &Rc<Shard>, broker: BrokerId) {
+    let note = move |shard: &Rc<Shard>| {
+        let (shard, liveness) = (shard.clone(), &shard.cluster.liveness);
+        // An open probe is the better evidence.
+        let is_news = !liveness.watched.borrow().contains(&broker)
+            && shard.controller().image().is_live(broker)
+            && liveness.watched.borrow_mut().insert(broker);
+        async move {
+            if is_news {
+                note_unreachable(&shard, broker).await;
+            }
+        }
+    };
+    shard.router.call(shard, CONTROLLER_SHARD, note).await;
+}
+
 async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint) {
     let mut attempts = 0;
     let mut warn_at = shard.reactor.now() + WARNING_DELAY;

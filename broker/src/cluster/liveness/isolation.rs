@@ -126,7 +126,10 @@ async fn survey(shard: &Rc<Shard>) -> Survey {
         _ => (*id, standing),
     });
     let others = image.brokers().map(|broker| broker.id).filter(|id| *id != shard.broker());
-    let unasked = others.filter(|id| !watched.contains(id)).map(|id| (id, Standing::Unchanged));
+    let unasked = others.filter(|id| !watched.contains(id)).map(|id| {
+        // Its replication may have failed during the survey.
+        (id, if unreachable.contains(&id) { Standing::Silent } else { Standing::Unchanged })
+    });
     Survey { voter_count, voters, brokers: brokers.chain(unasked).collect() }
 }
 

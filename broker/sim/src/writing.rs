@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use ringlane_reactor::Rng;
 
+/// With so much padding, most batches are larger than the write buffer takes.
+const MOSTLY_PADDED_FROM: u64 = 26_000;
+
 /// The settings of a run's brokers, and the batches that they need.
 #[derive(Default)]
 pub(crate) struct Writing {
@@ -43,13 +46,25 @@ impl Writing {
         if bytes <= 4096 && !rng.one_in(3) {
             return Self { settings, padding_bytes_max: 14_000, disk_latency: None };
         }
-        // At 21,000, batches that bypass the journal alternate with those that no buffer takes.
-        let bytes = [12_000, 21_000, 21_000, 48_000][rng.below(4) as usize];
-        settings[0] = format!("ringlane.journal.bypass.bytes={bytes}");
+        if rng.one_in(4) {
+            // Batches that bypass the journal alternate with those that no buffer takes.
+            settings[0] = "ringlane.journal.bypass.bytes=21000".to_owned();
+            return Self { settings, padding_bytes_max: MOSTLY_PADDED_FROM, disk_latency: None };
+        }
+        settings[0] = format!("ringlane.journal.bypass.bytes={}", 12_000 << rng.below(3));
         settings.push("ringlane.journal.bypass.auto=true".to_owned());
         let disk_latency = rng.one_in(2).then(|| Duration::from_millis(20 + rng.below(60)));
         // The write buffer takes no batch above 16 KiB.
-        Self { settings, padding_bytes_max: 26_000, disk_latency }
+        Self { settings, padding_bytes_max: 22_000, disk_latency }
+    }
+}
+
+/// Returns the length of a batch's key, where `most` is [`Writing::padding_bytes_max`].
+pub(crate) fn draw_padding(most: u64, rng: &mut Rng) -> u64 {
+    match most {
+        MOSTLY_PADDED_FROM.. if !rng.one_in(4) => most - rng.below(9_000),
+        1.. if rng.one_in(5) => rng.below(most),
+        _ => 0,
     }
 }
 

@@ -166,8 +166,8 @@ impl Producer {
         *sequence += count as i32;
         let values: Vec<_> = records.iter().map(|id| id.value()).collect();
         let codec = if self.rng.one_in(4) { Codec::Lz4 } else { Codec::None };
-        let most = self.work.habits.padding_bytes_max;
-        let padding = if most > 0 && self.rng.one_in(5) { self.rng.below(most) } else { 0 };
+        let padding =
+            crate::writing::draw_padding(self.work.habits.padding_bytes_max, &mut self.rng);
         let has_rivals = topic.replicas > 1 || self.work.habits.expects_reassignments;
         let is_for_leader = self.acks == Acks::One && has_rivals;
         Batch {

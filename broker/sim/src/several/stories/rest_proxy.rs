@@ -84,15 +84,18 @@ fn readers_that_stall_are_refused_at_the_memory_bound_until_they_hang_up() {
             }
             (String::from_utf8_lossy(&head[9..12]).into_owned(), stream)
         };
-        // Base64 takes four bytes for three.
+        // Base64 takes four bytes for three. A response counts with its buffer, of up to twice that.
         let fitting = (128_usize << 20).div_ceil(RECORDS * RECORD_BYTES / 3 * 4);
         let mut stalled = Vec::new();
-        for _ in 0..fitting {
+        loop {
             let (status, stream) = read_status().await;
-            assert_eq!(status, "200", "after {} readers", stalled.len());
+            if status == "429" {
+                break;
+            }
             stalled.push(stream);
+            assert!(status == "200" && stalled.len() <= fitting, "{status}, {}", stalled.len());
         }
-        assert_eq!(read_status().await.0, "429");
+        assert!(stalled.len() >= fitting / 2, "only {} readers fit", stalled.len());
         drop(stalled);
         client.reactor().sleep(SECOND).await;
         assert_eq!(read_status().await.0, "200");

@@ -14,7 +14,6 @@ use ringlane_controller::{
     MetadataLevel, NewTopic, Options, Outcome, PartitionId, TopicDelta,
 };
 use ringlane_reactor::{BUCKETS_US, Reactor, ShardConfig, run_shards};
-use rustix::time::{ClockId, clock_gettime};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -90,9 +89,17 @@ async fn change(controller: &Controller, command: Command) {
     reactor.offload(count > 1000, move || drop(before)).await;
 }
 
-fn cpu_ms() -> f64 {
-    let time = clock_gettime(ClockId::ProcessCPUTime);
-    time.tv_sec as f64 * 1e3 + time.tv_nsec as f64 / 1e6
+/// Returns the CPU time of the process's threads. Those of the reactor outlast a measurement.
+async fn cpu_ms() -> f64 {
+    let (disk, mut nanoseconds) = (Reactor::current().disk(), 0.0);
+    let threads = Path::new("/proc/self/task");
+    for thread in disk.list(threads).await.expect("Linux") {
+        let path = threads.join(thread.name).join("schedstat");
+        let text = String::from_utf8(disk.read(&path, 4096).await.unwrap_or_default());
+        let time = text.ok().and_then(|text| text.split(' ').next()?.parse::<f64>().ok());
+        nanoseconds += time.unwrap_or(0.0);
+    }
+    nanoseconds / 1e6
 }
 
 async fn resident_megabytes() -> io::Result<f64> {
@@ -107,11 +114,11 @@ async fn cost(name: &'static str, rounds: u32, work: impl AsyncFn(u32)) -> Row {
     let reactor = Reactor::current();
     // A turn of the shard counts once it has ended.
     reactor.sleep(PAUSE).await;
-    let (before, stalled) = (cpu_ms(), reactor.stall_durations().buckets);
+    let (before, stalled) = (cpu_ms().await, reactor.stall_durations().buckets);
     for round in 0..rounds {
         work(round).await;
     }
-    let amount = (cpu_ms() - before) / f64::from(rounds);
+    let amount = (cpu_ms().await - before) / f64::from(rounds);
     reactor.sleep(PAUSE).await;
     let now = reactor.stall_durations().buckets;
     let longest = (0..BUCKETS_US.len()).rfind(|at| now[*at] > stalled[*at]);

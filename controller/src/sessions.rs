@@ -105,7 +105,7 @@ impl Sessions {
                 self.0.entry(broker.id).or_insert(Session::new(broker.epoch, now));
             }
             let Some(session) = self.0.get_mut(&broker.id) else { continue };
-            // A broker sends no heartbeat while it waits to be unfenced, so its session starts then.
+            // A broker that waits to be unfenced sends no heartbeat, so its session starts now.
             if std::mem::replace(&mut session.is_fenced, broker.fenced) && !broker.fenced {
                 session.heard = session.heard.max(now);
             }

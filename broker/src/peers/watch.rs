@@ -235,7 +235,7 @@ async fn report(shard: &Rc<Shard>, broker: BrokerId, epoch: i64, attempts: u32) 
     let at = |id| endpoint(&image, &shard.config, id, None).cloned();
     let witnesses = Vec::from_iter(neighbours.working().filter_map(at));
     drop(image);
-    if !is_due || !is_refused_at_any(shard, broker, witnesses).await {
+    if !is_due || !confirm_refusal(shard, broker, witnesses).await {
         return false;
     }
     fence(shard, broker, epoch).await;
@@ -255,7 +255,7 @@ async fn fence(shard: &Shard, broker: BrokerId, epoch: i64) {
 }
 
 /// Asks `witnesses` whether they are refused, too. One that hangs does not delay another's yes.
-async fn is_refused_at_any(shard: &Rc<Shard>, broker: BrokerId, witnesses: Vec<Endpoint>) -> bool {
+async fn confirm_refusal(shard: &Rc<Shard>, broker: BrokerId, witnesses: Vec<Endpoint>) -> bool {
     let confirmed = Notify::new();
     let ask = async |at| {
         let is_refused = ask_if_refused(shard, at, broker).await;

@@ -20,8 +20,9 @@ use super::store::records::{Ballot, EntryRecord, LogIdRecord};
 use super::store::snapshot;
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use crate::command::Command;
-use crate::extension::Proposal;
+use crate::extension::{Extension, Proposal};
 use crate::outcome::{CommandError, Outcome};
+use crate::record::RecordChange;
 
 impl Node {
     /// Answers one message of another controller.
@@ -85,7 +86,10 @@ impl Node {
             Question::Snapshot { leader, bytes } => self.install(leader, bytes).await,
             Question::TakeOver { leader, to, last } => self.take_over(leader, to, last).await,
             Question::Submit(command) => match Proposal::try_from(command) {
-                Ok(command) => merging::write(self, command).await,
+                Ok(Proposal::Extension(Extension::AlterRecords(changes))) => {
+                    Ok(self.alter_records_for(changes).await)
+                }
+                Ok(command) => self.apply_for(command).await,
                 Err(error) => Err(format!("{error:?}")),
             },
             Question::Heartbeat(heartbeat) => Ok(match self.hear(heartbeat).await {
@@ -212,8 +216,22 @@ impl Node {
         Ok(Reply::TakingOver(response.map_err(|error| error.to_string())))
     }
 
+    /// Like [`Self::apply_for`], in one entry with the records of other brokers if they allow it.
+    async fn alter_records_for(&self, changes: Vec<RecordChange>) -> Reply {
+        let node = self.clone();
+        let write = async move |changes| {
+            let written = node.apply_for(Extension::AlterRecords(changes).into()).await;
+            written.unwrap_or_else(Reply::Failed)
+        };
+        let brokers = self.0.published.image().brokers().len();
+        match merging::wait_for_others(&changes, brokers) {
+            Some(wait) => self.0.merger.submit(&self.0.reactor, changes, wait, write).await,
+            None => write(changes).await,
+        }
+    }
+
     /// Replicates and applies a command that another broker was asked for.
-    pub(super) async fn apply_for(&self, command: Proposal) -> Result<Reply, String> {
+    async fn apply_for(&self, command: Proposal) -> Result<Reply, String> {
         let written = self.in_time(self.0.raft.client_write(command.clone())).await;
         match written.map_err(|error| error.to_string())? {
             Ok(written) => {

@@ -6,11 +6,9 @@ use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Notify, Queue};
+use ringlane_reactor::{Notify, Queue, Reactor};
 
-use super::node::Node;
 use super::rpc::message::Reply;
-use crate::extension::{Extension, Proposal};
 use crate::record::{Precondition, RecordChange, RecordKind};
 
 /// A smaller cluster writes each request at once.
@@ -21,51 +19,55 @@ const WAIT_PER_BROKER: Duration = Duration::from_millis(2);
 
 const KINDS: [RecordKind; 2] = [RecordKind::DIRECTORY_GENERATIONS, RecordKind::NODE_FEATURES];
 
-/// The requests that share the next entry.
-#[derive(Default)]
-pub(super) struct Batch {
-    changes: RefCell<Vec<RecordChange>>,
-    reply: OnceCell<Result<Reply, String>>,
-    written: Notify,
-}
-
-/// Writes `command` as the active controller, in one entry with others of its kind.
-pub(super) async fn write(node: &Node, command: Proposal) -> Result<Reply, String> {
-    let brokers = node.0.published.image().brokers().len();
+/// Returns how long `changes` wait for others, or `None` if they need an entry of their own.
+pub(super) fn wait_for_others(changes: &[RecordChange], brokers: usize) -> Option<Duration> {
     // A failed precondition would fail the other requests, too.
     let can_merge =
         |it: &RecordChange| KINDS.contains(&it.kind) && it.precondition == Precondition::Any;
-    let changes = match command {
-        Proposal::Extension(Extension::AlterRecords(changes))
-            if brokers >= BROKERS_MIN && changes.iter().all(can_merge) =>
-        {
-            changes
-        }
-        other => return node.apply_for(other).await,
-    };
-    let wait = WAIT_PER_BROKER * brokers as u32;
-    let open = node.0.batch.borrow().clone();
-    let batch = open.unwrap_or_else(|| begin(node, wait));
-    batch.changes.borrow_mut().extend(changes);
-    loop {
-        match batch.reply.get() {
-            Some(reply) => return reply.clone(),
-            None => batch.written.notified().await,
-        }
-    }
+    (brokers >= BROKERS_MIN && changes.iter().all(can_merge))
+        .then(|| WAIT_PER_BROKER * brokers as u32)
 }
 
-fn begin(node: &Node, wait: Duration) -> Rc<Batch> {
-    let batch = Rc::new(Batch::default());
-    node.0.batch.replace(Some(batch.clone()));
-    let (own, open) = (node.clone(), batch.clone());
-    let write = async move {
-        own.0.reactor.sleep(wait).await;
-        own.0.batch.take();
-        let reply = own.apply_for(Extension::AlterRecords(open.changes.take()).into()).await;
-        open.reply.get_or_init(|| reply);
-        open.written.notify_all();
-    };
-    node.0.reactor.spawn(Queue::Controller, write).detach();
-    batch
+/// Holds the requests that share the next entry. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct Merger(Rc<RefCell<Option<Rc<Batch>>>>);
+
+#[derive(Default)]
+struct Batch {
+    changes: RefCell<Vec<RecordChange>>,
+    reply: OnceCell<Reply>,
+    written: Notify,
+}
+
+impl Merger {
+    /// Adds `changes` to the next entry. If they are its first, `write` gets all of it after `wait`.
+    pub(super) async fn submit(
+        &self,
+        reactor: &Reactor,
+        changes: Vec<RecordChange>,
+        wait: Duration,
+        write: impl AsyncFnOnce(Vec<RecordChange>) -> Reply + 'static,
+    ) -> Reply {
+        let is_first = self.0.borrow().is_none();
+        let batch = self.0.borrow_mut().get_or_insert_default().clone();
+        batch.changes.borrow_mut().extend(changes);
+        if is_first {
+            // The caller may go away, and the others must still get their response.
+            let (merger, batch, pause) = (self.clone(), batch.clone(), reactor.sleep(wait));
+            let finish = async move {
+                pause.await;
+                merger.0.take();
+                let reply = write(batch.changes.take()).await;
+                batch.reply.get_or_init(|| reply);
+                batch.written.notify_all();
+            };
+            reactor.spawn(Queue::Controller, finish).detach();
+        }
+        loop {
+            match batch.reply.get() {
+                Some(reply) => return reply.clone(),
+                None => batch.written.notified().await,
+            }
+        }
+    }
 }

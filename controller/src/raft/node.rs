@@ -16,7 +16,7 @@ use ringlane_reactor::{Disk, Either, Instant, Reactor, race};
 use super::election;
 use super::membership::leaving;
 use super::membership::voters;
-use super::merging::Batch;
+use super::merging::Merger;
 use super::rpc::lineage::Lineage;
 use super::rpc::message::{Heartbeat, HeartbeatReply, Joiner, Question, Reply};
 use super::rpc::network::Network;
@@ -79,8 +79,7 @@ pub(super) struct Inner {
     pub(super) is_changing: Cell<bool>,
     /// The nodes that wait to become members, while this controller is the active one.
     pub(super) arrivals: RefCell<BTreeMap<u64, Member>>,
-    /// The requests that wait to share an entry.
-    pub(super) batch: RefCell<Option<Rc<Batch>>>,
+    pub(super) merger: Merger,
     /// Whether the settings list this node among several controllers.
     pub(super) is_listed: Cell<bool>,
     pub(super) has_joined: Cell<bool>,
@@ -135,7 +134,7 @@ impl Node {
             voted_at: Cell::default(),
             is_changing: Cell::default(),
             arrivals: RefCell::default(),
-            batch: RefCell::default(),
+            merger: Merger::default(),
             is_listed: Cell::default(),
             has_joined: Cell::default(),
             log,

@@ -98,7 +98,11 @@ pub(in crate::raft) async fn admit(node: &Node, joiner: Joiner) -> Result<Reply,
     check_reachable(node, &joiner).await?;
     let _arrival = Arrival::note(node, &joiner);
     let _permit = permit(node).await?;
-    add_arrivals(node).await?;
+    // Each change of the membership goes to every member and restarts replication to all of them,
+    // so nodes that start together share one.
+    if let Some(new) = new_arrivals(node) {
+        change(node, ChangeMembers::AddNodes(new), true).await?;
+    }
     record_address(node, joiner.id, &joiner.member).await?;
     let replaced = namesakes(node, joiner.id);
     let before = target_voters(node);
@@ -135,16 +139,12 @@ impl Drop for Arrival<'_> {
     }
 }
 
-/// Adds all waiting nodes with a new `node.id` as observers. Each change of the membership goes to
-/// every member and restarts replication to all of them, so nodes that start together share one.
-async fn add_arrivals(node: &Node) -> Result<(), String> {
+/// Returns the waiting nodes with a new `node.id`, if there are any.
+fn new_arrivals(node: &Node) -> Option<BTreeMap<u64, Member>> {
     let mut known: BTreeSet<i32> = node.membership().nodes().map(|(id, _)| node_of(*id)).collect();
     let mut new = node.0.arrivals.borrow().clone();
     new.retain(|id, _| known.insert(node_of(*id)));
-    if new.is_empty() {
-        return Ok(());
-    }
-    change(node, ChangeMembers::AddNodes(new), true).await
+    (!new.is_empty()).then_some(new)
 }
 
 /// Adds a member as an observer, or updates its address.

@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_controller::{
-    ClusterImage, Command, Controller, ControllerError, Extension, Outcome, TopicDelta,
+    BrokerId, ClusterImage, Command, Controller, ControllerError, Extension, Outcome, TopicDelta,
     avoid_cordoned,
 };
 use ringlane_reactor::{Instant, Queue};
@@ -71,7 +71,7 @@ pub(crate) async fn publish(shard: Rc<Shard>) {
         let acls = shard.authorizer.refresh(&image);
         // All shards have the same image here, so they can share one comparison.
         let before = shard.image.current();
-        let deltas = compare(&shard, &before, &image).await;
+        let deltas = compare(&shard, &before, &image, |_| true).await;
         let shared = deltas.clone();
         let take = move |shard: &Rc<Shard>| {
             shard.authorizer.install(&acls);
@@ -84,13 +84,25 @@ pub(crate) async fn publish(shard: Rc<Shard>) {
     }
 }
 
-async fn compare(shard: &Shard, before: &ClusterImage, image: &ClusterImage) -> Arc<[TopicDelta]> {
+/// Returns the topics that differ and are `wanted`.
+async fn compare(
+    shard: &Shard,
+    before: &ClusterImage,
+    image: &ClusterImage,
+    wanted: impl Fn(&TopicDelta) -> bool,
+) -> Arc<[TopicDelta]> {
     let mut deltas = Vec::new();
     for delta in TopicDelta::each_between(before, image) {
-        deltas.push(delta);
+        deltas.extend(wanted(&delta).then_some(delta));
         shard.reactor.yield_if_due().await;
     }
     deltas.into()
+}
+
+/// Returns whether `broker` may have to open, change or remove a log of the topic.
+fn concerns(delta: &TopicDelta, broker: BrokerId) -> bool {
+    let mut partitions = delta.old.iter().chain(&delta.new).flat_map(|topic| &topic.partitions);
+    delta.new.is_none() || partitions.any(|partition| partition.is_on(broker))
 }
 
 /// Drops an image that was replaced. Its last owner frees every topic that has changed, which takes
@@ -153,7 +165,7 @@ async fn create_again(shard: &Rc<Shard>) -> bool {
 async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     let version = image.version();
     let before = shard.image.settled();
-    let deltas = compare(shard, &before, &image).await;
+    let deltas = compare(shard, &before, &image, |delta| concerns(delta, shard.broker())).await;
     let hands_over = logs::has_changed_cores(shard, &deltas) || shard.logs.handovers.has_pending();
     // Removals must not wait for the handover: a later image may bring a replica back. And no shard
     // may find a deleted topic's directory in the place of a new one.
@@ -183,7 +195,6 @@ async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     };
     let is_waiting = shard.router.call_all(shard, settle).await.contains(&true);
     shard.image.note_logs(version);
-    release(shard, before, deltas);
     is_waiting
 }
 

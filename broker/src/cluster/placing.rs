@@ -11,7 +11,7 @@ use crate::partition::PartitionKey;
 use crate::shard::Shard;
 use crate::shard::log_dirs::{Conditions, Places};
 
-/// `deltas` lead from `before` to `image`.
+/// `deltas` lead from `before` to `image`, for the topics that concern this broker.
 pub(super) async fn places(
     shard: &Rc<Shard>,
     before: &ClusterImage,
@@ -27,20 +27,12 @@ pub(super) async fn places(
         max_percent: settings.balance_disk_max_percent.unsigned_abs().into(),
         ..Conditions::default()
     };
-    let mut own = Vec::new();
-    for delta in deltas {
-        let mut partitions = delta.old.iter().chain(&delta.new).flat_map(|topic| &topic.partitions);
-        if delta.new.is_none() || partitions.any(|partition| partition.is_on(shard.broker())) {
-            own.push(delta);
-        }
-        shard.reactor.yield_if_due().await;
-    }
-    if own.iter().any(|delta| has_new_replica(delta, shard.broker())) {
+    if deltas.iter().any(|delta| has_new_replica(delta, shard.broker())) {
         Box::pin(measure(shard, image, &mut conditions)).await;
     }
     let mut dirs = shard.logs.dirs.borrow_mut();
     dirs.set_conditions(conditions);
-    dirs.assign(shard.broker(), before.version() == 0, image, &own)
+    dirs.assign(shard.broker(), before.version() == 0, image, deltas)
 }
 
 fn has_new_replica(delta: &TopicDelta, broker: BrokerId) -> bool {

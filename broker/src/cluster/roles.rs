@@ -7,6 +7,7 @@ use std::time::Duration;
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{ClusterImage, PartitionId, Topic, TopicDelta, slack_of, successor_of};
 use ringlane_reactor::Queue;
+use ringlane_sorted::SortedSet;
 use tracing::warn;
 
 use super::{log_ends, mirroring, remote_heads, unfinished_resets};
@@ -37,10 +38,8 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>, deltas: &
         shard.cluster.departed.note(&before, image, shard.reactor.now());
         shard.replication.followings.wake_all();
     }
-    // All of these decide `min.insync.replicas`, and the brokers also whom a partition can follow.
     let mut scopes = image.brokers().map(|broker| Some(broker.id)).chain([None]);
-    let affects_all = have_brokers_changed
-        || image.metadata_level() != before.metadata_level()
+    let affects_all = !image.has_commit_settings_of(&before)
         || scopes.any(|scope| image.broker_configs(scope) != before.broker_configs(scope));
     for delta in deltas {
         shard.metrics.metadata_partitions_visited.add(delta.partitions.len() as u64);
@@ -51,8 +50,24 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>, deltas: &
             open.iter().for_each(|partition| shard.partitions.note_changed(partition.key));
         }
     }
-    let due = if affects_all { all_open(shard, image) } else { changed_open(shard, deltas) };
-    debug_assert!(affects_all || are_all_changed(shard, &before, image, &due));
+    let due = if affects_all {
+        open_where(shard, image, |_, _| true)
+    } else if have_brokers_changed {
+        // A partition follows only a live leader, and waits only for live followers.
+        let changed = image.brokers().filter(|it| before.broker(it.id) != Some(it));
+        let changed = Vec::from_iter(changed.map(|broker| broker.id));
+        let has_new_state = changed_open(shard, deltas).into_iter().map(|(_, open)| open.key);
+        let has_new_state = SortedSet::from_iter(has_new_state);
+        open_where(shard, image, |topic, key| {
+            let state = topic.partition(key.1);
+            has_new_state.contains(&key)
+                || state.is_some_and(|state| changed.iter().any(|broker| state.is_on(*broker)))
+        })
+    } else {
+        let due = changed_open(shard, deltas);
+        debug_assert!(are_all_changed(shard, &before, image, &due));
+        due
+    };
     for (topic, partition) in due {
         take_role(shard, image, topic, &partition);
     }
@@ -62,9 +77,16 @@ pub(super) fn take_roles(shard: &Rc<Shard>, image: &Arc<ClusterImage>, deltas: &
 /// An open partition with its topic in the new image.
 type Open<'a> = (&'a Arc<Topic>, Rc<Partition>);
 
-/// Returns them in order of name and index, as deltas have them.
-fn all_open<'a>(shard: &Shard, image: &'a ClusterImage) -> Vec<Open<'a>> {
-    let with_topic = |open: Rc<Partition>| Some((image.topic_by_id(open.key.0)?, open));
+/// Returns those that are `wanted`, in order of name and index, as deltas have them.
+fn open_where<'a>(
+    shard: &Shard,
+    image: &'a ClusterImage,
+    wanted: impl Fn(&Topic, PartitionKey) -> bool,
+) -> Vec<Open<'a>> {
+    let with_topic = |open: Rc<Partition>| {
+        let topic = image.topic_by_id(open.key.0).filter(|topic| wanted(topic, open.key))?;
+        Some((topic, open))
+    };
     let mut all: Vec<_> = shard.partitions.all().into_iter().filter_map(with_topic).collect();
     all.sort_by_key(|&(topic, _)| &topic.name);
     all
@@ -93,13 +115,12 @@ fn are_all_changed(
     image: &ClusterImage,
     due: &[Open<'_>],
 ) -> bool {
-    let changed = all_open(shard, image).into_iter().filter(|(topic, partition)| {
-        let (old, index) = (before.topic_by_id(topic.id), partition.key.1);
-        old.is_none_or(|old| {
+    let changed = open_where(shard, image, |topic, (id, index)| {
+        before.topic_by_id(id).is_none_or(|old| {
             old.configs != topic.configs || old.partition(index) != topic.partition(index)
         })
     });
-    changed.map(|(_, partition)| partition.key).eq(due.iter().map(|(_, partition)| partition.key))
+    changed.iter().map(|(_, open)| open.key).eq(due.iter().map(|(_, open)| open.key))
 }
 
 /// Has the shard look whether a leader has confirmed a log that was found at startup.

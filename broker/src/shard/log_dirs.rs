@@ -250,7 +250,7 @@ impl LogDirs {
         broker: BrokerId,
         is_first: bool,
         image: &ClusterImage,
-        deltas: &[&TopicDelta],
+        deltas: &[TopicDelta],
     ) -> Places {
         if self.is_single() {
             return Places::Only;

@@ -37,6 +37,14 @@ impl ClusterImage {
         self.broker_values.0.is_empty() || self.broker_values.0 == self.find_broker_values().0
     }
 
+    /// Whether the brokers of both images give every topic the same rules for commits.
+    pub fn has_commit_settings_of(&self, other: &Self) -> bool {
+        let is_noted = !self.broker_values.0.is_empty();
+        is_noted
+            && self.broker_values.0 == other.broker_values.0
+            && self.metadata_level() == other.metadata_level()
+    }
+
     fn find_broker_values(&self) -> BrokerValues {
         let is_v2 = self.metadata_level() >= MetadataLevel::V2;
         let distinct = |key| {

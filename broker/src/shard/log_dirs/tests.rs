@@ -49,7 +49,7 @@ fn key(n: u8) -> PartitionKey {
 
 fn assign(dirs: &mut LogDirs, before: &ClusterImage, image: &ClusterImage) -> Places {
     let deltas = TopicDelta::between(before, image);
-    dirs.assign(BROKER, before.version() == 0, image, &Vec::from_iter(&deltas))
+    dirs.assign(BROKER, before.version() == 0, image, &deltas)
 }
 
 #[test]

@@ -40,7 +40,8 @@ struct Batch {
 }
 
 impl Merger {
-    /// Adds `changes` to the next entry. If they are its first, `write` gets all of it after `wait`.
+    /// Adds `changes` to the next entry. If they are its first, `write` gets all of it after
+    /// `wait`.
     pub(super) async fn submit(
         &self,
         reactor: &Reactor,

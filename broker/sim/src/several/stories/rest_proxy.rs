@@ -84,7 +84,8 @@ fn readers_that_stall_are_refused_at_the_memory_bound_until_they_hang_up() {
             }
             (String::from_utf8_lossy(&head[9..12]).into_owned(), stream)
         };
-        // Base64 takes four bytes for three. A response counts with its buffer, of up to twice that.
+        // Base64 takes four bytes for three. A response counts with its buffer, of up to twice
+        // that.
         let fitting = (128_usize << 20).div_ceil(RECORDS * RECORD_BYTES / 3 * 4);
         let mut stalled = Vec::new();
         loop {

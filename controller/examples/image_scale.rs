@@ -161,10 +161,15 @@ async fn snapshot(controller: &Controller, dir: &Path) -> Row {
     cost("a snapshot (ms)", 1, wait).await
 }
 
-async fn measure(dir: &Path, brokers: i32, topics: u32) -> io::Result<Vec<Row>> {
-    let (reactor, empty) = (Reactor::current(), resident_megabytes().await?);
+async fn measure(
+    dir: &Path,
+    brokers: i32,
+    topics: u32,
+    empty_megabytes: f64,
+) -> io::Result<Vec<Row>> {
+    let reactor = Reactor::current();
     let controller = create(dir, brokers, topics).await?;
-    let memory = resident_megabytes().await? - empty;
+    let memory = resident_megabytes().await? - empty_megabytes;
     let submit = async |command| change(&controller, command).await;
     let victim = |round: u32| {
         let broker = BrokerId(2 + round as i32);
@@ -202,11 +207,13 @@ async fn measure(dir: &Path, brokers: i32, topics: u32) -> io::Result<Vec<Row>> 
 
 async fn print_table(dir: PathBuf) -> io::Result<()> {
     let (mut columns, mut titles) = (Vec::new(), Vec::new());
+    // The larger image reuses the memory that the smaller one has freed.
+    let empty = resident_megabytes().await?;
     for (brokers, topics) in SIZES {
         let title =
             format!("{brokers} brokers, {} partitions", topics as i32 * PARTITIONS_PER_TOPIC);
         eprintln!("measuring the controller with {title}");
-        columns.push(measure(&dir.join(brokers.to_string()), brokers, topics).await?);
+        columns.push(measure(&dir.join(brokers.to_string()), brokers, topics, empty).await?);
         titles.push(title);
     }
     println!("| controller and image | {} | ratio | longest stall (ms) |", titles.join(" | "));

@@ -262,15 +262,19 @@ impl SnapshotRecord {
         }
     }
 
-    /// The position and the image, or why the record is no image.
-    pub(in crate::raft) fn into_parts(self) -> Result<(SnapshotMeta, ClusterImage), FrameError> {
-        let membership = self.membership.try_into()?;
+    /// The position, or why the record has none.
+    pub(in crate::raft) fn meta(&self) -> Result<SnapshotMeta, FrameError> {
+        let membership = self.membership.clone().try_into()?;
         let membership = StoredMembership::new(self.membership_log_id.map(LogId::from), membership);
-        let meta = SnapshotMeta {
+        Ok(SnapshotMeta {
             last_log_id: self.last_log_id.map(LogId::from),
             last_membership: membership,
-        };
-        Ok((meta, self.image.into_image().map_err(FrameError::Foreign)?))
+        })
+    }
+
+    /// The position and the image, or why the record is no image.
+    pub(in crate::raft) fn into_parts(self) -> Result<(SnapshotMeta, ClusterImage), FrameError> {
+        Ok((self.meta()?, self.image.into_image().map_err(FrameError::Foreign)?))
     }
 }
 

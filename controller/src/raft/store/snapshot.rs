@@ -125,8 +125,15 @@ impl SnapshotFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             bytes => bytes?,
         };
-        let checked = check(self.space.reactor(), snapshot).await;
-        checked.map(Some).map_err(|error| io::Error::other(frame_error(&self.path, error)))
+        // Whoever needs the image builds it, which takes longer than all of this.
+        let is_large = snapshot.len() >= LARGE_BYTES;
+        let describe = move || {
+            let (record, _) =
+                frame::decode::<SnapshotRecord, Snapshot1>(Kind::Snapshot, &snapshot)?;
+            Ok(Snapshot { meta: record.meta()?, snapshot })
+        };
+        let described = self.space.reactor().offload(is_large, describe).await;
+        described.map(Some).map_err(|error| io::Error::other(frame_error(&self.path, error)))
     }
 }
 

@@ -46,14 +46,14 @@ impl Writing {
         if bytes <= 4096 && !rng.one_in(3) {
             return Self { settings, padding_bytes_max: 14_000, disk_latency: None };
         }
-        if rng.one_in(4) {
+        settings[0] = format!("ringlane.journal.bypass.bytes={}", 12_000 << rng.below(3));
+        settings.push("ringlane.journal.bypass.auto=true".to_owned());
+        let disk_latency = rng.one_in(2).then(|| Duration::from_millis(20 + rng.below(60)));
+        if disk_latency.is_none() && rng.one_in(2) {
             // Batches that bypass the journal alternate with those that no buffer takes.
             settings[0] = "ringlane.journal.bypass.bytes=21000".to_owned();
             return Self { settings, padding_bytes_max: MOSTLY_PADDED_FROM, disk_latency: None };
         }
-        settings[0] = format!("ringlane.journal.bypass.bytes={}", 12_000 << rng.below(3));
-        settings.push("ringlane.journal.bypass.auto=true".to_owned());
-        let disk_latency = rng.one_in(2).then(|| Duration::from_millis(20 + rng.below(60)));
         // The write buffer takes no batch above 16 KiB.
         Self { settings, padding_bytes_max: 22_000, disk_latency }
     }

@@ -9,6 +9,7 @@
 //! live broker is safe, as epochs protect the data.
 
 use std::future::ready;
+use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -137,7 +138,7 @@ pub(crate) async fn note_silence(shard: &Rc<Shard>, broker: BrokerId) {
             && liveness.watched.borrow_mut().insert(broker);
         async move {
             if is_news {
-                note_unreachable(&shard, broker).await;
+                note_lost(&shard, broker).await;
             }
         }
     };
@@ -156,7 +157,11 @@ async fn watch_one(shard: Rc<Shard>, broker: BrokerId, epoch: i64, at: Endpoint)
             }
             Err(error) => error,
         };
-        note_unreachable(&shard, broker).await;
+        // A broker that has registered may only be slow to accept: a shutdown still waits for it.
+        match error.kind() {
+            io::ErrorKind::TimedOut => note_unreachable(&shard, broker),
+            _ => note_lost(&shard, broker).await,
+        }
         if is_refusal(&error) {
             shard.controller().note_end(broker, true);
             if attempts < FAST_ATTEMPTS && report(&shard, broker, epoch, attempts).await {
@@ -193,14 +198,21 @@ async fn hold(shard: &Rc<Shard>, broker: BrokerId, link: Link) {
     liveness.doubted.borrow_mut().remove(&broker);
     liveness.probes_changed.notify_all();
     while link.next().await.is_ok() {}
-    note_unreachable(shard, broker).await;
+    note_lost(shard, broker).await;
 }
 
-async fn note_unreachable(shard: &Rc<Shard>, broker: BrokerId) {
+fn note_unreachable(shard: &Shard, broker: BrokerId) {
     let liveness = &shard.cluster.liveness;
     liveness.doubted.borrow_mut().insert(broker);
     if liveness.unreachable.borrow_mut().insert(broker) {
         liveness.probes_changed.notify_all();
+    }
+}
+
+/// Notes that `broker` is unreachable, and may have failed.
+async fn note_lost(shard: &Rc<Shard>, broker: BrokerId) {
+    note_unreachable(shard, broker);
+    if !shard.cluster.suspected.contains(broker) {
         suspect(shard, broker, true).await;
     }
 }

@@ -132,10 +132,10 @@ pub(crate) async fn check(shard: &Rc<Shard>, broker: BrokerId) {
 pub(crate) async fn note_silence(shard: &Rc<Shard>, broker: BrokerId) {
     let note = move |shard: &Rc<Shard>| {
         let (shard, liveness) = (shard.clone(), &shard.cluster.liveness);
-        // An open probe is the better evidence.
-        let is_news = !liveness.watched.borrow().contains(&broker)
-            && shard.controller().image().is_live(broker)
-            && liveness.watched.borrow_mut().insert(broker);
+        // An open probe is the better evidence. That of a doubted broker is not open.
+        let is_news = shard.controller().image().is_live(broker)
+            && (liveness.watched.borrow_mut().insert(broker)
+                || liveness.doubted.borrow().contains(&broker));
         async move {
             if is_news {
                 note_lost(&shard, broker).await;

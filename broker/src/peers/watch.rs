@@ -69,6 +69,7 @@ pub(crate) async fn watch(shard: Rc<Shard>) {
                 continue;
             }
             if let Some(at) = endpoint(&image, &shard.config, broker.id, None) {
+                liveness.doubted.borrow_mut().insert(broker.id);
                 let watching = watch_one(shard.clone(), broker.id, broker.epoch, at.clone());
                 let task = shard.reactor.spawn(Queue::Controller, watching);
                 watches.insert(broker.id, (broker.epoch, task));

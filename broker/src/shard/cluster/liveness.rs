@@ -33,7 +33,7 @@ pub(crate) struct Liveness {
     pub(crate) heartbeat_error: RefCell<Option<String>>,
     /// The brokers to which this one keeps a probe connection (`crate::peers`).
     pub(crate) watched: RefCell<SortedSet<BrokerId>>,
-    /// Those that are watched, neighbours or not, because a connection to them has failed.
+    /// The live ones whose probe is not open. They stay watched until it is, neighbours or not.
     pub(crate) doubted: RefCell<SortedSet<BrokerId>>,
     /// Notifies when `doubted` or `unreachable` has changed.
     pub(crate) probes_changed: Notify,

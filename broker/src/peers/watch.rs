@@ -50,19 +50,20 @@ pub(crate) async fn watch(shard: Rc<Shard>) {
         let changed = race(shard.controller().changed(), liveness.probes_changed.notified());
         let image = shard.controller().image();
         let wanted = wanted(&shard, &image);
-        for id in liveness.watched.replace(wanted.clone()).iter().filter(|id| !wanted.contains(id))
-        {
-            if liveness.unreachable.borrow_mut().remove(id) {
-                let clear = clear_suspicion(shard.clone(), *id, image.version());
-                shard.reactor.spawn(Queue::Controller, clear).detach();
-            }
+        let before = liveness.watched.replace(wanted.clone());
+        for id in before.iter().filter(|id| !wanted.contains(id)) {
+            forget_failures(&shard, *id, &image);
             if image.broker(*id).is_some() {
                 // Nothing would tell of its return.
                 shard.controller().note_end(*id, false);
             }
         }
         watches.retain(|id, (epoch, _)| {
-            wanted.contains(id) && image.broker(*id).is_some_and(|it| it.epoch == *epoch)
+            let is_same_process = image.broker(*id).is_some_and(|it| it.epoch == *epoch);
+            if !is_same_process {
+                forget_failures(&shard, *id, &image);
+            }
+            is_same_process && wanted.contains(id)
         });
         for broker in wanted.iter().filter_map(|id| image.broker(*id)) {
             if watches.contains_key(&broker.id) {
@@ -129,12 +130,15 @@ pub(crate) async fn check(shard: &Rc<Shard>, broker: BrokerId) {
     shard.router.call(shard, CONTROLLER_SHARD, request).await;
 }
 
-/// Like [`check`], after a link was silent for as long as a probe may be.
-pub(crate) async fn note_silence(shard: &Rc<Shard>, broker: BrokerId) {
+/// Like [`check`], after a link from the registration `epoch` was silent for as long as a probe
+/// may be.
+pub(crate) async fn note_silence(shard: &Rc<Shard>, broker: BrokerId, epoch: i64) {
     let note = move |shard: &Rc<Shard>| {
         let (shard, liveness) = (shard.clone(), &shard.cluster.liveness);
+        let image = shard.controller().image();
+        let is_current = image.broker(broker).is_some_and(|it| it.epoch == epoch && !it.fenced);
         // An open probe is the better evidence. That of a doubted broker is not open.
-        let is_news = shard.controller().image().is_live(broker)
+        let is_news = is_current
             && (liveness.watched.borrow_mut().insert(broker)
                 || liveness.doubted.borrow().contains(&broker));
         async move {
@@ -226,13 +230,20 @@ async fn suspect(shard: &Rc<Shard>, broker: BrokerId, is_suspected: bool) {
     shard.router.call_all(shard, note).await;
 }
 
-/// Ends the suspicion of a broker that is no longer watched, once every shard knows its successors
-/// from the image `version`.
-async fn clear_suspicion(shard: Rc<Shard>, broker: BrokerId, version: u64) {
-    shard.image.wait_for_roles(version).await;
-    if !shard.cluster.liveness.unreachable.borrow().contains(&broker) {
-        suspect(&shard, broker, false).await;
+/// Forgets the failures of a broker that is no longer watched, or has registered again. The
+/// suspicion ends once every shard knows the broker's successors from `image`.
+fn forget_failures(shard: &Rc<Shard>, broker: BrokerId, image: &ClusterImage) {
+    if !shard.cluster.liveness.unreachable.borrow_mut().remove(&broker) {
+        return;
     }
+    let (own, version) = (shard.clone(), image.version());
+    let clear = async move {
+        own.image.wait_for_roles(version).await;
+        if !own.cluster.liveness.unreachable.borrow().contains(&broker) {
+            suspect(&own, broker, false).await;
+        }
+    };
+    shard.reactor.spawn(Queue::Controller, clear).detach();
 }
 
 /// Has `broker` fenced, if that is up to this one and a witness agrees. Returns whether no further

@@ -73,7 +73,7 @@ async fn serve_here(shard: &Rc<Shard>, link: &Link) {
     drop(open);
     // A follower closes its connection whenever it needs no more, so only silence is a sign.
     if link.has_timed_out() {
-        peers::note_silence(shard, broker).await;
+        peers::note_silence(shard, broker, broker_epoch).await;
     }
 }
 

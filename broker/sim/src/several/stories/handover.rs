@@ -77,11 +77,14 @@ fn when_a_rack_stops_the_leader_stays_until_the_last_replica_has_every_record() 
 
 #[test]
 fn the_last_replica_in_sync_waits_for_a_follower_that_returns() {
-    for mode in MODES {
+    // The leader sees the follower's connections close, or they go silent.
+    for (mode, delay) in MODES.into_iter().flat_map(|mode| [(mode, SECOND), (mode, Duration::ZERO)])
+    {
         let (mut brokers, [leader, dead, returning]) = in_mode(0, mode);
         brokers.stop([dead]);
         put(&mut brokers, "two have it");
         brokers.stop([returning]);
+        brokers.simulation.run_for(delay);
         brokers.cut(returning, leader);
         brokers.boot(returning);
         brokers.simulation.run_for(5 * SECOND);

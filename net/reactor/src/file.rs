@@ -243,8 +243,8 @@ impl Disk {
         })
     }
 
-    /// Replaces a file so that a crash leaves either the old or the new one: a temporary file beside it is written,
-    /// synced, renamed over it, and the directory synced.
+    /// Replaces a file so that a crash leaves either the old or the new one: a temporary file
+    /// beside it is written, synced, renamed over it, and the directory synced.
     ///
     /// # Errors
     /// Of any of the steps.

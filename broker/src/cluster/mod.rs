@@ -22,6 +22,7 @@ pub(crate) mod preferred_leaders;
 pub(crate) mod producer_ids;
 mod recreating;
 pub(crate) mod remote_heads;
+mod replaced_images;
 mod roles;
 pub(crate) mod topic_creation;
 mod unfinished_resets;
@@ -38,6 +39,7 @@ use ringlane_controller::{
 use ringlane_reactor::{Instant, Queue};
 use tracing::error;
 
+use self::replaced_images::ReplacedImages;
 use crate::coordinator::internal_topic;
 use crate::shard::replication::throttles::CopyingCores;
 use crate::shard::{CONTROLLER_SHARD, Shard};
@@ -51,15 +53,10 @@ pub(crate) use unsynced::confirm_synced_topics;
 /// How often to look whether there is space for logs that found none.
 const SPACE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// From this many partitions on, replaced topics are freed off the shard.
-const RELEASE_ELSEWHERE_FROM: usize = 5_000;
-
-/// By then the tasks that still read a replaced image have let go of it.
-const RELEASE_DELAY: Duration = Duration::from_secs(1);
-
 /// Runs on the controller's shard as long as it lives: gives every new image to every shard.
 pub(crate) async fn publish(shard: Rc<Shard>) {
     let _logs = shard.reactor.spawn(Queue::Controller, keep_logs(shard.clone()));
+    let replaced = ReplacedImages::default();
     loop {
         let changed = shard.controller().changed();
         let image = shard.controller().image();
@@ -80,7 +77,7 @@ pub(crate) async fn publish(shard: Rc<Shard>) {
         };
         shard.router.call_all(&shard, take).await;
         shard.image.note_roles(version);
-        release(&shard, before, deltas);
+        replaced.release(&shard.reactor, before, deltas);
     }
 }
 
@@ -103,20 +100,6 @@ async fn compare(
 fn concerns(delta: &TopicDelta, broker: BrokerId) -> bool {
     let mut partitions = delta.old.iter().chain(&delta.new).flat_map(|topic| &topic.partitions);
     delta.new.is_none() || partitions.any(|partition| partition.is_on(broker))
-}
-
-/// Drops an image that was replaced. Its last owner frees every topic that has changed, which takes
-/// too long for a shard after a broker's death in a large cluster.
-fn release(shard: &Shard, before: Arc<ClusterImage>, deltas: Arc<[TopicDelta]>) {
-    let old = deltas.iter().flat_map(|delta| &delta.old);
-    if old.map(|topic| topic.partitions.len()).sum::<usize>() >= RELEASE_ELSEWHERE_FROM {
-        let reactor = shard.reactor.clone();
-        let free = async move {
-            reactor.sleep(RELEASE_DELAY).await;
-            reactor.offload(true, move || drop((before, deltas))).await;
-        };
-        shard.reactor.spawn(Queue::Controller, free).detach();
-    }
 }
 
 /// Has every shard open and remove logs as the newest image says, and has those whose logs found no

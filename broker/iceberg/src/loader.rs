@@ -214,14 +214,17 @@ impl Loader {
             Error::Stopped(format!("{}-{partition} is damaged: {error}", piece.topic))
         };
         let cursor = self.cursors.get_mut(&partition).expect("it is assigned");
+        let from = cursor.next;
         for batch in piece.readable() {
             let last_offset = batch.last_offset();
             if last_offset.0 < cursor.next {
+                debug_assert!(last_offset.0 < from, "only a batch that was loaded is skipped");
                 continue;
             }
             for record in batch.records(BATCH_BYTES_MAX).map_err(damaged)?.iter() {
                 let record = record.map_err(damaged)?;
                 if record.offset.0 < cursor.next {
+                    debug_assert!(record.offset.0 < from, "only a loaded record is skipped");
                     continue;
                 }
                 if let Err(obstacle) = self.converter.try_append(partition, &record) {

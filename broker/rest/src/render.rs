@@ -164,6 +164,7 @@ impl Page {
         output: &mut Output,
         json_max: usize,
     ) -> std::result::Result<(), Stop> {
+        let from = self.next;
         while let Some(bytes) = self.batches.front().cloned() {
             let damaged = |problem: &dyn ToString| {
                 let (topic, partition) = (&self.topic, self.partition);
@@ -180,6 +181,7 @@ impl Page {
             for record in batch.records(BATCH_BYTES_MAX).map_err(|error| damaged(&error))?.iter() {
                 let record = record.map_err(|error| damaged(&error))?;
                 if record.offset.0 < self.next {
+                    debug_assert!(record.offset.0 < from, "a response skips no record");
                     continue;
                 }
                 self.next = record.offset.0;

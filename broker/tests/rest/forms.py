@@ -5,7 +5,7 @@ import http.client
 import json
 import subprocess
 
-from harness import check
+from harness import check, wait_until
 from proxy import V2, media, same
 
 SCHEMAS = {
@@ -192,6 +192,8 @@ def reads(proxy):
         same("one reader too many is refused", proxy.read("log")[0], 429)
         status, text = proxy.text("/topics/log/partitions/0/records", "-H", "Accept: text/event-stream", "-H", "Last-Event-ID: 1")
         same("a browser that resumes is told to come again", (status, text.split("\n")[0]), (200, "event: error"))
+    # The proxy notices a closed stream only when a keepalive fails.
+    wait_until("closed streams no longer count", lambda: proxy.read("log")[0] == 200, 15, 0.1)
 
 
 def refusals(proxy):

@@ -13,6 +13,7 @@ use ringlane_wire::ErrorCode;
 use tracing::warn;
 
 use super::{dead_letters, persister, retention};
+use crate::cluster;
 use crate::config::OffsetReset;
 use crate::partition::Partition;
 use crate::shard::Shard;
@@ -20,6 +21,8 @@ use crate::shard::share::{ShareQueue, ShareSettings};
 
 /// Limits the queues of a shard that have no state, because clients may name any group.
 const LOADING_MAX: usize = 10_000;
+/// How long a new queue waits for the latest settings. It also starts without the controllers.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a queue returns its error before it is loaded again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How often a queue without writes checks whether its state was reset or deleted.
@@ -233,11 +236,15 @@ async fn truncate(
 /// Applies `share.auto.offset.reset`. Records from `log_end` on may have been produced after the
 /// partition was assigned, so no policy skips them.
 async fn initial_offset(
-    shard: &Shard,
+    shard: &Rc<Shard>,
     queue: &ShareQueue,
     log_end: Offset,
 ) -> Result<Offset, ErrorCode> {
     let partition = &queue.partition;
+    // The choice is final, and another broker may just have acknowledged a new policy.
+    if log_end > partition.log_start() {
+        _ = shard.reactor.timeout(CONTROLLER_TIMEOUT, Box::pin(cluster::catch_up(shard))).await;
+    }
     let visible_end = partition.high_watermark().offset();
     let latest = if partition.is_undecided() { log_end } else { visible_end.min(log_end) };
     match ShareSettings::of(shard, &queue.key.group).group.share_auto_offset_reset {

@@ -10,7 +10,7 @@ use super::*;
 use crate::client::decode;
 use crate::several::operator;
 use crate::several::stories::balancing::assign;
-use crate::several::stories::leader_and_follower;
+use crate::several::stories::{describe_quorum, leader_and_follower};
 
 #[test]
 fn a_leader_drops_its_state_after_a_reset_or_a_deletion() {
@@ -53,6 +53,32 @@ fn a_reset_to_records_of_a_later_leader_is_not_taken_for_a_truncation() {
         reset(client, 1).await.unwrap();
         assert_eq!(drain(client).await, ["b/1"]);
     });
+}
+
+#[test]
+fn a_policy_applies_once_it_is_acknowledged_although_the_leader_lags() {
+    let mut brokers = start(&[], &[]);
+    assert_eq!(run(&mut brokers, drain), NOTHING);
+    let active = brokers.client(async |mut client| describe_quorum(&mut client).await.active);
+    let others = Vec::from_iter(brokers.nodes().filter(|node| *node != active));
+    let (coordinator, leader) = (others[0], others[1]);
+    operator::lead_everything(&mut brokers, coordinator);
+    assign(&mut brokers, &[leader]);
+    run(&mut brokers, async |client| {
+        produce(client, (TOPIC, 0), &["a"]).await;
+        Admin::new(client).delete_group(GROUP).await.unwrap();
+        queues::set_group(client, GROUP, &["share.auto.offset.reset=latest"]).await;
+    });
+    brokers.simulation.run_for(SECOND);
+    brokers.cut(active, leader);
+    brokers.client_of(active, async |client| {
+        let client = client.library().await;
+        queues::set_group(&client, GROUP, &["share.auto.offset.reset=earliest"]).await;
+        let mut member = join(&client);
+        _ = client.reactor().timeout(SECOND / 2, member.poll()).await;
+    });
+    brokers.heal();
+    assert_eq!(run(&mut brokers, drain), ["a/1"]);
 }
 
 /// KAFKA-20742.

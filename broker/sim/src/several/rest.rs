@@ -143,9 +143,16 @@ impl Posted {
             let is_compacted = found.is_none() && value.starts_with(REPLACEABLE);
             assert!(found == Some(value) || is_compacted, "rest: offset {offset} is lost");
         }
+        // Each replica compacts by itself, so this one may still have what a reader did not get.
+        let is_replaceable = |value: &str| self.is_cleaned.get() && value.starts_with(REPLACEABLE);
+        let replaceable = values.iter().chain(&stored).filter(|(_, value)| is_replaceable(value));
+        let newest = replaceable.map(|(offset, _)| *offset).max();
         for offset in skipped {
-            let is_kept = values.get(&offset).is_some_and(|value| !value.starts_with(REPLACEABLE));
-            assert!(!is_kept && !stored.contains_key(&offset), "rest: {offset} was skipped");
+            let is_gone = match stored.get(&offset) {
+                Some(value) => is_replaceable(value) && Some(offset) < newest,
+                None => values.get(&offset).is_none_or(|value| is_replaceable(value)),
+            };
+            assert!(is_gone, "rest: {offset} was skipped");
         }
         assert_eq!(
             BTreeSet::from_iter(stored.values()).len(),

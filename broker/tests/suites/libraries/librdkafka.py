@@ -127,6 +127,8 @@ class Librdkafka(Suite):
             RACK_AWARE,
             f"auto.create.topics.enable={str(self.scenario == 'default').lower()}",
             "default.replication.factor=3",
+            # Kafka's default. Tests expect consumers that subscribe together in one generation.
+            "group.initial.rebalance.delay.ms=3000",
             "group.share.min.record.lock.duration.ms=1000",
             "num.partitions=4",
             f"ringlane.durable={str(self.is_durable).lower()}",

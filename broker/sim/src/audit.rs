@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use ringlane_wire::ErrorCode;
+
 use crate::client::{Client, Failure};
 use crate::invariants::{self, Violation};
 use crate::oracle::{CommitName, Ledger, Oracle, PartitionName, RecordId, TopicState};
@@ -123,6 +125,9 @@ async fn look(client: &mut Client, ledger: &Ledger, found: &mut Found) -> Result
     Ok(())
 }
 
+/// After this many, the audit backs off and reads the log from its start.
+const RESETS_IN_A_ROW_MAX: u32 = 5;
+
 /// How long a new leader may take until it shows all that the one before did.
 const CATCH_UP_MAX: Duration = Duration::from_secs(30);
 
@@ -134,11 +139,22 @@ async fn read_log(
     promised_end: i64,
 ) -> Result<FoundLog, Failure> {
     let mut log = FoundLog::default();
-    let mut position = 0;
+    let (mut position, mut resets) = (0, 0);
     let deadline = client.reactor().now() + CATCH_UP_MAX;
     loop {
         let leader = client.leader(&partition.0, partition.1).await?;
-        let fetched = client.fetch(&partition.0, partition.1, position, 0).await?;
+        let fetched = match client.fetch(&partition.0, partition.1, position, 0).await {
+            // A long log outlasts every connection of a network that resets them.
+            Err(Failure::Io(_)) if resets < RESETS_IN_A_ROW_MAX => {
+                resets += 1;
+                continue;
+            }
+            fetched => fetched?,
+        };
+        // The audit must see the log of one leader.
+        if std::mem::take(&mut resets) > 0 && position > 0 && leader.epoch != log.epoch {
+            return Err(Failure::Code(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+        }
         log.start = fetched.log_start_offset;
         log.high_watermark = log.high_watermark.max(fetched.high_watermark);
         log.epoch = leader.epoch;

@@ -20,6 +20,9 @@ pub(crate) const PORTS: [(SecurityProtocol, u16); 3] = [
 
 pub(crate) const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
+/// The certificate of `User:node` names this many brokers.
+pub(crate) const CERTIFIED_NODES: usize = 30;
+
 /// The `ssl.*` settings with a user's key.
 type Stores = [(&'static str, String); 3];
 
@@ -52,10 +55,10 @@ fn generate() -> Result<Keys, rcgen::Error> {
             ("ssl.truststore.certificates", ca.pem()),
         ])
     };
-    let hosts = (1..=16).flat_map(|node| [format!("broker-{node}"), format!("10.0.0.{node}")]);
     // Each change of a broker's address raises the second byte.
-    let moved = (1..=8).flat_map(|moves| (1..=5).map(move |node| format!("10.{moves}.0.{node}")));
-    let hosts = hosts.chain(moved);
+    let addresses = |node| (0..=8).map(move |moves| format!("10.{moves}.0.{node}"));
+    let names = |node| addresses(node).chain([format!("broker-{node}")]);
+    let hosts = (1..=CERTIFIED_NODES).flat_map(names);
     Ok(Keys { node: issue("node", hosts.collect())?, client: issue("client", Vec::new())? })
 }
 

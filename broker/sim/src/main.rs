@@ -26,7 +26,7 @@ struct Arguments {
     #[arg(long)]
     seed: Option<u64>,
     /// With a cluster of that many brokers.
-    #[arg(long, value_parser = clap::value_parser!(i32).range(1..=100))]
+    #[arg(long, value_parser = clap::value_parser!(i32).range(1..=30))]
     brokers: Option<i32>,
     /// Instead of seeds, count what a broker does for each event among 10 and 100 brokers.
     #[arg(long, exclusive = true)]

@@ -4,7 +4,7 @@ use ringlane_reactor::Rng;
 use ringlane_transport::SecurityProtocol;
 
 use super::Brokers;
-use crate::credentials::{KEYS, PLAIN, PORTS};
+use crate::credentials::{CERTIFIED_NODES, KEYS, PLAIN, PORTS};
 
 pub(super) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 
@@ -36,6 +36,7 @@ impl Security {
     /// The listeners keep their names, so the one called PLAINTEXT is secured, too.
     pub(super) fn apply(self, cluster: &mut Brokers) {
         tracing::info!(security = ?self, "securing the listeners");
+        assert!(cluster.members.len() <= CERTIFIED_NODES, "the certificate names every broker");
         let Self { brokers, controllers, mechanism, tls_version, .. } = self;
         if let Some((_, port)) = PORTS.into_iter().find(|(protocol, _)| *protocol == brokers) {
             cluster.members.iter_mut().for_each(|member| member.address.set_port(port));

@@ -52,6 +52,10 @@ pub(crate) use unsynced::confirm_synced_topics;
 
 /// How often to look whether there is space for logs that found none.
 const SPACE_INTERVAL: Duration = Duration::from_secs(1);
+/// A broker that is cut off has noticed by then: its default session has ended, and it has surveyed
+/// the other nodes twice. The first survey may come before they know that it was fenced.
+const SETTINGS_TIMEOUT: Duration = Duration::from_secs(8);
+const SETTINGS_BACKOFF: Duration = Duration::from_millis(500);
 
 /// Runs on the controller's shard as long as it lives: gives every new image to every shard.
 pub(crate) async fn publish(shard: Rc<Shard>) {
@@ -254,6 +258,18 @@ pub(crate) async fn submit(
 pub(crate) async fn catch_up(shard: &Rc<Shard>) -> Result<(), ControllerUnavailable> {
     // It changes nothing, and controllers of every release know it.
     submit(shard, Command::DeleteTopics(Vec::new())).await.map(drop)
+}
+
+/// Waits for the latest settings, before a step that cannot be undone. Returns whether this broker
+/// has them, or the controllers are down: then no setting changes, and the broker must go on.
+pub(crate) async fn confirm_settings(shard: &Rc<Shard>) -> bool {
+    let caught_up = Box::pin(async {
+        while catch_up(shard).await.is_err() {
+            shard.reactor.sleep(SETTINGS_BACKOFF).await;
+        }
+    });
+    shard.reactor.timeout(SETTINGS_TIMEOUT, caught_up).await.is_ok()
+        || !shard.cluster.isolation.is_isolated()
 }
 
 /// Like [`submit`], for an [`Extension`].

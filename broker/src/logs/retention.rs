@@ -12,9 +12,6 @@ use crate::partition::Partition;
 use crate::shard::Shard;
 use crate::{cluster, share};
 
-/// How long retention waits for the controller. A broker that is cut off has noticed by then.
-const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
-
 /// The time between the passes over a full disk, where producers wait for the space.
 const FULL_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -41,7 +38,7 @@ impl RetentionPass {
             let start = log.log_start().offset();
             end = log.retention_end(HighWatermark::at(end)).await?.max(start);
             if end > start && self.has_current_settings.is_none() {
-                self.has_current_settings = Some(catch_up(shard).await);
+                self.has_current_settings = Some(cluster::confirm_settings(shard).await);
             }
             if self.has_current_settings != Some(true) {
                 end = start;
@@ -57,18 +54,6 @@ impl RetentionPass {
         log.enforce_retention(HighWatermark::at(end.min(partition.retention_limit().offset())))
             .await
     }
-}
-
-/// Waits for the latest metadata. Returns whether this broker has it, or the controllers are down:
-/// then no setting changes, and disks must not fill up.
-async fn catch_up(shard: &Rc<Shard>) -> bool {
-    let deadline = shard.reactor.now() + CONTROLLER_TIMEOUT;
-    let caught_up = shard.reactor.timeout(CONTROLLER_TIMEOUT, Box::pin(cluster::catch_up(shard)));
-    if matches!(caught_up.await, Ok(Ok(()))) {
-        return true;
-    }
-    shard.reactor.sleep_until(deadline).await;
-    !shard.cluster.isolation.is_isolated()
 }
 
 /// Looks after the shard's partitions for as long as the shard lives.

@@ -21,8 +21,6 @@ use crate::shard::share::{ShareQueue, ShareSettings};
 
 /// Limits the queues of a shard that have no state, because clients may name any group.
 const LOADING_MAX: usize = 10_000;
-/// How long a new queue waits for the latest settings. It also starts without the controllers.
-const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a queue returns its error before it is loaded again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How often a queue without writes checks whether its state was reset or deleted.
@@ -243,7 +241,7 @@ async fn initial_offset(
     let partition = &queue.partition;
     // The choice is final, and another broker may just have acknowledged a new policy.
     if log_end > partition.log_start() {
-        _ = shard.reactor.timeout(CONTROLLER_TIMEOUT, Box::pin(cluster::catch_up(shard))).await;
+        while !cluster::confirm_settings(shard).await {}
     }
     let visible_end = partition.high_watermark().offset();
     let latest = if partition.is_undecided() { log_end } else { visible_end.min(log_end) };

@@ -57,6 +57,20 @@ fn a_reset_to_records_of_a_later_leader_is_not_taken_for_a_truncation() {
 
 #[test]
 fn a_policy_applies_once_it_is_acknowledged_although_the_leader_lags() {
+    change_the_policy_behind_the_leader(|_, _, _| ());
+}
+
+#[test]
+fn a_leader_that_is_cut_off_from_the_controller_applies_no_outdated_policy() {
+    change_the_policy_behind_the_leader(|brokers, leader, active| {
+        brokers.cut(leader, active);
+        brokers.simulation.run_for(SECOND * 20);
+    });
+}
+
+/// A member joins while the leader has missed a change from `latest` to `earliest`. `before_heal`
+/// gets the leader and the active controller.
+fn change_the_policy_behind_the_leader(before_heal: fn(&mut Brokers, i32, i32)) {
     let mut brokers = start(&[], &[]);
     assert_eq!(run(&mut brokers, drain), NOTHING);
     let active = brokers.client(async |mut client| describe_quorum(&mut client).await.active);
@@ -77,7 +91,9 @@ fn a_policy_applies_once_it_is_acknowledged_although_the_leader_lags() {
         let mut member = join(&client);
         _ = client.reactor().timeout(SECOND / 2, member.poll()).await;
     });
+    before_heal(&mut brokers, leader, active);
     brokers.heal();
+    brokers.wait_in_sync();
     assert_eq!(run(&mut brokers, drain), ["a/1"]);
 }
 

@@ -89,7 +89,7 @@ pub fn is_registrys(topic: &Topic) -> bool {
         && topic.configs.get(PROTECTED).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
 }
 
-/// Returns the context, such as `.prod`, that a value of [`CONTEXT`] names.
+/// Returns the context, such as `.prod`, that a value of the setting `CONTEXT` names.
 pub fn context(value: &str) -> Option<String> {
     let value = Some(value.trim()).filter(|it| !it.is_empty() && *it != NO_CONTEXT)?;
     parse_context(value)

@@ -31,6 +31,7 @@ macro_rules! settings {
     ) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq)]
+        #[allow(rustdoc::bare_urls, reason = "clients show the meanings as plain text")]
         pub struct $name {
             $(#[doc = $meaning] pub $field: $type,)+
             $($(#[$rest_doc])* pub $rest: $rest_type,)*

@@ -83,6 +83,16 @@ fn several_members_or_frames_are_one_payload() {
 }
 
 #[test]
+fn zstd_that_claims_no_content_but_has_some_ends() {
+    let after_an_empty_frame = [b"".as_slice(), b"text"].map(|it| compressed(Codec::Zstd, it));
+    assert_eq!(decompressed(Codec::Zstd, &after_an_empty_frame.concat(), 100).unwrap(), b"text");
+    // The magic, a single segment of 0 bytes, and a last block with one raw byte.
+    let false_claim = b"\x28\xb5\x2f\xfd\x20\x00\x09\x00\x00x";
+    let refused = decompressed(Codec::Zstd, false_claim, 100);
+    assert!(matches!(refused, Err(BatchError::Compression(_))), "{refused:?}");
+}
+
+#[test]
 fn plain_lz4_frames_decode_as_with_the_library_whichever_byte_is_damaged() {
     let whole = compressed(Codec::Lz4, &b"0123456789".repeat(7_000));
     assert_eq!(whole[4..7], [0x60, 0x40, 0x82]);

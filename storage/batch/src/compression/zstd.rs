@@ -41,7 +41,9 @@ pub(super) fn decompress(
             Err(_) => {}
         }
         output.clear();
-        capacity = output.capacity().max(capacity).saturating_mul(2).min(limit_bytes);
+        // The first frame may claim 0 bytes, which doubling would never raise.
+        let doubled = output.capacity().max(capacity).saturating_mul(2);
+        capacity = doubled.max(START_BYTES).min(limit_bytes);
     }
 }
 

@@ -1,10 +1,10 @@
-//! What brokers that have stopped in order leave on their disks: the batches of each replica.
+//! What brokers have on their disks: the batches of each replica.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use ringlane_batch::{BatchView, EndMarker, batches};
-use ringlane_reactor::sim::{HostId, Simulation};
+use ringlane_reactor::sim::{DiskView, HostId, Simulation};
 
 use crate::oracle::PartitionName;
 
@@ -65,6 +65,21 @@ pub(super) fn logs(
         }
     }
     logs
+}
+
+/// Returns the offsets that a replica lacks below the last record in its segments. The broker may
+/// be running, so a segment may end with a torn batch or with zeros.
+pub(super) fn removed_offsets(disk: &DiskView, (topic, partition): (&str, i32)) -> Vec<i64> {
+    let directory = format!("/{topic}-{partition}/");
+    let mut stored = BTreeSet::new();
+    for bytes in disk.read_files(|path| path.contains(&directory) && path.ends_with(".log")) {
+        for batch in batches(&bytes).map_while(Result::ok) {
+            let Ok(records) = batch.records(usize::MAX) else { break };
+            stored.extend(records.iter().map_while(Result::ok).map(|record| record.offset.0));
+        }
+    }
+    let last = stored.last().copied().unwrap_or(0);
+    (0..last).filter(|offset| !stored.contains(offset)).collect()
 }
 
 /// Returns the partition whose segment is at `path`. The brokers' own topics are left out: each

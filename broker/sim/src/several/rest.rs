@@ -3,8 +3,8 @@
 //! Invariants: a record that got an offset stays at that offset, and no record is stored twice. A
 //! read returns what the log has. A group skips no record, whether it commits by hand or
 //! automatically, also if its polls are abandoned and their responses are slow or lost. In half of
-//! the seeds the topic is compacted and its start is deleted, and only what that removes may be
-//! missing.
+//! the seeds the topic is compacted and its start is deleted. A reader may then pass over a record
+//! only if it is deleted, or if the disk of a replica shows that compaction has removed it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,11 +12,13 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_reactor::sim::DiskView;
 use ringlane_reactor::{Reactor, Rng, join_all};
 use serde_json::{Value, json};
 
 use super::Brokers;
 use super::browser::Browser;
+use super::disks;
 use super::secured::Security;
 use crate::client::{Client, TopicSpec, admin};
 use crate::workload::{Work, create_topic_with, pause, retry_after};
@@ -49,6 +51,9 @@ pub(super) struct Posted {
     deleted_to: Rc<Cell<i64>>,
     /// The offsets that a reader has passed over while they were not deleted.
     skipped: Rc<RefCell<BTreeSet<i64>>>,
+    /// The offsets that some replica was seen to lack. Each compacts by itself, and may be lost.
+    removed: Rc<RefCell<BTreeSet<i64>>>,
+    disks: Vec<DiskView>,
 }
 
 struct Caller<'a> {
@@ -61,11 +66,13 @@ struct Caller<'a> {
 
 impl Posted {
     pub(super) fn start(brokers: &mut Brokers, work: &Work, replicas: i16) -> Self {
-        let (posted, seed) = (Self::default(), brokers.simulation.seed());
+        let (mut posted, seed) = (Self::default(), brokers.simulation.seed());
         if is_drawn(seed) {
             tracing::info!("starting the REST proxy");
             brokers.set("ringlane.rest.listener=0.0.0.0:8082");
             let hosts = Vec::from_iter(brokers.members.iter().map(|member| member.address.ip()));
+            let views = brokers.members.iter().map(|it| brokers.simulation.disk_view(it.host));
+            posted.disks = views.collect();
             let own = posted.clone();
             work.spawn(brokers, "rest".into(), rng_of(seed), move |work, client, rng| {
                 own.clone().run(work, client, rng, hosts.clone(), replicas)
@@ -129,7 +136,20 @@ impl Posted {
 
     /// Notes that a reader at `next` has got the record at `offset`.
     fn note_step(&self, next: i64, offset: i64) {
-        self.skipped.borrow_mut().extend(next.max(self.deleted_to.get())..offset);
+        let passed = next.max(self.deleted_to.get())..offset;
+        if !passed.is_empty() {
+            self.note_removals();
+        }
+        for offset in passed {
+            assert!(self.removed.borrow().contains(&offset), "rest: no replica lacks {offset}");
+            self.skipped.borrow_mut().insert(offset);
+        }
+    }
+
+    fn note_removals(&self) {
+        for disk in self.disks.iter().filter(|_| self.is_cleaned.get()) {
+            self.removed.borrow_mut().extend(disks::removed_offsets(disk, (TOPIC, 0)));
+        }
     }
 
     pub(super) async fn audit(&self, client: &mut Client) {
@@ -207,6 +227,7 @@ pub(super) async fn poll_with_timeout(
 
 impl Caller<'_> {
     async fn next_host(&mut self) -> IpAddr {
+        self.posted.note_removals();
         pause(self.client, &mut self.rng, PAUSE_MS_MAX).await;
         self.hosts[self.rng.below(self.hosts.len() as u64) as usize]
     }

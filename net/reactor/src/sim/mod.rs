@@ -23,7 +23,7 @@ pub use disk::{CrashKind, DiskFaults};
 pub use host::HostId;
 pub use network::NetworkFaults;
 pub use shard::current_host;
-pub use simulation::{Options, Simulation, Stopped};
+pub use simulation::{DiskView, Options, Simulation, Stopped};
 pub use time::ClockFaults;
 
 pub(crate) use file::{File, FileLock};

@@ -19,6 +19,8 @@ use super::world::{Step, World};
 use crate::clock::Instant;
 use crate::rng::Rng;
 
+pub use outside::DiskView;
+
 /// What decides a simulation. The default is the seed 0 and a world without faults.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {

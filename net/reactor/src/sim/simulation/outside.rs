@@ -3,9 +3,27 @@
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
+use std::rc::Rc;
 use std::time::Duration;
 
-use super::{ClockFaults, DiskFaults, HostId, NetworkFaults, Simulation};
+use super::{ClockFaults, DiskFaults, HostId, NetworkFaults, Simulation, World};
+
+/// The disk of a host, for an oracle that runs in a task and so cannot borrow the [`Simulation`].
+#[derive(Clone)]
+pub struct DiskView {
+    world: Rc<World>,
+    host: HostId,
+}
+
+impl DiskView {
+    /// Returns the contents of the files whose paths are `wanted`, as processes see them now.
+    pub fn read_files(&self, wanted: impl Fn(&str) -> bool) -> Vec<Vec<u8>> {
+        self.world.with_host(self.host, |host| {
+            let paths = host.disk.paths().into_iter().filter(|path| wanted(path));
+            paths.filter_map(|path| host.disk.content(path.as_ref()).ok()).collect()
+        })
+    }
+}
 
 impl Simulation {
     /// Holds everything between two hosts, both ways.
@@ -166,6 +184,11 @@ impl Simulation {
     /// The paths of all files on the disk of `host`, in order.
     pub fn files(&self, host: HostId) -> Vec<String> {
         self.world.with_host(host, |host| host.disk.paths())
+    }
+
+    /// Returns a view of the disk of `host` that a task can keep.
+    pub fn disk_view(&self, host: HostId) -> DiskView {
+        DiskView { world: self.world.clone(), host }
     }
 
     /// The bytes that the files on the disk of `host` take or have reserved.

@@ -240,13 +240,38 @@ async fn remove_gone(shard: &Rc<Shard>, image: &ClusterImage, deltas: &[TopicDel
 async fn remove_offline(shard: &Rc<Shard>, topic: &Topic, is_gone: &impl Fn(PartitionKey) -> bool) {
     let of_topic = shard.partitions.remove_offline(topic.id, is_gone);
     for (key, place) in of_topic {
-        let Place::In(index) = place else { continue };
-        let Some(logs) = shard.partitions.directory(index) else { continue };
-        let name = partition_directory_name(&topic.name, key.1);
-        let directory = logs.directory().join(&name);
-        if let Err(error) = Log::delete_unopened(logs, &directory, key).await {
-            leave_behind(shard, key, &directory, &error).await;
+        if let Place::In(index) = place {
+            delete_unopened(shard, topic, key, index).await;
         }
+    }
+}
+
+/// Removes the logs that this broker has lost while it recovered them. No shard has them, so their
+/// files would stay. `deltas` lead from the image of the recovery to the first that is settled.
+pub(super) async fn remove_recovered(
+    shard: &Rc<Shard>,
+    image: &ClusterImage,
+    deltas: &[TopicDelta],
+) {
+    for delta in deltas {
+        let Some(topic) = &delta.old else { continue };
+        for key in delta.partitions.iter().map(|&index| (delta.id, index)) {
+            let was_here = topic.partition(key.1).is_some_and(|it| it.is_on(shard.broker()));
+            if !was_here || core_of(shard, image, key).is_some() {
+                continue;
+            }
+            let Some(directory) = shard.logs.dirs.borrow().directory_of(key) else { continue };
+            delete_unopened(shard, topic, key, directory).await;
+            shard.logs.dirs.borrow_mut().forget_keys(key..=key);
+        }
+    }
+}
+
+async fn delete_unopened(shard: &Rc<Shard>, topic: &Topic, key: PartitionKey, directory: usize) {
+    let Some(logs) = shard.partitions.directory(directory) else { return };
+    let path = logs.directory().join(partition_directory_name(&topic.name, key.1));
+    if let Err(error) = Log::delete_unopened(logs, &path, key).await {
+        leave_behind(shard, key, &path, &error).await;
     }
 }
 

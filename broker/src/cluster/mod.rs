@@ -151,6 +151,12 @@ async fn create_again(shard: &Rc<Shard>) -> bool {
 /// Returns whether logs wait for space now.
 async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     let version = image.version();
+    if let Some(recovered) = shard.logs.disks.image_at_recovery.take()
+        && recovered.version() < version
+    {
+        let deltas = compare(shard, &recovered, &image, |it| concerns(it, shard.broker())).await;
+        Box::pin(logs::remove_recovered(shard, &image, &deltas)).await;
+    }
     let before = shard.image.settled();
     let deltas = compare(shard, &before, &image, |delta| concerns(delta, shard.broker())).await;
     let hands_over = logs::has_changed_cores(shard, &deltas) || shard.logs.handovers.has_pending();

@@ -47,6 +47,8 @@ pub(crate) struct Disks {
     pub(crate) lacked_metadata: Cell<bool>,
     /// On the controller's shard, until the logs are placed: this node's stored metadata.
     pub(crate) image_at_startup: RefCell<Option<Arc<ClusterImage>>>,
+    /// On the controller's shard, until the logs are opened: the image that recovery went by.
+    pub(crate) image_at_recovery: RefCell<Option<Arc<ClusterImage>>>,
     /// On the controller's shard, for the task that writes generations: the online directories.
     pub(crate) identities: RefCell<Vec<(TopicId, PathBuf)>>,
     /// The newest generation that an earlier process wrote to a log directory.

@@ -121,6 +121,27 @@ fn partitions_that_are_recreated_on_other_cores_come_online() {
 }
 
 #[test]
+fn a_topic_that_is_deleted_while_a_broker_recovers_makes_way_for_the_next_one() {
+    let mut brokers = Brokers::serving(0);
+    create(&mut brokers, 3);
+    // The deletion comes at each stage of the startup in turn.
+    for delay in (0..12).map(|step| Duration::from_millis(250 * step)) {
+        let (active, starting) = active_and_other(&mut brokers);
+        brokers.stop([starting]);
+        brokers.set_disk_latency(starting, Duration::from_millis(50));
+        brokers.boot(starting);
+        brokers.simulation.run_for(delay);
+        brokers.client_of(active, async |mut it| it.delete_topic(TOPIC).await).expect("it exists");
+        brokers.set_disk_latency(starting, Duration::from_millis(1));
+        brokers.start();
+        brokers.wait_in_sync();
+        create_through(&mut brokers, active, TOPIC, 1);
+        brokers.simulation.run_for(Duration::from_secs(2));
+        brokers.wait_in_sync();
+    }
+}
+
+#[test]
 fn retention_waits_for_a_longer_retention_time_that_a_slow_disk_delays() {
     let mut brokers = Brokers::new(Options::seed(0), 3);
     brokers.set("log.retention.check.interval.ms=200");

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlane_batch::{PartitionIndex, TopicId};
+use ringlane_batch::{Offset, PartitionIndex, TopicId};
 use ringlane_client::share::calls::ResolveStart;
 use ringlane_controller::{BrokerId, Topic};
 use ringlane_reactor::{ShardId, join_all};
@@ -140,7 +140,8 @@ async fn load(shard: &Rc<Shard>, group: &Arc<str>, key: PartitionKey) -> bool {
     let since = shard.reactor.now();
     loop {
         let Some(partition) = shard.partitions.find(key) else {
-            return shard.partitions.is_offline(key);
+            return shard.partitions.is_offline(key)
+                && Box::pin(bound_offline(shard, group, key)).await.is_ok();
         };
         let Ok(queue) = task::open(shard, group, partition, since) else { return false };
         let loaded = queue.wait_for(shard, queue.confirm_since(since)).await;
@@ -152,4 +153,24 @@ async fn load(shard: &Rc<Shard>, group: &Arc<str>, key: PartitionKey) -> bool {
             _ => return loaded.is_ok(),
         }
     }
+}
+
+/// Keeps the group from skipping what is produced once the log of this leader is online.
+async fn bound_offline(shard: &Rc<Shard>, group: &str, key: PartitionKey) -> Result<(), ErrorCode> {
+    let image = shard.image.current();
+    let partition = image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1));
+    let epoch = partition.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?.leader_epoch;
+    let (is_empty, key) =
+        (shard.partitions.waits_for_space(key), persister::key(group, key.0, key.1.0));
+    if is_empty {
+        // The log will be created within this epoch, so the epoch's end is no bound.
+        let state = persister::call(shard, &key, Operation::Read(epoch)).await?;
+        if state.start_offset == UNRESOLVED {
+            let state = State { start_offset: Offset::ZERO, ..state };
+            persister::call(shard, &key, Operation::Write(state)).await?;
+        }
+    } else if persister::call(shard, &key, Operation::Summarize).await?.leader_epoch.0 < 0 {
+        persister::call(shard, &key, Operation::Read(epoch)).await?;
+    }
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! Where a share group starts, and how an operator moves it.
 
+use ringlane_reactor::sim::DiskFaults;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
@@ -7,7 +8,7 @@ use ringlane_wire::messages::alter_share_group_offsets::{
 };
 
 use super::*;
-use crate::client::decode;
+use crate::client::{TopicSpec, decode};
 use crate::several::operator;
 use crate::several::stories::balancing::assign;
 use crate::several::stories::{describe_quorum, leader_and_follower};
@@ -142,6 +143,32 @@ fn a_partition_that_is_assigned_while_it_is_offline_skips_no_later_record() {
     run(&mut brokers, async |client| {
         produce(client, (TOPIC, 0), &["new"]).await;
         assert_eq!(drain(client).await, ["new/1"]);
+    });
+}
+
+#[test]
+fn a_partition_that_is_assigned_before_its_log_can_be_created_skips_no_later_record() {
+    let mut brokers = start(&["share.auto.offset.reset=latest"], &[]);
+    assert_eq!(run(&mut brokers, drain), NOTHING);
+    let active = brokers.client(async |mut client| describe_quorum(&mut client).await.active);
+    operator::lead_everything(&mut brokers, active);
+    run(&mut brokers, async |client| Admin::new(client).delete_group(GROUP).await.unwrap());
+    brokers.client(async |mut client| client.delete_topic(TOPIC).await).unwrap();
+    brokers.simulation.run_for(SECOND);
+    let host = brokers.member(active % 3 + 1).host;
+    let working = brokers.simulation.disk_faults(host);
+    brokers.simulation.set_disk_faults(host, DiskFaults { no_descriptors: true, ..working });
+    // Each broker gets one partition.
+    let topic = TopicSpec { replicas: 1, ..TopicSpec::durable(TOPIC, 3) };
+    brokers.client_of(active, async move |mut client| client.create_topic(&topic).await).unwrap();
+    run(&mut brokers, async |client| wait_assigned(client, &join(client), 3).await);
+    brokers.simulation.set_disk_faults(host, working);
+    brokers.simulation.run_for(SECOND * 60);
+    run(&mut brokers, async |client| {
+        for partition in 0..3 {
+            produce(client, (TOPIC, partition), &["new"]).await;
+        }
+        assert_eq!(drain(client).await, ["new/1"; 3]);
     });
 }
 

@@ -246,8 +246,9 @@ async fn remove_offline(shard: &Rc<Shard>, topic: &Topic, is_gone: &impl Fn(Part
     }
 }
 
-/// Removes the logs that this broker has lost while it recovered them. No shard has them, so their
-/// files would stay. `deltas` lead from the image of the recovery to the first that is settled.
+/// Removes the logs whose topics were deleted, or whose replicas were reassigned, during recovery.
+/// No shard has opened them, so their files would stay. `deltas` lead from the image that recovery
+/// used to the first that is settled.
 pub(super) async fn remove_recovered(
     shard: &Rc<Shard>,
     image: &ClusterImage,

@@ -95,6 +95,8 @@ pub(super) async fn change_durability(work: Work, mut client: Client, mut rng: R
         let settings = [("ringlane.durable", durable), ("ringlane.commit", commit)];
         match admin::configure(&mut client, topic, &settings).await {
             Ok(()) => coverage::count(Fault::DurabilityChange),
+            // A new cluster stays at the first metadata level until every node has responded.
+            Err(Failure::Code(ErrorCode::INVALID_CONFIG)) if commit == "quorum" => {}
             Err(failure) => retry_after(&mut client, &failure, "changing durability").await,
         }
     }

@@ -48,6 +48,16 @@ pub(crate) async fn configure(
     topic: &str,
     settings: &[(&str, &str)],
 ) -> Result<(), Failure> {
+    let (code, _message) = alter_topic_configs(client, topic, settings).await?;
+    check(code)
+}
+
+/// Asks to change settings of a topic, and returns the response's error code and message.
+pub(crate) async fn alter_topic_configs(
+    client: &mut Client,
+    topic: &str,
+    settings: &[(&str, &str)],
+) -> Result<(ErrorCode, String), Failure> {
     let configs = settings.iter().map(|&(name, value)| AlterableConfig {
         name,
         config_operation: 0,
@@ -57,7 +67,8 @@ pub(crate) async fn configure(
     let resources = vec![AlterConfigsResource { resource_type: 2, resource_name: topic, configs }];
     let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
     let frame = client.ask(&request).await?;
-    check(decode::<IncrementalAlterConfigsRequest<'_>>(&frame).responses[0].error_code)
+    let result = &decode::<IncrementalAlterConfigsRequest<'_>>(&frame).responses[0];
+    Ok((result.error_code, result.error_message.unwrap_or_default().to_owned()))
 }
 
 /// Starts, changes or cancels reassignments.

@@ -3,13 +3,14 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use ringlane_controller::MetadataLevel;
 use ringlane_reactor::Rng;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::add_raft_voter::Listener;
 
 use super::{Brokers, CONTROLLER_PORT, LOOK_INTERVAL, SYNC_MAX, balancing};
 use crate::client::admin::{self, Assignment};
-use crate::client::{Client, Failure, PartitionDescription};
+use crate::client::{Client, Failure, PartitionDescription, check};
 use crate::coverage;
 use crate::faults::Fault;
 use crate::workload::{Work, pause, retry_after};
@@ -84,6 +85,7 @@ async fn reassign_some(
 /// them for topics that a power cut may cost records.
 pub(super) async fn change_durability(work: Work, mut client: Client, mut rng: Rng, seed: u64) {
     let topics: Vec<_> = work.topics.iter().filter(|topic| !topic.durable).collect();
+    let first_level = format!("the cluster has {};", MetadataLevel::V1);
     while !topics.is_empty() && !work.is_stopping() {
         pause(&client, &mut rng, work.poll_ms(2_000)).await;
         let topic = &topics[rng.below(topics.len() as u64) as usize].name;
@@ -93,10 +95,13 @@ pub(super) async fn change_durability(work: Work, mut client: Client, mut rng: R
             _ => ("false", "isr"),
         };
         let settings = [("ringlane.durable", durable), ("ringlane.commit", commit)];
-        match admin::configure(&mut client, topic, &settings).await {
-            Ok(()) => coverage::count(Fault::DurabilityChange),
+        let result = match admin::alter_topic_configs(&mut client, topic, &settings).await {
             // A new cluster stays at the first metadata level until every node has responded.
-            Err(Failure::Code(ErrorCode::INVALID_CONFIG)) if commit == "quorum" => {}
+            Ok((ErrorCode::INVALID_CONFIG, message)) if message.contains(&first_level) => continue,
+            response => response.and_then(|(code, _message)| check(code)),
+        };
+        match result {
+            Ok(()) => coverage::count(Fault::DurabilityChange),
             Err(failure) => retry_after(&mut client, &failure, "changing durability").await,
         }
     }

@@ -67,19 +67,29 @@ pub(super) fn logs(
     logs
 }
 
-/// Returns the offsets that a replica lacks below the last record in its segments. The broker may
-/// be running, so a segment may end with a torn batch or with zeros.
+/// Returns the offsets that a replica lacks below the last record in its segments.
 pub(super) fn removed_offsets(disk: &DiskView, (topic, partition): (&str, i32)) -> Vec<i64> {
     let directory = format!("/{topic}-{partition}/");
-    let mut stored = BTreeSet::new();
-    for bytes in disk.read_files(|path| path.contains(&directory) && path.ends_with(".log")) {
-        for batch in batches(&bytes).map_while(Result::ok) {
-            let Ok(records) = batch.records(usize::MAX) else { break };
-            stored.extend(records.iter().map_while(Result::ok).map(|record| record.offset.0));
-        }
-    }
+    let segments = |suffix: &str| {
+        let files = disk.read_files(|path| path.contains(&directory) && path.ends_with(suffix));
+        Vec::from_iter(files.iter().map(|bytes| record_offsets(bytes)))
+    };
+    // Fetches read a compacted segment once it is named `.swap`, while the old ones still exist.
+    let compacted = BTreeSet::from_iter(segments(".log.swap").into_iter().flatten());
+    let others = segments(".log").into_iter().filter(|offsets| offsets.is_disjoint(&compacted));
+    let stored = BTreeSet::from_iter(others.flatten().chain(compacted.iter().copied()));
     let last = stored.last().copied().unwrap_or(0);
     (0..last).filter(|offset| !stored.contains(offset)).collect()
+}
+
+/// The broker may be running, so `segment` may end with a torn batch or with zeros.
+fn record_offsets(segment: &[u8]) -> BTreeSet<i64> {
+    let mut offsets = BTreeSet::new();
+    for batch in batches(segment).map_while(Result::ok) {
+        let Ok(records) = batch.records(usize::MAX) else { break };
+        offsets.extend(records.iter().map_while(Result::ok).map(|record| record.offset.0));
+    }
+    offsets
 }
 
 /// Returns the partition whose segment is at `path`. The brokers' own topics are left out: each

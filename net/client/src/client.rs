@@ -165,8 +165,17 @@ impl Client {
     /// What kept it from asking; else the refusal about the first topic of which nothing can be told. What was told of the
     /// others is known then.
     pub async fn refresh(&self, topics: &[&str]) -> Result<(), Error> {
+        self.refresh_from(&self.any_broker().await?, topics).await
+    }
+
+    /// Like [`Self::refresh`], with the metadata of this broker.
+    pub(crate) async fn refresh_from(
+        &self,
+        broker: &Connection,
+        topics: &[&str],
+    ) -> Result<(), Error> {
         let allow = self.config().allow_auto_topic_creation;
-        self.ask_metadata(&metadata::request(Some(topics), allow)).await
+        self.ask_metadata(broker, &metadata::request(Some(topics), allow)).await
     }
 
     /// Every topic of the cluster, by name.
@@ -175,8 +184,10 @@ impl Client {
     /// What kept it from asking.
     pub async fn all_topics(&self) -> Result<Vec<Rc<TopicInfo>>, Error> {
         let mut retry = self.call_retry();
+        let request = metadata::request(None, false);
         loop {
-            match self.ask_metadata(&metadata::request(None, false)).await {
+            let attempt = async { self.ask_metadata(&self.any_broker().await?, &request).await };
+            match attempt.await {
                 Ok(()) => return Ok(self.0.metadata.borrow().topics().cloned().collect()),
                 // One topic in error is one that was deleted meanwhile.
                 Err(error) => retry.after(error).await?,
@@ -184,8 +195,12 @@ impl Client {
         }
     }
 
-    async fn ask_metadata(&self, request: &MetadataRequest<'_>) -> Result<(), Error> {
-        let answer = self.any_broker().await?.call(request).await?;
+    async fn ask_metadata(
+        &self,
+        broker: &Connection,
+        request: &MetadataRequest<'_>,
+    ) -> Result<(), Error> {
+        let answer = broker.call(request).await?;
         let response = answer.decode::<MetadataRequest<'_>>()?;
         let now = self.reactor().now();
         self.0.metadata.borrow_mut().update(&answer, &response, request.topics.is_none(), now)

@@ -488,10 +488,11 @@ impl GroupConsumer {
     }
 
     /// Returns where it begins without an offset of the group. All records of a partition that has
-    /// appeared since the subscription are later than that.
+    /// appeared since the subscription, or has yet to appear, are later than that.
     fn first_position(&self, topic: &str, partition: i32) -> Position {
-        let is_new = self.config.start == Position::Latest && self.topics.is_new(topic, partition);
-        match is_new || self.topics.is_recreated(topic) {
+        let is_new =
+            self.topics.is_new(topic, partition) || self.client.known_topic(topic).is_none();
+        match is_new && self.config.start == Position::Latest || self.topics.is_recreated(topic) {
             true => Position::Earliest,
             false => self.config.start,
         }

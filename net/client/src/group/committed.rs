@@ -87,7 +87,7 @@ impl Committer {
     }
 
     /// Like [`Self::fetch`], but refreshes the client's metadata of `topics` first, and gives each
-    /// offset the id of its topic, if that exists.
+    /// offset the id of its topic. The offsets of a deleted topic are left out.
     ///
     /// # Errors
     /// As [`Self::fetch`].
@@ -95,35 +95,55 @@ impl Committer {
         &self,
         topics: &BTreeMap<String, Vec<i32>>,
     ) -> Result<Vec<CommittedOffset>, Error> {
-        let client = &self.client;
-        let names = Vec::from_iter(topics.keys().map(String::as_str));
-        let mut retry = client.call_retry();
+        let mut retry = self.client.call_retry();
         loop {
-            // With an outdated id, the coordinator refuses.
-            _ = client.refresh(&names).await;
-            let id_of = |name: &&str| client.known_topic(name).map(|topic| topic.id);
-            let ids = Vec::from_iter(names.iter().map(id_of));
-            let wanted = topics.iter().zip(&ids).map(|((name, partitions), topic_id)| {
-                let topic_id = topic_id.unwrap_or_default();
-                OffsetFetchRequestTopics { name, topic_id, partition_indexes: partitions.clone() }
-            });
-            let request = fetch_request(&self.group, Some(wanted.collect()), true);
-            let attempt = async {
-                let answer = match ids.contains(&None) {
-                    true => None,
-                    false => call_by_id(client, &self.group, &request).await?,
-                };
-                let answer = match answer {
-                    Some(answer) => answer,
-                    None => client.group_coordinator(&self.group).await?.call(&request).await?,
-                };
-                read_offsets(&answer, &request)
-            };
-            match attempt.await {
+            match self.fetch_once_with_ids(topics).await {
                 Ok(offsets) => return Ok(offsets),
                 Err(error) => retry.after(error).await?,
             }
         }
+    }
+
+    async fn fetch_once_with_ids(
+        &self,
+        topics: &BTreeMap<String, Vec<i32>>,
+    ) -> Result<Vec<CommittedOffset>, Error> {
+        let client = &self.client;
+        let ids = self.topic_ids(&Vec::from_iter(topics.keys().map(String::as_str))).await?;
+        let wanted = topics.iter().map(|(name, partitions)| {
+            let topic_id = ids.get(name.as_str()).copied().unwrap_or_default();
+            OffsetFetchRequestTopics { name, topic_id, partition_indexes: partitions.clone() }
+        });
+        let request = fetch_request(&self.group, Some(wanted.collect()), true);
+        let answer = match ids.len() == topics.len() {
+            true => call_by_id(client, &self.group, &request).await?,
+            false => None,
+        };
+        let answer = match answer {
+            Some(answer) => answer,
+            None => client.group_coordinator(&self.group).await?.call(&request).await?,
+        };
+        let mut offsets = read_offsets(&answer, &request)?;
+        // A coordinator may still have offsets of a deleted topic. Without an id, they would be
+        // applied to the next topic of that name.
+        offsets.retain(|offset| ids.contains_key(offset.topic.as_str()));
+        Ok(offsets)
+    }
+
+    /// Refreshes the metadata of `topics`, and returns the ids of those that exist.
+    async fn topic_ids<'a>(&self, topics: &[&'a str]) -> Result<BTreeMap<&'a str, Uuid>, Error> {
+        let client = &self.client;
+        // With an outdated id, the coordinator refuses.
+        _ = client.refresh(topics).await;
+        if topics.iter().any(|name| client.known_topic(name).is_none()) {
+            // Another broker may lag, but the coordinator knows a topic before it has its offsets.
+            let coordinator = client.group_coordinator(&self.group).await?;
+            match client.refresh_from(&coordinator, topics).await {
+                Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}
+                refreshed => refreshed?,
+            }
+        }
+        Ok(topics.iter().filter_map(|name| Some((*name, client.known_topic(name)?.id))).collect())
     }
 }
 

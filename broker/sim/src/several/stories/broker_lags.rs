@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use ringlane_batch::{BatchBuilder, BatchFields, Codec, TimestampMs};
+use ringlane_client::{GroupConfig, GroupConsumer, Position, Subscription};
 use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::{SEEDS, TOPIC, all, create, describe_quorum, insist};
@@ -73,6 +74,44 @@ fn a_new_topic_inherits_no_offset_from_a_coordinator_that_missed_the_deletion() 
     brokers.stop(brokers.nodes().filter(|node| *node != coordinator));
     brokers.start();
     assert_eq!(committed(&mut brokers), Some(2));
+}
+
+/// Returns where a new member, whose client starts at `node`, begins in the first partition.
+fn start_of_member(brokers: &mut Brokers, node: i32) -> Position {
+    brokers.client_of(node, async |client| {
+        let config = GroupConfig { start: Position::Latest, ..GroupConfig::new(GROUP, [TOPIC]) };
+        let mut member = GroupConsumer::new(&client.library().await, config);
+        member.subscribe(Subscription::Partitions([(TOPIC.to_owned(), vec![0])].into()));
+        member.join().await.unwrap().expect("it had not started")[0].position
+    })
+}
+
+#[test]
+fn a_member_that_starts_while_its_topic_is_deleted_reads_the_next_one_from_its_start() {
+    let (mut brokers, active, coordinator) = with_offset();
+    assert_eq!(start_of_member(&mut brokers, active), Position::Offset(5));
+    brokers.stall(coordinator);
+    let deleted = brokers.client_of(active, async |mut client| client.delete_topic(TOPIC).await);
+    deleted.expect("it exists");
+    brokers.crash(coordinator, CrashKind::Process);
+    brokers.heal();
+    assert_eq!(committed(&mut brokers), Some(5), "the next coordinator has missed the deletion");
+    assert_eq!(start_of_member(&mut brokers, active), Position::Earliest);
+}
+
+#[test]
+fn a_member_starts_at_its_offset_although_its_first_broker_does_not_know_the_topic_yet() {
+    let (mut brokers, active, coordinator) = with_offset();
+    let lagging = brokers.nodes().find(|node| ![active, coordinator].contains(node)).unwrap();
+    let deleted = brokers.client_of(active, async |mut client| client.delete_topic(TOPIC).await);
+    deleted.expect("it exists");
+    brokers.simulation.run_for(Duration::from_secs(1));
+    brokers.isolate(lagging);
+    create_through(&mut brokers, active, TOPIC, 1);
+    commit(&mut brokers, 7);
+    let known = brokers.client_of(lagging, async |mut client| client.partitions().await).unwrap();
+    assert!(known.iter().all(|partition| partition.topic != TOPIC));
+    assert_eq!(start_of_member(&mut brokers, lagging), Position::Offset(7));
 }
 
 #[test]

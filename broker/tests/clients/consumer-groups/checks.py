@@ -18,7 +18,12 @@ received: list[tuple[int | None, int | None]] = []
 
 
 class Member:
-    """A consumer that fails if it loses a partition, or is given one that another has."""
+    """A consumer that fails if it loses a partition, or is given one that another has.
+
+    Members must join one after another. While librdkafka looks up the topics of its first
+    assignment, a heartbeat that is due reports no partitions. A coordinator, Kafka's too, then
+    gives them to another member without waiting for their revocation.
+    """
 
     def __init__(self, settings: dict[str, Any] | None = None, topic: str = NAME) -> None:
         self.owned: set[tuple[str, int]] = set()
@@ -107,9 +112,9 @@ def migration_with_cooperative_sticky() -> None:
 
 
 def pattern() -> None:
-    for _ in range(2):
+    for sizes in ([6], [3, 3]):
         Member({"group.remote.assignor": "range"}, f"^{NAME}.*")
-    expect("CONSUMER", 3, 3)
+        expect("CONSUMER", *sizes)
     create(f"{NAME}-later", 2)
     admin.create_partitions([NewPartitions(NAME, 8)])[NAME].result()
     expect("CONSUMER", 5, 5)
@@ -118,7 +123,9 @@ def pattern() -> None:
 
 
 def static_member() -> None:
-    staying, restarting = Member(), Member({"group.instance.id": "one"})
+    staying = Member()
+    expect("CONSUMER", 6)
+    restarting = Member({"group.instance.id": "one"})
     expect("CONSUMER", 3, 3)
     before = (set(restarting.owned), staying.revoked_count)
     restarting.close()

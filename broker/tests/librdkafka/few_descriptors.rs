@@ -27,7 +27,9 @@ type Records = BTreeSet<(i32, Vec<u8>)>;
 
 /// A broker of so many descriptors with the topic.
 fn start(files_max: u32, settings: &[&str]) -> Broker {
-    let settings = set(&[&["ringlane.shards=2"], settings].concat());
+    // Other tests hold the default HTTP ports, and each retry of a bind would need a descriptor.
+    let common = ["ringlane.shards=2", "ringlane.console.listener=", "ringlane.metrics.listener="];
+    let settings = set(&[&common, settings].concat());
     let broker = Broker::start_limited(Some(files_max), Directory::new(), settings);
     create_topic(&broker.address, "many", PARTITIONS, &[]).expect("created");
     broker

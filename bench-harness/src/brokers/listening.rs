@@ -70,7 +70,8 @@ fn sockets_of(pid: u32) -> impl Iterator<Item = u64> {
 
 #[cfg(test)]
 mod tests {
-    use std::net::{Ipv4Addr, TcpListener};
+    use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+    use std::os::fd::OwnedFd;
 
     use super::*;
 
@@ -94,7 +95,8 @@ mod tests {
         assert_eq!(listening_pid(here, port), Some(std::process::id()));
         assert_eq!(listening_pid(Ipv4Addr::new(127, 0, 0, 2).into(), port), None);
         assert!(listening_addresses(std::process::id()).contains(&(here, port).into()));
-        drop(listener);
+        // A child that another test is spawning has a copy, which would still listen after a drop.
+        TcpStream::from(OwnedFd::from(listener)).shutdown(Shutdown::Both).expect("it listens");
         assert_eq!(listening_pid(here, port), None);
         assert_eq!(listening_pid(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), port), None);
     }

@@ -201,12 +201,16 @@ impl Reader {
         };
         // A member with exactly a column's name goes before one that differs in case.
         let (mut similar, mut next) = (Vec::new(), 0);
-        for_each_member(text, |name, value| match object.find(&name, &mut next) {
-            None if ignores_case && let Some(index) = object.position_in_any_case(&name) => {
+        for_each_member(text, |name, value| {
+            let position = object.find(&name, &mut next);
+            if position.is_none()
+                && ignores_case
+                && let Some(index) = object.position_in_any_case(&name)
+            {
                 similar.push((name, value, index));
-                Ok(())
+                return Ok(());
             }
-            position => place(name, value, position),
+            place(name, value, position)
         })?;
         similar.into_iter().try_for_each(|(name, value, index)| place(name, value, Some(index)))?;
         if !others.is_empty() {

@@ -2,8 +2,9 @@
 
 use bigdecimal::num_bigint::BigInt;
 use bigdecimal::{BigDecimal, ToPrimitive};
+use jiff::SignedDuration;
 use jiff::civil::{self, DateTime};
-use jiff::{SignedDuration, Timestamp};
+use jiff::fmt::temporal::Pieces;
 
 use crate::columns::{Cell, Primitive};
 use crate::datum;
@@ -57,8 +58,13 @@ impl Primitive {
                 (digits.unsigned_abs() < 10u128.pow(precision.into()))
                     .then_some(Cell::Decimal(digits))?
             }
+            Self::Time | Self::Timestamp | Self::TimestampUtc if has_leap_second(text) => {
+                return None;
+            }
             Self::Date => {
-                let micros = micros(nanos_since_epoch(text)?)?;
+                // Midnight in UTC is another day, or not its start, in another time zone.
+                let (nanos, _) = instant(text).filter(|(_, offset)| *offset == 0)?;
+                let micros = micros(nanos)?;
                 (micros % DAY_MICROS == 0).then_some(Cell::Long(micros / DAY_MICROS))?
             }
             Self::Time => {
@@ -66,7 +72,7 @@ impl Primitive {
                 let time: civil::Time = text.bytes().all(is_plain).then(|| text.parse().ok())??;
                 Cell::Long(micros(time.duration_since(civil::Time::midnight()).as_nanos())?)
             }
-            Self::Timestamp | Self::TimestampUtc => Cell::Long(micros(nanos_since_epoch(text)?)?),
+            Self::Timestamp | Self::TimestampUtc => Cell::Long(micros(instant(text)?.0)?),
             Self::Uuid => {
                 let is_shaped = text.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
                 let digits = text.replace('-', "");
@@ -79,7 +85,8 @@ impl Primitive {
         })
     }
 
-    /// Like [`Self::parse`], but a timestamp may lose its digits beyond the microseconds.
+    /// Like [`Self::parse`], but a timestamp may lose its digits beyond the microseconds, and a
+    /// leap second becomes the second before it.
     pub fn parse_truncating(self, text: &str) -> Option<Cell<'static>> {
         match self {
             Self::Timestamp | Self::TimestampUtc => micros_since_epoch(text).map(Cell::Long),
@@ -106,40 +113,43 @@ fn exact<T: std::str::FromStr + ToString>(text: &str) -> Option<T> {
 }
 
 pub(crate) fn micros_since_epoch(text: &str) -> Option<i64> {
-    nanos_since_epoch(text)?.div_euclid(1000).try_into().ok()
+    instant(text)?.0.div_euclid(1000).try_into().ok()
 }
 
-fn nanos_since_epoch(text: &str) -> Option<i128> {
+/// Whether a time or a timestamp has the second 60, which the parser takes for 59.
+pub(crate) fn has_leap_second(text: &str) -> bool {
+    let time = text.split_once(['T', 't', ' ']).map_or(text, |(_, time)| time);
+    let digits = time.bytes().filter(|byte| *byte != b':').take_while(u8::is_ascii_digit);
+    digits.skip(4).eq(*b"60")
+}
+
+/// Returns the nanoseconds since 1970 in UTC, and the seconds of the offset that `text` has.
+fn instant(text: &str) -> Option<(i128, i32)> {
     // The parser's years end at 9999, and Java's do not. The calendar repeats every 400 years.
     if text.starts_with(['-', '+']) {
         let (year, rest) = text.split_at(1 + text[1..].find('-').filter(|digits| *digits >= 4)?);
         let year: i32 = year.parse().ok()?;
-        let nanos = nanos_since_epoch(&format!("{:04}{rest}", year.rem_euclid(400)))?;
-        return Some(nanos + i128::from(year.div_euclid(400)) * CYCLE_NANOS);
+        let (nanos, offset) = instant(&format!("{:04}{rest}", year.rem_euclid(400)))?;
+        return Some((nanos + i128::from(year.div_euclid(400)) * CYCLE_NANOS, offset));
     }
     // The parser also takes the basic format, in which any eight digits may be a date.
     if text.as_bytes().get(4) != Some(&b'-') {
         return None;
     }
-    let (local, offset_seconds) = match text.strip_suffix(['Z', 'z']) {
-        Some(local) => (local.parse().ok()?, 0),
-        None => match text.parse::<Timestamp>() {
-            Ok(instant) => return Some(instant.as_nanosecond()),
-            Err(_) => {
-                let pieces = jiff::fmt::temporal::Pieces::parse(text).ok()?;
-                let local = pieces.date().to_datetime(pieces.time().unwrap_or_default());
-                match (pieces.to_numeric_offset(), pieces.time_zone_annotation()) {
-                    (Some(offset), _) => (local, offset.seconds()),
-                    (None, None) => (local, 0),
-                    (None, Some(_)) => return None,
-                }
-            }
-        },
+    // Debezium also ends a date in Z, which the parser allows only after a time.
+    let without_z = text.strip_suffix(['Z', 'z']);
+    let pieces = Pieces::parse(without_z.unwrap_or(text)).ok()?;
+    let offset = match (pieces.to_numeric_offset(), pieces.time_zone_annotation()) {
+        (Some(offset), _) => offset.seconds(),
+        (None, None) => 0,
+        (None, Some(_)) => return None,
     };
-    Some(
-        DateTime::duration_since(local, EPOCH).as_nanos()
-            - i128::from(offset_seconds) * 1_000_000_000,
-    )
+    // Some programs add a Z to +00:00. After another offset, it contradicts that.
+    if without_z.is_some() && offset != 0 {
+        return None;
+    }
+    let local = pieces.date().to_datetime(pieces.time().unwrap_or_default());
+    Some((local.duration_since(EPOCH).as_nanos() - i128::from(offset) * 1_000_000_000, offset))
 }
 
 /// Returns a time of day, or a longer or negative one, from a count with `digits` after the second.
@@ -197,6 +207,11 @@ fn text_becomes_a_value_only_without_loss() {
         (Date, "1969-12-31", Some("1969-12-31")),
         (Date, "2024-03-01T00:00:01", None),
         (Date, "20240301", None),
+        (Date, "2024-03-01Z", Some("2024-03-01")),
+        (Date, "2024-03-01T19:00:00-05:00", None),
+        (Time, "23:59:60", None),
+        (Timestamp, "2016-12-31T23:59:60", None),
+        (Timestamp, "2024-03-01T10:00:00+05:00Z", None),
         (Time, "10:22:47.048", Some("10:22:47.048")),
         (Time, "10:22:47+01:00", None),
         (Timestamp, "2024-03-01 10:22:47", Some("2024-03-01T10:22:47")),

@@ -169,8 +169,11 @@ impl Readers {
 
     /// Reads JSON without a schema into `columns` from now on.
     pub(crate) fn set_json_columns(&mut self, part: Part, columns: Vec<Column>) {
-        let index = if part == Part::Key { JSON_KEY } else { JSON_VALUE };
-        self.entries[index].reader = Ok(Some(RowReader::of_columns(columns)));
+        let (index, reader) = match part {
+            Part::Key => (JSON_KEY, RowReader::of_key_columns(columns)),
+            Part::Value => (JSON_VALUE, RowReader::of_columns(columns)),
+        };
+        self.entries[index].reader = Ok(Some(reader));
     }
 
     /// Has the schemas that were missing looked up again.

@@ -138,6 +138,13 @@ impl Semantic {
             .ok_or_else(|| invalid!("the payload has a date, a time or a decimal out of range"))
     }
 
+    /// Whether [`Self::apply`] cuts nanoseconds or a leap second off `cell`.
+    pub(crate) fn rounds(self, cell: &Cell<'_>) -> bool {
+        let (Self::TimestampText, Cell::Bytes(text)) = (self, cell) else { return false };
+        let is_exact = |text| Primitive::Timestamp.parse(text).is_some();
+        str::from_utf8(text).is_ok_and(|text| !text.ends_with("infinity") && !is_exact(text))
+    }
+
     /// Returns a decimal that is written as a number.
     pub(crate) fn of_digits(self, text: &str) -> Option<Cell<'static>> {
         match self {

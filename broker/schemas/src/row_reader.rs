@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::columns::{Cell, Column, ColumnType, Mapping, Primitive, UNDECLARED};
 use crate::error::{Result, invalid};
+use crate::json::read::Source;
 use crate::schema::{Compiled, Schema, contained};
 use crate::{avro, json, json_text, protobuf};
 
@@ -17,8 +18,7 @@ pub struct RowReader {
 enum Plan {
     Avro(avro::cells::Plan, Arc<Schema>),
     Protobuf(protobuf::cells::Plan),
-    /// With whether the JSON has a schema.
-    Json(json::read::Plan, bool),
+    Json(json::read::Plan, Source),
 }
 
 impl Schema {
@@ -47,7 +47,7 @@ impl RowReader {
             }
             Compiled::Json(json) => {
                 let (ty, plan) = json::cells::plan(json, mapping)?;
-                (schema.record_name(), ty, Plan::Json(plan, true))
+                (schema.record_name(), ty, Plan::Json(plan, Source::Schema))
             }
             Compiled::Protobuf(file) => {
                 let (ty, plan) = contained(|| protobuf::cells::plan(file, indexes, mapping))?;
@@ -65,14 +65,25 @@ impl RowReader {
         Ok(Self {
             name: schema["name"].as_str().map(str::to_owned),
             ty,
-            plan: Plan::Json(plan, true),
+            plan: Plan::Json(plan, Source::Schema),
         })
     }
 
     /// Returns a reader of JSON objects without a schema into `columns`. It adds the column
-    /// [`UNDECLARED`], which keeps each member that has no column or does not fit it whole.
-    pub fn of_columns(mut columns: Vec<Column>) -> Self {
-        let plan = Plan::Json(json::read::Plan::of_columns(&columns, true), false);
+    /// [`UNDECLARED`], which keeps each member that has no column or that its column does not give
+    /// back.
+    pub fn of_columns(columns: Vec<Column>) -> Self {
+        Self::without_schema(columns, Source::Value)
+    }
+
+    /// Like [`Self::of_columns`], for keys, whose bytes a row has too. [`UNDECLARED`] leaves out a
+    /// member that its column holds whole in another form, such as a number as text.
+    pub fn of_key_columns(columns: Vec<Column>) -> Self {
+        Self::without_schema(columns, Source::Key)
+    }
+
+    fn without_schema(mut columns: Vec<Column>, source: Source) -> Self {
+        let plan = Plan::Json(json::read::Plan::of_columns(&columns, true), source);
         columns.push(Column::new(UNDECLARED, Primitive::String));
         Self { name: None, ty: ColumnType::Struct(columns), plan }
     }
@@ -96,6 +107,15 @@ impl RowReader {
         }
     }
 
+    /// Like [`Self::read`], and also returns whether JSON with a schema has something that no cell
+    /// keeps, such as more digits than a `double` holds.
+    pub fn read_with_loss<'a>(&'a self, payload: &'a [u8]) -> Result<(Cell<'a>, bool)> {
+        match &self.plan {
+            Plan::Json(plan, source) => json::read::read(plan, payload, *source),
+            Plan::Avro(..) | Plan::Protobuf(_) => Ok((self.read(payload)?, false)),
+        }
+    }
+
     /// Reads one value from the start of `input`. Only an Avro value can end before its input.
     pub fn read_next<'a>(&'a self, input: &mut &'a [u8]) -> Result<Cell<'a>> {
         match &self.plan {
@@ -103,8 +123,8 @@ impl RowReader {
                 Compiled::Avro(avro) => avro::cells::read(avro, plan, input),
                 _ => unreachable!("the plan was made for this schema"),
             },
-            Plan::Json(plan, has_schema) => {
-                json::read::read(plan, std::mem::take(input), *has_schema)
+            Plan::Json(plan, source) => {
+                Ok(json::read::read(plan, std::mem::take(input), *source)?.0)
             }
             Plan::Protobuf(plan) => {
                 contained(|| protobuf::cells::read(plan, std::mem::take(input)))

@@ -153,7 +153,8 @@ fn extend(
             continue;
         }
         let path = format!("{prefix}{name}").to_lowercase();
-        let is_legal = (1..=NAME_BYTES_MAX).contains(&name.trim().len());
+        // DuckDB ends a name at a NUL, and cannot open a table in which two are then the same.
+        let is_legal = (1..=NAME_BYTES_MAX).contains(&name.trim().len()) && !name.contains('\0');
         if is_legal
             && paths.len() < if prefix.is_empty() { COLUMNS_MAX } else { NESTED_COLUMNS_MAX }
             && !paths.contains(&path)

@@ -9,6 +9,7 @@ mod assertions;
 pub(crate) mod cells;
 mod compatibility;
 mod dialect;
+pub(crate) mod fit;
 mod graph;
 pub(crate) mod infer;
 pub(crate) mod inline;

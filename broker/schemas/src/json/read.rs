@@ -1,10 +1,10 @@
 //! Reads JSON as cells, by a plan. It builds no tree of the text, and borrows its strings.
 //!
-//! With a schema, a value that does not fit is an error. Without one, the member of the record that
-//! holds it is kept as JSON, in the last cell.
+//! If the cells do not give a member back, the nearest object that has a cell for other members
+//! keeps it there as JSON. With a schema, a value of another type is an error.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use base64::Engine;
@@ -14,16 +14,23 @@ use serde::de::{self, Deserializer, MapAccess};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use super::fit::{self, Fit, string};
 use crate::columns::{Cell, CellCount, Column, ColumnType, Primitive};
 use crate::connect::Semantic;
 use crate::datum::Datum;
 use crate::error::{Result, SchemaError, invalid};
 use crate::json_text::without_whitespace;
 
-/// Numbers that are taken for milliseconds: the years 1973 to 5138. Others may be in any unit.
-const MILLISECONDS: std::ops::Range<i64> = 100_000_000_000..100_000_000_000_000;
-/// Likewise for days.
-const DAYS: std::ops::Range<i64> = -100_000..100_000;
+/// Where the JSON comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// A key or a value with a schema.
+    Schema,
+    /// A value without a schema.
+    Value,
+    /// A key without a schema. Its row has its bytes, which settle what a cell leaves ambiguous.
+    Key,
+}
 
 /// How to read one value.
 pub(crate) enum Plan {
@@ -47,6 +54,21 @@ pub(crate) struct Object {
     is_open: bool,
 }
 
+/// Why a member belongs to a column. If several do, the column holds the one with the first reason.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Claim {
+    Name,
+    Alias,
+    OtherCase,
+}
+
+struct Member<'a> {
+    name: Cow<'a, str>,
+    value: &'a str,
+    /// With the position of the column.
+    claim: Option<(Claim, usize)>,
+}
+
 /// Most names differ in their lengths, which are quicker to compare.
 fn sort_key(name: &str) -> (usize, &str) {
     (name.len(), name)
@@ -68,18 +90,64 @@ impl Object {
     }
 
     /// Tries the column `next` first, and moves that past the one that it finds.
-    fn find(&self, name: &str, next: &mut usize) -> Option<usize> {
+    fn find(&self, name: &str, next: &mut usize) -> Option<(Claim, usize)> {
+        let mut claim = Claim::Name;
         if self.in_order.get(*next).is_none_or(|own| own != name) {
             let found = self.names.binary_search_by(|(own, _)| sort_key(own).cmp(&sort_key(name)));
             *next = self.names[found.ok()?].1;
+            if self.in_order[*next] != name {
+                claim = Claim::Alias;
+            }
         }
         *next += 1;
-        Some(*next - 1)
+        Some((claim, *next - 1))
     }
 
-    fn position_in_any_case(&self, name: &str) -> Option<usize> {
-        self.names.iter().find(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, index)| *index)
+    fn find_in_any_case(&self, name: &str) -> Option<(Claim, usize)> {
+        let (_, index) = self.names.iter().find(|(own, _)| own.eq_ignore_ascii_case(name))?;
+        Some((Claim::OtherCase, *index))
     }
+
+    /// Returns the members of `text`. Those that find a column only in another case come last.
+    fn members<'a>(&self, text: &'a str, ignores_case: bool) -> Result<Vec<Member<'a>>> {
+        let (mut members, mut similar) = (Vec::with_capacity(self.plans.len()), Vec::new());
+        let mut next = 0;
+        for_each_member(text, |name, value| {
+            match self.find(&name, &mut next) {
+                None if ignores_case => {
+                    let claim = self.find_in_any_case(&name);
+                    let list = if claim.is_some() { &mut similar } else { &mut members };
+                    list.push(Member { name, value, claim });
+                }
+                claim => members.push(Member { name, value, claim }),
+            }
+            Ok(())
+        })?;
+        members.append(&mut similar);
+        Ok(members)
+    }
+
+    /// Returns the position of each column's member. The names alone decide, so that a null or a
+    /// misfit does not leave its column to another member. Of two equal names the last counts, as
+    /// in most parsers.
+    fn owners(&self, members: &[Member<'_>]) -> Vec<Option<usize>> {
+        let mut owners = vec![None; self.plans.len()];
+        for (at, member) in members.iter().enumerate() {
+            let Some((_, column)) = member.claim else { continue };
+            let yields =
+                |owner: &Member<'_>| member.claim < owner.claim || member.name == owner.name;
+            if owners[column].is_none_or(|owner: usize| yields(&members[owner])) {
+                owners[column] = Some(at);
+            }
+        }
+        owners
+    }
+}
+
+fn repeated_names<'m>(members: &'m [Member<'_>]) -> BTreeSet<&'m str> {
+    let mut names = Vec::from_iter(members.iter().map(|member| &*member.name));
+    names.sort_unstable_by_key(|name| sort_key(name));
+    names.windows(2).filter(|pair| pair[0] == pair[1]).map(|pair| pair[0]).collect()
 }
 
 impl Plan {
@@ -99,42 +167,64 @@ impl Plan {
     }
 }
 
-pub(crate) fn read<'a>(plan: &Plan, payload: &'a [u8], has_schema: bool) -> Result<Cell<'a>> {
+/// Returns the cells, and whether the payload has something that none of them keeps.
+pub(crate) fn read<'a>(plan: &Plan, payload: &'a [u8], source: Source) -> Result<(Cell<'a>, bool)> {
     let text = str::from_utf8(payload).map_err(|_| invalid!("the payload is not UTF-8"))?;
-    let mut reader = Reader { cells: CellCount::default(), has_schema, has_misfit: false };
-    match plan {
-        Plan::Object(object) if !has_schema || text.starts_with('{') => reader.object(object, text),
+    let mut reader =
+        Reader { cells: CellCount::default(), source, has_misfit: false, has_lost_member: false };
+    let cell = match plan {
+        Plan::Object(object) if !reader.has_schema() || text.starts_with('{') => {
+            reader.object(object, text)
+        }
         _ => reader.value(plan, parse::<&RawValue>(text)?.get()),
-    }
+    }?;
+    Ok((cell, reader.has_misfit || reader.has_lost_member))
 }
 
 struct Reader {
     cells: CellCount,
-    has_schema: bool,
-    /// Whether the cells lack something of the current member of the record.
+    source: Source,
+    /// Whether the cells lack something of the current member, which no object has kept yet.
     has_misfit: bool,
+    /// Whether JSON text in a cell lacks the earlier of two members with the same name.
+    has_lost_member: bool,
 }
 
 impl Reader {
+    fn has_schema(&self) -> bool {
+        self.source == Source::Schema
+    }
+
+    fn note(&mut self, fit: Fit) {
+        self.has_misfit |= match fit {
+            Fit::Exact => false,
+            Fit::Ambiguous => self.source != Source::Key,
+            Fit::Rounded => true,
+        };
+    }
+
     /// `text` is valid JSON without white space around it.
     fn value<'a>(&mut self, plan: &Plan, text: &'a str) -> Result<Cell<'a>> {
         self.cells.add(1)?;
         let cell = match (plan, text.as_bytes()[0]) {
             (_, b'n') => Some(Cell::Null),
             (Plan::Scalar(Primitive::String), b'"') => string(text).map(bytes),
-            (Plan::Scalar(ty), _) if self.has_schema => declared(*ty, text),
-            (Plan::Scalar(ty), _) => undeclared(*ty, text).or_else(|| {
-                self.has_misfit = true;
-                ty.parse_truncating(&text.starts_with('"').then(|| string(text))??)
-            }),
-            (Plan::Json, _) => Some(Cell::text(sorted_text(&Datum::parse(text)?))),
+            (Plan::Scalar(ty), _) => {
+                let read = if self.has_schema() { fit::declared } else { fit::undeclared };
+                read(*ty, text).inspect(|(_, fit)| self.note(*fit)).map(|(cell, _)| cell)
+            }
+            (Plan::Json, _) => Some(self.sorted(text)?),
             (Plan::Base64, b'"') => string(text)
                 .and_then(|encoded| STANDARD.decode(&*encoded).ok())
                 .map(|decoded| Cell::Bytes(decoded.into())),
             (Plan::Semantic(_, decimal @ Semantic::Decimal { .. }), b'-' | b'0'..=b'9') => {
                 decimal.of_digits(text)
             }
-            (Plan::Semantic(plan, semantic), _) => Some(semantic.apply(&self.value(plan, text)?)?),
+            (Plan::Semantic(plan, semantic), _) => {
+                let underlying = self.value(plan, text)?;
+                self.has_misfit |= semantic.rounds(&underlying);
+                Some(semantic.apply(&underlying)?)
+            }
             (Plan::List(items), b'[') => {
                 let values = parse::<Vec<&RawValue>>(text)?.into_iter();
                 let cells = values.map(|value| self.value(items, value.get()));
@@ -145,7 +235,7 @@ impl Reader {
             _ => None,
         };
         match cell {
-            None if self.has_schema => Err(invalid!("the schema does not allow {text:.80} here")),
+            None if self.has_schema() => Err(invalid!("the schema does not allow {text:.80} here")),
             cell => {
                 self.has_misfit |= cell.is_none();
                 Ok(cell.unwrap_or(Cell::Null))
@@ -165,10 +255,15 @@ impl Reader {
             self.has_misfit |= members.insert(name, value).is_some();
             Ok(())
         })?;
-        let mut cells = Vec::new();
+        let (mut cells, mut keys) = (Vec::new(), BTreeSet::new());
         for (name, value) in members {
-            let Some(name) = key.parse(&name) else { return Ok(None) };
-            cells.extend([name, self.value(values, value)?]);
+            let Some((cell, fit)) = fit::of_string(key, &name) else { return Ok(None) };
+            self.note(fit);
+            // Two names may be one key, such as 1 and 1.0, and engines refuse such a map.
+            if key != Primitive::String && !keys.insert(format!("{cell:?}")) {
+                return Ok(None);
+            }
+            cells.extend([cell, self.value(values, value)?]);
         }
         Ok(Some(Cell::Items(cells)))
     }
@@ -177,109 +272,52 @@ impl Reader {
         let count = object.plans.len() + usize::from(object.is_open);
         self.cells.add(count)?;
         let mut cells = Vec::from_iter(std::iter::repeat_with(|| Cell::Null).take(count));
-        let mut others = String::new();
-        let ignores_case = !self.has_schema;
-        let mut place = |name: Cow<'a, str>, value: &'a str, position: Option<usize>| {
-            let had_misfit = std::mem::take(&mut self.has_misfit);
-            match position {
-                Some(index) if self.has_schema || matches!(cells[index], Cell::Null) => {
-                    let cell = self.value(&object.plans[index], value);
-                    cells[index] = cell.map_err(|error| error.within(&name))?;
-                    self.has_misfit &= !self.has_schema;
+        let members = object.members(text, !self.has_schema())?;
+        let owners = object.owners(&members);
+        let are_all_owners = owners.iter().flatten().count() == members.len();
+        let repeated = if are_all_owners { BTreeSet::new() } else { repeated_names(&members) };
+        let (mut others, mut has_misfit) = (String::new(), self.has_misfit);
+        for (at, Member { name, value, claim }) in members.iter().enumerate() {
+            self.has_misfit = repeated.contains(&**name);
+            match *claim {
+                Some((_, column)) if owners[column] == Some(at) => {
+                    let cell = self.value(&object.plans[column], value);
+                    cells[column] = cell.map_err(|error| error.within(name))?;
                 }
-                None if self.has_schema && !object.is_open => {
+                None if self.has_schema() && !object.is_open => {
                     return Err(invalid!("the schema does not allow {name:.80}"));
                 }
-                _ => self.has_misfit = self.has_schema || value != "null",
+                _ => self.has_misfit |= self.has_schema() || *value != "null",
             }
-            if object.is_open && std::mem::take(&mut self.has_misfit) {
+            if self.has_misfit && object.is_open {
                 others.push(if others.is_empty() { '{' } else { ',' });
-                others += &format!("{}:{}", Value::from(name), without_whitespace(value));
+                others += &format!("{}:{}", Value::from(&**name), without_whitespace(value));
+            } else {
+                has_misfit |= self.has_misfit;
             }
-            self.has_misfit |= had_misfit;
-            Ok(())
-        };
-        // A member with exactly a column's name goes before one that differs in case.
-        let (mut similar, mut next) = (Vec::new(), 0);
-        for_each_member(text, |name, value| {
-            let position = object.find(&name, &mut next);
-            if position.is_none()
-                && ignores_case
-                && let Some(index) = object.position_in_any_case(&name)
-            {
-                similar.push((name, value, index));
-                return Ok(());
-            }
-            place(name, value, position)
-        })?;
-        similar.into_iter().try_for_each(|(name, value, index)| place(name, value, Some(index)))?;
+        }
+        self.has_misfit = has_misfit;
         if !others.is_empty() {
             others.push('}');
-            let text = if self.has_schema { sorted_text(&Datum::parse(&others)?) } else { others };
-            cells[count - 1] = Cell::text(text);
+            cells[count - 1] =
+                if self.has_schema() { self.sorted(&others)? } else { Cell::text(others) };
         }
         Ok(Cell::Items(cells))
     }
-}
 
-/// Reads a value whose schema says that it has the type `ty`.
-fn declared(ty: Primitive, text: &str) -> Option<Cell<'static>> {
-    // Jackson writes these in quotes.
-    let special = || ["\"NaN\"", "\"Infinity\"", "\"-Infinity\""].contains(&text);
-    match ty {
-        Primitive::Boolean => ty.parse(text),
-        Primitive::Long => text.parse().ok().map(Cell::Long).or_else(|| ty.parse(text)),
-        Primitive::Int => ty.parse(text),
-        Primitive::Float | Primitive::Double => match text.parse::<f64>() {
-            Ok(number) => number.is_finite().then_some(Cell::Double(number)),
-            Err(_) => special().then(|| text.trim_matches('"').parse().ok().map(Cell::Double))?,
-        },
-        _ => None,
+    fn sorted(&mut self, text: &str) -> Result<Cell<'static>> {
+        let value = Datum::parse_unique(text).or_else(|_| {
+            self.has_lost_member = true;
+            Datum::parse(text)
+        })?;
+        Ok(Cell::text(sorted_text(&value)))
     }
-}
-
-/// Reads a value for a column of the type `ty`, if it fits without loss.
-fn undeclared(ty: Primitive, text: &str) -> Option<Cell<'static>> {
-    if text.starts_with('"') {
-        return ty.parse(&string(text)?);
-    }
-    let integer = |range: std::ops::Range<i64>| text.parse().ok().filter(|own| range.contains(own));
-    // Some programs print more digits than a `double` needs, but never more than 17.
-    let digits_max = if text.ends_with(".0") { 15 } else { 17 };
-    match ty {
-        Primitive::Long => declared(ty, text),
-        Primitive::Double if text.contains('.') && significant_digits(text) <= digits_max => {
-            declared(ty, text)
-                .filter(|cell| matches!(cell, Cell::Double(own) if own.is_normal()))
-                .or_else(|| ty.parse(text))
-        }
-        Primitive::String => Some(Cell::text(without_whitespace(text))),
-        Primitive::Date => integer(DAYS).map(Cell::Long),
-        Primitive::Timestamp | Primitive::TimestampUtc => {
-            integer(MILLISECONDS).map(|ms| Cell::Long(ms * 1000))
-        }
-        Primitive::Time | Primitive::Uuid | Primitive::Fixed(_) | Primitive::Binary => None,
-        _ => ty.parse(text),
-    }
-}
-
-fn significant_digits(number: &str) -> usize {
-    let mantissa = number.bytes().take_while(|byte| !matches!(byte, b'e' | b'E'));
-    mantissa.filter(u8::is_ascii_digit).skip_while(|digit| *digit == b'0').count()
 }
 
 fn bytes(text: Cow<'_, str>) -> Cell<'_> {
     match text {
         Cow::Borrowed(text) => Cell::Bytes(text.as_bytes().into()),
         Cow::Owned(text) => Cell::text(text),
-    }
-}
-
-/// Returns `None` if the string has half a surrogate pair.
-fn string(quoted: &str) -> Option<Cow<'_, str>> {
-    match quoted.contains('\\') {
-        true => serde_json::from_str::<String>(quoted).ok().map(Cow::Owned),
-        false => Some(quoted[1..quoted.len() - 1].into()),
     }
 }
 

@@ -8,6 +8,7 @@ mod json;
 mod logical;
 mod properties;
 mod protobuf;
+mod rows;
 
 use crate::framing::{SchemaId, frame, split, unframe};
 use crate::{Reference, Schema, SchemaType, check_compatibility};

@@ -29,8 +29,9 @@ use crate::{dead_letters, envelope, json_columns};
 const REJECTION_AGE_MAX: Duration = Duration::from_secs(30);
 const STRAYS_MAX: usize = 1000;
 
-/// The positions of the readers of a key and of a value.
-type Route = (usize, usize);
+/// The positions of the readers of a key and of a value, and whether the row has the value's bytes
+/// beside its columns.
+type Route = (usize, usize, bool);
 
 pub(crate) struct Converter {
     settings: Rc<TableSettings>,
@@ -49,6 +50,7 @@ pub(crate) struct Converter {
     sampled: BTreeMap<i32, i64>,
     rejections_expire_at: Instant,
     has_warned_of_bytes: bool,
+    has_warned_of_loss: bool,
 }
 
 /// Why a record was not appended.
@@ -100,6 +102,7 @@ impl Converter {
             sampled: BTreeMap::new(),
             rejections_expire_at: Instant::default(),
             has_warned_of_bytes: false,
+            has_warned_of_loss: false,
         };
         converter.follow_schema();
         Ok(converter)
@@ -120,8 +123,20 @@ impl Converter {
         partition: i32,
         record: &Record<'_>,
     ) -> Result<(), Obstacle> {
+        self.append(partition, record, false)
+    }
+
+    /// The row has the value's bytes if it `keeps_bytes`, or if its columns lose something.
+    fn append(
+        &mut self,
+        partition: i32,
+        record: &Record<'_>,
+        mut keeps_bytes: bool,
+    ) -> Result<(), Obstacle> {
         let is_sampled = self.sampled.get(&partition).is_some_and(|end| record.offset.0 < *end);
-        let (value_index, mut value) = read_value(&self.readers, self.settings.values, record)?;
+        let (value_index, (mut value, is_lossy)) =
+            read_value(&self.readers, self.settings.values, record)?;
+        keeps_bytes |= is_lossy;
         let has_misfit = value_index == JSON_VALUE && value.last() != Some(&Cell::Null);
         if has_misfit && !is_sampled && self.settings.json_columns != Some(JsonColumns::OfTable) {
             return Err(Obstacle::Sample);
@@ -134,7 +149,7 @@ impl Converter {
             }
             false => (NOTHING, None),
         };
-        let route = (key_index, value_index);
+        let route = (key_index, value_index, keeps_bytes);
         let bindings = match self.routes.get(&route).ok_or(Obstacle::Route(route))? {
             Ok(bindings) => bindings,
             Err(reason) if value_index == NOTHING => return Err(malformed(reason.clone())),
@@ -149,13 +164,25 @@ impl Converter {
             envelope.push(registry_id(shape).map_or(Cell::Null, |id| Cell::Long(id.into())));
             envelope.push(envelope::bytes(name.map(str::as_bytes)));
         }
-        convert::apply(bindings, &mut envelope, &mut value).map_err(Obstacle::Mismatch)?;
+        envelope.extend(keeps_bytes.then(|| envelope::bytes(record.value)));
+        let converted = convert::apply(bindings, &mut envelope, &mut value);
+        if converted.map_err(Obstacle::Mismatch)? && !keeps_bytes && value_index != BYTES {
+            // The other route has other bindings, and these cells are converted already.
+            return self.append(partition, record, true);
+        }
         let row = Row { envelope: &envelope, value: &value };
         let len_bytes = [record.key, record.value].into_iter().flatten().map(<[u8]>::len).sum();
         self.rows.layout.check(bindings, row, len_bytes).map_err(malformed)?;
         self.rows.append(bindings, row).map_err(Obstacle::Failed)?;
         if has_misfit {
             self.count_misfit(partition, record);
+        }
+        if keeps_bytes && !std::mem::replace(&mut self.has_warned_of_loss, true) {
+            let (offset, topic) = (record.offset.0, &self.settings.topic);
+            warn!(
+                "offset {offset} of {topic}-{partition} has a value that its columns do not hold \
+                 exactly; _kafka_value keeps its bytes, and those of later ones"
+            );
         }
         if value_index == BYTES
             && self.settings.json_columns.is_some()
@@ -287,8 +314,8 @@ impl Converter {
         true
     }
 
-    /// The columns are in the order of the cells of [`Self::try_append`].
-    async fn add_route(&mut self, route @ (key, value): Route) -> Result<(), Error> {
+    /// The columns are in the order of the cells of [`Self::append`].
+    async fn add_route(&mut self, route @ (key, value, keeps_bytes): Route) -> Result<(), Error> {
         let of = |index, part| match (index, &self.readers.get(index).reader) {
             (BYTES, _) => vec![envelope::bytes_column()],
             (TEXT, _) => vec![Column::new(envelope::KEY_TEXT, Primitive::String)],
@@ -298,9 +325,9 @@ impl Converter {
         };
         let shape = &self.readers.get(value).shape;
         let schema = envelope::schema_columns().into_iter().filter(|_| self.names_schema(shape));
-        let columns = envelope::columns(
-            of(key, Part::Key).into_iter().chain(schema).chain(of(value, Part::Value)),
-        );
+        let own = of(key, Part::Key).into_iter().chain(schema);
+        let own = own.chain(keeps_bytes.then(envelope::bytes_column));
+        let columns = envelope::columns(own.chain(of(value, Part::Value)));
         if let Some(bindings) = self.bind(&columns, registry_id(shape)).await? {
             self.routes.insert(route, bindings);
         }
@@ -401,16 +428,17 @@ fn key_column(fields: Vec<Column>) -> Column {
     Column::new(envelope::KEY_FIELDS, ColumnType::Struct(fields))
 }
 
-/// Returns the cells of a payload's columns.
-fn read<'a>(entry: &'a Entry, payload: &'a [u8]) -> Result<Vec<Cell<'a>>, Lack> {
+/// The cells of a payload's columns, and whether the payload has something that they lack.
+type Cells<'a> = (Vec<Cell<'a>>, bool);
+
+fn read<'a>(entry: &'a Entry, payload: &'a [u8]) -> Result<Cells<'a>, Lack> {
     let reader = entry.reader.as_ref().map_err(|reason| Lack::Invalid(reason.clone()))?;
-    let Some(reader) = reader else { return Ok(vec![envelope::bytes(Some(payload))]) };
-    match (
-        reader.read(payload).map_err(|error| Lack::Malformed(error.into()))?,
-        reader.column_type(),
-    ) {
-        (Cell::Items(cells), ColumnType::Struct(_)) => Ok(cells),
-        (cell, _) => Ok(vec![cell]),
+    let Some(reader) = reader else { return Ok((vec![envelope::bytes(Some(payload))], false)) };
+    let (cell, is_lossy) =
+        reader.read_with_loss(payload).map_err(|error| Lack::Malformed(error.into()))?;
+    match (cell, reader.column_type()) {
+        (Cell::Items(cells), ColumnType::Struct(_)) => Ok((cells, is_lossy)),
+        (cell, _) => Ok((vec![cell], is_lossy)),
     }
 }
 
@@ -419,14 +447,14 @@ fn read_value<'a>(
     readers: &'a Readers,
     values: Values,
     record: &Record<'a>,
-) -> Result<(usize, Vec<Cell<'a>>), Obstacle> {
+) -> Result<(usize, Cells<'a>), Obstacle> {
     let (index, payload) = readers.find(Part::Value, record, true)?;
     match (index, read(readers.get(index), payload)) {
-        (NOTHING, _) => Ok((NOTHING, Vec::new())),
+        (NOTHING, _) => Ok((NOTHING, (Vec::new(), false))),
         (BYTES, _) | (JSON_VALUE, Err(_)) if values == Values::Schema => {
             Err(malformed(Unconvertible("the value names no schema".into())))
         }
-        (JSON_VALUE, Err(_)) => Ok((BYTES, vec![envelope::bytes(record.value)])),
+        (JSON_VALUE, Err(_)) => Ok((BYTES, (vec![envelope::bytes(record.value)], false))),
         (_, cells) => Ok((index, cells?)),
     }
 }
@@ -443,7 +471,9 @@ fn read_key<'a>(
         Err(lack @ (Lack::Schema(..) | Lack::Reader(..))) => return Err(lack.into()),
         Ok((NOTHING, _)) => return Ok((NOTHING, None)),
         Ok((TEXT, text)) => return Ok((TEXT, Some(envelope::bytes(Some(text))))),
-        Ok((index, payload)) => read(readers.get(index), payload).ok().map(|cells| (index, cells)),
+        Ok((index, payload)) => {
+            read(readers.get(index), payload).ok().map(|(cells, _)| (index, cells))
+        }
         Err(_) => None,
     };
     match fields {

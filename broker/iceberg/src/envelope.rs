@@ -45,7 +45,7 @@ pub(crate) fn avoid(mut column: Column) -> Column {
     column
 }
 
-/// Returns the column for a value without a schema.
+/// Returns the column for a value without a schema, or one that its columns do not give back.
 pub(crate) fn bytes_column() -> Column {
     Column::new(VALUE, Primitive::Binary)
 }

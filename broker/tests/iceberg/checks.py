@@ -14,6 +14,7 @@ from topics import Source
 PARTS = {part.__name__: part for part in [
     columns.avro_types, columns.other_languages, columns.evolution, columns.identity, columns.released_table,
     columns.partitions, columns.upkeep, plain_json.inferred, plain_json.of_table, plain_json.of_subject, plain_json.times,
+    plain_json.exact,
     plain_json.reserved, plain_json.keys, stops.mismatch, stops.refusals, stops.plain_catalog, debezium.change_data_capture,
     surroundings.gaps, surroundings.rollback, surroundings.location, surroundings.move, surroundings.tiered,
     surroundings.many_topics, surroundings.memory, surroundings.stock_kafka,

@@ -75,6 +75,31 @@ def times(source):
                [{"at": at, "_undeclared": text} for text in (None, '{"x":1}', None)], "--json-columns", "subject")
 
 
+def exact(source):
+    source.create("fills")
+    for values in ['{"n": 0.5, "N": "USD"}'], ['{"n": 90071992547409.93}', '{"n": null, "N": 7}']:
+        source.send("fills", values)
+        source.load("fills", "--json-columns", "infer")
+    kept = [(0.5, '{"N":"USD"}'), (None, '{"n":90071992547409.93}'), (None, '{"N":7}')]
+    check_rows("a column has neither other digits nor another member", source, "fills",
+               [{"n": n, "_undeclared": text} for n, text in kept])
+
+    properties = {"n": {"type": "number"}, "at": {"type": "string"}}
+    schema = {"properties": properties, "additionalProperties": False}
+    prefix = register(source.registry, "sums-value", schema, "JSON")
+    values = [prefix + text for text in (
+        b'{"n": 0.5}', b'{"n": 9007199254740993}', b'{"at": "2024-03-01T10:00:00.0000001Z"}')]
+    source.create("sums")
+    source.send("sums", values)
+    code, log = source.load("sums", "--partition-by", "day(at)")
+    found = [(row["n"], row["at"], row.get("_kafka_value"))
+             for row in source.catalog.rows("shop.sums")]
+    at = datetime.datetime(2024, 3, 1, 10, tzinfo=datetime.UTC)
+    expected = [(0.5, None, None), (2.0**53, None, values[1]), (None, at, values[2])]
+    check("a record that the columns of its schema change also has its bytes",
+          code == 0 and found == expected and "_kafka_value keeps" in log, f"{log}{found}")
+
+
 def reserved(source):
     source.create("marks")
     for flag in True, False:

@@ -17,7 +17,8 @@ pub(crate) struct Binding {
     pub(super) converts: bool,
 }
 
-/// Turns values into those of a column, each only if it loses nothing but nanoseconds.
+/// Turns values into those of a column, each only if it loses nothing but nanoseconds, a leap
+/// second, or the bits of a `long` that a `double` lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Conversion {
     pub(super) from: Primitive,
@@ -27,42 +28,56 @@ pub(crate) struct Conversion {
 }
 
 /// Converts the cells of a row, or of a struct or an item, whose cells are `first` and then `rest`.
+/// Returns whether one of `rest` has lost something.
 pub(crate) fn apply<'a>(
     bindings: &[Binding],
     first: &mut [Cell<'a>],
     rest: &mut [Cell<'a>],
-) -> Result<(), Unconvertible> {
+) -> Result<bool, Unconvertible> {
+    let mut is_rest_lossy = false;
     for binding in bindings.iter().filter(|binding| binding.converts) {
         let Some(index) = binding.source else { continue };
-        let cell = match index.checked_sub(first.len()) {
+        let in_rest = index.checked_sub(first.len());
+        let cell = match in_rest {
             Some(index) => rest.get_mut(index),
             None => first.get_mut(index),
         };
+        let mut is_lossy = false;
         match (cell, &binding.conversion) {
             (None | Some(Cell::Null), _) => {}
             (Some(Cell::Items(cells)), _) => {
                 let size = if binding.is_repeated { binding.children.len() } else { cells.len() };
                 for item in cells.chunks_mut(size.max(1)) {
-                    apply(&binding.children, item, &mut [])?;
+                    is_lossy |= apply(&binding.children, &mut [], item)?;
                 }
             }
-            (Some(cell), Some(conversion)) => *cell = conversion.apply(cell)?,
+            (Some(cell), Some(conversion)) => (*cell, is_lossy) = conversion.apply(cell)?,
             (Some(_), None) => unreachable!("a binding that converts has parts or a conversion"),
         }
+        is_rest_lossy |= is_lossy && in_rest.is_some();
     }
-    Ok(())
+    Ok(is_rest_lossy)
 }
 
 impl Conversion {
-    fn apply(&self, cell: &Cell<'_>) -> Result<Cell<'static>, Unconvertible> {
+    /// Returns the column's value, and whether that lacks something of `cell`.
+    fn apply(&self, cell: &Cell<'_>) -> Result<(Cell<'static>, bool), Unconvertible> {
+        let copy = |bytes: &[u8]| (Cell::Bytes(bytes.to_vec().into()), false);
         let converted = match (self.to, cell) {
             (Primitive::Fixed(size), Cell::Bytes(bytes)) => {
-                (bytes.len() == size as usize).then(|| Cell::Bytes(bytes.to_vec().into()))
+                (bytes.len() == size as usize).then(|| copy(bytes))
             }
             (Primitive::Uuid, Cell::Bytes(bytes)) if self.from == Primitive::Binary => {
-                (bytes.len() == 16).then(|| Cell::Bytes(bytes.to_vec().into()))
+                (bytes.len() == 16).then(|| copy(bytes))
             }
-            _ => self.from.format(cell).and_then(|text| self.to.parse_truncating(&text)),
+            // Avro promotes any `long` to a `double`.
+            (Primitive::Double, &Cell::Long(number)) => {
+                Some((Cell::Double(number as f64), number as f64 as i128 != number.into()))
+            }
+            _ => self.from.format(cell).and_then(|text| match self.to.parse(&text) {
+                Some(exact) => Some((exact, false)),
+                None => Some((self.to.parse_truncating(&text)?, true)),
+            }),
         };
         converted.ok_or_else(|| Unconvertible(self.problem.clone()))
     }

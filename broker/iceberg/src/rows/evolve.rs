@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ringlane_schemas::columns::{Column, ColumnType, MAX_COLUMNS};
+use ringlane_schemas::columns::{Column, ColumnType, MAX_COLUMNS, Primitive};
 
 use super::convert::{self, Binding, Conversion};
 use super::names::Names;
@@ -212,7 +212,9 @@ impl Evolution {
             (Kind::List, ColumnType::List(items)) => vec![(**items).clone()],
             (Kind::Map, ColumnType::Map(key, values)) => vec![(*key).into(), (**values).clone()],
             (Kind::Primitive(to), &ColumnType::Primitive(from)) => {
-                match convert::holding(to, from) {
+                // A `double` holds any `long`, but only a conversion notices that it rounds one.
+                let may_round = (to, from) == (Primitive::Double, Primitive::Long);
+                match convert::holding(to, from).filter(|_| !may_round) {
                     Some(holding) => field.kind = Kind::Primitive(holding),
                     None if convert::is_convertible(to, from) => {
                         let Unconvertible(problem) = conflict(field, ty, name);

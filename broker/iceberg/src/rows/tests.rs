@@ -115,10 +115,32 @@ fn a_column_of_another_type_takes_the_values_that_fit() {
     let evolved = next(&first(&list(Primitive::Int)), &list(Primitive::Double)).unwrap();
     let converted = |number| {
         let mut row = [Cell::Items(vec![Cell::Null, Cell::Double(number)])];
-        convert::apply(&evolved.bindings, &mut [], &mut row).map(|()| row)
+        convert::apply(&evolved.bindings, &mut [], &mut row).map(|_| row)
     };
     assert_eq!(converted(3.0), Ok([Cell::Items(vec![Cell::Null, Cell::Long(3)])]));
     assert!(converted(0.5).unwrap_err().0.contains("a.element is int"));
+}
+
+#[test]
+fn a_conversion_tells_whether_it_has_changed_a_value() {
+    use Primitive::{Double, Long, String, Timestamp};
+    let text = |text: &'static str| Cell::Bytes(text.as_bytes().into());
+    for (stored, new, cell, converted, is_lossy) in [
+        (Double, Long, Cell::Long(1 << 53), Cell::Double(2f64.powi(53)), false),
+        (Double, Long, Cell::Long((1 << 53) + 1), Cell::Double(2f64.powi(53)), true),
+        (Double, Long, Cell::Long(i64::MAX), Cell::Double(2f64.powi(63)), true),
+        (Timestamp, String, text("1970-01-01T00:00:00.000001"), Cell::Long(1), false),
+        (Timestamp, String, text("1970-01-01T00:00:00.0000019"), Cell::Long(1), true),
+        (Timestamp, String, text("1970-01-01T00:00:60"), Cell::Long(59_000_000), true),
+    ] {
+        let list = |ty| [Column::new("a", ColumnType::List(ColumnType::Primitive(ty).into()))];
+        let bindings = next(&first(&list(stored)), &list(new)).unwrap().bindings;
+        let mut row = [Cell::Items(vec![cell, Cell::Null])];
+        // The row has the bytes of its key in any case.
+        assert_eq!(convert::apply(&bindings, &mut row.clone(), &mut []), Ok(false));
+        assert_eq!(convert::apply(&bindings, &mut [], &mut row), Ok(is_lossy), "{converted:?}");
+        assert_eq!(row, [Cell::Items(vec![converted, Cell::Null])]);
+    }
 }
 
 #[test]

@@ -1,15 +1,17 @@
 //! JSON to Avro's binary encoding.
 //!
 //! A union's value may name its branch, as Avro's JSON encoding does, or stand alone. Then the
-//! first branch that fits is taken.
+//! first branch that fits is taken, but one that rounds a number only if no other fits.
 
 use std::collections::BTreeMap;
 
 use super::default::quoted_number;
 use super::logical::{Logical, Underlying};
 use super::model::{Field, Model, NodeId, Record, Type, split_name};
+use crate::columns::Primitive;
 use crate::datum::Datum;
 use crate::error::{Result, SchemaError, invalid};
+use crate::json::fit::gives_back;
 use crate::json_text::Ordered;
 use crate::limits::{Budget, check_payload_size, deeper};
 use crate::varint::write_zigzag;
@@ -200,8 +202,13 @@ impl Encoder<'_> {
         let mut errors = Vec::new();
         // A branch that takes the value as it is comes before one that converts it.
         let mut order: Vec<_> = (0..branches.len()).collect();
-        order
-            .sort_by_key(|at| self.logical(branches[*at]).is_some_and(|it| it.is_converted(value)));
+        // A default belongs to the first branch that takes it, even if that rounds it.
+        let is_default = self.logical.is_empty();
+        order.sort_by_cached_key(|at| {
+            let id = branches[*at];
+            let rounding = if is_default { 0 } else { rounding(&model.nodes[id].ty, value) };
+            (rounding, self.logical(id).is_some_and(|it| it.is_converted(value)))
+        });
         for (index, value) in named.into_iter().chain(order.into_iter().map(|at| (at, value))) {
             let ty = &model.nodes[branches[index]].ty;
             // Only a reference can hold a union in a union, which Avro forbids.
@@ -222,6 +229,19 @@ impl Encoder<'_> {
         }
         let labels: Vec<_> = (0..branches.len().min(10)).map(label).collect();
         Err(expected(&format!("one of [{}]", labels.join(", ")), value))
+    }
+}
+
+/// How much the type `ty` rounds `value`. A `float` rounds more than a `double`.
+fn rounding(ty: &Type, value: &Datum<'_>) -> u8 {
+    let (primitive, degree) = match ty {
+        Type::Double => (Primitive::Double, 1),
+        Type::Float => (Primitive::Float, 2),
+        _ => return 0,
+    };
+    match (value, value.number()) {
+        (Datum::Number(text), Some(number)) if !gives_back(primitive, number, text) => degree,
+        _ => 0,
     }
 }
 

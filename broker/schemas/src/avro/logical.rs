@@ -8,6 +8,7 @@ use super::decimal::Decimal;
 use super::model::{Node, Type};
 use crate::datum::Datum;
 use crate::error::{Result, invalid};
+use crate::scalar::has_leap_second;
 
 const MILLISECOND: i128 = 1_000_000;
 const MICROSECOND: i128 = 1000;
@@ -138,6 +139,9 @@ impl Logical {
         let nanoseconds = nanoseconds.ok_or_else(|| {
             invalid!("expected a number or text such as {example}, found \"{text:.80}\"")
         })?;
+        if has_leap_second(text) {
+            return Err(invalid!("\"{text:.80}\" is a leap second, which its type cannot hold"));
+        }
         if nanoseconds % unit != 0 {
             return Err(invalid!("\"{text:.80}\" is more precise than its type"));
         }

@@ -144,6 +144,21 @@ fn a_union_value_may_name_its_branch_and_a_default_fills_a_gap() {
 }
 
 #[test]
+fn a_number_takes_a_branch_that_rounds_it_only_if_no_other_fits() {
+    let schema = avro(r#"["float","double","long"]"#);
+    for (number, written) in [
+        ("1", r#"{"float":1.0}"#),
+        ("0.123456789012", r#"{"double":0.123456789012}"#),
+        ("9007199254740993", r#"{"long":9007199254740993}"#),
+        ("0.33333333333333333333", r#"{"double":0.3333333333333333}"#),
+    ] {
+        assert_eq!(schema.decode(&schema.encode(number, None).unwrap()).unwrap(), written);
+    }
+    let field = r#"{"name":"a","type":["float","double"],"default":0.123456789012}"#;
+    assert_eq!(avro(&record(field)).encode("{}", None).unwrap()[0], 0);
+}
+
+#[test]
 fn plain_bytes_have_no_length_and_blocks_may_state_their_size() {
     assert_eq!(avro(r#""bytes""#).encode(r#""a\u00ff""#, None).unwrap(), [b'a', 0xff]);
     let array = avro(r#"{"type":"array","items":"int"}"#);

@@ -100,6 +100,8 @@ fn a_value_is_never_rounded_or_guessed() {
         ("time-millis", "'10:00:00+01:00'", "such as 23:59:00"),
         ("timestamp-millis", "'2026-01-01T00:00:00'", "with an offset"),
         ("timestamp-millis", "'2026-01-01T00:00:00.0001Z'", "more precise"),
+        ("timestamp-millis", "'2016-12-31T23:59:60Z'", "a leap second"),
+        ("time-millis", "'23:59:60'", "a leap second"),
         ("timestamp-nanos", "'2300-01-01T00:00:00Z'", "out of range"),
         ("local-timestamp-millis", "'2026-01-01T00:00:00Z'", "without an offset"),
         ("'string','logicalType':'uuid'", "'1-2-3-4-5'", "expected a UUID"),

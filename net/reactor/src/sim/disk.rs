@@ -28,6 +28,7 @@
 //! - The device of a directory may fail as a whole (`Simulation::fail_directory`): everything there is EIO until it is mended.
 //! - The device of a directory may hang (`Simulation::hang_directory`): see `disk/device.rs`.
 //! - A file or directory may be sealed (`Simulation::seal`): EPERM for whatever would change it.
+//! - Reads may be short, and chosen ones may go wrong (`Simulation::fail_reads`): see `disk/reads.rs`.
 //! - Reads that may not wait are refused now and then, as a cold cache would.
 
 mod content;
@@ -38,6 +39,7 @@ mod names;
 mod operations;
 mod outside;
 mod pages;
+mod reads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -47,6 +49,7 @@ use content::{Landing, Snapshot};
 use direct::DirectWrite;
 pub(super) use names::InodeId;
 use names::Tree;
+pub use reads::ReadFault;
 
 use crate::Rng;
 
@@ -132,6 +135,7 @@ impl DiskFaults {
 pub(super) struct Disk {
     tree: Tree,
     faults: DiskFaults,
+    pub(super) reads: reads::Reads,
     failed: device::Failed,
     hung: BTreeSet<InodeId>,
     /// Files that are being freed in steps. Sockets keep the pages that they refer to.
@@ -174,6 +178,7 @@ impl Disk {
         let mut disk = Self {
             tree: Tree::new(),
             faults,
+            reads: reads::Reads::default(),
             failed: device::Failed::default(),
             hung: BTreeSet::new(),
             shrunk: BTreeSet::new(),

@@ -19,7 +19,7 @@ mod time;
 mod trace;
 mod world;
 
-pub use disk::{CrashKind, DiskFaults};
+pub use disk::{CrashKind, DiskFaults, ReadFault};
 pub use host::HostId;
 pub use network::NetworkFaults;
 pub use shard::current_host;

@@ -13,6 +13,7 @@
 //! - Faults (`NetworkFaults`): a piece is late by up to `slow_max`, and with it all behind it; it is lost for good, which
 //!   stalls its direction until the reset; a connection is reset in the middle; an accept fails as when out of descriptors.
 //! - A silenced connection delivers nothing ever again, not even a reset.
+//! - A firewall drops the connections that one host opens to another: the new ones, or all.
 
 mod connecting;
 mod connection;
@@ -124,6 +125,8 @@ pub(super) struct Network {
     listeners: BTreeMap<ListenerId, ListenerState>,
     /// From, to.
     partitions: BTreeSet<(HostId, HostId)>,
+    /// From, to, and the port if only one is blocked.
+    firewalls: BTreeSet<(HostId, HostId, Option<u16>)>,
     /// The least delay from one host to another.
     latencies: BTreeMap<(HostId, HostId), Duration>,
     pub(super) names: Names,
@@ -139,6 +142,7 @@ impl Network {
             connections: BTreeMap::new(),
             listeners: BTreeMap::new(),
             partitions: BTreeSet::new(),
+            firewalls: BTreeSet::new(),
             latencies: BTreeMap::new(),
             names: Names::new(),
             next_id: 0,
@@ -168,11 +172,16 @@ impl Network {
 
     /// Silences the connections whose two hosts `affects` accepts. Returns how many there are.
     pub(super) fn silence(&mut self, affects: impl Fn(HostId, HostId) -> bool) -> usize {
+        self.silence_where(|a, b| affects(a.host, b.host) || affects(b.host, a.host))
+    }
+
+    /// `affects` gets the end that has connected, and the one that has accepted.
+    fn silence_where(&mut self, affects: impl Fn(&End, &End) -> bool) -> usize {
         // No `GiveUp` is scheduled with this number, so the hold never ends.
         let hold = Some(Hold::Lost(self.new_id()));
         let mut count = 0;
         for Connection { ends: [a, b] } in self.connections.values_mut() {
-            if affects(a.host, b.host) || affects(b.host, a.host) {
+            if affects(a, b) {
                 (a.inbound.hold, b.inbound.hold) = (hold, hold);
                 count += 1;
             }
@@ -189,6 +198,21 @@ impl Network {
         self.partitions.insert((from, to));
     }
 
+    pub(super) fn block_new(&mut self, from: HostId, to: HostId, port: Option<u16>) {
+        self.firewalls.insert((from, to, port));
+    }
+
+    pub(super) fn block(&mut self, from: HostId, to: HostId, port: Option<u16>) {
+        self.block_new(from, to, port);
+        self.silence_where(|a, b| {
+            (a.host, b.host) == (from, to) && port.is_none_or(|port| port == b.address.port())
+        });
+    }
+
+    fn is_blocked(&self, from: HostId, to: HostId, port: u16) -> bool {
+        [None, Some(port)].into_iter().any(|port| self.firewalls.contains(&(from, to, port)))
+    }
+
     pub(super) fn is_cut(&self, from: HostId, to: HostId) -> bool {
         self.partitions.contains(&(from, to))
     }
@@ -196,6 +220,7 @@ impl Network {
     /// Lets what a partition holds go on.
     pub(super) fn heal(&mut self, from: HostId, to: HostId, timeline: &mut Timeline) {
         self.partitions.remove(&(from, to));
+        self.firewalls.retain(|&(a, b, _)| (a, b) != (from, to));
         let now = timeline.now();
         for (&connection, state) in &mut self.connections {
             for side in [0, 1] {

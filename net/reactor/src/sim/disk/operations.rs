@@ -126,7 +126,8 @@ impl Disk {
         if count > 0 && self.rng.one_in(self.faults.read_flip_one_in) {
             out[self.rng.below(count as u64) as usize] ^= 1 << self.rng.below(8);
         }
-        Ok(count)
+        let fault = self.reads.next_fault(&mut self.rng);
+        fault.map_or(Ok(count), |fault| fault.apply(&mut out[..count], &mut self.rng))
     }
 
     /// What the page cache has of a range: fewer bytes at the end of the file.

@@ -41,6 +41,9 @@ impl Network {
         from: (HostId, SocketAddr),
         to: (HostId, SocketAddr),
     ) -> Attempt {
+        if self.is_blocked(from.0, to.0, to.1.port()) {
+            return Attempt::Lost;
+        }
         let matches = |listener: &ListenerState| {
             listener.host == to.0
                 && listener.address.port() == to.1.port()

@@ -2,11 +2,13 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
 use super::{ClockFaults, DiskFaults, HostId, NetworkFaults, Simulation, World};
+use crate::sim::ReadFault;
 
 /// The disk of a host, for an oracle that runs in a task and so cannot borrow the [`Simulation`].
 #[derive(Clone)]
@@ -37,7 +39,18 @@ impl Simulation {
         self.world.network.borrow_mut().partition(from, to);
     }
 
-    /// Ends a partition of two hosts, either way.
+    /// Has a firewall drop the new connections that `from` opens to `to`, on one `port` or on all.
+    /// Open ones go on, and so do those that `to` opens.
+    pub fn block_new_connections(&mut self, from: HostId, to: HostId, port: Option<u16>) {
+        self.world.network.borrow_mut().block_new(from, to, port);
+    }
+
+    /// Like [`Simulation::block_new_connections`], and the open ones go silent, too.
+    pub fn block_connections(&mut self, from: HostId, to: HostId, port: Option<u16>) {
+        self.world.network.borrow_mut().block(from, to, port);
+    }
+
+    /// Ends the partitions and the firewalls between two hosts, either way.
     pub fn heal(&mut self, a: HostId, b: HostId) {
         let mut network = self.world.network.borrow_mut();
         let timeline = &mut self.world.timeline.borrow_mut();
@@ -95,6 +108,24 @@ impl Simulation {
     /// From now on the disk of `host` fails like this.
     pub fn set_disk_faults(&mut self, host: HostId, faults: DiskFaults) {
         self.world.with_host(host, |host| host.disk.set_faults(faults));
+    }
+
+    /// From now on one in so many reads of `host` is [short](ReadFault::Short); 0 for none.
+    pub fn set_short_reads(&mut self, host: HostId, one_in: u64) {
+        self.world.with_host(host, |host| host.disk.reads.short_one_in = one_in);
+    }
+
+    /// Has the reads of `host` with these `numbers` go wrong. The next read has the number 0. An
+    /// empty range ends that.
+    pub fn fail_reads(&mut self, host: HostId, numbers: Range<u64>, fault: ReadFault) {
+        let next = self.disk_reads(host);
+        let numbers = next.saturating_add(numbers.start)..next.saturating_add(numbers.end);
+        self.world.with_host(host, |host| host.disk.reads.planned = Some((numbers, fault)));
+    }
+
+    /// Returns how many reads the disk of `host` has seen: what [`Simulation::fail_reads`] counts.
+    pub fn disk_reads(&self, host: HostId) -> u64 {
+        self.world.with_host(host, |host| host.disk.reads.count)
     }
 
     /// Has the next processes of `host` begin with [`crate::Device::assume_bandwidth`]. The disk

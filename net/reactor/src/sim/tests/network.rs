@@ -294,3 +294,28 @@ fn a_silenced_connection_is_never_reset_and_new_ones_work() {
     simulation.block_on(client, |reactor| round_trip(reactor, 1)).unwrap();
     assert!(simulation.now() >= due, "one round trip to connect, one for the echo");
 }
+
+#[test]
+fn a_firewall_drops_the_connections_of_one_direction() {
+    let port = address(1).port();
+    for blocks_open in [false, true] {
+        let (mut simulation, server, client) = server_and_client(1, NetworkFaults::default());
+        simulation.block_connections(server, client, None);
+        simulation.block_connections(client, server, Some(port + 1));
+        let connect = |reactor: Reactor| async move { reactor.connect(address(1)).await };
+        let stream = simulation.block_on(client, connect).expect("neither rule matches");
+        match blocks_open {
+            true => simulation.block_connections(client, server, Some(port)),
+            false => simulation.block_new_connections(client, server, None),
+        }
+        let has_echo = simulation.block_on(client, |reactor| async move {
+            stream.write_all(vec![Bytes::from_static(b"ping")]).await.expect("there is room");
+            reactor.timeout(Duration::from_secs(60), stream.read()).await.is_ok()
+        });
+        assert_eq!(has_echo, !blocks_open);
+        let error = simulation.block_on(client, connect).err().map(|error| error.kind());
+        assert_eq!(error, Some(ErrorKind::TimedOut));
+        simulation.heal(client, server);
+        simulation.block_on(client, |reactor| round_trip(reactor, 10)).expect("it is open again");
+    }
+}

@@ -37,6 +37,9 @@ macro_rules! either {
     };
 }
 
+// After the macro, which it uses.
+mod read;
+
 impl Disk {
     /// Opens a file.
     ///
@@ -322,31 +325,6 @@ impl File {
         either!(&self.0, FileSide, file => file.write_behind(bytes, offset).await)
     }
 
-    /// Fills `buffer` from `offset` and gives back what there was: shorter only at the end of the file. May wait for the
-    /// device without stopping the shard.
-    ///
-    /// # Errors
-    /// As pread(2).
-    pub async fn read_at(&self, buffer: Vec<u8>, offset: u64) -> io::Result<Vec<u8>> {
-        either!(&self.0, FileSide, file => file.read_at(buffer, offset).await)
-    }
-
-    /// Reads what has no length beforehand.
-    async fn read_to_end(&self, max_bytes: u64) -> io::Result<Vec<u8>> {
-        const CHUNK_BYTES: usize = 64 << 10;
-        let mut content = Vec::new();
-        loop {
-            let chunk = self.read_at(vec![0; CHUNK_BYTES], content.len() as u64).await?;
-            if chunk.is_empty() {
-                return Ok(content);
-            }
-            content.extend_from_slice(&chunk);
-            if content.len() as u64 > max_bytes {
-                return Err(io::ErrorKind::FileTooLarge.into());
-            }
-        }
-    }
-
     /// Writes a part of `bytes[from..]` behind what was written before, and returns its length.
     /// Waits until the reader of a pipe takes some, without stopping the shard.
     ///
@@ -370,15 +348,6 @@ impl File {
             FileSide::Epoll(file) => file.unread(),
             FileSide::Sim(_) => Ok(Unread::default()),
         }
-    }
-
-    /// Fills `buffer` from `offset` inline if all of it is in the page cache: the bytes read (short only at the end of
-    /// the file), or `None` where the device would have to be asked.
-    ///
-    /// # Errors
-    /// As preadv2(2) with RWF_NOWAIT.
-    pub fn read_resident(&self, buffer: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
-        either!(&self.0, FileSide, file => file.read_resident(buffer, offset))
     }
 
     /// `len` bytes from `offset` for [`crate::Stream::write_parts`]; `None` unless all of them are in the page cache, or where
@@ -526,27 +495,6 @@ impl File {
     /// See [`crate::DirectFile::try_lock`].
     pub(crate) fn try_lock(&self) -> io::Result<()> {
         either!(&self.0, FileSide, file => file.try_lock())
-    }
-
-    /// See [`crate::DirectFile::read`].
-    pub(crate) async fn read_direct(
-        &self,
-        DirectBuffer(buffer): DirectBuffer,
-        len: usize,
-        offset: u64,
-    ) -> (io::Result<usize>, DirectBuffer) {
-        let (read, buffer) = match &self.0 {
-            FileSide::Uring(file) => file.read_direct(buffer, len, offset).await,
-            FileSide::Epoll(file) => {
-                let (read, bytes) = file.read_direct(buffer.into_bytes(), len, offset).await;
-                (read, bytes.into())
-            }
-            FileSide::Sim(file) => {
-                let (read, bytes) = file.read_direct(buffer.into_bytes(), len, offset).await;
-                (read, bytes.into())
-            }
-        };
-        (read, DirectBuffer(buffer))
     }
 
     /// See [`crate::DirectFile`].

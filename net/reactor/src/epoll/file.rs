@@ -21,7 +21,7 @@ pub(crate) struct File {
     shard: Rc<Shard>,
     file: OpenFile,
     /// Whether it has positions to read at; a terminal or a pipe has none.
-    seekable: bool,
+    pub(crate) seekable: bool,
 }
 
 impl Deref for File {
@@ -79,11 +79,8 @@ impl File {
             return self.read_next(buffer).await;
         }
         match self.read_resident(&mut buffer, offset) {
-            Ok(Some(len)) => {
-                buffer.truncate(len);
-                return Ok(buffer);
-            }
-            Ok(None) => {}
+            Ok(Some(len)) if len == buffer.len() => return Ok(buffer),
+            Ok(_) => {}
             // A pipe that was opened by a path.
             Err(error) if error.raw_os_error() == Some(libc::ESPIPE) => {
                 return self.read_next(buffer).await;

@@ -111,6 +111,8 @@ impl OpenFile {
         Ok(is_there.then(|| FileRange::of_kernel(self.fd.clone(), offset, len)))
     }
 
+    /// A short count does not prove the end of the file: Linux 5.9 and 5.10 also return 0 for pages
+    /// that are not cached (readv(2), BUGS).
     pub(crate) fn read_resident(
         &self,
         buffer: &mut [u8],

@@ -13,6 +13,7 @@ const EXT4: u64 = 0xef53;
 const F2FS: u64 = 0xf2f5_2010;
 const OVERLAYFS: u64 = 0x794c_7630;
 const RAMFS: u64 = 0x8584_58f6;
+const SYSFS: u64 = 0x6265_6572;
 const TMPFS: u64 = 0x0102_1994;
 const XFS: u64 = 0x5846_5342;
 
@@ -32,6 +33,11 @@ pub(super) fn of(fd: impl AsFd) -> io::Result<u64> {
 /// folders and network file systems have similar gaps, so every type that is not listed counts.
 pub(crate) fn needs_file_syncs(fd: impl AsFd) -> bool {
     !of(fd).is_ok_and(|magic| LOCAL.contains(&magic))
+}
+
+/// Returns whether the files on the file system of `fd` all claim one page, whatever they hold.
+pub(crate) fn has_nominal_lengths(fd: impl AsFd) -> bool {
+    of(fd).is_ok_and(|magic| magic == SYSFS)
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub(crate) use file::{
     OpenFile, broken_link, c_path, is_any, is_ready, open_flags, position, read_names, remove_tree,
     send_file, uninterrupted,
 };
-pub(crate) use file_system_type::needs_file_syncs;
+pub(crate) use file_system_type::{has_nominal_lengths, needs_file_syncs};
 pub(crate) use file_systems::{FileSystems, directory};
 pub(crate) use give_way::give_way;
 pub(crate) use huge_pages::allow_huge_pages_outside_heap;

@@ -25,7 +25,7 @@ pub(crate) struct File {
     pub(super) shard: Rc<Shard>,
     file: OpenFile,
     /// Whether it has positions to read at; a terminal or a pipe has none.
-    seekable: bool,
+    pub(crate) seekable: bool,
 }
 
 impl Deref for File {
@@ -130,11 +130,7 @@ impl File {
             return self.read_next(buffer).await;
         }
         let mut filled = match self.read_resident(&mut buffer, offset) {
-            Ok(Some(len)) => {
-                buffer.truncate(len);
-                return Ok(buffer);
-            }
-            Ok(None) => 0,
+            Ok(read) => read.unwrap_or(0),
             // A pipe that was opened by a path.
             Err(error) if error.raw_os_error() == Some(libc::ESPIPE) => {
                 return self.read_next(buffer).await;

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::{SEEDS, ip, one_host};
-use crate::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
-use crate::{File, OpenOptions, Reactor};
+use crate::sim::{CrashKind, DiskFaults, HostId, Options, ReadFault, Simulation};
+use crate::{DirectBuffer, File, OpenOptions, Reactor};
 
 const PATH: &str = "/file";
 
@@ -184,4 +184,43 @@ fn a_corrupted_byte_differs_by_one_bit_for_ever() {
     let content = simulation.read_file(host, "/a/b").expect("there");
     assert_eq!(content.iter().map(|byte| byte.count_ones()).sum::<u32>(), 1);
     assert_ne!(content[50], 0);
+}
+
+/// Returns the lengths that a plain and a direct read of more than the file give.
+async fn read_beyond_the_end(reactor: Reactor) -> [Result<usize, ErrorKind>; 2] {
+    let plain = open(&reactor).await.read_at(vec![0; 12288], 0).await;
+    let plain = plain.map(|bytes| bytes.iter().filter(|byte| **byte == 1).count());
+    let file = reactor.disk().open_direct(Path::new(PATH), OpenOptions::READ).await;
+    let (direct, _) = file.expect("opens").read(DirectBuffer::unregistered(12288), 12288, 0).await;
+    [plain, direct].map(|read| read.map_err(|error| error.kind()))
+}
+
+#[test]
+fn a_short_read_is_not_the_end_of_the_file() {
+    for seed in SEEDS {
+        let (mut simulation, host) = host_with(seed, DiskFaults::default());
+        for number in 0..4 {
+            simulation.fail_reads(host, number..number + 3, ReadFault::Short);
+            assert_eq!(simulation.block_on(host, read_beyond_the_end), [Ok(8192); 2]);
+        }
+        simulation.set_short_reads(host, 1);
+        let [_, direct] = simulation.block_on(host, read_beyond_the_end);
+        assert_eq!(direct, Err(ErrorKind::Other), "no attempt reaches the end");
+        let resident = simulation.block_on(host, |reactor| async move {
+            open(&reactor).await.read_resident(&mut [0; 8192], 0).expect("no error")
+        });
+        assert_eq!(resident, None);
+    }
+}
+
+#[test]
+fn a_chosen_read_goes_wrong_once() {
+    let (mut simulation, host) = host_with(1, DiskFaults::default());
+    simulation.fail_reads(host, 0..1, ReadFault::Zeros);
+    assert_eq!(simulation.block_on(host, read_beyond_the_end), [Ok(0), Ok(8192)]);
+    simulation.fail_reads(host, 1..2, ReadFault::Error);
+    let [plain, direct] = simulation.block_on(host, read_beyond_the_end);
+    assert!(plain == Ok(8192) && direct.is_err(), "{plain:?} {direct:?}");
+    assert_eq!(simulation.block_on(host, read_beyond_the_end), [Ok(8192); 2]);
+    assert_eq!(simulation.disk_reads(host), 6);
 }

@@ -18,3 +18,4 @@ mod rewrite;
 pub(crate) mod salvage;
 pub(crate) mod short;
 pub(crate) mod start;
+pub(crate) mod torn;

@@ -32,6 +32,7 @@ mod stopped_while_it_starts;
 mod sync_error;
 mod torn_tail;
 mod wrong_name;
+mod wrong_reads;
 
 use std::net::IpAddr;
 

@@ -170,12 +170,18 @@ impl Reader {
     pub async fn next(&mut self) -> Result<Option<Group>, StorageError> {
         while let Some(header) = self.groups.pop_front() {
             assert!(header.sequence >= self.expected, "groups are read in order");
-            let bytes = self.read(&header, header.padded_bytes() as usize).await?;
+            let mut bytes = self.read(&header, header.padded_bytes() as usize).await?;
+            let mut whole = is_whole(&bytes, &header);
+            if !whole {
+                // One wrong read must not make the last group look torn.
+                self.window.forget();
+                bytes = self.read(&header, header.padded_bytes() as usize).await?;
+                whole = is_whole(&bytes, &header);
+            }
             // It was good when it was located and is bad now. The next readable group tells of the
             // gap.
             let Some(view) = view_of(&bytes, &header) else { continue };
             let mut damage: Vec<Damage> = self.missing_before(&view).into_iter().collect();
-            let whole = view.entries().fault.is_none();
             let torn = !whole && self.groups.is_empty();
             if !whole && !torn {
                 damage.push(self.damage_in(&view).await?);
@@ -236,4 +242,8 @@ impl Reader {
 
 fn view_of<'a>(bytes: &'a [u8], header: &GroupHeader) -> Option<GroupView<'a>> {
     parse_group(bytes).ok().filter(|view| view.header() == header)
+}
+
+fn is_whole(bytes: &[u8], header: &GroupHeader) -> bool {
+    view_of(bytes, header).is_some_and(|view| view.entries().fault.is_none())
 }

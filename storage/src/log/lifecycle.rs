@@ -77,6 +77,10 @@ impl Log {
             }
             None => return Err(partition_metadata::missing(dir)),
         }
+        if manager.0.journal.get().is_none() && manager.0.recovered.is_unplaced(key) {
+            let reason = "could not be read when the journal was replayed: start the broker again";
+            return Err(StorageError::corrupt(&path, reason));
+        }
         let is_separate = is_separate(manager, dir).await?;
         let found = manager.0.recovered.log(key);
         let now_ms = reactor.wall_clock_ms();

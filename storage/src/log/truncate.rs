@@ -175,6 +175,7 @@ async fn cut_files(
         basis,
         aborted,
         proof: None,
+        replayed: None,
         cut: Some(end),
         unproven_from: None,
     };

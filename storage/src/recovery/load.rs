@@ -1,7 +1,8 @@
 //! Loads a log after the journals were replayed into its segments. Everything before the recovery
 //! point in the shard's checkpoint was synced. Behind it each batch is checked. The first bad one
 //! is the torn tail of a crash, and the log ends there. A log without a checkpoint is checked from
-//! its beginning. A log that ends before its last sync entry has lost records (`proof.rs`).
+//! its beginning. A log must reach what the journal proves (`proof.rs`), or it stays as it is.
+//! Truncated bytes are kept aside (`torn.rs`).
 //!
 //! The scan accepts batches one behind the other with growing offsets. It accepts a segment that
 //! starts exactly where the one before it ends, as a roll opens it there. Anything else behind the
@@ -16,11 +17,12 @@ use ringlane_batch::{
 use ringlane_reactor::{DirEntry, Disk, OpenOptions, Reactor};
 
 use super::aborted::IndexRecovery;
-use super::proof::SyncPoint;
+use super::proof::{ReplayedEnd, SyncPoint};
 use super::recovered::{Basis, FoundLog};
 use super::removal::remove;
 use super::rewrite::Rewrite;
 use super::start::{self, ScanStart};
+use super::torn::TornFiles;
 use super::{missing, refused};
 use crate::config::LogConfig;
 use crate::error::StorageError;
@@ -64,16 +66,12 @@ pub struct RecoveryReport {
 
 impl RecoveryReport {
     pub(crate) fn log_if_notable(&self, dir: &Path) {
-        let (log, end) = (dir.display(), self.log_end.0);
+        let log = dir.display();
         if let Some((was, start)) = self.start_lost {
             tracing::warn!(
                 %log, was = was.0, start = start.0,
                 "the first segments of a log are missing, and the broker did not delete them"
             );
-        }
-        if let Some(fault) = &self.fault {
-            let bytes = self.truncated_bytes;
-            tracing::warn!(%log, end, bytes, fault, "truncated a torn write during recovery");
         }
     }
 }
@@ -137,6 +135,8 @@ pub(crate) async fn load(
         snapshots_waiting: Vec::new(),
         epochs,
         synced: synced.or(found.cut.filter(|cut| cut.offset > scanned_from)),
+        replayed: found.replayed.filter(|end| end.offset > scanned_from),
+        torn: TornFiles::new(disk, dir),
         rewrite_from: found.unproven_from,
         indexes: IndexRecovery::new(disk, dir, &found.aborted, log_start, start.offset),
         report: RecoveryReport {
@@ -282,6 +282,9 @@ pub(super) struct Recovery<'a> {
     epochs: LeaderEpochs,
     /// The log has lost acknowledged records if it ends before this.
     synced: Option<SyncPoint>,
+    /// The scan has read wrong bytes if it ends before this.
+    replayed: Option<ReplayedEnd>,
+    torn: TornFiles<'a>,
     /// Batches from here on are written again, because no replay has dirtied their pages.
     rewrite_from: Option<Offset>,
     /// The transaction indexes.
@@ -307,6 +310,7 @@ impl Recovery<'_> {
             // A segment is opened where the log ends. One that begins there follows, whatever a
             // failed write left behind the end of the one before.
             if first.is_none() && base != self.end {
+                self.keep_segment(listing, base).await?;
                 self.drop_segment(base).await?;
                 continue;
             }
@@ -373,6 +377,8 @@ impl Recovery<'_> {
             let place = format!("{} at byte {}: {fault}", name.display(), segment.len);
             self.report.truncated_bytes += file_len - segment.len;
             self.report.fault = Some(place);
+            let keep = self.torn.keep(&files.log, base, segment.len..file_len);
+            Box::pin(keep).await.map_err(failed())?;
             files.log.set_len(segment.len).map_err(failed())?;
         }
         // The device can work for the startup's checkpoint while other logs are loaded.
@@ -380,10 +386,11 @@ impl Recovery<'_> {
         Ok(segment)
     }
 
-    /// Checks that nothing synced is lost if the segment at `base` ends after `len` bytes.
+    /// Checks that nothing durable is lost if the segment at `base` ends after `len` bytes.
     fn check_synced(&self, listing: &Listing, base: Offset, len: u64) -> Result<(), StorageError> {
         let is_continued = self.end > base && listing.logs.contains(&self.end);
-        let loss = self.synced.filter(|_| !is_continued).and_then(|synced| synced.loss(base, len));
+        let loss = self.synced.and_then(|synced| synced.loss(base, len));
+        let loss = loss.or_else(|| self.replayed?.loss(base, len)).filter(|_| !is_continued);
         loss.map_or(Ok(()), |reason| Err(StorageError::corrupt(self.dir, reason)))
     }
 
@@ -398,8 +405,11 @@ impl Recovery<'_> {
         let mut walk = BatchWalk::new(files.log.clone(), file_len).reading(CHUNK_BYTES);
         let (mut rewrite, mut fault) = (Rewrite::default(), None);
         while segment.len < file_len && fault.is_none() {
-            let step = walk.at(segment.len).await;
-            if let Ok(WalkStep::Batch(batch)) = &step
+            let mut step = walk.at(segment.len).await?;
+            if !matches!(&step, WalkStep::Batch(batch) if self.check(segment, batch).is_ok()) {
+                step = Box::pin(walk.confirm(segment.len, step)).await?;
+            }
+            if let WalkStep::Batch(batch) = &step
                 && batch.crc_is_valid
                 && self.rewrite_from.is_some_and(|from| batch.base_offset >= from)
             {
@@ -407,7 +417,7 @@ impl Recovery<'_> {
             }
             let taken = match step {
                 // A marker is in the record.
-                Ok(WalkStep::Batch(batch)) if batch.is_control && batch.crc_is_valid => {
+                WalkStep::Batch(batch) if batch.is_control && batch.crc_is_valid => {
                     let whole = BatchView::parse(walk.whole(&batch).await?);
                     let whole = whole.expect("it was parsed before");
                     let aborted = self.producers.aborted_by(&whole, batch.last_offset);
@@ -417,14 +427,10 @@ impl Recovery<'_> {
                     }
                     taken
                 }
-                Ok(WalkStep::Batch(batch)) => {
+                WalkStep::Batch(batch) => {
                     self.take_batch(segment, &batch, &batch.header()).map_err(str::to_string)
                 }
-                Ok(WalkStep::Fault(fault)) => Err(fault),
-                Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
-                    Err("the file is shorter than it says".into())
-                }
-                Err(error) => return Err(error),
+                WalkStep::Fault(fault) => Err(fault),
             };
             fault = taken.err();
         }
@@ -432,13 +438,8 @@ impl Recovery<'_> {
         Ok(fault)
     }
 
-    /// Takes in `batch`, whose bytes are in `view`. Only control batches need their records.
-    fn take_batch(
-        &mut self,
-        segment: &mut Segment,
-        batch: &Batch,
-        view: &BatchView<'_>,
-    ) -> Result<(), &'static str> {
+    /// Returns why `batch` does not continue the log in `segment`.
+    fn check(&self, segment: &Segment, batch: &Batch) -> Result<(), &'static str> {
         if !batch.crc_is_valid {
             return Err("the checksum does not match");
         }
@@ -452,6 +453,17 @@ impl Recovery<'_> {
         if !can_hold(batch.last_offset, segment.base) {
             return Err("the offsets are out of the segment's range");
         }
+        Ok(())
+    }
+
+    /// Takes in `batch`, whose bytes are in `view`. Only control batches need their records.
+    fn take_batch(
+        &mut self,
+        segment: &mut Segment,
+        batch: &Batch,
+        view: &BatchView<'_>,
+    ) -> Result<(), &'static str> {
+        self.check(segment, batch)?;
         segment.note(&batch.located(), self.config.index_interval_bytes);
         self.producers.observe(view, self.now_ms);
         let epoch = batch.leader_epoch;
@@ -465,6 +477,17 @@ impl Recovery<'_> {
         }
         self.end = batch.next_offset();
         Ok(())
+    }
+
+    /// Keeps the bytes of a segment that is about to be removed.
+    async fn keep_segment(&mut self, listing: &Listing, base: Offset) -> Result<(), StorageError> {
+        let path = FileKind::Segment.path(self.dir, base);
+        let len = listing.len_of(FileKind::Segment, base).unwrap_or(0);
+        let keep = async {
+            let file = self.disk.open(&path, OpenOptions::READ).await?;
+            self.torn.keep(&file, base, 0..len).await
+        };
+        Box::pin(keep).await.map_err(StorageError::io("keep a copy of", &path))
     }
 
     /// Removes a segment that does not follow the valid ones.
@@ -507,6 +530,14 @@ impl Recovery<'_> {
             remove(self.disk, &FileKind::ProducerSnapshot.path(self.dir, offset)).await?;
         }
         self.report.log_end = LogEndOffset::at(self.end);
+        if let Some(fault) = &self.report.fault {
+            let (log, end, bytes) = (self.dir.display(), self.end.0, self.report.truncated_bytes);
+            let kept = self.torn.whereabouts();
+            tracing::warn!(
+                %log, end, bytes, fault,
+                "truncated a torn write during recovery; {kept}"
+            );
+        }
         self.epochs.truncate_from_start(log_start);
         self.epochs.truncate_from_end(self.end);
         self.producers.forget_ended_transactions();

@@ -229,7 +229,7 @@ impl<'a, T: RecoveryTarget> Plan<'a, T> {
             return self.lose(key, &reason);
         }
         log.log_sequence = sequence;
-        log.proof.take(entry, record.map_or(Offset::ZERO, |record| record.recovery_point.offset()));
+        log.proof.take(entry, record.map(|record| &**record));
         if entry.remainder().is_some() {
             return self.remainders.entry(key).or_default().add(entry);
         }

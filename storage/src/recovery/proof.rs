@@ -1,10 +1,12 @@
-//! What the journal proves of batches that bypassed it. Startup and `ringlane log recovery` both
-//! ask here whether an invalid batch is a torn tail or the loss of acknowledged records.
+//! What the journal proves of a log: the batches that it holds, and the syncs of those that
+//! bypassed it. Startup and `ringlane log recovery` both ask here whether an invalid batch is a
+//! torn tail or the loss of acknowledged records.
 
 use std::path::Path;
 
 use ringlane_batch::{BatchView, LeaderEpoch, Offset};
 
+use crate::checkpoint::shard_file::CheckpointRecord;
 use crate::journal::{Entry, EntryKind};
 use crate::kafka_files::names::FileKind;
 use crate::segment::Batch;
@@ -45,6 +47,36 @@ impl SyncPoint {
     }
 }
 
+/// The end of the batches that a replay has written to a log, without a gap after its synced ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ReplayedEnd {
+    base: Offset,
+    position: u64,
+    pub(crate) offset: Offset,
+}
+
+impl ReplayedEnd {
+    /// Returns whether a batch that begins at `next` follows. Its offset may be later, where a
+    /// follower copies a compacted log.
+    fn is_followed_by(&self, next: Self) -> bool {
+        let begins_segment = (next.base, next.position) == (self.offset, 0);
+        begins_segment || (next.base, next.position) == (self.base, self.position)
+    }
+
+    /// Returns the problem of a log whose valid batches end at `position` of the segment `base`.
+    pub(crate) fn loss(&self, base: Offset, position: u64) -> Option<String> {
+        ((base, position) < (self.base, self.position)).then(|| {
+            format!(
+                "the valid batches end at byte {position} of {}, although the journal's batches up \
+                 to offset {} were just written there: the disk or the kernel returns wrong bytes; \
+                 the journal's entries are kept, so check the host and start the broker again",
+                FileKind::Segment.path(Path::new(""), base).display(),
+                self.offset
+            )
+        })
+    }
+}
+
 /// The sum of a log's journal entries after its checkpoint.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Proof {
@@ -52,11 +84,20 @@ pub(crate) struct Proof {
     synced: Option<SyncPoint>,
     /// Every batch before this offset was synced, or is written again by the replay.
     end: Option<Offset>,
+    /// As `end`, with its place in the segments.
+    replayed: Option<ReplayedEnd>,
 }
 
 impl Proof {
-    /// Takes the next entry of a log whose checkpoint has `recovery_point`.
-    pub(crate) fn take(&mut self, entry: &Entry<'_>, recovery_point: Offset) {
+    /// Takes the next entry of a log whose checkpoint has `record`.
+    pub(crate) fn take(&mut self, entry: &Entry<'_>, record: Option<&CheckpointRecord>) {
+        let checkpointed = ReplayedEnd {
+            base: record.map_or(Offset::ZERO, |record| record.segment_base),
+            position: record.map_or(0, |record| record.position),
+            offset: record.map_or(Offset::ZERO, |record| record.recovery_point.offset()),
+        };
+        self.extend_replayed(entry, checkpointed);
+        let recovery_point = checkpointed.offset;
         let (head, end) = (&entry.head, self.end.get_or_insert(recovery_point));
         let (base, offset) = (head.segment_base, head.base_offset);
         let epoch = self.synced.map_or(LeaderEpoch::NONE, |synced| synced.epoch);
@@ -78,6 +119,31 @@ impl Proof {
             }
             EntryKind::Batch | EntryKind::LogStart => {}
         }
+    }
+
+    fn extend_replayed(&mut self, entry: &Entry<'_>, checkpointed: ReplayedEnd) {
+        let (head, end) = (&entry.head, self.replayed.unwrap_or(checkpointed));
+        let position = u64::from(head.position);
+        let place = ReplayedEnd { base: head.segment_base, position, offset: head.base_offset };
+        self.replayed = Some(match head.kind {
+            EntryKind::Batch if entry.is_segment_sync() => end.max(place),
+            // A batch after a gap was not acknowledged before the gap was synced.
+            EntryKind::Batch if entry.remainder().is_none() && end.is_followed_by(place) => {
+                BatchView::parse(entry.payload).map_or(end, |batch| ReplayedEnd {
+                    position: position + batch.len() as u64,
+                    offset: batch.next_offset(),
+                    ..place
+                })
+            }
+            EntryKind::Truncate => end.min(place),
+            EntryKind::Batch | EntryKind::LogStart => end,
+        });
+    }
+
+    /// Returns how far the log was synced or written again. `None` if it has no entries after its
+    /// checkpoint.
+    pub(crate) fn replayed(&self) -> Option<ReplayedEnd> {
+        self.replayed
     }
 
     pub(crate) fn has_sync(&self) -> bool {

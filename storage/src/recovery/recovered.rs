@@ -12,7 +12,7 @@ use ringlane_reactor::Disk;
 use super::departed;
 use super::loss::acceptance;
 use super::plan::{Planned, ReplayedLog};
-use super::proof::{Proof, SyncPoint};
+use super::proof::{Proof, ReplayedEnd, SyncPoint};
 use super::replay::Replayed;
 use super::salvage::{self, Salvaged};
 use crate::checkpoint::shard_file::{CheckpointRecord, ShardCheckpoint, parse_name, path};
@@ -33,6 +33,8 @@ pub(crate) struct FoundLog {
     pub(crate) aborted: BTreeMap<Offset, u32>,
     /// `None` if no batch can have bypassed the journal.
     pub(crate) proof: Option<Proof>,
+    /// How far the journal has just rewritten the log. A bad batch before it is no torn tail.
+    pub(crate) replayed: Option<ReplayedEnd>,
     /// Where a running log was just truncated. A bad batch before it is damage, not a torn tail.
     pub(crate) cut: Option<SyncPoint>,
     /// Scanned batches from here on may be in the page cache alone (`rewrite.rs`). `None` for a
@@ -65,6 +67,7 @@ impl FoundLog {
             log_start,
             aborted,
             proof: None,
+            replayed: None,
             cut: None,
             unproven_from: None,
         }
@@ -250,9 +253,13 @@ impl Recovered {
     /// Returns the logs that have journal entries but no directory here, such as those that were
     /// moved by hand after a crash. Entries of logs that the broker removed itself do not count.
     pub fn unplaced(&self) -> impl Iterator<Item = LogKey> {
-        self.unplaced.iter().filter_map(|(key, last)| {
-            let is_needed = self.departed.get(key) < Some(last) || self.salvaged.contains_key(key);
-            is_needed.then_some(*key)
+        self.unplaced.keys().copied().filter(|key| self.is_unplaced(*key))
+    }
+
+    /// Returns whether the log is among [`Self::unplaced`], so that its entries were not replayed.
+    pub(crate) fn is_unplaced(&self, key: LogKey) -> bool {
+        self.unplaced.get(&key).is_some_and(|last| {
+            self.departed.get(&key) < Some(last) || self.salvaged.contains_key(&key)
         })
     }
 
@@ -412,6 +419,7 @@ impl Recovered {
         FoundLog {
             // A salvage file outlives the journal that its entries came from.
             proof: (was_bypassed || proof.has_sync()).then_some(proof),
+            replayed: proof.replayed(),
             // Also in a durable log: a batch can reach its segment before the journal.
             unproven_from: Some(proof.end().unwrap_or(checkpointed)),
             ..FoundLog::of(record, log_sequence, log_start, replayed.and_then(|log| log.cut))

@@ -16,7 +16,11 @@ use super::{Batch, Located, header_at};
 /// How much is read at once, if the caller does not say.
 const CHUNK_BYTES: u64 = 256 << 10;
 
+/// How often a finding is read again before the reads count as unreliable.
+const CONFIRMATIONS_MAX: usize = 3;
+
 /// The finding at a position.
+#[derive(PartialEq, Eq)]
 pub(crate) enum WalkStep {
     /// A whole batch of version 2; its checksum may be wrong.
     Batch(Batch),
@@ -103,6 +107,24 @@ impl<F: ReadAt> BatchWalk<F> {
         let crc =
             self.crc(position + BatchHeader::ATTRIBUTES as u64, position + len as u64).await?;
         Ok(WalkStep::Batch(Batch::of(header, position, len as u64, crc)))
+    }
+
+    /// Reads at `position` again until two findings in a row are equal, beginning with `found`. A
+    /// caller that destroys data on a finding must not trust a single read.
+    pub(crate) async fn confirm(
+        &mut self,
+        position: u64,
+        mut found: WalkStep,
+    ) -> io::Result<WalkStep> {
+        for _ in 0..CONFIRMATIONS_MAX {
+            self.forget_chunk();
+            let again = self.at(position).await?;
+            if again == found {
+                return Ok(found);
+            }
+            found = again;
+        }
+        Err(io::Error::other(format!("the reads at byte {position} differ from each other")))
     }
 
     /// Returns all bytes of `batch`, which was found at its position and has the right checksum.

@@ -27,6 +27,9 @@ const MAX_BYTES: u64 = 1 << 30;
 /// that its partitions have new leaders.
 const RESERVE_BYTES: u64 = 1 << 20;
 
+/// How much of a torn tail is kept aside.
+const TORN_BYTES_MAX: usize = 16 << 20;
+
 pub(in crate::raft) struct LogFile {
     space: Space,
     path: PathBuf,
@@ -55,7 +58,11 @@ impl LogFile {
                 return Err(failed(io::Error::other("two reads gave different bytes")));
             }
             let torn = bytes.len() - end;
-            tracing::warn!(path = %path.display(), torn, "truncated a torn entry of the metadata log");
+            let kept = keep_torn(&disk, path, &bytes[end..]).await;
+            tracing::warn!(
+                path = %path.display(), torn,
+                "truncated a torn entry of the metadata log; {kept}"
+            );
             file.set_len(end as u64).map_err(&failed)?;
         }
         // What survived the end of the last process need not have been on the device: it has to be before it counts.
@@ -143,6 +150,19 @@ impl LogFile {
         self.file.replace(file);
         self.end.set(frame.len() as u64);
         Ok(())
+    }
+}
+
+/// Saves the bytes that are about to be truncated, in place of earlier ones, and says where. A node
+/// must start without the copy, too.
+async fn keep_torn(disk: &Disk, log: &Path, bytes: &[u8]) -> String {
+    if bytes.iter().all(|byte| *byte == 0) {
+        return "it held only zeros".to_owned();
+    }
+    let (path, len) = (log.with_extension("torn"), bytes.len().min(TORN_BYTES_MAX));
+    match disk.replace(&path, &bytes[..len]).await {
+        Ok(()) => format!("{len} bytes of it are kept in {}", path.display()),
+        Err(error) => format!("its bytes are not kept: {error}"),
     }
 }
 

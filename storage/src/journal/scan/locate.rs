@@ -32,6 +32,8 @@ pub(super) async fn locate(
 ) -> Result<LocatedGroup, StorageError> {
     let mut found = LocatedGroup::default();
     let mut at = 0;
+    // The journal may end where no group follows, so such a block is read twice.
+    let mut may_be_end = true;
     while at + (GROUP_HEADER_BYTES as u64) <= len {
         let head = window.read(number, file, at, GROUP_HEADER_BYTES).await;
         let head = head.map_err(StorageError::io("read", path))?;
@@ -43,6 +45,7 @@ pub(super) async fn locate(
         at = match GroupHeader::parse(head) {
             Ok(header) if is_here(&header, shard, place, len - at) => {
                 found.groups.push(header);
+                may_be_end = true;
                 at + header.padded_bytes()
             }
             Ok(header) if at == 0 && header.place.block == 0 => {
@@ -53,6 +56,10 @@ pub(super) async fn locate(
                 let reason =
                     format!("{fault}: start the version that wrote it, and stop it cleanly");
                 return Err(StorageError::Foreign { path: path.to_path_buf(), reason });
+            }
+            _ if std::mem::take(&mut may_be_end) => {
+                window.forget();
+                at
             }
             _ => at + BLOCK_BYTES as u64,
         };

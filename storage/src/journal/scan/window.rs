@@ -48,6 +48,11 @@ impl Window {
         Ok(&self.buffer[from..self.len.min(from + len)])
     }
 
+    /// Has the next read ask the device again.
+    pub(super) fn forget(&mut self) {
+        (self.len, self.is_last) = (0, false);
+    }
+
     async fn fill(
         &mut self,
         number: u32,

@@ -106,3 +106,18 @@ fn damage_in_the_last_synced_group_is_no_torn_tail() {
         assert!(matches!(scan(&bytes), Err(FrameError::Foreign(_))));
     }
 }
+
+#[test]
+fn a_torn_tail_is_kept_aside_unless_it_is_zeros() {
+    for (tail, is_kept) in [([0; 48], false), ([7; 48], true)] {
+        let mut simulation = Simulation::new(Options::seed(0));
+        let host = simulation.host("node", [10, 0, 0, 1].into(), 1);
+        let whole = file(&[group(0, 10)]);
+        simulation.write_file(host, "/log", &[&whole[..], &tail].concat()).expect("a good disk");
+        simulation.block_on(host, async |reactor| {
+            LogFile::open(&Space::new(&reactor), Path::new("/log")).await.expect("it opens");
+        });
+        assert_eq!(simulation.read_file(host, "/log").ok(), Some(whole));
+        assert_eq!(simulation.read_file(host, "/log.torn").ok(), is_kept.then(|| tail.to_vec()));
+    }
+}

@@ -83,6 +83,11 @@ impl Groups {
         self.metadata = metadata;
     }
 
+    /// Returns the view of the cluster, by which the names of topics get their ids.
+    pub fn metadata(&self) -> &dyn Metadata {
+        &*self.metadata
+    }
+
     /// Returns the jobs that calls have started. The caller checks for them after every call.
     pub fn take_jobs(&mut self) -> Vec<Job> {
         std::mem::take(&mut self.jobs.queued)

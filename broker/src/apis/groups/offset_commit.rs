@@ -8,10 +8,10 @@ use ringlane_wire::messages::offset_commit::{
     OffsetCommitResponseTopic,
 };
 
-use super::commits::{Commit, validate_and_store, validate_member};
+use super::commits::{Commit, Valid, codes, validate_and_store, validate_member};
 use crate::apis::{Handled, Request, coordinators, groups};
 use crate::coordinator::Coordinator;
-use crate::group::{Answer, CommitPartition, CommitRequest, Generation, Groups, RequestToken};
+use crate::group::{CommitRequest, Generation, Groups, RequestToken};
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
@@ -23,7 +23,7 @@ const DEFAULT_RETENTION: i64 = -1;
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: OffsetCommitRequest = request.decode()?;
     let authorized = request.require(Operation::Read, Resource::group(message.group_id));
-    let store = async |partitions| commit(&request, &message, partitions).await;
+    let store = async |valid| commit(&request, &message, valid).await;
     let commits = commits(&message, request.version);
     let mut codes = validate_and_store(&request, authorized, commits, store).await.into_iter();
     let topics = message.topics.iter().map(|topic| OffsetCommitResponseTopic {
@@ -62,10 +62,10 @@ fn commits<'a>(
 async fn commit(
     request: &Request,
     message: &OffsetCommitRequest<'_>,
-    partitions: Vec<CommitPartition>,
-) -> Result<Answer, ErrorCode> {
+    Valid { partitions, topics }: Valid,
+) -> Result<Vec<ErrorCode>, ErrorCode> {
     let retention_ms = message.retention_time_ms;
-    let asked = CommitRequest {
+    let mut asked = CommitRequest {
         // The coordinator gives the real one.
         token: RequestToken(0),
         group_id: message.group_id.to_owned(),
@@ -77,9 +77,15 @@ async fn commit(
     };
     let job = move |_: &Rc<Shard>, coordinator: Rc<Coordinator<Groups>>| {
         let committed = validate_member(&coordinator, &asked, false).and_then(|()| {
-            coordinator.ask(|all, token, now| all.commit(CommitRequest { token, ..asked }, now))
+            let deleted = topics.remove_deleted(&coordinator, &mut asked)?;
+            let response = coordinator
+                .ask(|all, token, now| all.commit(CommitRequest { token, ..asked }, now));
+            Ok((deleted, response?))
         });
-        async move { committed?.await.ok_or(ErrorCode::NOT_COORDINATOR) }
+        async move {
+            let (deleted, response) = committed?;
+            codes(deleted, response.await)
+        }
     };
     // The offsets wait for the disk with the coordinator, though the client may leave.
     let shard = &request.shard;

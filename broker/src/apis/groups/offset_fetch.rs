@@ -12,6 +12,7 @@ use ringlane_wire::messages::offset_fetch::{
 };
 use ringlane_wire::{ErrorCode, Uuid};
 
+use super::resolved::{Mismatch, Resolved};
 use crate::apis::{Handled, Request, groups};
 use crate::group::{Effects, Groups};
 use crate::security::{Operation, Resource};
@@ -34,6 +35,8 @@ struct WantedTopic {
     name: String,
     /// Zero in versions that name topics.
     id: Uuid,
+    /// `None` where there is no such topic.
+    resolved: Option<Resolved>,
     error_code: ErrorCode,
     partitions: Vec<i32>,
 }
@@ -74,7 +77,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let require_stable = message.require_stable;
     if request.version < MANY_GROUPS_FROM {
         let wanted = message.topics.as_ref().map(|topics| {
-            let named = topics.iter().map(|topic| by_name(topic.name, &topic.partition_indexes));
+            let named =
+                topics.iter().map(|topic| by_name(&image, topic.name, &topic.partition_indexes));
             named.collect()
         });
         let mut fetched =
@@ -90,7 +94,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         let wanted = group.topics.as_ref().map(|topics| {
             let resolved = topics.iter().map(|topic| match uses_ids {
                 true => by_id(&image, topic.topic_id, &topic.partition_indexes),
-                false => by_name(topic.name, &topic.partition_indexes),
+                false => by_name(&image, topic.name, &topic.partition_indexes),
             });
             resolved.collect()
         });
@@ -98,7 +102,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
         let mut fetched =
             fetch_authorized(&request, group.group_id, member, wanted, require_stable).await;
         if uses_ids && group.topics.is_none() {
-            add_ids(&image, &mut fetched.topics);
+            // A deleted topic has no id.
+            fetched.topics.retain(|topic| topic.id != Uuid::ZERO);
         }
         all.push(fetched);
     }
@@ -107,10 +112,11 @@ pub(crate) async fn handle(request: Request) -> Handled {
 }
 
 /// A topic that may be gone: its group has no offset for it, which is no error.
-fn by_name(name: &str, partitions: &[i32]) -> WantedTopic {
+fn by_name(image: &ClusterImage, name: &str, partitions: &[i32]) -> WantedTopic {
     WantedTopic {
         name: name.to_owned(),
         id: Uuid::ZERO,
+        resolved: image.topic(name).map(|topic| Resolved::new(image, topic)),
         error_code: ErrorCode::NONE,
         partitions: partitions.to_vec(),
     }
@@ -120,16 +126,8 @@ fn by_id(image: &ClusterImage, id: Uuid, partitions: &[i32]) -> WantedTopic {
     let found = image.topic_by_id(TopicId(id.0));
     let error_code = found.map_or(ErrorCode::UNKNOWN_TOPIC_ID, |_| ErrorCode::NONE);
     let name = found.map(|topic| topic.name.clone()).unwrap_or_default();
-    WantedTopic { name, id, error_code, partitions: partitions.to_vec() }
-}
-
-/// Gives a group's topics their ids. Those that are deleted have none, and are left out.
-fn add_ids(image: &ClusterImage, topics: &mut Vec<StoredTopic>) {
-    topics.retain_mut(|topic| {
-        let found = image.topic(&topic.name);
-        topic.id = found.map_or(Uuid::ZERO, |found| Uuid(found.id.0));
-        found.is_some()
-    });
+    let resolved = found.map(|topic| Resolved::new(image, topic));
+    WantedTopic { name, id, resolved, error_code, partitions: partitions.to_vec() }
 }
 
 /// A topic that the principal may not describe gets an error if it was named, and is hidden if not.
@@ -193,6 +191,14 @@ fn look_up(
         if topic.error_code != ErrorCode::NONE {
             return Stored::nothing(partition, topic.error_code);
         }
+        match topic.resolved.and_then(|resolved| resolved.mismatch(&topic.name, groups)) {
+            // What the group has under that name belongs to another topic.
+            Some(Mismatch::NotYetKnown) => return Stored::nothing(partition, ErrorCode::NONE),
+            Some(Mismatch::Deleted) if topic.id != Uuid::ZERO => {
+                return Stored::nothing(partition, ErrorCode::UNKNOWN_TOPIC_ID);
+            }
+            _ => {}
+        }
         if require_stable && groups.has_pending_commit(group_id, &topic.name, partition) {
             return Stored::nothing(partition, ErrorCode::UNSTABLE_OFFSET_COMMIT);
         }
@@ -218,7 +224,7 @@ fn everything(groups: &Groups, group_id: &str, require_stable: bool) -> Vec<Stor
     }
     let topic = |(name, partitions): (&str, SortedMap<i32, Stored>)| StoredTopic {
         name: name.to_owned(),
-        id: Uuid::ZERO,
+        id: groups.metadata().topic(name).map_or(Uuid::ZERO, |topic| Uuid(topic.id.0)),
         partitions: partitions.into_values().collect(),
     };
     topics.into_iter().map(topic).collect()

@@ -9,13 +9,11 @@ use ringlane_wire::messages::txn_offset_commit::{
     TxnOffsetCommitResponseTopic,
 };
 
-use super::commits::{Commit, validate_and_store, validate_member};
+use super::commits::{Commit, Topics, Valid, codes, validate_and_store, validate_member};
 use crate::apis::transactions::join_transaction::{Joining, join};
 use crate::apis::{Handled, Request, coordinators, error_versions, groups, transactions};
 use crate::coordinator::{Coordinator, OFFSETS_TOPIC};
-use crate::group::{
-    Answer, CommitPartition, CommitRequest, Generation, Groups, Producer, RequestToken,
-};
+use crate::group::{CommitRequest, Generation, Groups, Producer, RequestToken};
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
@@ -29,7 +27,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let authorized = request
         .require(Operation::Write, Resource::transactional_id(message.transactional_id))
         .and_then(|()| request.require(Operation::Read, Resource::group(message.group_id)));
-    let store = async |partitions| commit(&request, &message, partitions).await;
+    let store = async |valid| commit(&request, &message, valid).await;
     let commits = commits(&message, request.version);
     let mut codes = validate_and_store(&request, authorized, commits, store).await.into_iter();
     let topics = message.topics.iter().map(|topic| TxnOffsetCommitResponseTopic {
@@ -68,8 +66,8 @@ fn commits<'a>(
 async fn commit(
     request: &Request,
     message: &TxnOffsetCommitRequest<'_>,
-    partitions: Vec<CommitPartition>,
-) -> Result<Answer, ErrorCode> {
+    Valid { partitions, topics }: Valid,
+) -> Result<Vec<ErrorCode>, ErrorCode> {
     let producer = transactions::producer(message.producer_id, message.producer_epoch);
     let asked = CommitRequest {
         // The coordinator gives the real one.
@@ -83,7 +81,7 @@ async fn commit(
     };
     let (id, version) = (message.transactional_id.to_owned(), request.version);
     let job = move |shard: &Rc<Shard>, coordinator: Rc<Coordinator<Groups>>| {
-        commit_here(shard.clone(), coordinator, id, producer, version, asked)
+        commit_here(shard.clone(), coordinator, id, producer, version, (asked, topics))
     };
     // The offsets wait for the disk with the coordinator, though the client may leave.
     let shard = &request.shard;
@@ -97,8 +95,8 @@ async fn commit_here(
     transactional_id: String,
     producer: Producer,
     version: i16,
-    asked: CommitRequest,
-) -> Result<Answer, ErrorCode> {
+    (mut asked, topics): (CommitRequest, Topics),
+) -> Result<Vec<ErrorCode>, ErrorCode> {
     let adds = version >= ADDS_FROM;
     let transactions_are = if adds { TransactionVersion::V2 } else { TransactionVersion::V1 };
     if let Some(guard) = coordinator.log.begin_verification(producer, transactions_are) {
@@ -112,14 +110,15 @@ async fn commit_here(
         join(&shard, &joining).await.map_err(for_commit)?;
         coordinator.log.confirm(producer, guard);
     }
-    validate_member(&coordinator, &asked, true)
+    let deleted = validate_member(&coordinator, &asked, true)
+        .and_then(|()| topics.remove_deleted(&coordinator, &mut asked))
         .inspect_err(|_| coordinator.log.forget(producer))?;
     let answer = coordinator.ask(|groups, token, now| {
         groups.commit_in_transaction(producer, CommitRequest { token, ..asked }, now)
     });
-    let answer = answer?.await.ok_or(ErrorCode::NOT_COORDINATOR);
+    let answer = answer?.await;
     coordinator.log.forget(producer);
-    answer
+    codes(deleted, answer)
 }
 
 /// Returns what a client is told when its transaction was not confirmed. Clients look for the

@@ -79,6 +79,12 @@ pub enum Fault {
     RemovedDirectory,
     /// One broker, the controllers or all brokers are short of CPU, and their tasks queue.
     SlowCpu,
+    /// A firewall drops the connections that go to a broker, or those that come from it.
+    Firewall,
+    /// A firewall drops only the new connections of one direction.
+    NewConnectionsBlocked,
+    /// Reads return fewer bytes than there are, and one read of a startup may fail.
+    BadReads,
 }
 
 /// The name on the command line.

@@ -13,7 +13,7 @@ use crate::cleanup::UNCLEAN_TOPIC;
 use crate::client::PartitionDescription;
 use crate::coverage;
 use crate::faults::Fault;
-use crate::member::START_MAX;
+use crate::member::{CLIENT_PORT, CONTROLLER_PORT, START_MAX};
 use crate::oracle::Oracle;
 use crate::seeds::{draw_shards, run_turns};
 use crate::several::backups::Backup;
@@ -31,6 +31,8 @@ const EXIT_MAX: Duration = Duration::from_secs(2);
 const METADATA_WAIT_MAX: Duration = Duration::from_secs(2);
 /// A broker starts, and the controller waits 3 s for the other replicas.
 const UNCLEAN_ELECTION_DELAY: Duration = Duration::from_secs(4);
+/// Long enough for a broker to be fenced because it gets no metadata.
+const FIREWALL_DURATION: Duration = Duration::from_secs(13);
 /// systemd waits that long (`TimeoutStopSec`).
 const STOP_PATIENCE: Duration = Duration::from_secs(90);
 
@@ -97,6 +99,8 @@ impl Nemesis {
             Fault::Stop => self.brokers.stop_or_kill(node, STOP_PATIENCE),
             Fault::Partition => self.partition(node),
             Fault::Isolation => self.brokers.isolate(node),
+            Fault::Firewall | Fault::NewConnectionsBlocked => self.add_firewall(node, fault),
+            Fault::BadReads => self.spoil_reads(node),
             Fault::Stall => self.brokers.stall(node),
             Fault::ClockJump => {
                 let by_ms = self.rng.below(7_200_000) as i64 - 3_600_000;
@@ -135,6 +139,26 @@ impl Nemesis {
         let other = node % self.brokers.nodes().end() + 1;
         if other != node && network::silence(&mut self.brokers, node, other) > 0 {
             coverage::count(Fault::Silence);
+        }
+    }
+
+    /// Blocks one direction between a broker and one other or all, on one port or on all.
+    fn add_firewall(&mut self, node: i32, fault: Fault) {
+        let one = self.draw_node();
+        let others = if self.rng.one_in(3) { one..=one } else { self.brokers.nodes() };
+        let port = [None, Some(CONTROLLER_PORT), Some(CLIENT_PORT)][self.rng.below(3) as usize];
+        let is_outgoing = self.rng.one_in(3);
+        tracing::info!(node, ?others, port, is_outgoing, "a firewall drops connections");
+        for other in others.filter(|other| *other != node) {
+            let (own, other) = (self.brokers.member(node).host, self.brokers.member(other).host);
+            let (from, to) = if is_outgoing { (own, other) } else { (other, own) };
+            match fault {
+                Fault::Firewall => self.brokers.simulation.block_connections(from, to, port),
+                _ => self.brokers.simulation.block_new_connections(from, to, port),
+            }
+        }
+        if self.rng.one_in(2) {
+            self.brokers.simulation.run_for(FIREWALL_DURATION);
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ringlane_batch::batches;
 use ringlane_controller::DIRECTORY_NAME;
-use ringlane_reactor::sim::{CrashKind, Options};
+use ringlane_reactor::sim::{CrashKind, Options, ReadFault};
 
 use super::{Nemesis, STOP_PATIENCE};
 use crate::coverage;
@@ -27,6 +27,9 @@ const VERSION_POSITION: u64 = 1;
 fn transaction_index(segment: &str) -> String {
     format!("{}txnindex", segment.trim_end_matches("log"))
 }
+
+/// About as many reads as a recovery takes.
+const STARTUP_READS: u64 = 150;
 
 impl Nemesis {
     /// Waits until every record is intact on all its replicas, and calls `destroy`.
@@ -232,6 +235,24 @@ impl Nemesis {
         }
     }
 
+    /// Makes the broker's reads short for the rest of the run, which it must not notice. Often it
+    /// then crashes, and one read of its recovery fails.
+    pub(super) fn spoil_reads(&mut self, node: i32) {
+        let host = self.brokers.member(node).host;
+        self.brokers.simulation.set_short_reads(host, 16);
+        if self.rng.one_in(3) {
+            return;
+        }
+        self.kill(node, CrashKind::Process);
+        let number = self.rng.below(STARTUP_READS);
+        tracing::info!(node, number, "a read of the startup fails");
+        self.brokers.simulation.fail_reads(host, number..number + 1, ReadFault::Error);
+        self.failing.insert(node);
+        self.boot(node);
+        self.brokers.member_mut(node).may_fail = true;
+        self.need_restart.insert(node);
+    }
+
     /// Hangs one of the broker's disks, usually for longer than its timeout.
     pub(super) fn hang_disk(&mut self, node: i32) {
         let member = self.brokers.member(node);
@@ -250,6 +271,7 @@ impl Nemesis {
             tracing::info!(node, now = ?self.brokers.simulation.now(), "the disk works again");
             let host = self.brokers.member(node).host;
             self.brokers.simulation.set_disk_faults(host, self.options.disk);
+            self.brokers.simulation.fail_reads(host, 0..0, ReadFault::Error);
         }
     }
 }

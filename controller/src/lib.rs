@@ -23,6 +23,7 @@ mod metadata;
 mod options;
 mod outcome;
 mod placement;
+mod progress;
 mod raft;
 mod record;
 mod replica_fault;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use ringlane_reactor::Instant;
 
 use crate::image::{BrokerId, ClusterImage};
+use crate::progress::{Currency, Progress, Tracker};
 
 /// Kafka's default of `broker.session.timeout.ms`.
 const OVERLOADED_TIMEOUT: Duration = Duration::from_secs(9);
@@ -52,11 +53,19 @@ struct Session {
     late_at: Option<Instant>,
     /// As of the last check.
     is_fenced: bool,
+    progress: Tracker,
 }
 
 impl Session {
     fn new(epoch: i64, now: Instant) -> Self {
-        Self { epoch, heard: now, was_heard: false, late_at: None, is_fenced: false }
+        Self {
+            epoch,
+            heard: now,
+            was_heard: false,
+            late_at: None,
+            is_fenced: false,
+            progress: Tracker::default(),
+        }
     }
 }
 
@@ -73,6 +82,19 @@ impl Sessions {
             session.late_at = Some(now);
         }
         (session.heard, session.was_heard) = (now, true);
+    }
+
+    /// Judges the metadata of a broker that was just heard of.
+    pub(crate) fn judge_progress(
+        &mut self,
+        broker: BrokerId,
+        progress: Progress,
+        image: &ClusterImage,
+        timing: Timing,
+    ) -> Currency {
+        let session = self.0.get_mut(&broker).expect("its heartbeat has begun a session");
+        let known = (image.version(), !image.is_live(broker));
+        session.progress.observe(progress, known, session.heard, timing.late_from())
     }
 
     /// Extends all sessions by the time that this controller was stalled and read no heartbeats.

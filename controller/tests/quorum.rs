@@ -10,6 +10,10 @@ mod membership {
     mod voters;
 }
 
+mod liveness {
+    mod progress;
+}
+
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use ringlane_controller::{Broker, Command, ControllerError, Heartbeat, HeartbeatReply, Outcome};
 use ringlane_reactor::race;
 
-use crate::shard::{Liveness, Shard};
+use crate::shard::{Liveness, MetadataFault, Shard};
 
 /// How often a process registers again, at most. Each copy of a registration can come late.
 const REPETITIONS_MAX: u32 = 10;
@@ -37,6 +37,7 @@ async fn send_heartbeats(shard: Rc<Shard>) {
     loop {
         let (news, changed) = (liveness.news.notified(), shard.controller().changed());
         if !has_others(&shard) {
+            liveness.metadata_fault.set(None);
             race(news, changed).await;
             continue;
         }
@@ -51,12 +52,17 @@ async fn send_heartbeats(shard: Rc<Shard>) {
             ControllerError::Unanswered(cause) => cause.clone(),
             other => other.to_string(),
         }));
+        liveness.metadata_fault.set(match reply {
+            Ok(HeartbeatReply::Known { is_fenced, .. }) => {
+                metadata_fault(&shard, heartbeat, is_fenced)
+            }
+            _ => None,
+        });
         match reply {
             Ok(HeartbeatReply::Known { .. }) => {
                 liveness.is_confirmed.set(true);
                 liveness.doubts.set(0);
-                // A controller that has lost its majority still accepts its own heartbeats.
-                if shard.controller().quorum().active.is_some() {
+                if liveness.metadata_fault.get().is_none() {
                     liveness.renewed.notify_all();
                 }
             }
@@ -70,8 +76,23 @@ async fn send_heartbeats(shard: Rc<Shard>) {
             // There is no active controller now.
             Err(_) => {}
         }
-        race(news, shard.reactor.sleep(Duration::from_millis(interval))).await;
+        let pause = race(news, shard.reactor.sleep(Duration::from_millis(interval)));
+        if liveness.is_behind() {
+            // The controller unfences this broker at the first heartbeat that shows it caught up.
+            race(pause, changed).await;
+        } else {
+            pause.await;
+        }
     }
+}
+
+/// Returns what the response to `heartbeat` shows to be wrong with this broker's metadata.
+fn metadata_fault(shard: &Shard, heartbeat: Heartbeat, is_fenced: bool) -> Option<MetadataFault> {
+    let controller = shard.controller();
+    let asks_to_lead = heartbeat.is_ready && !heartbeat.is_stopping;
+    let is_behind = is_fenced && (asks_to_lead || controller.image().is_live(shard.broker()));
+    let is_unreached = controller.quorum().active.is_none();
+    (is_behind || is_unreached).then_some(MetadataFault { is_unreached, is_behind })
 }
 
 /// Why the controller does not know the registration of this process.

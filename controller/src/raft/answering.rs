@@ -13,7 +13,7 @@ use super::membership::voters;
 use super::merging;
 use super::node::Node;
 use super::rpc::message::{AppendReply, Envelope, Heartbeat, HeartbeatReply, Question, Reply};
-use super::rpc::trailer::{self, Sender};
+use super::rpc::trailer::{self, Trailer};
 use super::store::frame::FrameError;
 use super::store::identity::node_of;
 use super::store::records::{Ballot, EntryRecord, LogIdRecord};
@@ -22,12 +22,13 @@ use super::types::{Entry, LogId, TypeConfig, Vote};
 use crate::command::Command;
 use crate::extension::{Extension, Proposal};
 use crate::outcome::{CommandError, Outcome};
+use crate::progress::{Currency, Progress};
 use crate::record::RecordChange;
 
 impl Node {
     /// Answers one message of another controller.
     pub(crate) async fn answer(&self, message: &[u8]) -> Vec<u8> {
-        let (sender, envelope) = self.decode(message).await;
+        let (Trailer { sender, progress, .. }, envelope) = self.decode(message).await;
         let reply = match (envelope, self.0.network.accept(sender.as_ref())) {
             (Err(error), _) => Reply::Failed(format!("no valid message: {error:?}")),
             (Ok(Envelope { to: Some(to), .. }), _) if to != self.0.id => Reply::WrongController,
@@ -36,6 +37,12 @@ impl Node {
                 self.reply(Question::Greet).await
             }
             (Ok(_), Err(why)) => Reply::Failed(why),
+            (Ok(Envelope { question: Question::Heartbeat(heartbeat), .. }), Ok(())) => {
+                let contact = sender.map(|sender| self.0.network.contact(sender.id));
+                let gets_snapshot = contact.is_some_and(|contact| contact.gets_snapshot);
+                let progress = progress.map(|progress| progress.with_snapshot(gets_snapshot));
+                self.reply_to_heartbeat(heartbeat, progress).await
+            }
             (Ok(Envelope { question, .. }), Ok(())) => {
                 let has_majority = sender.is_none_or(|sender| sender.has_majority);
                 self.note_leader(&question, has_majority);
@@ -47,8 +54,8 @@ impl Node {
     }
 
     /// Decodes a request, off the shard if it is as large as a snapshot can be.
-    async fn decode(&self, message: &[u8]) -> (Option<Sender>, Result<Envelope, FrameError>) {
-        let decode = |bytes: &[u8]| (trailer::read(bytes).sender, Envelope::decode(bytes));
+    async fn decode(&self, message: &[u8]) -> (Trailer, Result<Envelope, FrameError>) {
+        let decode = |bytes: &[u8]| (trailer::read(bytes), Envelope::decode(bytes));
         if message.len() < snapshot::LARGE_BYTES {
             return decode(message);
         }
@@ -92,10 +99,7 @@ impl Node {
                 Ok(command) => self.apply_for(command).await,
                 Err(error) => Err(format!("{error:?}")),
             },
-            Question::Heartbeat(heartbeat) => Ok(match self.hear(heartbeat).await {
-                Some(reply) => Reply::Heartbeat(reply),
-                None => Reply::NotActive(self.active()),
-            }),
+            Question::Heartbeat(heartbeat) => Ok(self.reply_to_heartbeat(heartbeat, None).await),
             Question::Features => Ok(Reply::Features(self.0.features.borrow().clone())),
             Question::Join(joiner) => match features::check_joiner(self, &joiner).await {
                 Ok(()) => voters::admit(self, joiner).await,
@@ -245,9 +249,20 @@ impl Node {
         }
     }
 
+    async fn reply_to_heartbeat(&self, heartbeat: Heartbeat, progress: Option<Progress>) -> Reply {
+        match self.hear(heartbeat, progress).await {
+            Some(reply) => Reply::Heartbeat(reply),
+            None => Reply::NotActive(self.active()),
+        }
+    }
+
     /// Takes note of a broker that lives, and lets it in or out. `None` when another controller is
-    /// the active one.
-    pub(super) async fn hear(&self, heartbeat: Heartbeat) -> Option<HeartbeatReply> {
+    /// the active one. This node's own broker has no `progress`, nor has one of an older release.
+    pub(super) async fn hear(
+        &self,
+        heartbeat: Heartbeat,
+        progress: Option<Progress>,
+    ) -> Option<HeartbeatReply> {
         if !self.has_majority() {
             return None;
         }
@@ -264,9 +279,19 @@ impl Node {
         };
         let (now, timing) = (self.0.reactor.now(), self.0.timing.get());
         self.0.sessions.borrow_mut().heard_of(broker, epoch, now, timing);
+        let currency = progress.map_or(Currency::Current, |progress| {
+            let image = self.0.published.image();
+            self.0.sessions.borrow_mut().judge_progress(broker, progress, &image, timing)
+        });
         let command = if is_stopping && !was_stopping {
             Some(Command::StopBroker { broker, epoch })
-        } else if is_ready && !is_stopping && is_fenced {
+        } else if let (Currency::Stalled(stall), false) = (currency, is_fenced) {
+            tracing::warn!(
+                broker = broker.0,
+                "a broker's metadata is behind, so others take over what it led: {stall}"
+            );
+            Some(Command::FenceBroker { broker, epoch, fenced: true })
+        } else if is_ready && !is_stopping && is_fenced && currency == Currency::Current {
             Some(Command::FenceBroker { broker, epoch, fenced: false })
         } else {
             None

@@ -42,7 +42,8 @@ pub(super) async fn greeting(node: &Node) -> Result<Greeting, ControllerError> {
 
 pub(super) async fn report(node: &Node) -> Result<Report, ControllerError> {
     let greeting = greeting(node).await?;
-    let trailer = Trailer { sender: Some(node.0.network.sender()), status: Some(status(node)) };
+    let (sender, status) = (Some(node.0.network.sender()), Some(status(node)));
+    let trailer = Trailer { sender, status, progress: None };
     Ok(Report::new(greeting, trailer))
 }
 

@@ -36,6 +36,7 @@ use crate::image::BrokerId;
 use crate::member::Member;
 use crate::options::{Options, QuorumState, Voter};
 use crate::outcome::Outcome;
+use crate::progress::{Progress, Supply};
 use crate::sessions::{Sessions, Timing};
 use crate::transport::{CallError, Lane, Transport};
 
@@ -144,6 +145,8 @@ impl Node {
         node.0
             .network
             .report_majority(move || weak.upgrade().is_some_and(|n| Self(n).has_majority()));
+        let weak = Rc::downgrade(&node.0);
+        node.0.network.report_progress(move || Some(Self(weak.upgrade()?).progress()));
         node.keep_time();
         // openraft's metrics show the stored membership only once its task has run.
         node.is_in_cluster().await?;
@@ -203,6 +206,13 @@ impl Node {
                 self.0.confirmed.get().is_some_and(is_recent)
             }
         })
+    }
+
+    /// Returns how far this node has applied the log, and whether the log reaches it.
+    fn progress(&self) -> Progress {
+        let is_reached = self.confirmed_active().is_some();
+        let supply = if is_reached { Supply::Reached } else { Supply::Unreached };
+        Progress { applied: self.0.published.image().version(), supply }
     }
 
     /// Whether the directory belongs to a cluster already.
@@ -357,7 +367,7 @@ impl Node {
         &self,
         heartbeat: Heartbeat,
     ) -> Result<HeartbeatReply, ControllerError> {
-        if let Some(reply) = self.hear(heartbeat).await {
+        if let Some(reply) = self.hear(heartbeat, None).await {
             return Ok(reply);
         }
         let (id, member) =

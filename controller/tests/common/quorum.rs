@@ -43,8 +43,16 @@ async fn write_message(stream: &Stream, message: Vec<u8>) -> io::Result<()> {
     stream.write_all(vec![Bytes::from(len), Bytes::from(message)]).await
 }
 
+thread_local! {
+    /// The lanes on which a node cannot be reached. A simulation runs in one thread.
+    pub(crate) static BLOCKED: RefCell<Vec<(Endpoint, Lane)>> = RefCell::default();
+}
+
 impl Transport for OneByOne {
-    fn call(&self, endpoint: &Endpoint, _: Lane, message: Vec<u8>, timeout: Duration) -> Answer {
+    fn call(&self, endpoint: &Endpoint, lane: Lane, message: Vec<u8>, timeout: Duration) -> Answer {
+        if BLOCKED.with_borrow(|blocked| blocked.contains(&(endpoint.clone(), lane))) {
+            return Box::pin(async { Err(CallError::Unreachable("a firewall".to_owned())) });
+        }
         let reactor = self.0.clone();
         let address = SocketAddr::new(endpoint.host.parse().expect("an address"), endpoint.port);
         Box::pin(async move {

@@ -57,6 +57,7 @@ mod sasl;
 mod schema_contexts;
 mod schema_registry;
 mod secured_listeners;
+mod stale_metadata;
 mod stalled_producer;
 mod streams_groups;
 mod tiered;

@@ -12,10 +12,15 @@ pub(crate) fn problem(shard: &Shard) -> Option<String> {
 
 fn other_problem(shard: &Shard) -> Option<&'static str> {
     let controller = shard.controller();
-    if shard.cluster.isolation.is_isolated() {
+    if shard.cluster.liveness.is_behind() {
+        Some("this broker is fenced, because its metadata is behind")
+    } else if shard.cluster.isolation.is_isolated() {
         Some("this broker is cut off from the cluster")
     } else if controller.quorum().active.is_none() {
-        Some("no controller is active")
+        Some(match shard.cluster.liveness.metadata_fault.get() {
+            Some(_) => "the active controller cannot reach this broker with its metadata",
+            None => "no controller is active",
+        })
     } else if !shard.config.is_broker() {
         None
     } else if shard.cluster.liveness.is_stopping.get() {

@@ -2,6 +2,7 @@
 //!
 //! Either way its heartbeats fail. A cut-off broker is replaced and never learns of it, so it must
 //! send its clients away. During a controller outage nobody is replaced, so it must keep serving.
+//! A broker that the controller has fenced because its metadata is behind counts as cut off.
 //! This is about availability only: leader epochs and the ISR protect the data in both cases.
 
 use std::rc::Rc;
@@ -22,6 +23,8 @@ const BROKERS_PER_INTERVAL: usize = 20;
 
 /// What the other nodes said.
 struct Survey {
+    /// The active controller has fenced this broker because its metadata is behind.
+    is_behind: bool,
     /// How many voters there are, with this node if it is one.
     voter_count: usize,
     voters: Vec<Standing>,
@@ -32,7 +35,7 @@ impl Survey {
     /// Returns the brokers that may have taken over from this one.
     fn successors(&self) -> SortedSet<BrokerId> {
         let mut all = self.voters.iter().chain(self.brokers.iter().map(|(_, standing)| standing));
-        let is_fenced = all.any(|standing| *standing == Standing::Fenced);
+        let is_fenced = self.is_behind || all.any(|standing| *standing == Standing::Fenced);
         let silent = self.voters.iter().filter(|standing| **standing == Standing::Silent).count();
         let may_have_quorum = silent * 2 > self.voter_count;
         let may_lead = |standing| is_fenced || may_have_quorum && standing == Standing::Silent;
@@ -88,7 +91,9 @@ async fn survey_repeatedly(shard: &Rc<Shard>) {
         let successors = survey(shard).await.successors();
         if published.as_ref() != Some(&successors) {
             let cause = super::waiting::cause(shard);
-            if successors.is_empty() {
+            if successors.is_empty() && shard.cluster.liveness.metadata_fault.get().is_some() {
+                warn!("this broker will be fenced if it misses a change of the metadata: {cause}");
+            } else if successors.is_empty() {
                 warn!("heartbeats fail, so leaders and ISRs stay as they are: {cause}");
             } else {
                 let ids: Vec<i32> = successors.iter().map(|broker| broker.0).collect();
@@ -130,7 +135,8 @@ async fn survey(shard: &Rc<Shard>) -> Survey {
         // Its replication may have failed during the survey.
         (id, if unreachable.contains(&id) { Standing::Silent } else { Standing::Unchanged })
     });
-    Survey { voter_count, voters, brokers: brokers.chain(unasked).collect() }
+    let is_behind = shard.cluster.liveness.is_behind();
+    Survey { is_behind, voter_count, voters, brokers: brokers.chain(unasked).collect() }
 }
 
 async fn publish(shard: &Rc<Shard>, successors: SortedSet<BrokerId>) {
@@ -153,7 +159,7 @@ mod tests {
     /// With three voters, and the other brokers 2 and 3.
     fn successors(voters: &[Standing], brokers: [Standing; 2]) -> Vec<i32> {
         let brokers = (2..).map(BrokerId).zip(brokers).collect();
-        let survey = Survey { voter_count: 3, voters: voters.to_vec(), brokers };
+        let survey = Survey { is_behind: false, voter_count: 3, voters: voters.to_vec(), brokers };
         survey.successors().iter().map(|broker| broker.0).collect()
     }
 

@@ -47,6 +47,23 @@ async fn remind<T>(shard: &Shard, mut work: impl Future<Output = T> + Unpin, log
 /// Returns why the controller has not done what this broker asked for.
 pub(crate) fn cause(shard: &Shard) -> String {
     let quorum = shard.controller().quorum();
+    if let Some(fault) = shard.cluster.liveness.metadata_fault.get() {
+        let version = shard.controller().image().version();
+        if !fault.is_unreached {
+            return format!(
+                "its metadata is behind, at version {version}, so the active controller keeps it \
+                 fenced; check the firewall, and the disk of {}",
+                shard.config.metadata_directory().display()
+            );
+        }
+        let own = quorum.members.iter().find(|own| own.member.node == shard.broker().0);
+        let endpoint = own.and_then(|own| own.member.endpoints.first());
+        return format!(
+            "its heartbeats succeed, but it gets no metadata after version {version}; the active \
+             controller must be able to connect to {}, so check the firewall",
+            endpoint.map_or("this node".to_owned(), ToString::to_string)
+        );
+    }
     let Some(active) = quorum.active else {
         let voters = quorum.members.iter().filter(|voter| voter.votes);
         let voters: Vec<String> = voters.map(|voter| voter.member.to_string()).collect();

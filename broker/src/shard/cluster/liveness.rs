@@ -31,6 +31,8 @@ pub(crate) struct Liveness {
     pub(crate) renewed: Notify,
     /// Why the last heartbeat failed, if it did.
     pub(crate) heartbeat_error: RefCell<Option<String>>,
+    /// What was wrong with this broker's metadata when the last heartbeat succeeded.
+    pub(crate) metadata_fault: Cell<Option<MetadataFault>>,
     /// The brokers to which this one keeps a probe connection (`crate::peers`).
     pub(crate) watched: RefCell<SortedSet<BrokerId>>,
     /// The live ones whose probe is not open. They stay watched until it is, neighbours or not.
@@ -41,7 +43,21 @@ pub(crate) struct Liveness {
     pub(crate) unreachable: RefCell<SortedSet<BrokerId>>,
 }
 
+/// Why a broker cannot rely on its metadata, although its heartbeats succeed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct MetadataFault {
+    /// The active controller's requests do not arrive.
+    pub(crate) is_unreached: bool,
+    /// The controller keeps this broker fenced until it has caught up.
+    pub(crate) is_behind: bool,
+}
+
 impl Liveness {
+    /// Returns whether the controller has fenced this broker because its metadata is behind.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.metadata_fault.get().is_some_and(|fault| fault.is_behind)
+    }
+
     /// Notes the registration of this process.
     pub(crate) fn registered(&self, registration: BrokerRegistration, epoch: i64) {
         self.epoch.set(epoch);

@@ -23,6 +23,7 @@ use super::routes::Routes;
 use super::trailer::{self, Sender, Trailer};
 use crate::image::Endpoint;
 use crate::member::Member;
+use crate::progress::Progress;
 use crate::raft::quorum::Quorum;
 use crate::raft::store::records::{Ballot, EntryRecord, LogIdRecord};
 use crate::raft::types::{LogId, TypeConfig};
@@ -48,6 +49,7 @@ struct Shared {
     id: u64,
     endpoint: Option<Endpoint>,
     has_majority: OnceCell<Box<dyn Fn() -> bool>>,
+    progress: OnceCell<Box<dyn Fn() -> Option<Progress>>>,
     routes: RefCell<Routes>,
     contacts: RefCell<BTreeMap<u64, Contact>>,
 }
@@ -57,6 +59,8 @@ struct Shared {
 pub(in crate::raft) struct Contact {
     pub(in crate::raft) responded: Option<Instant>,
     pub(in crate::raft) caught_up: Option<Instant>,
+    /// Whether it is being sent a snapshot, which may take several attempts.
+    pub(in crate::raft) gets_snapshot: bool,
 }
 
 /// The way to one of them.
@@ -82,6 +86,7 @@ impl Network {
             id,
             endpoint,
             has_majority: OnceCell::new(),
+            progress: OnceCell::new(),
             routes: RefCell::default(),
             contacts: RefCell::default(),
         }))
@@ -90,6 +95,14 @@ impl Network {
     /// Sets the source of [`Sender::has_majority`]. Raft is created after its network.
     pub(in crate::raft) fn report_majority(&self, has_majority: impl Fn() -> bool + 'static) {
         self.0.has_majority.get_or_init(|| Box::new(has_majority));
+    }
+
+    /// Sets the source of the progress that heartbeats carry.
+    pub(in crate::raft) fn report_progress(
+        &self,
+        progress: impl Fn() -> Option<Progress> + 'static,
+    ) {
+        self.0.progress.get_or_init(|| Box::new(progress));
     }
 
     pub(in crate::raft) fn configure(&self, quorum: &Quorum) {
@@ -132,6 +145,10 @@ impl Network {
         let contact = contacts.entry(id).or_default();
         contact.responded = Some(now);
         contact.caught_up = has_caught_up.then_some(now).or(contact.caught_up);
+    }
+
+    fn note_snapshot(&self, id: u64, gets_snapshot: bool) {
+        self.0.contacts.borrow_mut().entry(id).or_default().gets_snapshot = gets_snapshot;
     }
 
     /// Sends a request to the controller `to`.
@@ -226,7 +243,12 @@ impl Network {
         }
         let is_snapshot = matches!(envelope.question, Question::Snapshot { .. });
         let sender = self.sender();
-        let encode = move || trailer::append(envelope.encode(), &sender, None);
+        let is_heartbeat = matches!(envelope.question, Question::Heartbeat(_));
+        let progress = self.0.progress.get().filter(|_| is_heartbeat).and_then(|source| source());
+        let encode = move || {
+            let request = trailer::append(envelope.encode(), &sender, None);
+            progress.iter().fold(request, trailer::append_progress)
+        };
         let request = match is_snapshot {
             true => self.0.reactor.offload(true, encode).await,
             false => encode(),
@@ -342,6 +364,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let has_all =
             reply == Reply::Appended(AppendReply::Success) && last >= request.leader_commit;
         self.network.note_contact(self.id, has_all);
+        if !request.entries.is_empty() {
+            self.network.note_snapshot(self.id, false);
+        }
         match reply {
             Reply::Appended(reply) => Ok(match reply {
                 AppendReply::Success => AppendEntriesResponse::Success,
@@ -381,8 +406,10 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let question = Question::Snapshot { leader: (&vote).into(), bytes: snapshot.snapshot };
+        self.network.note_snapshot(self.id, true);
         match self.ask(question, &option).await {
             Ok(Reply::Installed(ballot)) => {
+                self.network.note_snapshot(self.id, false);
                 let is_higher = ballot.term > vote.leader_id.term;
                 let vote = if is_higher { self.vote_to_adopt(ballot) } else { ballot.into() };
                 Ok(SnapshotResponse::new(vote))

@@ -1,4 +1,5 @@
-//! The frames that follow a controller message: who sent it and, in a greeting, its state.
+//! The frames that follow a controller message: who sent it, its state in a greeting, and its
+//! progress in a heartbeat.
 //!
 //! A receiver ignores frames after those that it knows, so a release can add one without
 //! negotiation. Releases with inter-broker protocol 1 send none.
@@ -6,6 +7,7 @@
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::image::Endpoint;
+use crate::progress::Progress;
 use crate::raft::store::frame::{self, Kind};
 
 /// The sender of a request or a response.
@@ -53,6 +55,8 @@ pub(in crate::raft) struct MemberStatus {
 pub(in crate::raft) struct Trailer {
     pub(in crate::raft) sender: Option<Sender>,
     pub(in crate::raft) status: Option<Status>,
+    /// Releases up to 0.6.0 send none.
+    pub(in crate::raft) progress: Option<Progress>,
 }
 
 /// Returns `message` with its trailer.
@@ -68,6 +72,12 @@ pub(in crate::raft) fn append(
     message
 }
 
+/// Returns a heartbeat, which has its sender already, with the broker's progress.
+pub(in crate::raft) fn append_progress(mut message: Vec<u8>, progress: &Progress) -> Vec<u8> {
+    message.extend(frame::encode(Kind::Progress, progress));
+    message
+}
+
 /// Reads the frames after the first one of `message`.
 pub(in crate::raft) fn read(message: &[u8]) -> Trailer {
     let rest = &message[frame::whole(message).unwrap_or(message.len())..];
@@ -75,7 +85,12 @@ pub(in crate::raft) fn read(message: &[u8]) -> Trailer {
         return Trailer::default();
     };
     let status = frame::decode::<Status, Status>(Kind::Message, &rest[len..]);
-    Trailer { sender: Some(sender), status: status.ok().map(|(status, _)| status) }
+    let progress = frame::decode::<Progress, Progress>(Kind::Progress, &rest[len..]);
+    Trailer {
+        sender: Some(sender),
+        status: status.ok().map(|(status, _)| status),
+        progress: progress.ok().map(|(progress, _)| progress),
+    }
 }
 
 #[cfg(test)]
@@ -90,6 +105,10 @@ mod tests {
         let status = Status { committed: 3, ..Status::default() };
         let message = append(Reply::Joined.encode(), &sender, Some(&status));
         assert_eq!(Reply::decode(&message), Ok(Reply::Joined));
-        assert_eq!(read(&message), Trailer { sender: Some(sender), status: Some(status) });
+        let trailer = Trailer { sender: Some(sender.clone()), ..Trailer::default() };
+        assert_eq!(read(&message), Trailer { status: Some(status), ..trailer.clone() });
+        let progress = Progress { applied: 9, supply: crate::progress::Supply::Reached };
+        let message = append_progress(append(Reply::Joined.encode(), &sender, None), &progress);
+        assert_eq!(read(&message), Trailer { progress: Some(progress), ..trailer });
     }
 }

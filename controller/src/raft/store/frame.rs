@@ -42,6 +42,8 @@ pub(in crate::raft) enum Kind {
     Identity = 4,
     /// A question of one controller to another, or its answer; never on disk.
     Message = 5,
+    /// A broker's progress, in the trailer of its heartbeat; never on disk.
+    Progress = 6,
     /// The metadata records, in a second frame of the snapshot.
     Records = 16,
 }

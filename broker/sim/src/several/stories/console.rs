@@ -24,7 +24,7 @@ fn cluster(count: i32) -> Brokers {
     brokers
 }
 
-fn get(brokers: &mut Brokers, node: i32, port: u16, path: &'static str) -> (u16, Value) {
+pub(super) fn get(brokers: &mut Brokers, node: i32, port: u16, path: &'static str) -> (u16, Value) {
     let base = format!("http://10.0.0.{node}:{port}");
     brokers
         .client(move |client| async move { Browser::new(client.reactor(), base).get(path).await })

@@ -55,7 +55,7 @@ pub use profile::Profile;
 pub use quota::Quota;
 pub use remote::Remote;
 #[doc(hidden)]
-pub use ringlane_command::{connect, escape, failure, key_value, output, registry};
+pub use ringlane_command::{connect, escape, failure, input, key_value, output, registry};
 pub use schema::Schema;
 pub use security::Security;
 pub use token::Token;

@@ -8,7 +8,7 @@ use ringlane_command::profiles::{
     stored_choice,
 };
 use ringlane_properties::Property;
-use ringlane_reactor::{host_files, read_small};
+use ringlane_reactor::host_files;
 use serde_json::json;
 
 use crate::failure::Failure;
@@ -94,7 +94,8 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
 
 /// Reads a file and leaves its references to secrets unresolved.
 fn read(path: &Path) -> Result<Vec<Property>, String> {
-    let content = read_small(path, FILE_BYTES_MAX).map_err(|error| cannot("read", path, &error))?;
+    let content = crate::input::read_file(path, FILE_BYTES_MAX)
+        .map_err(|error| cannot("read", path, &error))?;
     Property::parse_all(&path.display().to_string(), &content).map_err(|error| error.to_string())
 }
 

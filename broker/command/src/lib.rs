@@ -1,5 +1,5 @@
 //! What the command lines of `ringlane` and `ringlane-iceberg` share: connection options, profiles,
-//! output and exit codes.
+//! input, output and exit codes.
 //!
 //! Only those binaries use this crate. It has no stable API.
 
@@ -9,6 +9,8 @@ pub mod connect;
 pub mod escape;
 #[doc(hidden)]
 pub mod failure;
+#[doc(hidden)]
+pub mod input;
 #[doc(hidden)]
 pub mod output;
 #[doc(hidden)]

@@ -22,6 +22,7 @@ mod top;
 mod topics;
 mod transactions;
 mod tune;
+mod typed;
 mod unreadable;
 mod unwritten;
 mod verify;

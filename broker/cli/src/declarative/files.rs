@@ -1,10 +1,10 @@
 //! Finds and reads the files that `ringlane apply` is given.
 
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use ringlane_properties::Utf16;
-use ringlane_reactor::{host_files, read_small};
+use ringlane_reactor::host_files;
 
 use super::kustomize;
 use super::yaml::{self, Document};
@@ -69,14 +69,7 @@ fn looks_like_resources(path: &Path) -> bool {
 }
 
 fn bytes_of(path: &Path) -> io::Result<Vec<u8>> {
-    if path != Path::new("-") {
-        return read_small(path, FILE_BYTES_MAX);
-    }
-    let mut bytes = Vec::new();
-    match io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 {
-        ..=FILE_BYTES_MAX => Ok(bytes),
-        _ => Err(io::ErrorKind::FileTooLarge.into()),
-    }
+    crate::input::read_file_or_stdin(path, FILE_BYTES_MAX)
 }
 
 /// Takes UTF-8 and UTF-16, with or without a byte order mark.

@@ -13,7 +13,7 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// Of a CSV file that has several groups, only the rows of `group` count.
 pub(super) fn read(path: &Path, group: &str) -> Result<Vec<GroupOffset>, Failure> {
-    let bytes = ringlane_reactor::read_small(path, FILE_BYTES_MAX).map_err(|it| it.to_string());
+    let bytes = crate::input::read_file(path, FILE_BYTES_MAX).map_err(|it| it.to_string());
     let text = bytes.and_then(|bytes| decode_file(&bytes).map_err(|it| it.to_string()));
     let offsets = text.and_then(|text| parse(&text, group));
     offsets.map_err(|why| format!("cannot read {}: {why}", path.display()).into())

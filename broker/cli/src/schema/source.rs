@@ -1,7 +1,6 @@
 //! A schema file and its references, as the body of a request.
 
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use ringlane_schemas::SchemaType;
@@ -54,12 +53,7 @@ impl Source {
         };
         let unknown = || Failure::Usage("add --type AVRO, PROTOBUF or JSON".to_owned());
         let schema_type = self.schema_type.or(by_name).ok_or_else(unknown)?;
-        let bytes = if self.file == Path::new("-") {
-            let mut bytes = Vec::new();
-            io::stdin().read_to_end(&mut bytes).map(|_| bytes)
-        } else {
-            ringlane_reactor::read_small(&self.file, FILE_BYTES_MAX)
-        };
+        let bytes = crate::input::read_file_or_stdin(&self.file, FILE_BYTES_MAX);
         let unreadable = |why: String| format!("cannot read {}: {why}", self.file.display());
         let bytes = bytes.map_err(|error| unreadable(error.to_string()))?;
         let text = decode_file(&bytes).map_err(|error| unreadable(error.to_string()))?;

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ringlane_cli::failure::Failure;
+use ringlane_cli::input;
 use ringlane_cli::output::tell;
 use ringlane_reactor::Reactor;
 use ringlane_schemas::encoding::decode_file;
@@ -30,6 +31,7 @@ pub(super) async fn produce(
             continue;
         }
         let mut content = disk.read(&path, FILE_BYTES_MAX).await.map_err(failed)?;
+        input::check_file(&path, &content).map_err(failed)?;
         if sink.encoders.value.is_some() {
             let text = decode_file(&content).map_err(|error| failed(io::Error::other(error)))?;
             content = text.into_bytes();

@@ -1,7 +1,10 @@
 //! Standard input as records, a line each.
 
+use std::io::{self, IsTerminal};
+
 use ringlane_batch::Header;
 use ringlane_cli::failure::Failure;
+use ringlane_cli::input::{TYPED_LINE_BYTES_MAX, cut_line};
 use ringlane_cli::output::tell;
 use ringlane_client::ProducerRecord;
 use ringlane_reactor::Reactor;
@@ -38,6 +41,7 @@ pub(super) async fn produce(
 ) -> Result<(), Failure> {
     let failed = |error| Failure::Failed(format!("cannot read standard input: {error}"));
     let stdin = reactor.disk().stdin().map_err(failed)?;
+    let is_typed = io::stdin().is_terminal();
     let mut number = 0;
     let mut splitter = Splitter::new(mode(sink, form), form.separator());
     let mut has_warned = false;
@@ -49,6 +53,9 @@ pub(super) async fn produce(
         splitter.push(&chunk).map_err(unreadable)?;
         while let Some(line) = splitter.next_line() {
             number += 1;
+            if is_typed && is_cut(line, &chunk) {
+                return Err(Failure::Failed(cut_line(number).to_string()));
+            }
             put(sink, line, form, number).await?;
             if !has_warned && let Some(what) = splitter.kept() {
                 has_warned = true;
@@ -67,6 +74,13 @@ pub(super) async fn produce(
         }
     }
     Ok(())
+}
+
+/// Returns whether a terminal has cut `line`, which ends in `chunk`. The line alone does not show
+/// that if it has lost a byte order mark, or if Ctrl-D has sent its beginning earlier.
+fn is_cut(line: &[u8], chunk: &[u8]) -> bool {
+    let is_full = |typed: &[u8]| typed.len() == TYPED_LINE_BYTES_MAX && !typed.contains(&b'\n');
+    is_full(line) || chunk.strip_suffix(b"\n").is_some_and(is_full)
 }
 
 /// Lines that are only values can be anything, such as the output of `consume`, and stay exact.

@@ -241,10 +241,14 @@ async fn use_piece(
         Some(decoder) => decoder.prepare(fetched).await,
         None => Ok(()),
     };
+    let start = source.start_of(fetched).unwrap_or(0);
     let end = source.end_of(fetched).unwrap_or(i64::MAX);
     let read = fetched.for_each_while(|record| {
         if outcome.is_err() || taken.len() as u64 == left || record.offset.0 >= end {
             return false;
+        }
+        if record.offset.0 < start {
+            return true;
         }
         let decoded =
             decoder.as_mut().map_or_else(Decoded::default, |it| it.decode(fetched, record));

@@ -18,6 +18,7 @@ mod pipes;
 mod positions;
 mod records;
 mod remote;
+mod short_partitions;
 mod top;
 mod topics;
 mod transactions;

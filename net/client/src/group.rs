@@ -21,7 +21,7 @@ use ringlane_reactor::{Either, Instant, race};
 use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::client::Client;
-use crate::consumer::{Consumer, ConsumerConfig, Fetched, PositionReset};
+use crate::consumer::{Consumer, ConsumerConfig, Fetched, OffsetReset, PositionReset};
 use crate::error::Error;
 use crate::offsets::Position;
 use session::Verdict;
@@ -41,6 +41,7 @@ pub struct GroupConfig {
     /// What it reads.
     pub topics: Vec<String>,
     /// Where a partition starts in which the group has committed nothing (`auto.offset.reset`).
+    /// With `OffsetReset::Fail`, a partition that has not reached an offset starts at its end.
     pub start: Position,
     /// Without a heartbeat for this long the member is out (`session.timeout.ms`).
     pub session_timeout: Duration,
@@ -474,6 +475,7 @@ impl GroupConsumer {
                 Start { topic: topic.clone(), partition, committed, position, topic_id }
             }));
         }
+        self.lower_to_ends(&mut starts).await?;
         self.consumer.assign(starts.iter().map(|at| (&*at.topic, at.partition, at.position)));
         self.unstarted = None;
         self.touched.clear();
@@ -485,6 +487,28 @@ impl GroupConsumer {
             }
         }
         Ok(Some(starts))
+    }
+
+    /// The configured offset is the same for all partitions, so it may lie beyond some of them. The
+    /// member would fail there, after committing an offset that the partition does not have.
+    async fn lower_to_ends(&self, starts: &mut [Start]) -> Result<(), Error> {
+        let config = &self.config.consumer;
+        let (Position::Offset(offset), OffsetReset::Fail) = (self.config.start, config.reset)
+        else {
+            return Ok(());
+        };
+        let is_configured = |at: &&mut Start| {
+            at.committed.is_none() && at.topic_id.is_some() && at.position == self.config.start
+        };
+        let mut starts = Vec::from_iter(starts.iter_mut().filter(is_configured));
+        for of_topic in starts.chunk_by_mut(|a, b| a.topic == b.topic) {
+            let wanted = Vec::from_iter(of_topic.iter().map(|at| (at.partition, Position::Latest)));
+            let ends = self.client.list_offsets(&of_topic[0].topic, &wanted).await?;
+            for (start, end) in of_topic.iter_mut().zip(ends) {
+                start.position = Position::Offset(offset.min(end.offset));
+            }
+        }
+        Ok(())
     }
 
     /// Returns where it begins without an offset of the group. All records of a partition that has

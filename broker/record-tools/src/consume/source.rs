@@ -30,6 +30,8 @@ pub(super) struct Source {
     reader: Reader,
     /// Where each partition ended at the start, if that is where to end.
     ends: Option<Offsets>,
+    /// The offset of --from, for each partition that had not reached it at the start.
+    awaited: Offsets,
     /// Where partitions are taken that the topics get later.
     growing: Option<Growing>,
 }
@@ -73,6 +75,33 @@ async fn offsets(
     Ok(offsets)
 }
 
+/// Moves each start that lies beyond its partition back to that partition's end, because a broker
+/// refuses to fetch from there. Returns the starts that it has replaced.
+async fn lower_starts(
+    client: &Client,
+    topics: &[String],
+    args: &Consume,
+    starts: &mut Offsets,
+    latest: Option<Offsets>,
+) -> Result<Offsets, Error> {
+    let Place::At(Position::Offset(from)) = args.from else { return Ok(Offsets::new()) };
+    let mut short = match latest {
+        Some(latest) => latest,
+        None => offsets(client, topics, args, Place::At(Position::Latest), None).await?,
+    };
+    short.retain(|place, end| *end < from && starts.contains_key(place));
+    // An offset that no partition has reached is probably a mistake, so nothing waits for it.
+    if short.len() == starts.len() {
+        if !args.quiet {
+            tell(format!("ringlane: no partition has reached offset {from}"));
+        }
+        return Ok(Offsets::new());
+    }
+    let awaited = short.keys().map(|place| (place.clone(), from)).collect();
+    starts.extend(short);
+    Ok(awaited)
+}
+
 impl Source {
     pub(super) async fn open(
         client: &Client,
@@ -103,10 +132,12 @@ impl Source {
             let member = GroupConsumer::new(client, config);
             let reader = Reader::Member(Box::new(member));
             let client = client.clone();
-            return Ok(Self { client, isolation, reader, ends, growing: None });
+            let awaited = Offsets::new();
+            return Ok(Self { client, isolation, reader, ends, awaited, growing: None });
         }
         // Looked up first: whoever starts at the end of a partition is done with it at once.
-        let starts = offsets(client, topics, args, args.from, latest.as_ref()).await?;
+        let mut starts = offsets(client, topics, args, args.from, latest.as_ref()).await?;
+        let awaited = lower_starts(client, topics, args, &mut starts, latest).await?;
         let reset = match args.from {
             Place::At(Position::Latest) => OffsetReset::Latest,
             Place::At(Position::Offset(_)) => OffsetReset::Fail,
@@ -117,6 +148,12 @@ impl Source {
         consumer.assign(
             starts.iter().map(|((topic, index), at)| (&**topic, *index, Position::Offset(*at))),
         );
+        for (place, start) in &starts {
+            // A fetch of a partition that has nothing to print could only fail the others.
+            if ends.as_ref().and_then(|ends| ends.get(place)).is_some_and(|end| start >= end) {
+                consumer.pause(&place.0, place.1)?;
+            }
+        }
         let growing = Growing {
             client: client.clone(),
             topics: topics.to_vec(),
@@ -124,7 +161,7 @@ impl Source {
         };
         let growing = Some(growing).filter(|_| ends.is_none() && args.partitions.is_empty());
         let reader = Reader::Alone(consumer);
-        Ok(Self { client: client.clone(), isolation, reader, ends, growing })
+        Ok(Self { client: client.clone(), isolation, reader, ends, awaited, growing })
     }
 
     /// The next piece; `None` at the end.
@@ -203,6 +240,11 @@ impl Source {
             consumer.pause(&fetched.topic, fetched.partition)?;
         }
         Ok(is_after)
+    }
+
+    /// The offset before which the records of `fetched` are not wanted.
+    pub(super) fn start_of(&self, fetched: &Fetched) -> Option<i64> {
+        self.awaited.get(&(fetched.topic.clone(), fetched.partition)).copied()
     }
 
     /// The offset from which the records of `fetched` are not wanted. A member of a group uses

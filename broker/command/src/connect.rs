@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::output::tell;
 use crate::profiles::{self, BOOTSTRAP_KEY};
 
-const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
+pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
 /// How long something has to stand in the way to be told. A broker that starts anew takes less.
 const TROUBLE_MIN: Duration = Duration::from_secs(4);
@@ -59,6 +59,8 @@ pub struct Connect {
 struct Destination {
     bootstrap: Vec<String>,
     properties: Properties,
+    /// Whether the addresses were given, and are not the default.
+    is_named: bool,
 }
 
 /// How to connect to a secured listener.
@@ -129,6 +131,7 @@ impl Connect {
             profile = profiles::current()?.as_deref().map(read_profile).transpose()?;
             addresses = profile.as_ref().and_then(servers);
         }
+        let is_named = addresses.is_some();
         let addresses = addresses.as_deref().unwrap_or(DEFAULT_BOOTSTRAP);
         profiles::check_bootstrap(addresses)?;
         let addresses = addresses.split(',');
@@ -138,12 +141,31 @@ impl Connect {
                 .map(|address| without_listener(address.trim()).to_owned())
                 .collect(),
             properties: profile.filter(|_| !has_file).unwrap_or(file),
+            is_named,
         })
     }
 
     /// The properties of --command-config or the profile.
     pub fn properties(&self) -> Result<Properties, String> {
         Ok(self.destination()?.properties)
+    }
+
+    /// Returns whether an option, a variable or a profile names the cluster.
+    pub(crate) fn is_named(&self) -> bool {
+        self.destination().is_ok_and(|it| it.is_named)
+    }
+
+    /// Returns whether the command's cluster has one of these comma-separated addresses.
+    pub(crate) fn has_any_of(&self, addresses: &str) -> bool {
+        let plain = |it: &str| without_listener(it.trim()).replace("localhost:", "127.0.0.1:");
+        let own = self.destination().map(|it| it.bootstrap).unwrap_or_default();
+        addresses.split(',').any(|address| own.iter().any(|it| plain(it) == plain(address)))
+    }
+
+    /// Asks the cluster for its id, on a connection of its own.
+    pub(crate) async fn cluster_id(&self, reactor: &Reactor) -> Result<Option<String>, Failure> {
+        let (config, dialer) = self.destination()?.prepare(reactor, self.config()).await?;
+        Ok(Client::connect_with(reactor, config, dialer).await?.cluster_id())
     }
 
     /// The settings of a client for this command.

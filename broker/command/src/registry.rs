@@ -1,5 +1,7 @@
 //! Which schema registry a command talks to.
 
+mod affiliation;
+
 use clap::Args;
 use ringlane_client::Properties;
 use ringlane_http::ClientConfig;
@@ -19,8 +21,8 @@ const DEFAULT_URL: &str = "http://127.0.0.1:8081";
 pub struct RegistryUrl {
     /// The schema registry, or several of its servers with commas between them. The default is
     /// $RINGLANE_REGISTRY, schema.registry.url of --command-config or the profile, or
-    /// http://127.0.0.1:8081. Those properties may also have basic.auth.user.info=USER:PASSWORD or
-    /// bearer.auth.token, and ssl.truststore.*.
+    /// http://127.0.0.1:8081 unless that belongs to another cluster. Those properties may also have
+    /// basic.auth.user.info=USER:PASSWORD or bearer.auth.token, and ssl.truststore.*.
     #[arg(long, value_name = "URL", global = true, help_heading = "Connection")]
     registry: Option<String>,
     /// The registry's context, such as .prod, for ids and for subjects that name none.
@@ -36,6 +38,10 @@ impl RegistryUrl {
         let own = properties.non_empty("schema.registry.url").map(urls);
         let given = self.registry.clone().or_else(|| profiles::variable("RINGLANE_REGISTRY"));
         let chosen = given.as_deref().map(urls).or(own.clone());
+        let is_default = chosen.is_none();
+        if self.registry.is_none() {
+            affiliation::warn_of_mixture(connect, &properties, chosen != own);
+        }
         let chosen = chosen.unwrap_or_else(|| urls(DEFAULT_URL));
         let properties = properties.with_overrides("schema.registry.");
         let mut config = ClientConfig::default();
@@ -56,7 +62,11 @@ impl RegistryUrl {
             }
         };
         let client = chosen.iter().map(server).reduce(Client::with_fallback);
-        let client = client.ok_or_else(|| Failure::Usage("the registry's URL is empty".into()))?;
+        let mut client =
+            client.ok_or_else(|| Failure::Usage("the registry's URL is empty".into()))?;
+        if is_default && connect.is_named() {
+            client = affiliation::only_of_cluster(client, DEFAULT_URL, reactor, connect);
+        }
         Ok(match &self.context {
             Some(context) => client.with_context(context),
             None => client,

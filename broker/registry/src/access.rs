@@ -45,6 +45,11 @@ pub trait Access {
     fn context_of(&self, _topic: &str) -> Option<String> {
         None
     }
+
+    /// Returns the id of the cluster that stores the schemas.
+    fn cluster_id(&self) -> Option<String> {
+        None
+    }
 }
 
 /// Asks a broker for the principal of the connection.

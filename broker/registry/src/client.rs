@@ -102,7 +102,10 @@ pub struct Client {
     servers: Vec<Server>,
     /// The index of the server that has responded last.
     current: Rc<Cell<usize>>,
+    precondition: Option<Precondition>,
 }
+
+type Precondition = Rc<dyn Fn() -> LocalFuture<'static, Result<(), Error>>>;
 
 #[derive(Clone)]
 enum Transport {
@@ -135,7 +138,7 @@ impl Client {
         let (user_info, rest) = rest.rsplit_once('@').map_or((None, rest), |it| (Some(it.0), it.1));
         let url = format!("{scheme}://{}", rest.trim_end_matches('/'));
         let servers = vec![Server { transport: Transport::Http(http), url, authorization: None }];
-        let client = Self { servers, current: Rc::default() };
+        let client = Self { servers, current: Rc::default(), precondition: None };
         match user_info {
             Some(info) => client.with_password(&percent_decode_str(info).decode_utf8_lossy()),
             None => client,
@@ -148,6 +151,7 @@ impl Client {
         Self {
             servers: vec![Server { transport, url, authorization: None }],
             current: Rc::default(),
+            precondition: None,
         }
     }
 
@@ -184,6 +188,12 @@ impl Client {
         self
     }
 
+    /// Runs `check` before each call, which fails with its error.
+    #[doc(hidden)]
+    pub fn with_precondition(self, check: Precondition) -> Self {
+        Self { precondition: Some(check), ..self }
+    }
+
     /// Returns whether the URL names a context.
     pub fn has_context(&self) -> bool {
         self.servers.iter().any(|server| server.url.contains(CONTEXTS))
@@ -201,6 +211,9 @@ impl Client {
         body: &'a Value,
     ) -> LocalFuture<'a, Result<Value, Error>> {
         Box::pin(async move {
+            if let Some(check) = &self.precondition {
+                check().await?;
+            }
             let (first, count) = (self.current.get(), self.servers.len());
             let mut result = self.servers[first].call(method.clone(), path, body).await;
             for index in (1..count).map(|step| (first + step) % count) {

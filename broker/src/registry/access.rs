@@ -71,6 +71,10 @@ fn with_resource<T>(subject: Option<&str>, act: impl FnOnce(Resource<'_>) -> T) 
 }
 
 impl Access for ShardAccess {
+    fn cluster_id(&self) -> Option<String> {
+        Some(self.0.image.current().cluster_id().to_owned())
+    }
+
     fn is_allowed(&self, caller: &Caller, action: Action, subject: Option<&str>) -> bool {
         let authorizer = &self.0.authorizer;
         if !authorizer.is_enabled() {

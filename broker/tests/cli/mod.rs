@@ -3,6 +3,7 @@
 mod apply;
 mod cluster;
 mod debug;
+mod default_registry;
 mod disks;
 mod dump;
 mod encoded;

@@ -236,6 +236,12 @@ async fn route(context: &Context<'_>, method: &str, path: &[&str]) -> Result<Bod
         ("GET", ["contexts"]) => contexts::list(context).await,
         ("DELETE", ["contexts", name]) => contexts::delete(context, &contexts::name(name)?).await,
         ("GET", ["schemas", "types"]) => Ok(json!(["JSON", "PROTOBUF", "AVRO"]).into()),
+        ("GET", ["v1", "metadata", "id"]) => {
+            let id = context.registry.access.cluster_id().ok_or_else(no_route)?;
+            let clusters =
+                json!({ "kafka-cluster": id, "schema-registry-cluster": "schema-registry" });
+            Ok(json!({ "scope": { "path": [], "clusters": clusters } }).into())
+        }
         ("GET", ["schemas"]) => schemas::list(context).await,
         ("GET", ["schemas", kind @ ("ids" | "guids"), id, rest @ ..]) if rest.len() <= 1 => {
             schemas::get(context, kind, id, rest.first().copied()).await

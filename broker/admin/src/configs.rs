@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ringlane_acl::Resource;
 use ringlane_config::aliases::Alias;
 use ringlane_config::alterable::Alterable;
+use ringlane_config::portable::is_refused_by_kafka;
 use ringlane_config::{
     BrokerConfig, GroupSettings, HIDDEN_TOPIC_KEYS, Setting, TopicConfig, broker_synonym,
 };
@@ -16,6 +17,7 @@ use serde_json::{Value, json};
 use tracing::warn;
 
 use crate::node::Node;
+use crate::request::Caller;
 
 /// Where a value comes from, as DescribeConfigs v1+ numbers it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -87,6 +89,14 @@ pub(crate) struct Entry {
     pub(crate) source: Source,
     /// Everywhere that it is set, from the strongest to the default: name, value, source (KIP-226).
     pub(crate) synonyms: Vec<(&'static str, String, Source)>,
+}
+
+/// Returns whether a topic's setting is described to `caller` as read-only, although any client may
+/// change it. MirrorMaker 2 copies every setting that is not, and one that Kafka refuses costs the
+/// copy all others too. Ringlane's tools get the truth, because they would neither export nor offer
+/// to edit a read-only setting.
+pub(crate) fn is_shown_read_only(entry: &Entry, caller: &dyn Caller) -> bool {
+    is_refused_by_kafka(entry.setting.name, &entry.value) && !caller.is_ringlane()
 }
 
 /// The settings of a topic with these overrides, where the broker has `settings` and was started with `started`.

@@ -17,7 +17,7 @@ use ringlane_wire::messages::describe_configs::{
 use crate::configs::{self, BROKER, BROKER_LOGGER, CLIENT_METRICS, Entry, GROUP, Source, TOPIC};
 use crate::errors;
 use crate::node::Node;
-use crate::request::{Handled, Request};
+use crate::request::{Caller, Handled, Request};
 use crate::subscriptions;
 use crate::topic_creation;
 use crate::{broker_loggers, group_configs, other_broker_configs, security_configs};
@@ -35,7 +35,8 @@ pub(crate) async fn handle(request: Request<'_>) -> Handled {
             Err((code, text)) => (*code, Some(text.as_str())),
         };
         let entries = described.iter().flatten();
-        let mut configs: Vec<_> = entries.map(|entry| row(&message, resource, entry)).collect();
+        let mut configs: Vec<_> =
+            entries.map(|entry| row(&message, resource, entry, request.caller)).collect();
         let is_one_broker = !resource.resource_name.is_empty();
         if let (BROKER, Ok(entries)) = (resource.resource_type, described) {
             configs.extend(further_rows(&message, request.node, &image, entries, is_one_broker));
@@ -168,13 +169,18 @@ fn row<'a>(
     message: &DescribeConfigsRequest,
     resource: &DescribeConfigsResource,
     entry: &'a Entry,
+    caller: &dyn Caller,
 ) -> DescribeConfigsResourceResult<'a> {
     let synonyms = entry.synonyms.iter().filter(|_| message.include_synonyms);
     let is_sensitive = entry.synonyms.iter().any(|(name, value, _)| is_sensitive(name, value));
     DescribeConfigsResourceResult {
         name: entry.setting.name,
         value: (!is_sensitive).then_some(entry.value.as_str()),
-        read_only: resource.resource_type == BROKER && !entry.setting.dynamic,
+        read_only: match resource.resource_type {
+            BROKER => !entry.setting.dynamic,
+            TOPIC => configs::is_shown_read_only(entry, caller),
+            _ => false,
+        },
         config_source: entry.source as i8,
         is_sensitive,
         synonyms: synonyms

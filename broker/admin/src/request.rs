@@ -31,6 +31,11 @@ pub trait Caller {
         strict_from: i16,
     ) -> LocalFuture<'_, Result<(), Refused>>;
 
+    /// Returns whether it uses Ringlane's client library, as the commands and the console do.
+    fn is_ringlane(&self) -> bool {
+        false
+    }
+
     /// Returns for how long the response throttles it. Called once, when the response is encoded.
     fn throttle_time_ms(&self) -> i32;
 }

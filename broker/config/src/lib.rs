@@ -37,6 +37,8 @@ mod other_keys;
 pub mod pattern;
 mod policy;
 #[doc(hidden)]
+pub mod portable;
+#[doc(hidden)]
 pub mod proxies;
 #[doc(hidden)]
 pub mod schemas;

@@ -130,6 +130,11 @@ pub(super) struct Software {
 }
 
 impl Software {
+    /// Returns whether it is Ringlane's own client library.
+    pub(super) fn is_ringlane(&self) -> bool {
+        self.name == "ringlane"
+    }
+
     /// Returns whether it is librdkafka or one of its bindings.
     pub(super) fn is_librdkafka(&self) -> bool {
         self.name.contains("rdkafka") || self.name.starts_with("confluent-kafka")

@@ -2,6 +2,7 @@
 
 mod apply;
 mod cluster;
+mod copied_settings;
 mod debug;
 mod default_registry;
 mod disks;

@@ -40,6 +40,10 @@ pub(crate) fn lend(request: &Request) -> ringlane_admin::Request<'_> {
 }
 
 impl Caller for Request {
+    fn is_ringlane(&self) -> bool {
+        self.peer.software.borrow().is_ringlane()
+    }
+
     fn is_allowed(&self, operation: Operation, resource: Resource<'_>) -> bool {
         Self::is_allowed(self, operation, resource)
     }

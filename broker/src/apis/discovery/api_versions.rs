@@ -84,7 +84,7 @@ pub(crate) fn unsupported(correlation_id: i32) -> Result<Vec<Bytes>, EncodeError
 
 fn served(request: &Request) -> Vec<ApiVersion> {
     // Other clients have no use for Ringlane's own API, and may reject a key that they don't know.
-    let is_own = request.peer.software.borrow().name == "ringlane";
+    let is_own = request.peer.software.borrow().is_ringlane();
     let keys = TABLE.iter().map(|api| api.key).filter(|key| is_own || *key != ApiKey::Manage);
     keys.filter(|key| listeners::serves(&request.shard, &request.peer, *key)).map(row).collect()
 }

@@ -1,12 +1,10 @@
 //! `ringlane client-metrics`: the subscriptions that make clients push metrics (KIP-714).
 
 use clap::{Args, Subcommand};
-use ringlane_client::route::{self, Target};
-use ringlane_client::{Client, Error};
-use ringlane_wire::messages::ListConfigResourcesRequest;
+use ringlane_client::Client;
 use serde_json::json;
 
-use crate::configs::{CLIENT_METRICS, Resource};
+use crate::configs::{self, CLIENT_METRICS, Resource};
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::print_line;
@@ -70,7 +68,7 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
             print_line(format!("set {name}"))
         }
         Command::Delete { name } => {
-            if !names(&client).await?.contains(&name) {
+            if !configs::names(&client, CLIENT_METRICS).await?.contains(&name) {
                 let advice = "see `ringlane client-metrics list`";
                 return Err(format!("there is no subscription {name}; {advice}").into());
             }
@@ -80,19 +78,9 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
     }
 }
 
-async fn names(client: &Client) -> Result<Vec<String>, Error> {
-    let request = ListConfigResourcesRequest { resource_types: vec![CLIENT_METRICS] };
-    let listed = route::call(client, Target::Any, &request, |frame| {
-        let response = frame.decode::<ListConfigResourcesRequest>()?;
-        frame.check(response.error_code, "the subscriptions", None)?;
-        Ok(response.config_resources.iter().map(|it| it.resource_name.to_owned()).collect())
-    });
-    listed.await
-}
-
 async fn list(client: &Client, rows: Rows) -> Result<(), Failure> {
     let mut all = Vec::new();
-    for name in names(client).await? {
+    for name in configs::names(client, CLIENT_METRICS).await? {
         let settings = Resource::subscription(&name).describe(client).await?;
         let [metrics, interval, matches] =
             KEYS.map(|key| settings.iter().find(|row| row["name"] == key)?["value"].as_str());

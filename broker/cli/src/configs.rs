@@ -5,12 +5,15 @@ use ringlane_client::{Client, Error, NodeId};
 use ringlane_properties::{HIDDEN, is_secret, is_sensitive};
 use ringlane_wire::messages::describe_configs::DescribeConfigsResource;
 use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
-use ringlane_wire::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use ringlane_wire::messages::{
+    DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
+};
 use serde_json::{Value, json};
 
 const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
 pub(crate) const CLIENT_METRICS: i8 = 16;
+pub(crate) const GROUP: i8 = 32;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -118,6 +121,21 @@ impl Resource {
         });
         altered.await
     }
+}
+
+/// Returns the subscriptions, or the groups that have settings of their own.
+pub(crate) async fn names(client: &Client, resource_type: i8) -> Result<Vec<String>, Error> {
+    let request = ListConfigResourcesRequest { resource_types: vec![resource_type] };
+    let subject = if resource_type == GROUP { "the groups" } else { "the subscriptions" };
+    let listed = route::call(client, Target::Any, &request, |frame| {
+        let response = frame.decode::<ListConfigResourcesRequest>()?;
+        frame.check(response.error_code, subject, None)?;
+        // Version 0 lists subscriptions, whatever was asked for.
+        let wanted =
+            response.config_resources.iter().filter(|it| it.resource_type == resource_type);
+        Ok(wanted.map(|it| it.resource_name.to_owned()).collect())
+    });
+    listed.await
 }
 
 /// Names a code of Kafka's `ConfigSource`.

@@ -9,6 +9,7 @@ mod files;
 mod json;
 mod kustomize;
 mod model;
+mod omissions;
 mod outages;
 mod ownership;
 mod passwords;
@@ -90,8 +91,8 @@ pub struct Apply {
 
 /// Print the topics, users, ACLs and quotas as files for `ringlane apply` or Strimzi's operators.
 ///
-/// Passwords cannot be read, and are left out. So are internal topics, and the quotas of client
-/// ids, of addresses and of the default user, and logins with only SCRAM-SHA-256.
+/// Notes on standard error name what is left out, such as passwords, internal topics, logins with
+/// SCRAM-SHA-256, and the quotas of client ids, of addresses and of the default user.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   ringlane export > cluster.yaml
@@ -206,21 +207,25 @@ impl Export {
 
 async fn export(client: Client, args: Export) -> Result<(), Failure> {
     let (mut items, cluster) = (Vec::new(), args.cluster.as_deref());
+    let mut notes = omissions::Notes::default();
     if args.only.as_deref() != Some("users") {
         let is_wanted =
             |name: &str| name.starts_with(&args.prefix) && name != ringlane_registry::TOPIC;
-        let topics = survey::topics(&client, &is_wanted).await?.0;
+        let (topics, names) = survey::topics(&client, &is_wanted).await?;
+        notes.topics(&topics, names.keys().filter(|name| name.starts_with(&args.prefix)));
         items.extend(topics.iter().map(|(name, topic)| export::topic(name, topic, cluster)));
     }
     if args.only.as_deref() != Some("topics") {
-        let users = survey::users(&client).await?.0;
-        let is_wanted = |name: &str| !name.is_empty() && model::has_prefix(name, &args.prefix);
-        let wanted = users.iter().filter(|(name, _)| is_wanted(name));
-        for principal in survey::other_principals(&client).await? {
-            tell(format!("note: the ACLs of {principal} are left out: no KafkaUser can have them"));
-        }
-        items.extend(wanted.map(|(name, user)| export::user(name, user, cluster)));
+        let mut users = survey::users(&client).await?.0;
+        users.retain(|name, _| !name.is_empty() && model::has_prefix(name, &args.prefix));
+        notes.users(&users);
+        notes.shared_access(&client).await?;
+        items.extend(users.iter().map(|(name, user)| export::user(name, user, cluster)));
     }
+    if args.only.is_none() && args.prefix.is_empty() {
+        notes.other_kinds(&client).await;
+    }
+    notes.0.iter().for_each(|note| tell(format!("note: {note}")));
     if args.json {
         return print_json(&json!({ "apiVersion": "v1", "kind": "List", "items": items }));
     }

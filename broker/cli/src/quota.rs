@@ -1,8 +1,8 @@
 //! `ringlane quota`: the quotas of users, client ids and addresses (KIP-546).
 
 use clap::{Args, Subcommand};
-use ringlane_client::Client;
 use ringlane_client::route::{self, Target};
+use ringlane_client::{Client, Error};
 use ringlane_wire::messages::alter_client_quotas::{EntityData, EntryData, OpData};
 use ringlane_wire::messages::describe_client_quotas::{self, ComponentData};
 use ringlane_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
@@ -189,6 +189,27 @@ pub(crate) async fn of_users(client: &Client) -> Result<Vec<(String, String, f64
         Ok(all)
     });
     Ok(described.await?)
+}
+
+/// Returns who has quotas, apart from single users with a name.
+pub(crate) async fn other_entities(client: &Client) -> Result<Vec<String>, Error> {
+    let request = DescribeClientQuotasRequest::default();
+    let described = route::call(client, Target::Any, &request, |frame| {
+        let response = frame.decode::<DescribeClientQuotasRequest<'_>>()?;
+        frame.check(response.error_code, SUBJECT, response.error_message)?;
+        let mut all = Vec::new();
+        for entity in response.entries.iter().flatten().map(|entry| &entry.entity) {
+            let parts = entity.iter().map(|part| (part.entity_type, part.entity_name));
+            let parts = Vec::from_iter(parts);
+            if !matches!(parts[..], [("user", Some(name))] if !name.is_empty()) {
+                let named =
+                    parts.iter().map(|it| format!("{} {}", it.0, it.1.unwrap_or("<default>")));
+                all.push(Vec::from_iter(named).join(" with "));
+            }
+        }
+        Ok(all)
+    });
+    described.await
 }
 
 /// Sets one quota of a user, or removes it.

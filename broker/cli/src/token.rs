@@ -147,6 +147,12 @@ async fn describe(client: &Client) -> Result<Vec<(Value, Vec<u8>)>, Error> {
     described.await
 }
 
+/// Returns the owner of each token that the caller may describe.
+pub(crate) async fn owners(client: &Client) -> Result<Vec<String>, Error> {
+    let tokens = describe(client).await?;
+    Ok(tokens.iter().filter_map(|(row, _)| Some(row["owner"].as_str()?.to_owned())).collect())
+}
+
 fn row(token: &DescribedDelegationToken<'_>) -> Value {
     let renewers: Vec<&str> = token.renewers.iter().map(|it| it.principal_name).collect();
     json!({

@@ -71,6 +71,13 @@ impl Secured {
         text
     }
 
+    /// Returns the files and the notes.
+    fn export(&self, line: &str) -> (String, String) {
+        let ended = self.run_as(&login("shop-admin", "two"), line, b"", None);
+        assert_eq!(ended.code, Some(0), "{line}: {}", ended.stderr);
+        (String::from_utf8(ended.stdout).expect("text"), ended.stderr)
+    }
+
     fn may_list(&self, password: &str) -> bool {
         let listed = self.run_as(&login("shop-app", password), "topic list", b"", None);
         String::from_utf8_lossy(&listed.stdout).contains("shop-orders")
@@ -95,7 +102,7 @@ fn files_become_the_cluster_and_its_export_matches_it() {
         );
     }
     for export in ["export", "export --json"] {
-        it.admin(0, "apply -f - --dry-run --prune s", &it.admin(0, export, "", None), None);
+        it.admin(0, "apply -f - --dry-run --prune s", &it.export(export).0, None);
     }
 
     fs::create_dir_all(it.directory.path("secrets/shop-app")).expect("a folder");
@@ -207,4 +214,44 @@ fn a_kustomization_is_refused_unless_it_only_lists_the_files() {
         let error = apply(1, "prod");
         assert!(error.contains(problem) && error.contains("kubectl kustomize"), "{error}");
     }
+}
+
+#[test]
+fn an_export_names_what_it_leaves_out() {
+    let it = Secured::start();
+    for line in [
+        "topic create _schemas",
+        "topic create moved --config leader.replication.throttled.replicas=*",
+        "consume moved -g readers -e",
+        "user create old --mechanism SCRAM-SHA-256",
+        "quota set producer_byte_rate=1000 --client-id batch",
+        "quota set producer_byte_rate=1000 --default-user",
+        "quota set producer_byte_rate=1000 --user old --client-id night",
+        "quota set producer_byte_rate=1000 --user exported",
+        "quota set connection_creation_rate=10 --ip 192.0.2.1",
+        "broker config --set ringlane.commit=quorum",
+        "group config readers --set consumer.session.timeout.ms=50000",
+        "client-metrics set everything --metrics *",
+    ] {
+        it.admin(0, line, "", None);
+    }
+    let notes = it.export("export").1;
+    for expected in [
+        "the internal topics __consumer_offsets",
+        "the schemas of _schemas",
+        "leader.replication.throttled.replicas on moved",
+        "the passwords of node, shop-admin",
+        "the SCRAM-SHA-256 logins of old",
+        "client-id batch",
+        "user <default>",
+        "client-id night",
+        "ip 192.0.2.1",
+        "all brokers (ringlane.commit)",
+        "the group settings of readers",
+        "the client metrics settings of everything",
+    ] {
+        assert!(notes.contains(expected), "{expected}: {notes}");
+    }
+    assert!(!notes.contains("exported") && !notes.contains("cannot be listed"), "{notes}");
+    assert_eq!(it.export("export --only topics --prefix shop").1, "");
 }

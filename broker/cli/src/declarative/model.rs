@@ -27,6 +27,8 @@ pub(super) struct Topic {
     /// In the cluster, `None` if the partitions differ in it.
     pub(super) replicas: Option<i16>,
     pub(super) config: BTreeMap<String, String>,
+    /// In the cluster, the topic's own settings that `config` lacks because no file can have them.
+    pub(super) skipped: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]

@@ -177,7 +177,7 @@ impl Reader {
             self.claim("topic", name, spec.place)?;
         }
         let (partitions, replicas) = (partitions.positive()?, replicas.positive()?);
-        let mut topic = Topic { partitions, replicas, config: BTreeMap::new() };
+        let mut topic = Topic { partitions, replicas, ..Topic::default() };
         for (key, field) in config.entries()? {
             // A version such as 3.0 is no number, and no setting is a list of numbers.
             let is_text = key == "message.format.version" || field.value.is_array();

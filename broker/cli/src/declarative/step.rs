@@ -48,7 +48,7 @@ pub(super) struct TopicChange {
 
 impl TopicChange {
     pub(super) fn lines(&self) -> Vec<String> {
-        let Topic { partitions, replicas, config } = &self.before;
+        let Topic { partitions, replicas, config, .. } = &self.before;
         let settings = self.set.iter().map(|(key, value)| (key, Some(value)));
         let settings = settings.chain(self.unset.iter().map(|key| (key, None)));
         let settings: BTreeMap<_, _> = settings.collect();

@@ -94,10 +94,13 @@ async fn describe(
 ) -> Result<(String, Topic), Error> {
     let name = topic.name.to_string();
     let entries = Admin::new(client).describe_configs(&ConfigResource::Topic(name.clone())).await?;
-    let own = entries.into_iter().filter(|entry| {
-        entry.source == ConfigSource::Topic && !entry.is_read_only && !is_throttle(&entry.name)
-    });
-    let config = own.filter_map(|entry| Some((entry.name, entry.value?))).collect();
+    let (mut config, mut skipped) = (BTreeMap::new(), Vec::new());
+    for entry in entries.into_iter().filter(|entry| entry.source == ConfigSource::Topic) {
+        match entry.value.filter(|_| !entry.is_read_only && !is_throttle(&entry.name)) {
+            Some(value) => _ = config.insert(entry.name, value),
+            None => skipped.push(entry.name),
+        }
+    }
     let mut counts = Vec::from_iter(topic.partitions.iter().map(|it| it.replicas.len()));
     for moved in moving.iter().filter(|it| it.topic == name) {
         if let Some(count) = counts.get_mut(moved.partition as usize) {
@@ -106,7 +109,7 @@ async fn describe(
     }
     let replicas = counts.first().filter(|first| counts.iter().all(|count| count == *first));
     let (partitions, replicas) = (Some(counts.len() as i32), replicas.map(|count| *count as i16));
-    Ok((name, Topic { partitions, replicas, config }))
+    Ok((name, Topic { partitions, replicas, config, skipped }))
 }
 
 pub(super) fn is_throttle(setting: &str) -> bool {

@@ -16,13 +16,11 @@ use crate::error::Result;
 use crate::host::Host;
 use crate::join::join_all;
 use crate::manage;
+use crate::names::list;
 use crate::source::Purpose;
 use crate::supervisor::plan::{self, Action, Planned};
 use crate::supervisor::round::Round;
 use local::Local;
-
-/// How many names a finding lists.
-const NAMES_MAX: usize = 10;
 
 #[derive(Default)]
 struct Report(Checked);
@@ -66,18 +64,6 @@ impl Report {
 
     fn warn(&mut self, subject: impl ToString, message: impl ToString) {
         self.add(Severity::Warning, subject, message);
-    }
-}
-
-/// Returns the first few of `names`, or `None` if there are none.
-fn list<T: ToString>(names: impl IntoIterator<Item = T>) -> Option<String> {
-    let mut names = names.into_iter();
-    let first = names.by_ref().take(NAMES_MAX).map(|name| format!("{:.250}", name.to_string()));
-    let first = Vec::from_iter(first).join(", ");
-    match names.count() {
-        _ if first.is_empty() => None,
-        0 => Some(first),
-        rest => Some(format!("{first} and {rest} more")),
     }
 }
 

@@ -17,6 +17,7 @@ mod lineage;
 mod local_groups;
 mod manage;
 mod message;
+mod names;
 mod selection;
 mod service;
 mod settled;

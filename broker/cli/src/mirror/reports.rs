@@ -44,6 +44,7 @@ pub(super) fn status(mirror: &MirrorStatus, by_partition: bool) -> String {
     lines.extend(mirror.errors.iter().map(|error| format!("error: {error}")));
     let contact = mirror.last_contact_ms.filter(|_| mirror.lag.is_none() && lines.len() > 1);
     lines.extend(contact.map(|ms| format!("last contact with the source: {}", time(ms))));
+    lines.extend(mirror.left_out.iter().map(|text| format!("note: {text}")));
     lines.extend((mirror.state == MirrorState::Deleted).then(|| remains(name)));
     lines.iter_mut().for_each(|line| *line = escape::line(line));
     lines.push(if by_partition { partitions(mirror) } else { topics(mirror) }.text());

@@ -3,17 +3,14 @@
 use std::collections::BTreeSet;
 
 use ringlane_client::mirror::Severity;
-use ringlane_wire::messages::{
-    DescribeClientQuotasRequest, DescribeDelegationTokenRequest,
-    DescribeUserScramCredentialsRequest,
-};
 
 use super::brokers::Settings;
 use super::{Local, Report, list};
 use crate::host::Acl;
-use crate::source::{Source, admin, call};
-use crate::supervisor::acls::patterns::{Names, TOPIC, covered, is_administrative, is_denial};
+use crate::source::{admin, uncopied};
+use crate::supervisor::acls::patterns::{Names, covered, is_denial};
 use crate::supervisor::acls::{self, Scope, Wanted};
+use crate::supervisor::left_out;
 use crate::supervisor::plan::Planned;
 use crate::supervisor::round::Round;
 use crate::supervisor::tiering::is_true;
@@ -28,16 +25,16 @@ pub(super) async fn check(
     local: &Local,
     settings: &Settings,
 ) {
-    users(report, &round.source).await;
+    for (subject, text) in uncopied::read(&round.source).await {
+        report.warn(subject, text);
+    }
     let (host, is_open) = (&round.host, is_true(local.0.get(ALLOW_EVERYONE)));
     if round.mirror.spec.skips_acls {
         return;
     }
     let mut theirs = match admin::acls(&round.source).await {
         Ok(Some(_)) if !host.enforces_acls() => {
-            let text = "none is copied, and every client may read the topics, because this cluster \
-                        has no authorizer; set authorizer.class.name";
-            return report.warn("ACLs", text);
+            return report.warn("ACLs", left_out::UNPROTECTED);
         }
         Ok(None) if host.enforces_acls() && !is_open => {
             let text = "the source has no authorizer, so its applications need ACLs here";
@@ -51,7 +48,7 @@ pub(super) async fn check(
             return report.add(severity, "ACLs", text);
         }
     };
-    omissions(report, round, &theirs);
+    left_out::acls(round, &theirs).into_iter().for_each(|text| report.warn("ACLs", text));
     theirs.retain(|acl| host.acl_key(acl).is_some());
     let scope = acls::scope(round, plan);
     let wanted = scope.translate(&theirs);
@@ -66,28 +63,6 @@ fn principals<'a>(acls: impl Iterator<Item = &'a Acl>) -> Option<String> {
 
 fn topics<'a>(acls: impl Iterator<Item = &'a Acl>, among: &'a Names) -> BTreeSet<&'a String> {
     acls.flat_map(|acl| covered(acl, among)).collect()
-}
-
-/// Reports the ACLs that no mirror with this spec copies.
-fn omissions(report: &mut Report, round: &Round, theirs: &[Acl]) {
-    let spec = &round.mirror.spec;
-    let is_whole = spec.prefix.is_empty() && spec.topics.is_empty() && spec.exclude.is_empty();
-    let mut warn = |text: &str, is_left: &dyn Fn(&Acl) -> bool| {
-        if let Some(names) = principals(theirs.iter().filter(|acl| is_left(acl))) {
-            report.warn("ACLs", format!("the rights of {names} {text}"));
-        }
-    };
-    warn("on the cluster itself are not copied", &is_administrative);
-    warn("are not all valid here", &|acl| round.host.acl_key(acl).is_none());
-    warn("on groups and transactional ids are not copied with --prefix", &|acl| {
-        !spec.prefix.is_empty() && acl.resource_type != TOPIC && !is_administrative(acl)
-    });
-    warn("on all topics are copied only for the mirrored ones", &|acl| {
-        !is_whole && acl.resource_type == TOPIC && acl.name == "*"
-    });
-    warn("on subjects are not copied with --topics, --exclude or --prefix", &|acl| {
-        !is_whole && acl.resource_type == TOPIC && acl.name.starts_with('@') && !is_denial(acl)
-    });
 }
 
 /// Reports where the ACLs of one cluster would apply to the topics of the other.
@@ -149,31 +124,5 @@ fn policy(report: &mut Report, scope: &Scope, wanted: &Wanted, local: &Local, th
     if given(SUPER_USERS).is_some_and(|users| users.is_none_or(|it| it.split(';').any(is_missing)))
     {
         report.warn("ACLs", "the source's super.users have no ACLs to copy; compare that setting");
-    }
-}
-
-/// The source may lack these APIs or deny them, which says nothing about the mirror.
-async fn users(report: &mut Report, source: &Source) {
-    let Ok(connection) = source.any().await else { return };
-    let request = DescribeUserScramCredentialsRequest { users: None };
-    if let Ok(answer) = call(&connection, 0, &request).await
-        && let Ok(response) = answer.decode::<DescribeUserScramCredentialsRequest<'_>>()
-        && let Some(names) = list(response.results.iter().map(|it| it.user))
-    {
-        let text = format!("passwords cannot be copied; add {names} with `ringlane user`");
-        report.warn("SCRAM users", text);
-    }
-    if let Ok(answer) = call(&connection, 2, &DescribeDelegationTokenRequest { owners: None }).await
-        && let Ok(response) = answer.decode::<DescribeDelegationTokenRequest<'_>>()
-        && let Some(names) =
-            list(BTreeSet::from_iter(response.tokens.iter().map(|it| it.principal_name)))
-    {
-        report.warn("delegation tokens", format!("they are not copied; {names} need new ones"));
-    }
-    if let Ok(answer) = call(&connection, 1, &DescribeClientQuotasRequest::default()).await
-        && let Ok(response) = answer.decode::<DescribeClientQuotasRequest<'_>>()
-        && response.entries.is_some_and(|entries| !entries.is_empty())
-    {
-        report.warn("quotas", "they are not copied; see `ringlane quota`");
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod group_settings;
 pub(crate) mod groups;
 pub(crate) mod records;
 pub(crate) mod share;
+pub(crate) mod uncopied;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;

@@ -39,12 +39,19 @@ struct Owners<'a> {
     predecessors: BTreeSet<String>,
 }
 
-pub(super) async fn sync(round: &Round, plan: &[Planned], lineage: &Lineage) -> Result<()> {
+/// `note` gets the source's ACLs, including those that are not copied.
+pub(super) async fn sync(
+    round: &Round,
+    plan: &[Planned],
+    lineage: &Lineage,
+    note: &dyn Fn(&[Acl]),
+) -> Result<()> {
     let host = &round.host;
     if round.mirror.spec.skips_acls || !host.enforces_acls() {
         return Ok(());
     }
     let Some(mut theirs) = admin::acls(&round.source).await? else { return Ok(()) };
+    note(&theirs);
     theirs.retain(|acl| host.acl_key(acl).is_some_and(|key| !lineage.acls.contains(&key)));
     let image = host.image();
     let owners = Owners::new(&image, round);

@@ -8,12 +8,13 @@ use ringlane_reactor::Instant;
 use tracing::warn;
 
 use super::groups::{self, Groups};
+use super::left_out::LeftOut;
 use super::plan::{self, Action, Skip};
 use super::progress::Progress;
 use super::round::Round;
 use super::{acls, topics};
 use crate::error::{Error, Result};
-use crate::host::Key;
+use crate::host::{Acl, Key};
 use crate::source::records::{self, Target};
 use crate::stored::{self, Linked, Phase};
 
@@ -54,6 +55,7 @@ pub(super) struct Memory {
     /// By local name, with the source's name. `None` until a plan was carried out.
     pub(super) skipped: RefCell<Option<BTreeMap<String, (String, Skip)>>>,
     pub(super) errors: RefCell<BTreeMap<Step, Error>>,
+    pub(super) left_out: LeftOut,
     pub(super) groups: Groups,
     pub(super) progress: Progress,
 }
@@ -123,8 +125,13 @@ impl Memory {
     async fn carry_out_plan(&self, round: &Round) -> Result<()> {
         let before = round.host.image();
         let (mut plan, lineage) = plan::plan(round).await?;
+        // Before the topics exist, so that the first status of a mirror already names all of it.
+        self.left_out.note_settings(&plan);
+        self.left_out.read_if_due(round).await;
+        let note = |theirs: &[Acl]| self.left_out.note_acls(round, theirs);
+        let synced = acls::sync(round, &plan, &lineage, &note);
         // First, so that a denial is in force before its topic exists.
-        if let Err(error) = self.note(round, Step::Acls, acls::sync(round, &plan, &lineage).await) {
+        if let Err(error) = self.note(round, Step::Acls, synced.await) {
             for planned in &mut plan {
                 if matches!(planned.action, Action::Create | Action::Adopt(..)) {
                     planned.action = Action::failed(format!("its ACLs come first: {error}"));

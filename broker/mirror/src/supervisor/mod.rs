@@ -6,6 +6,7 @@ mod first_copy;
 mod group_audits;
 pub(crate) mod groups;
 mod history;
+pub(crate) mod left_out;
 mod memory;
 pub(crate) mod plan;
 mod progress;

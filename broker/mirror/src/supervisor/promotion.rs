@@ -73,6 +73,8 @@ impl Attempt<'_> {
                 self.drain(&topics).await?
             };
             self.commit(&topics, &positions).await?;
+            let names = BTreeSet::from_iter(topics.iter().map(|it| it.topic.name.as_str()));
+            promotion.warnings.extend(self.memory.left_out.lines(&|name| names.contains(name)));
         }
         let promoted = if topics.is_empty() { self.selected(false)? } else { topics };
         _ = round.host.reactor().timeout(OPENING_TIMEOUT, self.opened(&promoted)).await;
@@ -157,6 +159,7 @@ impl Attempt<'_> {
         }
         self.stops(topics).next().map_or(Ok(()), wait)?;
         let (positions, written_at) = self.caught_up(topics).await?;
+        memory.left_out.read_once_since(round, self.began).await;
         reactor.sleep_until(written_at + QUIET).await;
         memory.follow_topics(round).await?;
         let mut warnings = self.skipped()?;

@@ -65,7 +65,9 @@ pub(crate) fn translate(
                 _ => "each cluster sets it for itself",
             };
             let text = || format!("{key}={value} is not copied: {remedy}");
-            translated.dropped.extend((is_wanted && differs).then(text));
+            // Ringlane's settings decide when a record is safe, so an inherited one counts too.
+            let is_noticed = is_wanted || key.starts_with("ringlane.");
+            translated.dropped.extend((is_noticed && differs).then(text));
         } else if let Some(reason) = is_wanted.then(|| reject(&key, &value)).flatten() {
             // The mirror converts the records of old formats.
             let text = || format!("{key}={value} is not copied: {reason}");

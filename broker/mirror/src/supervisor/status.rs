@@ -39,6 +39,7 @@ pub(super) fn build(round: &Round, memory: &Memory, positions: &Positions) -> Mi
         let errors: BTreeSet<_> =
             memory.errors.borrow().values().map(|it| it.to_string()).collect();
         status.errors = errors.into_iter().collect();
+        status.left_out = memory.left_out.lines(&|_| true);
         add_skipped(&mut status, memory);
     }
     status

@@ -56,6 +56,9 @@ pub struct MirrorStatus {
     pub last_contact_ms: Option<i64>,
     /// What keeps topics, settings, ACLs or group offsets from following.
     pub errors: Vec<String>,
+    /// What the source has and the mirror does not copy, each with its remedy.
+    #[serde(default)]
+    pub left_out: Vec<String>,
     /// Its topics, by name.
     pub topics: Vec<TopicStatus>,
 }

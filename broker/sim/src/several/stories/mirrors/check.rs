@@ -1,10 +1,15 @@
 //! `mirror check` names what would stop a move, and its remedies work.
 
+use ringlane::security::Operation::All;
+use ringlane::security::Permission::Allow;
+use ringlane::security::ResourceType;
 use ringlane_client::mirror::{Check, Severity};
-use ringlane_wire::messages::OffsetCommitRequest;
+use ringlane_wire::messages::alter_client_quotas::{EntityData, EntryData, OpData};
+use ringlane_wire::messages::create_acls::AclCreation;
 use ringlane_wire::messages::offset_commit::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use ringlane_wire::messages::{AlterClientQuotasRequest, OffsetCommitRequest};
 
 use super::*;
 
@@ -59,5 +64,40 @@ fn settings_of_the_brokers_and_open_transactions_are_reported() {
         "a promotion aborts",
     ] {
         assert!(warnings.contains(expected), "{expected}: {warnings}");
+    }
+}
+
+fn limit_client(source: &mut Brokers, id: &'static str) {
+    source.client(async move |mut client| {
+        let entity = vec![EntityData { entity_type: "client-id", entity_name: Some(id) }];
+        let ops = vec![OpData { key: "producer_byte_rate", value: 1000.0, remove: false }];
+        let entries = vec![EntryData { entity, ops }];
+        client.ask(&AlterClientQuotasRequest { entries, validate_only: false }).await.unwrap();
+    });
+}
+
+#[test]
+fn the_check_the_status_and_the_promotion_name_what_is_left_out() {
+    let mut pair = Pair::with(1, 1, |source| {
+        guarded::enable(source);
+        source.set("ringlane.commit=quorum");
+    });
+    pair.source(|source| {
+        let resource_type = ResourceType::Cluster.code();
+        let acl = AclCreation { resource_type, ..guarded::acl(Allow, All, "kafka-cluster") };
+        source.client(async move |mut it| guarded::create(&mut it, &[acl]).await.unwrap());
+        limit_client(source, "early");
+    });
+    let checked = findings(&mut pair, Severity::Warning, |_| {});
+    let status = pair.mirror().left_out.concat();
+    pair.source(|source| limit_client(source, "late"));
+    let promoted = pair.promote(false).warnings.concat();
+    assert!(promoted.contains("client-id late"), "{promoted}");
+    for text in [checked, status, promoted] {
+        for expected in
+            ["ringlane.commit=quorum", "`ringlane export --only users`", "client-id early"]
+        {
+            assert!(text.contains(expected), "{expected}: {text}");
+        }
     }
 }

@@ -45,8 +45,9 @@ impl Commit {
 }
 
 fn git(arguments: &[&str]) -> Result<String, String> {
-    let output =
-        Command::new("git").args(["-C", TREE]).args(arguments).stdin(Stdio::null()).output();
+    // `git status` would otherwise rewrite the index, which makes Cargo compile the broker again.
+    let options = ["--no-optional-locks", "-C", TREE];
+    let output = Command::new("git").args(options).args(arguments).stdin(Stdio::null()).output();
     let output = output.map_err(|_| {
         "there is no git on this host to tell the commit: on Debian `apt-get install git`"
             .to_owned()

@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "processes are no business of a reactor")]
 
 mod affinity;
+mod cargo;
 mod cluster;
 mod commit;
 mod data;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
+use super::cargo::build_broker;
 use super::cluster::{Layout, Node, with_ports};
 use super::guard::Guard;
 use super::launch::{pinned, told_version};
@@ -37,16 +38,8 @@ pub(super) fn prepare() -> Result<(), String> {
         };
     }
     eprintln!("building ringlane{} ...", if is_release { " (release)" } else { "" });
-    let mut command = Command::new(cargo);
-    command.args(["build", "--quiet", "--package", "ringlane", "--bin", "ringlane"]);
-    command.args(["--manifest-path", manifest]);
-    if is_release {
-        command.arg("--release");
-    }
-    if let Some(target) = folder.parent() {
-        command.arg("--target-dir").arg(target);
-    }
-    match command.status() {
+    let inherited = std::env::vars_os().map(|(name, _)| name);
+    match build_broker(&cargo, manifest, folder, inherited).status() {
         Ok(status) if status.success() && binary.exists() => Ok(()),
         Ok(_) => Err("ringlane does not build: see above".into()),
         Err(_) => Err(format!(

@@ -106,7 +106,8 @@ mod tests {
         let fstab = "# /dev/z /old xfs defaults 0 0\n/dev/a / ext4 defaults 0 1\n\
             UUID=1 /disk\\0401/ xfs nofail 0 0\n/dev/c /spare xfs noauto 0 0\n\
             /srv /bound none bind 0 0\n/dev/d none swap sw 0 0\n";
-        let missing = |path: &str| listed_but_missing(fstab, path.as_ref(), |it| it != "/");
+        let missing =
+            |path: &str| listed_but_missing(fstab, path.as_ref(), |it| it.as_os_str() != "/");
         assert_eq!(missing("/disk 1/ringlane").as_deref(), Some("/disk 1/"));
         for path in ["/old/x", "/disk 10/x", "/spare/x", "/bound/x"] {
             assert_eq!(missing(path), None, "{path}");

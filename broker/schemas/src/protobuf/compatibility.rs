@@ -56,8 +56,11 @@ impl Check<'_> {
                 // A group goes with its field.
                 None if is_group(&writer) => {}
                 None => {
-                    let cause = format_args!("the reader lacks the message {}", writer.name());
-                    check.report("MESSAGE_REMOVED", cause);
+                    let name = writer.name();
+                    check.report(
+                        "MESSAGE_REMOVED",
+                        format_args!("the reader lacks the message {name}"),
+                    );
                 }
             });
         }
@@ -82,7 +85,8 @@ impl Check<'_> {
             self.at(place, |check| match &r {
                 Some(r) => check.fields(r, &w),
                 None if is_required(&w) => {
-                    let cause = format_args!("the reader lacks the required field {}", w.name());
+                    let name = w.name();
+                    let cause = format_args!("the reader lacks the required field {name}");
                     check.report("REQUIRED_FIELD_REMOVED", cause);
                 }
                 None => {}
@@ -91,7 +95,8 @@ impl Check<'_> {
         for r in
             reader.fields().filter(|r| is_required(r) && writer.get_field(r.number()).is_none())
         {
-            let cause = format_args!("the writer lacks the required field {}", r.name());
+            let name = r.name();
+            let cause = format_args!("the writer lacks the required field {name}");
             self.at(r.number(), |check| check.report("REQUIRED_FIELD_ADDED", cause));
         }
         let names: BTreeSet<_> = real_oneofs(reader).map(|it| it.name().to_owned()).collect();

@@ -78,7 +78,7 @@ mod tests {
         Coverage::install();
         let mut unreached = Coverage::take().unreached();
         unreached.retain(|row| row.strip_prefix("storage: ").is_some_and(&wanted));
-        for seed in (0..200).filter(|seed| Writing::of_seed(*seed).padding_bytes_max > 0) {
+        for seed in (0..600).filter(|seed| Writing::of_seed(*seed).padding_bytes_max > 0) {
             run(seed);
             let missed = Coverage::take().unreached();
             unreached.retain(|row| missed.contains(row));

@@ -28,7 +28,7 @@
 //! - The device of a directory may fail as a whole (`Simulation::fail_directory`): everything there is EIO until it is mended.
 //! - The device of a directory may hang (`Simulation::hang_directory`): see `disk/device.rs`.
 //! - A file or directory may be sealed (`Simulation::seal`): EPERM for whatever would change it.
-//! - Reads may be short, and chosen ones may go wrong (`Simulation::fail_reads`): see `disk/reads.rs`.
+//! - Reads may be short, and chosen ones may go wrong: see `disk/reads.rs`.
 //! - Reads that may not wait are refused now and then, as a cold cache would.
 
 mod content;

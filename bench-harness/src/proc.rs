@@ -1,5 +1,6 @@
 //! What /proc tells of a process and its host (proc(5)). Pure: texts in, numbers out.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,16 @@ pub fn cpu_time(stat: &str) -> Option<CpuTime> {
     Some(CpuTime { user: ticks()?, system: ticks()? })
 }
 
+/// The CPU time in /proc/PID/stat with that of the children that the process has waited for.
+/// `None` for a kernel thread.
+pub(crate) fn cpu_time_with_children(stat: &str) -> Option<Duration> {
+    const PF_KTHREAD: u64 = 0x0020_0000;
+    let fields = Vec::from_iter(stat.rsplit_once(')')?.1.split_ascii_whitespace());
+    let number = |at: usize| fields.get(at)?.parse::<u64>().ok();
+    let ticks = (11..15).map(number).sum::<Option<u64>>()?;
+    (number(6)? & PF_KTHREAD == 0).then(|| Duration::from_millis(TICK.as_millis() as u64 * ticks))
+}
+
 /// The number behind `name:` in /proc/PID/status, /proc/PID/io or /proc/meminfo: in KiB where the file says `kB`.
 pub fn field(text: &str, name: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
@@ -52,7 +63,21 @@ pub struct HostCpu {
 impl HostCpu {
     /// The sum line of /proc/stat.
     pub fn parse(stat: &str) -> Option<Self> {
-        let line = stat.lines().find_map(|line| line.strip_prefix("cpu "))?;
+        Self::parse_line(stat.lines().find_map(|line| line.strip_prefix("cpu "))?)
+    }
+
+    /// The sum over the lines of `cpus`.
+    pub(crate) fn parse_some(stat: &str, cpus: &BTreeSet<usize>) -> Option<Self> {
+        let lines = stat.lines().filter_map(|line| line.strip_prefix("cpu")?.split_once(' '));
+        let wanted = lines.filter(|(cpu, _)| cpu.parse().is_ok_and(|cpu| cpus.contains(&cpu)));
+        wanted.filter_map(|(_, line)| Self::parse_line(line)).reduce(|sum, cpu| Self {
+            total: sum.total + cpu.total,
+            idle: sum.idle + cpu.idle,
+            steal: sum.steal + cpu.steal,
+        })
+    }
+
+    fn parse_line(line: &str) -> Option<Self> {
         let ticks: Vec<u64> =
             line.split_ascii_whitespace().map_while(|ticks| ticks.parse().ok()).collect();
         // user nice system idle iowait irq softirq steal; guest time is counted in user.
@@ -78,6 +103,21 @@ mod tests {
         assert_eq!((time.user, time.system), (TICK * 250, TICK * 50));
         assert_eq!(time.total(), Duration::from_secs(3));
         assert_eq!(cpu_time("42 (x) S 1"), None);
+    }
+
+    #[test]
+    fn children_count_and_kernel_threads_do_not() {
+        let stat = |flags: u32| format!("42 (a b) S 1 42 42 0 -1 {flags} 9 9 9 9 1 2 3 4 20 0 3");
+        assert_eq!(cpu_time_with_children(&stat(4_194_560)), Some(TICK * 10));
+        assert_eq!(cpu_time_with_children(&stat(2_129_984)), None);
+    }
+
+    #[test]
+    fn only_the_named_cpus_are_summed() {
+        let stat = "cpu  9 9 9 9 9 9 9 9\ncpu1 1 0 0 0 0 0 0 2\ncpu2 5 5 5 5 5 5 5 5\n\
+                    cpu10 0 0 0 3 0 0 0 4\n";
+        let sum = HostCpu::parse_some(stat, &BTreeSet::from([1, 10]));
+        assert_eq!(sum, Some(HostCpu { total: 10, idle: 3, steal: 6 }));
     }
 
     #[test]

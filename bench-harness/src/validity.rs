@@ -252,10 +252,22 @@ fn judge_core(scenario: &Scenario, measured: &Measured, judgement: &mut Judgemen
     }
 }
 
+/// The share of the CPU time of the generator's host that the hypervisor took.
+pub(crate) fn steal_share(measured: &Measured) -> Option<f64> {
+    let mut hosts = measured.snapshots.iter().filter_map(|snapshot| snapshot.host);
+    let first = hosts.next()?;
+    Some(hosts.next_back()?.steal_since(first))
+}
+
+/// By how much the wall clock was set, each time.
+pub(crate) fn clock_steps_ms(measured: &Measured) -> impl Iterator<Item = u64> {
+    let offsets = measured.snapshots.windows(2);
+    let steps = offsets.map(|pair| pair[1].clock_offset_ms.abs_diff(pair[0].clock_offset_ms));
+    steps.filter(|&step| step > CLOCK_STEP_MAX_MS)
+}
+
 fn judge_host(measured: &Measured, judgement: &mut Judgement) {
-    let hosts: Vec<_> = measured.snapshots.iter().filter_map(|snapshot| snapshot.host).collect();
-    if let [first, .., last] = hosts.as_slice() {
-        let steal = last.steal_since(*first);
+    if let Some(steal) = steal_share(measured) {
         let sentence =
             format!("the hypervisor took {:.1} % of the CPU time for other guests", steal * 100.0);
         match steal {
@@ -264,9 +276,7 @@ fn judge_host(measured: &Measured, judgement: &mut Judgement) {
             _ => {}
         }
     }
-    let offsets = measured.snapshots.windows(2);
-    let steps = offsets.map(|pair| pair[1].clock_offset_ms.abs_diff(pair[0].clock_offset_ms));
-    if let Some(step) = steps.max().filter(|&step| step > CLOCK_STEP_MAX_MS) {
+    if let Some(step) = clock_steps_ms(measured).max() {
         judgement.invalid.push(format!("the wall clock was set by {step} ms during the run"));
     }
 }

@@ -1,5 +1,5 @@
 //! Watches the brokers' host during a trial. Afterwards a drive that was full has space again,
-//! because the trial's topics are deleted.
+//! if the trial's topics are deleted.
 
 use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -9,8 +9,13 @@ use ringlane_reactor::{Space, space};
 
 use super::data::log_directories;
 use super::host_load::{HostCounters, HostLoad};
+use super::other_processes::other_cpu_time;
+use super::stopwatch::Stopwatch;
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
+
+/// After reading every process, the watcher pauses for so many times as long as that took.
+const SCAN_PAUSE_FACTOR: u32 = 200;
 
 /// Bounds the memory of a trial of many hours.
 const SAMPLES_MAX: usize = 4_096;
@@ -25,6 +30,8 @@ pub(crate) struct HostUse {
     pub(crate) full: Option<PathBuf>,
     /// The wall clock in ms, with the counters.
     samples: Vec<(i64, HostCounters)>,
+    /// The wall clock in ms, with the CPU time of other processes.
+    others: Vec<(i64, Duration)>,
 }
 
 impl HostUse {
@@ -34,15 +41,28 @@ impl HostUse {
         let mut inside = self.samples.iter().filter(|(at_ms, _)| range.contains(at_ms));
         let ((first_ms, first), (last_ms, last)) = (inside.next()?, inside.next_back()?);
         let elapsed = Duration::from_millis(last_ms.abs_diff(*first_ms).max(1));
-        Some(HostLoad::between(first, last, elapsed))
+        let others = self.other_cpu_time_around(*range.start(), *range.end());
+        let other_cores = others.map(|time| time.div_duration_f64(window.max(elapsed)));
+        Some(HostLoad { other_cores, is_local: true, ..HostLoad::between(first, last, elapsed) })
+    }
+
+    /// Between the nearest samples outside that time, since all of it may have fallen inside.
+    fn other_cpu_time_around(&self, from_ms: i64, to_ms: i64) -> Option<Duration> {
+        let before = self.others.iter().rfind(|(at_ms, _)| *at_ms <= from_ms);
+        let after = self.others.iter().find(|(at_ms, _)| *at_ms >= to_ms);
+        Some(after.or(self.others.last())?.1.saturating_sub(before.or(self.others.first())?.1))
     }
 }
 
 /// Runs `trial`, and meanwhile polls the host of the brokers `pids`. Their data is below
 /// `directories`, or else wherever they hold lock files.
+///
+/// Reading every process can delay a record, so that is done within a trial only if its loop is
+/// closed. The warm-up of such a trial can be much longer than its measured time.
 pub(crate) fn watch_host<T>(
     pids: &[u32],
     directories: &[PathBuf],
+    is_closed_loop: bool,
     trial: impl FnOnce() -> T,
 ) -> (T, HostUse) {
     let data = match directories {
@@ -50,13 +70,22 @@ pub(crate) fn watch_host<T>(
         known => known.to_vec(),
     };
     let (running, ended) = mpsc::channel::<()>();
+    let sample_others = || (super::now_ms(), other_cpu_time(pids));
+    let first_scan = Stopwatch::start();
+    let mut used = HostUse { others: vec![sample_others()], ..HostUse::default() };
+    let mut scan_time = first_scan.elapsed();
     std::thread::scope(|scope| {
         let watcher = scope.spawn(move || {
-            let (mut used, mut period) = (HostUse::default(), POLL_PERIOD);
+            let (mut period, mut scanned) = (POLL_PERIOD, Stopwatch::start());
             while !pids.is_empty() {
                 let is_full = |directory: &&PathBuf| space(directory).is_ok_and(is_nearly_full);
                 used.full = used.full.or_else(|| directories.iter().find(is_full).cloned());
                 used.samples.push((super::now_ms(), HostCounters::read(pids, &data)));
+                if is_closed_loop && scanned.elapsed() >= scan_time * SCAN_PAUSE_FACTOR {
+                    scanned = Stopwatch::start();
+                    used.others.push(sample_others());
+                    scan_time = scan_time.min(scanned.elapsed());
+                }
                 if used.samples.len() == SAMPLES_MAX {
                     (used.samples, period) =
                         (used.samples.into_iter().step_by(2).collect(), period * 2);
@@ -65,6 +94,7 @@ pub(crate) fn watch_host<T>(
                     break;
                 }
             }
+            used.others.push(sample_others());
             used
         });
         let outcome = trial();
@@ -75,6 +105,13 @@ pub(crate) fn watch_host<T>(
 
 fn is_nearly_full(space: Space) -> bool {
     space.free_bytes < NEARLY_FULL_BYTES.min(space.total_bytes / 10)
+}
+
+#[test]
+fn other_processes_count_only_around_the_measured_time() {
+    let others = (0..50).map(|second| (second * 1_000, Duration::from_millis(30) * second as u32));
+    let used = HostUse { others: others.collect(), ..HostUse::default() };
+    assert_eq!(used.other_cpu_time_around(40_500, 46_500), Some(Duration::from_millis(210)));
 }
 
 #[test]

@@ -10,6 +10,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::data::log_directories;
+use super::other_processes::other_cpu_time;
+use crate::proc::HostCpu;
 
 /// What a host has done since it started.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -20,6 +22,9 @@ pub(crate) struct HostCounters {
     drives: Vec<DriveCounters>,
     /// By name.
     interfaces: BTreeMap<String, InterfaceCounters>,
+    /// Of the brokers' CPUs. An agent of release 0.6.0 sends neither this nor the next.
+    cpu_ticks: Option<HostCpu>,
+    other_cpu_time: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -49,16 +54,22 @@ pub(crate) struct HostLoad {
     pub(crate) network_bytes_per_s: Option<f64>,
     /// That as a share of the interface's speed.
     pub(crate) network_share: Option<f64>,
+    /// What the hypervisor took from the brokers' CPUs, on the host where it took most.
+    pub(crate) steal_share: Option<f64>,
+    /// The CPU time of other processes over the elapsed time.
+    pub(crate) other_cores: Option<f64>,
+    /// Whether this is the host of this process.
+    pub(crate) is_local: bool,
 }
 
 impl HostCounters {
     /// Reads the counters for the processes `pids`, which are on this host.
     pub(crate) fn of_brokers(pids: &[u32]) -> Self {
         let directories: Vec<PathBuf> = pids.iter().flat_map(|&pid| log_directories(pid)).collect();
-        Self::read(pids, &directories)
+        Self { other_cpu_time: Some(other_cpu_time(pids)), ..Self::read(pids, &directories) }
     }
 
-    /// The same, where the directories of their data are known.
+    /// Those that are cheap enough to poll, where the directories of the brokers' data are known.
     pub(super) fn read(pids: &[u32], directories: &[PathBuf]) -> Self {
         let of = |pid: &u32, file| fs::read_to_string(format!("/proc/{pid}/{file}")).ok();
         let statuses = pids.iter().filter_map(|pid| of(pid, "status"));
@@ -71,7 +82,9 @@ impl HostCounters {
         };
         let table = pids.first().and_then(|pid| of(pid, "net/dev")).unwrap_or_default();
         let interfaces = parse_interfaces(&table, speed);
-        Self { cpus: cpus.len(), drives: drives.unwrap_or_default(), interfaces }
+        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
+        let (drives, cpu_ticks) = (drives.unwrap_or_default(), HostCpu::parse_some(&stat, &cpus));
+        Self { cpus: cpus.len(), drives, interfaces, cpu_ticks, other_cpu_time: None }
     }
 }
 
@@ -88,7 +101,11 @@ impl HostLoad {
             Some((received.max(sent), to.megabits_per_s.filter(|speed| *speed > 0)))
         });
         let busiest = interfaces.max_by(|one, other| one.0.total_cmp(&other.0));
+        let others = first.other_cpu_time.zip(last.other_cpu_time);
         Self {
+            steal_share: first.cpu_ticks.zip(last.cpu_ticks).map(|(from, to)| to.steal_since(from)),
+            other_cores: others.map(|(from, to)| to.saturating_sub(from).div_duration_f64(elapsed)),
+            is_local: false,
             cpus: Some(last.cpus).filter(|count| *count > 0),
             drive_share: busy.reduce(f64::max).map(|share| share.min(1.0)),
             written_bytes_per_s: written.reduce(|sum, rate| sum + rate),
@@ -102,6 +119,7 @@ impl HostLoad {
         let both = |one: Option<f64>, other, join: fn(f64, f64) -> f64| Some(join(one?, other?));
         let written = (self.written_bytes_per_s, other.written_bytes_per_s);
         Self {
+            is_local: self.is_local && other.is_local,
             cpus: self.cpus.zip(other.cpus).map(|(one, other)| one + other),
             drive_share: both(self.drive_share, other.drive_share, f64::max),
             written_bytes_per_s: both(written.0, written.1, |one, other| one + other),
@@ -111,6 +129,8 @@ impl HostLoad {
                 f64::max,
             ),
             network_share: both(self.network_share, other.network_share, f64::max),
+            steal_share: both(self.steal_share, other.steal_share, f64::max),
+            other_cores: both(self.other_cores, other.other_cores, |one, other| one + other),
         }
     }
 }
@@ -160,6 +180,8 @@ fn the_busiest_interface_and_drive_count() {
                 " 1 2 3 4 5 6 {sectors} 8 9 {busy_ms} 11"
             ))),
             interfaces: parse_interfaces(&table, |name| (name == "eth0").then_some(1_000)),
+            cpu_ticks: Some(HostCpu { total: busy_ms, idle: 0, steal: sectors }),
+            other_cpu_time: Some(Duration::from_millis(busy_ms)),
         }
     };
     let (first, last) = (counters(50, 900, 0), counters(54, 1_400, 125_000_000));
@@ -170,8 +192,16 @@ fn the_busiest_interface_and_drive_count() {
         written_bytes_per_s: Some(1_024.0),
         network_bytes_per_s: Some(62.5e6),
         network_share: Some(0.5),
+        steal_share: Some(0.008),
+        other_cores: Some(0.25),
+        is_local: false,
     };
     assert_eq!(load, expected);
-    let twice = HostLoad { cpus: Some(6), written_bytes_per_s: Some(2_048.0), ..expected };
+    let twice = HostLoad {
+        cpus: Some(6),
+        written_bytes_per_s: Some(2_048.0),
+        other_cores: Some(0.5),
+        ..expected
+    };
     assert_eq!(load.beside(load), twice);
 }

@@ -15,6 +15,7 @@ mod guard;
 mod host_load;
 pub(crate) mod launch;
 mod listening;
+mod other_processes;
 mod page_cache;
 mod pauses;
 mod probe;

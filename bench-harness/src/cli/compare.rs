@@ -37,8 +37,10 @@ use crate::workload::Durability;
 /// A maximum rate is one that a broker sustains: its consumers keep up, and its page cache has
 /// stopped absorbing the load. Each trial waits until durable writes to the drive are steady.
 ///
-/// A broker is named as ahead only if both were warm, all turns were valid, and the rounds agree.
-/// Otherwise the verdict is "no difference", or "no conclusion" with its reason.
+/// Each row has a ratio, its interval and a verdict: ahead, behind, about equal, or too close to
+/// tell. What the host's noise can have changed counts against the broker that leads. A row has "no
+/// conclusion", with the reason, if records were lost or a load was not held. The exit code is 0 if
+/// the verdicts can be trusted, and 3 if they cannot.
 ///
 /// Unless --linger is given, the loads with a rate have the defaults of Java's producer: a linger
 /// of 5 ms and sticky partitioning.
@@ -65,6 +67,10 @@ pub(super) struct Compare {
     /// Three maximum rates and three latency curves, in about 20 minutes.
     #[arg(long)]
     quick: bool,
+    /// Give no verdict on a load with a disturbed trial or a broker that was still warming up, and
+    /// exit with 3 unless `valid` in compare.json is true.
+    #[arg(long)]
+    strict: bool,
     /// Which brokers, in this order: `ringlane`, `kafka`, or `NAME:DURABILITY=COMMAND` for any other; by default the first two.
     #[arg(long = "target", value_name = "BROKER")]
     targets: Vec<Kind>,
@@ -178,7 +184,7 @@ impl Compare {
         if !is_json {
             println!("page: {}", plan.out.join("index.html").display());
         }
-        match (&comparison.stopped, comparison.valid) {
+        match (&comparison.stopped, report.trusted) {
             (Some(sentence), _) => Err(Failure::Failed(format!(
                 "{sentence}; what was measured before is in {}",
                 plan.out.display()
@@ -241,6 +247,7 @@ impl Compare {
         let both = vec![Durability::PageCache, Durability::Disk];
         let is_full = is_ladder && self.shapes.is_none() && kinds.contains(&Kind::Kafka);
         Ok(Plan {
+            is_strict: self.strict,
             may_add_rounds: self.rounds.is_none(),
             checks_java_producer: self.java_producer || is_full,
             levels: if self.defaults { both } else { levels(&declared, scenario.durability)? },

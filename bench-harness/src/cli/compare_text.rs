@@ -17,7 +17,7 @@ pub(super) fn text(report: &Report, colors: Colors) -> String {
         };
         text += &(row.iter().enumerate().map(cell).collect::<Vec<_>>().join("  ") + "\n");
     }
-    for level in report.levels.iter().filter(|level| !level.is_usable()) {
+    for level in report.levels.iter().filter(|level| !level.is_trusted()) {
         text.extend(problems(level, colors).map(|line| line + "\n"));
     }
     text.extend(report.table_notes().iter().map(|note| colors.yellow(note) + "\n"));
@@ -112,7 +112,7 @@ fn figures(level: &Judged, rounds: usize) -> String {
     for ratio in &level.ratios {
         let (figure, values) =
             (&ratio.figure, [ratio.first, ratio.second].map(|of| ratio.show(of)));
-        row([figure, &values[0], &values[1], &level.ratio_text(figure), level.word(figure)]);
+        row([figure, &values[0], &values[1], &level.ratio_text(figure), &level.word(figure)]);
     }
     text
 }

@@ -36,6 +36,7 @@ pub(super) fn run(runner: &Runner, report: &mut Report) -> Result<(), String> {
     }
     match plan.rate {
         Some(rate) => {
+            runner.end_load().map_err(|error| error.to_string())?;
             measure(runner, &step(plan, rate, Purpose::Base), series.iter().copied(), report)?;
         }
         None => climb(runner, &series, report)?,
@@ -73,6 +74,7 @@ fn measure_shape(
     report: &mut Report,
 ) -> Result<(), String> {
     let plan = runner.plan;
+    runner.end_load().map_err(|error| error.to_string())?;
     let agents = brokers.first().map_or(0, |broker| broker.fleet.loader_count());
     let mut scenario = shape.scenario(&plan.scenario, &plan.flat_out.0, agents as u32);
     if let Some(rate) = report.defaults.heavy_rate().filter(|_| shape == Shape::Heavy) {
@@ -168,6 +170,7 @@ fn climb(runner: &Runner, series: &[Series<'_>], report: &mut Report) -> Result<
         if purpose == Purpose::Higher {
             plan.progress.plan(length);
         }
+        runner.end_load().map_err(|error| error.to_string())?;
         let found = match plan.check_space(&step.scenario) {
             Ok(()) => measure(runner, &step, climbers.iter().map(|&at| series[at]), report)?,
             Err(why) if purpose == Purpose::Higher => vec![Some(why); climbers.len()],
@@ -209,7 +212,10 @@ fn add_limit(
         let is_lower_bound = time_up.is_some()
             || problem.is_none_or(|why| blames_the_generator(why) || blames_the_disk(why));
         let sustained_per_s = search.highest();
+        let failed = search.lowest_failed().filter(|_| !plan.is_strict);
+        let noise = failed.and_then(|rate| report.defaults.noise_at(&target, rate));
         report.defaults.limits.push(Limit {
+            noise,
             target,
             sustained_per_s,
             failed_per_s: search.lowest_failed(),
@@ -304,19 +310,19 @@ fn level(plan: &Plan, step: &Step, durability: &str, sides: &[&Turns<'_>]) -> Op
         ratios: ratios::ratios(&pooled, &results),
         sides: pooled,
     };
-    let cpus = |turns: &Turns<'_>| {
-        let started = Some(plan.placement.brokers.len()).filter(|count| *count > 0);
-        started.or_else(|| turns.hosts.first()?.cpus)
-    };
     let native = sides.iter().map(|turns| turns.series.broker).filter(|broker| broker.is_native());
     let circumstances = Circumstances {
         native: native.map(|broker| broker.name.clone()).collect(),
         warm_ups: sides.iter().map(|turns| turns.warm_up.clone()).collect(),
         // Running clusters may differ. The larger one is not called saturated too early.
-        broker_cpus: sides.iter().map(|turns| cpus(turns)).max().flatten(),
+        broker_cpus: sides.iter().map(|turns| turns.cpus(plan)).max().flatten(),
         has_fixed_heap: plan.kinds.contains(&Kind::Kafka),
+        is_cold: [0, 1].map(|at| sides.get(at).is_some_and(|side| side.is_cold)),
+        trials: sides.iter().map(|side| side.trials(plan)).collect(),
+        // The figures of a broker that is alone have no verdict that could allow for noise.
+        weighs_noise: !plan.is_strict && plan.kinds.len() + plan.clusters.len() == 2,
     };
-    let usage = |(side, turns): (_, &&Turns<'_>)| Usage::of(side, cpus(turns), &turns.hosts);
+    let usage = |(side, turns): (_, &&Turns<'_>)| Usage::of(side, turns.cpus(plan), &turns.hosts);
     let usage = level.sides.iter().zip(sides).map(usage).collect();
     let mut judged = Judged::new(level, &results, circumstances);
     judged.usage = usage;

@@ -2,14 +2,18 @@
 
 use serde::Serialize;
 
-use super::judged::{digits, range, short_name};
+use super::finding::{NO_CONCLUSION, TOO_CLOSE};
+use super::judged::{NOISY_HOST, digits, range, short_name};
 use super::level::MAXIMUM;
+use super::noise::Noise;
 use super::{Judged, Level, Shape, Shaped};
 use crate::floor::Floor;
 use crate::terminal::thousands;
 
 /// The `durability` of a level whose sides each run at their default.
 pub(crate) const DEFAULT: &str = "default";
+
+const WITHIN_A_STEP: &str = "the limits are within one step of the search";
 
 /// The figures of the headline's conclusions, at a fixed rate and in a closed loop.
 const AT_A_RATE: [&str; 7] = [
@@ -49,13 +53,21 @@ pub(crate) struct Limit {
     /// The time, the drive or the load generator ended the climb, not the broker.
     pub(crate) is_lower_bound: bool,
     pub(crate) sentence: String,
+    /// The disturbances at the rate that did not hold. Null with `--strict`.
+    pub(super) noise: Option<Noise>,
+}
+
+/// The highest rate at which both brokers have usable results, or else the first.
+pub(super) fn highest_common(levels: &[Judged]) -> Option<&Judged> {
+    let mut both = levels.iter().filter(|level| level.sides.len() == 2);
+    let is_usable = |level: &&Judged| level.sides.iter().all(|side| level.accepts(side));
+    both.clone().rfind(is_usable).or_else(|| both.next())
 }
 
 impl Defaults {
-    /// The highest rate at which both brokers have valid results, or else the first.
+    /// The rate that the headline shows.
     pub(crate) fn common(&self) -> Option<&Judged> {
-        let mut both = self.levels.iter().filter(|level| level.sides.len() == 2);
-        both.clone().rfind(|level| level.problem().is_none()).or_else(|| both.next())
+        highest_common(&self.levels)
     }
 
     /// The floor with the load of `level`, unless a broker there has beaten it.
@@ -88,22 +100,49 @@ impl Defaults {
     }
 
     /// Who sustains the higher rate, or why that is not known.
-    pub(super) fn limit_verdict(&self) -> Option<Result<String, String>> {
-        let [first, second] = self.limits.as_slice() else { return None };
+    fn limit_verdict(&self) -> Option<Result<String, String>> {
+        let (faster, slower) = match self.limits.as_slice() {
+            [first, second] if first.sustained_per_s > second.sustained_per_s => (first, second),
+            [first, second] => (second, first),
+            _ => return None,
+        };
         let mut warm_ups = self.levels.iter().flat_map(|level| &level.warm_ups);
+        // A rate that failed has no best round to credit.
         Some(match warm_ups.find(|warm_up| !warm_up.has_settled) {
             Some(cold) => Err(format!("{} was not warm", cold.target)),
-            None if first.sustained_per_s > second.sustained_per_s => first.lead_over(second),
-            None => second.lead_over(first),
+            None => faster.lead_over(slower),
         })
+    }
+
+    /// By which factor the first broker's limit is higher, with the brackets and the verdict.
+    pub(super) fn limit_lead(&self) -> Option<String> {
+        let [first, second] = self.limits.as_slice() else { return None };
+        let Some((held, base)) = first.sustained_per_s.zip(second.sustained_per_s) else {
+            return Some(NO_CONCLUSION.into());
+        };
+        let top = |limit: &Limit| limit.upper_bound().unwrap_or(f64::INFINITY);
+        let bounds = range(Some([held / top(second), top(first) / base]));
+        let word = match self.limit_verdict()? {
+            Ok(_) if held > base => format!("ahead{}", second.mark()),
+            Ok(_) => format!("behind{}", first.mark()),
+            Err(reason) => open_word(&reason).to_owned(),
+        };
+        Some(format!("{}× ({bounds}) {word}", digits(held / base)))
     }
 
     /// The verdict on the highest sustained rates, with its reason.
     pub(crate) fn limit_statement(&self) -> Option<String> {
         Some(match self.limit_verdict()? {
             Ok(winner) => format!("highest sustained rate: ahead is {winner}"),
-            Err(reason) => format!("highest sustained rate: no conclusion, because {reason}"),
+            Err(why) => format!("highest sustained rate: {}, because {why}", open_word(&why)),
         })
+    }
+
+    /// The disturbances of the trials of `target` at this rate.
+    pub(super) fn noise_at(&self, target: &str, rate: f64) -> Option<Noise> {
+        let level = self.levels.iter().find(|level| level.asked_per_s() == Some(rate))?;
+        let side = level.sides.iter().position(|side| side.target == target)?;
+        Some(Noise::worst(level.noise.get(side)?))
     }
 
     /// What qualifies the table.
@@ -141,26 +180,39 @@ impl Defaults {
     }
 }
 
+fn open_word(reason: &str) -> &'static str {
+    if reason == WITHIN_A_STEP { TOO_CLOSE } else { NO_CONCLUSION }
+}
+
 impl Limit {
+    /// The rate that did not hold, credited with the time that the host can have taken.
+    fn upper_bound(&self) -> Option<f64> {
+        let kept = 1.0 - self.noise.as_ref().map_or(0.0, Noise::lost_share);
+        self.failed_per_s.filter(|_| !self.is_lower_bound).map(|rate| rate / kept)
+    }
+
+    fn mark(&self) -> &'static str {
+        if self.noise.as_ref().is_some_and(Noise::is_noisy) { NOISY_HOST } else { "" }
+    }
+
     /// A search only brackets a limit, so a broker is ahead if it held a rate at which the other
     /// failed. The interval is that of the two brackets.
     fn lead_over(&self, slower: &Self) -> Result<String, String> {
-        let failed = slower.failed_per_s.filter(|_| !slower.is_lower_bound);
         let (Some(held), Some(base), Some(failed)) =
-            (self.sustained_per_s, slower.sustained_per_s, failed)
+            (self.sustained_per_s, slower.sustained_per_s, slower.upper_bound())
         else {
             return Err(format!("the limit of {} was not found", slower.target));
         };
         if held < failed {
-            return Err("the limits are within one step of the search".into());
+            return Err(WITHIN_A_STEP.into());
         }
-        let name = short_name(&self.target);
-        Ok(match self.failed_per_s.filter(|_| !self.is_lower_bound) {
+        let (name, mark) = (short_name(&self.target), slower.mark());
+        Ok(match self.upper_bound() {
             Some(top) => {
                 let bounds = range(Some([held / failed, top / base]));
-                format!("{name}, {}× ({bounds})", digits(held / base))
+                format!("{name}, {}× ({bounds}){mark}", digits(held / base))
             }
-            None => format!("{name}, more than {}×", digits(held / failed)),
+            None => format!("{name}, more than {}×{mark}", digits(held / failed)),
         })
     }
 
@@ -179,10 +231,18 @@ fn a_limit_is_higher_only_if_the_other_broker_failed_below_it() {
         failed_per_s: Some(failed),
         is_lower_bound,
         sentence: String::new(),
+        noise: None,
     };
     let slower = limit(10.0, 13.0, false);
     assert_eq!(limit(26.0, 30.0, false).lead_over(&slower), Ok("a, 2.60× (2.00–3.00)".into()));
     assert_eq!(limit(26.0, 30.0, true).lead_over(&slower), Ok("a, more than 2.00×".into()));
     assert!(limit(12.0, 15.0, false).lead_over(&slower).is_err());
     assert!(limit(26.0, 30.0, false).lead_over(&limit(10.0, 13.0, true)).is_err());
+    let lead = |other_process_share| {
+        let noise = Some(Noise { other_process_share, ..Noise::default() });
+        let limits = vec![limit(26.0, 30.0, false), Limit { noise, ..slower.clone() }];
+        Defaults { limits, ..Defaults::default() }.limit_lead().expect("two limits")
+    };
+    assert_eq!(lead(0.25), "2.60× (1.50–3.00) ahead, noisy host");
+    assert_eq!(lead(0.75), "2.60× (0.50–3.00) too close to tell");
 }

@@ -4,13 +4,16 @@ use std::ops::Deref;
 
 use serde::Serialize;
 
-use super::obstacles::{self, Circumstances};
+use super::finding::Finding;
+use super::noise::Noise;
+use super::obstacles::Circumstances;
 use super::usage::Usage;
-use super::verdict::{VARYING, Verdict, decide, interval};
-use super::{Level, Ratio, WarmUp, ratios};
+use super::verdict::ROUNDS_MIN;
+use super::{Level, Ratio, WarmUp};
 use crate::result::RunResult;
 
-const NO_CONCLUSION: &str = "no conclusion";
+/// What follows a verdict that was taken on a noisy host.
+pub(super) const NOISY_HOST: &str = ", noisy host";
 
 /// A level as `compare.json` holds it.
 #[derive(Clone, Debug, Serialize)]
@@ -25,20 +28,13 @@ pub(crate) struct Judged {
     pub(crate) warm_ups: Vec<WarmUp>,
     /// One for each side.
     pub(super) usage: Vec<Usage>,
-}
-
-/// The verdict on one figure.
-#[derive(Clone, Debug, Serialize)]
-struct Finding {
-    figure: String,
-    /// Of the second broker's figure over the first's, at 95 %. Null with a single round.
-    interval: Option<[f64; 2]>,
-    /// `ahead`, `no difference` or `no conclusion`.
-    verdict: &'static str,
-    /// The broker that is ahead.
-    ahead: Option<String>,
-    /// Why there is no conclusion.
-    reasons: Vec<String>,
+    /// For each side, of each round.
+    pub(super) noise: Vec<Vec<Noise>>,
+    /// Whether its verdicts are marked as taken on a noisy host.
+    pub(super) is_noisy: bool,
+    /// Whether its verdicts allow for disturbed trials.
+    #[serde(skip)]
+    pub(super) weighs_noise: bool,
 }
 
 impl Deref for Judged {
@@ -65,27 +61,32 @@ impl Judged {
         rounds: &[Vec<&RunResult>],
         circumstances: Circumstances,
     ) -> Self {
-        let common = obstacles::of_load(&level.sides, rounds, &circumstances);
-        let judge = |ratio: &Ratio| {
-            let by_round = ratios::by_round(rounds, &ratio.figure);
-            let own = obstacles::of_figure(ratio.unit, &level.sides, &circumstances);
-            let (verdict, ahead, reasons) =
-                match decide(ratio.ratio, &by_round, [common.clone(), own].concat()) {
-                    Verdict::NoConclusion(reasons) => (NO_CONCLUSION, None, reasons),
-                    Verdict::NoDifference => ("no difference", None, Vec::new()),
-                    found => {
-                        let is_second = (found == Verdict::Higher) == (ratio.unit == "records/s");
-                        let winner = level.sides[usize::from(is_second)].target.clone();
-                        ("ahead", Some(winner), Vec::new())
-                    }
-                };
-            let (figure, interval) = (ratio.figure.clone(), interval(ratio.ratio, &by_round));
-            Finding { figure, interval, verdict, ahead, reasons }
-        };
+        let judge = |ratio| Finding::new(ratio, &level.sides, rounds, &circumstances);
         let verdicts = level.ratios.iter().map(judge).collect();
         let usage = level.sides.iter().map(|side| Usage::of(side, None, &[])).collect();
         let rounds = rounds.iter().map(Vec::len).min().unwrap_or(0);
-        Self { level, rounds, verdicts, warm_ups: circumstances.warm_ups, usage }
+        let Circumstances { warm_ups, trials, weighs_noise, .. } = circumstances;
+        let noise = trials.iter().map(|side| side.rounds.iter().map(|trial| trial.noise).collect());
+        let noise: Vec<Vec<Noise>> = noise.collect();
+        let is_noisy = level.sides.iter().any(RunResult::is_disturbed)
+            || noise.iter().flatten().any(Noise::is_noisy);
+        let weighs_noise = weighs_noise && rounds >= ROUNDS_MIN;
+        Self { level, rounds, verdicts, warm_ups, usage, noise, is_noisy, weighs_noise }
+    }
+
+    /// Whether `side` is valid, or invalid only in ways that the verdicts allow for.
+    pub(super) fn accepts(&self, side: &RunResult) -> bool {
+        side.valid || self.weighs_noise && side.shortfall().is_none()
+    }
+
+    /// Whether its verdicts can be trusted, or it shows no more than where a climb ended.
+    pub(crate) fn is_trusted(&self) -> bool {
+        self.is_limit || self.sides.iter().all(|side| self.accepts(side))
+    }
+
+    /// The brokers that were credited with their best round.
+    pub(super) fn warming_up(&self) -> &[String] {
+        self.verdicts.first().map_or(&[], |finding| &finding.warming_up)
     }
 
     pub(super) fn is_closed_loop(&self) -> bool {
@@ -102,52 +103,65 @@ impl Judged {
         format!("{} ({})", digits(ratio.ratio), range(finding.interval))
     }
 
-    /// The verdict on `figure` in a word or two, for a table that has the ratio beside it.
-    pub(crate) fn word(&self, figure: &str) -> &str {
-        let Some((_, finding)) = self.find(figure) else { return "–" };
-        finding.ahead.as_deref().map_or(finding.verdict, short_name)
+    /// The interval of that ratio in the worst case.
+    pub(crate) fn worst_case_text(&self, figure: &str) -> String {
+        let bounds = self.find(figure).and_then(|(_, finding)| finding.worst_case);
+        bounds.map_or_else(|| "–".into(), |bounds| range(Some(bounds)))
     }
 
-    /// The verdict on `figure` with its factor and interval.
-    pub(crate) fn verdict(&self, figure: &str) -> Option<String> {
-        let (ratio, finding) = self.find(figure)?;
-        Some(match (&finding.ahead, finding.verdict) {
-            (Some(winner), _) => {
-                let invert = |[low, high]: [f64; 2]| [1.0 / high, 1.0 / low];
-                let (factor, bounds) = match ratio.ratio > 1.0 {
-                    true => (ratio.ratio, finding.interval),
-                    false => (1.0 / ratio.ratio, finding.interval.map(invert)),
-                };
-                format!("{}, {}× ({})", short_name(winner), digits(factor), range(bounds))
-            }
-            (None, NO_CONCLUSION) => NO_CONCLUSION.to_owned(),
-            (None, verdict) => format!("{verdict} ({})", range(finding.interval)),
-        })
+    /// The verdict on `figure` in a few words, for a table that has the ratio beside it.
+    pub(crate) fn word(&self, figure: &str) -> String {
+        let Some((_, finding)) = self.find(figure) else { return "–".into() };
+        finding.ahead.as_deref().map_or(finding.word(), short_name).to_owned() + self.mark(finding)
+    }
+
+    fn mark(&self, finding: &Finding) -> &'static str {
+        if self.is_noisy && finding.reasons.is_empty() { NOISY_HOST } else { "" }
     }
 
     /// The first reason that prevents a verdict on `figure`, however narrow its interval is.
     pub(super) fn obstacle(&self, figure: &str) -> Option<&String> {
-        self.find(figure)?.1.reasons.iter().find(|reason| *reason != VARYING)
+        self.find(figure)?.1.obstacle()
     }
 
     /// By which factor the first broker is better in `figure`, with the interval and the verdict.
     pub(super) fn lead(&self, figure: &str) -> Option<String> {
         let (ratio, finding) = self.find(figure)?;
-        if self.obstacle(figure).is_some() {
-            return Some(NO_CONCLUSION.to_owned());
-        }
-        let (factor, bounds) = match ratio.unit == "records/s" {
-            true => {
-                (1.0 / ratio.ratio, finding.interval.map(|[low, high]| [1.0 / high, 1.0 / low]))
-            }
-            false => (ratio.ratio, finding.interval),
-        };
         let word = match &finding.ahead {
-            Some(winner) if *winner == self.sides[0].target => "ahead",
-            Some(_) => "behind",
-            None => finding.verdict,
+            Some(winner) if *winner != self.sides[0].target => "behind",
+            _ => finding.word(),
         };
-        Some(format!("{}× ({}) {word}", digits(factor), range(bounds)))
+        let factor = factor(ratio, finding, ratio.unit == "records/s");
+        Some(format!("{factor} {word}{}", self.mark(finding)))
+    }
+
+    /// The verdict on a figure with all that qualifies it.
+    fn statement(&self, ratio: &Ratio, finding: &Finding) -> String {
+        let (word, is_inverted) = (finding.word(), ratio.ratio < 1.0);
+        let mut text = match (&finding.ahead, finding.reasons.as_slice()) {
+            (Some(winner), _) => {
+                format!("ahead is {}, {}", short_name(winner), factor(ratio, finding, is_inverted))
+            }
+            (None, []) => format!("{word} ({})", range(finding.interval)),
+            (None, reasons) => format!("{word}, because {}", reasons.join("; ")),
+        };
+        text += self.mark(finding);
+        let is_qualified = self.is_noisy || !finding.warming_up.is_empty();
+        if let (Some(bounds), Some(_), true) = (finding.worst_case, &finding.ahead, is_qualified) {
+            let [least, _] = if is_inverted { invert(bounds) } else { bounds };
+            text += &format!(", {}× in the worst case", digits(least));
+        }
+        text
+    }
+
+    /// What the verdicts of this load have allowed for.
+    fn allowances(&self) -> Vec<String> {
+        let disturbed = self.sides.iter().filter(|side| side.is_disturbed());
+        let disturbed = Vec::from_iter(disturbed.map(|side| side.target.as_str())).join(" and ");
+        let has_bounds = self.verdicts.iter().any(|finding| finding.worst_case.is_some());
+        let disturbed = (has_bounds && !disturbed.is_empty())
+            .then(|| format!("the host disturbed trials of {disturbed}"));
+        disturbed.into_iter().chain(self.warming_up().iter().map(|name| credit(name))).collect()
     }
 
     /// The verdicts on `figures` with their reasons. Figures with the same one share a sentence.
@@ -155,13 +169,8 @@ impl Judged {
     pub(crate) fn statements(&self, figures: &[&str]) -> Vec<String> {
         let mut groups: Vec<(Vec<&str>, String)> = Vec::new();
         for &figure in figures {
-            let Some((_, finding)) = self.find(figure) else { continue };
-            let verdict = self.verdict(figure).unwrap_or_default();
-            let text = match (&finding.ahead, finding.reasons.as_slice()) {
-                (Some(_), _) => format!("ahead is {verdict}"),
-                (None, []) => verdict,
-                (None, reasons) => format!("{verdict}, because {}", reasons.join("; ")),
-            };
+            let Some((ratio, finding)) = self.find(figure) else { continue };
+            let text = self.statement(ratio, finding);
             match groups.iter_mut().find(|(_, known)| *known == text) {
                 Some((figures, _)) => figures.push(figure),
                 None => groups.push((vec![figure], text)),
@@ -170,7 +179,8 @@ impl Judged {
         if groups.is_empty() {
             return self.sides.iter().filter_map(RunResult::invalid_note).collect();
         }
-        groups.iter().map(|(figures, text)| format!("{}: {text}", figures.join(", "))).collect()
+        let sentence = |(figures, text): &(Vec<&str>, _)| format!("{}: {text}", figures.join(", "));
+        groups.iter().map(sentence).chain(self.allowances()).collect()
     }
 
     /// The figures that matter most for its kind of load.
@@ -182,13 +192,34 @@ impl Judged {
     }
 }
 
+/// What is said of a broker that was still warming up.
+pub(super) fn credit(name: &str) -> String {
+    format!("{name} was still warming up, and is credited with its best round")
+}
+
+fn factor(ratio: &Ratio, finding: &Finding, is_inverted: bool) -> String {
+    let (factor, bounds) = match is_inverted {
+        true => (1.0 / ratio.ratio, finding.interval.map(invert)),
+        false => (ratio.ratio, finding.interval),
+    };
+    format!("{}× ({})", digits(factor), range(bounds))
+}
+
+fn invert([low, high]: [f64; 2]) -> [f64; 2] {
+    [1.0 / high, 1.0 / low]
+}
+
 /// A broker's name without its version.
 pub(super) fn short_name(target: &str) -> &str {
     target.split(' ').next().unwrap_or_default()
 }
 
 pub(super) fn digits(ratio: f64) -> String {
-    if ratio < 10.0 { format!("{ratio:.2}") } else { format!("{ratio:.1}") }
+    match ratio {
+        ..10.0 => format!("{ratio:.2}"),
+        f64::INFINITY => "∞".into(),
+        _ => format!("{ratio:.1}"),
+    }
 }
 
 pub(super) fn range(interval: Option<[f64; 2]>) -> String {

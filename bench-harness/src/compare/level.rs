@@ -27,11 +27,6 @@ pub struct Level {
 }
 
 impl Level {
-    /// Why it does not hold, if it does not.
-    pub(super) fn problem(&self) -> Option<String> {
-        self.sides.iter().find_map(RunResult::problem)
-    }
-
     /// The rate in records a second, unless the loop is closed.
     pub(crate) fn asked_per_s(&self) -> Option<f64> {
         self.sides.first()?.rates.asked_per_s

@@ -1,15 +1,21 @@
 //! Two brokers or clusters side by side. They run already, or are started here on the same CPUs.
 //! Both are warmed up and measured in turns, so that a disturbance of the host affects both.
 
+mod bounds;
 mod climb;
 mod configure;
 mod contender;
 mod defaults;
+mod finding;
 mod forecast;
 mod java;
 mod judged;
+mod kept;
 mod ladder;
 mod level;
+mod noise;
+#[cfg(test)]
+mod noise_tests;
 mod obstacles;
 mod pool;
 mod preheat;
@@ -28,6 +34,7 @@ mod verdict;
 #[cfg(test)]
 mod verdict_tests;
 mod warm;
+mod worst_case;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -40,7 +47,7 @@ use crate::agents::Outcome;
 use crate::brokers::{Broker, DELETE_SOON, Kind, Scratch, file_system, remove_results, watch_host};
 use crate::cores::Cores;
 use crate::extras::Extras;
-use crate::generator::{Job, Measured, Options};
+use crate::generator::{Job, Options};
 use crate::host::HostFacts;
 use crate::output;
 use crate::result::RunResult;
@@ -54,7 +61,7 @@ pub(crate) use contender::{Contender, Named};
 pub(crate) use defaults::{DEFAULT, Defaults, Limit};
 pub(crate) use judged::Judged;
 pub use level::Level;
-pub(crate) use pool::pool;
+pub(crate) use pool::{Run, pool};
 pub(crate) use progress::{Progress, Verbosity};
 pub use ratios::Ratio;
 pub(crate) use ratios::in_a_line;
@@ -106,6 +113,8 @@ pub(crate) struct Plan {
     pub(crate) rounds: usize,
     /// Whether a load gets up to twice its rounds while they vary too much for a verdict.
     pub(crate) may_add_rounds: bool,
+    /// Whether any disturbance prevents a verdict, instead of counting against the leader.
+    pub(crate) is_strict: bool,
     /// Whether Kafka's own producer repeats the steady load.
     pub(crate) checks_java_producer: bool,
     /// How long each broker is warmed up at most: at first, and again for each load.
@@ -223,9 +232,6 @@ pub struct End {
     pub sentence: String,
 }
 
-/// A run with what was measured.
-pub(crate) type Run = (RunResult, Measured);
-
 /// Compares. What was measured is written as soon as it is known.
 ///
 /// # Errors
@@ -274,6 +280,7 @@ pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
         let runner = turns::Runner::new(plan, &host, &contenders)
             .map_err(|error| format!("the drive cannot be probed: {error}"))?;
         let stopped = climb::run(&runner, &mut report).err();
+        runner.delete_kept_topics();
         report.settling = runner.settling();
         report.finish(stopped);
         Ok(report)
@@ -481,16 +488,18 @@ impl Plan {
         };
         let other_pids = broker.pids.iter().skip(1).copied().collect();
         let client = broker.client.clone().unwrap_or_else(|| self.client.clone());
-        (job, Options { extras, other_pids, client })
+        (job, Options { extras, other_pids, client, keeper: None })
     }
 
     /// Runs a trial. If it fails while a drive is full, that is given as the reason.
     fn watched(
         &self,
         broker: &Contender,
+        scenario: &Scenario,
         trial: impl FnOnce() -> Result<Outcome, String>,
     ) -> Result<Outcome, String> {
-        let (outcome, host) = watch_host(&broker.pids, self.data_directories(), trial);
+        let (outcome, host) =
+            watch_host(&broker.pids, self.data_directories(), !scenario.is_open_loop(), trial);
         let ran_out = host.full.as_deref().map(space::ran_out);
         let failed = |why| format!("{}: {}", broker.name, ran_out.clone().unwrap_or(why));
         let mut outcome = outcome.map_err(failed)?;

@@ -1,6 +1,7 @@
 //! What prevents a verdict, however clear the figures are. Pure.
 
 use super::warm::{WarmUp, fell_over_the_rounds};
+use super::worst_case::Trials;
 use crate::result::RunResult;
 use crate::validity::{PROXY_COSTS, READERS_BEHIND};
 
@@ -12,66 +13,121 @@ const SATURATED_SHARE: f64 = 0.8;
 pub(super) struct Circumstances {
     /// The brokers' warm-ups for this load.
     pub(super) warm_ups: Vec<WarmUp>,
+    /// For each side, whether its warm-up would leave a JVM cold even in its best round.
+    pub(super) is_cold: [bool; 2],
     /// The brokers that are seen to be no JVM. A fall of their costs is the host's doing.
     pub(super) native: Vec<String>,
     /// The CPUs that each broker may use, if known.
     pub(super) broker_cpus: Option<usize>,
     /// The comparison has set the size of Kafka's heap.
     pub(super) has_fixed_heap: bool,
+    /// For each side. Empty for results that were read from files.
+    pub(super) trials: Vec<Trials>,
+    /// Disturbances count against the leader. Otherwise every obstacle prevents every verdict.
+    pub(super) weighs_noise: bool,
 }
 
-/// The obstacles to any verdict on `sides`, which are pooled from `rounds`.
-pub(super) fn of_load(
+/// A reason against a verdict.
+#[derive(Clone, Debug)]
+pub(super) struct Obstacle {
+    pub(super) reason: String,
+    /// What it means without `--strict`.
+    pub(super) effect: Effect,
+}
+
+/// The numbers are those of sides.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Effect {
+    Void,
+    /// That side may be better by any factor, so only its own lead stands.
+    Handicap(usize),
+    /// That side is credited with its best round.
+    WarmingUp(usize),
+    /// The figure's bounds cover it.
+    Bounded,
+}
+
+/// The obstacles to a verdict on `figure` of `sides`, which are pooled from `rounds`.
+pub(super) fn find(
+    (figure, unit): (&str, &str),
     sides: &[RunResult],
     rounds: &[Vec<&RunResult>],
     circumstances: &Circumstances,
-) -> Vec<String> {
-    let cold = circumstances.warm_ups.iter().filter(|warm_up| !warm_up.has_settled);
-    let mut found: Vec<_> = cold.map(|cold| format!("{} was not warm", cold.target)).collect();
+) -> Vec<Obstacle> {
+    let mut found = Vec::new();
+    for (at, (side, rounds)) in sides.iter().zip(rounds).enumerate() {
+        found.extend(of_warm_up(at, side, rounds, circumstances));
+    }
     let fastest = sides.iter().map(|side| side.rates.acknowledged_per_s).fold(0.0, f64::max);
-    for (side, rounds) in sides.iter().zip(rounds) {
+    for (at, side) in sides.iter().enumerate() {
         let name = &side.target;
         let warns = |part: &str| side.warnings.iter().any(|warning| warning.contains(part));
-        let costs = rounds.iter().filter_map(|round| round.server.cpu_us_per_record);
-        let costs: Vec<f64> = costs.collect();
-        if costs.len() >= 4 && !circumstances.native.contains(name) && fell_over_the_rounds(&costs)
-        {
-            found.push(format!("{name} was still warming up in the rounds"));
-        }
+        let mut add = |effect, reason| found.push(Obstacle { reason, effect });
         if !side.valid {
-            found.push(format!("{name} had an invalid trial{}", side.mark()));
+            let effect = side.shortfall().map_or(Effect::Bounded, |_| Effect::Void);
+            add(effect, format!("{name} had an invalid trial{}", side.mark()));
+        }
+        let mut trials = circumstances.trials.get(at).into_iter().flat_map(|side| &side.rounds);
+        if circumstances.weighs_noise && trials.any(|trial| trial.lacks_samples(figure)) {
+            add(Effect::Void, format!("a trial of {name} had too few samples"));
         }
         if warns(READERS_BEHIND) {
-            found.push(format!("the readers of {name} fell behind"));
+            add(Effect::Void, format!("the readers of {name} fell behind"));
         }
-        // If the generator held back only the faster broker, that one is ahead all the more.
-        if warns("generator was saturated") && side.rates.acknowledged_per_s < fastest {
-            found.push(format!("the load generator limited {name}"));
+        // If the generator held back only the faster broker, that one is ahead all the more. But
+        // their rates are then not known to be equal.
+        let is_affected = side.rates.acknowledged_per_s < fastest
+            || circumstances.weighs_noise && unit == "records/s";
+        if warns("generator was saturated") && is_affected {
+            add(Effect::Handicap(at), format!("the load generator limited {name}"));
         }
+    }
+    found.extend(of_unit(unit, sides, circumstances));
+    found
+}
+
+fn of_warm_up(
+    at: usize,
+    side: &RunResult,
+    rounds: &[&RunResult],
+    circumstances: &Circumstances,
+) -> Vec<Obstacle> {
+    let (name, mut found) = (&side.target, Vec::new());
+    let may_be_jvm = !circumstances.native.contains(name);
+    let mut warm_ups = circumstances.warm_ups.iter();
+    if let Some(warm_up) = warm_ups.find(|it| it.target == *name && !it.has_settled) {
+        let effect = match may_be_jvm {
+            true if circumstances.is_cold[at] => Effect::Handicap(at),
+            // Native code that was given no warm-up has shown no sign of needing one.
+            false if warm_up.records == 0 => Effect::Bounded,
+            _ => Effect::WarmingUp(at),
+        };
+        found.push(Obstacle { reason: format!("{name} was not warm"), effect });
+    }
+    let costs = Vec::from_iter(rounds.iter().filter_map(|round| round.server.cpu_us_per_record));
+    if costs.len() >= 4 && may_be_jvm && fell_over_the_rounds(&costs) {
+        let reason = format!("{name} was still warming up in the rounds");
+        found.push(Obstacle { reason, effect: Effect::WarmingUp(at) });
     }
     found
 }
 
 /// The further obstacles to a verdict on a figure in `unit`.
-pub(super) fn of_figure(
-    unit: &str,
-    sides: &[RunResult],
-    circumstances: &Circumstances,
-) -> Vec<String> {
-    let saturated = |side: &RunResult| {
+fn of_unit(unit: &str, sides: &[RunResult], circumstances: &Circumstances) -> Vec<Obstacle> {
+    let saturated = |(at, side): (usize, &RunResult)| {
         let share = side.server.cpu_cores? / circumstances.broker_cpus? as f64;
-        let percent = share * 100.0;
-        (share > SATURATED_SHARE)
-            .then(|| format!("{} used {percent:.0} % of its CPUs", side.target))
+        let reason = format!("{} used {:.0} % of its CPUs", side.target, share * 100.0);
+        (share > SATURATED_SHARE).then_some(Obstacle { reason, effect: Effect::Handicap(at) })
     };
+    let void = |reason: &str| vec![Obstacle { reason: reason.into(), effect: Effect::Void }];
     let is_closed_loop = sides.iter().any(|side| side.rates.asked_per_s.is_none());
     let mut warnings = sides.iter().flat_map(|side| &side.warnings);
     let has_proxy = warnings.any(|warning| warning.contains(PROXY_COSTS));
     match unit {
-        "us" if is_closed_loop => vec!["the latencies of a closed loop are a queue's".into()],
-        "us" => sides.iter().filter_map(saturated).collect(),
-        _ if has_proxy && unit != "records/s" => vec![PROXY_COSTS.into()],
-        "MiB" if circumstances.has_fixed_heap => vec!["the comparison sets Kafka's heap".into()],
+        "us" if is_closed_loop => void("the latencies of a closed loop are a queue's"),
+        "us" => sides.iter().enumerate().filter_map(saturated).collect(),
+        _ if has_proxy && unit != "records/s" => void(PROXY_COSTS),
+        "MiB" if circumstances.has_fixed_heap => void("the comparison sets Kafka's heap"),
         _ => Vec::new(),
     }
 }

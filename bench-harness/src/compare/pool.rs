@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::Run;
 use crate::generator::{Breakdown, Counts, Drain, Interval, Measured};
 use crate::machine::Pauses;
 use crate::percentiles::Percentiles;
@@ -11,6 +10,9 @@ use crate::result::{
 };
 use crate::server::ServerUse;
 use crate::verify::Faults;
+
+/// A run with what was measured.
+pub(crate) type Run = (RunResult, Measured);
 
 /// The result over all `runs`, of which there is one at least.
 pub(crate) fn pool(runs: &[Run]) -> RunResult {

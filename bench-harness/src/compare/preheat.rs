@@ -68,7 +68,8 @@ fn until_settled(
     unpinned(lent, || {
         while !warm_up.has_settled && since.elapsed() < plan.warm_up_max.0 {
             let (job, options) = plan.job(broker, durability, (scenario, extras), &activity);
-            let measured = plan.watched(broker, || broker.fleet.measure(&job, &options))?.measured;
+            let measured =
+                plan.watched(broker, scenario, || broker.fleet.measure(&job, &options))?.measured;
             if let Some(stopped) = measured.stopped {
                 return Err(format!("{name}: {stopped}"));
             }

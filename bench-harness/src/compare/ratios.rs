@@ -88,10 +88,15 @@ fn show(value: f64, unit: &str) -> String {
     }
 }
 
-/// One figure of a result, with its unit.
-pub(super) fn shown(side: &RunResult, figure: &str) -> Option<String> {
+/// One figure of a result, and its unit.
+pub(super) fn value(side: &RunResult, figure: &str) -> Option<(f64, &'static str)> {
     let (_, unit, pick) = figures().into_iter().find(|(name, ..)| name == figure)?;
-    Some(show(pick(side)?, unit))
+    Some((pick(side)?, unit))
+}
+
+/// The same as text.
+pub(super) fn shown(side: &RunResult, figure: &str) -> Option<String> {
+    value(side, figure).map(|(value, unit)| show(value, unit))
 }
 
 impl Level {

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::java::JavaCheck;
+use super::noise::Noise;
 use super::settling::Settling;
 use super::{Comparison, Defaults, Judged, Shaped};
 use crate::result::RunResult;
@@ -16,6 +17,8 @@ pub(crate) struct Report {
     /// The levels of `comparison` with their verdicts, which take their place in the file.
     #[serde(skip)]
     pub(crate) levels: Vec<Judged>,
+    /// Whether the verdicts can be trusted. Unlike `valid`, it allows for a noisy host.
+    pub(crate) trusted: bool,
     /// The number of nodes of each kind.
     pub(crate) brokers: u16,
     pub(crate) defaults: Defaults,
@@ -31,7 +34,8 @@ impl From<Comparison> for Report {
     fn from(comparison: Comparison) -> Self {
         let levels = comparison.levels.iter().cloned().map(Judged::from).collect();
         let (defaults, java_producer, settling, setup) = Default::default();
-        Self { comparison, levels, brokers: 1, defaults, java_producer, settling, setup }
+        let trusted = comparison.valid;
+        Self { comparison, levels, trusted, brokers: 1, defaults, java_producer, settling, setup }
     }
 }
 
@@ -46,16 +50,17 @@ impl Report {
         let is_faulty = |side: &RunResult| side.records.is_faulty(side.has_unread_records());
         let comparison = &mut self.comparison;
         comparison.levels = self.levels.iter().map(|judged| (**judged).clone()).collect();
-        comparison.valid = stopped.is_none()
-            && self.levels.iter().all(|level| level.is_usable())
+        let is_whole = stopped.is_none()
             && !self.defaults.shapes.iter().flat_map(Shaped::sides).any(is_faulty);
+        comparison.valid = is_whole && self.levels.iter().all(|level| level.is_usable());
+        self.trusted = is_whole && self.levels.iter().all(Judged::is_trusted);
         comparison.stopped = stopped;
     }
 
     pub(crate) fn to_json(&self) -> serde_json::Value {
         let mut json = serde_json::to_value(self).expect("plain values");
         json["levels"] = serde_json::to_value(&self.levels).expect("plain values");
-        json["conclusions"] = self.conclusions().into_iter().chain(self.disturbances()).collect();
+        json["conclusions"] = self.conclusions().into_iter().chain(self.noise_sentence()).collect();
         json["table"] = self.table().into();
         json
     }
@@ -122,8 +127,58 @@ impl Report {
         notes
     }
 
+    /// How noisy the host was: a header, and the worst trial of each side of each load.
+    pub(crate) fn noise_table(&self) -> Vec<[String; 7]> {
+        let header =
+            ["load", "broker", "steal", "other processes", "pauses", "late records", "time lost"];
+        let mut rows = vec![header.map(str::to_owned)];
+        for (mut title, level) in self.loads() {
+            for (side, trials) in level.sides.iter().zip(&level.noise) {
+                let by_loss = |a: &&Noise, b: &&Noise| a.lost_share().total_cmp(&b.lost_share());
+                let Some(worst) = trials.iter().max_by(by_loss) else { continue };
+                let [steal, others, pauses, late, lost] = worst.cells();
+                let (load, name) = (std::mem::take(&mut title), side.target.clone());
+                rows.push([load, name, steal, others, pauses, late, lost]);
+            }
+        }
+        rows
+    }
+
+    /// What explains that table.
+    pub(crate) fn noise_notes(&self) -> Vec<String> {
+        let table = "each row is the broker's most disturbed trial. The last column is the most \
+                     that the trial can have lost, if broker and generator always waited for \
+                     each other";
+        let rule = "a lead stands only if it survives the worst case. The other broker's rate is \
+                    credited with the lost time, and its latencies with the measured delays. The \
+                    costs of both move against the leader by the lost share";
+        let has_rule = self.loads().iter().any(|(_, level)| level.weighs_noise);
+        [table].into_iter().chain(has_rule.then_some(rule)).map(str::to_owned).collect()
+    }
+
+    /// Says in one sentence how noisy the host was.
+    pub(super) fn noise_sentence(&self) -> Option<String> {
+        let loads = self.loads();
+        let levels = || loads.iter().map(|(_, level)| level);
+        let is_weighed = levels().any(|level| level.weighs_noise);
+        if let Some(sentence) = self.disturbances().filter(|_| !is_weighed) {
+            return Some(sentence);
+        }
+        let trials: Vec<Noise> = levels().flat_map(|level| level.noise.concat()).collect();
+        let [steal, others, pauses, late, _] = Noise::worst(&trials).cells();
+        let host = if levels().any(|level| level.is_noisy) { "noisy" } else { "quiet" };
+        let rule =
+            if is_weighed { ", and each verdict counts that against the leader" } else { "" };
+        (!trials.is_empty()).then(|| {
+            format!(
+                "the host was {host}: a trial had up to {steal} of steal, {others} of other \
+                 processes, {pauses} of pauses and {late} of late records{rule}"
+            )
+        })
+    }
+
     /// One sentence for all results that the host disturbed, which are not listed one by one.
-    pub(crate) fn disturbances(&self) -> Option<String> {
+    fn disturbances(&self) -> Option<String> {
         let loads = self.loads();
         let sides: Vec<&RunResult> = loads.iter().flat_map(|(_, level)| &level.sides).collect();
         let disturbed: Vec<_> = sides.iter().filter(|side| side.is_disturbed()).collect();

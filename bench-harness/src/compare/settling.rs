@@ -18,6 +18,7 @@ const DELETIONS_MAX: Duration = Duration::from_secs(120);
 /// be steady.
 const PROBE_MAX: Duration = Duration::from_secs(3);
 const PROBE_MAX_PER_GB: Duration = Duration::from_secs(5);
+const PROBE_LIMIT: Duration = Duration::from_secs(60);
 
 /// The waits of a comparison, as `compare.json` holds them.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -29,17 +30,20 @@ pub(crate) struct Settling {
     stalls: u64,
     /// Waits whose time ended before the drives were steady.
     unsteady: u64,
+    /// How often kept topics were deleted between the trials of a load, for lack of room.
+    pub(super) early_deletions: u64,
 }
 
 impl Settling {
     /// `None` if no drive was probed.
     pub(crate) fn sentence(&self) -> Option<String> {
-        let Self { waits, seconds, stalls, unsteady } = *self;
+        let Self { waits, seconds, stalls, unsteady, early_deletions } = *self;
         (waits > 0).then(|| {
             format!(
                 "before {waits} trials, the comparison waited {seconds:.0} s in all until durable \
                  writes were steady. {stalls} of those writes stalled, and {unsteady} trials began \
-                 on a drive that was not steady yet"
+                 on a drive that was not steady yet. Deletions within a load for lack of room: \
+                 {early_deletions}"
             )
         })
     }
@@ -47,10 +51,10 @@ impl Settling {
 
 /// What is remembered between two waits.
 pub(super) struct Settler {
-    /// `None` for running clusters, whose drives are not ours to write to.
+    /// `None` without drives, and for running clusters, whose drives are not ours to write to.
     probe: Option<Probe>,
-    /// Of the records since the last wait.
-    written_bytes: u64,
+    /// Of the topics that were deleted since the last wait.
+    deleted_bytes: u64,
     pub(super) summary: Settling,
 }
 
@@ -58,12 +62,27 @@ impl Settler {
     /// `directories` are those of the brokers that the comparison has started.
     pub(super) fn new(directories: &[PathBuf]) -> io::Result<Self> {
         let probe = (!directories.is_empty()).then(|| Probe::new(directories)).transpose()?;
-        Ok(Self { probe, written_bytes: 0, summary: Settling::default() })
+        Ok(Self { probe, deleted_bytes: 0, summary: Settling::default() })
     }
 
-    /// Notes that a trial or a warm-up has written this much, which is now being deleted.
-    pub(super) fn add_written(&mut self, bytes: u64) {
-        self.written_bytes += bytes;
+    /// Notes that topics of this size are being deleted.
+    pub(super) fn add_deleted(&mut self, bytes: u64) {
+        self.deleted_bytes += bytes;
+    }
+
+    /// Waits only until the files are gone. The drives can settle during the warm-up that follows.
+    pub(super) fn await_space(
+        &mut self,
+        directories: &[PathBuf],
+        brokers: &[Contender],
+        progress: &Progress,
+    ) -> io::Result<()> {
+        let since = Stopwatch::start();
+        let_deletions_begin();
+        wait_for_deletions(brokers, progress, since)?;
+        directories.iter().try_for_each(|path| sync_disk(path)).map_err(io::Error::other)?;
+        self.summary.seconds += since.elapsed().as_secs_f64();
+        Ok(())
     }
 
     /// Returns a warning if the drives have not settled in time.
@@ -74,8 +93,11 @@ impl Settler {
         progress: &Progress,
     ) -> io::Result<Option<String>> {
         let since = Stopwatch::start();
-        let gigabytes = std::mem::take(&mut self.written_bytes) as f64 / 1e9;
-        let timeout = PROBE_MAX + PROBE_MAX_PER_GB.mul_f64(gigabytes);
+        let gigabytes = std::mem::take(&mut self.deleted_bytes) as f64 / 1e9;
+        let timeout = PROBE_LIMIT.min(PROBE_MAX + PROBE_MAX_PER_GB.mul_f64(gigabytes));
+        if gigabytes > 0.0 {
+            let_deletions_begin();
+        }
         let mut wait = Wait::default();
         let warning = loop {
             let deleting = wait_for_deletions(brokers, progress, since)?;
@@ -120,10 +142,10 @@ fn wait_for_deletions<'a>(
     since: Stopwatch,
 ) -> io::Result<Option<&'a str>> {
     loop {
-        let_deletions_begin();
         match first_deleting(brokers)? {
             Some(name) if since.elapsed() < DELETIONS_MAX => {
                 progress.show(&format!("waiting for {name} to delete files"));
+                let_deletions_begin();
             }
             late => return Ok(late),
         }

@@ -231,13 +231,14 @@ pub(crate) fn table(shapes: &[Shaped]) -> Vec<[String; 7]> {
             let latency = &side.produce_latency_us;
             // The latencies of a closed loop are those of a queue.
             let open = |us| side.rates.asked_per_s.map_or_else(|| "–".into(), |_| micros(us));
+            let is_accepted = shaped.level.as_ref().is_some_and(|level| level.accepts(side));
             rows.push([
                 if number == 0 { shaped.title.clone() } else { String::new() },
                 format!(
                     "{}, {}{}",
                     side.target,
                     side.effective_durability(),
-                    if side.valid { "" } else { " (invalid)" }
+                    if is_accepted { side.mark() } else { " (invalid)" }
                 ),
                 thousands(side.rates.acknowledged_per_s),
                 open(latency.p50),

@@ -33,7 +33,7 @@ pub(super) fn ran_out(directory: &Path) -> String {
 
 /// What one replica stores at least. Nothing is known beforehand of a closed loop, of a changing
 /// rate, of compression or of what retention leaves.
-fn least_bytes(scenario: &Scenario) -> u64 {
+pub(super) fn least_bytes(scenario: &Scenario) -> u64 {
     if scenario.compression.0 != Codec::None {
         return 0;
     }

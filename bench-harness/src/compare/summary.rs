@@ -60,6 +60,9 @@ pub(crate) fn summary_with(report: &Report) -> String {
         problems(levels, &mut text);
     }
     section("Bottlenecks", &report.usage_table(), &report.usage_notes(), &mut text);
+    if let noise @ [_, _, ..] = report.noise_table().as_slice() {
+        section("Noise", noise, &report.noise_notes(), &mut text);
+    }
     method(comparison, side, &mut text);
     if !setup.is_empty() {
         text.push('\n');
@@ -191,7 +194,7 @@ fn rate(level: &Level) -> String {
 }
 
 fn problems(levels: &[Judged], text: &mut String) {
-    for level in levels.iter().filter(|level| !level.is_usable()) {
+    for level in levels.iter().filter(|level| !level.is_trusted()) {
         for side in &level.sides {
             for sentence in side.own_problems() {
                 let rate = rate(level);

@@ -1,6 +1,7 @@
 //! The one table that a comparison opens with: in the terminal, on the page and in the summary.
 
-use super::judged::short_name;
+use super::defaults::highest_common;
+use super::judged::{credit, short_name};
 use super::level::MAXIMUM;
 use super::usage::STALL_US;
 use super::{Judged, Report, Shape, ratios};
@@ -8,8 +9,10 @@ use crate::result::RunResult;
 use crate::terminal::{micros, thousands};
 
 const RATE: [&str; 1] = ["acknowledged rate"];
+const RATE_AND_CPU: [&str; 2] = ["acknowledged rate", "broker CPU"];
 const LATENCY: [&str; 3] = ["produce p50", "produce p99", "produce p99.9"];
 const LATENCY_AND_CPU: [&str; 4] = ["produce p50", "produce p99", "produce p99.9", "broker CPU"];
+const EQUAL_DURABILITY: [&str; 3] = ["produce p50", "produce p99", "broker CPU"];
 const TAIL: [&str; 1] = ["produce p99"];
 
 /// A load of the table, with the figures that get a row.
@@ -32,12 +35,12 @@ impl Report {
         let lead = (names.len() == 2).then(|| format!("{}'s lead (95 %)", short_name(first)));
         let header = ["load"].iter().chain(&names).map(|&name| name.to_owned()).chain(lead);
         let mut rows = vec![header.collect()];
-        let (closed, open): (Vec<_>, Vec<_>) = loads.iter().partition(|load| load.figures == RATE);
+        let (closed, open): (Vec<_>, Vec<_>) =
+            loads.iter().partition(|load| load.level.is_closed_loop());
         rows.extend(closed.into_iter().flat_map(|load| load.rows(&names)));
-        if let ([first, second], Some(verdict)) =
-            (self.defaults.limits.as_slice(), self.defaults.limit_verdict())
+        if let ([first, second], Some(lead)) =
+            (self.defaults.limits.as_slice(), self.defaults.limit_lead())
         {
-            let lead = verdict.unwrap_or_else(|_| "no conclusion".into());
             rows.push(vec!["highest rate on schedule".into(), first.shown(), second.shown(), lead]);
         }
         rows.extend(open.into_iter().flat_map(|load| load.rows(&names)));
@@ -47,22 +50,33 @@ impl Report {
     fn table_loads(&self) -> Vec<Load<'_>> {
         let defaults = &self.defaults;
         let load = |title: String, level, figures: &'static [&'static str]| Load {
-            figures: if Judged::is_closed_loop(level) { &RATE } else { figures },
+            figures: if Judged::is_closed_loop(level) && figures != RATE_AND_CPU {
+                &RATE
+            } else {
+                figures
+            },
             title,
             level,
         };
-        let has_heavy = defaults.shape(Shape::Heavy).is_some();
-        let base: &[&str] = if has_heavy { &LATENCY } else { &LATENCY_AND_CPU };
         let mut loads = Vec::new();
         for level in defaults.flat_out.iter().chain(defaults.common()) {
-            loads.push(load(title(level), level, base));
+            loads.push(load(title(level), level, &LATENCY_AND_CPU));
+        }
+        for level in self.at_equal_durability() {
+            let place = match level.sides[0].effective_durability().as_str() {
+                "disk" => "on disk".to_owned(),
+                "page-cache" => "in the page cache".to_owned(),
+                _ => level.durability_text(),
+            };
+            loads.push(load(format!("{}, both {place}", title(level)), level, &EQUAL_DURABILITY));
         }
         for level in self.levels.iter().filter(|_| defaults.common().is_none()) {
             let title = format!("{}, {}", title(level), level.durability_text());
-            loads.push(load(title, level, base));
+            loads.push(load(title, level, &LATENCY_AND_CPU));
         }
         for shaped in &defaults.shapes {
             let figures: &[&str] = match shaped.shape {
+                Shape::ClientDefaults => &RATE_AND_CPU,
                 Shape::Heavy => &LATENCY_AND_CPU,
                 Shape::NoLinger => &LATENCY,
                 _ => &TAIL,
@@ -70,6 +84,15 @@ impl Report {
             loads.extend(shaped.level.iter().map(|of| load(shaped.title.clone(), of, figures)));
         }
         loads
+    }
+
+    /// For each durability but the headline's, the highest rate that both brokers held.
+    fn at_equal_durability(&self) -> Vec<&Judged> {
+        let Some(headline) = self.defaults.common() else { return Vec::new() };
+        let is_new =
+            |level: &&Judged| headline.sides.iter().any(|side| side.durability != level.durability);
+        let durabilities = self.levels.chunk_by(|one, other| one.durability == other.durability);
+        durabilities.filter_map(highest_common).filter(is_new).collect()
     }
 
     /// Says in one sentence what an acknowledgement means for each broker.
@@ -101,7 +124,12 @@ impl Report {
             let reason = load.figures.iter().find_map(|figure| load.level.obstacle(figure))?;
             Some(format!("no conclusion at {}: {reason}", load.title))
         });
-        obstacles.chain(burst).chain(self.disturbances()).collect()
+        let credits = self.comparison.targets().into_iter().filter_map(|name| {
+            let is_credited = |load: &&Load| load.level.warming_up().iter().any(|of| of == name);
+            let titles = Vec::from_iter(loads.iter().filter(is_credited).map(|load| &*load.title));
+            (!titles.is_empty()).then(|| format!("{} at: {}", credit(name), titles.join("; ")))
+        });
+        obstacles.chain(credits).chain(burst).chain(self.noise_sentence()).collect()
     }
 
     /// Counts the stalls that remained in the loads with a fixed rate.
@@ -134,7 +162,7 @@ fn title(level: &Judged) -> String {
 impl Load<'_> {
     fn rows(&self, names: &[&str]) -> Vec<Vec<String>> {
         let row = |&figure: &&str| {
-            let label = match self.figures == RATE {
+            let label = match [figure] == RATE {
                 true => self.title.clone(),
                 false => format!("{}: {figure}", self.title.replace(" records/s", "/s")),
             };
@@ -152,7 +180,7 @@ impl Load<'_> {
     fn value(&self, name: &str, figure: &str) -> Option<String> {
         let mut sides = self.level.usage.iter().zip(&self.level.sides);
         let (usage, side): (_, &RunResult) = sides.find(|(_, side)| side.target == name)?;
-        let mark = match (side.valid, usage.is_burst(side)) {
+        let mark = match (self.level.accepts(side), usage.is_burst(side)) {
             (false, _) => " (invalid)",
             (true, true) => " (burst)",
             (true, false) => "",

@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use ringlane_reactor::termination_requested;
 
+use super::kept::Keeper;
 use super::settling::{Settler, Settling};
 use super::shapes::load_title;
 use super::verdict::needs_more_rounds;
-use super::{Contender, Plan, Run, Shape, WarmUp, forecast, preheat, ratios};
+use super::warm::JVM_WARM_UP_MIN;
+use super::worst_case::{Trials, has_uncertain_lead};
+use super::{Contender, Plan, Run, Shape, WarmUp, forecast, preheat, ratios, space};
 use crate::agents::Outcome;
-use crate::brokers::HostLoad;
+use crate::brokers::{HostLoad, has_data_in_memory};
 use crate::extras::{Commit, Extras};
 use crate::generator::{Job, Measured, Options, measure_through};
 use crate::host::HostFacts;
@@ -92,6 +95,8 @@ pub(super) struct Turns<'a> {
     pub(super) repeated: Vec<String>,
     /// How the broker was warmed up for this load.
     pub(super) warm_up: WarmUp,
+    /// Whether a JVM would be cold after that, even in its best round.
+    pub(super) is_cold: bool,
     /// The load of the brokers' hosts in each run, as far as it can be seen.
     pub(super) hosts: Vec<HostLoad>,
 }
@@ -99,7 +104,25 @@ pub(super) struct Turns<'a> {
 impl<'a> Turns<'a> {
     pub(super) fn new(series: Series<'a>) -> Self {
         let warm_up = WarmUp::new(&series.broker.name);
-        Self { series, runs: Vec::new(), repeated: Vec::new(), warm_up, hosts: Vec::new() }
+        Self {
+            series,
+            runs: Vec::new(),
+            repeated: Vec::new(),
+            warm_up,
+            is_cold: true,
+            hosts: Vec::new(),
+        }
+    }
+
+    /// How many CPUs the broker may use, if known.
+    pub(super) fn cpus(&self, plan: &Plan) -> Option<usize> {
+        let started = Some(plan.placement.brokers.len()).filter(|count| *count > 0);
+        started.or_else(|| self.hosts.first()?.cpus)
+    }
+
+    /// The runs, of which there must be one, with their disturbances.
+    pub(super) fn trials(&self, plan: &Plan) -> Trials {
+        Trials::new(&self.runs, &self.hosts, self.cpus(plan))
     }
 
     /// Why one of the runs is invalid.
@@ -124,6 +147,7 @@ pub(super) struct Runner<'a> {
     pub(super) host: &'a HostFacts,
     pub(super) contenders: &'a [Contender],
     settler: RefCell<Settler>,
+    keeper: RefCell<Keeper>,
     /// Set once the host has also disturbed a repeat. Further repeats would fare no better.
     is_host_noisy: Cell<bool>,
     /// The warm-up for the first rate, by broker and durability. It serves the higher rates too.
@@ -137,18 +161,55 @@ impl<'a> Runner<'a> {
         contenders: &'a [Contender],
     ) -> io::Result<Self> {
         let (is_host_noisy, warm_ups) = Default::default();
-        let settler = RefCell::new(Settler::new(plan.data_directories())?);
-        Ok(Self { plan, host, contenders, settler, is_host_noisy, warm_ups })
+        // In memory a deletion stalls nothing.
+        let mut pids = contenders.iter().flat_map(|broker| broker.pids.iter().copied());
+        let drives = if pids.all(has_data_in_memory) { &[] } else { plan.data_directories() };
+        let settler = RefCell::new(Settler::new(drives)?);
+        let keeper = RefCell::new(Keeper::new(plan.data_directories(), contenders));
+        Ok(Self { plan, host, contenders, settler, keeper, is_host_noisy, warm_ups })
     }
 
     pub(super) fn settling(&self) -> Settling {
         self.settler.borrow().summary
     }
 
-    fn add_written(&self, scenario: &Scenario, records: u64) {
+    fn replicas(&self) -> u64 {
+        u64::from(self.plan.extras.replicas.unwrap_or(1).unsigned_abs())
+    }
+
+    fn stored_bytes(&self, scenario: &Scenario, records: u64) -> u64 {
         let (shortest, longest) = scenario.record_size.range();
-        let replicas = u64::from(self.plan.extras.replicas.unwrap_or(1).unsigned_abs());
-        self.settler.borrow_mut().add_written(records * shortest.midpoint(longest) * replicas);
+        records * shortest.midpoint(longest) * self.replicas()
+    }
+
+    /// Keeps what a trial of `broker` has written, unless the next trial needs the room.
+    fn keep_or_delete(&self, broker: &Contender, bytes: u64) {
+        let (mut keeper, mut settler) = (self.keeper.borrow_mut(), self.settler.borrow_mut());
+        if !keeper.collect(bytes) {
+            settler.add_deleted(bytes);
+        } else if keeper.has_room_for_a_trial() {
+            keeper.evict_last(&broker.pids);
+        } else {
+            self.plan.detail("deleting the topics of this load's trials, for lack of room");
+            settler.summary.early_deletions += 1;
+            settler.add_deleted(keeper.delete());
+        }
+    }
+
+    /// Returns whether there were any.
+    pub(super) fn delete_kept_topics(&self) -> bool {
+        let bytes = self.keeper.borrow_mut().delete();
+        self.settler.borrow_mut().add_deleted(bytes);
+        bytes > 0
+    }
+
+    /// Frees the space of the last load.
+    pub(super) fn end_load(&self) -> io::Result<()> {
+        if !self.delete_kept_topics() {
+            return Ok(());
+        }
+        let Plan { work, progress, .. } = self.plan;
+        self.settler.borrow_mut().await_space(work, self.contenders, progress)
     }
 
     /// Warms a series up for the load of `step`. `firsts` are the brokers' first warm-ups.
@@ -167,7 +228,7 @@ impl<'a> Runner<'a> {
         let first = first.expect("every broker is warmed up before the first load");
         let load = (&step.scenario, step.extras(self.plan));
         let warm_up = preheat::with_load(self.plan, broker, durability, load, first)?;
-        self.add_written(&step.scenario, warm_up.records);
+        self.settler.borrow_mut().add_deleted(self.stored_bytes(&step.scenario, warm_up.records));
         self.plan.progress.complete(forecast::warm_up(self.plan.warm_up_max));
         self.warm_ups.borrow_mut().insert(key, warm_up.clone());
         Ok(warm_up)
@@ -198,13 +259,21 @@ impl<'a> Runner<'a> {
         }
         for turns in all.iter_mut() {
             turns.warm_up = self.warm_up(step, turns.series, first_warm_ups)?;
+            let mut firsts = first_warm_ups.iter();
+            let has_compiled = !step.scenario.is_open_loop()
+                || firsts.any(|first| first.target == turns.warm_up.target && first.has_settled);
+            turns.is_cold = !turns.warm_up.has_settled
+                && (self.plan.warm_up_max.0 < JVM_WARM_UP_MIN || !has_compiled);
         }
         // Only the warm-ups show how much a closed loop will write.
         let fastest = all.iter().filter_map(|turns| turns.warm_up.records_per_s()).reduce(f64::max);
-        if let (Rate::Max, Some(rate)) = (step.scenario.rate, fastest) {
-            self.plan
-                .check_space(&Scenario { rate: Rate::PerSecond(rate), ..step.scenario.clone() })?;
+        let mut expected = step.scenario.clone();
+        if let (Rate::Max, Some(rate)) = (expected.rate, fastest) {
+            expected.rate = Rate::PerSecond(rate);
+            self.plan.check_space(&expected)?;
         }
+        let trial_bytes = space::least_bytes(&expected).saturating_mul(self.replicas());
+        self.keeper.borrow_mut().start_load(trial_bytes);
         let mut rounds = step.rounds;
         for round in 0.. {
             if round == rounds && self.deserves_more_rounds(step, all, rounds) {
@@ -230,12 +299,19 @@ impl<'a> Runner<'a> {
 
     /// Whether noise alone leaves the verdict on the load's main figure open, after `rounds`.
     fn deserves_more_rounds(&self, step: &Step, all: &[Turns<'_>], rounds: usize) -> bool {
-        let figure = if step.scenario.is_open_loop() { "produce p50" } else { "acknowledged rate" };
+        let is_rate = !step.scenario.is_open_loop();
+        let figure = if is_rate { "acknowledged rate" } else { "produce p50" };
         let is_open = |one: &Turns<'_>, other: &Turns<'_>| {
             let results = [one, other].map(|turns| turns.runs.iter().map(|run| &run.0).collect());
             one.series.broker.name < other.series.broker.name
-                && [one, other].iter().all(|turns| turns.problem().is_none())
-                && needs_more_rounds(&ratios::by_round(&results, figure))
+                && [one, other].iter().all(|turns| !self.is_void(turns))
+                && (needs_more_rounds(&ratios::by_round(&results, figure))
+                    || !self.plan.is_strict
+                        && has_uncertain_lead(
+                            [&one.trials(self.plan), &other.trials(self.plan)],
+                            figure,
+                            is_rate,
+                        ))
         };
         self.plan.may_add_rounds
             && step.purpose != Purpose::Higher
@@ -244,12 +320,17 @@ impl<'a> Runner<'a> {
             && all.iter().any(|one| all.iter().any(|other| is_open(one, other)))
     }
 
+    /// Whether one of the trials so far prevents every verdict.
+    fn is_void(&self, turns: &Turns<'_>) -> bool {
+        if self.plan.is_strict { turns.problem().is_some() } else { turns.shortfall().is_some() }
+    }
+
     fn take_turn(&self, step: &Step, turns: &mut Turns<'_>, left: usize) -> Result<(), String> {
         let round = turns.runs.len() + 1;
         let (mut run, mut load) = self.run(step, turns.series, round, 0)?;
-        // Once a round has stayed invalid, no repeat makes the step valid.
+        // Once a round has voided the step, no repeat saves it.
         if let Some(problem) = run.0.problem()
-            && turns.problem().is_none()
+            && !self.is_void(turns)
             && may_be_chance(&run)
             && is_worth_repeating(step.purpose, &run.0, self.is_host_noisy.get())
             && self.has_time_for(step.length(left))
@@ -285,7 +366,9 @@ impl<'a> Runner<'a> {
         let unsettled = self.settle()?;
         let (job, options) =
             plan.job(broker, durability, (&step.scenario, step.extras(plan)), &name);
-        let outcome = plan.watched(broker, || take(step.purpose, broker, &job, &options))?;
+        let options = Options { keeper: self.keeper.borrow().sender(), ..options };
+        let outcome =
+            plan.watched(broker, &step.scenario, || take(step.purpose, broker, &job, &options))?;
         let host = broker.fleet.broker_host().unwrap_or_else(|| self.host.clone());
         let mut result = outcome.result(target, (&job, &options), host);
         result.warnings.extend(unsettled);
@@ -293,7 +376,7 @@ impl<'a> Runner<'a> {
         if let Some(declared) = broker.declared {
             result.durability = declared.to_string();
         }
-        self.add_written(&step.scenario, measured.counts.sent.all);
+        self.keep_or_delete(broker, self.stored_bytes(&step.scenario, measured.counts.sent.all));
         plan.progress.complete(step.length(1));
         plan.detail(&format!("{name}, {durability}: {}", trial_in_a_line(&result, &measured)));
         if matches!(step.purpose, Purpose::Base | Purpose::Higher) {
@@ -338,7 +421,8 @@ fn take(
     };
     // The costs of a process that ends in the turn cannot be read.
     let job = Job { server_pid: None, ..job.clone() };
-    let options = Options { other_pids: Vec::new(), ..options.clone() };
+    // The partitions of earlier trials would have to fail over, too.
+    let options = Options { other_pids: Vec::new(), keeper: None, ..options.clone() };
     measure_through(&job, &options, fault, pid).map(Outcome::local)
 }
 

@@ -4,10 +4,14 @@
 //! Student's, at 95 %, over the logarithms of those ratios.
 
 /// With fewer rounds, nothing is concluded.
-const ROUNDS_MIN: usize = 3;
+pub(super) const ROUNDS_MIN: usize = 3;
 
 /// A smaller factor is no difference. A winner's whole interval lies beyond it.
 const MARGIN: f64 = 1.05;
+
+/// What must remain of a lead in the worst case. The bound of a pause is nearly exact, so without
+/// a margin one comparison of equal brokers in 40 would find a winner.
+const WORST_CASE_MARGIN: f64 = 1.02;
 
 /// "No difference" needs an interval that rules this factor out: a fifth less throughput.
 const RESOLUTION: f64 = 1.25;
@@ -69,6 +73,23 @@ pub(super) fn decide(ratio: f64, rounds: &[f64], mut obstacles: Vec<String>) -> 
     } else {
         Verdict::NoConclusion(vec![VARYING.into()])
     }
+}
+
+/// Whether `verdict` still holds with the interval of the worst case.
+pub(super) fn survives(verdict: &Verdict, [low, high]: [f64; 2]) -> bool {
+    match verdict {
+        Verdict::Higher => low > WORST_CASE_MARGIN,
+        Verdict::Lower => high < 1.0 / WORST_CASE_MARGIN,
+        Verdict::NoDifference => low > 1.0 / RESOLUTION && high < RESOLUTION,
+        Verdict::NoConclusion(_) => true,
+    }
+}
+
+/// Whether the lowest or the highest ratio of all records shows a lead that `worst_case`, their
+/// interval, does not yet confirm.
+pub(super) fn may_survive_more_rounds([low, high]: [f64; 2], worst_case: [f64; 2]) -> bool {
+    low > MARGIN && !survives(&Verdict::Higher, worst_case)
+        || high < 1.0 / MARGIN && !survives(&Verdict::Lower, worst_case)
 }
 
 /// Whether only the spread of these ratios prevents a verdict, so that more rounds may bring one.
@@ -157,6 +178,14 @@ mod tests {
         let rounds = [1.02, 0.7, 0.75, 0.72, 0.8, 0.74, 0.71, 0.77];
         assert!(needs_more_rounds(&rounds[..6]));
         assert_eq!(decide(0.77, &rounds, Vec::new()), Verdict::Lower);
+    }
+
+    #[test]
+    fn further_rounds_are_spent_only_on_a_lead_beyond_the_noise() {
+        assert!(may_survive_more_rounds([1.2, 1.6], [0.9, 2.0]));
+        assert!(may_survive_more_rounds([0.6, 0.8], [0.5, 1.1]));
+        assert!(!may_survive_more_rounds([1.0, 1.6], [0.9, 2.0]), "the noise explains it");
+        assert!(!may_survive_more_rounds([1.2, 1.6], [1.1, 2.0]), "it stands already");
     }
 
     #[test]

@@ -1,39 +1,49 @@
 //! From made-up rounds to what the page, the summary, the charts and `compare.json` say.
 
 use super::obstacles::Circumstances;
-use super::{Comparison, Judged, Level, Placement, Report, WarmUp, pool, ratios, summary_with};
+use super::worst_case::Trials;
+use super::{
+    Comparison, Judged, Level, Placement, Report, Run, WarmUp, pool, ratios, summary_with,
+};
+use crate::brokers::HostLoad;
 use crate::host::HostFacts;
 use crate::page::{page_with, report_pictures};
 use crate::result::RunResult;
 use crate::validity::tests::{result_of, sound};
 
-/// Four rounds in which `a` takes 1 ms, and `b` so many. `change` gets each round of `a`.
-fn judged(b_ms: u64, is_warm: bool, change: fn(usize, &mut RunResult)) -> Judged {
-    let run = |name: &str, ms: u64| {
-        let mut measured = sound();
-        measured.total.produce.reset();
-        measured.total.produce.record_n(ms * 1_000_000, 15_000).expect("in range");
-        let mut result = RunResult { target: name.into(), ..result_of(&measured) };
-        result.server.rss_mib = Some(100.0 * ms as f64);
-        (result.server.cpu_us_per_record, result.durability) = (Some(5.0), "disk".into());
-        (result, measured)
-    };
-    let mut runs = [vec![run("a", 1); 4], vec![run("b", b_ms); 4]];
-    runs[0].iter_mut().enumerate().for_each(|(round, run)| change(round, &mut run.0));
+/// A trial in which every record takes `ms`.
+pub(super) fn run(name: &str, ms: u64) -> Run {
+    let mut measured = sound();
+    measured.total.produce.reset();
+    measured.total.produce.record_n(ms * 1_000_000, 15_000).expect("in range");
+    let mut result = RunResult { target: name.into(), ..result_of(&measured) };
+    result.server.rss_mib = Some(100.0 * ms as f64);
+    (result.server.cpu_us_per_record, result.durability) = (Some(5.0), "disk".into());
+    (result, measured)
+}
+
+/// `hosts` has the load of the host in the trials of each side.
+pub(super) fn judge(runs: &[Vec<Run>; 2], hosts: [HostLoad; 2], given: Circumstances) -> Judged {
     let rounds = runs.each_ref().map(|side| side.iter().map(|run| &run.0).collect());
     let sides: Vec<_> = runs.iter().map(|side| pool(side)).collect();
     let ratios = ratios::ratios(&sides, &rounds);
-    let (durability, rate) = ("disk".into(), "1000".into());
+    let (durability, rate) = (sides[0].durability.clone(), "1000".into());
     let level = Level { durability, rate, is_limit: false, repeated: Vec::new(), sides, ratios };
-    let warm_ups = vec![WarmUp { has_settled: is_warm, ..WarmUp::new("b") }];
-    Judged::new(
-        level,
-        &rounds,
-        Circumstances { warm_ups, native: Vec::new(), broker_cpus: Some(1), has_fixed_heap: true },
-    )
+    let trials = [0, 1].map(|at| Trials::new(&runs[at], &[hosts[at]; 4], Some(1))).into();
+    Judged::new(level, &rounds, Circumstances { trials, broker_cpus: Some(1), ..given })
 }
 
-fn report(level: Judged) -> Report {
+/// Four rounds in which `a` takes 1 ms, and `b` so many, by the rules of `--strict`. `change` gets
+/// each round of `a`.
+fn judged(b_ms: u64, is_warm: bool, change: fn(usize, &mut RunResult)) -> Judged {
+    let mut runs = [vec![run("a", 1); 4], vec![run("b", b_ms); 4]];
+    runs[0].iter_mut().enumerate().for_each(|(round, run)| change(round, &mut run.0));
+    let warm_ups = vec![WarmUp { has_settled: is_warm, ..WarmUp::new("b") }];
+    let circumstances = Circumstances { warm_ups, has_fixed_heap: true, ..Default::default() };
+    judge(&runs, Default::default(), circumstances)
+}
+
+pub(super) fn report(level: Judged) -> Report {
     let mut report = Report::from(Comparison {
         valid: false,
         stopped: None,
@@ -52,7 +62,7 @@ fn report(level: Judged) -> Report {
 
 /// Asserts that `cell` is in or below the table that the page and the summary open with, and that
 /// `text` is among their verdicts, in `compare.json`, and in the pictures of the produce latency.
-fn assert_said_everywhere(report: &Report, cell: &str, text: &str) {
+pub(super) fn assert_said_everywhere(report: &Report, cell: &str, text: &str) {
     let (page, summary) = (page_with(report), summary_with(report));
     for top in [page.split("<figure>").next(), summary.split("\n![]").next()] {
         assert!(top.is_some_and(|top| top.contains(cell)), "not {cell:?} in {top:?}");
@@ -90,7 +100,8 @@ fn a_lead_above_one_favours_the_first_broker_in_every_row() {
 #[test]
 fn equal_brokers_have_no_difference() {
     let report = report(judged(1, true, |_, _| {}));
-    assert_said_everywhere(&report, "1.00× (1.00–1.00) no difference", "no difference (1.00–1.00)");
+    assert_said_everywhere(&report, "1.00× (1.00–1.00) about equal", "about equal (1.00–1.00)");
+    assert_eq!(report.to_json()["levels"][0]["verdicts"][0]["verdict"], "no difference");
 }
 
 #[test]
@@ -101,7 +112,8 @@ fn a_cold_broker_prevents_a_conclusion() {
         "conclusion at 1,000 records/s: b was not warm",
         "no conclusion, because b was not warm",
     );
-    assert!(!page_with(&report).contains('×'));
+    assert_eq!(report.table()[1][3], "3.00× (3.00–3.00) no conclusion");
+    assert!(!page_with(&report).contains("ahead is"));
 }
 
 #[test]
@@ -110,6 +122,7 @@ fn an_invalid_trial_is_marked_and_a_pausing_host_is_reported_once() {
         (run.valid, run.invalid) = (false, vec!["the generator was behind its schedule".into()]);
     }));
     assert_said_everywhere(&report, "1.00 ms (invalid)", "a had an invalid trial (disturbed)");
+    assert!(!report.trusted);
     let summary = summary_with(&report);
     assert_eq!(summary.matches("host disturbed 1 of 2 results").count(), 1, "{summary}");
     assert!(!summary.contains("behind its schedule"), "{summary}");
@@ -141,7 +154,8 @@ fn a_native_broker_does_not_warm_up_when_the_host_gets_faster() {
     let rounds = [9.0, 8.0, 7.0, 6.0].map(round);
     let found = |native| {
         let circumstances = Circumstances { native, ..Circumstances::default() };
-        super::obstacles::of_load(&rounds[..1], &[rounds.iter().collect()], &circumstances).len()
+        let (figure, all) = (("broker CPU", "us/record"), [rounds.iter().collect()]);
+        super::obstacles::find(figure, &rounds[..1], &all, &circumstances).len()
     };
     assert_eq!((found(Vec::new()), found(vec!["a".into()])), (1, 0));
 }

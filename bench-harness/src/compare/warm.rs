@@ -1,9 +1,14 @@
 //! When a broker is warm. A Java machine compiles what is hot, so each record costs it less CPU than the one before, for
 //! millions of records: figures from that time say nothing of the broker.
 
+use std::time::Duration;
+
 use serde::Serialize;
 
 use crate::terminal::thousands;
+
+/// A JVM whose warm-up is ended sooner may still cost several times as much as a warm one.
+pub(super) const JVM_WARM_UP_MIN: Duration = Duration::from_secs(60);
 
 /// So many turns of load in a row must bring no lower cost ...
 const LAST_TURNS: usize = 2;

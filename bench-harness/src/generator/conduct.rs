@@ -56,12 +56,15 @@ pub(super) async fn run(
 ) -> Result<Measured, String> {
     let outcome = match prepare(job, reactor).await {
         Err(sentence) => Err(sentence),
-        Ok(prepared) => {
+        Ok(mut prepared) => {
             remote.iter().for_each(Remote::set_has_topics);
             let interruption = tell_interruption(reactor, to_self);
             let measured =
                 measure(job, reactor, &inbox, &orders, &prepared, watchers, remote).await;
             drop(interruption);
+            if measured.as_ref().is_ok_and(|measured| measured.stopped.is_none()) {
+                prepared.hand_over_topics(job);
+            }
             match prepared.clean_up(job).await {
                 Ok(()) => measured,
                 Err(remaining) => with_remaining(measured, &remaining),
@@ -293,7 +296,7 @@ impl<'a> Watch<'a> {
         let (now, mut ending) = (reactor.now(), None);
         match report {
             Report::Progress(counts) => self.take_progress(usize::from(shard), counts, now).await,
-            Report::Boundary(number, counts, interval) => self.take(number, counts, &interval),
+            Report::Boundary(number, counts, interval) => self.take(number, counts, *interval),
             Report::Interrupted => {
                 return Step::Break(Some(format!("interrupted after {}", self.elapsed(now))));
             }
@@ -338,7 +341,7 @@ impl<'a> Watch<'a> {
         format!("{:.1} s", (now - self.times.get().start).as_secs_f64())
     }
 
-    fn take(&mut self, number: usize, counts: Counts, interval: &Interval) {
+    fn take(&mut self, number: usize, counts: Counts, interval: Interval) {
         while self.boundaries.len() <= number {
             self.boundaries.push((Counts::sum(&[]), 0));
         }
@@ -346,8 +349,11 @@ impl<'a> Watch<'a> {
         *sum += counts;
         *told += 1;
         // Before the first boundary nothing is measured.
-        if let Some(number) = number.checked_sub(1) {
-            self.take_interval(number, interval);
+        match number.checked_sub(1) {
+            None => {}
+            // Copying the histograms into fresh pages would delay this shard's records.
+            Some(number) if number == self.intervals.len() => self.intervals.push(interval),
+            Some(number) => self.take_interval(number, &interval),
         }
     }
 
@@ -364,7 +370,7 @@ impl<'a> Watch<'a> {
         while ends.len() < self.orders.len() {
             match self.inbox.receive().await.1 {
                 Report::Ended(end) => ends.push(*end),
-                Report::Boundary(number, counts, interval) => self.take(number, counts, &interval),
+                Report::Boundary(number, counts, interval) => self.take(number, counts, *interval),
                 _ => {}
             }
         }

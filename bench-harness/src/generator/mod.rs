@@ -9,6 +9,7 @@ mod conduct;
 mod desk;
 mod drain;
 mod history;
+mod kept;
 mod outgoing;
 mod plan;
 mod read;
@@ -46,6 +47,7 @@ pub use breakdown::{Breakdown, Kind, Layout, Leader, Share};
 pub(crate) use clean_up::remaining_topics;
 pub(crate) use completion::{Completion, Ending, Totals};
 pub use drain::Drain;
+pub(crate) use kept::KeptTopics;
 pub(crate) use plan::{Part, Role, Slot};
 pub(crate) use remote::Remote;
 pub(crate) use setup::{UNKNOWN_DRIVER, topic_settings};
@@ -79,6 +81,8 @@ pub struct Options {
     pub client: Properties,
     /// The target's other brokers on this host. Their costs are added to those of `server_pid`.
     pub other_pids: Vec<u32>,
+    /// Receives the topics of a run that was not stopped, which then does not delete them.
+    pub(crate) keeper: Option<mpsc::Sender<KeptTopics>>,
 }
 
 /// Returns the addresses in a target: spaces around them and empty places do not count, as in Kafka's clients.

@@ -10,6 +10,7 @@ use ringlane_wire::ApiKey;
 use super::addresses;
 use super::breakdown::Layout;
 use super::clean_up::{delete_groups, delete_topics, refusal_to_delete};
+use super::kept::KeptTopics;
 use super::plan::Run;
 use super::shard_job::ShardJob;
 use crate::extras::Commit;
@@ -350,6 +351,22 @@ impl Prepared {
             deleted += found.iter().map(|at| at.offset.max(0).unsigned_abs()).sum::<u64>();
         }
         Some(deleted)
+    }
+
+    /// Leaves the topics to the job's keeper, if it has one.
+    pub(super) fn hand_over_topics(&mut self, job: &ShardJob) {
+        let Some(keeper) = &job.keeper else { return };
+        let kept = KeptTopics {
+            bootstrap: self.run.bootstrap.clone(),
+            names: self.created.clone(),
+            partitions: self.created.len() as u64 * u64::from(job.scenario.partitions),
+            prefix: self.run.prefix(),
+            client: job.client.clone(),
+            timeout: job.scenario.patience.0,
+        };
+        if keeper.send(kept).is_ok() {
+            self.created.clear();
+        }
     }
 
     /// Deletes the topics and groups. An error says what remains.

@@ -1,10 +1,13 @@
 //! A job as one shard sees it, with that shard's way to connect to the target.
 
 use std::io;
+use std::sync::mpsc;
 
 use ringlane_client::{Client, ClientConfig, Dialer, Error};
+use ringlane_properties::Properties;
 use ringlane_reactor::Reactor;
 
+use super::kept::KeptTopics;
 use super::plan::{Part, Role, Slot};
 use super::{Job, Options, addresses};
 use crate::extras::Extras;
@@ -25,6 +28,8 @@ pub(super) struct ShardJob {
     /// Set if they also share the topics.
     pub(super) role: Option<Role>,
     pub(super) open_files_max: u64,
+    pub(super) keeper: Option<mpsc::Sender<KeptTopics>>,
+    pub(super) client: Properties,
     dialer: Dialer,
 }
 
@@ -32,7 +37,7 @@ impl ShardJob {
     /// Loads the keys and credentials that the options name.
     pub(super) async fn new(reactor: &Reactor, job: Job, options: Options) -> io::Result<Self> {
         let Job { target, scenario, sample, server_pid, live, .. } = job;
-        let Options { extras, client, other_pids } = options;
+        let Options { extras, client, other_pids, keeper } = options;
         let dialer = Dialer::for_client(reactor, &client).await;
         let dialer = dialer.map_err(|error| io::Error::other(error.to_string()))?;
         let sample = sample.or_else(|| extras.payloads(&scenario));
@@ -47,6 +52,8 @@ impl ShardJob {
             part: None,
             role: None,
             open_files_max: u64::MAX,
+            keeper,
+            client,
             dialer,
         })
     }

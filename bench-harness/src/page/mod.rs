@@ -72,6 +72,7 @@ pub(crate) fn page_with(report: &Report) -> String {
     body.push_str(&conclusions(report));
     body.push_str(&shapes::section(defaults));
     body.push_str(&bottlenecks(report));
+    body.push_str(&noise(report));
     body.push_str(&floor::section(report));
     for levels in report.levels.chunk_by(|one, other| one.durability == other.durability) {
         match levels {
@@ -266,10 +267,10 @@ fn problems(report: &Report) -> String {
     if let Some(stopped) = &comparison.stopped {
         items.push(format!("the comparison ended early: {stopped}"));
     }
-    for level in comparison.levels.iter().filter(|level| !level.is_usable()) {
+    for level in report.levels.iter().filter(|level| !level.is_trusted()) {
         for side in &level.sides {
             let of = |sentence: &String| {
-                let Level { durability, rate, .. } = level;
+                let Level { durability, rate, .. } = &**level;
                 format!("{}, {durability}, {rate} records/s: {sentence}", side.target)
             };
             items.extend(side.own_problems().map(of));
@@ -306,6 +307,16 @@ fn bottlenecks(report: &Report) -> String {
         format!("<p>The consumers at the maximum rate:</p>\n{}", reading::charts(&level.sides))
     });
     format!("<section>\n<h2>Bottlenecks</h2>\n{table}{}</section>\n", flat_out.unwrap_or_default())
+}
+
+/// How the host disturbed each load. Empty if that is not known.
+fn noise(report: &Report) -> String {
+    let rows = report.noise_table();
+    if rows.len() == 1 {
+        return String::new();
+    }
+    let table = shapes::table_with_notes(&rows, &report.noise_notes());
+    format!("<section>\n<h2>Noise</h2>\n{table}</section>\n")
 }
 
 fn section(level: &Judged) -> String {
@@ -443,18 +454,21 @@ fn ratios(level: &Judged) -> String {
     };
     let mut html = format!(
         "<table>\n<caption>All figures: percentiles of all records, and costs as the median of the rounds. The ratio is that of {1} \
-         to {0}, with its 95 % interval.</caption>\n<thead><tr><th>figure</th><th>{0}</th><th>{1}</th><th>ratio</th><th>ahead</th></tr></thead>\n<tbody>\n",
+         to {0}, with its 95 % interval. The worst case counts the noise against each end.\
+         </caption>\n<thead><tr><th>figure</th><th>{0}</th><th>{1}</th><th>ratio</th>\
+         <th>worst case</th><th>ahead</th></tr></thead>\n<tbody>\n",
         escape(&first.target),
         escape(&second.target),
     );
     for ratio in &level.ratios {
         html.push_str(&format!(
-            "<tr><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>\n",
+            "<tr><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>\n",
             escape(&ratio.figure),
             ratio.show(ratio.first),
             ratio.show(ratio.second),
             level.ratio_text(&ratio.figure),
-            escape(level.word(&ratio.figure)),
+            level.worst_case_text(&ratio.figure),
+            escape(&level.word(&ratio.figure)),
         ));
     }
     html.push_str("</tbody>\n</table>\n");

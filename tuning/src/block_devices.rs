@@ -2,10 +2,12 @@
 //! Documentation/ABI/stable/sysfs-block).
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use crate::knob::Row;
 use crate::machine::Machine;
 use crate::root::Root;
+use crate::{mounts, multipath};
 
 /// A block device.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -19,6 +21,13 @@ impl BlockDevice {
     /// A file of its queue.
     pub(crate) fn queue_file(&self, file: &str) -> String {
         format!("/sys/block/{}/queue/{file}", self.name)
+    }
+
+    /// Returns the node of the nearest parent device that has one, such as its PCI function.
+    fn numa_node(&self, root: &Root) -> Option<usize> {
+        let names = root.real_names(&format!("/sys/block/{}", self.name));
+        let file = |depth| format!("/{}/numa_node", names[..depth].join("/"));
+        (1..=names.len()).rev().find_map(|depth| root.setting(&file(depth)).ok()?.parse().ok())
     }
 }
 
@@ -49,8 +58,21 @@ pub(crate) fn rows(machine: &Machine, row: fn(&Machine, &BlockDevice) -> Row) ->
 
 /// The devices that hold the data directory; none where that cannot be told.
 pub(crate) fn holding_data(machine: &Machine) -> Vec<BlockDevice> {
-    let root = &machine.root;
-    let held = machine.data_mount().map(|mount| below(root, &mount.device)).unwrap_or_default();
+    holding(&machine.root, &machine.data)
+}
+
+/// Returns the NUMA node of the drives below `directory`, an absolute path that need not exist yet.
+/// `None` if they are on different nodes, or if sysfs does not tell.
+pub fn numa_node_of(root: &Root, directory: &Path) -> Option<usize> {
+    let drives = holding(root, &root.real_path(directory));
+    let mut nodes = drives.iter().map(|drive| drive.numa_node(root));
+    let first = nodes.next()??;
+    nodes.all(|node| node == Some(first)).then_some(first)
+}
+
+fn holding(root: &Root, path: &str) -> Vec<BlockDevice> {
+    let Ok(mount) = mounts::read(root, path) else { return Vec::new() };
+    let held = below(root, &mount.kernel_name(root).unwrap_or(mount.device));
     all(root).into_iter().filter(|device| held.contains(&device.name)).collect()
 }
 
@@ -61,13 +83,14 @@ fn all(root: &Root) -> Vec<BlockDevice> {
         let is_rotational = rotational.as_deref() == Ok("1") && !is_virtual(&name);
         BlockDevice { name, is_rotational }
     };
-    let names = root.names("/sys/block").into_iter().filter(|name| is_device(name));
-    names.map(device).collect()
+    let blocks = root.names("/sys/block");
+    blocks.iter().filter(|name| is_device(&blocks, name)).cloned().map(device).collect()
 }
 
-fn is_device(name: &str) -> bool {
-    let is_path = name.starts_with("nvme") && name.trim_start_matches("nvme").contains('c');
-    !is_path && !NOT_DEVICES.iter().any(|prefix| name.starts_with(prefix))
+/// Returns whether `name` has the request queue of a drive.
+fn is_device(blocks: &[String], name: &str) -> bool {
+    !NOT_DEVICES.iter().any(|prefix| name.starts_with(prefix))
+        && multipath::paths(blocks, name).is_empty()
 }
 
 fn is_virtual(name: &str) -> bool {
@@ -86,7 +109,8 @@ fn below(root: &Root, mounted: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for _ in 0..LAYERS_MAX {
         let slaves = layer.iter().flat_map(|name| root.names(&format!("/sys/block/{name}/slaves")));
-        let next: Vec<String> = slaves.map(|slave| whole(&blocks, &slave)).collect();
+        let paths = layer.iter().flat_map(|name| multipath::paths(&blocks, name));
+        let next: Vec<String> = slaves.map(|slave| whole(&blocks, &slave)).chain(paths).collect();
         found.extend(std::mem::replace(&mut layer, next));
     }
     found
@@ -108,6 +132,6 @@ mod tests {
         assert_eq!(whole(&blocks, "nvme0n1p2"), "nvme0n1");
         assert_eq!(whole(&blocks, "nvme0n10p2"), "nvme0n10");
         assert_eq!(whole(&blocks, "sdb1"), "sdb1");
-        assert!(is_device("nvme0n1") && !is_device("nvme0c1n1") && !is_device("zram0"));
+        assert!(is_device(&blocks, "nvme0n1") && !is_device(&blocks, "zram0"));
     }
 }

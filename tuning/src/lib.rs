@@ -17,6 +17,7 @@ mod knobs;
 mod limits;
 mod machine;
 mod mounts;
+mod multipath;
 mod numbers;
 mod revert;
 mod root;
@@ -25,6 +26,7 @@ mod sysctl;
 mod systemd;
 
 pub use apply::{Applied, Outcome, Planned, apply, plan};
+pub use block_devices::numa_node_of;
 pub use change::Change;
 pub use check::{Checked, Report, check};
 pub use cpu_set::CpuSet;

@@ -22,26 +22,21 @@ impl Machine {
     /// Reads the topology of the machine whose file system is `root`; `data` is an absolute path on it.
     pub fn read(root: Root, data: &Path) -> Self {
         let host = Host::read(&root);
-        let data = data.to_string_lossy().into_owned();
-        // Where it is there, mounts are told by where it really is.
-        let data = match root.exists(&data) {
-            true => format!("/{}", root.real_names(&data).join("/")),
-            false => data,
-        };
+        let data = root.real_path(data);
         Self { root, host, data }
     }
 
-    /// What the device that holds the data says of its write cache (`write back`, `write through`), where one device does.
+    /// Returns the write cache (`write back`, `write through`) of the devices that hold the data, if
+    /// they agree.
     pub fn write_cache(&self) -> Option<String> {
         let devices = block_devices::holding_data(self);
-        let [device] = devices.as_slice() else { return None };
-        self.root.setting(&device.queue_file("write_cache")).ok()
+        let mut caches = devices.iter().map(|it| self.root.setting(&it.queue_file("write_cache")));
+        let first = caches.next()?.ok()?;
+        caches.all(|cache| cache.as_ref() == Ok(&first)).then_some(first)
     }
 
     /// The mount that holds the data directory.
     pub(crate) fn data_mount(&self) -> Result<Mount, Unread> {
-        let text =
-            self.root.text("/proc/self/mounts").or_else(|_| self.root.text("/proc/mounts"))?;
-        mounts::of(&text, &self.data).ok_or(Unread::Missing)
+        mounts::read(&self.root, &self.data)
     }
 }

@@ -4,6 +4,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use crate::root::{Root, Unread};
+
 /// One mounted file system.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Mount {
@@ -25,6 +27,24 @@ impl Mount {
     pub(crate) fn has(&self, option: &str) -> bool {
         self.options.iter().any(|has| has == option)
     }
+
+    /// Returns the name of its block device in sysfs. `device` may be any alias, as `/dev/root` or
+    /// `/dev/md/data`, so this goes by the device number in proc_pid_mountinfo(5).
+    pub(crate) fn kernel_name(&self, root: &Root) -> Option<String> {
+        let text = root.text("/proc/self/mountinfo").ok()?;
+        let number = text.lines().rev().find_map(|line| {
+            let mut fields = line.split(' ');
+            let (number, point) = (fields.nth(2)?, fields.nth(1)?);
+            (unescape(point) == self.point).then_some(number)
+        })?;
+        root.link_name(&format!("/sys/dev/block/{number}"))
+    }
+}
+
+/// Reads the mount that holds `path`, which has no symbolic links.
+pub(crate) fn read(root: &Root, path: &str) -> Result<Mount, Unread> {
+    let text = root.text("/proc/self/mounts").or_else(|_| root.text("/proc/mounts"))?;
+    of(&text, path).ok_or(Unread::Missing)
 }
 
 /// The mount that holds `path`: the deepest, and of those on one point the last.

@@ -180,6 +180,16 @@ impl Root {
         inside.iter().map(|name| name.to_string_lossy().into_owned()).collect()
     }
 
+    /// Returns the absolute `path` after following the symbolic links in the part that exists.
+    pub(crate) fn real_path(&self, path: &Path) -> String {
+        let existing = path.ancestors().find(|part| self.exists(&part.to_string_lossy()));
+        let existing = existing.unwrap_or(Path::new("/"));
+        let mut names = self.real_names(&existing.to_string_lossy());
+        let rest = path.strip_prefix(existing).unwrap_or(path);
+        names.extend(rest.iter().map(|name| name.to_string_lossy().into_owned()));
+        format!("/{}", names.join("/"))
+    }
+
     /// Overwrites a file that exists, in one write as files of /proc and /sys want it.
     ///
     /// # Errors

@@ -303,8 +303,11 @@ settings! {
     fixed scrub_interval_ms: i64 = 604_800_000, "ringlane.scrub.interval.ms", within(1000, i64::MAX),
         "Time between the starts of two scrubber passes over all closed segments.";
     fixed shards: i32 = 0, "ringlane.shards", within(0, 1024),
-        "Number of shards: pinned threads that own connections and partitions. 0 runs one per \
+        "Number of shards: threads that own connections and partitions. 0 runs one per \
          physical core that the process may use.";
+    fixed shards_pinned: Option<bool> = None, "ringlane.shards.pinned", any,
+        "Whether each shard is pinned to one CPU: true, false or auto. auto pins unless a CPU \
+         quota is below the number of allowed CPUs. Set false if brokers share CPUs.";
     fixed reactor: Option<Driver> = None, "ringlane.reactor", any,
         "The I/O backend: io_uring, epoll or auto. auto uses io_uring if the host allows it, and \
          otherwise epoll.";

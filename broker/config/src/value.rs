@@ -123,6 +123,22 @@ impl Value for Option<Driver> {
     }
 }
 
+/// `auto` is `None`.
+impl Value for Option<bool> {
+    const TYPE: Type = Type::String;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        if text.eq_ignore_ascii_case("auto") {
+            return Ok(None);
+        }
+        <bool as Value>::parse(text).map(Some).map_err(|_| "must be auto, true or false".into())
+    }
+
+    fn show(&self) -> String {
+        self.map_or("auto".into(), |value| value.to_string())
+    }
+}
+
 impl Value for f64 {
     const TYPE: Type = Type::Double;
 

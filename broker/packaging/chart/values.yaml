@@ -15,7 +15,7 @@ clusterId: ""
 # Before lowering `replicas`, run `ringlane cluster decommission ID` and list the ids here.
 decommissioned: []
 
-# Pinned threads per broker. The default is the whole CPUs of the request. 0 gives one for each core.
+# Threads per broker. The default is the whole CPUs of the request. 0 gives one for each core.
 shards: null
 resources:
   requests: {cpu: 2, memory: 2Gi}

@@ -136,7 +136,11 @@ impl Member {
         self.ready = Arc::default();
         let ready = self.ready.clone();
         let on_ready = move |_| ready.store(true, Ordering::Relaxed);
-        let broker = Broker::new(config, listeners, self.shards, DESCRIPTORS, on_ready);
+        // Brokers with an even id have two NUMA nodes, with a log directory on each.
+        let numa_node = |shard| (node % 2 == 0).then_some(usize::from(shard * 2 / self.shards));
+        let numa_nodes: Vec<_> = (0..self.shards).map(numa_node).collect();
+        let broker = Broker::new(config, listeners, self.shards, DESCRIPTORS, on_ready)
+            .with_numa_nodes(&numa_nodes, &[Some(0), Some(1)]);
         simulation.start(self.host, move |reactor| broker.clone().run_shard(reactor));
     }
 

@@ -19,8 +19,10 @@ const DEFAULT_PORT: u16 = 9092;
 const SERVICES: [(&str, u16); 3] = [("metrics", 9404), ("console", 9480), ("registry", 8081)];
 
 /// Settings for a small footprint and quick feedback.
-const SMALL: [&str; 6] = [
+const SMALL: [&str; 7] = [
     "ringlane.shards=1",
+    // Pinned, the shards of all local brokers would share the first CPU.
+    "ringlane.shards.pinned=false",
     "ringlane.journal.file.bytes=16777216",
     "offsets.topic.num.partitions=6",
     "transaction.state.log.num.partitions=6",

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -12,11 +13,12 @@ use ringlane::loggers::LogFilter;
 use ringlane::server::Broker;
 use ringlane_cli::failure::Failure;
 use ringlane_cli::output;
+use ringlane_reactor::requirements::{kernel_release, untested_kernel_warning};
 use ringlane_reactor::{
-    Driver, Severity, ShardConfig, allowed_cpus, choose_driver, container_limits, open_files_max,
-    read_to_string, run_shards_with_workers, shards_fitting, termination_requested,
+    Driver, Severity, ShardConfig, choose_driver, container_limits, open_files_max, read_to_string,
+    run_shards_with_workers, termination_requested,
 };
-use ringlane_tuning::{Root, ShardPlan, Topology};
+use ringlane_tuning::{Root, numa_node_of};
 use tracing::{info, warn};
 
 mod checks;
@@ -24,9 +26,12 @@ mod directories;
 mod exposure;
 mod listening;
 mod logging;
+mod placement;
 mod preflight;
 mod sources;
 mod supervisors;
+
+use placement::Placement;
 
 /// Run a broker, with its controller in it.
 ///
@@ -97,11 +102,9 @@ impl Start {
         if let Err(warning) = ringlane_cli::owner::keep(&config.metadata_directory()) {
             warn!("{warning}");
         }
-        let plan = plan_shards(&config)?;
-        let shards = u16::try_from(plan.cpus.len()).map_err(|_| "ringlane.shards: too many")?;
-        if !plan.is_one_per_cpu() {
-            info!("{plan}");
-        }
+        let placement = Arc::new(Placement::of(&config));
+        let shards = placement.shard_count();
+        info!("{placement}");
         let (driver, mut low_limits) = check_host(shards, config.reactor)?;
         // The check touches 16 MiB. Long-lived allocations would reuse it and keep it resident.
         super::allocator::release();
@@ -124,7 +127,8 @@ impl Start {
             driver: Some(driver),
             spin: Duration::from_micros(config.spin_us.unsigned_abs()),
             receive_buffer_bytes: config.receive_buffer_bytes as usize,
-            ..ShardConfig::on(plan.cpus)
+            pinned: placement.is_pinned(),
+            ..ShardConfig::on(placement.plan.cpus.clone())
         };
         let descriptors = Descriptors::within(open_files_max());
         let on_ready = {
@@ -136,10 +140,14 @@ impl Start {
                 tell_ready(listening::shown(address, &config), config.node_id);
             }
         };
+        let directory_nodes = directory_nodes(&config);
         let broker = Broker::new(config, listeners, shards, descriptors, on_ready)
             .with_log_filter(log_filter)
+            .with_numa_nodes(&placement.nodes(), &directory_nodes)
             .with_commit(super::version::COMMIT);
-        let outcome = run_shards_with_workers(&shard_config, &plan.worker_cpus, move |reactor| {
+        let worker_cpus = placement.plan.worker_cpus.clone();
+        let outcome = run_shards_with_workers(&shard_config, &worker_cpus, move |reactor| {
+            placement.follow_cpuset(&reactor);
             super::allocator::release_periodically(&reactor);
             supervisors::report_shutdown(&reactor);
             broker.clone().run_shard(reactor)
@@ -156,7 +164,7 @@ impl Start {
         let java_options = ringlane_transport::JavaOptions::from_environment();
         loaded.apply_java_options(&java_options).map_err(|error| error.to_string())?;
         take_disk_profile(&mut loaded);
-        fit_into_memory(&mut loaded)?;
+        fit_into_memory(&mut loaded);
         for warning in &loaded.warnings {
             warn!("{warning}");
         }
@@ -196,15 +204,13 @@ fn memory_budget(config: &BrokerConfig) -> Option<u64> {
 }
 
 /// Lowers the bounds of memory that are not set to what the budget leaves.
-fn fit_into_memory(loaded: &mut Loaded) -> Result<(), String> {
-    let Some(memory_bytes) = memory_budget(&loaded.config) else { return Ok(()) };
-    let shards = plan_shards(&loaded.config)?.cpus.len();
-    let lowered = loaded.fit_into(memory_bytes, u16::try_from(shards).unwrap_or(u16::MAX));
+fn fit_into_memory(loaded: &mut Loaded) {
+    let Some(memory_bytes) = memory_budget(&loaded.config) else { return };
+    let lowered = loaded.fit_into(memory_bytes, Placement::of(&loaded.config).shard_count());
     if !lowered.is_empty() {
         let mib = memory_bytes >> 20;
         info!("this process may use {mib} MiB of memory, hence {}", lowered.join(", "));
     }
-    Ok(())
 }
 
 fn list_settings() -> String {
@@ -253,6 +259,9 @@ fn tell_ready(address: SocketAddr, node_id: i32) {
 
 /// Returns the driver of the shards if the host has what it needs, and the limits that are low.
 fn check_host(shards: u16, wanted: Option<Driver>) -> Result<(Driver, Vec<String>), String> {
+    if let Some(warning) = untested_kernel_warning(&kernel_release()) {
+        warn!("{warning}");
+    }
     let (driver, findings) = choose_driver(shards, wanted);
     let mut limits = Vec::new();
     for finding in findings {
@@ -268,16 +277,18 @@ fn check_host(shards: u16, wanted: Option<Driver>) -> Result<(Driver, Vec<String
     Ok((driver, limits))
 }
 
-/// Chooses the number of shards, their CPUs and those of their kernel workers.
-fn plan_shards(config: &BrokerConfig) -> Result<ShardPlan, String> {
-    let allowed = allowed_cpus();
-    if allowed.is_empty() {
-        return Err("this process may not run on any CPU: check its affinity (taskset -p)".into());
+/// Returns the NUMA node of each log directory's drives, and logs them if they differ.
+fn directory_nodes(config: &BrokerConfig) -> Vec<Option<usize>> {
+    let directories = config.log_directories();
+    if directories.len() < 2 {
+        return Vec::new();
     }
-    let topology = Topology::read(&Root::default(), &allowed);
-    let shards = match usize::try_from(config.shards).unwrap_or(0) {
-        0 => topology.core_count().min(shards_fitting()),
-        shards => shards,
-    };
-    Ok(topology.plan(shards))
+    let node = |path: &PathBuf| numa_node_of(&Root::default(), &std::path::absolute(path).ok()?);
+    let nodes: Vec<Option<usize>> = directories.iter().map(node).collect();
+    for (path, node) in directories.iter().zip(&nodes) {
+        if let Some(number) = node.filter(|_| nodes.iter().any(|other| other != node)) {
+            info!("the log directory {} is on NUMA node {number}", path.display());
+        }
+    }
+    nodes
 }

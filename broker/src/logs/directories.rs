@@ -61,7 +61,8 @@ impl LogDirectories {
         let cordoned = shard.config.show(cordons::SETTING).unwrap_or_default();
         cordons::check(&cordoned, &paths)
             .map_err(|why| failed(format!("{}={cordoned}: {why}", cordons::SETTING)))?;
-        *shard.logs.dirs.borrow_mut() = LogDirs::new(paths.clone(), &metadata);
+        let nodes = shard.logs.numa_nodes.borrow().clone();
+        *shard.logs.dirs.borrow_mut() = LogDirs::new(paths.clone(), &metadata).on_nodes(nodes);
         let node = shard.config.node_id;
         let first = match claimed {
             Ok(claimed) => claimed.identify(cluster_id).await,

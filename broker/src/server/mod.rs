@@ -20,6 +20,7 @@ use crate::loggers::LogFilter;
 use crate::logs::metadata_dir;
 use crate::peers::{Links, is_rejection};
 use crate::shard::descriptors::Descriptors;
+use crate::shard::log_dirs::NumaNodes;
 use crate::shard::{self, CONTROLLER_SHARD, MAILBOX_JOBS_MAX, Message, Pools, Shard};
 use crate::start_error::failed;
 
@@ -66,6 +67,7 @@ pub struct Broker {
     descriptors: Descriptors,
     log_filter: Option<LogFilter>,
     commit: &'static str,
+    numa_nodes: NumaNodes,
     on_ready: Arc<dyn Fn(SocketAddr) + Send + Sync>,
 }
 
@@ -87,6 +89,7 @@ impl Broker {
             descriptors,
             log_filter: None,
             commit: "unknown",
+            numa_nodes: NumaNodes::default(),
             on_ready: Arc::new(on_ready),
         }
     }
@@ -101,6 +104,14 @@ impl Broker {
     #[must_use]
     pub fn with_commit(self, commit: &'static str) -> Self {
         Self { commit, ..self }
+    }
+
+    /// Sets the NUMA node of each shard and of each entry of `log.dirs`, so that a new log prefers a
+    /// drive on its shard's node. A missing entry is an unknown node.
+    #[must_use]
+    pub fn with_numa_nodes(self, shards: &[Option<usize>], directories: &[Option<usize>]) -> Self {
+        let numa_nodes = NumaNodes { shards: shards.into(), directories: directories.into() };
+        Self { numa_nodes, ..self }
     }
 
     /// Runs one shard of the broker until the process is asked to end. Every shard of the reactor
@@ -130,6 +141,7 @@ impl Broker {
             self.pools.clone(),
         );
         shard.local_call.get_or_init(|| call_locally);
+        shard.logs.numa_nodes.replace(self.numa_nodes.clone());
         let mailbox = self.mesh.mailbox(reactor.shard());
         let _jobs = reactor.spawn(Queue::Client, shard::run_jobs(shard.clone(), mailbox));
         if reactor.shard() != CONTROLLER_SHARD {

@@ -1,5 +1,5 @@
 //! Which log directory a log lives in (KIP-112, KIP-113): where it is found at the start. A new
-//! one goes to its core's home directory, so that a shard commits to one journal, or else to one
+//! one goes to a directory that its core prefers (`homes`), or else to one
 //! with few logs for its free space, and few leaders of its topic. Decided on the controller's
 //! shard; pure.
 //!
@@ -7,7 +7,9 @@
 //! would seem to be gone. A replica outside the ISR and the ELR is created, and replicated again.
 
 mod conditions;
+mod homes;
 
+use std::cell::LazyCell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -17,6 +19,7 @@ use ringlane_sorted::{SortedMap, SortedSet};
 
 use crate::partition::PartitionKey;
 pub(crate) use conditions::Conditions;
+pub(crate) use homes::{Homes, NumaNodes};
 
 /// The file in a log directory by which an operator gives up the missing first segments of logs.
 pub(crate) const ACCEPT_SEGMENT_LOSS: &str = "accept-segment-loss";
@@ -76,16 +79,11 @@ pub(crate) struct LogDirs {
     /// Where clients want logs that are not here yet (KIP-113).
     wanted: SortedMap<(String, PartitionIndex), usize>,
     conditions: Conditions,
+    numa_nodes: NumaNodes,
 }
 
 /// How many wishes are remembered.
 const WANTED_MAX: usize = 10_000;
-
-/// Returns the index of a core's home directory. With few cores for each directory there are no
-/// homes, because they would leave some directories idle.
-pub(crate) fn home_of(core: usize, core_count: usize, directories: usize) -> Option<usize> {
-    (core_count / directories >= 2).then_some(core % directories)
-}
 
 impl LogDirs {
     /// The directories of `log.dirs`, all online; `metadata` holds the controller's data.
@@ -94,6 +92,10 @@ impl LogDirs {
         let dir = |path| LogDir { path, offline: None, logs: 0, is_hung: false };
         let all = paths.into_iter().map(dir).collect();
         Self { all, metadata, is_complete: true, ..Self::default() }
+    }
+
+    pub(crate) fn on_nodes(self, numa_nodes: NumaNodes) -> Self {
+        Self { numa_nodes, ..self }
     }
 
     /// All of them, in the order of `log.dirs`.
@@ -260,6 +262,8 @@ impl LogDirs {
             self.forget(topic);
         }
         let core_count = image.broker(broker).map_or(1, |own| usize::from(own.core_count));
+        let (nodes, directories) = (self.numa_nodes.clone(), self.all.len());
+        let homes = LazyCell::new(|| Homes::new(&nodes, core_count, directories));
         let mut assigned = SortedMap::new();
         for TopicDelta { old, new, .. } in deltas {
             let Some(topic) = new else { continue };
@@ -286,10 +290,10 @@ impl LogDirs {
                         is_first && (is_needed || !is_new && !self.are_all_online());
                     let leads = partition.replicas[0].broker == broker;
                     let place = self.places.get(&key).copied().unwrap_or_else(|| {
-                        let best = self.candidates(key);
+                        let mut best = self.candidates(key);
+                        homes.narrow(usize::from(core.0), &mut best);
                         let chosen = wanted
                             .filter(|index| self.is_usable(*index))
-                            .or_else(|| self.home(&best, usize::from(core.0), core_count))
                             .or_else(|| emptiest(&best, |at| if leads { leaders[at] } else { 0 }));
                         self.place(key, may_be_elsewhere, chosen)
                     });
@@ -324,15 +328,6 @@ impl LogDirs {
         let most_free =
             equals.clone().filter_map(|at| conditions.free_bytes(at)).max().unwrap_or(0);
         equals.map(|at| (at, conditions.weigh(at, self.all[at].logs, most_free))).collect()
-    }
-
-    /// Returns the home directory of `core`, unless it has a quarter more logs than another.
-    fn home(&self, candidates: &[(usize, usize)], core: usize, core_count: usize) -> Option<usize> {
-        let home = home_of(core, core_count, self.all.len())?;
-        let cores_of_each = core_count / self.all.len();
-        let fewest = candidates.iter().map(|(_, logs)| *logs).min()?;
-        let (_, logs) = candidates.iter().find(|(index, _)| *index == home)?;
-        (*logs < fewest + (fewest / 4).max(cores_of_each)).then_some(home)
     }
 
     fn place(&mut self, key: PartitionKey, may_be_elsewhere: bool, chosen: Option<usize>) -> Place {

@@ -82,6 +82,12 @@ fn a_kernel_whose_syncfs_reports_no_errors() {
 }
 
 #[test]
+fn a_kernel_below_the_oldest_tested() {
+    let way = "echo 5.9.1 >$D/release; mount --bind $D/release /proc/sys/kernel/osrelease; exec";
+    Place { way, said: "Linux 5.9.1 is older than 5.10" }.serves(&[]);
+}
+
+#[test]
 fn little_memory_to_lock() {
     if Driver::of_this_host() == Driver::Epoll {
         return ringlane_reactor::skip_test("only io_uring locks memory");
@@ -125,7 +131,7 @@ fn the_layers_of_a_container() {
         let way = "mkdir -p $D/layers; mount -t tmpfs none $D/layers; \
             mkdir $D/layers/lower $D/layers/upper $D/layers/work; mount -t overlay \
             -o lowerdir=$D/layers/lower,upperdir=$D/layers/upper,workdir=$D/layers/work none $V; exec";
-        Place { way, ..DISK }.serves(&[&setting]);
+        Place { way, said: "syncfs reports no errors on overlayfs" }.serves(&[&setting]);
     }
 }
 

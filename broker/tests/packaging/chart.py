@@ -284,6 +284,8 @@ def rendering():
     for cpu, shards in {"16": 16, "3500m": 3, "1.5": 1, "100m": 1}.items():
         settings = render(f"resources.requests.cpu={cpu}")["ConfigMap"]["data"]["server.properties"]
         assert f"ringlane.shards={shards}\n" in settings, cpu
+        assert "\nringlane.shards.pinned=false\n" in settings
+    assert "pinned" not in render("resources.limits.cpu=2")["ConfigMap"]["data"]["server.properties"]
     rule = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"
     objects = render(f"{rule}[0].topologyKey=row,prometheusRule.enabled=true")
     (rules,) = objects["StatefulSet"]["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"].values()

@@ -9,19 +9,30 @@ use std::path::{Path, PathBuf};
 pub struct ContainerLimits {
     /// CPUs that it may keep busy, rounded up; `None` without a quota.
     pub cpus: Option<usize>,
-    /// Memory, in bytes; `None` without a limit.
+    /// Memory, in bytes, above which it is killed or throttled; `None` without a limit.
     pub memory_bytes: Option<u64>,
 }
 
 /// The limits of this process.
 pub fn container_limits() -> ContainerLimits {
-    below(Path::new("/"))
+    below(Path::new("/")).rounded()
 }
 
-/// The same on a host whose files are below `root`.
-fn below(root: &Path) -> ContainerLimits {
+/// Returns the CPU quota of this process without rounding it, as 1.5 for `docker run --cpus 1.5`.
+pub fn cpu_quota() -> Option<f64> {
+    below(Path::new("/")).millicpus.map(|millicpus| millicpus as f64 / 1000.0)
+}
+
+#[derive(Default)]
+struct Limits {
+    millicpus: Option<usize>,
+    memory_bytes: Option<u64>,
+}
+
+/// Reads the limits on a host whose files are below `root`.
+fn below(root: &Path) -> Limits {
     let memberships = read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
-    let mut limits = ContainerLimits::default();
+    let mut limits = Limits::default();
     // A line for each hierarchy: number:controllers:path. Version 2 has no controllers there.
     for line in memberships.lines() {
         let mut parts = line.splitn(3, ':').skip(1);
@@ -31,11 +42,7 @@ fn below(root: &Path) -> ContainerLimits {
             match controller {
                 "" => {
                     let mounts = [group(""), group("unified")].concat();
-                    limits.take(
-                        &mounts,
-                        |group| quota(&text(group, "cpu.max")?),
-                        |group| number(&text(group, "memory.max")?),
-                    );
+                    limits.take(&mounts, |group| quota(&text(group, "cpu.max")?), memory_limit);
                 }
                 "cpu" => limits.take(&group("cpu"), old_quota, |_| None),
                 "memory" => limits.take(
@@ -54,15 +61,20 @@ fn below(root: &Path) -> ContainerLimits {
     limits
 }
 
-impl ContainerLimits {
+impl Limits {
+    fn rounded(self) -> ContainerLimits {
+        let cpus = self.millicpus.map(|millicpus| millicpus.div_ceil(1000));
+        ContainerLimits { cpus, memory_bytes: self.memory_bytes }
+    }
+
     fn take(
         &mut self,
         groups: &[PathBuf],
-        cpus: impl Fn(&Path) -> Option<usize>,
+        millicpus: impl Fn(&Path) -> Option<usize>,
         memory_bytes: impl Fn(&Path) -> Option<u64>,
     ) {
-        let least_cpus = groups.iter().filter_map(|group| cpus(group));
-        self.cpus = self.cpus.into_iter().chain(least_cpus).min();
+        let least_cpus = groups.iter().filter_map(|group| millicpus(group));
+        self.millicpus = self.millicpus.into_iter().chain(least_cpus).min();
         let least_bytes = groups.iter().filter_map(|group| memory_bytes(group));
         self.memory_bytes = self.memory_bytes.into_iter().chain(least_bytes).min();
     }
@@ -84,11 +96,16 @@ fn number(text: &str) -> Option<u64> {
     text.trim().parse().ok()
 }
 
-/// CPUs of a quota and its period, in microseconds.
+/// Above `memory.high` the kernel stalls the process, which is as bad for a broker as `memory.max`.
+fn memory_limit(group: &Path) -> Option<u64> {
+    ["memory.max", "memory.high"].iter().filter_map(|file| number(&text(group, file)?)).min()
+}
+
+/// Thousandths of a CPU, from a quota and its period, in microseconds.
 fn quota(text: &str) -> Option<usize> {
     let (quota, period) = text.trim().split_once(' ')?;
-    let cpus = number(quota)?.div_ceil(number(period).filter(|period| *period > 0)?);
-    usize::try_from(cpus.max(1)).ok()
+    let period = number(period).filter(|period| *period > 0)?;
+    usize::try_from(number(quota)?.saturating_mul(1000).div_ceil(period).max(1)).ok()
 }
 
 fn old_quota(group: &Path) -> Option<usize> {
@@ -108,7 +125,7 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, content).unwrap();
         }
-        let ContainerLimits { cpus, memory_bytes } = below(&root);
+        let ContainerLimits { cpus, memory_bytes } = below(&root).rounded();
         std::fs::remove_dir_all(root).unwrap();
         (cpus, memory_bytes)
     }
@@ -146,6 +163,18 @@ mod tests {
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "268435456\n"),
         ];
         assert_eq!(limits("v1-container", &files), (Some(1), Some(256 << 20)));
+    }
+
+    #[test]
+    fn the_lower_of_memory_high_and_memory_max_counts() {
+        for (high, max) in [("4096", "max"), ("4096", "8192"), ("8192", "4096"), ("max", "4096")] {
+            let files = [
+                ("proc/self/cgroup", "0::/\n"),
+                ("sys/fs/cgroup/memory.high", high),
+                ("sys/fs/cgroup/memory.max", max),
+            ];
+            assert_eq!(limits("high", &files), (None, Some(4096)), "{high} {max}");
+        }
     }
 
     #[test]

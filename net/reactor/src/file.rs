@@ -367,6 +367,14 @@ impl File {
         either!(&self.0, FileSide, file => file.sync_data().await)
     }
 
+    /// Returns the size of its pages in the page cache: 4 KiB, or up to 64 KiB on arm64.
+    pub fn page_bytes(&self) -> u64 {
+        match &self.0 {
+            FileSide::Sim(_) => 4096,
+            _ => rustix::param::page_size() as u64,
+        }
+    }
+
     /// Asks for the dirty pages of a range to be written back from now on, without waiting (sync_file_range(2) with
     /// SYNC_FILE_RANGE_WRITE). A hint that spares a later sync the work: it makes nothing durable, and an error shows at
     /// that sync.

@@ -63,7 +63,7 @@ mod workers;
 pub use account::Account;
 pub use backoff::Backoff;
 pub use buffer::DirectBuffer;
-pub use cgroup::{ContainerLimits, container_limits};
+pub use cgroup::{ContainerLimits, container_limits, cpu_quota};
 pub use children::{ChildEvent, Children};
 pub use clock::Instant;
 pub use combine::{Either, LocalFuture, first_of, join_all, join_bounded, race};
@@ -81,7 +81,7 @@ pub use host::{
     Space, hostname, is_out_of_descriptors, is_out_of_threads, open_files_max, read_small,
     read_to_string, resolve, resolve_all, resolve_to_listen, space,
 };
-pub use linux::{Keyboard, ext4_compatible_features, termination_requested};
+pub use linux::{Keyboard, ext4_compatible_features, process_cpus, termination_requested};
 pub use listener::{AddressReservation, Listener, reserve_address, reserve_port};
 pub use log_output::{LogEnd, LogOutput};
 pub use mailbox::{Mailbox, Mesh, Sender};

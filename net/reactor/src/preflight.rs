@@ -10,7 +10,8 @@ use crate::cgroup::container_limits;
 use crate::config::Driver;
 use crate::requirements::{
     FILES_PER_PROCESS, FILES_PER_SHARD, FILES_REMEDY, FILES_WANTED, IO_URING_DISABLED_WANTED,
-    MEMLOCK_BYTES_MIN, MEMLOCK_REMEDY, OLD_KERNEL_REMEDY, is_too_old,
+    MEMLOCK_BYTES_MIN, MEMLOCK_REMEDY, OLD_KERNEL_REMEDY, is_too_old, kernel_release,
+    ring_memlock_bytes,
 };
 use crate::uring;
 
@@ -81,6 +82,8 @@ struct Facts {
     /// The error number of registering the memory of the shards' direct writes.
     fixed_buffers: Result<(), i32>,
     memlock_bytes: u64,
+    /// Whether the kernel applies no such limit to this process.
+    is_exempt: bool,
     files: u64,
 }
 
@@ -91,16 +94,16 @@ fn code<T>(result: io::Result<T>) -> Result<(), i32> {
 
 fn read_facts(shards: u16) -> Facts {
     let disabled = std::fs::read_to_string("/proc/sys/kernel/io_uring_disabled");
-    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     // Before the ring, whose memory counts.
     let memlock_bytes = raise(Resource::Memlock);
     Facts {
         shards,
-        release: release.trim().to_owned(),
+        release: kernel_release(),
         io_uring_disabled: disabled.ok().and_then(|text| text.trim().parse().ok()),
         ring: code(uring::try_ring()),
         fixed_buffers: code(uring::try_fixed_buffers(shards)),
         memlock_bytes,
+        is_exempt: uring::is_exempt(),
         files: raise(Resource::Nofile),
     }
 }
@@ -206,12 +209,14 @@ fn refusal(code: i32, io_uring_disabled: Option<u32>, is_old: bool) -> Option<La
 }
 
 fn lack_of_memory(facts: &Facts) -> Option<Lack> {
+    let charged_shards = if facts.is_exempt { 0 } else { facts.shards.into() };
+    let needed = ring_memlock_bytes(&facts.release, charged_shards).max(MEMLOCK_BYTES_MIN);
     let what = format!(
         "only {} KiB of memory may be locked (RLIMIT_MEMLOCK) where io_uring needs {}",
         facts.memlock_bytes >> 10,
-        MEMLOCK_BYTES_MIN >> 10,
+        needed >> 10,
     );
-    let is_short = facts.memlock_bytes < MEMLOCK_BYTES_MIN;
+    let is_short = facts.memlock_bytes < needed;
     is_short.then(|| Lack { what, remedy: MEMLOCK_REMEDY.into() })
 }
 
@@ -255,6 +260,7 @@ mod tests {
             ring: Ok(()),
             fixed_buffers: Ok(()),
             memlock_bytes: libc::RLIM_INFINITY,
+            is_exempt: false,
             files: 1 << 20,
         }
     }
@@ -359,13 +365,30 @@ mod tests {
 
     #[test]
     fn buffers_that_cannot_be_registered_are_told_once_and_only_for_the_limit() {
-        let scarce = Facts { memlock_bytes: 1 << 20, fixed_buffers: Err(libc::ENOMEM), ..sound() };
+        let scarce = Facts {
+            shards: 1,
+            memlock_bytes: 1 << 20,
+            fixed_buffers: Err(libc::ENOMEM),
+            ..sound()
+        };
         let (severity, sentence) = found(&scarce);
         assert_eq!(severity, Severity::Limits);
         assert!(sentence.contains("1024 KiB") && sentence.contains("ulimit -l"), "{sentence}");
         assert_eq!(judge(&Facts { fixed_buffers: Err(libc::EINVAL), ..sound() }, RING).1, []);
         let (severity, _) = found(&Facts { memlock_bytes: 64 << 10, ..scarce });
         assert_eq!(severity, Severity::Prevents, "the greater lack of the same thing");
+    }
+
+    #[test]
+    fn many_shards_need_more_locked_memory_where_the_kernel_charges_their_rings() {
+        let driver = |release: &str, shards, is_exempt| {
+            let (release, memlock_bytes) = (release.to_owned(), 8 << 20);
+            judge(&Facts { release, shards, memlock_bytes, is_exempt, ..sound() }, None).0
+        };
+        assert_eq!(driver("6.18.0", 64, false), Driver::Epoll);
+        assert_eq!(driver("6.18.0", 64, true), Driver::IoUring);
+        assert_eq!(driver("6.18.0", 8, false), Driver::IoUring);
+        assert_eq!(["6.12.0", "7.3.0"].map(|it| driver(it, 64, false)), [Driver::IoUring; 2]);
     }
 
     #[test]

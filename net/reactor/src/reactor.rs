@@ -11,6 +11,7 @@ use crate::clock::Instant;
 use crate::durations::Durations;
 use crate::executor::Task;
 use crate::file::Disk;
+use crate::linux::{move_threads, run_on};
 use crate::listener::{AddressReservation, Listener};
 use crate::shard::{Queue, ShardId};
 use crate::side::Side;
@@ -226,6 +227,22 @@ impl Reactor {
             return OFFLOAD.run_anywhere(OFFLOAD_THREADS_MAX, work).await;
         }
         work()
+    }
+
+    /// Moves this shard to `cpus`, and its kernel workers or disk threads to `worker_cpus`. The
+    /// simulation has no CPUs to choose from.
+    ///
+    /// # Errors
+    /// If the process may use none of `cpus`.
+    pub async fn set_affinity(&self, cpus: &[usize], worker_cpus: &[usize]) -> io::Result<()> {
+        let workers = match &self.0 {
+            Side::Uring(shard) => shard.start_workers_on(worker_cpus),
+            Side::Epoll(shard) => shard.start_workers_on(worker_cpus),
+            Side::Sim(_) => return Ok(()),
+        };
+        let worker_cpus = worker_cpus.to_vec();
+        self.offload(true, move || move_threads(&workers, &worker_cpus)).await;
+        run_on(cpus)
     }
 
     async fn run_in<T: Send + 'static>(

@@ -4,6 +4,8 @@ use std::any::Any;
 use std::io;
 use std::sync::Arc;
 
+use crate::config::ShardConfig;
+use crate::linux::{give_way, run_on};
 use crate::shard::ShardId;
 
 /// Address space of a shard's stack, of which only what is used costs memory.
@@ -33,6 +35,20 @@ struct StopAll<'a>(&'a Stop);
 impl Drop for StopAll<'_> {
     fn drop(&mut self) {
         (self.0.0)();
+    }
+}
+
+/// Gives the thread of shard `id` its scheduling policy and its CPU. This precedes any buffer, so
+/// that first touch puts the buffers on the NUMA node of that CPU.
+pub(crate) fn place_thread(config: &ShardConfig, id: ShardId) {
+    if config.gives_way {
+        give_way();
+    }
+    let cpu = config.cpus[usize::from(id.0)];
+    if config.pinned
+        && let Err(error) = run_on(&[cpu])
+    {
+        tracing::warn!("shard {} is not pinned to CPU {cpu}: {error}", id.0);
     }
 }
 

@@ -44,6 +44,7 @@ macro_rules! on_both {
 on_both!(
     workers_stay_on_the_cpus_that_they_were_given,
     each_shard_has_its_own_cpus_for_workers,
+    a_shard_moves_to_other_cpus_with_its_workers,
     a_pipe_and_a_file_in_proc_are_read_to_their_end,
     a_half_closed_stream_still_receives,
     an_idle_shard_costs_no_cpu,
@@ -148,6 +149,24 @@ fn each_shard_has_its_own_cpus_for_workers(driver: Driver) {
         Ok(())
     };
     run_shards_with_workers(&shards(driver, 2), &cpus.map(|cpu| vec![cpu]), main).unwrap();
+}
+
+fn a_shard_moves_to_other_cpus_with_its_workers(driver: Driver) {
+    let allowed = allowed_cpus();
+    let (first, last) = (allowed[0], allowed[allowed.len() - 1]);
+    let config = ShardConfig { worker_cpus: vec![last], ..shards(driver, 1) };
+    run(&config, move |reactor| async move {
+        assert_eq!(allowed_cpus(), [first]);
+        reactor.set_affinity(&[last], &[first]).await.unwrap();
+        assert_eq!(allowed_cpus(), [last]);
+        let path = temporary(driver, "moved");
+        let file = reactor.disk().open(&path, OpenOptions::CREATE).await.unwrap();
+        std::fs::remove_file(&path).unwrap();
+        file.write_behind(Arc::new(vec![1; 4096]), 0).await.unwrap();
+        let workers = cpus_of_workers(driver);
+        assert!(workers.contains(&first.to_string()), "{workers:?}");
+        assert!(reactor.set_affinity(&[1 << 20], &[first]).await.is_err());
+    });
 }
 
 /// Neither has a length beforehand.

@@ -18,9 +18,6 @@ use crate::counted::Counted;
 use crate::write_buffer::reserve::reservation;
 use crate::write_buffer::{SpareMemory, WriteBuffer};
 
-/// A page that is not full yet would be written twice.
-const PAGE_BYTES: u64 = 4096;
-
 /// When a segment is complete.
 #[derive(Clone, Copy)]
 pub(crate) struct RollLimits {
@@ -342,12 +339,14 @@ impl Segment {
     /// Starts the kernel's writeout of the whole pages that are new since the last call, if they
     /// have `least_bytes`. Returns how many bytes they have.
     pub(crate) fn start_writeout(&mut self, least_bytes: u64) -> u64 {
-        let end = self.file_len() - self.file_len() % PAGE_BYTES;
+        let Some(files) = &self.files else { return 0 };
+        // A page that is not full yet would be written twice.
+        let end = self.file_len() - self.file_len() % files.log.page_bytes();
         // A truncation may have cut the pages of the last call.
         let start = u64::from(self.writeout_end).min(end);
-        let Some(files) = self.files.as_ref().filter(|_| end - start >= least_bytes) else {
+        if end - start < least_bytes {
             return 0;
-        };
+        }
         files.log.start_write_back(start, end - start);
         self.writeout_end = u32::try_from(end).unwrap_or(u32::MAX);
         end - start

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::interrupts::Interrupt;
-use crate::numbers;
 use crate::root::Root;
+use crate::{multipath, numbers};
 
 /// A network card.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -126,20 +126,26 @@ pub(super) fn nics(root: &Root, interrupts: &BTreeMap<u32, Interrupt>) -> Vec<Ni
 pub(super) fn nvmes(root: &Root, interrupts: &BTreeMap<u32, Interrupt>) -> Vec<Nvme> {
     const CLASS: &str = "/sys/class/nvme";
     let blocks = root.names("/sys/block");
+    let namespace = |block: &String| match multipath::paths(&blocks, block).is_empty() {
+        true => multipath::parse_path(block).or_else(|| Some((block.clone(), controller(block)?))),
+        // The number in a head's name is its subsystem's, not its controller's.
+        false => None,
+    };
+    let namespaces: Vec<(String, String)> = blocks.iter().filter_map(namespace).collect();
     let nvme = |name: String| {
         let device = format!("{CLASS}/{name}/device");
-        let of_it = |block: &&String| block.strip_prefix(&name).is_some_and(|n| n.starts_with('n'));
+        let own = namespaces.iter().filter(|(_, controller)| *controller == name);
         Nvme {
             model: root.setting(&format!("{CLASS}/{name}/model")).unwrap_or_default(),
             node: node(root, &device),
-            block_devices: blocks.iter().filter(of_it).cloned().collect(),
+            block_devices: own.map(|(block, _)| block.clone()).collect(),
             interrupts: of_device(root, &device, &name, interrupts),
             name,
         }
     };
     // Where only the block devices are known, they name their controllers.
     let names = root.names(CLASS).into_iter();
-    let names = names.chain(blocks.iter().filter_map(|block| controller(block)));
+    let names = names.chain(namespaces.iter().map(|(_, controller)| controller.clone()));
     names.collect::<BTreeSet<_>>().into_iter().map(nvme).collect()
 }
 

@@ -107,6 +107,12 @@ impl Topology {
 }
 
 impl ShardPlan {
+    /// Returns the NUMA node of each shard, where it is known.
+    pub fn nodes(&self) -> Vec<Option<usize>> {
+        let node = |number: &usize| self.topology.cpus.iter().find(|it| it.number == *number)?.node;
+        self.cpus.iter().map(node).collect()
+    }
+
     /// Returns whether every allowed CPU has exactly one shard.
     pub fn is_one_per_cpu(&self) -> bool {
         self.cpus.len() == self.topology.cpus.len()

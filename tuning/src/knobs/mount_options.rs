@@ -1,5 +1,7 @@
 //! The mount options of the data directory.
 
+use ringlane_reactor::requirements::is_older_than;
+
 use crate::knob::{Knob, Row};
 use crate::machine::Machine;
 use crate::mounts::Mount;
@@ -8,7 +10,7 @@ pub(super) const KNOB: Knob = Knob {
     name: "mount_options",
     title: "mount options of the data",
     wanted: "`noatime` or `relatime`; barriers on; neither `sync`, `dirsync`, `data=journal`, \
-             `wsync` nor `discard`; on XFS, `lazytime` is advised",
+             `wsync` nor `discard`; on XFS from Linux 7.0, `lazytime` is advised",
     why: "strictatime writes metadata for each read; without barriers a durable write is not \
           durable; the synchronous ones and data=journal write everything twice, as the journal \
           does already; \
@@ -36,8 +38,10 @@ fn read(machine: &Machine) -> Vec<Row> {
         Ok(mount) => mount,
     };
     let mut rows = judge(&mount);
+    // Older kernels need a worker for the timestamp even with lazytime.
+    let release = machine.root.setting("/proc/sys/kernel/osrelease").unwrap_or_default();
     // Only advice: a host that passes the check of an earlier release must still pass.
-    if mount.file_system == "xfs" && !mount.has("lazytime") {
+    if mount.file_system == "xfs" && !mount.has("lazytime") && !is_older_than(&release, (7, 0)) {
         let sentence = format!(
             "add lazytime in /etc/fstab and run `mount -o remount,lazytime {}`, so that journal \
              writes need no kernel worker for the file's timestamp",

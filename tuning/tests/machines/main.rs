@@ -3,6 +3,7 @@
 
 mod affinity;
 mod disk;
+mod drives;
 mod golden;
 mod mount_options;
 mod odd;

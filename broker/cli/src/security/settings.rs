@@ -60,6 +60,11 @@ impl Cluster {
         };
         let replicas = self.nodes.len().min(3);
         let min_isr = replicas.div_ceil(2);
+        let is_beside = |it: &&Node| it.host == node.host || it.is_loopback() && node.is_loopback();
+        let pinning = match self.nodes.iter().filter(is_beside).count() {
+            1 => "",
+            _ => "# Other nodes use this host's CPUs too.\nringlane.shards.pinned=false\n",
+        };
         format!(
             "node.id={id}
 process.roles={roles}
@@ -67,7 +72,7 @@ controller.quorum.voters={voters}
 log.dirs={data}
 default.replication.factor={replicas}
 min.insync.replicas={min_isr}
-"
+{pinning}"
         )
     }
 

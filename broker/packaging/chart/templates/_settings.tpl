@@ -31,6 +31,10 @@ default.replication.factor={{ min 3 .Values.replicas }}
 min.insync.replicas={{ ternary 2 1 (ge (int .Values.replicas) 3) }}
 ringlane.cluster.id={{ .Values.clusterId }}
 ringlane.shards={{ include "ringlane.shards" . }}
+{{- /* Without a limit, the pod shares the node's CPUs, and has no quota that would show it. */}}
+{{- if not (dig "limits" "cpu" "" (.Values.resources | default dict)) }}
+ringlane.shards.pinned=false
+{{- end }}
 ringlane.metrics.listener=:9404
 {{- if .Values.tls.secretName }}
 ssl.truststore.location=/run/tls/ca.crt

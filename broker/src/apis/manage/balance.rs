@@ -20,7 +20,7 @@ use crate::balancing::{self, health, survey};
 use crate::cluster::{self, Mode};
 use crate::config::cordons;
 use crate::security::Resource;
-use crate::shard::log_dirs::home_of;
+use crate::shard::log_dirs;
 
 /// How often a change is tried while the balancer's own steps come between.
 const ATTEMPTS_MAX: usize = 20;
@@ -139,11 +139,12 @@ pub(super) async fn homes(request: &Request, _: DescribeHomes) -> Result<Homes, 
     let (shard, image) = (&request.shard, request.shard.image.current());
     let (broker, directories) = (shard.broker(), shard.config.log_directories().len());
     let core_count = image.broker(broker).map_or(1, |own| usize::from(own.core_count));
+    let of_cores = log_dirs::Homes::new(&shard.logs.numa_nodes.borrow(), core_count, directories);
     let mut homes = Homes::new();
     for topic in image.topics() {
         for (index, partition) in (0..).zip(&topic.partitions) {
             if let Some(core) = partition.core_on(broker)
-                && let Some(home) = home_of(usize::from(core.0), core_count, directories)
+                && let Some(home) = of_cores.of(usize::from(core.0))
             {
                 homes.entry(topic.name.clone()).or_default().insert(index, home);
             }

@@ -9,7 +9,7 @@ use ringlane_cli::failure::Failure;
 use ringlane_cli::output::print_line;
 use ringlane_reactor::{Account, FileOwner};
 
-use super::{Start, check_host, checks, directories, listening, plan_shards, sources};
+use super::{Placement, Start, check_host, checks, directories, listening, sources};
 
 const ROOT: u32 = 0;
 
@@ -22,8 +22,7 @@ pub(super) fn run(start: &Start) -> Result<(), Failure> {
         return print_line("the settings are valid");
     }
     let config = sources::load(start.path(), &start.settings)?.config;
-    let shards = plan_shards(&config)?.cpus.len();
-    let shards = u16::try_from(shards).map_err(|_| "ringlane.shards: too many".to_owned())?;
+    let shards = Placement::of(&config).shard_count();
     // Before the user changes: a running node has used up that user's share of locked memory.
     check_host(shards, config.reactor)?;
     let caller = Account::of(FileOwner::of_process());

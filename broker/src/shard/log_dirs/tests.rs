@@ -183,6 +183,37 @@ fn a_core_keeps_to_its_home_directory_unless_that_is_much_fuller() {
     assert!(placed(32, 96, &mut uneven).iter().all(|replica| replica.2 != 0));
 }
 
+/// The first half of the cores is on NUMA node 0, and the second on node 1.
+fn on_nodes(core_count: u16, nodes: &[usize]) -> LogDirs {
+    let shards = (0..core_count).map(|core| Some(usize::from(core * 2 / core_count))).collect();
+    let directories = nodes.iter().copied().map(Some).collect();
+    dirs(nodes.len()).on_nodes(NumaNodes { shards, directories })
+}
+
+#[test]
+fn a_core_prefers_the_directories_on_its_numa_node() {
+    let hosts: [(u16, &[usize]); 5] =
+        [(2, &[1, 0]), (4, &[1, 0, 0, 1]), (32, &[1, 0]), (32, &[0, 0, 1, 1]), (32, &[0, 1, 0, 1])];
+    for (cores, nodes) in hosts {
+        for (core, _, dir) in placed(cores, 96, &mut on_nodes(cores, nodes)) {
+            assert_eq!(nodes[dir], usize::from(core * 2 / cores), "{core} of {cores}, {nodes:?}");
+        }
+    }
+}
+
+#[test]
+fn directories_on_one_numa_node_serve_all_cores_alike() {
+    assert_eq!(placed(32, 96, &mut on_nodes(32, &[1, 1, 1])), placed(32, 96, &mut dirs(3)));
+}
+
+#[test]
+fn no_directory_is_crowded_or_idle_if_the_numa_nodes_have_unequal_drives() {
+    for nodes in [[0, 0, 0, 1], [0, 1, 2, 2]] {
+        let logs = counts(32, on_nodes(32, &nodes));
+        assert!(logs.iter().all(|logs| (20..=29).contains(logs)), "{nodes:?}: {logs:?}");
+    }
+}
+
 /// Directories on volumes with these total and free GiB.
 fn on_volumes(gibs: &[(u64, u64)]) -> LogDirs {
     let space = |&(total, free): &(u64, u64)| {

@@ -12,12 +12,14 @@ use std::rc::Rc;
 use ringlane_reactor::SharedPool;
 use ringlane_storage::Cleaner;
 
-use super::log_dirs::LogDirs;
+use super::log_dirs::{LogDirs, NumaNodes};
 use crate::partition::FullDisks;
 
 pub(crate) struct LogsState {
     /// On the controller's shard: which log directory holds each log.
     pub(crate) dirs: RefCell<LogDirs>,
+    /// Set once, at startup.
+    pub(crate) numa_nodes: RefCell<NumaNodes>,
     /// Logs that are moving to another log directory.
     pub(crate) relocations: relocations::Relocations,
     /// On the controller's shard: the moves between log directories that have not ended.
@@ -38,6 +40,7 @@ impl LogsState {
     pub(super) fn new(cleaner: Cleaner, movers: SharedPool, buffer_memory: SharedPool) -> Self {
         Self {
             dirs: RefCell::default(),
+            numa_nodes: RefCell::default(),
             relocations: relocations::Relocations::new(movers),
             requested_moves: Default::default(),
             handovers: Default::default(),

@@ -12,9 +12,8 @@ use tokio::sync::Notify;
 
 use super::Shard;
 use super::shard::set_local;
-use super::threads::{STACK_BYTES, THREADS_MAX};
-use crate::linux::{give_way, run_on, thread_id};
-use crate::threads::{End, Stop, run_threads};
+use super::threads::{STACK_BYTES, THREADS_MAX, WorkerCpus, worker_name};
+use crate::threads::{End, Stop, place_thread, run_threads};
 use crate::{Queue, ShardConfig, ShardId};
 
 /// How long an ending shard waits for the threads that wait for a disk.
@@ -53,18 +52,9 @@ where
     M: FnOnce(Rc<Shard>) -> F,
     F: Future<Output = io::Result<()>> + 'static,
 {
-    if config.gives_way {
-        give_way();
-    }
-    // Before any buffer exists, so that first touch puts it on this CPU's NUMA node.
-    if config.pinned {
-        let cpu = config.cpus[usize::from(id.0)];
-        if let Err(error) = run_on(&[cpu]) {
-            tracing::warn!("shard {} is not pinned to CPU {cpu}: {error}", id.0);
-        }
-    }
-    let runtime = runtime(config)?;
+    place_thread(config, id);
     let shard = Shard::new(id, config.cpus.len() as u16, config, stop);
+    let runtime = runtime(shard.threads.cpus.clone())?;
     set_local(Some(shard.clone()));
     let ended = Rc::new(Cell::new(None));
     runtime.block_on(async {
@@ -90,8 +80,7 @@ where
 }
 
 /// The runtime of this thread, with a first thread beside it: where none can be made, a start fails, and no later moment.
-fn runtime(config: &ShardConfig) -> io::Result<LocalRuntime> {
-    let worker_cpus = config.worker_cpus.clone();
+fn runtime(worker_cpus: WorkerCpus) -> io::Result<LocalRuntime> {
     let runtime = Builder::new_current_thread()
         .enable_io()
         .enable_time()
@@ -99,10 +88,9 @@ fn runtime(config: &ShardConfig) -> io::Result<LocalRuntime> {
         .max_blocking_threads(THREADS_MAX)
         .thread_keep_alive(Duration::from_secs(u32::MAX.into()))
         .thread_stack_size(STACK_BYTES)
-        // As the kernel names the workers of a ring.
-        .thread_name(format!("disk-{}", thread_id()))
+        .thread_name(worker_name())
         // They inherit the one CPU of the shard.
-        .on_thread_start(move || drop(run_on(&worker_cpus)))
+        .on_thread_start(move || worker_cpus.enter())
         .on_thread_park(|| {
             if let Some(shard) = Shard::current() {
                 shard.before_sleep();

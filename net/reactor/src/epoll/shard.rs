@@ -70,7 +70,7 @@ impl Shard {
             stalls: StallDetector::default(),
             poll_began: Cell::default(),
             buffers: Buffers::new(config),
-            threads: Threads::default(),
+            threads: Threads::on(&config.worker_cpus),
             file_systems: FileSystems::default(),
             rng: RefCell::new(Rng::new(seed())),
             last_now: Cell::new(monotonic()),

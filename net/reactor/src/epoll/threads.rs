@@ -1,11 +1,12 @@
 //! The threads beside a shard, on which system calls wait for a disk.
 
 use std::panic::resume_unwind;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::Semaphore;
 
 use super::Shard;
+use crate::linux::{run_on, thread_id};
 
 /// Threads of a shard, made when they are needed.
 pub(super) const THREADS_MAX: usize = CALLS_MAX + 4;
@@ -23,15 +24,39 @@ pub(super) const STACK_BYTES: usize = 256 << 10;
 pub(super) struct Threads {
     calls: Arc<Semaphore>,
     hints: Arc<()>,
+    pub(super) cpus: WorkerCpus,
 }
 
-impl Default for Threads {
-    fn default() -> Self {
-        Self { calls: Arc::new(Semaphore::new(CALLS_MAX)), hints: Arc::default() }
+impl Threads {
+    pub(super) fn on(cpus: &[usize]) -> Self {
+        let cpus = WorkerCpus(Arc::new(Mutex::new(cpus.to_vec())));
+        Self { calls: Arc::new(Semaphore::new(CALLS_MAX)), hints: Arc::default(), cpus }
     }
 }
 
+/// The CPUs that a new thread takes.
+#[derive(Clone)]
+pub(super) struct WorkerCpus(Arc<Mutex<Vec<usize>>>);
+
+impl WorkerCpus {
+    /// Moves the calling thread there. If the host refuses, the thread still works.
+    pub(super) fn enter(&self) {
+        let _ = run_on(&self.0.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+}
+
+/// Returns the name of the calling shard's threads, modelled on those of a ring's workers.
+pub(super) fn worker_name() -> String {
+    format!("disk-{}", thread_id())
+}
+
 impl Shard {
+    /// Sets the CPUs of future threads, and returns the name of the existing ones.
+    pub(crate) fn start_workers_on(&self, cpus: &[usize]) -> String {
+        *self.threads.cpus.0.lock().unwrap_or_else(PoisonError::into_inner) = cpus.to_vec();
+        worker_name()
+    }
+
     /// Runs `call` on a thread beside the shard. If the future is dropped the call may still happen, with all that it holds.
     pub(super) async fn beside<T: Send + 'static>(
         &self,

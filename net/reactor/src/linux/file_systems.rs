@@ -9,8 +9,8 @@ use std::sync::{Arc, LazyLock};
 
 use super::each_file;
 use super::file::{is_any, uninterrupted};
-use super::file_system_type::needs_file_syncs;
-use crate::requirements::is_older_than;
+use super::file_system_type::{self, OVERLAYFS, needs_file_syncs};
+use crate::requirements::{is_older_than, kernel_release};
 
 /// A descriptor for each directory whose file system was synced, kept because syncfs(2) tells a descriptor of the
 /// write-back errors since it was opened or was told last. One for each log directory.
@@ -53,6 +53,12 @@ impl FileSystems {
             Ok(()) if *HIDES_ERRORS => {
                 sync_each_file(path, "syncfs reports no errors", "boot Linux 5.8 or newer")
             }
+            // A failed writeback is recorded only in the upper file system.
+            Ok(()) if file_system_type::of(descriptor)? == OVERLAYFS => sync_each_file(
+                path,
+                "syncfs reports no errors on overlayfs",
+                "mount a volume there",
+            ),
             synced => synced,
         }
     }
@@ -62,10 +68,7 @@ impl FileSystems {
 const REFUSED: &[i32] = &[libc::ENOSYS, libc::EPERM, libc::EOPNOTSUPP];
 
 /// Whether the kernel's syncfs(2) returns success after a failed writeback.
-static HIDES_ERRORS: LazyLock<bool> = LazyLock::new(|| {
-    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    is_older_than(&release, (5, 8))
-});
+static HIDES_ERRORS: LazyLock<bool> = LazyLock::new(|| is_older_than(&kernel_release(), (5, 8)));
 
 fn sync_each_file(path: &Path, cause: &str, remedy: &str) -> io::Result<()> {
     each_file::sync(directory(path), || {

@@ -1,6 +1,7 @@
 //! What both real drivers ask of the kernel themselves: system calls that do not wait, on files and sockets, and the state
 //! that belongs to the process.
 
+mod affinity;
 mod block_device;
 mod each_file;
 mod ext4;
@@ -19,6 +20,8 @@ pub(crate) mod socket;
 mod unlinked;
 mod waiting;
 
+pub use affinity::process_cpus;
+pub(crate) use affinity::{cpu_set, move_threads, run_on};
 pub(crate) use block_device::{BlockCounters, BlockDevice};
 pub(crate) use each_file::sync_files_in;
 pub use ext4::ext4_compatible_features;
@@ -32,8 +35,8 @@ pub(crate) use give_way::give_way;
 pub(crate) use huge_pages::allow_huge_pages_outside_heap;
 pub use keyboard::Keyboard;
 pub(crate) use process::{
-    ThreadUsage, cpu_set, keep_freed_memory, monotonic, run_on, seed, thread_cpu_time, thread_id,
-    thread_usage, wall_clock_ms,
+    ThreadUsage, keep_freed_memory, monotonic, seed, thread_cpu_time, thread_id, thread_usage,
+    wall_clock_ms,
 };
 pub(crate) use residency::is_resident;
 pub use signal::termination_requested;

@@ -1,10 +1,9 @@
-//! The clocks, a seed, the CPUs of a thread, and how this process's allocator keeps memory.
+//! The clocks, a seed, the usage of a thread, and how this process's allocator keeps memory.
 
-use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::rand::{GetRandomFlags, getrandom};
-use rustix::thread::{CpuSet, gettid, sched_setaffinity};
+use rustix::thread::gettid;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::clock::Instant;
@@ -78,20 +77,4 @@ pub(crate) fn seed() -> u64 {
 /// The kernel's number of the calling thread.
 pub(crate) fn thread_id() -> libc::pid_t {
     gettid().as_raw_nonzero().get()
-}
-
-/// CPUs as the crate io-uring takes them.
-pub(crate) fn cpu_set(cpus: &[usize]) -> libc::cpu_set_t {
-    // SAFETY: a set of CPUs is bits, and empty without any.
-    let mut set: libc::cpu_set_t = unsafe { std::mem::zeroed() };
-    // SAFETY: CPU_SET checks the bounds of the set.
-    cpus.iter().for_each(|cpu| unsafe { libc::CPU_SET(*cpu, &mut set) });
-    set
-}
-
-/// Keeps the calling thread, and those that it starts, on `cpus`.
-pub(crate) fn run_on(cpus: &[usize]) -> io::Result<()> {
-    let mut set = CpuSet::new();
-    cpus.iter().for_each(|cpu| set.set(*cpu));
-    Ok(sched_setaffinity(None, &set)?)
 }

@@ -15,6 +15,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::Shard;
 use crate::aligned::AlignedBytes;
+use crate::requirements::{kernel_release, ring_memlock_bytes};
 
 /// Places in the table of one ring. An empty one costs 8 bytes.
 const PLACES: u16 = 64;
@@ -25,16 +26,22 @@ static LOCKED_BYTES: AtomicU64 = AtomicU64::new(0);
 /// CAP_IPC_LOCK of capabilities(7), with which no limit counts.
 const CAP_IPC_LOCK: u32 = 14;
 
-/// What the buffers of this process may lock.
-fn budget_bytes() -> u64 {
+/// What the buffers of this process may lock, beside the rings of its `shards`.
+fn budget_bytes(shards: usize) -> u64 {
+    let rings = ring_memlock_bytes(&kernel_release(), shards);
     match getrlimit(Resource::Memlock).current {
-        Some(limit) if !is_exempt() => limit / 2,
+        Some(limit) if !is_exempt() => (limit / 2).min(limit.saturating_sub(rings)),
         _ => u64::MAX,
     }
 }
 
 /// Whether this process may lock as much as it likes.
-fn is_exempt() -> bool {
+pub(crate) fn is_exempt() -> bool {
+    // The capability counts only in the initial user namespace, which maps every user id.
+    let users = std::fs::read_to_string("/proc/self/uid_map");
+    if users.is_ok_and(|map| !map.contains(&u32::MAX.to_string())) {
+        return false;
+    }
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
     let effective = effective.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
@@ -51,7 +58,7 @@ pub(super) struct FixedTable {
 
 impl FixedTable {
     /// An empty table of the ring; one without places where the kernel has none to offer.
-    pub(super) fn register(submitter: &Submitter<'_>) -> Self {
+    pub(super) fn register(submitter: &Submitter<'_>, shards: usize) -> Self {
         let places = match submitter.register_buffers_sparse(PLACES.into()) {
             Ok(()) => PLACES,
             Err(error) => {
@@ -60,7 +67,7 @@ impl FixedTable {
             }
         };
         let (free, lens) = ((0..places).rev().collect(), vec![0; places.into()]);
-        Self { free, lens, budget_bytes: budget_bytes() }
+        Self { free, lens, budget_bytes: budget_bytes(shards) }
     }
 
     /// Puts memory into a free place, if there is one and the kernel agrees.
@@ -204,7 +211,7 @@ pub(crate) const FIXED_BYTES_PER_SHARD: usize = 4 << 20;
 
 /// Registers as much as `shards` shards do and drops it again, to learn whether the host allows it.
 pub(crate) fn try_fixed_buffers(shards: u16) -> io::Result<()> {
-    if budget_bytes() < u64::from(shards) * FIXED_BYTES_PER_SHARD as u64 {
+    if budget_bytes(shards.into()) < u64::from(shards) * FIXED_BYTES_PER_SHARD as u64 {
         return Err(io::Error::from_raw_os_error(libc::ENOMEM));
     }
     let uring = IoUring::new(8)?;
@@ -229,7 +236,7 @@ mod tests {
         let Ok(uring) = IoUring::new(8) else {
             return crate::skip_test("needs io_uring, which this host refuses");
         };
-        let mut table = FixedTable::register(&uring.submitter());
+        let mut table = FixedTable::register(&uring.submitter(), 1);
         table.budget_bytes = LOCKED_BYTES.load(Ordering::Relaxed) + (3 << 12);
         let mut memory = vec![0_u8; 1 << 13];
         let mut add = |table: &mut FixedTable| {

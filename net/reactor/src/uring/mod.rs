@@ -28,7 +28,7 @@ mod waker;
 mod zero_copy;
 
 pub(crate) use file::{File, FileLock};
-pub(crate) use fixed::{Buffer, FIXED_BYTES_PER_SHARD, try_fixed_buffers};
+pub(crate) use fixed::{Buffer, FIXED_BYTES_PER_SHARD, is_exempt, try_fixed_buffers};
 pub(crate) use listener::Listener;
 pub(crate) use run::run_shards;
 pub(crate) use shard::Shard;

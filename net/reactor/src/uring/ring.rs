@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use crossbeam_queue::SegQueue;
 use io_uring::types::{CancelBuilder, Fd, SubmitArgs, Timespec};
-use io_uring::{IoUring, Submitter, cqueue, opcode, squeue};
+use io_uring::{EnterFlags, IoUring, Submitter, cqueue, opcode, squeue};
 
 use super::Shard;
 use super::buffers::Buffers;
@@ -22,7 +22,7 @@ use super::fixed::FixedTable;
 use super::receive::Receiving;
 use super::slab::{Key, Slab};
 use crate::ShardConfig;
-use crate::linux::cpu_set;
+use crate::linux::{cpu_set, thread_id};
 
 /// `user_data` of operations whose completion nobody waits for: cancellations, and the poll of the bell.
 const NOBODY: u64 = u64::MAX;
@@ -78,6 +78,14 @@ fn keep_workers_on(submitter: &Submitter<'_>, cpus: &[usize]) {
     let _ = submitter.register_iowq_aff(&cpu_set(cpus));
 }
 
+impl Shard {
+    /// Sets the CPUs of the ring's future workers, and returns the name of the existing ones.
+    pub(crate) fn start_workers_on(&self, cpus: &[usize]) -> String {
+        keep_workers_on(&self.ring.uring.borrow().submitter(), cpus);
+        format!("iou-wrk-{}", thread_id())
+    }
+}
+
 impl Ring {
     /// A ring of the calling thread, which alone may use it.
     pub(super) fn new(config: &ShardConfig) -> io::Result<Self> {
@@ -93,7 +101,7 @@ impl Ring {
         // Everything works with fewer, until a disk hangs.
         let _ = uring.submitter().register_iowq_max_workers(&mut [FILE_WORKERS_MAX, 0]);
         let buffers = Buffers::register(&uring.submitter(), config)?;
-        let fixed = RefCell::new(FixedTable::register(&uring.submitter()));
+        let fixed = RefCell::new(FixedTable::register(&uring.submitter(), config.cpus.len()));
         let (uring, slots) = (RefCell::new(uring), RefCell::new(Slab::new()));
         let (buffers, in_flight, ending) = (Rc::new(buffers), Cell::new(0), Cell::new(false));
         let starved = RefCell::new(Vec::new());
@@ -209,15 +217,16 @@ impl Ring {
     /// Submits what is queued and waits for a completion, at most `timeout`. Deferred completions (DEFER_TASKRUN) appear
     /// in here.
     pub(super) fn submit_and_wait(&self, timeout: Option<Duration>) {
-        let uring = self.uring.borrow();
-        match timeout {
-            None => tolerate(uring.submit_and_wait(1)),
-            Some(timeout) => {
-                let timeout = Timespec::from(timeout);
-                let args = SubmitArgs::new().timespec(&timeout);
-                tolerate(uring.submitter().submit_with_args(1, &args));
-            }
-        }
+        let mut uring = self.uring.borrow_mut();
+        let queued = uring.submission().len() as u32;
+        let mut flags = EnterFlags::GETEVENTS | EnterFlags::EXT_ARG;
+        // The bell's poll is always in flight, so every sleep would count as a wait for a disk.
+        flags.set(EnterFlags::NO_IOWAIT, uring.params().is_feature_no_iowait());
+        let timeout = timeout.map(Timespec::from);
+        let args = timeout.as_ref().map_or(SubmitArgs::new(), |it| SubmitArgs::new().timespec(it));
+        // SAFETY: EXT_ARG announces `args`, which is the kernel's io_uring_getevents_arg. It and
+        // the timeout that it points to outlive the call.
+        tolerate(unsafe { uring.submitter().enter(queued, 1, flags.bits(), Some(&args)) });
     }
 
     /// Returns how many operations are queued that the kernel has not seen.

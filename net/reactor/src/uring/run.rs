@@ -12,8 +12,8 @@ use super::Shard;
 use super::driver::Driver;
 use super::shard::set_local;
 use super::waker::Inbox;
-use crate::linux::give_way;
-use crate::threads::{End, Stop, run_threads};
+use crate::requirements::MEMLOCK_REMEDY;
+use crate::threads::{End, Stop, place_thread, run_threads};
 use crate::{Queue, ShardConfig, ShardId};
 
 /// glommio's own rings see no I/O of ours: the least it accepts.
@@ -55,15 +55,12 @@ where
     M: FnOnce(Rc<Shard>) -> F,
     F: Future<Output = io::Result<()>> + 'static,
 {
-    if config.gives_way {
-        give_way();
-    }
+    place_thread(config, id);
     let inbox = inboxes[usize::from(id.0)].clone();
     let count = inboxes.len() as u16;
-    // This pins the thread. Buffers come after it, so that first touch puts them on its NUMA node.
-    let executor = executor(config, id)?;
+    let executor = executor(id).map_err(with_remedy)?;
     let ended = executor.run(async {
-        let shard = Shard::new(id, count, config.clone(), inbox)?;
+        let shard = Shard::new(id, count, config.clone(), inbox).map_err(with_remedy)?;
         shard.ring.poll_bell(shard.inbox.bell());
         set_local(Some(shard.clone()));
         let result = start_main(&shard, main(shard.clone()));
@@ -96,23 +93,26 @@ fn start_main(
     result
 }
 
-/// glommio's executor for this thread, pinned if asked and possible.
-fn executor(config: &ShardConfig, id: ShardId) -> io::Result<LocalExecutor> {
-    let make = |placement| {
-        LocalExecutorBuilder::new(placement)
-            .name(&format!("shard-{}", id.0))
-            .io_memory(EXECUTOR_IO_BYTES)
-            .ring_depth(EXECUTOR_RING_DEPTH)
-            .preempt_timer(EXECUTOR_PREEMPT)
-            .make()
-            .map_err(|error| io::Error::other(error.to_string()))
-    };
-    if !config.pinned {
-        return make(Placement::Unbound);
+/// Returns glommio's executor for this thread. Any placement but `Unbound` would make glommio parse
+/// the topology in sysfs, and panic on what it does not expect there.
+fn executor(id: ShardId) -> io::Result<LocalExecutor> {
+    LocalExecutorBuilder::new(Placement::Unbound)
+        .name(&format!("shard-{}", id.0))
+        .io_memory(EXECUTOR_IO_BYTES)
+        .ring_depth(EXECUTOR_RING_DEPTH)
+        .preempt_timer(EXECUTOR_PREEMPT)
+        .make()
+        .map_err(io::Error::from)
+}
+
+/// The check of the host cannot know what the user's other processes have locked.
+fn with_remedy(error: io::Error) -> io::Error {
+    if error.kind() != io::ErrorKind::OutOfMemory {
+        return error;
     }
-    let cpu = config.cpus[usize::from(id.0)];
-    make(Placement::Fixed(cpu)).or_else(|error| {
-        tracing::warn!("shard {} is not pinned to CPU {cpu}: {error}", id.0);
-        make(Placement::Unbound)
-    })
+    let cause = "all processes of this user share the limit of locked memory";
+    io::Error::new(
+        error.kind(),
+        format!("cannot create a ring: {error}; {cause}: {MEMLOCK_REMEDY}"),
+    )
 }

@@ -241,7 +241,9 @@ async fn write_cached(
     }
     let (manager, bytes) = (log.0.manager(), write.gather(range.clone()));
     manager.0.device.wrote(bytes.len() as u64);
-    if matches!(cause, Cause::Sync { .. }) && !is_congested(&manager) {
+    // A larger page also has directly written blocks, which the kernel must first read back.
+    let may_read = write.file.page_bytes() > BLOCK_BYTES;
+    if matches!(cause, Cause::Sync { .. }) && !may_read && !is_congested(&manager) {
         return write.file.write_at(&bytes, range.start);
     }
     let _operation = manager.0.device.begin(Lane::Write);

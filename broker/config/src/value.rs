@@ -105,37 +105,34 @@ impl Value for TimestampType {
     }
 }
 
-/// `auto` is none: the reactor's own choice.
-impl Value for Option<Driver> {
-    const TYPE: Type = Type::String;
+/// A choice that the broker makes, unless a setting forces it.
+trait Choice: Copy + PartialEq {
+    const NAMED: [(&'static str, Self); 2];
+}
 
-    fn parse(text: &str) -> Result<Self, String> {
-        match text {
-            "auto" => Ok(None),
-            "io_uring" => Ok(Some(Driver::IoUring)),
-            "epoll" => Ok(Some(Driver::Epoll)),
-            _ => Err("must be auto, io_uring or epoll".into()),
-        }
-    }
+impl Choice for Driver {
+    const NAMED: [(&'static str, Self); 2] = [("io_uring", Self::IoUring), ("epoll", Self::Epoll)];
+}
 
-    fn show(&self) -> String {
-        self.map_or("auto", Driver::name).to_owned()
-    }
+impl Choice for bool {
+    const NAMED: [(&'static str, Self); 2] = [("true", true), ("false", false)];
 }
 
 /// `auto` is `None`.
-impl Value for Option<bool> {
+impl<T: Choice> Value for Option<T> {
     const TYPE: Type = Type::String;
 
     fn parse(text: &str) -> Result<Self, String> {
-        if text.eq_ignore_ascii_case("auto") {
-            return Ok(None);
+        match T::NAMED.into_iter().find(|(name, _)| text.eq_ignore_ascii_case(name)) {
+            Some((_, forced)) => Ok(Some(forced)),
+            None if text.eq_ignore_ascii_case("auto") => Ok(None),
+            None => Err(format!("must be auto, {} or {}", T::NAMED[0].0, T::NAMED[1].0)),
         }
-        <bool as Value>::parse(text).map(Some).map_err(|_| "must be auto, true or false".into())
     }
 
     fn show(&self) -> String {
-        self.map_or("auto".into(), |value| value.to_string())
+        let forced = T::NAMED.into_iter().find(|(_, choice)| Some(*choice) == *self);
+        forced.map_or("auto", |(name, _)| name).to_owned()
     }
 }
 

@@ -106,8 +106,8 @@ impl Broker {
         Self { commit, ..self }
     }
 
-    /// Sets the NUMA node of each shard and of each entry of `log.dirs`, so that a new log prefers a
-    /// drive on its shard's node. A missing entry is an unknown node.
+    /// Sets the NUMA node of each shard and of each entry of `log.dirs`, so that a new log prefers
+    /// a drive on its shard's node. A missing entry is an unknown node.
     #[must_use]
     pub fn with_numa_nodes(self, shards: &[Option<usize>], directories: &[Option<usize>]) -> Self {
         let numa_nodes = NumaNodes { shards: shards.into(), directories: directories.into() };

@@ -52,7 +52,8 @@ def create_drives(platform: Platform, folder: Path) -> Iterator[str]:
     """Yields their arguments. The guest finds a volume's drives by their serial numbers."""
     drives = [(at, it) for at, it in enumerate(platform.volumes) for _ in range(it.drives)]
     for n, (index, volume) in enumerate(drives):
-        shell('truncate -s 8G "$1"', folder / f"nvme{n}")
+        # Volumes of equal size, because new logs also follow the free space.
+        shell('truncate -s "$1"G "$2"', 8 // volume.drives, folder / f"nvme{n}")
         bus, subsystem, sector = "pcie.0", "", volume.sector_bytes
         if platform.is_numa:
             bus, subsystem = f"bus{volume.node}", f",subsys=subsys{n}"

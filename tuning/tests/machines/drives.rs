@@ -5,7 +5,7 @@ use ringlane_tuning::{Host, check, numa_node_of};
 
 use crate::tree::Tree;
 
-/// Namespace `nvme3n1` is reached through controller 0 on node 1, and `sda` and `sdb` are on node 0.
+/// Namespace `nvme3n1` is reached through controller 0 on node 1. `sda` and `sdb` are on node 0.
 /// The data is on dm-crypt, over LVM, over a partition of a RAID of the latter two.
 const HOST: &str = "\
 == /sys/devices/pci{0..1}/numa_node

@@ -84,8 +84,7 @@ def closes(guest: Guest) -> str:
 
 
 def shards(guest: Guest) -> str:
-    guest.start("ringlane.shards=40", "ringlane.journal.file.bytes=1048576",
-                f"log.dirs={guest.directories[0]}")
+    guest.start("ringlane.shards=40", f"log.dirs={guest.directories[0]}")
     create_topic()
     load = Load()
     load.send(ROUND // 2)

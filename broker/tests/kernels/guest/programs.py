@@ -70,6 +70,8 @@ def package(guest: Guest) -> str:
         ledger = load.finish()
         drop_caches()
         assert verify(ledger) == ledger
+        # So few records may all have been copied from the disk. Now the page cache has them.
+        assert verify(ledger) == ledger
         spliced = metric("ringlane_bytes_spliced_total")
     finally:
         run("systemctl", "stop", "ringlane")

@@ -69,7 +69,9 @@ class Guest:
         return self.brokers[-1]
 
     def log(self) -> str:
-        return "".join(path.read_text() for path in sorted(self.folder.glob("log*")))
+        """Returns the brokers' logs, without the stalls that emulation causes."""
+        text = "".join(path.read_text() for path in sorted(self.folder.glob("log*")))
+        return "".join(line for line in text.splitlines(True) if "reactor stalled" not in line)
 
     def kill_brokers(self) -> None:
         for broker in self.brokers:

@@ -8,7 +8,7 @@ from platforms import Volume
 
 from .system import PATIENCE_S, run
 
-KEY = Path("/root/volume.key")
+KEY = Path("/etc/volume.key")
 MKFS_OPTIONS = {"xfs": ["-K"], "ext4": ["-E", "lazy_journal_init,nodiscard", "-N", "20000"]}
 
 

@@ -22,7 +22,7 @@ use super::fixed::FixedTable;
 use super::receive::Receiving;
 use super::slab::{Key, Slab};
 use crate::ShardConfig;
-use crate::linux::{cpu_set, thread_id};
+use crate::linux::cpu_set;
 
 /// `user_data` of operations whose completion nobody waits for: cancellations, and the poll of the bell.
 const NOBODY: u64 = u64::MAX;
@@ -78,14 +78,6 @@ fn keep_workers_on(submitter: &Submitter<'_>, cpus: &[usize]) {
     let _ = submitter.register_iowq_aff(&cpu_set(cpus));
 }
 
-impl Shard {
-    /// Sets the CPUs of the ring's future workers, and returns the name of the existing ones.
-    pub(crate) fn start_workers_on(&self, cpus: &[usize]) -> String {
-        keep_workers_on(&self.ring.uring.borrow().submitter(), cpus);
-        format!("iou-wrk-{}", thread_id())
-    }
-}
-
 impl Ring {
     /// A ring of the calling thread, which alone may use it.
     pub(super) fn new(config: &ShardConfig) -> io::Result<Self> {
@@ -118,6 +110,11 @@ impl Ring {
             ending,
             starved,
         })
+    }
+
+    /// Sets the CPUs of the workers that the kernel starts from now on.
+    pub(super) fn start_workers_on(&self, cpus: &[usize]) {
+        keep_workers_on(&self.uring.borrow().submitter(), cpus);
     }
 
     /// Lets `bell` end a wait of this ring. Edge-triggered: nobody has to read the bell.

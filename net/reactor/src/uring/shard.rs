@@ -15,7 +15,7 @@ use super::slab::Slab;
 use super::sleep::Timers;
 use super::task::TaskCell;
 use super::waker::Inbox;
-use crate::linux::{FileSystems, monotonic, seed, wall_clock_ms, watch_termination};
+use crate::linux::{FileSystems, monotonic, seed, thread_id, wall_clock_ms, watch_termination};
 use crate::stalls::StallDetector;
 use crate::{Instant, Queue, Rng, ShardConfig, ShardId};
 
@@ -114,6 +114,12 @@ impl Shard {
     /// Returns the shard that this thread runs, if any.
     pub(crate) fn current() -> Option<Rc<Self>> {
         LOCAL.with(|local| local.borrow().clone())
+    }
+
+    /// Sets the CPUs of the ring's future workers, and returns the name of the existing ones.
+    pub(crate) fn start_workers_on(&self, cpus: &[usize]) -> String {
+        self.ring.start_workers_on(cpus);
+        format!("iou-wrk-{}", thread_id())
     }
 
     /// The shard of this thread, within glommio's executor.

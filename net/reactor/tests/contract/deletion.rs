@@ -9,17 +9,17 @@ use crate::setting::{Setting, contract};
 
 contract!(on 1: beside_commits_a_deletion_waits_between_its_steps, a_reader_keeps_its_bytes);
 
-/// Two steps and a bit.
-const LEN: u64 = (8 << 20) + 1;
-
-async fn large_file(setting: &Setting) -> Device {
+/// Creates a file of two steps and a byte, and returns that byte's position.
+async fn large_file(setting: &Setting) -> (Device, u64) {
     let file = setting.disk().open(&setting.path("large"), OpenOptions::CREATE).await;
-    file.expect("is created").write_at(b"x", LEN - 1).expect("is written");
-    Device::new(&setting.reactor, &setting.directory)
+    let file = file.expect("is created");
+    let step = if file.page_bytes() == 4096 { 4 << 20 } else { file.page_bytes() << 11 };
+    file.write_at(b"x", 2 * step).expect("is written");
+    (Device::new(&setting.reactor, &setting.directory), 2 * step)
 }
 
 async fn beside_commits_a_deletion_waits_between_its_steps(setting: Setting) {
-    let device = large_file(&setting).await;
+    let (device, _) = large_file(&setting).await;
     let commits = async {
         loop {
             drop(device.begin_commit(4096));
@@ -36,8 +36,8 @@ async fn beside_commits_a_deletion_waits_between_its_steps(setting: Setting) {
 }
 
 async fn a_reader_keeps_its_bytes(setting: Setting) {
-    let (device, path) = (large_file(&setting).await, setting.path("large"));
+    let ((device, last), path) = (large_file(&setting).await, setting.path("large"));
     let reader = setting.disk().open(&path, OpenOptions::READ).await.expect("is opened");
     device.remove_file(&path).await.expect("is removed");
-    assert_eq!(reader.read_at(vec![0; 2], LEN - 1).await.expect("is read"), b"x");
+    assert_eq!(reader.read_at(vec![0; 2], last).await.expect("is read"), b"x");
 }

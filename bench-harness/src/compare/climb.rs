@@ -10,7 +10,7 @@ use super::shapes::{Conditions, Shape, Shaped};
 use super::turns::{Purpose, Runner, Series, Step, Turns};
 use super::usage::Usage;
 use super::{
-    Contender, End, Judged, Level, Plan, Report, forecast, java, pool, preheat, ratios,
+    Contender, End, Judged, Level, Plan, Report, forecast, java, orders, pool, preheat, ratios,
     refuse_unequal, tls,
 };
 use crate::brokers::Kind;
@@ -80,6 +80,10 @@ fn measure_shape(
     if let Some(rate) = report.defaults.heavy_rate().filter(|_| shape == Shape::Heavy) {
         scenario.rate = Rate::PerSecond(rate);
     }
+    if shape == Shape::Production && scenario.sample.is_none() {
+        crate::output::write(&plan.out, vec![(orders::FILE.into(), orders::sample())])?;
+        scenario.sample = Some(plan.out.join(orders::FILE));
+    }
     let skipped = shape.obstacle(
         &scenario,
         Conditions {
@@ -101,7 +105,7 @@ fn measure_shape(
     let step =
         Step { scenario, rounds: shape.rounds(plan.flat_out.1), purpose: Purpose::Shape(shape) };
     let secured = |broker| tls::secured(broker, &plan.work[0]);
-    let is_tls = shape == Shape::Tls && shaped.skipped.is_none();
+    let is_tls = shape.uses_tls() && shaped.skipped.is_none();
     let brokers = if is_tls { brokers.iter().map(secured).collect() } else { brokers.to_vec() };
     let mut all = Vec::new();
     for broker in brokers.iter().filter(|_| shaped.skipped.is_none()) {

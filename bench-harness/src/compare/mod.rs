@@ -17,6 +17,7 @@ mod noise;
 #[cfg(test)]
 mod noise_tests;
 mod obstacles;
+mod orders;
 mod pool;
 mod preheat;
 mod progress;
@@ -409,7 +410,7 @@ impl Plan {
     /// Whether the brokers that are started here also listen for TLS.
     fn has_tls_listeners(&self) -> bool {
         let is_known = |kind: &Kind| kind.declared().is_none();
-        self.shapes.contains(&Shape::Tls)
+        self.shapes.iter().any(|shape| shape.uses_tls())
             && self.clusters.is_empty()
             && self.kinds.iter().all(is_known)
     }
@@ -481,7 +482,8 @@ impl Plan {
         let job = Job {
             target: broker.address.clone(),
             scenario: Scenario { durability, ..scenario.clone() },
-            sample: self.sample.clone(),
+            // Without a sample of the user's, only the shape `production` has one.
+            sample: self.sample.clone().or_else(|| scenario.sample.is_some().then(orders::sample)),
             cpus: self.placement.generator.clone(),
             server_pid: broker.pids.first().copied(),
             live: self.progress.live(name),

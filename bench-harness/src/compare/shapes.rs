@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
+use ringlane_batch::Codec;
 use serde::Serialize;
 
 use super::level::MAXIMUM;
@@ -13,7 +14,7 @@ use crate::result::RunResult;
 use crate::scenario::Scenario;
 use crate::terminal::{micros, thousands};
 use crate::units::{Rate, Size, Span};
-use crate::workload::Keys;
+use crate::workload::{Compression, Keys};
 
 /// The shapes with a fixed rate share it, and these partitions, so that their tails compare.
 const STEADY_RATE: f64 = 10_000.0;
@@ -24,6 +25,9 @@ pub(crate) const JAVA_LINGER: Span = Span(Duration::from_millis(5));
 
 /// A request for each record saturates a broker early.
 const NO_LINGER_RATE: f64 = 1_000.0;
+
+/// Keys make nearly every record a batch and a request, which saturates a broker early.
+const PRODUCTION_RATE: f64 = 1_000.0;
 
 const KEYS: u32 = 10_000;
 const MANY_PRODUCERS: u32 = 200;
@@ -48,6 +52,7 @@ pub(crate) enum Shape {
     ConsumerGroup,
     ThousandPartitions,
     Tls,
+    Production,
     Retention,
     ColdReader,
     QuorumCommit,
@@ -94,6 +99,10 @@ impl Shape {
         matches!(self, Self::NoLinger | Self::Heavy | Self::Steady)
     }
 
+    pub(super) fn uses_tls(self) -> bool {
+        matches!(self, Self::Tls | Self::Production)
+    }
+
     pub(super) fn fault(self) -> Option<Fault> {
         match self {
             Self::PausedBroker => Some(Fault::Pause),
@@ -117,7 +126,7 @@ impl Shape {
                 "running clusters are not disturbed: stop a broker yourself during a `run`",
             );
         }
-        if self == Self::Tls && !conditions.has_tls_listeners {
+        if self.uses_tls() && !conditions.has_tls_listeners {
             return Some(
                 "name the TLS listeners of your brokers with --cluster and --command-config",
             );
@@ -180,6 +189,19 @@ impl Shape {
                 Scenario { history, history_readers: 1, cold: true, ..steady }
             }
             Self::Tls => Scenario { patience, ..steady },
+            Self::Production => Scenario {
+                rate: Rate::PerSecond(PRODUCTION_RATE),
+                keys: Keys::Uniform(KEYS),
+                compression: Compression(Codec::Lz4),
+                topics: 1,
+                partitions: 200,
+                producers: 10,
+                readers: 0,
+                groups: 3,
+                consumers: 1,
+                patience,
+                ..steady
+            },
             Self::Steady | Self::QuorumCommit | Self::PausedBroker | Self::KilledBroker => steady,
         }
     }
@@ -197,6 +219,9 @@ impl Shape {
             Self::ConsumerGroup => format!("{rate} to a group that commits"),
             Self::ThousandPartitions => format!("{rate} over 1,000 partitions"),
             Self::Tls => format!("{rate} over TLS"),
+            Self::Production => {
+                format!("{} with TLS, keys, lz4 and 3 groups", load_title(scenario))
+            }
             Self::QuorumCommit => format!("{rate}, Ringlane commits by quorum"),
             Self::Retention => format!("{rate} beside retention"),
             Self::ColdReader => format!("{rate} beside a cold reader"),

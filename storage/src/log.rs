@@ -129,7 +129,8 @@ impl Log {
         self.0.state.borrow().dir.clone()
     }
 
-    /// Returns how many bytes its readers did not find in the page cache, since it was opened.
+    /// Returns how many bytes the disk has read for its readers since it was opened, with the
+    /// readahead that they started.
     pub fn disk_read_bytes(&self) -> u64 {
         self.0.state.borrow().open_files.disk_read_bytes.get()
     }

@@ -271,6 +271,7 @@ impl Segment {
             direct_queue: self.direct_queue.clone(),
             history: None,
             disk_read_bytes: None,
+            counted_page: Default::default(),
             is_complete: false,
             buffered_from: self.file_len(),
             floor: 0,

@@ -113,6 +113,8 @@ pub(crate) struct Partition {
     high_watermark: Cell<HighWatermark>,
     /// The log start that clients were last told.
     reported_log_start: Cell<Offset>,
+    /// What the disk has read for consumers, and they have not fetched yet.
+    read_ahead_bytes: Cell<u32>,
     readers: Readers,
     /// Where the log ended when it was opened.
     recovered_end: Offset,
@@ -194,6 +196,7 @@ impl Partition {
             topic,
             key,
             recovered_end: log_end,
+            read_ahead_bytes: Cell::new(0),
             reported_log_start: Cell::new(log.log_start().offset()),
             readers: Readers::default(),
             log,

@@ -15,6 +15,9 @@ use ringlane_storage::{AbortedTransaction, ProducerEntry, ReadError, Timestamped
 
 use super::{Partition, PartitionKey, Watch};
 
+/// Bounds the cached bytes that count as cold after a cold consumer has left.
+const READ_AHEAD_BYTES_MAX: u64 = 32 << 20;
+
 /// Whole batches, and where they are.
 #[derive(Clone)]
 pub(crate) enum Batches {
@@ -185,9 +188,19 @@ impl Partition {
         (epoch < last_epoch || end < offset).then_some((epoch, end))
     }
 
-    /// Returns how many bytes all readers together did not find in the page cache.
+    /// Returns how many bytes the disk has read for all readers together.
     pub(crate) fn disk_read_bytes(&self) -> u64 {
         self.log.disk_read_bytes()
+    }
+
+    /// Returns whether `len` bytes that a consumer got from a file came from the disk: in this read,
+    /// which began when [`Self::disk_read_bytes`] was `before`, or by an earlier one's readahead.
+    pub(crate) fn claim_disk_reads(&self, before: u64, len: usize) -> bool {
+        let read = self.disk_read_bytes().saturating_sub(before);
+        let unclaimed = u64::from(self.read_ahead_bytes.get()) + read;
+        let rest = unclaimed.saturating_sub(len as u64).min(READ_AHEAD_BYTES_MAX);
+        self.read_ahead_bytes.set(rest as u32);
+        unclaimed > 0
     }
 
     /// Returns what [`Partition::read_at`] would, if that is nothing or in memory.

@@ -208,6 +208,7 @@ impl Round<'_> {
             direct_queue: DirectQueue::default(),
             history: None,
             disk_read_bytes: None,
+            counted_page: Default::default(),
             is_complete: true,
             files: files.clone(),
             base: segment.base,

@@ -7,16 +7,19 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use ringlane_batch::{BatchHeader, BatchView, LeaderEpoch, Offset, TimestampMs, peek_len};
-use ringlane_reactor::{Device, File};
+use ringlane_reactor::{Device, File, FileRange};
 
 use super::cold_reads::drop_behind;
 use super::walk::{BatchHeaders, ReadHeaders};
 use super::{DirectQueue, Files, TimeEntry, offset_index};
 use crate::write_buffer::WriteBuffer;
 
-/// How much more than asked for a first read takes: the bytes between an index entry and the wanted
-/// batch.
+/// How much a search reads at once: about the bytes between an index entry and the wanted batch.
 const SLACK_BYTES: u64 = 8 << 10;
+
+/// A read whose limit fits fewer batches than this finds their end by their headers. Otherwise it
+/// reads up to the limit, and drops a part of the last batch.
+const WALKED_BATCHES_MAX: u64 = 8;
 
 /// Where a batch lies in its segment, and the header fields that finding needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,8 +143,10 @@ pub(crate) struct Source {
     pub(crate) files: Files,
     /// Reads from the disk before this position draw on the device's budget.
     pub(crate) history: Option<(Device, u64)>,
-    /// Counts the bytes that were not in the page cache.
+    /// Counts the bytes that the disk reads, with the readahead.
     pub(crate) disk_read_bytes: Option<Rc<Cell<u64>>>,
+    /// The page in which the last counted read ended.
+    pub(crate) counted_page: Cell<Option<u64>>,
     pub(crate) base: Offset,
     /// No offset of the segment reaches this.
     pub(crate) end: Offset,
@@ -193,15 +198,34 @@ impl Source {
         drop_behind(&self.files.log, at..at + len as u64, self.buffered_from, self.is_complete);
     }
 
+    fn count_disk_read(&self, len: u64) {
+        if let Some(bytes) = &self.disk_read_bytes {
+            bytes.set(bytes.get() + len);
+        }
+    }
+
+    /// Like [`File::range`].
+    pub(crate) fn range(&self, at: u64, len: usize) -> io::Result<Option<FileRange>> {
+        let (range, readahead) = self.files.log.count_readahead(|file| file.range(at, len));
+        self.count_disk_read(readahead);
+        range
+    }
+
     async fn read_file(&self, at: u64, len: usize) -> io::Result<Vec<u8>> {
         let (file, mut buffer) = (&self.files.log, vec![0; len]);
-        if let Some(read) = file.read_resident(&mut buffer, at)? {
+        let [first, last] = [at, at + len as u64].map(|at| Some(at / file.page_bytes()));
+        // Only the first read of a page starts readahead, and a walk reads many headers in each.
+        let is_repeated = self.counted_page.replace(last) == first && first == last;
+        let (read, readahead) = match self.disk_read_bytes.is_some() && !is_repeated {
+            true => file.count_readahead(|file| file.read_resident(&mut buffer, at)),
+            false => (file.read_resident(&mut buffer, at), 0),
+        };
+        if let Some(read) = read? {
+            self.count_disk_read(readahead);
             buffer.truncate(read);
             return Ok(buffer);
         }
-        if let Some(bytes) = &self.disk_read_bytes {
-            bytes.set(bytes.get() + len as u64);
-        }
+        self.count_disk_read(readahead.max(len as u64));
         if let Some((device, end)) = &self.history
             && at < *end
             && len as u64 > SLACK_BYTES
@@ -227,6 +251,11 @@ impl Source {
             queued.for_each(|piece| bytes.extend_from_slice(piece));
         }
         Ok(bytes)
+    }
+
+    async fn read_exact(&self, at: u64, len: u64) -> io::Result<Vec<u8>> {
+        let bytes = self.read(at, len as usize).await?;
+        if bytes.len() as u64 == len { Ok(bytes) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
     }
 }
 
@@ -316,11 +345,7 @@ pub(crate) async fn headers_near(
 
 /// Returns all bytes of `batch`.
 pub(crate) async fn batch_bytes(source: &Source, batch: &Located) -> io::Result<Bytes> {
-    let bytes = source.read(batch.position, batch.len as usize).await?;
-    if bytes.len() as u64 != batch.len {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    }
-    Ok(bytes.into())
+    Ok(source.read_exact(batch.position, batch.len).await?.into())
 }
 
 /// What a reader asks for.
@@ -352,13 +377,9 @@ pub(crate) async fn read_batches(
 ) -> io::Result<Option<ReadBatches>> {
     let mut begin = source.begin_before(wanted.from).await?;
     let mut position = begin.position;
-    let mut preceding = None;
+    let (mut preceding, mut window) = (None, SLACK_BYTES);
     while position < source.len {
-        let len = (source.len - position).min(wanted.max_bytes.saturating_add(SLACK_BYTES));
-        let bytes = source.read(position, len as usize).await?;
-        if (bytes.len() as u64) < len {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
+        let bytes = source.read_exact(position, (source.len - position).min(window)).await?;
         if begin.ends_with.is_some()
             && let Some(first) = Located::parse(&bytes, position, source.len)?
         {
@@ -372,6 +393,10 @@ pub(crate) async fn read_batches(
             }
             None if skipped == 0 => return Err(damaged(position, "ends within a batch header")),
             None => position += skipped,
+        }
+        // With a large `index.interval.bytes`, many small batches may lie in between.
+        if preceding.is_some_and(|batch| batch.len < SLACK_BYTES) {
+            window = (2 * window).min(32 * SLACK_BYTES);
         }
     }
     Ok(None)
@@ -399,17 +424,54 @@ fn skip_before(
     Ok((skipped, None))
 }
 
-/// Returns the complete batches in `bytes` from `first` on, which begins at `start`.
+/// Returns how many bytes to read from `first` on, which the reader gets in any case. `known`
+/// has the first of those bytes.
+async fn extent(source: &Source, first: &Located, known: &[u8], wanted: ReadRequest) -> u64 {
+    let rest = source.len - first.position;
+    let limit = rest.min(wanted.max_bytes.max(first.len));
+    if limit <= SLACK_BYTES || limit == rest && source.end <= wanted.until {
+        return limit;
+    }
+    let mut len = first.len;
+    for count in 1..WALKED_BATCHES_MAX {
+        // One small batch says little: it may be a marker, or the rest of a burst.
+        if len == limit || count > 2 && len / count * WALKED_BATCHES_MAX < limit {
+            break;
+        }
+        let (position, header) = (first.position + len, known.get(len as usize..).unwrap_or(&[]));
+        let next = match Located::parse(header, position, source.len) {
+            Ok(None) => source.header_at(position).await,
+            parsed => parsed,
+        };
+        match next {
+            Ok(Some(next)) if len + next.len <= limit && next.last < wanted.until => {
+                len += next.len
+            }
+            // The read that begins with a damaged header reports it.
+            _ => return len,
+        }
+    }
+    limit
+}
+
+/// Returns the wanted batches from `first` on. The search has found it at `start` of `bytes`.
 async fn take(
     source: &Source,
-    bytes: Vec<u8>,
-    start: u64,
+    mut bytes: Vec<u8>,
+    mut start: u64,
     first: &Located,
     wanted: ReadRequest,
 ) -> io::Result<(Bytes, Offset)> {
     let nothing = (Bytes::new(), wanted.from);
     if first.last >= wanted.until || (first.len > wanted.max_bytes && !wanted.at_least_one) {
         return Ok(nothing);
+    }
+    let len = extent(source, first, &bytes[start as usize..], wanted).await;
+    if start + len > bytes.len() as u64 {
+        (bytes, start) = (source.read_exact(first.position, len).await?, 0);
+    }
+    if Located::parse(&bytes[start as usize..], first.position, source.len)? != Some(*first) {
+        return Err(damaged(first.position, "was another header a moment ago"));
     }
     let (mut end, mut next) = (start, wanted.from);
     while let Some(batch) =
@@ -422,10 +484,6 @@ async fn take(
         }
         end += batch.len;
         next = batch.last.plus(1);
-    }
-    if end == start {
-        // Only the first batch's beginning was read.
-        return Ok((batch_bytes(source, first).await?, first.last.plus(1)));
     }
     Ok((Bytes::from(bytes).slice(start as usize..end as usize), next))
 }

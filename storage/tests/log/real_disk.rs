@@ -152,3 +152,43 @@ fn a_cold_read_does_not_fill_the_page_cache() {
     let data = std::env::temp_dir().join(format!("ringlane-cold-{}", std::process::id()));
     tell(move |reactor| read_history(reactor, data.clone()));
 }
+
+/// Returns how many bytes the calling thread has read with system calls (proc_pid_io(5)).
+fn copied_bytes() -> Option<usize> {
+    let counters = ringlane_reactor::read_to_string("/proc/thread-self/io".as_ref()).ok()?;
+    counters.lines().next()?.strip_prefix("rchar: ")?.parse().ok()
+}
+
+#[test]
+fn a_read_copies_little_more_than_it_returns() {
+    if copied_bytes().is_none() {
+        return ringlane_reactor::skip_test("needs a kernel that counts a thread's reads");
+    }
+    tell(|reactor| async move {
+        let data = std::env::temp_dir().join(format!("ringlane-reads-{}", std::process::id()));
+        let manager = manager_in(&reactor, &data, &[]).await;
+        let config = LogConfig { durable: false, ..LogConfig::default() };
+        let log = Log::create(&manager, &data.join(NAME), KEY, config).await.expect("a new log");
+        begin(&manager).await;
+        for _ in 0..8 {
+            append(&log, batch_of(&[1], 300_000, None)).await;
+        }
+        log.checkpoint().await.expect("the disk takes it");
+        // The limit, whether the first batch may exceed it, the end, and the batches to return.
+        let reads = [
+            (290_000, false, 8, 0),
+            (290_000, true, 8, 1),
+            (890_000, false, 8, 2),
+            (1 << 21, true, 3, 1),
+        ];
+        for (limit, at_least_one, until, count) in reads {
+            let before = copied_bytes().unwrap();
+            let read = log.read(Offset(2), limit, Offset(until), at_least_one).await.unwrap();
+            let copied = copied_bytes().unwrap() - before;
+            assert_eq!(read.next_offset, Offset(2 + count));
+            assert!(copied < count as usize * 300_000 + 30_000, "{copied} within {limit}");
+        }
+        manager.close().await;
+        reactor.disk().remove_dir_all(&data).await
+    });
+}

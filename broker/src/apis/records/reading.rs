@@ -234,7 +234,7 @@ async fn read_later(
     let disk_bytes = partition.disk_read_bytes();
     match partition.read_at(&point, allowed).await {
         Ok(read) => ReadResult {
-            is_from_disk: partition.disk_read_bytes() > disk_bytes,
+            is_from_disk: partition.claim_disk_reads(disk_bytes, read.0.batches.len()),
             ..result_of(partition, point, wanted, allowed, read)
         },
         Err(error) => error_code_of(partition, &error).into(),

@@ -6,7 +6,7 @@ use std::io;
 use super::{File, FileSide};
 use crate::buffer::DirectBuffer;
 use crate::combine::LocalFuture;
-use crate::linux::has_nominal_lengths;
+use crate::linux::{has_nominal_lengths, thread_usage};
 
 /// How often a read is tried that makes no progress before the end of its file.
 const ATTEMPTS_MAX: u32 = 8;
@@ -78,6 +78,16 @@ impl File {
             Some(len) if len < buffer.len() && !self.ends_by(offset + len as u64)? => Ok(None),
             read => Ok(read),
         }
+    }
+
+    /// Calls `access`, which reads this file inline, and also returns the bytes of readahead that
+    /// it started. If the device is fast, a sequential reader never finds a page missing.
+    pub fn count_readahead<T>(&self, access: impl FnOnce(&Self) -> T) -> (T, u64) {
+        if let FileSide::Sim(_) = self.0 {
+            return (access(self), 0);
+        }
+        let before = thread_usage().read_bytes;
+        (access(self), thread_usage().read_bytes.saturating_sub(before))
     }
 
     /// See [`crate::DirectFile::read`]. A short read is repeated as a whole, because it need not

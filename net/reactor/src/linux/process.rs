@@ -45,6 +45,8 @@ pub(crate) struct ThreadUsage {
     pub(crate) cpu: Duration,
     /// Involuntary context switches.
     pub(crate) preemptions: u64,
+    /// What it has asked block devices to read.
+    pub(crate) read_bytes: u64,
 }
 
 /// getrusage(2) with RUSAGE_THREAD.
@@ -57,7 +59,11 @@ pub(crate) fn thread_usage() -> ThreadUsage {
     };
     let time = |it: libc::timeval| Duration::new(it.tv_sec as u64, it.tv_usec as u32 * 1000);
     let cpu = time(usage.ru_utime) + time(usage.ru_stime);
-    ThreadUsage { cpu, preemptions: usage.ru_nivcsw as u64 }
+    ThreadUsage {
+        cpu,
+        preemptions: usage.ru_nivcsw as u64,
+        read_bytes: usage.ru_inblock as u64 * 512,
+    }
 }
 
 /// Milliseconds since the Unix epoch.

@@ -90,7 +90,7 @@ async fn find_span(
     if !bytes.contains(&len) {
         return Ok(None);
     }
-    let range = source.files.log.range(first.position, len)?;
+    let range = source.range(first.position, len)?;
     if range.is_some() {
         source.note_read(first.position, len);
     }

@@ -387,7 +387,7 @@ fn commit(
         count_bypass(manager, len, is_queued);
     }
     if caches {
-        cache(log, batch, &appended, is_queued);
+        cache(log, batch, &appended, origin == Origin::Replication, is_queued);
     }
     if is_queued {
         queue_changed(manager, log, queued_before);

@@ -1,7 +1,7 @@
 //! Caches the newest batches of a log in memory, for consumers that keep up. They need no file, no
 //! copy and no second checksum. The cache exists only while it is read, and has one bound for all
-//! logs of a shard. Batches of the direct writer are always cached, under a bound of their own,
-//! because the page cache does not have them.
+//! logs of a shard. Batches of the direct writer have a bound of their own. A leader always caches
+//! them, because the page cache does not have them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -33,11 +33,18 @@ pub(crate) struct BatchCache {
     read_to: Offset,
     /// The truncations of the log before the first of them was appended.
     truncations: u64,
+    /// Whether the last batch came from a leader. Most followers have no reader.
+    is_following: bool,
 }
 
 impl BatchCache {
     fn new(truncations: u64) -> Box<Self> {
-        Box::new(Self { batches: VecDeque::new(), read_to: Offset(0), truncations })
+        Box::new(Self {
+            batches: VecDeque::new(),
+            read_to: Offset(0),
+            truncations,
+            is_following: false,
+        })
     }
 
     fn push(&mut self, kept: CachedBatch) {
@@ -83,16 +90,23 @@ impl BatchCache {
     }
 }
 
-/// Adds the batch that was appended last, if the cache is in use or the batch `is_queued` for the
-/// direct writer.
-pub(super) fn cache(log: &Log, batch: &mut BatchBuffer<'_>, appended: &Appended, is_queued: bool) {
-    if is_queued {
+/// Adds the batch that was appended last, if the cache is in use or a leader's batch `is_queued`
+/// for the direct writer.
+pub(super) fn cache(
+    log: &Log,
+    batch: &mut BatchBuffer<'_>,
+    appended: &Appended,
+    is_following: bool,
+    is_queued: bool,
+) {
+    if is_queued && !is_following {
         enable_batch_cache(log);
     }
     let Some(mut batch_cache) = log.0.batch_cache.take() else { return };
     if batch_cache.truncations != log.0.state.borrow().truncation.count() {
         return;
     }
+    batch_cache.is_following = is_following;
     let manager = log.0.manager();
     let budget = if is_queued { manager.0.writer.tail_cache() } else { &manager.0.batch_caches };
     let counted = Counted::new(&budget.bytes, batch.memory_bytes());
@@ -152,7 +166,7 @@ fn evict_through(log: &Log, base: Offset, needs_reader: bool) {
     let is_unread = kept.read_to < kept.batches[index].next;
     // Drop the whole cache with its last batch, to free what a burst allocated. The next waiting
     // reader enables it again.
-    if needs_reader && is_unread || kept.batches.len() == index + 1 {
+    if (needs_reader || kept.is_following) && is_unread || kept.batches.len() == index + 1 {
         *batch_cache = None;
     } else {
         kept.batches.drain(..=index);

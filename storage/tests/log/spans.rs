@@ -182,6 +182,10 @@ fn cut_with_free_pages(pages: u64) -> Option<String> {
         let log = written(&reactor, 100).await;
         for timestamp in 20..LONG {
             append(&log, batch(timestamp)).await;
+            // The truncation needs a checkpoint only if the log remembers none before the cut.
+            if timestamp > LONG_CUT {
+                log.checkpoint().await.expect("a good disk");
+            }
         }
         durable(&log).await;
         in_its_file(&reactor, 0, LONG as u64 * batch(1).len() as u64).await;

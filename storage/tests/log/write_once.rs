@@ -291,6 +291,28 @@ fn the_adaptive_writer_serves_the_tail_from_memory_and_yields_to_a_lagging_reade
 }
 
 #[test]
+fn a_follower_caches_directly_written_batches_only_while_it_has_a_reader() {
+    run(|reactor| async move {
+        let (manager, log) = create(&reactor, SegmentWriter::Direct).await;
+        let is_last_cached_after = async |count| {
+            for _ in 0..count {
+                let mut bytes = batch_of(&[1], 10_000, None);
+                ringlane_batch::stamp(&mut bytes, log.log_end().offset(), EPOCH);
+                log.append_and_cache(&mut bytes, EPOCH, Origin::Replication, 0).await.unwrap();
+                durable(&log).await;
+            }
+            log.read_cached(log.log_end().offset().plus(-1), 1, END, true).is_some()
+        };
+        assert!(!is_last_cached_after(10).await && manager.write_once_stats().direct_bytes > 0);
+        log.enable_batch_cache();
+        for _ in 0..10 {
+            assert!(is_last_cached_after(1).await);
+        }
+        assert!(!is_last_cached_after(10).await, "the reader has left");
+    });
+}
+
+#[test]
 fn log_recovery_counts_the_bytes_of_a_sync_entry_as_synced() {
     for writer in WRITERS {
         let (mut simulation, host) = crashed(writer);

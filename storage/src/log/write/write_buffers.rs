@@ -1,5 +1,5 @@
 //! Bounds the write buffers of a shard's logs. Under load many buffered batches become one write to
-//! a segment. On an idle shard the buffers are flushed at once.
+//! a segment. The buffers are flushed once the shard is idle.
 //!
 //! A write for each batch would be the largest cost of a durable record. It is 1.6 of 3.2 µs with 1
 //! KiB in 100 partitions, and 4.9 of 11 in 2,000. After a crash, as after a power cut, the journal
@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{Lane, Notified, Notify, Queue};
+use ringlane_reactor::{Instant, Lane, Notified, Notify, Queue};
 
 use super::direct::start_background_write;
 use super::memory::MemoryShare;
@@ -28,6 +28,10 @@ const BYTES_PER_TURN: u64 = 256 << 10;
 /// How long the journal must be idle before buffers are flushed. An idle moment between two groups
 /// of a busy journal does not count.
 const REST: Duration = Duration::from_millis(2);
+/// The same until the oldest buffer has [`YOUNG_AGE_MAX`]. Most journals rest between requests, and
+/// a flush each time would cost a worker's job for each small batch.
+const YOUNG_REST: Duration = Duration::from_millis(100);
+const YOUNG_AGE_MAX: Duration = Duration::from_secs(2);
 /// How often a write for which an acknowledgement waits is repeated on a full disk.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// How many logs of a round are handed to kernel workers ahead of the current one.
@@ -233,9 +237,9 @@ impl LogManager {
 
     async fn flush_when_idle(&self) {
         let Some(journal) = self.0.journal.get() else { return };
-        let mut slice = WorkSlice::default();
+        let (mut slice, young_until) = (WorkSlice::default(), self.0.reactor.now() + YOUNG_AGE_MAX);
         while !self.0.writer.write_buffers.logs.borrow().is_empty() {
-            self.rest_of(journal).await;
+            self.rest_of(journal, young_until).await;
             while journal.is_idle() && !self.0.writer.write_buffers.logs.borrow().is_empty() {
                 let before = self.0.writer.write_buffers.bytes.get();
                 let ended = self.writeback_ended();
@@ -249,8 +253,8 @@ impl LogManager {
         }
     }
 
-    /// Waits until the journal was idle for [`REST`].
-    async fn rest_of(&self, journal: &Journal) {
+    /// Waits until the journal was idle for [`REST`], or for [`YOUNG_REST`] before `young_until`.
+    async fn rest_of(&self, journal: &Journal, young_until: Instant) {
         loop {
             let became_idle = journal.became_idle();
             if !journal.is_idle() {
@@ -258,7 +262,8 @@ impl LogManager {
                 continue;
             }
             let groups = journal.stats().groups;
-            self.0.reactor.sleep(REST).await;
+            let rest = if self.0.reactor.coarse_now() < young_until { YOUNG_REST } else { REST };
+            self.0.reactor.sleep(rest).await;
             if journal.is_idle() && journal.stats().groups == groups {
                 return;
             }

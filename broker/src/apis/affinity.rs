@@ -1,9 +1,13 @@
 //! Finds the shard whose partitions get most of a connection's traffic.
 
 use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_reactor::{Instant, Reactor, ShardId};
+
+use super::offload;
+use crate::shard::Shard;
 
 /// A window has at least this many requests with records, so that a quiet connection stays.
 const REQUESTS_MIN: u32 = 32;
@@ -19,6 +23,8 @@ pub(crate) struct Affinity {
     window: Cell<Option<Window>>,
     /// The result of the last window, if it is another shard.
     destination: Cell<Option<ShardId>>,
+    /// Whether it needs encryption or decompression, which any shard can do.
+    is_costly: Cell<bool>,
 }
 
 /// A weighted majority vote (Boyer and Moore), which needs no count for each shard.
@@ -63,7 +69,8 @@ impl Window {
 
 impl Affinity {
     /// Starts to count, for a connection that has moved so many times.
-    pub(crate) fn start(&self, now: Instant, moves: u32) {
+    pub(crate) fn start(&self, now: Instant, moves: u32, is_encrypted: bool) {
+        self.is_costly.set(is_encrypted);
         let length = WINDOW_MIN.saturating_mul(2_u32.saturating_pow(moves)).min(WINDOW_MAX);
         self.window.set(Some(Window::new(now, length)));
     }
@@ -81,9 +88,25 @@ impl Affinity {
         self.window.set(Some(window));
     }
 
-    /// Returns the shard to which the connection should move.
-    pub(crate) fn destination(&self) -> Option<ShardId> {
-        self.destination.get()
+    /// Returns as how many moves the one to `to` counts. A connection that leaves a crowded shard
+    /// gets the longest window, because its own work may be what crowds it.
+    pub(crate) fn weight_of_move(&self, to: ShardId) -> u32 {
+        let doublings = (WINDOW_MAX.as_secs() / WINDOW_MIN.as_secs()).ilog2();
+        if self.destination.get() == Some(to) { 1 } else { doublings }
+    }
+
+    pub(super) fn note_compression(&self) {
+        self.is_costly.set(true);
+    }
+
+    /// Returns the shard to which the connection should move. `home` has accepted it.
+    pub(crate) fn destination(&self, shard: &Rc<Shard>, home: ShardId) -> Option<ShardId> {
+        let owner = self.destination.get();
+        if !self.is_costly.get() {
+            return owner;
+        }
+        let owner = owner.filter(|owner| offload::is_busier(shard, *owner) == Some(false));
+        owner.or_else(|| offload::is_crowded(shard, home).then_some(home))
     }
 }
 

@@ -17,6 +17,7 @@ mod listeners;
 pub(crate) mod local;
 pub(crate) mod manage;
 mod metadata_records;
+mod offload;
 mod peer;
 mod records;
 mod scatter;

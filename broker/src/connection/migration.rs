@@ -25,6 +25,8 @@ pub(super) struct Inbound {
     pub(super) sasl: Option<Box<Authentication>>,
     /// How many times the connection has moved.
     pub(super) moves: u32,
+    /// The shard that accepted it.
+    pub(super) home: ShardId,
 }
 
 /// A connection between two shards.
@@ -37,6 +39,7 @@ pub(super) struct Migration {
     bytes: usize,
     login: Option<DetachedLogin>,
     moves: u32,
+    home: ShardId,
 }
 
 /// Returns whether nothing on `shard` ties the connection to it.
@@ -56,18 +59,19 @@ impl Migration {
         peer: &Peer,
         inbound: Inbound,
     ) -> io::Result<Self> {
-        let Inbound { assembler, frames, bytes, sasl, moves } = inbound;
+        let Inbound { assembler, frames, bytes, sasl, moves, home } = inbound;
         let login = sasl.map(|sasl| sasl.detach().expect("only a complete login moves"));
+        let moves = moves + peer.affinity.weight_of_move(to);
         let (stream, peer) = (stream.detach().await?, peer.detach(shard));
         shard.metrics.connections_migrated.increment();
-        Ok(Self { to, stream, peer, assembler, frames, bytes, login, moves: moves + 1 })
+        Ok(Self { to, stream, peer, assembler, frames, bytes, login, moves, home })
     }
 
     /// Runs on the shard `to`.
     pub(super) fn unpack(self, shard: &Rc<Shard>) -> io::Result<(Stream, Rc<Peer>, Inbound)> {
-        let Self { stream, peer, assembler, frames, bytes, login, moves, .. } = self;
+        let Self { stream, peer, assembler, frames, bytes, login, moves, home, .. } = self;
         let (stream, peer) = (stream.attach(&shard.reactor)?, Rc::new(peer.attach(shard)));
         let sasl = login.map(|login| Box::new(Authentication::attach(shard, &peer, login)));
-        Ok((stream, peer, Inbound { assembler, frames, bytes, sasl, moves }))
+        Ok((stream, peer, Inbound { assembler, frames, bytes, sasl, moves, home }))
     }
 }

@@ -200,7 +200,14 @@ fn first_inbound(
     }
     let listener = &client.session().listener;
     let sasl = limits.map(|_| Box::new(Authentication::new(shard, listener, client)));
-    Some(Inbound { assembler, frames, bytes: received.len(), sasl, moves: 0 })
+    Some(Inbound {
+        assembler,
+        frames,
+        bytes: received.len(),
+        sasl,
+        moves: 0,
+        home: shard.reactor.shard(),
+    })
 }
 
 async fn resume(shard: Rc<Shard>, migration: Migration) -> Option<Box<Migration>> {
@@ -219,7 +226,7 @@ async fn serve(
 ) -> Option<Box<Migration>> {
     let (peer, listener) = (client.address, client.session().listener.clone());
     if shard.config.connection_migration && shard.reactor.shard_count() > 1 {
-        client.affinity.start(shard.reactor.now(), inbound.moves);
+        client.affinity.start(shard.reactor.now(), inbound.moves, stream.is_encrypted());
     }
     let counted = shard.metrics.connect();
     let account = shard.clients.memory.open(shard.reactor.now(), Some(stream.clone()));
@@ -352,21 +359,21 @@ async fn login_failure(connection: &Connection, limits: LoginLimits) -> String {
 async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
     let Connection { shard, stream, account, .. } = &**connection;
     let bytes_max = shard.config.socket_request_max_bytes as usize;
-    let Inbound { mut assembler, mut frames, bytes, mut sasl, moves } = inbound;
+    let Inbound { mut assembler, mut frames, bytes, mut sasl, moves, home } = inbound;
     account.receive(bytes, shard.reactor.now());
     let (mut is_first, mut unidentified) = (moves == 0, connection.ticket.as_deref());
     let identify_by = shard.reactor.now() + IDENTIFY_TIMEOUT;
     loop {
         while let Some(frame) = frames.pop_front() {
             account.stop_receiving();
-            if let Some(to) = connection.peer.affinity.destination()
+            if let Some(to) = connection.peer.affinity.destination(shard, home)
                 && Box::pin(drain_for_migration(connection, sasl.as_deref())).await
             {
                 frames.push_front(frame);
                 let bytes = account.inbound_bytes();
                 return End::Migrates(
                     to,
-                    Box::new(Inbound { assembler, frames, bytes, sasl, moves }),
+                    Box::new(Inbound { assembler, frames, bytes, sasl, moves, home }),
                 );
             }
             if let Some(ticket) = unidentified.take()

@@ -288,11 +288,11 @@ impl Reactor {
         }
     }
 
-    /// The CPU time of the shard's thread so far. Zero in the simulation.
+    /// The CPU time of the shard's thread so far. In the simulation, only slow hosts use any.
     pub fn cpu_time(&self) -> Duration {
         match &self.0 {
             Side::Uring(_) | Side::Epoll(_) => crate::linux::thread_cpu_time(),
-            Side::Sim(_) => Duration::ZERO,
+            Side::Sim(shard) => shard.cpu_time.get(),
         }
     }
 

@@ -27,5 +27,6 @@ pub use types::{
     TimestampMs, TopicId,
 };
 pub use validate::{
-    Correction, Limits, RecordError, Rejected, ValidBatch, validate, validate_with,
+    Correction, Inspection, Limits, RecordError, Rejected, ValidBatch, inspect, validate,
+    validate_with,
 };

@@ -200,6 +200,65 @@ pub fn validate_with<'a>(
     limits: &Limits,
     decompressor: &mut Decompressor,
 ) -> Result<ValidBatch<'a>, Rejected> {
+    validate_each(records, limits, decompressor, |_| {})
+}
+
+/// What the limits of a topic depend on, of a batch that is valid in every other respect. So one
+/// thread can decompress a batch, and another that knows the topic can admit it.
+#[derive(Clone, Copy, Debug)]
+pub struct Inspection {
+    len: usize,
+    codec: Codec,
+    decompressed_bytes_max: usize,
+    has_all_keys: bool,
+    /// The lowest and the highest, of the records that have one.
+    timestamps: Option<[TimestampMs; 2]>,
+    correction: Correction,
+}
+
+/// Validates `records` as far as that needs no topic. `None` if only [`validate_with`] can judge
+/// them: they are invalid or unusual, or decompress to more than `decompressed_bytes_max`.
+pub fn inspect(
+    records: &[u8],
+    decompressed_bytes_max: usize,
+    decompressor: &mut Decompressor,
+) -> Option<Inspection> {
+    // This type accepts every timestamp, and no batch that claims the type for itself.
+    let (timestamp_type, len) = (TimestampType::LogAppendTime, records.len());
+    let limits = Limits { decompressed_bytes_max, timestamp_type, ..Limits::new(len) };
+    let (mut has_all_keys, mut timestamps) = (true, None);
+    let note = |record: &Record<'_>| {
+        has_all_keys &= record.key.is_some();
+        if record.timestamp != TimestampMs::NONE {
+            let [lowest, highest] = timestamps.unwrap_or([record.timestamp; 2]);
+            timestamps = Some([lowest.min(record.timestamp), highest.max(record.timestamp)]);
+        }
+    };
+    let batch = validate_each(records, &limits, decompressor, note).ok()?;
+    let (codec, correction) = (batch.codec().ok()?, batch.correction());
+    Some(Inspection { len, codec, decompressed_bytes_max, has_all_keys, timestamps, correction })
+}
+
+impl Inspection {
+    /// Returns the batch's correction if it is valid within `limits`. Otherwise [`validate_with`]
+    /// must judge it, and name the records at fault.
+    pub fn admit(&self, limits: &Limits) -> Option<Correction> {
+        let is_valid = self.len <= limits.max_message_bytes
+            && self.decompressed_bytes_max <= limits.decompressed_bytes_max
+            && (self.codec != Codec::Zstd || limits.allows_zstd)
+            && (self.has_all_keys || !limits.is_compacted)
+            && self.timestamps.iter().flatten().all(|it| timestamp_is_in_range(*it, limits));
+        is_valid.then_some(self.correction)
+    }
+}
+
+/// Like [`validate_with`], and shows each record to `visit`.
+fn validate_each<'a>(
+    records: &'a [u8],
+    limits: &Limits,
+    decompressor: &mut Decompressor,
+    visit: impl FnMut(&Record<'_>),
+) -> Result<ValidBatch<'a>, Rejected> {
     let batch = only_batch(records)?;
     check_batch(&batch, limits)?;
     let codec = codec_of(&batch, limits)?;
@@ -207,7 +266,7 @@ pub fn validate_with<'a>(
     let max_timestamp = decompressor
         .decompress_portable(codec, batch.payload(), limits.decompressed_bytes_max)
         .map_err(undecodable)
-        .and_then(|payload| check_records(&batch, payload, limits));
+        .and_then(|payload| check_records(&batch, payload, limits, visit));
     decompressor.clear();
     Ok(ValidBatch { view: batch, max_timestamp: max_timestamp? })
 }
@@ -306,6 +365,7 @@ fn check_records(
     batch: &BatchView<'_>,
     payload: &[u8],
     limits: &Limits,
+    mut visit: impl FnMut(&Record<'_>),
 ) -> Result<TimestampMs, Rejected> {
     // Kafka clears the flag on a CreateTime topic, if the batch has a timestamp.
     if batch.timestamp_type() == TimestampType::LogAppendTime
@@ -329,22 +389,21 @@ fn check_records(
         }
         if limits.is_compacted && record.key.is_none() {
             faults.add(index, false, || "Compacted topic cannot accept message without key".into());
-        } else if !timestamp_is_in_range(&record, limits) {
+        } else if !timestamp_is_in_range(record.timestamp, limits) {
             faults.add(index, true, || timestamp_message(&record, limits));
         }
+        visit(&record);
         max_timestamp = max_timestamp.max(record.timestamp);
     }
     faults.into_result()?;
     Ok(max_timestamp)
 }
 
-fn timestamp_is_in_range(record: &Record<'_>, limits: &Limits) -> bool {
-    if limits.timestamp_type == TimestampType::LogAppendTime
-        || record.timestamp == TimestampMs::NONE
-    {
+fn timestamp_is_in_range(timestamp: TimestampMs, limits: &Limits) -> bool {
+    if limits.timestamp_type == TimestampType::LogAppendTime || timestamp == TimestampMs::NONE {
         return true;
     }
-    let age_ms = limits.now.0.saturating_sub(record.timestamp.0);
+    let age_ms = limits.now.0.saturating_sub(timestamp.0);
     age_ms <= limits.timestamp_before_max_ms
         && age_ms.saturating_neg() <= limits.timestamp_after_max_ms
 }

@@ -1,6 +1,8 @@
 //! A broker with many shards: a response keeps to its limit, a record costs few messages between
 //! shards, and a connection moves to its partition.
 
+use std::cell::OnceCell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::Codec;
@@ -259,4 +261,48 @@ fn a_connection_moves_to_its_partition_with_its_order_and_its_fetch_session() {
             assert!(!is_enabled || jobs[2] < 60, "seed {seed}: {jobs:?}");
         });
     }
+}
+
+/// Sends compressed batches to one partition for `seconds`, from eight connections. Returns how
+/// many moves there have been, and the offsets that were acknowledged.
+async fn send_compressed(client: Client, seconds: u64) -> (u64, Vec<i64>) {
+    let reactor = client.reactor().clone();
+    let end = reactor.now() + Duration::from_secs(seconds);
+    let send = async move |mut producer: Client| {
+        let (batch, mut offsets) = (batch_of(&[vec![b'x'; 900]], Codec::Lz4, None), Vec::new());
+        let spec = ProduceSpec { batch, ..spec(3, 0) };
+        while producer.reactor().now() < end {
+            offsets.push(producer.produce(&spec).await.expect("a good disk"));
+            producer.reactor().sleep(Duration::from_millis(15)).await;
+        }
+        offsets
+    };
+    let producers = (0..8).map(|_| Consumer::new(&client, false).client).collect();
+    let offsets = reactor.for_each(Queue::Client, 8, producers, send).await.concat();
+    (counter(&client, "connections_migrated").await, offsets)
+}
+
+#[test]
+fn connections_that_need_decompression_keep_off_a_busy_shard() {
+    // The host is slow from this second on.
+    let moves = |busy_from: u64| {
+        let mut cluster = serving(1, 8, &[]);
+        let (host, outcome) = (cluster.client_host(), Rc::new(OnceCell::new()));
+        let result = outcome.clone();
+        cluster.spawn(host, move |reactor| {
+            let (result, sending) =
+                (result.clone(), send_compressed(Client::new(&reactor, BROKER), 6));
+            async move { result.set(sending.await).expect("it runs once") }
+        });
+        cluster.simulation.run_for(Duration::from_secs(busy_from));
+        cluster.simulation.set_step_time(cluster.broker, Duration::from_micros(200));
+        cluster.simulation.run_until(|_| outcome.get().is_some(), Duration::from_secs(60));
+        let (moves, mut offsets) = outcome.get().expect("the producers have ended").clone();
+        offsets.sort_unstable();
+        assert!(offsets.iter().copied().eq(0..offsets.len() as i64));
+        moves
+    };
+    let if_idle = moves(10);
+    assert!((4..=8).contains(&if_idle), "{if_idle}");
+    assert_eq!((moves(0), moves(3)), (0, 2 * if_idle), "they stay away, or return");
 }

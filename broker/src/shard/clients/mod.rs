@@ -1,6 +1,7 @@
 //! A shard's state for its clients (`crate::connection`, `crate::apis`).
 
 pub(super) mod connections;
+mod cpu_usage;
 pub(super) mod fetch_sessions;
 pub(super) mod quotas;
 pub(super) mod refused_producers;
@@ -32,6 +33,7 @@ pub(crate) struct ClientsState {
     pub(crate) metrics: RefCell<Instances>,
     /// Producers that have to retry their first batch.
     pub(crate) refused_producers: refused_producers::RefusedProducers,
+    pub(crate) cpu_usage: cpu_usage::CpuUsage,
     /// For validating compressed batches. Creating one for each batch is expensive.
     pub(crate) decompressor: RefCell<Decompressor>,
     /// Keeps batches behind one that a compute thread validates or recompresses.
@@ -51,6 +53,7 @@ impl ClientsState {
             planned_partitions: SharedPool::default(),
             quotas: ClientQuotas::new(config),
             metrics: RefCell::default(),
+            cpu_usage: Default::default(),
             decompressor: RefCell::default(),
             compute_order: AppendOrder::default(),
             refused_producers: Default::default(),

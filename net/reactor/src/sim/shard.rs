@@ -1,6 +1,6 @@
 //! A simulated shard: what a [`crate::Reactor`] of the simulation points to.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::{Future, pending, poll_fn};
 use std::io;
 use std::net::IpAddr;
@@ -26,6 +26,7 @@ pub(crate) struct Shard {
     id: ShardId,
     shard_count: u16,
     rng: RefCell<Rng>,
+    pub(crate) cpu_time: Cell<Duration>,
 }
 
 thread_local! {
@@ -59,7 +60,15 @@ impl Shard {
         shard_count: u16,
         rng: Rng,
     ) -> Self {
-        Self { world, host, incarnation, id, shard_count, rng: RefCell::new(rng) }
+        Self {
+            world,
+            host,
+            incarnation,
+            id,
+            shard_count,
+            rng: RefCell::new(rng),
+            cpu_time: Cell::default(),
+        }
     }
 
     pub(super) fn world(&self) -> &Rc<World> {

@@ -106,7 +106,10 @@ impl World {
 
     fn poll_one(&self) -> bool {
         let must_wait = |task, shard: &Shard| {
-            let turn = self.with_host(shard.host(), |host| host.cpu.reserve(self.now()));
+            let turn = self.with_host(shard.host(), |host| {
+                shard.cpu_time.set(shard.cpu_time.get() + host.cpu.step_time);
+                host.cpu.reserve(self.now())
+            });
             turn.map(|at| self.timeline.borrow_mut().schedule(at, Event::Turn(task))).is_some()
         };
         let Some((task, shard, waker, mut future)) = self.scheduler.start_step(must_wait) else {

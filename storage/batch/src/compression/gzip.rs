@@ -17,6 +17,11 @@ pub(super) fn compress(input: &[u8], level: Option<i32>, output: &mut Vec<u8>) {
     written.expect("writing to memory does not fail");
 }
 
+/// Returns ISIZE, the size that the last member claims. Clients write only one.
+pub(super) fn estimate(input: &[u8]) -> usize {
+    input.last_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize)
+}
+
 pub(super) fn decompress(
     input: &[u8],
     output: &mut Vec<u8>,

@@ -172,13 +172,26 @@ fn check_frame(
     if frame_len == input.len() { Ok(()) } else { Err(damaged) }
 }
 
+/// Returns an upper bound of what the blocks decompress to, up to the first damaged one.
+pub(super) fn estimate(input: &[u8]) -> usize {
+    let (most, mut total) = (block_bytes_max(input), 0);
+    let _ = check_frame(input, |block, is_stored| {
+        total += if is_stored { block.len() } else { most.min(block.len() * EXPANSION_MAX) };
+        true
+    });
+    total
+}
+
+fn block_bytes_max(frame: &[u8]) -> usize {
+    256 << (2 * frame.get(MAGIC.len() + 1).map_or(0, |descriptor| descriptor >> 4 & 7))
+}
+
 /// Refuses frames that `lz4_flex` decodes but liblz4 does not.
 fn check_portable(input: &[u8]) -> Result<(), BatchError> {
-    let size_id = input.get(MAGIC.len() + 1).map_or(0, |descriptor| descriptor >> 4 & 7);
     let mut follows_empty = false;
     check_frame(input, |block, is_stored| {
         let len =
-            if is_stored { Some(block.len()) } else { decoded_len(block, 256 << (2 * size_id)) };
+            if is_stored { Some(block.len()) } else { decoded_len(block, block_bytes_max(input)) };
         len.is_some_and(|len| !std::mem::replace(&mut follows_empty, len == 0))
     })
 }

@@ -57,6 +57,18 @@ impl Codec {
         }
     }
 
+    /// Returns about how many bytes `payload` decompresses to, without decompressing it. It is an
+    /// upper bound for what clients write, but a payload can lie.
+    pub fn estimate_decompressed(self, payload: &[u8]) -> usize {
+        match self {
+            Self::None => payload.len(),
+            Self::Gzip => gzip::estimate(payload),
+            Self::Snappy => snappy::estimate(payload),
+            Self::Lz4 => lz4::estimate(payload),
+            Self::Zstd => zstd::estimate(payload),
+        }
+    }
+
     /// Returns the codec of this [`Self::name`].
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|codec| codec.name() == name)
@@ -112,7 +124,10 @@ impl Decompressor {
     /// Discards the last output, and frees the memory of a large one.
     pub(crate) fn clear(&mut self) {
         self.output.clear();
-        self.output.shrink_to(KEPT_BYTES);
+        if self.output.capacity() > KEPT_BYTES {
+            // Shrinking it would copy what is kept.
+            self.output = Vec::new();
+        }
     }
 
     /// Returns the decompressed `input`, valid until the next call. With [`Codec::None`] it is
@@ -168,8 +183,13 @@ pub(crate) fn decompress_once(
     limit_bytes: usize,
 ) -> Result<Vec<u8>, BatchError> {
     let mut decompressor = Decompressor::new();
-    match decompressor.decompress(codec, input, limit_bytes)? {
-        _ if codec == Codec::None => Ok(input.to_vec()),
+    decompressor.decompress(codec, input, limit_bytes)?;
+    match codec {
+        Codec::None => Ok(input.to_vec()),
+        // A small zstd payload gets room for a whole block, which the caller would keep.
+        _ if decompressor.output.capacity() / 4 > decompressor.output.len() => {
+            Ok(decompressor.output.to_vec())
+        }
         _ => Ok(decompressor.output),
     }
 }

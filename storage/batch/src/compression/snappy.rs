@@ -38,14 +38,31 @@ pub(super) fn decompress(
     output: &mut Vec<u8>,
     limit_bytes: usize,
 ) -> Result<(), BatchError> {
+    for_each_block(input, |block| decompress_block(block, output, limit_bytes))
+}
+
+/// Returns the size that the blocks claim, up to the first damaged one.
+pub(super) fn estimate(input: &[u8]) -> usize {
+    let mut total = 0usize;
+    let _ = for_each_block(input, |block| {
+        total = total.saturating_add(decompress_len(block).map_err(|_| DAMAGED)?);
+        Ok(())
+    });
+    total
+}
+
+fn for_each_block(
+    input: &[u8],
+    mut visit: impl FnMut(&[u8]) -> Result<(), BatchError>,
+) -> Result<(), BatchError> {
     if !input.starts_with(&HEADER[..MAGIC_LEN]) {
-        return decompress_block(input, output, limit_bytes);
+        return visit(input);
     }
     let mut rest = input.get(HEADER.len()..).ok_or(DAMAGED)?;
     while let Some((len, tail)) = rest.split_first_chunk::<4>() {
         let len = u32::from_be_bytes(*len) as usize;
         let (block, next) = tail.split_at_checked(len).ok_or(DAMAGED)?;
-        decompress_block(block, output, limit_bytes)?;
+        visit(block)?;
         rest = next;
     }
     if rest.is_empty() { Ok(()) } else { Err(DAMAGED) }

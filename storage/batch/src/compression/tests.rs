@@ -42,6 +42,28 @@ fn a_bomb_is_refused_at_the_limit() {
 }
 
 #[test]
+fn the_estimate_is_a_close_upper_bound_of_the_size() {
+    for len in [0, 1, 300, 70_000, 1_500_000] {
+        let input: Vec<u8> = (0..len).map(|at: usize| (at * at / 4096) as u8).collect();
+        // Java's producer writes a stream, which does not state its size. zstd may split its
+        // blocks, and each counts as a full one.
+        let streamed =
+            (Codec::Zstd, ::zstd::stream::encode_all(&input[..], 3).expect("memory"), 2 * len);
+        let payloads = Codec::ALL.map(|codec| (codec, compressed(codec, &input), len));
+        for (codec, payload, about) in payloads.into_iter().chain([streamed]) {
+            let estimate = codec.estimate_decompressed(&payload);
+            assert!(
+                (len..about + (128 << 10)).contains(&estimate),
+                "{codec:?}: {estimate} of {len}"
+            );
+            if codec == Codec::Zstd {
+                assert_eq!(codec.estimate_decompressed(&payload.repeat(2)), 2 * estimate);
+            }
+        }
+    }
+}
+
+#[test]
 fn a_claim_alone_allocates_nothing() {
     // A snappy block that claims 4 GiB, and a zstd frame that claims 64 GiB of content.
     let snappy = [0xff, 0xff, 0xff, 0xff, 0x0f, 0x00];

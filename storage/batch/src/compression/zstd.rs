@@ -1,16 +1,18 @@
-//! Zstandard (KIP-110, RFC 8878). It decompresses straight into the output, which doubles until the
-//! frames fit. So the data decides how much memory is used. The window and content sizes that a
-//! frame claims allocate nothing.
+//! Zstandard (KIP-110, RFC 8878). It decompresses straight into an output that has room for all of
+//! the frames' blocks. So the data decides how much memory is used. The window and content sizes
+//! that a frame claims allocate nothing.
 
-use zstd::zstd_safe::{DCtx, get_error_name, get_frame_content_size};
+use zstd::zstd_safe::{DCtx, find_frame_compressed_size, get_error_name, get_frame_content_size};
 
 use crate::error::BatchError;
 
-/// How many bytes the output has at first for a small payload.
-const START_BYTES: usize = 16 * 1024;
+const MAGIC: [u8; 4] = 0xfd2f_b528u32.to_le_bytes();
 
-/// The output has at most this many times the input at first, whatever the frame claims.
-const START_EXPANSION: usize = 8;
+/// The most that a block may decompress to.
+const BLOCK_BYTES_MAX: usize = 128 << 10;
+
+/// The output has at most this many times the input at first: blocks may be almost empty.
+const EXPANSION_MAX: usize = 256;
 
 /// Compresses with `level` -131072 (fast) to 22 (small).
 pub(super) fn compress(input: &[u8], level: Option<i32>, output: &mut Vec<u8>) {
@@ -25,7 +27,8 @@ pub(super) fn decompress(
     output: &mut Vec<u8>,
     limit_bytes: usize,
 ) -> Result<(), BatchError> {
-    let mut capacity = start_capacity(input).min(limit_bytes);
+    let plausible = input.len().saturating_mul(EXPANSION_MAX).max(8 * BLOCK_BYTES_MAX);
+    let mut capacity = estimate(input).min(plausible).min(limit_bytes);
     loop {
         assert!(output.is_empty(), "an attempt that failed leaves nothing behind");
         output.reserve_exact(capacity);
@@ -41,17 +44,49 @@ pub(super) fn decompress(
             Err(_) => {}
         }
         output.clear();
-        // The first frame may claim 0 bytes, which doubling would never raise.
+        // A frame may claim 0 bytes, which doubling would never raise.
         let doubled = output.capacity().max(capacity).saturating_mul(2);
-        capacity = doubled.max(START_BYTES).min(limit_bytes);
+        capacity = doubled.max(BLOCK_BYTES_MAX).min(limit_bytes);
     }
 }
 
-fn start_capacity(input: &[u8]) -> usize {
-    let plausible = input.len().saturating_mul(START_EXPANSION).max(START_BYTES);
-    match get_frame_content_size(input) {
-        Ok(Some(claimed)) => plausible.min(usize::try_from(claimed).unwrap_or(plausible)),
-        _ => plausible,
+/// Returns an upper bound of what well-formed frames decompress to.
+pub(super) fn estimate(mut input: &[u8]) -> usize {
+    let mut total = 0usize;
+    while let Ok(len @ 1..) = find_frame_compressed_size(input)
+        && let Some((frame, rest)) = input.split_at_checked(len)
+    {
+        let claimed = get_frame_content_size(frame).ok().flatten().unwrap_or(u64::MAX);
+        total = total.saturating_add(claimed.min(blocks_bound(frame).unwrap_or(0)) as usize);
+        input = rest;
+    }
+    total
+}
+
+/// Adds up what the blocks of `frame` can hold (RFC 8878, 3.1.1). `None` for a skippable frame.
+fn blocks_bound(frame: &[u8]) -> Option<u64> {
+    const RAW: u32 = 0;
+    const RUN_LENGTH: u32 = 1;
+    let (descriptor, rest) = frame.strip_prefix(&MAGIC)?.split_first()?;
+    let single_segment = usize::from(descriptor >> 5 & 1);
+    let dictionary_id = [0, 1, 2, 4][usize::from(descriptor & 3)];
+    let content_size = [single_segment, 2, 4, 8][usize::from(descriptor >> 6)];
+    let window = 1 - single_segment;
+    let (mut blocks, mut total) = (rest.get(window + dictionary_id + content_size..)?, 0);
+    loop {
+        let (&[low, middle, high], rest) = blocks.split_first_chunk()?;
+        let header = u32::from_le_bytes([low, middle, high, 0]);
+        let (is_last, size) = (header & 1 == 1, (header >> 3) as usize);
+        let (stored, decoded) = match header >> 1 & 3 {
+            RAW => (size, size),
+            RUN_LENGTH => (1, size),
+            _ => (size, BLOCK_BYTES_MAX),
+        };
+        total += decoded as u64;
+        if is_last {
+            return Some(total);
+        }
+        blocks = rest.get(stored..)?;
     }
 }
 

@@ -282,3 +282,34 @@ proptest! {
         prop_assert!(checked(&noise).is_err());
     }
 }
+
+#[test]
+fn an_inspection_admits_what_validation_accepts() {
+    let later = TimestampMs(NOW.0 + 10);
+    let strict = Limits { timestamp_after_max_ms: 4, ..limits() };
+    let all = [
+        limits(),
+        Limits { max_message_bytes: 70, ..limits() },
+        Limits { decompressed_bytes_max: 10, ..limits() },
+        Limits { is_compacted: true, ..limits() },
+        Limits { allows_zstd: false, ..limits() },
+        Limits { now: later, timestamp_before_max_ms: 9, ..limits() },
+        Limits { now: later, timestamp_before_max_ms: 10, ..limits() },
+        Limits { timestamp_after_max_ms: 5, ..limits() },
+        Limits { timestamp_type: TimestampType::LogAppendTime, ..strict.clone() },
+        strict,
+    ];
+    let odd = [BatchHeader::MAX_TIMESTAMP, BatchHeader::RECORD_COUNT].map(|at| altered(at, &[1]));
+    for bytes in Codec::ALL.map(batch).into_iter().chain(odd) {
+        let inspection = inspect(&bytes, 1000, &mut Decompressor::new());
+        for limits in &all {
+            let admitted = inspection.and_then(|it| it.admit(limits));
+            let validated = validate(&bytes, limits).ok().map(|it| it.correction());
+            let [admitted, validated] = [admitted, validated].map(|it| Some(it?.max_timestamp));
+            assert_eq!(admitted, validated, "{limits:?}");
+        }
+    }
+    let mut stamped = batch(Codec::Lz4);
+    stamp_log_append_time(&mut stamped, NOW);
+    assert!(inspect(&stamped, 1000, &mut Decompressor::new()).is_none());
+}

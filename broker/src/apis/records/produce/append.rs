@@ -7,7 +7,9 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use ringlane_batch::{BatchView, Codec, Compression, LeaderEpoch, Limits, ProducerId, TimestampMs};
+use ringlane_batch::{
+    BatchView, Compression, Inspection, LeaderEpoch, Limits, ProducerId, TimestampMs,
+};
 use ringlane_reactor::{Instant, Queue};
 use ringlane_storage::{
     AppendError, Appended, BatchBuffer, Origin, TransactionVersion, Verification,
@@ -38,6 +40,8 @@ pub(super) struct PartitionAppend {
     pub(super) frame_bytes: usize,
     /// What the connection's shard refused of this producer a moment ago.
     pub(super) follows_refusal: Option<RefusedBatch>,
+    /// What the connection's shard found in the records, if it has decompressed them.
+    pub(super) inspection: Option<Box<Inspection>>,
 }
 
 /// How the request asked for its records to be treated.
@@ -167,8 +171,7 @@ fn admit(
     options: &AppendOptions,
 ) -> Result<Result<Origin, Wait>, ProduceResult> {
     let Admission { work, partition, config, .. } = batch;
-    let view = BatchView::parse(&work.records).ok();
-    let codec = view.and_then(|view| view.codec().ok()).unwrap_or(Codec::None);
+    let codec = codecs::codec_of(&work.records);
     // Levels do not matter where the codec is the topic's.
     let wanted = config.compression().filter(|wanted| wanted.codec != codec);
     if !batch.is_valid {
@@ -179,7 +182,9 @@ fn admit(
             return Ok(Err(Wait::ComputeTurn));
         }
         let limits = limits(config, options, batch.now_ms);
-        let Some(correction) = codecs::validate_inline(shard, &work.records, &limits, codec) else {
+        let admitted = work.inspection.as_ref().and_then(|it| it.admit(&limits)).map(Ok);
+        let validate = || codecs::validate_inline(shard, &work.records, &limits, codec);
+        let Some(correction) = admitted.or_else(validate) else {
             return Ok(Err(Wait::Validation));
         };
         correction?.apply(&mut work.records);

@@ -1,14 +1,18 @@
 //! Validates and recompresses batches. What might keep the shard busy for long runs on a compute
 //! thread. The producer's later batches wait behind it.
 
+use std::rc::Rc;
+
 use bytes::{Bytes, BytesMut};
 use ringlane_batch::{
-    BatchError, BatchView, Codec, Compression, Correction, Decompressor, Limits, recompress,
-    validate, validate_with,
+    BatchError, BatchHeader, BatchView, Codec, Compression, Correction, Decompressor, Inspection,
+    Limits, inspect, recompress, validate, validate_with,
 };
+use ringlane_reactor::ShardId;
 use ringlane_wire::ErrorCode;
 
 use super::result::ProduceResult;
+use crate::apis::offload;
 use crate::shard::Shard;
 
 /// Up to this size, a batch is recompressed inline with a fast codec.
@@ -41,7 +45,35 @@ pub(super) async fn validate_beside(
     compute(shard, move || Ok(validate(&records, &limits)?.correction())).await
 }
 
-/// `None` if the batch may be too large for that. Only decompressing it can tell.
+/// Returns the codec of a batch, or none if it is malformed.
+pub(super) fn codec_of(records: &[u8]) -> Codec {
+    BatchView::parse(records).and_then(|view| view.codec()).unwrap_or(Codec::None)
+}
+
+fn decompresses_inline(codec: Codec, records: &[u8]) -> bool {
+    let (most, payload) = (decompressed_inline_max(codec), records.get(BatchHeader::LEN..));
+    records.len() <= most / EXPANSION_MIN
+        && codec.estimate_decompressed(payload.unwrap_or_default()) <= most
+}
+
+/// Decompresses and checks a batch on the connection's shard, if its `owner` is busier.
+pub(super) fn inspect_for(
+    shard: &Rc<Shard>,
+    owner: ShardId,
+    records: &[u8],
+) -> Option<Box<Inspection>> {
+    let codec = codec_of(records);
+    if codec == Codec::None
+        || !offload::is_busier(shard, owner)?
+        || !decompresses_inline(codec, records)
+    {
+        return None;
+    }
+    let decompressor = &mut shard.clients.decompressor.borrow_mut();
+    inspect(records, decompressed_inline_max(codec), decompressor).map(Box::new)
+}
+
+/// `None` if the batch may be too large for that.
 pub(super) fn validate_inline(
     shard: &Shard,
     records: &[u8],
@@ -49,7 +81,7 @@ pub(super) fn validate_inline(
     codec: Codec,
 ) -> Option<Result<Correction, ProduceResult>> {
     let inline_max = decompressed_inline_max(codec);
-    if records.len() > inline_max / EXPANSION_MIN && records.len() <= limits.max_message_bytes {
+    if records.len() <= limits.max_message_bytes && !decompresses_inline(codec, records) {
         return None;
     }
     let decompressed_bytes_max = limits.decompressed_bytes_max.min(inline_max);

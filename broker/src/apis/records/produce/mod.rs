@@ -74,14 +74,17 @@ pub(crate) async fn handle(mut request: Request) -> Handled {
             position = partition.records.end;
         }
         let records = frame.split_to(partition.records.len());
-        let mut work = PartitionAppend { slot, key, records, frame_bytes, follows_refusal: None };
-        if owner != shard.reactor.shard() {
-            work.follows_refusal = append::refusal(shard, &work);
-            elsewhere.push(owner, work);
-            continue;
-        }
+        let (follows_refusal, inspection) = (None, None);
+        let mut work =
+            PartitionAppend { slot, key, records, frame_bytes, follows_refusal, inspection };
         if !job.takes(&work.records) {
             shard.reactor.yield_if_due().await;
+        }
+        if owner != shard.reactor.shard() {
+            work.follows_refusal = append::refusal(shard, &work);
+            work.inspection = codecs::inspect_for(shard, owner, &work.records);
+            elsewhere.push(owner, work);
+            continue;
         }
         append::start(shard, work, &options, results);
     }

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlane_batch::{BatchView, PartitionIndex};
+use ringlane_batch::{BatchView, Codec, PartitionIndex};
 use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::ShardId;
 use ringlane_wire::messages::produce::PartitionProduceData;
@@ -12,6 +12,7 @@ use ringlane_wire::streaming::{ProduceHead, ProduceVisitor, read_produce};
 use ringlane_wire::{ErrorCode, Reader, Records, Uuid};
 
 use super::append::{ACKS_ALL, AppendOptions};
+use super::codecs::codec_of;
 use crate::apis::{Refusal, Request, topics};
 use crate::partition::PartitionKey;
 use crate::registry;
@@ -80,6 +81,10 @@ impl Requested {
         let routed =
             self.partitions.iter().filter_map(|it| Some((it.route.ok()?, it.records.len())));
         request.peer.affinity.note(reactor, routed.clone().map(|(route, len)| (route.0, len)));
+        let codec = |it: &RequestedPartition| codec_of(&request.frame[it.records.clone()]);
+        if self.partitions.first().is_some_and(|it| codec(it) != Codec::None) {
+            request.peer.affinity.note_compression();
+        }
         if head.acks == 0 {
             request.peer.unacknowledged.borrow_mut().extend(routed.map(|(route, _)| route));
         }

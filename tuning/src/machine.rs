@@ -26,8 +26,8 @@ impl Machine {
         Self { root, host, data }
     }
 
-    /// Returns the write cache (`write back`, `write through`) of the devices that hold the data, if
-    /// they agree.
+    /// Returns the write cache (`write back`, `write through`) of the devices that hold the data,
+    /// if they agree.
     pub fn write_cache(&self) -> Option<String> {
         let devices = block_devices::holding_data(self);
         let mut caches = devices.iter().map(|it| self.root.setting(&it.queue_file("write_cache")));

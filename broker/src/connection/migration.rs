@@ -23,7 +23,7 @@ pub(super) struct Inbound {
     /// The bytes of both, with their length prefixes.
     pub(super) bytes: usize,
     pub(super) sasl: Option<Box<Authentication>>,
-    /// How many times the connection has moved.
+    /// How many times the connection has moved. Leaving a crowded shard counts as several moves.
     pub(super) moves: u32,
     /// The shard that accepted it.
     pub(super) home: ShardId,

@@ -193,8 +193,8 @@ impl Partition {
         self.log.disk_read_bytes()
     }
 
-    /// Returns whether `len` bytes that a consumer got from a file came from the disk: in this read,
-    /// which began when [`Self::disk_read_bytes`] was `before`, or by an earlier one's readahead.
+    /// Returns whether the disk has read the `len` bytes that a consumer just got, now or as
+    /// readahead. `before` is [`Self::disk_read_bytes`] at the start of that consumer's read.
     pub(crate) fn claim_disk_reads(&self, before: u64, len: usize) -> bool {
         let read = self.disk_read_bytes().saturating_sub(before);
         let unclaimed = u64::from(self.read_ahead_bytes.get()) + read;

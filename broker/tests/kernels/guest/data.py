@@ -34,9 +34,12 @@ def records(guest: Guest) -> str:
     spliced = metric("ringlane_bytes_spliced_total")
     # A read that finds its pages missing copies them, so the share depends on the readahead.
     assert uses_epoll or spliced > 0, "nothing was spliced"
+    assert verify(ledger) == ledger
+    cached = metric("ringlane_bytes_spliced_total") - spliced
+    assert uses_epoll or cached > total / 2, f"only {cached} of {total} cached bytes were spliced"
     assert " ERROR " not in guest.log()
     return (f"{sum(ledger)} records came back on {'epoll' if uses_epoll else 'io_uring'}, also from "
-            f"a cold cache, with {spliced / total:.0%} of their bytes spliced")
+            f"a cold cache, with {spliced / total:.0%} of their bytes spliced, and then {cached / total:.0%}")
 
 
 def kill(guest: Guest) -> str:

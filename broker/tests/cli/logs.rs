@@ -470,7 +470,11 @@ fn a_running_broker_serves_no_damaged_record() {
     run(&broker, &["topic", "create", "t", "--partitions", "1"]);
     run_with(&broker, &["produce", "t"], b"first\n");
     run_with(&broker, &["produce", "t"], b"second\n");
-    flip(&broker.data_directory().join("t-0/00000000000000000000.log"), 65);
+    let segment = broker.data_directory().join("t-0/00000000000000000000.log");
+    wait_until("the segment has what the journal has", || {
+        fs::read(&segment).ok()?.windows(6).any(|bytes| bytes == b"second").then_some(())
+    });
+    flip(&segment, 65);
     let consume = ["consume", "t", "--until-end", "--timeout", "2"];
     let ended = end(command(&broker, &consume), b"");
     assert_eq!((ended.code, ended.stdout.as_slice()), (Some(1), &b""[..]), "{}", ended.stderr);
